@@ -22,7 +22,7 @@ export function handleAppendEntriesResponse(core: Core, message: AppendEntriesRe
   if (!isValidAppendResponse(message) || message.readRound > leader.reads.number) return dropped('malformed')
   if (result.kind === 'accepted' && result.matchIndex > core.log.lastIndex) return dropped('malformed')
 
-  noteAnswer(core, leader, progress, message)
+  recordResponse(core, leader, progress, message)
   progress.isCommitAwaited = message.isCommitAwaited
   if (result.kind === 'rejected') {
     // Skips all entries of a conflicting term at once.
@@ -45,23 +45,23 @@ export function handleHeartbeatResponse(core: Core, message: HeartbeatResponse):
   const progress = leader.peers.get(message.from)
   if (progress === undefined) return dropped('not-a-member')
   if (!isNatural(message.readRound) || message.readRound > leader.reads.number) return dropped('malformed')
-  noteAnswer(core, leader, progress, message)
+  recordResponse(core, leader, progress, message)
   progress.heartbeatAcked(core.log.lastIndex)
   return ACCEPTED
 }
 
 /** A response in this term proves that the peer had no newer leader when it received the read round (§6.4). */
-function noteAnswer(
+function recordResponse(
   core: Core,
   leader: LeaderRole,
   progress: PeerProgress,
-  answer: { readonly readRound: number; readonly isSpaceLow: boolean },
+  response: { readonly readRound: number; readonly isSpaceLow: boolean },
 ): void {
   progress.isHeard = true
   progress.silentTicks = 0
-  progress.isSpaceLow = answer.isSpaceLow
-  if (answer.readRound <= progress.ackedRound) return
-  progress.ackedRound = answer.readRound
+  progress.isSpaceLow = response.isSpaceLow
+  if (response.readRound <= progress.ackedRound) return
+  progress.ackedRound = response.readRound
   confirmRounds(core, leader)
 }
 

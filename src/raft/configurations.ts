@@ -3,7 +3,7 @@
 // replaced.
 import type { ConfState, LogIndex, NodeId } from './types.ts'
 
-interface Placed {
+interface IndexedConfState {
   readonly index: LogIndex
   readonly confState: ConfState
 }
@@ -13,13 +13,13 @@ const EARLIER_MAX = 64
 
 export class Configurations {
   /** In ascending order. The first comes from the state or was committed long ago. */
-  #placed: Placed[]
-  #latest: Placed
+  #history: IndexedConfState[]
+  #latest: IndexedConfState
 
   /** `confState` is the configuration in effect after entry `index`. */
   constructor(index: LogIndex, confState: ConfState) {
     this.#latest = { index, confState }
-    this.#placed = [this.#latest]
+    this.#history = [this.#latest]
   }
 
   get latest(): ConfState {
@@ -35,21 +35,21 @@ export class Configurations {
    * True if the latest configuration comes from a log entry rather than from the state that this process started with.
    */
   get isFromEntry(): boolean {
-    return this.#placed.length > 1
+    return this.#history.length > 1
   }
 
   /** Called when a configuration entry is appended. */
   add(index: LogIndex, confState: ConfState): void {
-    this.#placed.push({ index, confState })
-    if (this.#placed.length > EARLIER_MAX) this.#placed.shift()
-    this.#latest = this.#placed.at(-1)!
+    this.#history.push({ index, confState })
+    if (this.#history.length > EARLIER_MAX) this.#history.shift()
+    this.#latest = this.#history.at(-1)!
   }
 
   /** Called when the entries from `index` onwards are truncated. */
   truncateFrom(index: LogIndex): void {
-    while (this.#latest.index >= index && this.#placed.length > 1) {
-      this.#placed.pop()
-      this.#latest = this.#placed.at(-1)!
+    while (this.#latest.index >= index && this.#history.length > 1) {
+      this.#history.pop()
+      this.#latest = this.#history.at(-1)!
     }
   }
 
@@ -57,9 +57,9 @@ export class Configurations {
    * Called when a snapshot at entry `index` replaces the state. `keepsLater` is true if later entries stay in the log.
    */
   restore(index: LogIndex, confState: ConfState, keepsLater: boolean): void {
-    const later = keepsLater ? this.#placed.filter((placed) => placed.index > index) : []
-    this.#placed = [{ index, confState }, ...later]
-    this.#latest = this.#placed.at(-1)!
+    const later = keepsLater ? this.#history.filter((entry) => entry.index > index) : []
+    this.#history = [{ index, confState }, ...later]
+    this.#latest = this.#history.at(-1)!
   }
 
   /**
@@ -67,7 +67,7 @@ export class Configurations {
    * which is safe because that one is also committed and its entry is in the log.
    */
   at(index: LogIndex): ConfState {
-    return (this.#placed.findLast((placed) => placed.index <= index) ?? this.#placed[0]!).confState
+    return (this.#history.findLast((entry) => entry.index <= index) ?? this.#history[0]!).confState
   }
 
   /**
@@ -76,8 +76,8 @@ export class Configurations {
    * stored.
    */
   mayCampaign(id: NodeId, commitIndex: LogIndex): boolean {
-    for (let at = this.#placed.length - 1; at >= 0; at--) {
-      const { index, confState } = this.#placed[at]!
+    for (let at = this.#history.length - 1; at >= 0; at--) {
+      const { index, confState } = this.#history[at]!
       if (confState.voters.includes(id) || confState.votersOutgoing.includes(id)) return true
       if (index <= commitIndex) return false
     }

@@ -118,13 +118,14 @@ export class PeerProgress {
   /** The peer durably holds all entries up to `matchIndex`. Returns whether the match index grew. */
   accepted(matchIndex: LogIndex): boolean {
     const state = this.#state
-    const isNews = matchIndex > this.#matchIndex
-    const isAnswerToProbe = matchIndex >= this.#nextIndex - 1
-    if (isNews) this.#matchIndex = matchIndex
+    const hasAdvanced = matchIndex > this.#matchIndex
+    const isProbeResponse = matchIndex >= this.#nextIndex - 1
+    if (hasAdvanced) this.#matchIndex = matchIndex
     this.#nextIndex = Math.max(this.#nextIndex, this.#matchIndex + 1)
     if (state.kind === 'replicate') state.inflights.freeTo(matchIndex)
-    else if (state.kind === 'probe' && (isNews || (isAnswerToProbe && state.pausedTicks === 0))) this.becomeReplicate()
-    return isNews
+    else if (state.kind === 'probe' && (hasAdvanced || (isProbeResponse && state.pausedTicks === 0)))
+      this.becomeReplicate()
+    return hasAdvanced
   }
 
   /**

@@ -161,9 +161,9 @@ export class RaftNode {
    * follower's leader. A false report causes at most one needless election.
    */
   reportGone(peer: NodeId): boolean {
-    const isNews = reportGone(this.#core, peer)
+    const hasAdvanced = reportGone(this.#core, peer)
     this.#finish()
-    return isNews
+    return hasAdvanced
   }
 
   /** Reports the result of a transfer requested in `snapshotsWanted`. */
@@ -359,8 +359,8 @@ export class RaftNode {
   #receive(message: Message): StepOutcome {
     const core = this.#core
     if (message.to !== core.id || message.from === core.id) return dropped('misaddressed')
-    const refusal = reconcileTerm(core, message)
-    return refusal ?? dispatch(core, message)
+    const rejection = reconcileTerm(core, message)
+    return rejection ?? dispatch(core, message)
   }
 
   #roleNow(): RoleChange {

@@ -13,8 +13,8 @@ import { becomeFollower } from './transitions.ts'
 import type { ConfState, LogIndex } from './types.ts'
 import { isWithdrawal, mayWithdraw } from './withdrawal.ts'
 
-type Refusal = Extract<ConfigurationOutcome, { kind: 'dropped' }>['reason']
-const refused = (reason: Refusal): ConfigurationOutcome => ({ kind: 'dropped', reason })
+type RejectionReason = Extract<ConfigurationOutcome, { kind: 'dropped' }>['reason']
+const rejected = (reason: RejectionReason): ConfigurationOutcome => ({ kind: 'dropped', reason })
 
 /**
  * Appends a configuration derived from the state after entry `basedOn`. It takes effect immediately. Until a joint
@@ -22,18 +22,18 @@ const refused = (reason: Refusal): ConfigurationOutcome => ({ kind: 'dropped', r
  */
 export function proposeConfiguration(core: Core, data: Uint8Array, basedOn: LogIndex): ConfigurationOutcome {
   const { log, role: leader } = core
-  if (leader.kind !== 'leader') return refused('not-leader')
-  if (leader.transfer !== undefined) return refused('transferring')
+  if (leader.kind !== 'leader') return rejected('not-leader')
+  if (leader.transfer !== undefined) return rejected('transferring')
   const { confState } = openConfiguration(data)
   if (mayWithdraw(core, leader) && isWithdrawal(core.confState, confState)) return append(core, leader, data)
   const { latestIndex } = log.configurations
-  if (latestIndex > log.commitIndex) return refused('change-in-flight')
-  if (latestIndex > basedOn) return refused('outdated')
+  if (latestIndex > log.commitIndex) return rejected('change-in-flight')
+  if (latestIndex > basedOn) return rejected('outdated')
   // A joint configuration may have been committed by its old voters alone, together with a withdrawal that this leader
   // never received. It therefore leaves the configuration only after both majorities hold an entry of its term, after
   // which no node with that withdrawal can be elected.
-  if (log.commitIndex < leader.termStartIndex) return refused('no-commit-in-term')
-  if (!isSafeStep(core.confState, confState)) return refused('unsafe')
+  if (log.commitIndex < leader.termStartIndex) return rejected('no-commit-in-term')
+  if (!isSafeStep(core.confState, confState)) return rejected('unsafe')
   return append(core, leader, data)
 }
 

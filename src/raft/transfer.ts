@@ -7,8 +7,8 @@ import type { LeaderRole } from './roles.ts'
 import { becomeFollower } from './transitions.ts'
 import type { NodeId } from './types.ts'
 
-type Refusal = Extract<TransferOutcome, { kind: 'dropped' }>['reason']
-const refused = (reason: Refusal): TransferOutcome => ({ kind: 'dropped', reason })
+type RejectionReason = Extract<TransferOutcome, { kind: 'dropped' }>['reason']
+const rejected = (reason: RejectionReason): TransferOutcome => ({ kind: 'dropped', reason })
 
 /**
  * Starts a transfer. Proposals are rejected during it, so that the target can catch up. It is aborted after an election
@@ -16,13 +16,13 @@ const refused = (reason: Refusal): TransferOutcome => ({ kind: 'dropped', reason
  */
 export function transferLeadership(core: Core, wanted: NodeId | undefined): TransferOutcome {
   const leader = core.role
-  if (leader.kind !== 'leader') return refused('not-leader')
-  if (wanted === core.id) return refused('self')
-  if (wanted !== undefined && !core.confState.voters.includes(wanted)) return refused('not-voter')
+  if (leader.kind !== 'leader') return rejected('not-leader')
+  if (wanted === core.id) return rejected('self')
+  if (wanted !== undefined && !core.confState.voters.includes(wanted)) return rejected('not-voter')
   const to = wanted ?? leader.transfer?.to ?? bestMatched(core, leader)
-  if (to === undefined) return refused('no-target')
+  if (to === undefined) return rejected('no-target')
   if (leader.transfer === undefined) leader.transfer = { to, elapsedTicks: 0, isSent: false }
-  else if (leader.transfer.to !== to) return refused('transferring')
+  else if (leader.transfer.to !== to) return rejected('transferring')
   maybeSendTimeoutNow(core, leader)
   return { kind: 'accepted', to }
 }

@@ -45,24 +45,24 @@ export function dial(
     open(next)
     return true
   }
-  const open = (way: DialOptions): void => {
+  const open = (dialOptions: DialOptions): void => {
     attempt = openConnection(
-      { environment, member, channel, dialOptions: way },
+      { environment, member, channel, dialOptions },
       {
         onAccepted: (connection, peer) => {
           counters.add('connections_opened')
-          if (way.encryption === 'none') encrypting.delete(member.peer)
+          if (dialOptions.encryption === 'none') encrypting.delete(member.peer)
           else encrypting.add(member.peer)
           return events.onAccepted(connection, peer)
         },
         onRejected: (rejected) => {
-          if (tryNext(optionsAfterRejection(way, rejected.code))) return
+          if (tryNext(optionsAfterRejection(dialOptions, rejected.code))) return
           reportRejection(environment, member, rejected)
           events.onRejected(rejected)
         },
         onFailed: fail,
         onNotEncrypted: (reason) => {
-          if (tryNext(plaintextFallback(way))) return
+          if (tryNext(plaintextFallback(dialOptions))) return
           fail(`no encrypted connection (${reason}); release 0.1.0 cannot encrypt`, false)
         },
       },
@@ -91,7 +91,7 @@ interface OpeningEvents extends DialEvents {
 
 /** Opens one connection with the given options. */
 function openConnection(destination: Destination, events: OpeningEvents): DialAttempt {
-  const { environment, member, dialOptions: way } = destination
+  const { environment, member, dialOptions } = destination
   const { limits, clock } = environment
   const socket = connect({ ...parseAddress(member.peer), noDelay: true })
   let connection: PeerConnection | undefined
@@ -121,10 +121,10 @@ function openConnection(destination: Destination, events: OpeningEvents): DialAt
   socket.once('connect', () => {
     if (isFinished) return
     isConnected = true
-    if (way.encryption === 'none') return up(socket)
+    if (dialOptions.encryption === 'none') return up(socket)
     timer.cancel()
     timer = clock.after(limits.handshakeMsMax, () => fail(`no encryption within ${limits.handshakeMsMax} ms`))
-    encryptOutbound(socket, way.secrets[0]!, {
+    encryptOutbound(socket, dialOptions.secrets[0]!, {
       onSecure: up,
       onFailed: ({ reason, isOtherSecret }) =>
         end(() => (isOtherSecret ? events.onRejected(OTHER_SECRET) : events.onNotEncrypted(reason))),
@@ -144,13 +144,13 @@ const OTHER_SECRET: RejectedHandshake = {
 }
 
 function startHandshake(
-  { environment, member, channel, dialOptions: way }: Destination,
+  { environment, member, channel, dialOptions }: Destination,
   socket: Socket,
   self: () => PeerConnection,
   events: OpeningEvents,
 ): PeerConnection {
   const { limits, clock, counters, log } = environment
-  const handshake = { ...environment.handshake, secrets: way.secrets }
+  const handshake = { ...environment.handshake, secrets: dialOptions.secrets }
   return new PeerConnection(socket, {
     limits,
     clock,

@@ -12,7 +12,7 @@ export const FRAME = {
   proof: 0x03,
   verdict: 0x04,
   ready: 0x05,
-  refusal: 0x06,
+  rejection: 0x06,
   alive: 0x07,
 
   appendEntries: 0x10,

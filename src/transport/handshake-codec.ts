@@ -132,17 +132,17 @@ export function encodeDecision(rejection: HandshakeRejection | undefined): Buffe
 
 export function decodeVerdict(bytes: Uint8Array): {
   mac: Buffer
-  answer: Buffer
-  refusal: HandshakeRejection | undefined
+  decision: Buffer
+  rejection: HandshakeRejection | undefined
 } {
   const reader = new ByteReader(bytes)
   const mac = reader.bytes(MAC_BYTES)
-  const response = reader.bytes(reader.remaining)
-  const answered = new ByteReader(response)
-  const isAccepted = answered.uint8()
+  const decision = reader.bytes(reader.remaining)
+  const decisionReader = new ByteReader(decision)
+  const isAccepted = decisionReader.uint8()
   if (isAccepted > 1) throw new DecodeError(`verdict: the decision must be 0 or 1, not ${isAccepted}`)
-  const rejection = isAccepted === 1 ? undefined : decodeRejection(response.subarray(answered.offset))
-  return { mac, answer: response, refusal: rejection }
+  const rejection = isAccepted === 1 ? undefined : decodeRejection(decision.subarray(decisionReader.offset))
+  return { mac, decision, rejection }
 }
 
 export function encodeRejection(rejection: HandshakeRejection): Buffer {

@@ -105,7 +105,7 @@ export class CallerHandshake implements Handshake {
   }
 
   receive(frame: Frame): HandshakeProgress | Promise<HandshakeProgress> {
-    if (frame.type === FRAME.refusal) return rejectedByPeer(decodeRejection(frame.header), false)
+    if (frame.type === FRAME.rejection) return rejectedByPeer(decodeRejection(frame.header), false)
     return this.#challenger === undefined ? this.#onChallenge(frame) : this.#onVerdict(frame, this.#challenger)
   }
 
@@ -137,8 +137,8 @@ export class CallerHandshake implements Handshake {
     frame: Frame,
     challenger: { peer: PeerHello; version: number },
   ): HandshakeProgress | Promise<HandshakeProgress> {
-    const { mac, answer: sendVerdict, refusal: rejection } = decodeVerdict(expect(frame, FRAME.verdict, 'a verdict'))
-    const expected = proofOf(this.#context.secrets[0], 'callee', [...this.#transcript, sendVerdict])
+    const { mac, decision, rejection } = decodeVerdict(expect(frame, FRAME.verdict, 'a verdict'))
+    const expected = proofOf(this.#context.secrets[0], 'callee', [...this.#transcript, decision])
     if (!isEqualProof(mac, expected))
       return this.#reject({
         code: 'secret',
@@ -156,7 +156,7 @@ export class CallerHandshake implements Handshake {
   }
 
   #reject(rejection: HandshakeRejection): HandshakeOutcome {
-    this.#send(encodeFrame(FRAME.refusal, encodeRejection(rejection)))
+    this.#send(encodeFrame(FRAME.rejection, encodeRejection(rejection)))
     return { kind: 'refused', by: 'us', ...rejection, isAuthenticated: false }
   }
 }
@@ -183,7 +183,7 @@ export class CalleeHandshake implements Handshake {
   }
 
   receive(frame: Frame): HandshakeProgress | Promise<HandshakeProgress> {
-    if (frame.type === FRAME.refusal) return rejectedByPeer(decodeRejection(frame.header), false)
+    if (frame.type === FRAME.rejection) return rejectedByPeer(decodeRejection(frame.header), false)
     const state = this.#state
     switch (state.at) {
       case 'hello':
@@ -271,16 +271,16 @@ export class CalleeHandshake implements Handshake {
     secret: string | undefined,
     state: CalleeState & { at: 'proof' },
   ): HandshakeProgress {
-    const sendVerdict = encodeDecision(rejection)
-    const mac = proofOf(secret, 'callee', [...state.transcript, proof, sendVerdict])
-    this.#send(encodeFrame(FRAME.verdict, Buffer.concat([mac, sendVerdict])))
+    const decision = encodeDecision(rejection)
+    const mac = proofOf(secret, 'callee', [...state.transcript, proof, decision])
+    this.#send(encodeFrame(FRAME.verdict, Buffer.concat([mac, decision])))
     if (rejection !== undefined) return { kind: 'refused', by: 'us', ...rejection, isAuthenticated: true }
     this.#state = { at: 'ready', hello: state.hello, version: state.version }
     return undefined
   }
 
   #reject(rejection: HandshakeRejection): HandshakeOutcome {
-    this.#send(encodeFrame(FRAME.refusal, encodeRejection(rejection)))
+    this.#send(encodeFrame(FRAME.rejection, encodeRejection(rejection)))
     return { kind: 'refused', by: 'us', ...rejection, isAuthenticated: false }
   }
 }

@@ -58,7 +58,7 @@ export const encodeForwardResponse = (request: number, response: SentForwardResp
       : packHeader([request, false, clip(response.code, CODE_LENGTH_MAX), clip(response.detail, DETAIL_LENGTH_MAX)]),
   )
 
-export function decodeForwardResponse(frame: Frame): { request: number; answer: SentForwardResponse } {
+export function decodeForwardResponse(frame: Frame): { request: number; response: SentForwardResponse } {
   const header = new HeaderReader(frame.header, 'forward response')
   const request = header.integer('request')
   const response: SentForwardResponse = header.boolean('isProposed')
@@ -70,7 +70,7 @@ export function decodeForwardResponse(frame: Frame): { request: number; answer: 
       }
   header.end()
   expectNoBody(frame, 'forward response')
-  return { request, answer: response }
+  return { request, response }
 }
 
 export const encodeControl = (request: number, kind: ControlKind, body: Uint8Array): OutgoingFrame =>

@@ -25,7 +25,7 @@ interface PendingForward {
 }
 
 interface PendingControl {
-  readonly answer: Deferred<unknown>
+  readonly response: Deferred<unknown>
   readonly timer: Timer
 }
 
@@ -94,7 +94,7 @@ export class RequestClient {
       this.#controls.delete(request)
       response.reject(new Error(`${name} did not respond within ${timeoutMs} ms`))
     })
-    this.#controls.set(request, { answer: response, timer })
+    this.#controls.set(request, { response, timer })
     counters.add('controls_sent')
     live.connection.send(encodeControl(request, kind, json))
     return response.promise
@@ -129,7 +129,7 @@ export class RequestClient {
   }
 
   #onForwardResponse(frame: Frame): void {
-    const { request, answer: response } = decodeForwardResponse(frame)
+    const { request, response } = decodeForwardResponse(frame)
     const pending = this.#forwards.delete(request)
     if (pending === undefined) return this.#environment.counters.add('late_answers')
     this.#forwardBytes -= pending.frame.bytes
@@ -142,8 +142,8 @@ export class RequestClient {
     const pending = this.#controls.delete(request)
     if (pending === undefined) return counters.add('late_answers')
     pending.timer.cancel()
-    if (isOk) pending.answer.resolve(body)
-    else pending.answer.reject(new Error(typeof body === 'string' ? body : `${this.#member.name} gave no reason`))
+    if (isOk) pending.response.resolve(body)
+    else pending.response.reject(new Error(typeof body === 'string' ? body : `${this.#member.name} gave no reason`))
   }
 
   #lost(): void {
@@ -153,7 +153,7 @@ export class RequestClient {
     this.#forwards.clear()
     this.#controls.clear()
     this.#forwardBytes = 0
-    for (const { answer: response, timer } of controls) {
+    for (const { response, timer } of controls) {
       timer.cancel()
       response.reject(new Error(`the connection to ${this.#member.name} was lost before it responded`))
     }

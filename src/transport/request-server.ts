@@ -49,14 +49,14 @@ export class RequestServer implements FrameHandler {
     const { request, number, commands, term } = decodeForward(frame)
     let hasResponded = false
     counters.add('forwards_received')
-    const reply = (respond: ForwardResponse): void => {
+    const reply = (response: ForwardResponse): void => {
       assert(!hasResponded, `forward ${number} of ${this.#peer.name} got two responses`)
       hasResponded = true
       assert(
-        respond.kind === 'proposed' || respond.kind === 'not-proposed',
-        `the response to a forward must be proposed or not-proposed, not ${respond.kind}`,
+        response.kind === 'proposed' || response.kind === 'not-proposed',
+        `the response to a forward must be proposed or not-proposed, not ${response.kind}`,
       )
-      this.#reply(encodeForwardResponse(request, respond))
+      this.#reply(encodeForwardResponse(request, response))
     }
     handlers.onForward(this.#peer, number, commands, reply, term)
   }

@@ -47,7 +47,7 @@ async function refusedBy(answer: (code: PeerRejection, frame: Frame) => Outgoing
 
 describe("an impostor at a member's address", () => {
   test('cannot stop a node with a rejection before authentication', async () => {
-    const node = await refusedBy((code) => encodeFrame(FRAME.refusal, encodeRejection(refusal(code))))
+    const node = await refusedBy((code) => encodeFrame(FRAME.rejection, encodeRejection(refusal(code))))
     await until('it was refused', () => node.transport.stats()['handshakes_refused_by_peer']! > 2)
     expect(node.handlers.refusals).toEqual([])
   })

@@ -251,7 +251,7 @@ describe('raw clients', () => {
     answer.write(...encodeFrame(FRAME.proof, proof).chunks)
     await until('it is accepted', () => answer.frames.some(({ type }) => type === FRAME.verdict))
     stranger.write(MAGIC, ...encodeFrame(FRAME.hello, hello).chunks, ...encodeFrame(FRAME.proof, proof).chunks)
-    await until('it is refused', () => stranger.frames.some(({ type }) => type === FRAME.refusal))
+    await until('it is refused', () => stranger.frames.some(({ type }) => type === FRAME.rejection))
     expect(callee.handlers.messages).toEqual([])
     answer.close()
   })

@@ -19,7 +19,7 @@ import type {
 import type { LogIndex, SnapshotMeta } from '../../raft/types.ts'
 import { DAMAGE_ADVICE, FileSystemError } from '../errors.ts'
 import type { FileSystem } from '../file-system.ts'
-import { OneAtATime } from '../one-at-a-time.ts'
+import { Semaphore } from '../../lib/semaphore.ts'
 import { EngineLimiter } from './disk/engine-limiter.ts'
 import type { EngineStore, StateEngine } from './disk/engine.ts'
 import { StateCorruptionError, StateDirectoryError } from './format/errors.ts'
@@ -281,7 +281,7 @@ class StateDirectory implements StateStorage {
   readonly #pointerFile: PointerFile
   #current: OpenState
   #pointer: StatePointer
-  readonly #changes = new OneAtATime()
+  readonly #changes = new Semaphore(1)
   #isDistrusted = false
   /** The previous state, kept until the log's snapshot marker is durable. */
   #previous: OpenState | undefined

@@ -43,7 +43,7 @@ export class KeyCounts {
     const by = version === 1 ? 1 : -1
     this.#version++
     this.#sizes[this.#groupOf(key)]! += by
-    for (const survey of this.#scans) survey.note(key, by)
+    for (const countScan of this.#scans) countScan.note(key, by)
   }
 
   of(range: KeyRange): PartialCount {
@@ -68,9 +68,9 @@ export class KeyCounts {
 
   /** Starts recording group sizes from a scan of the current state. Call `end` on the result afterwards. */
   countScan(): CountScan {
-    const survey = new CountScan(this, () => this.#scans.delete(survey))
-    this.#scans.add(survey)
-    return survey
+    const countScan = new CountScan(this, () => this.#scans.delete(countScan))
+    this.#scans.add(countScan)
+    return countScan
   }
 
   /** Records the range as one group with `size` keys. */

@@ -121,13 +121,13 @@ export class PinnedView implements StateView {
       if (revision !== this.revision || counts.version !== this.#countsVersion)
         return await this.#scanned(range, revision)
       const { known, gaps } = counts.of(range)
-      const survey = counts.countScan()
+      const countScan = counts.countScan()
       try {
         let count = known
-        for (const gap of gaps) count += await this.#scanned(gap, revision, survey)
+        for (const gap of gaps) count += await this.#scanned(gap, revision, countScan)
         return count
       } finally {
-        survey.end()
+        countScan.end()
       }
     })
   }
@@ -231,19 +231,19 @@ export class PinnedView implements StateView {
   }
 
   /** Counts the keys of a range by scanning them, and reports its progress to `countScan`. */
-  async #scanned(range: KeyRange, revision: Revision, survey?: CountScan): Promise<number> {
+  async #scanned(range: KeyRange, revision: Revision, countScan?: CountScan): Promise<number> {
     const scan = this.#state.scan(range, false)
-    survey?.begin(range.from)
+    countScan?.begin(range.from)
     for (let count = 0; ;) {
       const keys = await scan.next(KEYS_PER_COUNT)
       const found = await this.#countAt(keys, revision)
-      if (this.missesRecreatedKeys) survey?.end()
+      if (this.missesRecreatedKeys) countScan?.end()
       const last = keys.at(-1)
       if (last === undefined) {
-        survey?.finish(range.to)
+        countScan?.finish(range.to)
         return count
       }
-      survey?.pass(last.key, found)
+      countScan?.pass(last.key, found)
       count += found
     }
   }

@@ -34,7 +34,7 @@ const WHAT_COUNTS: readonly Bug[] = [
     what: 'a state replaces the configurations of later entries, too',
     isStarred: true,
     patches: [
-      core('configurations.ts', 'keepsLater ? this.#placed.filter((placed) => placed.index > index) : []', '[]'),
+      core('configurations.ts', 'keepsLater ? this.#history.filter((entry) => entry.index > index) : []', '[]'),
     ],
     suites: [MEMBERSHIP, RANDOM],
   },
@@ -60,7 +60,7 @@ const CHANGES: readonly Bug[] = [
     patches: [
       core(
         'reconfiguration.ts',
-        "  if (log.commitIndex < leader.termStartIndex) return refused('no-commit-in-term')\n",
+        "  if (log.commitIndex < leader.termStartIndex) return rejected('no-commit-in-term')\n",
         '',
       ),
     ],
@@ -71,7 +71,7 @@ const CHANGES: readonly Bug[] = [
     what: 'a second change begins while the first one is not committed',
     isStarred: true,
     patches: [
-      core('reconfiguration.ts', "  if (latestIndex > log.commitIndex) return refused('change-in-flight')\n", ''),
+      core('reconfiguration.ts', "  if (latestIndex > log.commitIndex) return rejected('change-in-flight')\n", ''),
     ],
     suites: [MEMBERSHIP, RANDOM, GOLDEN],
   },
@@ -91,7 +91,7 @@ const CHANGES: readonly Bug[] = [
   {
     id: 'M16',
     what: 'a change made from an outdated configuration undoes the one in between',
-    patches: [core('reconfiguration.ts', "  if (latestIndex > basedOn) return refused('outdated')\n", '')],
+    patches: [core('reconfiguration.ts', "  if (latestIndex > basedOn) return rejected('outdated')\n", '')],
     suites: [MEMBERSHIP],
   },
   {
