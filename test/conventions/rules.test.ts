@@ -1,10 +1,12 @@
-// The rules themselves: each finds what was planted for it, and leaves alone what only looks like it.
+// Tests the rules themselves: each detects violations and ignores similar but valid code.
 import { describe, expect, test } from 'vitest'
-import { checkFirstComment, checkFunctionLength } from './rules/file-shape.ts'
+import { checkCycles } from './rules/cycles.ts'
+import { checkTypeNames } from './rules/names.ts'
+import { checkCommentWidth, checkFirstComment, checkFunctionLength } from './rules/file-shape.ts'
 import { checkDeadFiles } from './rules/dead-files.ts'
 import { checkImports, importsOf } from './rules/imports.ts'
-import { checkLinks } from './rules/links.ts'
-import { checkFolders, checkManual } from './rules/indexes.ts'
+import { checkLinks, checkPathsInCode } from './rules/links.ts'
+import { checkModuleIndexes, checkManual } from './rules/indexes.ts'
 import { checkLayers } from './rules/layers.ts'
 import { blankComments, describeViolation, sourceFile } from './rules/source.ts'
 import type { SourceFile, Violation } from './rules/source.ts'
@@ -40,7 +42,7 @@ describe('the lexer', () => {
 })
 
 describe('imports', () => {
-  test('are found in every spelling', () => {
+  test('are found in every syntax', () => {
     const text = [
       `import a from './a.ts'`,
       `import type { B } from '../b.ts'`,
@@ -73,7 +75,7 @@ describe('imports', () => {
   test.each([
     ['src/raft/x.ts', '../kv/types.ts', 'raft may not import kv/types.ts'],
     ['src/kv/x.ts', '../raft/index.ts', 'kv may not import raft/index.ts'],
-    ['src/kv/x.ts', '../api/documents/status.ts', 'kv may not import api/documents/status.ts'],
+    ['src/kv/x.ts', '../api/json/status.ts', 'kv may not import api/json/status.ts'],
     ['src/lib/x.ts', '../api/errors.ts', 'lib may not import api/errors.ts'],
     ['src/node/x.ts', '../storage/wal/index.ts', 'node may not import storage/wal/index.ts'],
     ['src/node/x.ts', 'node:fs', 'node may not import node:fs'],
@@ -81,13 +83,13 @@ describe('imports', () => {
     ['src/storage/wal/x.ts', 'msgpackr', 'storage may not import msgpackr'],
     ['src/storage/wal/x.ts', '../../raft/raft-node.ts', 'storage may not import raft/raft-node.ts'],
     ['src/storage/wal/x.ts', '../../raft/index.ts', 'storage may import only types from raft/index.ts'],
-    ['src/http/x.ts', '../node/node-driver.ts', 'http may not import node/node-driver.ts'],
+    ['src/server/http/x.ts', '../../node/node-driver.ts', 'server/http may not import node/node-driver.ts'],
     ['src/client/x.ts', 'fastify', 'client may not import fastify'],
     ['src/client/x.ts', '../index.ts', 'client may not import index.ts'],
     ['src/lib/x.ts', '../../test/support/x.ts', 'src may not import test/support/x.ts'],
     ['src/lib/x.ts', './bytes.js', './bytes.js lacks its .ts extension'],
     ['src/lib/x.ts', './bytes', './bytes lacks its .ts extension'],
-  ])('of %s from %s are refused', (path, specifier, detail) => {
+  ])('of %s from %s are rejected', (path, specifier, detail) => {
     expect(found(checkImports, path, `// x\nimport { x } from '${specifier}'\n`)).toEqual([
       `${path}:2: imports: ${detail}`,
     ])
@@ -95,41 +97,44 @@ describe('imports', () => {
 
   test('that the table allows pass', () => {
     const good: [string, string][] = [
-      ['src/kv/x.ts', `import { decodeEntry } from '../api/command-codec.ts'`],
+      ['src/kv/x.ts', `import { decodeEntry } from '../api/codec/command-codec.ts'`],
       ['src/node/x.ts', `import { RaftNode } from '../raft/index.ts'`],
       ['src/storage/wal/x.ts', `import type { Entry } from '../../raft/index.ts'\nimport './frame.ts'`],
-      ['src/http/x.ts', `import x from '@fastify/swagger'\nimport type { NodeFacade } from '../node/facade.ts'`],
-      ['src/config/x.ts', `import { x } from 'typebox/schema'`],
+      [
+        'src/server/http/x.ts',
+        `import x from '@fastify/swagger'\nimport type { NodeFacade } from '../../node/facade.ts'`,
+      ],
+      ['src/server/config/x.ts', `import { x } from 'typebox/schema'`],
       ['src/cli/quorate.cts', `void import('./main.js')`],
-      ['src/start-node.ts', `import './storage/wal/index.ts'\nimport 'pino'`],
+      ['src/server/start-node.ts', `import '../storage/wal/index.ts'\nimport 'pino'`],
       ['src/version.ts', `const url = new URL('../package.json', import.meta.url)`],
       ['test/x.test.ts', `import '../src/kv/index.ts'\nimport 'anything'`],
     ]
     for (const [path, text] of good) expect(found(checkImports, path, text), path).toEqual([])
   })
 
-  test('in a folder that nobody decided about are refused', () => {
+  test('in an unlisted directory are rejected', () => {
     expect(found(checkImports, 'src/misc/x.ts', '')).toEqual([
-      'src/misc/x.ts:1: imports: the folder misc is not in the table',
+      'src/misc/x.ts:1: imports: the directory misc is not in the table',
     ])
   })
 })
 
-describe('rooms', () => {
-  test('import only from rooms before them', () => {
+describe('layers', () => {
+  test('import only from lower layers', () => {
     const path = 'src/storage/state-db/disk/x.ts'
     expect(
       found(checkLayers, path, `// x\nimport '../format/keys.ts'\nimport './rows.ts'\nimport '../../files.ts'`),
     ).toEqual([])
     expect(found(checkLayers, path, `// x\nimport type { Table } from '../table/table.ts'`)).toEqual([
-      `${path}:2: rooms: disk may not import from table`,
+      `${path}:2: layers: disk may not import from table`,
     ])
     expect(found(checkLayers, 'src/storage/state-db/cache/x.ts', `import '../snapshots/x.ts'`)).toHaveLength(1)
   })
 
-  test('that nobody decided about are refused', () => {
+  test('reject an unlisted directory', () => {
     expect(found(checkLayers, 'src/node/misc/x.ts', '')).toEqual([
-      'src/node/misc/x.ts:1: rooms: misc is not in the list of rooms of node',
+      'src/node/misc/x.ts:1: layers: misc is not in the layers of node',
     ])
   })
 })
@@ -155,7 +160,7 @@ describe('banned words', () => {
     expect(found(checkBannedWords, path, text)).toEqual([expect.stringContaining(`${path}:1: banned word: ${word} (`)])
   })
 
-  test('are free in prose, in longer words, as members and at the edges', () => {
+  test('are allowed in prose, in longer words, as members and outside the pure layers', () => {
     expect(found(checkBannedWords, 'src/raft/x.ts', "// any Date\nthrow new Error('any process')")).toEqual([])
     expect(found(checkBannedWords, 'src/raft/x.ts', 'a ? process : b')).toHaveLength(1)
     expect(
@@ -167,16 +172,16 @@ describe('banned words', () => {
   })
 })
 
-describe('loose ends', () => {
-  test('are found in comments and pages', () => {
+describe('unfinished work', () => {
+  test('is found in comments and pages', () => {
     const word = ['TO', 'DO'].join('')
     expect(found(checkUnfinishedMarkers, 'src/lib/x.ts', `// fine\n// ${word}: later`)).toEqual([
-      `src/lib/x.ts:2: loose end: ${word}`,
+      `src/lib/x.ts:2: unfinished: ${word}`,
     ])
     expect(found(checkUnfinishedMarkers, 'README.md', 'mastodon, toDo')).toEqual([])
   })
 
-  test('of tests: only and skip', () => {
+  test('includes focused and skipped tests', () => {
     expect(found(checkSkippedTests, 'test/x.test.ts', 'test.only(f)')).toHaveLength(1)
     expect(found(checkSkippedTests, 'test/x.test.ts', '// Why.\ntest.only(f)')).toHaveLength(1)
     expect(found(checkSkippedTests, 'test/x.test.ts', 'describe.skip(f)')).toHaveLength(1)
@@ -186,14 +191,14 @@ describe('loose ends', () => {
   })
 })
 
-describe('budgets', () => {
+describe('file shape', () => {
   test.each([
     ['a function', 'function long(a: number): void {'],
     ['an exported async function', 'export async function long<T>(a: T): Promise<T> {'],
     ['parameters on lines of their own', 'function long(\n  a: number,\n): void {'],
     ['a destructured parameter', 'function long({\n  a,\n}: Options): void {'],
     ['an arrow function', 'const long = (a: number): void => {'],
-  ])('of functions: %s', (_what, header) => {
+  ])('limits the length of %s', (_what, header) => {
     const start = header.split('\n').length
     expect(found(checkFunctionLength, 'src/lib/x.ts', `// x\n${header}\n${lines(59 - start)}\n}\n`)).toEqual([])
     expect(found(checkFunctionLength, 'src/lib/x.ts', `// x\n${header}\n${lines(60 - start)}\n}\n`)).toEqual([
@@ -201,14 +206,14 @@ describe('budgets', () => {
     ])
   })
 
-  test('of methods, and not of classes', () => {
+  test('limits the length of methods, but not of classes', () => {
     expect(found(checkFunctionLength, 'src/lib/x.ts', method(58))).toEqual([])
     expect(found(checkFunctionLength, 'src/lib/x.ts', method(59))).toEqual([
       'src/lib/x.ts:2: function length: #long takes 61 lines, at most 60',
     ])
   })
 
-  test('of comments: at least the first', () => {
+  test('requires a header comment', () => {
     expect(found(checkFirstComment, 'src/lib/x.ts', '// What it is for.\n')).toEqual([])
     expect(found(checkFirstComment, 'src/lib/x.ts', '#!/usr/bin/env node\n// What it is for.\n')).toEqual([])
     expect(found(checkFirstComment, 'src/lib/x.ts', "import 'x'\n")).toHaveLength(1)
@@ -240,20 +245,20 @@ describe('dead files', () => {
 })
 
 describe('links', () => {
-  test('to what does not exist are found', () => {
+  test('to missing files are reported', () => {
     expect(linkViolations('x\n[gone](./gone.ts)')).toEqual(['src/kv/README.md:2: broken link: ./gone.ts'])
     expect(linkViolations('[outside](../../../x.md)')).toHaveLength(1)
     expect(linkViolations('[ref]: missing.md')).toHaveLength(1)
   })
 
-  test('to files, anchors and the web pass, and so does code', () => {
+  test('to files, anchors and URLs are accepted, and code is ignored', () => {
     expect(linkViolations('[a](types.ts) [b](types.ts#x) [c](#here) [d](https://example.org/x.md)')).toEqual([])
     expect(linkViolations('`[x](gone.md)`\n```\n[y](gone.md)\n```')).toEqual([])
   })
 })
 
-describe('maps', () => {
-  test('of the manual have each page once', () => {
+describe('indexes', () => {
+  test('list each manual page once', () => {
     const table = '[c](docs/c.md)\n| page | |\n| [a](docs/a.md), [b](docs/b.md) | as [a](docs/a.md) |'
     const pages = ['a', 'b', 'c', 'decisions/d'].map((name) => ({ path: `docs/${name}.md`, text: '' }))
     expect(checkManual([{ path: 'README.md', text: table }, ...pages]).map(({ detail }) => detail)).toEqual([
@@ -262,17 +267,46 @@ describe('maps', () => {
     ])
   })
 
-  test('of the sources have each folder and each room', () => {
+  test('list each module and each subdirectory', () => {
     const pages = [
       { path: 'docs/architecture.md', text: 'other\n| [lib](x.md), `kv` | |' },
       { path: 'src/client/README.md', text: '| `values/`, `network/` and `batches/` | |\n`features/`' },
     ]
     const files = ['lib/a.ts', 'kv/b.ts', 'other/c.ts', 'd.ts'].map((path) => sourceFile(`src/${path}`, ''))
-    const found = checkFolders(files, pages).map(describeViolation)
+    const found = checkModuleIndexes(files, pages).map(describeViolation)
     expect(found.filter((text) => /architecture|client/.test(text))).toEqual([
-      'docs/architecture.md:1: map: no table has other',
-      'src/client/README.md:1: map: no table has features',
-      'src/client/README.md:1: map: no table has recipes',
+      'docs/architecture.md:1: index: no table has other',
+      'src/client/README.md:1: index: no table has features',
+      'src/client/README.md:1: index: no table has recipes',
+      'src/client/README.md:1: index: no table has adapters',
     ])
   })
+})
+
+test('finds an import cycle, but not a shared dependency', () => {
+  const files = [
+    sourceFile('src/a.ts', `import './b.ts'\nimport './c.ts'`),
+    sourceFile('src/b.ts', `import './c.ts'\nimport type { A } from './a.ts'`),
+    sourceFile('src/c.ts', ''),
+  ]
+  expect(checkCycles(files).map(describeViolation)).toEqual(['src/b.ts:2: cycle: src/a.ts -> src/b.ts'])
+})
+
+test('finds a type name that two files export', () => {
+  const files = [
+    sourceFile('src/a.ts', 'export class A {}\ntype B = 1'),
+    sourceFile('src/b.ts', 'export type B = 1\nexport type A = 1'),
+  ]
+  expect(checkTypeNames(files).map(describeViolation)).toEqual(['src/b.ts:2: type name: A is also in src/a.ts'])
+})
+
+test('finds a comment beyond 120 columns', () => {
+  expect(found(checkCommentWidth, 'src/a.ts', `// ${'x'.repeat(117)}\n// ${'x'.repeat(118)}`)).toEqual([
+    'src/a.ts:2: comment width: 121 columns',
+  ])
+})
+
+test('finds missing paths in code spans', () => {
+  const pages = [{ path: 'src/kv/README.md', text: '`types.ts` `kv/types.ts` `src/kv/` `a/b` `pes.ts` `src/gone`' }]
+  expect(checkPathsInCode(pages, ['src/kv/types.ts']).map(({ detail }) => detail)).toEqual(['pes.ts', 'src/gone'])
 })

@@ -1,4 +1,4 @@
-// Limits the length of functions, and requires a header comment in each file.
+// Limits the length of functions and comment lines, and requires a header comment in each file.
 import type { SourceFile, Violation } from './source.ts'
 
 export const FUNCTION_LINES_MAX = 60
@@ -6,17 +6,32 @@ export const FUNCTION_LINES_MAX = 60
 export function checkFirstComment(files: readonly SourceFile[]): Violation[] {
   return files.flatMap(({ path, text }) => {
     if (/^(?:#!.*\n)?(?:\/\/ ?\S|\/\*)/.test(text)) return []
-    return [{ path, line: 1, rule: 'first comment', detail: 'the file does not begin with what it is for' }]
+    return [{ path, line: 1, rule: 'first comment', detail: 'the file has no header comment' }]
   })
 }
 
+const COLUMNS_MAX = 120
+
+/** The formatter wraps code, but not comments. */
+export function checkCommentWidth(files: readonly SourceFile[]): Violation[] {
+  return files.flatMap(({ path, text }) =>
+    text
+      .split('\n')
+      .flatMap((line, index) =>
+        line.length > COLUMNS_MAX && /^\s*(?:\/\/|\/?\*)/.test(line)
+          ? [{ path, line: index + 1, rule: 'comment width', detail: `${line.length} columns` }]
+          : [],
+      ),
+  )
+}
+
 const KEYWORDS = /^(?:if|for|while|switch|catch|else|do|try|return|with)\b/
-/** A function, method or arrow function whose line, or last line of parameters, opens its body. */
+/** Matches the first line of a function, method or arrow function. */
 const HEADER = /^(\s*)(?:export )?(?:default )?(?:(?:const|let) ([\w$]+)\b.*=.*|(?:[\w$]+ )*\*?([#\w$]+)(?:<.*>)?)\(.*$/
 
 /**
- * Works on formatted code: a function ends at the first line that closes a brace at the indentation of its header. Tests are
- * left out, because a `describe` is one function.
+ * Works on formatted code: a function ends at the first line that closes a brace at the indentation of its header.
+ * Tests are left out, because a `describe` is one function.
  */
 export function checkFunctionLength(files: readonly SourceFile[]): Violation[] {
   return files.filter(({ path }) => path.startsWith('src/')).flatMap(longFunctions)
@@ -39,7 +54,7 @@ function longFunctions({ path, code }: SourceFile): Violation[] {
   })
 }
 
-/** Where the body opens: on the header itself, or on the first line at its indentation, which closes the parameters. */
+/** Returns the line that opens the body: the header itself, or the line that closes a multi-line parameter list. */
 function bodyStart(lines: readonly string[], header: number, indent: string): number | undefined {
   if (/(?:\)(?:: .*)?|=>) \{$/.test(lines[header]!)) return header
   const closing = lines.findIndex(

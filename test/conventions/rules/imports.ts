@@ -1,21 +1,21 @@
-// Who imports whom, and the table of who may. The table is the architecture; a new line in it is a decision, not a fix.
+// The allowed dependencies between modules. The table defines the architecture, so extend it only deliberately.
 import { posix } from 'node:path'
 import { lineAt } from './source.ts'
 import type { SourceFile, Violation } from './source.ts'
 
 interface Allowed {
-  /** Folders or single files below src. */
+  /** Directories or files, relative to src. */
   readonly inside: readonly string[]
-  /** Files below src whose types alone may be imported. */
+  /** Files from which only types may be imported. */
   readonly types?: readonly string[]
-  /** From Node or npm. `@scope/*` stands for all packages of a scope. */
+  /** Node.js modules and npm packages. `@scope/*` matches all packages of a scope. */
   readonly outside: readonly string[]
 }
 
-/** For the composition root, the only one that may read the release from package.json. */
+/** No restrictions. Only these modules may read package.json. */
 const EVERYTHING: Allowed = { inside: ['*'], outside: ['*'] }
 
-/** Data without behaviour, which the adapters share with the core. */
+/** Data types and codecs that storage and transport share with the Raft core. */
 const RAFT_DATA = ['raft/types.ts', 'raft/messages.ts', 'raft/conf-state-codec.ts']
 
 export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
@@ -73,23 +73,23 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
     types: ['raft/index.ts'],
     outside: ['msgpackr', 'node:net', 'node:tls', 'node:crypto'],
   },
-  archive: {
+  'backup/schedule': {
     inside: [
       'lib',
-      'backup',
+      'backup/format',
       'node/ports.ts',
       'raft/types.ts',
       'storage/make-directories.ts',
       'storage/node-file-system.ts',
       'package-root.ts',
     ],
-    types: ['node/facade.ts', 'api/json/status.ts', 'server/config/index.ts'],
+    types: ['node/facade.ts', 'api/json/status.ts'],
     outside: ['aws4fetch', 'undici', 'node:child_process', 'node:crypto', 'node:fs', 'node:path', 'node:url'],
   },
-  backup: { inside: ['lib'], outside: ['node:crypto', 'node:stream', 'node:util', 'node:zlib'] },
-  budget: { inside: ['lib', 'api'], types: ['node/facade.ts'], outside: [] },
-  http: {
-    inside: ['lib', 'api', 'backup', 'budget'],
+  'backup/format': { inside: ['lib'], outside: ['node:crypto', 'node:stream', 'node:util', 'node:zlib'] },
+  'server/budget': { inside: ['lib', 'api'], types: ['node/facade.ts'], outside: [] },
+  'server/http': {
+    inside: ['lib', 'api', 'backup/format', 'server/budget'],
     types: ['node/facade.ts'],
     outside: [
       'fastify',
@@ -103,8 +103,8 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
       'node:tls',
     ],
   },
-  etcd: {
-    inside: ['lib', 'api', 'budget', 'server/http/parsing/credentials.ts'],
+  'server/etcd': {
+    inside: ['lib', 'api', 'server/budget', 'server/http/parsing/credentials.ts'],
     types: [
       'node/facade.ts',
       'node/ports.ts',
@@ -113,9 +113,9 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
     ],
     outside: ['node:crypto', 'node:http2', 'node:net'],
   },
-  tls: { inside: [], outside: ['pino', 'node:crypto', 'node:fs/promises', 'node:net', 'node:tls'] },
+  'server/tls': { inside: [], outside: ['pino', 'node:crypto', 'node:fs/promises', 'node:net', 'node:tls'] },
   client: { inside: ['lib', 'api'], outside: ['undici', 'node:fs', 'node:os', 'node:tls'] },
-  /** An application on top: it knows the store only by the public client. */
+  /** An application that accesses the store only through the public client. */
   mapreduce: {
     inside: ['lib', 'client/index.ts'],
     outside: [
@@ -134,34 +134,36 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
       'node:worker_threads',
     ],
   },
-  observability: {
+  'server/observability': {
     inside: ['lib', 'node/ports.ts', 'package-root.ts'],
     types: ['node/metrics.ts', 'server/http/responses/request-meter.ts'],
     outside: ['pino', 'pino-pretty', 'prom-client', 'node:diagnostics_channel', 'node:fs', 'node:stream'],
   },
-  config: {
+  'server/config': {
     inside: ['lib', 'node/ports.ts'],
     outside: ['ajv', 'typebox', 'node:fs', 'node:net', 'node:os', 'node:path', 'node:crypto'],
   },
-  /** Runs in browsers, and knows the nodes only by their HTTP interface. */
+  /** Runs in the browser and uses only the HTTP API. */
   ui: {
     inside: [],
     types: ['api/json/status.ts'],
     outside: ['preact', 'htm', 'uplot', '@codemirror/*', '@lezer/highlight', 'style-mod'],
   },
-  /** Networks, disks and databases in memory, which behave as the real ones do, and `quorate/testing` made of them. No node loads them. */
+  /**
+   * In-memory networks, disks and databases, and `quorate/testing`, which is built from them. Production nodes never
+   * load them.
+   */
   testing: {
-    inside: ['lib', 'api', 'kv', 'node', 'storage', 'client', 'embed', 'version.ts'],
+    inside: ['lib', 'api', 'kv', 'node', 'storage', 'client', 'server/embed', 'version.ts'],
     types: ['raft/index.ts'],
     outside: ['node:process', 'node:timers'],
   },
-  /** Stores for other libraries, which know no more than the client. */
-  adapters: { inside: ['client/index.ts'], outside: ['node:timers/promises'] },
-  /** Nodes inside another program. */
-  embed: EVERYTHING,
-  restore: EVERYTHING,
+  /** Adapters for other libraries, which use only the public client. */
+  'client/adapters': { inside: ['client/index.ts'], outside: ['node:timers/promises'] },
+  /** The composition root, with embedding and restore. */
+  server: EVERYTHING,
   cli: EVERYTHING,
-  /** Files directly in src: the composition root and the public surface. */
+  /** Files directly in src, including the public entry point. */
   '': EVERYTHING,
 }
 
@@ -169,7 +171,7 @@ export interface Import {
   readonly specifier: string
   readonly line: number
   readonly isTypeOnly: boolean
-  /** The file that a relative specifier means, from the project's root. */
+  /** The path of a relative specifier's file, relative to the project root. */
   readonly target: string | undefined
 }
 
@@ -190,7 +192,7 @@ export function importsOf({ path, text, code }: SourceFile): Import[] {
   return imports
 }
 
-/** Compiled names, as the CommonJS shim uses them, stand for their sources. */
+/** Maps compiled file names, which the CommonJS shim uses, to their sources. */
 function resolve(path: string, specifier: string): string {
   return posix.normalize(posix.join(posix.dirname(path), specifier)).replace(/\.(c|m)?js$/, '.$1ts')
 }
@@ -200,35 +202,38 @@ export function checkImports(files: readonly SourceFile[]): Violation[] {
 }
 
 function checkFile(file: SourceFile): Violation[] {
-  const folder = folderOf(file.path)
-  const allowed = IMPORT_TABLE[folder]
+  const module = moduleOf(file.path)
+  const allowed = IMPORT_TABLE[module]
   if (allowed === undefined)
-    return [{ path: file.path, line: 1, rule: 'imports', detail: `the folder ${folder} is not in the table` }]
+    return [{ path: file.path, line: 1, rule: 'imports', detail: `the directory ${module} is not in the table` }]
   return importsOf(file).flatMap((found) => {
-    const detail = violationOf(file, folder, allowed, found)
+    const detail = violationOf(file, module, allowed, found)
     return detail === undefined ? [] : [{ path: file.path, line: found.line, rule: 'imports', detail }]
   })
 }
 
-function violationOf(file: SourceFile, folder: string, allowed: Allowed, found: Import): string | undefined {
+function violationOf(file: SourceFile, module: string, allowed: Allowed, found: Import): string | undefined {
   const { specifier, target, isTypeOnly } = found
-  const where = folder === '' ? 'src' : folder
+  const where = module === '' ? 'src' : module
   if (target === undefined)
     return matchesOutside(allowed.outside, specifier) ? undefined : `${where} may not import ${specifier}`
   if (target === 'package.json' && allowed === EVERYTHING) return undefined
   if (!target.startsWith('src/')) return `src may not import ${target}`
   if (file.path.endsWith('.ts') && !/\.c?ts$/.test(specifier)) return `${specifier} lacks its .ts extension`
-  if (folderOf(target) === folder) return undefined
+  if (moduleOf(target) === module) return undefined
   const inside = target.slice('src/'.length)
   if (matchesInside(allowed.inside, inside)) return undefined
   if (!allowed.types?.includes(inside)) return `${where} may not import ${inside}`
   return isTypeOnly ? undefined : `${where} may import only types from ${inside}`
 }
 
-/** The first folder below src; '' for files directly in it. */
-function folderOf(path: string): string {
-  const [, folder, ...rest] = path.split('/')
-  return rest.length === 0 ? '' : folder!
+/**
+ * The innermost directory of the table that contains the file; otherwise its first directory, or '' directly in src.
+ */
+export function moduleOf(path: string): string {
+  const directories = path.split('/').slice(1, -1)
+  const nested = directories.slice(0, 2).join('/')
+  return nested in IMPORT_TABLE ? nested : (directories[0] ?? '')
 }
 
 const matchesInside = (allowed: readonly string[], path: string): boolean =>

@@ -1,31 +1,32 @@
-// The tables that lead newcomers through the project name everything that there is: pages of the manual, folders of sources, their rooms.
+// Checks that the tables of contents list every manual page, module and subdirectory.
+import { moduleOf } from './imports.ts'
 import { LAYERS } from './layers.ts'
 import type { Page } from './links.ts'
 import type { SourceFile, Violation } from './source.ts'
 
-/** The package leaves it out, and CONTRIBUTING.md leads to it. */
+/** Not part of the package; CONTRIBUTING.md links to it. */
 const FOR_DEVELOPERS = 'docs/architecture.md'
 
 const tablesOf = (pages: readonly Page[], path: string): string =>
   (pages.find((page) => page.path === path)?.text.match(/^\|.*$/gm) ?? []).join('\n')
 
 const missing = (path: string, names: Iterable<string>): Violation[] =>
-  [...names].map((name) => ({ path, line: 1, rule: 'map', detail: `no table has ${name}` }))
+  [...names].map((name) => ({ path, line: 1, rule: 'index', detail: `no table has ${name}` }))
 
-/** The table of the README has each page of docs/ once. */
+/** Requires each page of docs/ to appear once in the README's table. */
 export function checkManual(pages: readonly Page[]): Violation[] {
   const path = 'README.md'
   const linked = [...tablesOf(pages, path).matchAll(/\]\((docs\/[^()#]+)\)/g)].map(([, page]) => page)
   return pages.flatMap((page) => {
     if (!/^docs\/[^/]+$/.test(page.path) || page.path === FOR_DEVELOPERS) return []
     const times = linked.filter((found) => found === page.path).length
-    return times === 1 ? [] : [{ path, line: 1, rule: 'map', detail: `${page.path} is ${times} times in the table` }]
+    return times === 1 ? [] : [{ path, line: 1, rule: 'index', detail: `${page.path} is ${times} times in the table` }]
   })
 }
 
-/** The table of the architecture has each folder of src, and the README of a folder with rooms has each room. */
-export function checkFolders(files: readonly SourceFile[], pages: readonly Page[]): Violation[] {
-  const folders = new Set(files.flatMap(({ path }) => /^src\/([^/]+)\//.exec(path)?.[1] ?? []))
+/** Requires each module in the architecture page, and each subdirectory of a layered module in that module's README. */
+export function checkModuleIndexes(files: readonly SourceFile[], pages: readonly Page[]): Violation[] {
+  const folders = new Set(files.flatMap(({ path }) => (path.startsWith('src/') && moduleOf(path)) || []))
   const layers = tablesOf(pages, FOR_DEVELOPERS)
   const unnamed = [...folders].filter((folder) => !new RegExp(String.raw`[\[\`]${folder}[\]\`]`).test(layers))
   return [

@@ -1,8 +1,8 @@
-// The order of rooms: within these folders a file imports only from its own room and from rooms above it in the list.
+// The layers within large modules, lowest first. A file may import from its own subdirectory and from lower layers.
 import { importsOf } from './imports.ts'
 import type { SourceFile, Violation } from './source.ts'
 
-/** Rooms side by side on one floor do not import each other. */
+/** The entries of one layer do not import each other. */
 type Layer = readonly string[]
 
 export const LAYERS: Readonly<Record<string, readonly Layer[]>> = {
@@ -14,20 +14,20 @@ export const LAYERS: Readonly<Record<string, readonly Layer[]>> = {
     ['reads'],
     ['history'],
     ['limits.ts'],
-    ['staging.ts', 'key-census.ts'],
+    ['staging.ts', 'startup-scan.ts'],
     ['state-db.ts'],
     ['state-storage.ts'],
     ['index.ts'],
   ],
-  http: [
+  'server/http': [
     ['limits.ts'],
     ['parsing', 'connections'],
-    ['answers'],
-    ['context.ts', 'guest.ts'],
+    ['responses'],
+    ['context.ts', 'protocol-handler.ts'],
     ['commands.ts', 'openapi'],
     ['history'],
-    ['keys', 'coordination', 'operators'],
-    ['server'],
+    ['keys', 'coordination', 'admin'],
+    ['ingress'],
     ['handlers.ts'],
     ['app.ts'],
   ],
@@ -41,11 +41,12 @@ export const LAYERS: Readonly<Record<string, readonly Layer[]>> = {
     ['open-core.ts'],
     ['client.ts'],
     ['index.ts'],
+    ['adapters'],
   ],
   node: [
-    ['configuration.ts', 'course.ts'],
+    ['configuration.ts', 'request-timing.ts'],
     ['state-ports.ts'],
-    ['limits.ts', 'ports.ts', 'facade.ts', 'refusals.ts', 'configuration-codec.ts'],
+    ['limits.ts', 'ports.ts', 'facade.ts', 'errors.ts', 'configuration-codec.ts'],
     ['driver'],
     ['node-options.ts'],
     ['writes', 'status.ts'],
@@ -54,7 +55,7 @@ export const LAYERS: Readonly<Record<string, readonly Layer[]>> = {
     ['watches', 'cluster', 'locks.ts'],
     ['node-view.ts'],
     ['services.ts'],
-    ['figures.ts'],
+    ['metrics.ts'],
     ['quorate-node.ts'],
   ],
 }
@@ -72,10 +73,10 @@ export function checkLayers(files: readonly SourceFile[]): Violation[] {
         const violation = (line: number, detail: string): Violation => ({
           path: file.path,
           line,
-          rule: 'rooms',
+          rule: 'layers',
           detail,
         })
-        if (layer === -1) return [violation(1, `${name} is not in the list of rooms of ${folder}`)]
+        if (layer === -1) return [violation(1, `${name} is not in the layers of ${folder}`)]
         return importsOf(file)
           .filter(({ target }) => target?.startsWith(root) === true && moduleOf(target) !== name)
           .filter(({ target }) => layerOf(moduleOf(target!)) >= layer)

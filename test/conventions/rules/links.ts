@@ -1,4 +1,4 @@
-// Links between pages and files: each relative one leads to something that exists.
+// Checks that relative links and paths in Markdown files refer to existing files.
 import { posix } from 'node:path'
 import { lineAt } from './source.ts'
 import type { Violation } from './source.ts'
@@ -8,7 +8,7 @@ export interface Page {
   readonly text: string
 }
 
-/** `exists` answers for a path from the project's root. */
+/** `exists` takes a path relative to the project root. */
 export function checkLinks(pages: readonly Page[], exists: (path: string) => boolean): Violation[] {
   return pages.flatMap(({ path, text }) => {
     const prose = withoutCode(text)
@@ -22,7 +22,27 @@ export function checkLinks(pages: readonly Page[], exists: (path: string) => boo
   })
 }
 
-/** Code blocks and spans, blanked: links in there are examples. */
+/** Blanks code blocks and spans, whose links are only examples. */
 function withoutCode(text: string): string {
   return text.replaceAll(/^```[\s\S]*?^```|`[^`\n]*`/gm, (code) => code.replaceAll(/[^\n]/g, ' '))
+}
+
+/**
+ * Checks code spans that name a source file or a path below src, test, scripts or docs. A partial path must match the
+ * end of a file's path.
+ */
+export function checkPathsInCode(pages: readonly Page[], files: readonly string[]): Violation[] {
+  const listing = files.map((file) => `/${file}/\n`).join('')
+  return pages.flatMap(({ path, text }) => {
+    const fences = text.match(/^```[\s\S]*?^```/gm)?.join('\n') ?? ''
+    const isForUsers = /^(?:docs\/(?!decisions|architecture)|README|CHANGELOG)/.test(path)
+    return [...text.matchAll(/`([\w.@/-]+)`/g)].flatMap((match) => {
+      const span = match[1]!.replace(/^(?:\.\.?\/)+|\/$/g, '')
+      const isRooted = /^(?:src|test|scripts|docs)\//.test(span)
+      // The manual names files of the reader's own project, too.
+      const isSource = !isForUsers && /^(?!dist\/)[\w/-]+(?:\.test)?\.(?:ts|mjs|sh|md)$/.test(span)
+      if (!(isRooted || isSource) || listing.includes(`/${span}/`) || fences.includes(match[0])) return []
+      return [{ path, line: lineAt(text, match.index), rule: 'missing path', detail: match[1]! }]
+    })
+  })
 }

@@ -1,10 +1,10 @@
-// The project's files as the rules see them, and a small lexer that blanks comments and the insides of strings, so that a rule
-// about code ignores prose. Positions and lines stay the same.
+// Reads the project's files for the rules. A small lexer blanks comments and string contents, preserving positions, so
+// that rules about code ignore prose.
 import { readdirSync, readFileSync } from 'node:fs'
 import { join, relative, sep } from 'node:path'
 
 export interface SourceFile {
-  /** From the project's root, with slashes. */
+  /** Relative to the project root, with forward slashes. */
   readonly path: string
   readonly text: string
   /** The text with comments, and what is between quotes, replaced by spaces. */
@@ -26,10 +26,10 @@ export const lineAt = (text: string, offset: number): number => text.slice(0, of
 export const sourceFile = (path: string, text: string): SourceFile => ({ path, text, code: blankComments(text) })
 
 const SKIPPED = new Set(['node_modules', 'dist', '.git', 'coverage'])
-/** At the top, what the nodes of `npm start` write. */
+/** The top-level data directory of `npm start`. */
 const DATA = 'data'
 
-/** All files below the root whose name ends so. */
+/** Returns all files below the root whose name matches the pattern. */
 export function findFiles(root: string, pattern: RegExp): string[] {
   const found: string[] = []
   const visit = (folder: string): void => {
@@ -57,7 +57,7 @@ const BEFORE_REGEX = /(?:^|[(,=:[!&|?{};+\-*%<>~^]|\b(?:return|typeof|case|in|of
 export function blankComments(text: string): string {
   let code = ''
   let at = 0
-  /** For each open template placeholder, how many braces are open within it. */
+  /** The number of open braces within each open template placeholder. */
   const placeholders: number[] = []
   const blank = (end: number): void => {
     code += text.slice(at, end).replaceAll(/[^\n]/g, ' ')

@@ -1,4 +1,5 @@
-// Words that code may not use: sources of nondeterminism below storage, concurrency in the state machines, and loose ends.
+// Bans sources of nondeterminism in the pure layers, asynchronous code in the state machines, and markers of unfinished
+// work.
 import { lineAt } from './source.ts'
 import type { SourceFile, Violation } from './source.ts'
 
@@ -9,7 +10,7 @@ interface Ban {
   readonly reason: string
 }
 
-/** A whole identifier that is neither a member of something else nor the name of a property. */
+/** Matches whole identifiers, except members and property names. */
 const names = (...words: string[]): RegExp =>
   new RegExp(`(?<![.\\w$#])(?:${words.join('|')})\\b(?!(?<=[{,;]\\s*\\w+)\\??:)`, 'g')
 
@@ -23,18 +24,22 @@ export const BANS: readonly Ban[] = [
     pattern: /(?<![.\w$#])(?:performance\b|Date\b(?!\([^)]))/g,
     reason: 'time comes from the clock port or the batch',
   },
-  { folders: PURE, pattern: /(?<![\w$])Math\.random\b/g, reason: 'chance comes from an injected Prng' },
-  { folders: PURE, pattern: names('crypto'), reason: 'chance comes from an injected Prng' },
+  { folders: PURE, pattern: /(?<![\w$])Math\.random\b/g, reason: 'randomness comes from an injected Prng' },
+  { folders: PURE, pattern: names('crypto'), reason: 'randomness comes from an injected Prng' },
   {
     folders: PURE,
     pattern: names('setTimeout', 'setInterval', 'setImmediate', 'clearTimeout', 'clearInterval', 'clearImmediate'),
     reason: 'timers come from the clock port',
   },
-  { folders: PURE, pattern: names('process', 'console', 'globalThis'), reason: 'the environment stays at the edges' },
+  {
+    folders: PURE,
+    pattern: names('process', 'console', 'globalThis'),
+    reason: 'pure layers do not access the environment',
+  },
   { folders: PURE, pattern: names('Intl'), reason: 'the locale differs between machines' },
   { folders: PURE, pattern: /\.(?:localeCompare|toLocale\w+)\b/g, reason: 'the locale differs between machines' },
   { folders: STATE_MACHINES, pattern: names('async', 'await', 'Promise'), reason: 'the core is synchronous' },
-  { folders: STATE_MACHINES, pattern: names('any', 'enum'), reason: 'say which type' },
+  { folders: STATE_MACHINES, pattern: names('any', 'enum'), reason: 'use a specific type' },
   {
     folders: ['test/'],
     except: /\/types\.test\.ts$/,
@@ -59,22 +64,22 @@ export function checkBannedWords(files: readonly SourceFile[]): Violation[] {
   )
 }
 
-/** Spelled so that this file keeps its own rule. */
-const LOOSE_END = /\b(?:T[O]DO|F[I]XME)\b/g
+/** Written so that this file does not match itself. */
+const UNFINISHED = /\b(?:T[O]DO|F[I]XME)\b/g
 
-/** In comments and pages too: decide, handle it, or assert with a reason. */
+/** Applies to comments and Markdown files, too. */
 export function checkUnfinishedMarkers(files: readonly Pick<SourceFile, 'path' | 'text'>[]): Violation[] {
   return files.flatMap(({ path, text }) =>
-    [...text.matchAll(LOOSE_END)].map((match) => ({
+    [...text.matchAll(UNFINISHED)].map((match) => ({
       path,
       line: lineAt(text, match.index),
-      rule: 'loose end',
+      rule: 'unfinished',
       detail: match[0],
     })),
   )
 }
 
-/** A test alone is left over from debugging; one left out needs a comment, on its line or the one before, that says why. */
+/** Rejects focused tests, and skipped tests without a comment on the same or the previous line. */
 export function checkSkippedTests(files: readonly SourceFile[]): Violation[] {
   return files.flatMap(({ path, text, code }) => {
     const lines = text.split('\n')
@@ -83,7 +88,7 @@ export function checkSkippedTests(files: readonly SourceFile[]): Violation[] {
         const line = lineAt(text, match.index)
         const hasReason = `${lines[line - 2] ?? ''}\n${lines[line - 1]}`.includes('//')
         if (match[1] !== 'only' && hasReason) return []
-        return [{ path, line, rule: 'left-out test', detail: `.${match[1]} without a reason` }]
+        return [{ path, line, rule: 'skipped test', detail: `.${match[1]} without a reason` }]
       },
     )
   })
