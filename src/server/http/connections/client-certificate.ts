@@ -1,11 +1,11 @@
-// Whether the client of a TLS connection has a valid certificate, and what to tell it otherwise. `socket.authorized` alone does not say so: Node.js
-// sets it for each resumed session of TLS 1.3 without a certificate, and a resumed session keeps the verdict of the first handshake, also when the
-// certificate has expired since.
+// Validates the client certificate of a TLS connection. `socket.authorized` is not sufficient: Node.js sets it for
+// every resumed TLS 1.3 session that has no certificate, and a resumed session keeps the result of the first handshake
+// even if the certificate has since expired.
 import { TLSSocket } from 'node:tls'
 
 const CERTIFICATE_REQUIRED = 'This node needs a client certificate from a CA that it trusts (--tls-client-ca)'
 
-/** Undefined if the certificate is valid now. */
+/** Returns an error message, or undefined if the certificate is currently valid. */
 export function certificateProblem(socket: TLSSocket): string | undefined {
   const certificate = socket.getPeerX509Certificate()
   if (certificate === undefined)
@@ -18,10 +18,13 @@ export function certificateProblem(socket: TLSSocket): string | undefined {
   return `${CERTIFICATE_REQUIRED}, and does not accept that of this client: ${reason}.`
 }
 
-/** The common name of each connection's certificate, and when that expires. Parsing it takes longer than a request. */
+/** Caches the common name and expiry of each connection's certificate, because parsing it costs more than a request. */
 const subjects = new WeakMap<TLSSocket, { readonly name: string | undefined; readonly expiresAtMs: number }>()
 
-/** The common name of a certificate that is valid now. Undefined without one, or if it has several common names. */
+/**
+ * Returns the common name of a currently valid certificate, or undefined if there is none or it has several common
+ * names.
+ */
 export function commonNameOf(connection: unknown): string | undefined {
   if (!(connection instanceof TLSSocket)) return undefined
   let subject = subjects.get(connection)

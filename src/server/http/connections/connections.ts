@@ -1,4 +1,5 @@
-// All client connections, on the fast lane and on Node's server: enforces their maximum number and closes them when the server shuts down.
+// Tracks all client connections, on the fast path and on Node's server. It enforces the connection limit and closes the
+// connections at shutdown.
 import type { Server, ServerResponse } from 'node:http'
 import { createServer, Server as TcpServer } from 'node:net'
 import type { AddressInfo, Socket } from 'node:net'
@@ -9,52 +10,55 @@ import { containServer } from './faults.ts'
 import type { AbortConnection } from './faults.ts'
 import { peekBytes, isHttp2Preface } from './protocol-detection.ts'
 
-/** The state of a connection, from the fast lane, from Node's server or from the guest. */
+/** The state of a connection, as reported by the fast path, Node's server or the protocol handler. */
 export interface ConnectionState {
-  /** Number of its last request, in the order of all requests of the server. */
+  /** The server-wide sequence number of the connection's last request. */
   lastUse: number
   /** No request is in progress. */
   readonly isIdle: boolean
-  /** A request has arrived completely, and none of its answer has been sent. */
+  /** A request has been fully received, and none of its response has been sent. */
   readonly isAwaited: boolean
-  /** The server shuts down. Without it the connection ends with its next answer. */
+  /** Called when the server shuts down. If absent, the connection closes after its next response. */
   drain?(): void
 }
 
 export interface ClientConnectionsOptions {
   readonly server: Server
   readonly log: FastifyBaseLogger
-  /** The maximum number of connections. Called repeatedly, because the limit of the operating system can change. */
+  /** Returns the connection limit. It is polled because the operating system's limit can change. */
   readonly allowed: () => number
-  /** Answers a new connection with OVERLOADED and closes it. */
+  /** Sends OVERLOADED to a new connection and closes it. */
   readonly reject: (socket: Socket) => void
-  /** Ends this number of streams, such as watches, if closing idle connections is not enough. */
+  /** Ends this many streams, such as watches. Called if closing idle connections is not enough. */
   readonly endStreams: (count: number) => void
-  /** Looks at each new connection before it is served. Undefined: there is only plain HTTP. */
+  /** Inspects each new connection for TLS. Undefined if the server accepts only plain HTTP. */
   readonly acceptor?: ConnectionAcceptor | undefined
-  /** Serves a connection that begins with HTTP/2. Undefined: Node's server refuses it. */
+  /** Serves an HTTP/2 connection. If undefined, Node's server rejects it. */
   readonly serveHttp2?: ((socket: Socket) => ConnectionState) | undefined
-  /** Answers a client that sends nothing. */
+  /** Rejects a connection that sent no request before the timeout. */
   readonly onRequestTimeout: (socket: Socket) => void
-  /** Receives every exception from an event of a connection. */
+  /** Receives every exception thrown by an event listener of a connection. */
   readonly abort: AbortConnection
 }
 
-/** Tells https from plain HTTP. See tls-acceptor.ts. */
+/** Distinguishes HTTPS from plain HTTP. See tls-acceptor.ts. */
 export interface ConnectionAcceptor {
-  /** Calls `admit` with the connection to serve: this one, or the encrypted one that it carries. */
+  /** Calls `admit` with the socket to serve: either this one, or the TLS socket that wraps it. */
   receive(socket: Socket, admit: (socket: Socket) => void): void
-  /** Otherwise each of its requests needs a check, which the fast lane does not make. */
+  /**
+   * True if the connection meets the TLS requirements. Otherwise every request needs a check, which the fast path does
+   * not perform.
+   */
   isUnrestricted(socket: Socket): boolean
 }
 
-/** Node's response in progress on a connection. */
+/** Returns the response that Node's server is currently sending on a connection. */
 export function responseOf(socket: Socket): ServerResponse | undefined {
   const { _httpMessage: response } = socket as Socket & { readonly _httpMessage?: ServerResponse | null }
   return response ?? undefined
 }
 
-/** An error destroys the socket, and `close` follows. */
+/** An error needs no handling, because it destroys the socket and `close` follows. */
 const ignore = (): void => {}
 
 class NodeHttpConnection implements ConnectionState {
@@ -76,7 +80,7 @@ class NodeHttpConnection implements ConnectionState {
   }
 }
 
-/** A connection that has not sent its first byte, or not finished its TLS handshake. */
+/** A connection that has not yet sent its first byte or completed its TLS handshake. */
 class PendingConnection implements ConnectionState {
   lastUse: number
   readonly isIdle = true
@@ -101,7 +105,7 @@ export class ClientConnections {
   #checking: NodeJS.Timeout | undefined
   #isClosing = false
   #onEmpty = (): void => {}
-  /** Servers for further addresses. */
+  /** Listeners on additional addresses. */
   readonly #listeners: TcpServer[] = []
 
   /** Takes over the server's new connections. */
@@ -147,7 +151,7 @@ export class ClientConnections {
     this.#serve = serve
   }
 
-  /** Hands the connection over to Node's server, for good. */
+  /** Hands the connection over to Node's server permanently. */
   serveByNode(socket: Socket): ConnectionState {
     const states = new NodeHttpConnection(socket, this.nextUse())
     if (this.#states.has(socket)) this.#states.set(socket, states)
@@ -156,7 +160,10 @@ export class ClientConnections {
     return states
   }
 
-  /** Hands over a connection of which `bytes` were read, for good: to the guest if it speaks HTTP/2, otherwise to Node's server. */
+  /**
+   * Hands over a connection from which `bytes` have been read: to the protocol handler if it uses HTTP/2, and otherwise
+   * to Node's server.
+   */
   handOver(socket: Socket, bytes: Buffer): void {
     const isHttp2 = this.#options.serveHttp2 === undefined ? false : isHttp2Preface(bytes)
     socket.pause()
@@ -167,7 +174,7 @@ export class ClientConnections {
     socket.resume()
   }
 
-  /** For a connection without the fast lane, which would see what it speaks. */
+  /** Detects the protocol of a connection that does not start on the fast path. */
   #serveUnknown(socket: Socket): ConnectionState {
     const { serveHttp2, onRequestTimeout } = this.#options
     if (serveHttp2 === undefined) return this.serveByNode(socket)
@@ -190,7 +197,7 @@ export class ClientConnections {
     if (this.#isClosing) states.drain?.()
   }
 
-  /** Call it for each request, to update `lastUse`. */
+  /** Returns the next value for `lastUse`. Call it for every request. */
   nextUse(): number {
     return ++this.#uses
   }
@@ -206,19 +213,22 @@ export class ClientConnections {
     this.#options.abort(socket, error)
   }
 
-  /** Called after the idle timeout. It is short while the server closes, so a connection that waits for the node's answer is spared then. */
+  /**
+   * Handles an idle timeout. The timeout is short during shutdown, so a connection that is waiting for the node is
+   * exempt then.
+   */
   expired(socket: Socket): void {
     if (!this.#isClosing || this.#states.get(socket)?.isAwaited !== true) abortResponse(responseOf(socket) ?? socket)
   }
 
-  // ------------------------------------------------------------------------------------------------------ maximum number
+  // -------------------------------------------------------------------------------------------------- connection limit
 
   #start(): void {
     this.server.on('error', (error) => this.#onAcceptError(error))
     this.#checking = setInterval(() => this.#checkLimit(), HTTP_LIMITS.connectionsCheckingIntervalMs).unref()
   }
 
-  /** A listening server reports only one kind of error: the process has no file descriptor left for a new connection. */
+  /** The only error that a listening server reports is running out of file descriptors. */
   #onAcceptError(error: Error): void {
     this.#warn(error)
     this.#checkLimit()
@@ -275,11 +285,15 @@ export class ClientConnections {
   #checkLimit(): void {
     this.#allowed = this.#readLimit()
     if (this.size > this.#allowed) this.#evictIdle(this.size - this.#allowed)
-    // This happens only if the limit was lowered. Connections whose streams end here become idle and are closed at the next check.
+    // This happens only if the limit was lowered. Connections whose streams end here become idle and are closed at the
+    // next check.
     if (this.size > this.#allowed) this.#options.endStreams(this.size - this.#allowed)
   }
 
-  /** Closes the connections that have been idle for longest. Closes some more than needed, so that not every new connection has to. */
+  /**
+   * Closes the connections that have been idle the longest. It closes a few extra, so that not every new connection
+   * triggers a scan.
+   */
   #evictIdle(count: number): void {
     this.#warn()
     const idle = [...this.#states].filter(([, states]) => states.isIdle)
@@ -291,7 +305,7 @@ export class ClientConnections {
   }
 
   #reject(socket: Socket): void {
-    // Each refusal keeps its connection open until the client has read it.
+    // A rejected connection stays open until the client has read the error, so their number is limited too.
     if (this.#pendingRejections >= HTTP_LIMITS.rejectionsMax) {
       socket.destroy()
       return
@@ -314,22 +328,23 @@ export class ClientConnections {
     )
   }
 
-  // ------------------------------------------------------------------------------------------------------------------ closing
+  // ----------------------------------------------------------------------------------------------------------- closing
 
   /**
-   * Stops accepting connections. Must finish before the first answer with `Connection: close`: its client reconnects, and would wait for an
-   * answer on a connection that is queued but never accepted.
+   * Stops accepting connections. This must finish before the first response with `Connection: close`; otherwise that
+   * client could reconnect and hang on a connection that is queued but never accepted.
    */
   async stopListening(): Promise<void> {
     // One full turn of the event loop accepts all queued connections.
     for (let turn = 0; turn < 2 && this.server.listening; turn++) await new Promise((resolve) => setImmediate(resolve))
     for (const listener of this.#listeners.splice(0)) listener.close()
-    // `close` of the HTTP server would also close idle connections, and lose requests that are already on their way.
+    // The HTTP server's own `close` would also close idle connections, and lose requests that are in flight.
     if (this.server.listening) TcpServer.prototype.close.call(this.server)
   }
 
   /**
-   * Makes each connection end with its next answer. Idle ones stay open for a moment, because a request may already be on its way.
+   * Makes every connection close after its next response. Idle connections stay open briefly, because a request may be
+   * in flight.
    */
   drain(): void {
     if (this.#isClosing) return
@@ -342,7 +357,7 @@ export class ClientConnections {
     }
   }
 
-  /** Resolves when all connections have ended. Breaks them off after a time limit. */
+  /** Resolves when all connections have closed. Any that remain after a timeout are aborted. */
   async close(): Promise<void> {
     await this.stopListening()
     this.drain()
@@ -357,7 +372,7 @@ export class ClientConnections {
   }
 }
 
-/** An answer in progress: Node's response, or one of the fast lane, which supports only HTTP/1.1. */
+/** A response in progress: Node's response object, or a fast-path connection, which is always HTTP/1.1. */
 export interface AbortableResponse {
   destroy(): unknown
   readonly req?: { readonly httpVersionMinor: number }
@@ -365,8 +380,8 @@ export interface AbortableResponse {
 }
 
 /**
- * Aborts an answer and its connection. Over HTTP/1.0 the end of the connection is the end of a stream, so only a reset tells a proxy, such
- * as nginx, that the answer is incomplete.
+ * Aborts a response and its connection. In HTTP/1.0 a normal close marks the end of the body, so only a TCP reset tells
+ * a proxy such as nginx that the response is incomplete.
  */
 export function abortResponse(response: AbortableResponse): void {
   if (response.req?.httpVersionMinor === 0) response.socket?.resetAndDestroy()

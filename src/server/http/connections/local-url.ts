@@ -1,4 +1,4 @@
-// The address by which a client has reached this node.
+// Returns the local URL to which a client connected.
 import type { Socket } from 'node:net'
 import { isEncrypted } from './tls-acceptor.ts'
 

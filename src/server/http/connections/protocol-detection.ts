@@ -1,13 +1,13 @@
-// Waits for the first bytes of a connection, which tell what it speaks. They can be read again afterwards.
+// Peeks at the first bytes of a connection to detect its protocol, without consuming them.
 import type { Socket } from 'node:net'
 import { HTTP_LIMITS } from '../limits.ts'
 
-/** A client that speaks HTTP/2 without asking first begins with it (RFC 9113, section 3.4). */
+/** The preface that a client sends to start HTTP/2 with prior knowledge (RFC 9113, section 3.4). */
 const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n')
-/** `PR` also begins the methods of other requests. */
+/** Fewer bytes are ambiguous, because some HTTP/1.1 methods also start with `PR`. */
 const DECISIVE_BYTES = 4
 
-/** Undefined while there are too few bytes to tell. */
+/** Returns undefined if there are too few bytes to decide. */
 export function isHttp2Preface(bytes: Buffer): boolean | undefined {
   const length = Math.min(bytes.length, PREFACE.length)
   if (bytes.compare(PREFACE, 0, length, 0, length) !== 0) return false
@@ -15,11 +15,11 @@ export function isHttp2Preface(bytes: Buffer): boolean | undefined {
 }
 
 interface PeekOptions {
-  /** Whether these bytes tell enough. */
+  /** Whether these bytes are sufficient to decide. */
   readonly isEnough: (bytes: Buffer) => boolean
-  /** The socket is paused, and its bytes can be read again. */
+  /** Called with the socket paused and the bytes pushed back. */
   readonly onBytes: (bytes: Buffer) => void
-  /** Nothing that tells enough has come for a while. */
+  /** Called if too few bytes arrive before the timeout. */
   readonly onRequestTimeout: (socket: Socket) => void
 }
 

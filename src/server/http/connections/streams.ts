@@ -1,5 +1,5 @@
-// Registers all streams: watches, observers of elections, listings as lines, and long polls. It limits them to one for each connection and
-// ends them when the server shuts down.
+// Tracks all long-lived responses: watches, election observers, streamed listings and long polls. It allows one per
+// connection, and ends them at shutdown.
 import type { FastifyRequest } from 'fastify'
 import { QuorateError } from '../../../api/errors.ts'
 import { HTTP_LIMITS } from '../limits.ts'
@@ -7,7 +7,7 @@ import { microtask } from '../../../lib/microtask.ts'
 
 type Socket = FastifyRequest['raw']['socket']
 
-/** A registered stream. Call `leave` when it ends, for whatever reason. */
+/** A registered stream. Call `leave` when it ends for any reason. */
 export interface StreamRegistration {
   leave(): void
 }
@@ -22,8 +22,8 @@ export class StreamRegistry {
   }
 
   /**
-   * Called for each request. If many requests are pipelined behind a stream, Node stops reading the connection and cannot notice that the
-   * client has closed it. Such a connection is closed here.
+   * Called for each request. If many requests are pipelined behind a stream, Node stops reading the connection and
+   * cannot notice that the client has closed it. Such a connection is closed here.
    */
   arrived(request: FastifyRequest): void {
     const { socket } = request.raw
@@ -31,8 +31,8 @@ export class StreamRegistry {
   }
 
   /**
-   * Registers a stream until `leave`. `onGone` is called when the client closes the connection. `onDrain` is called when the stream should
-   * end, because of a shutdown or too many connections.
+   * Registers a stream until `leave` is called. `onGone` is called when the client disconnects. `onDrain` is called
+   * when the stream must end because of a shutdown or the connection limit.
    */
   register(
     request: FastifyRequest,

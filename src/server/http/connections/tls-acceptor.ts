@@ -1,5 +1,6 @@
-// Serves https and plain HTTP on one port: the first byte of a connection tells them apart. Also says which requests need https or a client
-// certificate. TLS itself demands none, so that health checks work without one.
+// Serves HTTPS and plain HTTP on one port, distinguishing them by the first byte of a connection. It also decides which
+// requests require HTTPS or a client certificate. The TLS handshake itself requires no certificate, so that health
+// checks work without one.
 import type { Socket } from 'node:net'
 import { Server as TlsServer } from 'node:tls'
 import type { SecureContextOptions, TLSSocket } from 'node:tls'
@@ -12,27 +13,27 @@ import { containServer } from './faults.ts'
 import { peekBytes } from './protocol-detection.ts'
 
 export interface HttpsOptions {
-  /** `require`: plain HTTP gets an answer that says to use https. */
+  /** With `require`, plain HTTP requests get an error that tells the client to use HTTPS. */
   readonly mode: 'accept' | 'require'
-  /** Requests over https need a certificate from the `ca` of the credentials. */
+  /** If true, HTTPS requests require a client certificate issued by `credentials.ca`. */
   readonly needsClientCertificate: boolean
   readonly credentials: SecureContextOptions
 }
 
-/** The first byte of a TLS connection: a handshake record. No method of HTTP begins with it. */
+/** The first byte of a TLS handshake record. No HTTP method starts with it. */
 const HANDSHAKE = 0x16
 
-/** Answered in any case: orchestrators and load balancers ask them, often without TLS. */
+/** Always served, because orchestrators and load balancers often probe them without TLS. */
 const PROBES = new Set(['/livez', '/readyz', '/health'])
 const PROBE = /^\S+ \/(?:livez|readyz|health)\b/
 const PROBE_BYTES = 16
 const OPEN_TO_ALL = new Set([...PROBES, '/version'])
 
-/** How often the log names the clients that use plain HTTP, and how many of them. */
+/** Each plain HTTP client is logged once per interval, up to a maximum number of clients. */
 const PLAIN_LOG_MS = 3_600_000
 const PLAIN_CLIENTS_MAX = 100
 
-/** Whether the connection is encrypted by this node. */
+/** True if this node terminates TLS for the connection. */
 export const isEncrypted = (socket: object): boolean => (socket as Partial<TLSSocket>).encrypted === true
 
 export class TlsAcceptor {
@@ -40,12 +41,12 @@ export class TlsAcceptor {
   readonly #options: HttpsOptions
   readonly #log: FastifyBaseLogger
   readonly #onRequestTimeout: (socket: Socket) => void
-  /** By the raw sockets whose handshake is in progress. */
+  /** The callbacks of handshakes in progress, keyed by the underlying TCP socket. */
   readonly #admissions = new WeakMap<Socket, (socket: Socket) => void>()
-  /** Connections whose client has shown a valid certificate. They go on until they end. */
+  /** Connections that have presented a valid certificate. They remain trusted until they close. */
   readonly #certified = new WeakSet<Socket>()
   #reportedAtMs = -Infinity
-  /** The addresses that the log has named since `#namesFromMs`. */
+  /** The addresses that have been logged since `#namedFromMs`. */
   readonly #plainClients = new Set<string>()
   #namedFromMs = 0
 
@@ -62,7 +63,7 @@ export class TlsAcceptor {
       requestCert: options.needsClientCertificate,
       rejectUnauthorized: false,
       handshakeTimeout: HTTP_LIMITS.headersTimeoutMs,
-      // The first that the client offers, too: browsers offer all of them, and clients of a guest only the last.
+      // In order of preference. Browsers offer all of these and get HTTP/1.1; gRPC clients offer only h2.
       ALPNProtocols: ['http/1.1', 'http/1.0', 'h2'],
     })
     containServer(this.#tls, abort)
@@ -73,19 +74,23 @@ export class TlsAcceptor {
     })
   }
 
-  /** For new connections. Existing ones keep the certificate that they began with. */
+  /** Applies to new connections. Existing connections keep their certificate. */
   useCredentials(credentials: SecureContextOptions): void {
     this.#tls.setSecureContext(credentials)
   }
 
-  /** Waits for the first byte, and for the TLS handshake if it begins one. Then calls `admit` with the connection to serve. */
+  /**
+   * Waits for the first byte and, if it starts a TLS handshake, for the handshake. Then calls `admit` with the socket
+   * to serve.
+   */
   receive(socket: Socket, admit: (socket: Socket) => void): void {
     const onBytes = (bytes: Buffer): void => {
       if (bytes[0] === HANDSHAKE) {
         this.#admissions.set(socket, admit)
-        // A client that closes during the handshake is gone. Afterwards it may close its side and wait for answers.
+        // A half-close during the handshake means that the client is gone. Afterwards, a client may half-close and
+        // still await responses.
         socket.allowHalfOpen = false
-        // It reads the socket itself. Resumed here, the socket would lose the bytes.
+        // The TLS server reads the socket itself. Resuming it here would lose the bytes.
         this.#tls.emit('connection', socket)
         return
       }
@@ -100,7 +105,7 @@ export class TlsAcceptor {
     const { _parent: raw } = socket as TLSSocket & { readonly _parent?: Socket }
     const admit = raw === undefined ? undefined : this.#admissions.get(raw)
     if (raw === undefined || admit === undefined) throw new Error('a TLS connection that was not received here')
-    // Node resets only sockets of TCP. See breakOff.
+    // Node can reset only TCP sockets. See `abortResponse`.
     socket.resetAndDestroy = () => {
       raw.resetAndDestroy()
       return socket
@@ -109,7 +114,10 @@ export class TlsAcceptor {
     admit(socket)
   }
 
-  /** Tells who must change before https is required: each address once an hour. Health checks need not. */
+  /**
+   * Logs the clients that must be migrated before HTTPS can be required, each address once per hour. Health checks are
+   * exempt.
+   */
   #logPlainClient(address = '', bytes: Buffer): void {
     if (this.#plainClients.has(address) && performance.now() - this.#namedFromMs < PLAIN_LOG_MS) return
     if (PROBE.test(bytes.toString('latin1', 0, PROBE_BYTES))) return
@@ -122,7 +130,10 @@ export class TlsAcceptor {
     this.#log.info({ address }, 'a client uses plain HTTP, which --tls require would refuse')
   }
 
-  /** A client that does not trust the certificate says so in the handshake, and perhaps nobody reads its own log. */
+  /**
+   * Logs a failed handshake. A client that does not trust the certificate reports that here, and its own log may go
+   * unread.
+   */
   #report(error: Error): void {
     const now = performance.now()
     if (now - this.#reportedAtMs < HTTP_LIMITS.warningIntervalMs) return
@@ -130,7 +141,10 @@ export class TlsAcceptor {
     this.#log.info({ error: error.message }, 'the TLS handshake with a client failed')
   }
 
-  /** The fast lane runs no checks, so it serves only connections that may ask for everything. */
+  /**
+   * True if the connection meets all TLS requirements. The fast path performs no checks, so it serves only such
+   * connections.
+   */
   isUnrestricted(socket: Socket): boolean {
     const { mode, needsClientCertificate } = this.#options
     if (!isEncrypted(socket)) return mode === 'accept'
@@ -140,28 +154,28 @@ export class TlsAcceptor {
     return true
   }
 
-  /** Throws if the request needs https or a client certificate. */
+  /** Throws if the request requires HTTPS or a client certificate that the connection lacks. */
   check({ raw }: FastifyRequest, reply: FastifyReply): void {
     if (this.isUnrestricted(raw.socket)) return
     const route = raw.url ?? ''
     const isSecure = isEncrypted(raw.socket)
     if ((isSecure ? OPEN_TO_ALL : PROBES).has(route)) return
-    // The next connection may come with a certificate.
+    // Close the connection, so that the client can reconnect with a certificate.
     reply.raw.setHeader('Connection', 'close')
     const rejection = this.rejectionOf(raw.socket)
     if (rejection !== undefined) throw rejection
   }
 
-  /** Why this connection may not ask for everything. */
+  /** Returns the error for a connection that does not meet the TLS requirements. */
   rejectionOf(socket: Socket): QuorateError | undefined {
     if (this.isUnrestricted(socket)) return undefined
-    // 0.1.0's client repeats a request elsewhere after NOT_READY: so it works on while not all nodes have changed.
+    // NOT_READY makes a 0.1.0 client retry on another node, so it keeps working until all nodes require HTTPS.
     if (!isEncrypted(socket)) {
       const advice = 'This node serves https only: use https:// instead of http:// in its address.'
       return new QuorateError('NOT_READY', advice, { details: { needs: 'https' } })
     }
     const rejection = certificateProblem(socket as TLSSocket)
-    // Unlike plain HTTP, which other nodes may still serve: whoever has no certificate gets none by trying again.
+    // This error is not retryable, because trying another node would not give the client a certificate.
     return rejection === undefined
       ? undefined
       : new QuorateError('FORBIDDEN', rejection, { details: { needs: 'client-certificate' } })

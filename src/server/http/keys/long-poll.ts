@@ -1,5 +1,5 @@
-// The long poll: a GET that waits until its key changes. It reads the key first, then watches it until there is a change, the time is over
-// or the client closes the connection.
+// Long polling: a GET that waits for its key to change. It reads the key, then watches it until it changes, the wait
+// expires or the client disconnects.
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { QuorateError } from '../../../api/errors.ts'
 import { rangeOfKey } from '../../../api/ranges.ts'
@@ -11,7 +11,7 @@ import { allowIdle } from '../connections/streams.ts'
 
 export interface LongPollOptions {
   readonly waitMs: number
-  /** Changes after this revision count. Undefined: changes after the first read. */
+  /** Only changes after this revision count. Defaults to the revision of the initial read. */
   readonly after: number | undefined
   readonly options: NodeReadOptions
 }
@@ -38,7 +38,7 @@ class LongPoll {
   readonly #request: FastifyRequest
   readonly #reply: FastifyReply
   readonly #wait: LongPollOptions
-  /** The key has not changed after `after` and up to this revision. */
+  /** The key is known to be unchanged between `after` and this revision. */
   #through = 0
   #handle: WatchHandle | undefined
   #isOver = false
@@ -51,7 +51,10 @@ class LongPoll {
     this.#wait = wait
   }
 
-  /** An existing entry has not changed up to the revision of its read. An absent one may have been deleted after `after`. */
+  /**
+   * An existing entry is known to be unchanged up to the revision of the read, but a missing key may have been deleted
+   * after `after`.
+   */
   start(key: KeyString, after: number, { entry, revision, stalenessMs }: NodeReadResult): void {
     const { responder, streams, after: afterDelay } = this.#context
     const { waitMs, options } = this.#wait
@@ -95,7 +98,7 @@ class LongPoll {
         const detail = `The history after revision ${after} has been compacted, so it is unknown whether the key has changed; read it again.`
         this.#fail(new QuorateError('COMPACTED', detail, { details: { compactRevision } }))
       },
-      // Only one event is ever awaited.
+      // This should not happen, because a long poll needs only one event.
       onLagging: () => this.#respondUnchanged(),
       onFailure: (error) => this.#fail(error),
     })
