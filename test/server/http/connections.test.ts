@@ -90,7 +90,7 @@ describe('the connection limit', () => {
     }
     await app.server.inject({ method: 'PUT', url: '/v1/kv/a', payload: 'x' })
     for (const connection of watching.slice(2)) expect(await connection.streamed('event: put')).toContain('"key":"a"')
-    expect(logged.filter((line) => String(line['msg']).includes('maximum number of connections'))).toHaveLength(1)
+    expect(logged.filter((line) => String(line['msg']).includes('client connection limit'))).toHaveLength(1)
     connectionsMax = 8
     await expect
       .poll(

@@ -178,7 +178,7 @@ describe('POST /v1/revert', () => {
     expect(await revert({ key: 'a', prefix: 'b', to: 'r4' })).toMatchObject({ code: 'BAD_REQUEST' })
     expect(await revert({ key: 'a' })).toMatchObject({ code: 'BAD_REQUEST' })
     expect(await revert({ key: 'a', to: 'r4', dry: true })).toMatchObject({
-      detail: expect.stringMatching(/unknown member "dry"/),
+      detail: expect.stringMatching(/unknown field "dry"/),
     })
     expect(await revert({ key: 'config/color', to: 'r4' })).toMatchObject({ keys: [{ key: 'config/color' }] })
   })

@@ -5,7 +5,7 @@ import { expectInjectedProblem, listenApp, openApp } from './harness.ts'
 import type { TestApp } from './harness.ts'
 
 /** Creates a key that was written twice and has revision 3. */
-async function benchWithKey(): Promise<TestApp> {
+async function appWithKey(): Promise<TestApp> {
   const fixture = openApp()
   for (const payload of ['1', '2']) await fixture.app.server.inject({ method: 'PUT', url: '/v1/kv/a', payload })
   fixture.node.writes.length = 0
@@ -21,7 +21,7 @@ const put = (...headers: string[]): string =>
 describe('a write with a list in If-Match', () => {
   it('is applied if one tag is current, and is conditional on that tag only', async () => {
     for (const [method, url] of [['PUT'], ['DELETE'], ['POST', '/v1/kv/a?add=1']] as const) {
-      const { app, node } = await benchWithKey()
+      const { app, node } = await appWithKey()
       const response = await app.server.inject(write(method, '"2", "3", "x"', {}, url))
       expect(response.statusCode).toBe(200)
       expect(node.writes.map(({ command }) => command)).toMatchObject([
@@ -31,7 +31,7 @@ describe('a write with a list in If-Match', () => {
   })
 
   it('is rejected with the current revision if no tag is current', async () => {
-    const { app, node } = await benchWithKey()
+    const { app, node } = await appWithKey()
     const rejected = expectInjectedProblem(await app.server.inject(write('PUT', '"1", "2"')), 400, 'BAD_REQUEST')
     expect(rejected).toMatchObject({ currentRevision: 3, outcome: 'not-applied' })
     const absent = await app.server.inject(write('PUT', '"1", "2"', {}, '/v1/kv/b'))
@@ -40,14 +40,14 @@ describe('a write with a list in If-Match', () => {
   })
 
   it('is rejected if the key changes between the read and the write', async () => {
-    const { app, node } = await benchWithKey()
+    const { app, node } = await appWithKey()
     node.script = () => ({ kind: 'precondition-failed', revision: 9, currentRevision: 9 })
     const response = await app.server.inject(write('PUT', '"2", "3"'))
     expect(expectInjectedProblem(response, 400, 'BAD_REQUEST')).toMatchObject({ currentRevision: 9 })
   })
 
   it('returns the original result when retried with an Idempotency-Key, although the revision has changed', async () => {
-    const { app, node } = await benchWithKey()
+    const { app, node } = await appWithKey()
     const once = { 'idempotency-key': 'k' }
     node.script = () => ({
       kind: 'replayed',
@@ -71,7 +71,7 @@ describe('a write with a list in If-Match', () => {
   })
 
   it('is not-applied if the key could not be read', async () => {
-    const { app, node } = await benchWithKey()
+    const { app, node } = await appWithKey()
     node.failure = new QuorateError('TIMEOUT', 'Not done in time.')
     const response = await app.server.inject(write('PUT', '"2", "3"'))
     expect(expectInjectedProblem(response, 504, 'TIMEOUT')).toMatchObject({ outcome: 'not-applied' })

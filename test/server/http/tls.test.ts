@@ -18,7 +18,7 @@ const clients = new CertificateAuthority('Clients')
 const credentials = authority.issue({ name: 'n1', hosts: HOSTS })
 const trust = { ca: authority.cert }
 
-const benchWith = (tls: Partial<HttpsOptions>) =>
+const appWith = (tls: Partial<HttpsOptions>) =>
   listenApp({ tls: { mode: 'accept', needsClientCertificate: false, credentials, ...tls } })
 
 async function ask(connection: RawConnection, path: string, headers = '') {
@@ -28,7 +28,7 @@ async function ask(connection: RawConnection, path: string, headers = '') {
 
 describe('a port that accepts both', () => {
   it('serves the same store over HTTPS and plain HTTP', async () => {
-    const { port, connect } = await benchWith({})
+    const { port, connect } = await appWith({})
     const { connection, socket } = await openTls(port, trust)
     expect([socket.authorized, socket.getProtocol(), socket.alpnProtocol]).toEqual([true, 'TLSv1.3', false])
     connection.send('PUT /v1/kv/a HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 1\r\n\r\nx')
@@ -38,7 +38,7 @@ describe('a port that accepts both', () => {
   })
 
   it('drops a failed handshake and continues to serve', async () => {
-    const fixture = await benchWith({})
+    const fixture = await appWith({})
     const { port, logged, connect } = fixture
     const broken = await connect()
     broken.send('\x16\x03\x01\x00\x05hello')
@@ -54,7 +54,7 @@ describe('a port that accepts both', () => {
   })
 
   it('accepts its own https origin over HTTPS, but no http origin', async () => {
-    const { port, connect } = await benchWith({})
+    const { port, connect } = await appWith({})
     const { connection } = await openTls(port, trust)
     expect((await ask(connection, '/version', 'Origin: https://127.0.0.1\r\n')).status).toBe(200)
     expectProblem(await ask(connection, '/version', 'Origin: http://127.0.0.1\r\n'), 403, 'FORBIDDEN')
@@ -64,7 +64,7 @@ describe('a port that accepts both', () => {
   it.skipIf(!hasCurl())(
     'resets the connection when an HTTP/1.0 listing fails, because a normal close would look complete',
     async () => {
-      const { port, node, app } = await benchWith({})
+      const { port, node, app } = await appWith({})
       for (const key of ['a', 'b', 'c', 'd'])
         await app.server.inject({ method: 'PUT', url: `/v1/kv/${key}`, payload: 'x' })
       const folder = mkdtempSync(join(tmpdir(), 'quorate-tls-'))
@@ -82,7 +82,7 @@ describe('a port that accepts both', () => {
 
 describe('a port that requires HTTPS', () => {
   it('tells plain HTTP clients to use HTTPS, but serves health checks', async () => {
-    const { connect, node } = await benchWith({ mode: 'require' })
+    const { connect, node } = await appWith({ mode: 'require' })
     for (const path of ['/v1/kv/a', '/version', '/v1/watch', '/'])
       expect(expectProblem(await ask(await connect(), path), 503, 'NOT_READY')).toMatchObject({
         detail: expect.stringContaining('https://') as string,
@@ -113,14 +113,14 @@ describe('with a client CA', () => {
   const tls = { needsClientCertificate: true, credentials: { ...credentials, ca: clients.cert } }
 
   it('HTTPS requests require a certificate from that CA, except for health checks and /version', async () => {
-    const { port, connect, node } = await benchWith(tls)
-    const strangers = [
-      [{}, 'has sent none'],
-      [authority.issue({ name: 'stranger' }), 'does not accept'],
-      [clients.issue({ name: 'late', to: new Date() }), 'has expired'],
+    const { port, connect, node } = await appWith(tls)
+    const invalidClients = [
+      [{}, 'the client sent none'],
+      [authority.issue({ name: 'stranger' }), 'certificate was rejected'],
+      [clients.issue({ name: 'late', to: new Date() }), 'certificate expired on'],
     ] as const
-    for (const [stranger, reason] of strangers) {
-      const { connection } = await openTls(port, { ...trust, ...stranger })
+    for (const [credentials, reason] of invalidClients) {
+      const { connection } = await openTls(port, { ...trust, ...credentials })
       for (const path of ['/livez', '/readyz', '/version']) expect((await ask(connection, path)).status).toBe(200)
       const rejection = expectProblem(await ask(connection, '/v1/kv/a'), 403, 'FORBIDDEN')
       expect(rejection).toMatchObject({ retryable: false, needs: 'client-certificate' })
@@ -137,7 +137,7 @@ describe('with a client CA', () => {
 
   describe.each(['TLSv1.2', 'TLSv1.3'] as const)('over %s', (maxVersion) => {
     it('a resumed session also requires the certificate', async () => {
-      const { port, node } = await benchWith(tls)
+      const { port, node } = await appWith(tls)
       const nobody = { ...trust, maxVersion }
       const { status, session } = await openedWith(port, nobody)
       expect(status).toBe(403)
@@ -148,7 +148,7 @@ describe('with a client CA', () => {
     })
 
     it('a resumed session is rejected if its certificate has since expired', async () => {
-      const { port } = await benchWith(tls)
+      const { port } = await appWith(tls)
       const to = new Date(Date.now() + 3_000)
       const client = { ...trust, ...clients.issue({ name: 'app', to }), maxVersion }
       const { status, session } = await openedWith(port, client)
@@ -157,11 +157,13 @@ describe('with a client CA', () => {
       onTestFinished(() => void vi.useRealTimers())
       const again = await openTls(port, { ...client, session })
       expect(again.socket.isSessionReused()).toBe(true)
-      expect(expectProblem(await ask(again.connection, '/v1/kv/a'), 403, 'FORBIDDEN').detail).toContain('has expired')
+      expect(expectProblem(await ask(again.connection, '/v1/kv/a'), 403, 'FORBIDDEN').detail).toContain(
+        'certificate expired on',
+      )
     })
 
     it('new certificates and a new client CA apply to new connections, including resumed sessions', async () => {
-      const { port, app } = await benchWith(tls)
+      const { port, app } = await appWith(tls)
       const client = { ...trust, ...clients.issue({ name: 'app' }), maxVersion }
       const before = await openedWith(port, client)
       expect(before.status).toBe(404)

@@ -3,19 +3,19 @@
 // even if the certificate has since expired.
 import { TLSSocket } from 'node:tls'
 
-const CERTIFICATE_REQUIRED = 'This node needs a client certificate from a CA that it trusts (--tls-client-ca)'
+const CERTIFICATE_REQUIRED = 'This node requires a client certificate from a trusted CA (--tls-client-ca)'
 
 /** Returns an error message, or undefined if the certificate is currently valid. */
 export function certificateProblem(socket: TLSSocket): string | undefined {
   const certificate = socket.getPeerX509Certificate()
   if (certificate === undefined)
-    return `${CERTIFICATE_REQUIRED}, and this client has sent none. Commands take it as --cert and --key.`
+    return `${CERTIFICATE_REQUIRED}, but the client sent none. With the CLI, use --cert and --key.`
   if (Date.parse(certificate.validTo) <= Date.now())
-    return `${CERTIFICATE_REQUIRED}, and that of this client has expired: it was valid until ${certificate.validTo}.`
+    return `${CERTIFICATE_REQUIRED}, but the client's certificate expired on ${certificate.validTo}.`
   if (socket.authorized) return undefined
   const error: unknown = socket.authorizationError
   const reason = error instanceof Error ? ((error as NodeJS.ErrnoException).code ?? error.message) : String(error)
-  return `${CERTIFICATE_REQUIRED}, and does not accept that of this client: ${reason}.`
+  return `${CERTIFICATE_REQUIRED}, but the client's certificate was rejected: ${reason}.`
 }
 
 /** Caches the common name and expiry of each connection's certificate, because parsing it costs more than a request. */

@@ -323,8 +323,8 @@ export class ClientConnections {
     this.#warnedAtMs = now
     this.#options.log.warn(
       { connections: this.size, allowed: this.#allowed, ...(error === undefined ? {} : { error: String(error) }) },
-      'clients have the maximum number of connections: idle ones are closed, and new ones are refused if none is idle. ' +
-        `A higher limit of open files allows up to ${HTTP_LIMITS.connectionsMax}`,
+      'reached the client connection limit: closing idle connections, and rejecting new ones if none is idle. ' +
+        `Raise the open file limit to allow up to ${HTTP_LIMITS.connectionsMax} connections`,
     )
   }
 

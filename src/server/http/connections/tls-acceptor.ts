@@ -104,7 +104,7 @@ export class TlsAcceptor {
   #secured(socket: TLSSocket): void {
     const { _parent: raw } = socket as TLSSocket & { readonly _parent?: Socket }
     const admit = raw === undefined ? undefined : this.#admissions.get(raw)
-    if (raw === undefined || admit === undefined) throw new Error('a TLS connection that was not received here')
+    if (raw === undefined || admit === undefined) throw new Error('a TLS handshake completed on an unknown socket')
     // Node can reset only TCP sockets. See `abortResponse`.
     socket.resetAndDestroy = () => {
       raw.resetAndDestroy()
@@ -127,7 +127,7 @@ export class TlsAcceptor {
     }
     if (this.#plainClients.size >= PLAIN_CLIENTS_MAX) return
     this.#plainClients.add(address)
-    this.#log.info({ address }, 'a client uses plain HTTP, which --tls require would refuse')
+    this.#log.info({ address }, 'a client uses plain HTTP, which --tls require would reject')
   }
 
   /**
@@ -171,7 +171,7 @@ export class TlsAcceptor {
     if (this.isUnrestricted(socket)) return undefined
     // NOT_READY makes a 0.1.0 client retry on another node, so it keeps working until all nodes require HTTPS.
     if (!isEncrypted(socket)) {
-      const advice = 'This node serves https only: use https:// instead of http:// in its address.'
+      const advice = 'This node serves only HTTPS: use https:// instead of http:// in its URL.'
       return new QuorateError('NOT_READY', advice, { details: { needs: 'https' } })
     }
     const rejection = certificateProblem(socket as TLSSocket)
