@@ -28,7 +28,7 @@ const TITLES: Readonly<Record<ViewName, string>> = {
   live: 'Live',
   cluster: 'Cluster',
   locks: 'Locks',
-  figures: 'Figures',
+  figures: 'Metrics',
 }
 const CONTENT = { keys: Keys, live: Live, cluster: Cluster, locks: Locks, figures: Metrics }
 
@@ -59,7 +59,7 @@ function App() {
       </nav>
       ${!isLogin && html`<${JumpButton} onClick=${() => setJump(true)} /><${ClusterBadge} />`}
       <${Account} />
-      <${IconButton} icon="theme" label="Light or dark" onClick=${toggleTheme} />
+      <${IconButton} icon="theme" label="Switch theme" onClick=${toggleTheme} />
     </header>
     ${!isLogin && html`<${Banner} />`}
     <${Main}>${isLogin ? html`<${Login} />` : html`<${CONTENT[view]} />`}<//>

@@ -1,7 +1,7 @@
 // How the web UI describes the cluster, and which operator actions it offers.
 import { describe, expect, it } from 'vitest'
 import { finishUpgradeAction, actionsFor, cancelChangeAction } from '../../src/ui/model/cluster-actions.ts'
-import { changeText, duration, holderOf, size, stateOf, summarize } from '../../src/ui/model/format.ts'
+import { changeText, duration, holderOf, roleOf, size, stateOf, summarize } from '../../src/ui/model/format.ts'
 
 const member = (name, more = {}) => ({
   name,
@@ -24,25 +24,25 @@ const cluster = (tolerance, members = ['n1', 'n2', 'n3'].map((name) => member(na
 
 describe('the cluster summary', () => {
   it.each([
-    [3, 0, 'good', 'All 3 members are up', 'If one of them fails, the others go on.'],
-    [5, 0, 'good', 'All 5 members are up', 'If up to 2 of them fail, the others go on.'],
-    [2, 0, 'good', 'Both members are up', 'If one of them fails, nothing can be written until it is back.'],
+    [3, 0, 'good', 'All 3 members are up', 'The cluster tolerates the failure of 1 voter.'],
+    [5, 0, 'good', 'All 5 members are up', 'The cluster tolerates the failure of 2 voters.'],
+    [2, 0, 'good', 'Both members are up', 'If a voter fails, writes are unavailable until it recovers.'],
     [
       1,
       0,
       'good',
       'The only member is up',
-      'If it fails, nothing works until it is back. With three voters, any one can fail.',
+      'A single node has no redundancy. With three voters, the cluster tolerates one failure.',
     ],
-    [3, 1, 'warning', 'n3 does not answer', 'If one more voter fails, nothing can be written until it is back.'],
-    [5, 1, 'warning', 'n5 does not answer', 'If one more voter fails, the others go on.'],
-    [7, 1, 'warning', 'n7 does not answer', 'If up to 2 more voters fail, the others go on.'],
+    [3, 1, 'warning', 'n3 is unreachable', 'If another voter fails, writes are unavailable until it recovers.'],
+    [5, 1, 'warning', 'n5 is unreachable', 'The cluster tolerates the failure of 1 more voter.'],
+    [7, 1, 'warning', 'n7 is unreachable', 'The cluster tolerates the failure of 2 more voters.'],
     [
       5,
       2,
       'warning',
-      '2 of 5 members do not answer',
-      'If one more voter fails, nothing can be written until it is back.',
+      '2 of 5 members are unreachable',
+      'If another voter fails, writes are unavailable until it recovers.',
     ],
   ])('%i members, %i of them unreachable', (all, away, health, text, meaning) => {
     const members = Array.from({ length: all }, (_, at) => member(`n${at + 1}`, { reachable: at < all - away }))
@@ -54,11 +54,11 @@ describe('the cluster summary', () => {
     const members = [...cluster(1).members, standby]
     expect(summarize(cluster(1, members))).toEqual({
       health: 'warning',
-      text: 'n4 does not answer',
-      meaning: 'If one of the voters fails, the others go on.',
+      text: 'n4 is unreachable',
+      meaning: 'The cluster tolerates the failure of 1 voter.',
     })
     expect(summarize(cluster(0, [member('n1'), standby])).meaning).toBe(
-      'If the only voter fails, nothing can be written until it is back.',
+      'If a voter fails, writes are unavailable until it recovers.',
     )
   })
 
@@ -67,7 +67,7 @@ describe('the cluster summary', () => {
       'the voters are changing from n1 to n1, n2; writes wait, and n2 has not. To take it back: quorate member cancel'
     expect(summarize(cluster(1, undefined, { change }))).toMatchObject({
       health: 'warning',
-      text: 'The voters are changing',
+      text: 'Membership change in progress',
     })
     expect(summarize(cluster(null, undefined, { change })).text).toBe('No leader')
     expect(changeText(change)).toBe('The voters are changing from n1 to n1, n2; writes wait, and n2 has not.')
@@ -78,19 +78,19 @@ describe('the cluster summary', () => {
     expect(summarize(cluster(null))).toMatchObject({ health: 'bad', text: 'No leader' })
     expect(summarize(cluster(1, undefined, { difference: 'n3 differs' }))).toEqual({
       health: 'bad',
-      text: 'The members hold different states',
+      text: 'Members have diverged',
       meaning: 'n3 differs',
     })
   })
 
   it.each([
-    [{ role: 'leader' }, 'good', 'leads the cluster'],
-    [{}, 'good', 'follows the leader'],
-    [{ reachable: false }, 'bad', 'does not answer'],
-    [{ lagEntries: 12_345 }, 'warning', 'is 12,345 entries behind'],
+    [{ role: 'leader' }, 'good', 'Accepts and replicates writes'],
+    [{}, 'good', 'Follows the leader'],
+    [{ reachable: false }, 'bad', 'Unreachable'],
+    [{ lagEntries: 12_345 }, 'warning', 'Catching up, 12,345 entries behind'],
     [{ kind: 'learner', role: 'learner', waitsFor: 'it receives the state' }, 'warning', 'it receives the state'],
     [{ kind: 'learner', standby: true, waitsFor: 'it is a standby' }, 'good', 'it is a standby'],
-    [{ reachable: null }, 'warning', 'unknown'],
+    [{ reachable: null }, 'warning', 'Status unknown'],
   ])('a member %j', (facts, health, text) => {
     expect(stateOf(member('n1', facts))).toEqual({ health, text })
   })
@@ -108,10 +108,10 @@ const names = (facts, status = cluster(1)) => actionsFor(member('n2', facts), st
 
 describe('operator actions', () => {
   it('are those that apply to the member', () => {
-    expect(names({})).toEqual(['Make it the leader', 'Demote to standby', 'Remove it'])
-    expect(names({ role: 'leader' })).toEqual(['Demote to standby', 'Remove it'])
-    expect(names({ kind: 'learner', role: 'learner' })).toEqual(['Promote to voter', 'Remove it'])
-    expect(names({ reachable: false })).toEqual(['Demote to standby', 'Replace it', 'Remove it'])
+    expect(names({})).toEqual(['Make leader', 'Demote to standby', 'Remove member'])
+    expect(names({ role: 'leader' })).toEqual(['Demote to standby', 'Remove member'])
+    expect(names({ kind: 'learner', role: 'learner' })).toEqual(['Promote to voter', 'Remove member'])
+    expect(names({ reachable: false })).toEqual(['Demote to standby', 'Replace member', 'Remove member'])
     expect(names({ role: 'leader' }, cluster(0, [member('n2')]))).toEqual([])
   })
 
@@ -151,4 +151,14 @@ it.each([
   [90_000_000, '1 d 1 h'],
 ])('%i ms are %s', (ms, text) => {
   expect(duration(ms)).toBe(text)
+})
+
+it.each([
+  [{ role: 'leader' }, 'Leader'],
+  [{ role: 'leader', reachable: false }, 'Voter'],
+  [{}, 'Voter'],
+  [{ kind: 'learner', role: 'learner' }, 'Learner'],
+  [{ kind: 'learner', role: 'learner', standby: true }, 'Standby'],
+])('a member %j is labeled %s', (status, label) => {
+  expect(roleOf(member('n1', status))).toBe(label)
 })

@@ -53,13 +53,13 @@ describe('JSON', () => {
   })
 
   it.each([
-    ['{"a":1,}', 7, 'here must be a name in double quotes'],
-    ['[1 2]', 3, 'here must be a comma or ]'],
-    ['{"a" 1}', 5, 'here must be a :'],
-    ['{"a":1}}', 7, 'the value has ended already'],
-    ['{"a":"x', 5, 'this string is not closed, or has a character that must be escaped'],
-    ['[1', 2, 'the text ends too early'],
-    ['', 0, 'the text ends too early'],
+    ['{"a":1,}', 7, 'expected a quoted name'],
+    ['[1 2]', 3, 'expected a comma or ]'],
+    ['{"a" 1}', 5, 'expected a colon'],
+    ['{"a":1}}', 7, 'unexpected text after the value'],
+    ['{"a":"x', 5, 'unterminated string or unescaped character'],
+    ['[1', 2, 'unexpected end of input'],
+    ['', 0, 'unexpected end of input'],
   ])('%j has a syntax error at %i', (text, at, reason) => {
     expect(findSyntaxError(text)).toEqual({ at, line: 1, reason })
   })

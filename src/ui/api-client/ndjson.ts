@@ -14,7 +14,7 @@ export async function* linesOf<T>(response: Response): AsyncGenerator<T[]> {
       const objects = lines.filter((line) => line !== '').map((line) => JSON.parse(line) as T)
       if (objects.length > 0) yield objects
     }
-    if (rest !== '') throw new Error('The stream was broken off.')
+    if (rest !== '') throw new Error('The stream was interrupted.')
   } finally {
     await reader.cancel().catch(() => {})
   }

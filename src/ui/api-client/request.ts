@@ -27,7 +27,7 @@ export class RequestError extends Error {
   readonly currentRevision: number | undefined
 
   constructor(status: number, problem: Readonly<Record<string, unknown>>) {
-    super(typeof problem['detail'] === 'string' ? problem['detail'] : `The answer has status ${status}.`)
+    super(typeof problem['detail'] === 'string' ? problem['detail'] : `The request failed with status ${status}.`)
     this.status = status
     this.code = typeof problem['code'] === 'string' ? problem['code'] : ''
     this.retryable = problem['retryable'] === true
@@ -42,7 +42,7 @@ export class RequestError extends Error {
 const proxyError = (status: number): RequestError =>
   new RequestError(status, {
     code: 'UNREACHABLE',
-    detail: `Something between this page and the node answers in its place${status === 200 ? '' : `, with status ${status}`}.`,
+    detail: `A proxy responded instead of the node${status === 200 ? '' : ` (status ${status})`}.`,
     retryable: true,
     outcome: 'unknown',
   })
@@ -93,7 +93,7 @@ export async function request(path: string, options: FetchOptions = {}): Promise
     if (signal?.aborted === true) throw error
     throw new RequestError(0, {
       code: 'UNREACHABLE',
-      detail: 'This node does not answer.',
+      detail: 'This node is unreachable.',
       retryable: true,
       outcome: 'unknown',
     })

@@ -34,7 +34,7 @@ const nodesWith = (typed: string): readonly JumpTarget[] =>
     .map(({ name, role }) => ({
       kind: 'cluster',
       label: name,
-      hint: role === 'leader' ? 'node, leads the cluster' : 'node',
+      hint: role === 'leader' ? 'node, leader' : 'node',
       address: hashOf({ view: 'cluster', prefix: keyOfText(name) }),
     }))
 
@@ -50,7 +50,7 @@ async function locksWith(typed: string, signal: AbortSignal): Promise<readonly J
     const { locks, cursor } = await readJson<LockPage>(`/v1/locks?limit=1000${next}`, { signal })
     for (const { kind, name, name64, holder } of locks) {
       const key = keyOfDocument(name, name64)
-      const hint = `${kind}, held by ${holderOf(holder.owner) || 'somebody'}`
+      const hint = `${kind}, held by ${holderOf(holder.owner) || 'an unnamed client'}`
       if (hasWords(labelOf(key), typed))
         found.push({ kind: 'locks', label: labelOf(key), hint, address: hashOf({ view: 'locks', prefix: key }) })
     }

@@ -2,6 +2,7 @@
 // is displayed.
 import { defaultKeymap, history, historyKeymap } from '@codemirror/commands'
 import { json } from '@codemirror/lang-json'
+import { yaml } from '@codemirror/lang-yaml'
 import { bracketMatching, HighlightStyle, syntaxHighlighting } from '@codemirror/language'
 import { unifiedMergeView } from '@codemirror/merge'
 import { highlightSelectionMatches, search, searchKeymap } from '@codemirror/search'
@@ -11,13 +12,14 @@ import { EditorView, highlightSpecialChars, keymap, lineNumbers } from '@codemir
 import { tags } from '@lezer/highlight'
 import { StyleModule } from 'style-mod'
 import { lineSeparatorOf } from '../model/bytes.ts'
+import type { ValueLanguage } from '../model/language.ts'
 
 export interface EditorOptions {
   readonly text: string
   /** The stored text, if it differs from `text`. */
   readonly saved?: string | undefined
   readonly label: string
-  readonly isJson?: boolean
+  readonly language?: ValueLanguage
   readonly isReadOnly?: boolean
   readonly hasLineNumbers?: boolean
   /** The text to diff against. */
@@ -41,9 +43,10 @@ StyleModule.mount = (_, modules) => {
 /** The colors are CSS custom properties, so they follow the theme. */
 const highlightStyle = HighlightStyle.define([
   { tag: tags.propertyName, color: 'var(--code-name)' },
-  { tag: tags.string, color: 'var(--code-string)' },
+  { tag: [tags.string, tags.content], color: 'var(--code-string)' },
   { tag: tags.number, color: 'var(--code-number)' },
-  { tag: [tags.bool, tags.null], color: 'var(--code-word)' },
+  { tag: [tags.bool, tags.null, tags.labelName, tags.typeName], color: 'var(--code-word)' },
+  { tag: [tags.comment, tags.meta], color: 'var(--muted)', fontStyle: 'italic' },
 ])
 
 const editorTheme = EditorView.theme({
@@ -152,7 +155,7 @@ function extensionsFor(options: EditorOptions): Extension[] {
   const {
     text,
     label,
-    isJson = false,
+    language = 'Text',
     isReadOnly = false,
     hasLineNumbers = true,
     original,
@@ -174,7 +177,9 @@ function extensionsFor(options: EditorOptions): Extension[] {
     search({ top: true }),
     // Tab is left unbound, so that keyboard users can move the focus out of the editor.
     keymap.of([...defaultKeymap, ...historyKeymap, ...searchKeymap]),
-    ...(isJson ? [json(), bracketMatching(), syntaxHighlighting(highlightStyle)] : []),
+    ...(language === 'Text'
+      ? []
+      : [language === 'JSON' ? json() : yaml(), bracketMatching(), syntaxHighlighting(highlightStyle)]),
     ...(original === undefined
       ? []
       : [

@@ -9,7 +9,7 @@ export function Command({ text }: { text: string }) {
       notify('Copied')
     } catch {
       // Browsers provide the clipboard API only to HTTPS and localhost pages.
-      notify('The browser does not allow to copy here. Select the text instead.')
+      notify('The clipboard is not available on this page. Select the text and copy it manually.')
     }
   }
   return html`<p class="command"><code>${text}</code><button type="button" onClick=${copy}>Copy</button></p>`

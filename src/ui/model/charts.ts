@@ -46,10 +46,10 @@ const STAGE = 'quorate_write_stage_seconds'
 
 export const CHARTS: readonly ChartSpec[] = [
   {
-    title: 'Changes of the store',
+    title: 'Revisions',
     unit: 'per second',
     take: (now, before) => [
-      ['all nodes', Math.max(0, now.status.revision - before.status.revision) / (now.at - before.at)],
+      ['cluster', Math.max(0, now.status.revision - before.status.revision) / (now.at - before.at)],
     ],
   },
   {
@@ -62,7 +62,7 @@ export const CHARTS: readonly ChartSpec[] = [
     ]),
   },
   {
-    title: 'Time of the slowest 1 %',
+    title: 'Request latency (p99)',
     unit: 'seconds',
     take: fromMetrics((span) => [
       ['reads', quantile(span, DURATION, 0.99, isRead)],
@@ -71,7 +71,7 @@ export const CHARTS: readonly ChartSpec[] = [
     ]),
   },
   {
-    title: 'Where writes spend it',
+    title: 'Write latency by phase (p99)',
     unit: 'seconds',
     take: fromMetrics((span) =>
       ['wait', 'log', 'quorum', 'apply'].map((stage): Line => {
@@ -81,12 +81,12 @@ export const CHARTS: readonly ChartSpec[] = [
     ),
   },
   {
-    title: 'How far members are behind',
+    title: 'Replication lag (entries)',
     unit: 'entries',
     take: ({ cluster }) => cluster?.members.map(({ name, lagEntries }): Line => [name, lagEntries]),
   },
   {
-    title: 'Disk',
+    title: 'Disk usage',
     unit: 'bytes',
     take: ({ status }) => [
       ['log', status.logBytes],

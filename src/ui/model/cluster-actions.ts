@@ -24,32 +24,36 @@ export function actionsFor(member: MemberStatus, { members }: ClusterStatus): Cl
   }
   if (kind === 'voter' && role !== 'leader' && reachable !== false)
     add({
-      name: 'Make it the leader',
+      name: 'Make leader',
       path: '/v1/leader/transfer',
       body: { to: name },
-      effect: `${name} leads from now on. Writes wait for a moment.`,
+      effect: `Leadership is transferred to ${name}. Writes pause briefly.`,
     })
   if (kind === 'learner')
-    add({ name: 'Promote to voter', path: `${path}/promote`, effect: `${name} counts for the majority.` })
+    add({
+      name: 'Promote to voter',
+      path: `${path}/promote`,
+      effect: `${name} becomes a voter and counts toward the quorum.`,
+    })
   if (kind === 'voter' && members.length > 1)
     add({
       name: 'Demote to standby',
       path: `${path}/demote`,
-      effect: `${name} keeps all data and serves reads, but does not count for the majority.`,
+      effect: `${name} keeps all data and serves reads, but no longer counts toward the quorum.`,
     })
   if (reachable === false)
     add({
-      name: 'Replace it',
+      name: 'Replace member',
       path: `${path}/replace`,
       body: {},
-      effect: `The next new member named ${name} takes its place. Start it with the command that "Add a member" gives.`,
+      effect: `The next node that joins as ${name} replaces this member. Start it with the command under "Add a member".`,
     })
   if (members.length > 1)
     add({
-      name: 'Remove it',
+      name: 'Remove member',
       method: 'DELETE',
       path: `/v1/members?names=${name}`,
-      effect: `${name} leaves the cluster for good. Its data directory cannot come back.`,
+      effect: `${name} is removed permanently. It cannot rejoin with its current data directory.`,
       isDangerous: true,
     })
   return actions
@@ -59,10 +63,10 @@ export function actionsFor(member: MemberStatus, { members }: ClusterStatus): Cl
 export function cancelChangeAction({ change, tolerance }: ClusterStatus): ClusterAction | undefined {
   if (change === undefined || tolerance === null) return undefined
   return {
-    name: 'Take it back',
+    name: 'Cancel the change',
     method: 'DELETE',
     path: '/v1/cluster/change',
-    effect: 'The voters stay as they were.',
+    effect: 'The cluster keeps its previous voters.',
     isDangerous: false,
   }
 }
@@ -76,7 +80,7 @@ export function finishUpgradeAction({ members, clusterVersion }: ClusterStatus):
     method: 'POST',
     path: '/v1/cluster/version',
     body: {},
-    effect: 'New operations become available. After that, no node can go back to the older release.',
+    effect: 'New operations become available. Afterwards, nodes cannot be downgraded to the previous release.',
     isDangerous: true,
   }
 }

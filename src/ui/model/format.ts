@@ -54,32 +54,30 @@ export function summarize({
   difference,
   change,
 }: ClusterStatus): Summary & { readonly meaning: string } {
-  if (difference !== null) return { health: 'bad', text: 'The members hold different states', meaning: difference }
+  if (difference !== null) return { health: 'bad', text: 'Members have diverged', meaning: difference }
   if (tolerance === null)
     return {
       health: 'bad',
       text: 'No leader',
-      meaning: 'Nothing can be written until more than half of the voters run and reach each other.',
+      meaning: 'Writes are unavailable until a majority of the voters are running and can reach each other.',
     }
   const unreachable = members.filter(({ reachable }) => reachable === false)
   const meaning = describeTolerance(tolerance, members)
-  if (unreachable.length === 1) return { health: 'warning', text: `${unreachable[0]!.name} does not answer`, meaning }
+  if (unreachable.length === 1) return { health: 'warning', text: `${unreachable[0]!.name} is unreachable`, meaning }
   if (unreachable.length > 1)
-    return { health: 'warning', text: `${unreachable.length} of ${members.length} members do not answer`, meaning }
-  if (change !== undefined) return { health: 'warning', text: 'The voters are changing', meaning }
+    return { health: 'warning', text: `${unreachable.length} of ${members.length} members are unreachable`, meaning }
+  if (change !== undefined) return { health: 'warning', text: 'Membership change in progress', meaning }
   const all = ['The only member is', 'Both members are'][members.length - 1] ?? `All ${members.length} members are`
   return { health: 'good', text: `${all} up`, meaning }
 }
 
 /** Describes how many more voter failures the cluster can tolerate. */
 function describeTolerance(tolerance: number, members: readonly MemberStatus[]): string {
-  if (members.length === 1) return 'If it fails, nothing works until it is back. With three voters, any one can fail.'
-  const voters = members.filter(isVoter)
-  const isAnyUnreachable = voters.some(({ reachable }) => reachable === false)
-  const among = voters.length === members.length ? 'of them' : 'of the voters'
-  if (tolerance > 1) return `If up to ${tolerance} ${isAnyUnreachable ? 'more voters' : among} fail, the others go on.`
-  const next = isAnyUnreachable ? 'one more voter' : voters.length === 1 ? 'the only voter' : `one ${among}`
-  return `If ${next} fails, ${tolerance === 1 ? 'the others go on' : 'nothing can be written until it is back'}.`
+  if (members.length === 1)
+    return 'A single node has no redundancy. With three voters, the cluster tolerates one failure.'
+  const more = members.some((member) => isVoter(member) && member.reachable === false) ? 'more ' : ''
+  if (tolerance > 0) return `The cluster tolerates the failure of ${plural(tolerance, `${more}voter`)}.`
+  return `If ${more === '' ? 'a' : 'another'} voter fails, writes are unavailable until it recovers.`
 }
 
 /**
@@ -87,20 +85,27 @@ function describeTolerance(tolerance: number, members: readonly MemberStatus[]):
  * instead.
  */
 export function changeText(change: string): string {
-  const text = change.replace(/\. To take it back: .*$/, '')
+  const text = change.replace(/\. [^.]*quorate member cancel.*$/, '')
   return `${text.slice(0, 1).toUpperCase()}${text.slice(1)}.`
 }
 
 /** Returns an owner name without the 16 random hexadecimal digits that the TypeScript client appends. */
 export const holderOf = (owner: string): string => owner.replace(/\/[0-9a-f]{16}$/, '')
 
-/** Describes a member's role, or what it is waiting for. */
+/** Returns the role that labels a member's card. */
+export function roleOf({ kind, role, standby, reachable }: MemberStatus): 'Leader' | 'Voter' | 'Standby' | 'Learner' {
+  if (role === 'leader' && reachable !== false) return 'Leader'
+  if (kind === 'voter') return 'Voter'
+  return standby === true ? 'Standby' : 'Learner'
+}
+
+/** Describes a member's replication state, or what it is waiting for. */
 export function stateOf({ kind, role, reachable, lagEntries, standby, waitsFor }: MemberStatus): Summary {
-  if (reachable === false) return { health: 'bad', text: 'does not answer' }
-  if (role === 'leader') return { health: 'good', text: 'leads the cluster' }
+  if (reachable === false) return { health: 'bad', text: 'Unreachable' }
+  if (role === 'leader') return { health: 'good', text: 'Accepts and replicates writes' }
   if (kind === 'learner' && waitsFor !== null) return { health: standby === true ? 'good' : 'warning', text: waitsFor }
-  if (reachable === null) return { health: 'warning', text: 'unknown' }
+  if (reachable === null) return { health: 'warning', text: 'Status unknown' }
   if (lagEntries !== null && lagEntries > 1_000)
-    return { health: 'warning', text: `is ${count(lagEntries)} entries behind` }
-  return { health: 'good', text: 'follows the leader' }
+    return { health: 'warning', text: `Catching up, ${count(lagEntries)} entries behind` }
+  return { health: 'good', text: 'Follows the leader' }
 }

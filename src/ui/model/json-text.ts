@@ -40,7 +40,7 @@ export function findSyntaxError(text: string): JsonSyntaxError | undefined {
     if (next === undefined) return errorAt(text, token.at, reasonFor(token.text, expected, open))
     expected = next
   }
-  return expected === 'end' && open.length === 0 ? undefined : errorAt(text, text.length, 'the text ends too early')
+  return expected === 'end' && open.length === 0 ? undefined : errorAt(text, text.length, 'unexpected end of input')
 }
 
 /**
@@ -72,10 +72,10 @@ function close(token: string, open: string[]): Expected | undefined {
 }
 
 function reasonFor(token: string, expected: Expected, open: readonly string[]): string {
-  if (token === '"') return 'this string is not closed, or has a character that must be escaped'
-  if (expected !== 'end') return `here must be a ${expected.replace('name', 'name in double quotes')}`
-  if (open.length === 0) return 'the value has ended already'
-  return `here must be a comma or ${open.at(-1) === '{' ? '}' : ']'}`
+  if (token === '"') return 'unterminated string or unescaped character'
+  if (expected !== 'end') return `expected a ${expected.replace('name', 'quoted name').replace(':', 'colon')}`
+  if (open.length === 0) return 'unexpected text after the value'
+  return `expected a comma or ${open.at(-1) === '{' ? '}' : ']'}`
 }
 
 /**

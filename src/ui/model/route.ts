@@ -22,7 +22,8 @@ const HISTORY = /[?&]history$/
 export function parseRoute(hash: string): UiRoute {
   const isPast = HISTORY.test(hash)
   const [, name = '', prefix = '', key] = ROUTE.exec(hash.replace(HISTORY, '')) ?? []
-  const view = VIEWS.find((candidate) => candidate === name) ?? 'keys'
+  // The Metrics view keeps its original name in URLs, so that bookmarks continue to work.
+  const view = name === 'metrics' ? 'figures' : (VIEWS.find((candidate) => candidate === name) ?? 'keys')
   return {
     view,
     prefix: decodeKey(prefix),

@@ -11,7 +11,7 @@ import { route } from '../components/router.ts'
 import { usePolling, useObservable } from '../components/store.ts'
 import { finishUpgradeAction, actionsFor, cancelChangeAction } from '../model/cluster-actions.ts'
 import type { ClusterAction } from '../model/cluster-actions.ts'
-import { changeText, count, duration, size, stateOf, summarize } from '../model/format.ts'
+import { changeText, count, duration, size, roleOf, stateOf, summarize } from '../model/format.ts'
 import { refreshHealth, useHealth } from '../api-client/health.ts'
 import { messageOf, BASE_URL, request, token } from '../api-client/request.ts'
 
@@ -35,7 +35,7 @@ export function Cluster() {
     <${Page} label="Cluster">
       <h1 class="sentence">
         <i class=${failure === undefined ? 'dot' : 'dot bad'}></i>
-        ${isForbidden ? 'This account may not see the cluster' : failure === undefined ? 'Loading …' : `No answer for ${duration(ageMs)}`}
+        ${isForbidden ? 'This account has no permission to view the cluster' : failure === undefined ? 'Loading …' : `No response for ${duration(ageMs)}`}
       </h1>
       ${failure !== undefined && cluster !== undefined && html`<${LastMembers} cluster=${cluster} />`}
     <//>
@@ -44,7 +44,7 @@ export function Cluster() {
 
 /** While this node is unreachable, the state of the members is unknown, so only links to them are shown. */
 const LastMembers = ({ cluster: { members } }: { cluster: ClusterStatus }) => html`
-  <p class="hint">How the members are is not known here. Each of them can tell:</p>
+  <p class="hint">The cluster status is unavailable from this node. Try another member:</p>
   <div class="cards">
     ${members.map(
       ({ id, name, url, peer }) => html`
@@ -101,34 +101,36 @@ interface MemberProps {
 /** Formats a member's replication lag. The leader's lag is zero by definition. */
 const lagOf = ({ lagEntries, role }: MemberStatus): string => {
   if (lagEntries === null) return 'unknown'
-  if (lagEntries === 0 || role === 'leader') return 'nothing'
+  if (lagEntries === 0 || role === 'leader') return '0 entries'
   return lagEntries === 1 ? '1 entry' : `${count(lagEntries)} entries`
 }
 
 function Member({ member, cluster, own }: MemberProps) {
-  const { name, url, kind, version, peer } = member
+  const { name, url, version, peer } = member
   const { health: state, text } = stateOf(member)
+  const role = roleOf(member)
   const actions = actionsFor(member, cluster)
   const { prefix } = useObservable(route)
   return html`
-    <article class="card" ...${highlightProps(prefix === name)}>
+    <article class=${role === 'Leader' ? 'card leader' : 'card'} ...${highlightProps(prefix === name)}>
       <h2>
         <i class=${`dot ${state}`}></i>${name}
-        <span class="hint">${kind === 'voter' ? '' : 'does not vote'}${name === own ? ' this node' : ''}</span>
+        <span class="badge">${role}</span>
+        ${name === own && html`<span class="hint">this node</span>`}
       </h2>
       ${
         actions.length > 0 &&
         html`<${Menu}
-          label=${`Orders for ${name}`}
+          label=${`Actions for ${name}`}
           items=${actions}
           onChoose=${(action: ClusterAction) => void runAction(action)}
         />`
       }
       <p>${text}</p>
       <dl>
-        <dt>Behind</dt>
+        <dt>Lag</dt>
         <dd>${lagOf(member)}</dd>
-        <dt>Release</dt>
+        <dt>Version</dt>
         <dd>${version ?? 'unknown'}</dd>
         <dt>Address</dt>
         <dd>${url === null ? peer : html`<a href=${url} rel="noreferrer">${url.replace(/^https?:\/\//, '')}</a>`}</dd>
@@ -148,7 +150,7 @@ function freeName({ members }: ClusterStatus): string {
 const AddMember = ({ cluster }: { cluster: ClusterStatus }) => html`
   <article class="card">
     <h2>Add a member</h2>
-    <p>This prints the command that starts the new node. It joins by itself.</p>
+    <p>Run this to get the start command for a new node, which then joins automatically.</p>
     <${Command} text=${`quorate member add ${freeName(cluster)} --endpoints ${BASE_URL}`} />
   </article>
 `
@@ -171,22 +173,22 @@ function ThisNode({ status }: { status: NodeStatus }) {
   const failed = Object.entries(checks ?? {}).filter(([, state]) => state !== 'ok')
   return html`
     <article class="card">
-      <h2>This node, ${status.name}</h2>
+      <h2>This node (${status.name})</h2>
       <p>
         ${
           checks === undefined
-            ? 'Its checks are not known.'
+            ? 'Health checks are unavailable.'
             : failed.length === 0
-              ? 'All its checks pass.'
+              ? 'All health checks pass.'
               : failed.map(([name, state]) => html`<span><i class="dot bad"></i>${name}: ${state}. </span>`)
         }
       </p>
       <dl>
-        <dt>Log</dt>
+        <dt>Log size</dt>
         <dd>${size(status.logBytes)}</dd>
-        <dt>State</dt>
+        <dt>State size</dt>
         <dd>${size(status.dbBytes)}</dd>
-        <dt>Runs for</dt>
+        <dt>Uptime</dt>
         <dd>${duration(status.uptimeMs)}</dd>
       </dl>
     </article>
@@ -199,7 +201,7 @@ function Backup({ status: { backup } }: { status: NodeStatus }) {
     <article class="card">
       <h2>Backup</h2>
       <p>
-        ${logged === null ? 'All keys in one file, for quorate restore.' : `Scheduled backups have all writes up to ${duration(logged)} ago.`}
+        ${logged === null ? 'Save all keys to a file for quorate restore.' : `Scheduled backups include all writes up to ${duration(logged)} ago.`}
       </p>
       ${
         useObservable(token) === ''

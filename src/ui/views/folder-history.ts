@@ -38,14 +38,14 @@ export function FolderHistory({ prefix, onClose }: Props) {
       <header class="title">
         <${IconButton} icon="back" label="Back to the list" onClick=${onClose} />
         <h1 title=${title}>${title}</h1>
-        <${IconButton} icon="again" label="Read the changes again" onClick=${() => setVersion(version + 1)} />
+        <${IconButton} icon="again" label="Refresh" onClick=${() => setVersion(version + 1)} />
       </header>
-      <p class="facts">Who changed what. Choose a change to see what was there before it.</p>
+      <p class="facts">Select a change to preview a rollback to the state before it.</p>
       <${UpgradeNotice} />
       <div class="history">
         <div class="timeline">
           <${List}
-            label="changes of the folder"
+            label="folder history"
             subject=${prefix}
             items=${steps}
             idOf=${idOf}
@@ -54,7 +54,7 @@ export function FolderHistory({ prefix, onClose }: Props) {
             onOpen=${(step: TimelineStep) => choose(idOf(step))}
             onEnd=${loadMore}
             render=${(step: TimelineStep) => html`<${StepLine} step=${step} folder=${folderOf(prefix)} isUndone=${step.first >= (chosen?.first ?? Infinity)} />`}
-            empty=${failure || (isLoading ? 'Loading …' : 'The store keeps no change of these keys.')}
+            empty=${failure || (isLoading ? 'Loading …' : 'No history is retained for these keys.')}
           />
         </div>
         ${chosen !== undefined && html`<${RevertPreview} prefix=${prefix} step=${chosen} version=${version} onChanged=${() => setVersion(version + 1)} />`}
@@ -81,7 +81,7 @@ function StepLine({
     <${TimelineRow} origin=${newest} isUndone=${isUndone}>
       <span class="name">${isOne ? '' : `${count(keys.size)} keys: `}${namesOf([...keys].slice(0, 10), folder)}</span>
       ${isOne && html`<span class=${newest.isDeletion ? 'hint' : 'value'}>${newest.line}</span>`}
-      <span class="hint number">r${newest.revision}</span>
+      <span class="hint number"><span class="revision">r${newest.revision}</span></span>
     <//>
   `
 }
@@ -102,10 +102,10 @@ function RevertPreview({ prefix, step, version, onChanged }: RevertPreviewProps)
   if (found === undefined) return html`<p class="empty">${failure || 'Loading …'}</p>`
   if (found.unknown.length > 0) {
     const names = namesOf(found.unknown.slice(0, 10), folderOf(prefix))
-    const text = `The earlier value of ${plural(found.unknown.length, 'key')} is no longer known (${names}). Choose a later change, or use quorate revert --except.`
+    const text = `The earlier value of ${plural(found.unknown.length, 'key')} is no longer known (${names}). Select a later change, or use quorate revert --except.`
     return html`<p class="empty">${text}</p>`
   }
-  if (found.keys.length === 0) return html`<p class="empty">All keys here are as they were before this change.</p>`
+  if (found.keys.length === 0) return html`<p class="empty">All keys already match their state before this change.</p>`
   const wanted = found.keys.filter(({ key, hasLease }) => !hasLease && !excluded.has(key))
   const restore = async (note: string): Promise<void> => {
     try {
@@ -173,7 +173,7 @@ function ValueDiff({ name, revisions }: { name: UiKey; revisions: readonly [numb
   const failure = reads[0]!.failure || reads[1]!.failure
   if (failure !== '') return html`<p class="empty">${failure}</p>`
   const [earlier, now] = reads.map((read) => decodeText(read?.earlier?.value ?? new Uint8Array(0)))
-  return html`<${Texts} id=${`${name} ${revisions.join(' ')}`} earlier=${earlier} now=${now} />`
+  return html`<${Texts} name=${name} id=${`${name} ${revisions.join(' ')}`} earlier=${earlier} now=${now} />`
 }
 
 function useDifferences(
@@ -224,7 +224,7 @@ function Line({ difference, folder, revisions, isAlone, isLeft, onToggle }: Line
     ${now === undefined ? ABSENT : html`<del>${now}</del>`}
     <span class="hint">→</span>
     ${earlier === undefined ? ABSENT : html`<ins>${earlier}</ins>`}
-    ${hasLease && html`<span class="hint">stays, because it has a lease</span>`}
+    ${hasLease && html`<span class="hint">skipped: has a lease</span>`}
     <button type="button" aria-expanded=${isOpen} aria-label=${`Diff of ${label}`} onClick=${() => setOpen(!isOpen)}>
       Diff
     </button>

@@ -34,7 +34,7 @@ function useTargets(typed: string): JumpTargets & { readonly isCurrent: boolean;
       try {
         for await (const next of findTargets(typed, signal)) {
           if (signal.aborted) return
-          const known = typed === '' ? Array.from(recent, (name) => keyTarget(name, 'opened before')) : []
+          const known = typed === '' ? Array.from(recent, (name) => keyTarget(name, 'recently opened')) : []
           setTargets({ ...next, typed, found: [...known, ...next.found] })
           setFailure('')
         }
@@ -59,9 +59,9 @@ export const JumpButton = ({ onClick }: { onClick: () => void }) => html`
 `
 
 function noteOn(found: number, isComplete: boolean): string {
-  if (!isComplete) return 'Looking …'
-  if (found === 0) return 'No key, lock or node has this in its name.'
-  return found > FOUND_MAX ? 'There are more: type more of the name.' : ''
+  if (!isComplete) return 'Searching …'
+  if (found === 0) return 'No matching keys, locks or nodes.'
+  return found > FOUND_MAX ? 'Showing the first results. Keep typing to narrow the search.' : ''
 }
 
 export function Jump({ onClose }: { onClose: () => void }) {
@@ -104,8 +104,8 @@ export function Jump({ onClose }: { onClose: () => void }) {
         aria-expanded="true"
         aria-controls="targets"
         aria-activedescendant=${found.length === 0 ? undefined : `target-${at}`}
-        aria-label="A part of its name"
-        placeholder="A part of its name"
+        aria-label="Search by name"
+        placeholder="Search by name"
         autocapitalize="off"
         autocomplete="off"
         spellcheck=${false}
@@ -117,7 +117,7 @@ export function Jump({ onClose }: { onClose: () => void }) {
         }}
         onKeyDown=${onKeyDown}
       />
-      <div id="targets" role="listbox" aria-label="Found">
+      <div id="targets" role="listbox" aria-label="Results">
         ${found.map((target, index) => html`<${TargetRow} key=${target.address} target=${target} index=${index} isChosen=${index === at} onOpen=${open} />`)}
       </div>
       <p class="hint" role="status">${failure || noteOn(found.length, isComplete)}</p>

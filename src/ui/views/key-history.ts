@@ -6,6 +6,7 @@ import { List } from '../components/list.ts'
 import { notify } from '../components/notifications.ts'
 import { decodeText } from '../model/bytes.ts'
 import { comparable } from '../model/json-text.ts'
+import { languageOf } from '../model/language.ts'
 import type { UiKey } from '../model/key-names.ts'
 import type { TimelineChange } from '../model/history.ts'
 import { shortSize } from '../model/format.ts'
@@ -35,7 +36,7 @@ export function KeyHistory({ name, entry, onRestored }: Props) {
     <div class="history">
       <div class="timeline">
         <${List}
-          label="earlier values"
+          label="key history"
           subject=${name}
           items=${changes}
           idOf=${(change: TimelineChange) => String(change.revision)}
@@ -47,12 +48,14 @@ export function KeyHistory({ name, entry, onRestored }: Props) {
           render=${(change: TimelineChange) => html`
             <${TimelineRow} origin=${change}>
               <span class=${change.isDeletion ? 'hint' : 'value'}>${change.line}</span>
-              <span class="hint number"
-                >${change.revision === now ? 'now' : change.isDeletion ? '' : shortSize(change.bytes)}</span
+              <span class="hint number">
+                ${change.revision === now && html`<span class="badge">current</span>`}
+                ${!change.isDeletion && html`<span class="size">${shortSize(change.bytes)}</span>`}
+                <span class="revision">r${change.revision}</span></span
               >
             <//>
           `}
-          empty=${failure || (isLoading ? 'Loading …' : 'The store keeps no earlier value.')}
+          empty=${failure || (isLoading ? 'Loading …' : 'No history is retained for this key.')}
         />
       </div>
       ${
@@ -105,17 +108,36 @@ function Comparison({ name, entry, revision, onRestored }: ComparisonProps) {
     <div class="comparison">
       <div class="strip">
         <span
-          >${isNow ? 'This is the value now.' : entry === undefined ? 'The key does not exist now.' : `Current value → value before this change (r${earlier.revision})`}</span
+          >${isNow ? 'This is the current value.' : entry === undefined ? 'The key is currently deleted.' : `Current value → value before this change (r${earlier.revision})`}</span
         >
         ${!isNow && html`<${Restore} text="Restore this value" onRestore=${restore} />`}
       </div>
-      <${Texts} id=${`${revision} ${entry?.revision}`} earlier=${texts[0]} now=${entry === undefined ? '' : texts[1]} />
+      <${Texts}
+        name=${name}
+        id=${`${revision} ${entry?.revision}`}
+        earlier=${texts[0]}
+        now=${entry === undefined ? '' : texts[1]}
+      />
     </div>
   `
 }
 
-export function Texts({ id, earlier, now }: { id: string; earlier: string | undefined; now: string | undefined }) {
-  if (earlier === undefined || now === undefined) return html`<p class="empty">One of the values is not text.</p>`
+interface TextsProps {
+  readonly id: string
+  readonly name: UiKey
+  readonly earlier: string | undefined
+  readonly now: string | undefined
+}
+
+export function Texts({ id, name, earlier, now }: TextsProps) {
+  if (earlier === undefined || now === undefined) return html`<p class="empty">Binary values cannot be compared.</p>`
   const [text, original] = comparable(earlier, now)
-  return html`<${Editor} id=${id} text=${text} original=${original} label="Comparison" isReadOnly=${true} />`
+  return html`<${Editor}
+    id=${id}
+    text=${text}
+    original=${original}
+    language=${languageOf(text || original, name)}
+    label="Comparison"
+    isReadOnly=${true}
+  />`
 }

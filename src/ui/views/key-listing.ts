@@ -3,7 +3,7 @@
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { useObservable } from '../components/store.ts'
 import type { UiKey } from '../model/key-names.ts'
-import { count } from '../model/format.ts'
+import { count, plural } from '../model/format.ts'
 import { health } from '../api-client/health.ts'
 import { listVersion } from '../api-client/keys.ts'
 import { findKeys, listPage } from '../api-client/listing.ts'
@@ -46,7 +46,8 @@ async function readFolder(prefix: UiKey, wanted: number, signal: AbortSignal, sh
   await load(wanted)
 }
 
-const countLabel = (length: number, isAll: boolean): string => `${count(length)} here${isAll ? '' : ', and more'}`
+const countLabel = (length: number, isAll: boolean): string =>
+  isAll ? plural(length, 'item') : `${count(length)}+ items`
 
 function dedup(work: () => Promise<void>): () => void {
   let isDone = false
@@ -74,11 +75,11 @@ async function search(prefix: UiKey, text: string, signal: AbortSignal, show: Sh
       const page = await pages.next()
       rows.push(...(page.value ?? []))
       const isSearching = page.done !== true
-      const note = `${count(rows.length)} found${isSearching ? ' …' : ''}`
+      const note = `${plural(rows.length, 'result')}${isSearching ? ' …' : ''}`
       show({ rows: [...rows], failure: '', note, loadMore: undefined, isSearching })
       if (!isSearching) return
     }
-    show({ rows: [...rows], failure: '', note: `${count(rows.length)} found, and more`, loadMore: dedup(searchMore) })
+    show({ rows: [...rows], failure: '', note: `${count(rows.length)}+ results`, loadMore: dedup(searchMore) })
   }
   await searchMore()
 }

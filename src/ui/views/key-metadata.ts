@@ -48,5 +48,5 @@ export function TimeLeft({ ms }: { ms: number }) {
   const left = Math.max(0, ms - ageOf(start, useObservable(clock)))
   // Hide the countdown while the node is unreachable, because the lease may have been renewed.
   if (useHealth().failure !== undefined) return null
-  return html`<span class="number">${left < 1_000 ? 'ends now' : `ends in ${duration(left)}`}</span>`
+  return html`<span class="number">${left < 1_000 ? 'expiring' : `expires in ${duration(left)}`}</span>`
 }

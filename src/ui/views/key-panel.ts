@@ -38,7 +38,7 @@ const isSaveKey = ({ key, ctrlKey, metaKey }: KeyboardEvent): boolean =>
 /** Returns false, and prompts for a name, if the input is empty or ends with a slash. */
 function isNamed(typed: UiKey): boolean {
   if (!/^$|\/$/.test(typed)) return true
-  notify('The new key needs a name first.', { isError: true })
+  notify('Enter a name for the new key.', { isError: true })
   document.querySelector<HTMLElement>('.title .path')?.focus()
   return false
 }
@@ -101,6 +101,7 @@ export function KeyPanel({ name, firstName, onClose, onSaved, isPast, onPast }: 
 const Value = ({ session, shown }: { session: KeySession; shown: EditorContent }) => html`
   <${ValueEditor}
     id=${String(shown.id)}
+    name=${session.name ?? ''}
     value=${valueOf(shown)}
     contentType=${shown.entry?.contentType ?? ''}
     saved=${shown.draft === undefined ? undefined : (shown.entry?.value ?? EMPTY)}
@@ -141,20 +142,20 @@ function Warnings({ session, shown, isNewer }: { session: KeySession; shown: Edi
   const { entry, draft, isConflict } = shown
   if (isNewer)
     return html`<p class="strip warning" role="alert">
-      <span>Somebody else has changed this key.</span>
+      <span>Another client has changed this key.</span>
       <button type="button" onClick=${() => void session.compare()}>Compare</button>
     </p>`
   if (draft === undefined) return null
   const text =
     isConflict !== true
-      ? 'This value is not saved yet.'
+      ? 'This value has not been saved.'
       : entry === undefined
-        ? 'Somebody deleted this key while you were editing. Saving creates it again.'
-        : `Somebody saved revision ${count(entry.revision)} while you were editing. Green is yours, red is theirs.`
+        ? 'Another client deleted this key while you were editing. Saving will recreate it.'
+        : `Another client saved revision ${count(entry.revision)} while you were editing. Your version is in green, theirs in red.`
   return html`<p class=${isConflict === true ? 'strip warning' : 'strip'} role="alert">
     <span>${text}</span>
     <button type="button" onClick=${() => session.show({ entry })}>
-      ${isConflict === true ? 'Use all of theirs' : 'Discard it'}
+      ${isConflict === true ? 'Discard my changes' : 'Discard'}
     </button>
   </p>`
 }
@@ -176,9 +177,9 @@ function Actions({ session, shown, isPast, onPast, onClose }: ActionsProps) {
     input.value = ''
   }
   return html`
-    <label class="quiet" title="Take the value from a file">
+    <label class="quiet" title="Upload a file as the value">
       <${Icon} name="upload" />
-      <input type="file" aria-label="Take the value from a file" onChange=${choose} />
+      <input type="file" aria-label="Upload a file as the value" onChange=${choose} />
     </label>
     ${
       session.name !== undefined &&

@@ -201,7 +201,7 @@ export class KeySession {
     })
   }
 
-  readonly #onWait = ({ message }: RequestError): void => this.#set({ waiting: `Waiting: ${message}` })
+  readonly #onWait = ({ message }: RequestError): void => this.#set({ waiting: `Retrying: ${message}` })
 
   async #write(work: () => Promise<void>): Promise<boolean> {
     this.#set({ waiting: 'Saving …' })
@@ -211,7 +211,7 @@ export class KeySession {
     } catch (error) {
       const isConflict = error instanceof RequestError && error.code === 'PRECONDITION_FAILED'
       if (isConflict && this.name !== undefined) await this.compare()
-      else notify(isConflict ? 'This key exists already.' : messageOf(error), { isError: true })
+      else notify(isConflict ? 'This key already exists.' : messageOf(error), { isError: true })
       return false
     } finally {
       this.#set({ waiting: '' })
@@ -221,7 +221,7 @@ export class KeySession {
 
 const confirmationFor = ({ line, reason }: JsonSyntaxError): Parameters<typeof confirmAction>[0] => ({
   title: 'This is not valid JSON',
-  text: `Line ${line}: ${reason}. Save it all the same?`,
+  text: `Line ${line}: ${reason}. Save anyway?`,
   action: 'Save',
 })
 
@@ -233,7 +233,7 @@ async function undoDelete({ key, value, contentType, lease }: LoadedKey): Promis
       if (!(error instanceof RequestError) || error.code !== 'LEASE_NOT_FOUND') throw error
       return save(undefined)
     })
-    notify(`${labelOf(key)} is back`)
+    notify(`Restored ${labelOf(key)}`)
   } catch (error) {
     notify(messageOf(error), { isError: true })
   }

@@ -101,10 +101,11 @@ export function Keys() {
                 ? html`<${Welcome} onCreate=${() => create('')} />`
                 : html`<div class="empty">
                     <${Icon} name="keys" />
-                    <span>Open a key to see its value.</span>
-                    <button type="button" onClick=${() => showHistory(true)}>Who changed what here?</button>
+                    <span>Select a key to see its value.</span>
+                    <button type="button" onClick=${() => showHistory(true)}>Show folder history</button>
                     <span class="keyboard"
-                      ><kbd>${COMMAND_KEY} K</kbd> jumps to any key, lock or node. <kbd>?</kbd> lists the others.</span
+                      ><kbd>${COMMAND_KEY} K</kbd> jumps to any key, lock or node. <kbd>?</kbd> shows all
+                      shortcuts.</span
                     >
                   </div>`
         }
@@ -161,11 +162,11 @@ function emptyTextOf(listing: KeyListing | undefined, onCreate: (name: UiKey) =>
   if (listing === undefined) return 'Loading …'
   const { prefix, text, failure, isSearching } = listing
   if (failure !== '') return failure
-  if (isSearching === true) return 'Looking …'
-  if (text !== '') return `No name${prefix === '' ? '' : ' here'} contains ${text}`
+  if (isSearching === true) return 'Searching …'
+  if (text !== '') return `No keys${prefix === '' ? '' : ' in this folder'} match "${text}"`
   if (prefix === '') return 'There are no keys yet.'
   return html`
-    <span>No key begins with ${labelOf(prefix)}</span>
+    <span>No keys start with ${labelOf(prefix)}</span>
     <button type="button" onClick=${() => onCreate(prefix)}>Create one</button>
   `
 }
@@ -178,7 +179,7 @@ function RowContent({ row: { name, entry }, folder }: { row: KeyListRow; folder:
       entry !== undefined &&
       html`
         <span class="value">${entry.line}</span>
-        ${entry.hasLease && html`<span title="It is deleted when its lease ends"><${Icon} name="clock" /></span>`}
+        ${entry.hasLease && html`<span title="Expires with its lease"><${Icon} name="clock" /></span>`}
         <span class="hint number bytes">${shortSize(entry.bytes)}</span>
         <${Age} origin=${entry} />
       `
@@ -211,7 +212,7 @@ function Tools({ prefix, text, onText, onCreate }: ToolsProps) {
         label="Up one folder"
         onClick=${() => navigate({ view: 'keys', prefix: parentOf(prefix) })}
       />
-      <${PrefixInput} view="keys" prefix=${prefix} placeholder="All keys; type a folder or key" onEnter=${jump} />
+      <${PrefixInput} view="keys" prefix=${prefix} placeholder="Go to a folder or key" onEnter=${jump} />
       <label class="find">
         <${Icon} name="search" />
         <input
@@ -229,7 +230,7 @@ function Tools({ prefix, text, onText, onCreate }: ToolsProps) {
       </label>
       <${IconButton}
         icon="clock"
-        label="Who changed what here"
+        label="Folder history"
         isOn=${isOpen}
         onClick=${() => navigate({ view: 'keys', prefix, isPast: !isOpen })}
       />

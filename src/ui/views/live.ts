@@ -8,7 +8,7 @@ import { PrefixInput } from '../components/prefix-input.ts'
 import { useObservable } from '../components/store.ts'
 import { labelOf, parentOf } from '../model/key-names.ts'
 import type { UiKey } from '../model/key-names.ts'
-import { count } from '../model/format.ts'
+import { count, plural } from '../model/format.ts'
 import { watch } from '../api-client/watch.ts'
 import type { LiveChange } from '../api-client/watch.ts'
 
@@ -22,11 +22,11 @@ export function Live() {
   return html`
     <section class="page live">
       <div class="tools">
-        <${PrefixInput} view="live" prefix=${prefix} placeholder="All keys; type a prefix" />
+        <${PrefixInput} view="live" prefix=${prefix} placeholder="Filter by prefix" />
         <span class="hint" role="status">${isPaused ? 'Paused' : isLive ? 'Live' : 'Connecting …'}</span>
         <${IconButton}
           icon=${isPaused ? 'play' : 'pause'}
-          label=${isPaused ? 'Go on' : 'Pause'}
+          label=${isPaused ? 'Resume' : 'Pause'}
           isOn=${isPaused}
           onClick=${() => setPaused(!isPaused)}
         />
@@ -42,7 +42,7 @@ export function Live() {
         empty=${failure || 'Changes appear here as they happen.'}
       />
       <footer class="note">
-        ${count(seen)} changes seen${seen > changes.length ? `, the last ${count(changes.length)} are here` : ''}
+        ${plural(seen, 'change')}${seen > changes.length ? `, showing the last ${count(changes.length)}` : ''}
       </footer>
     </section>
   `

@@ -76,15 +76,15 @@ export function Locks() {
       ${failure !== '' && isReachable && html`<p class="strip warning">${failure}</p>`}
       <${Table}
         title="Locks and elections"
-        columns=${['Name', 'Holder', 'Queue', 'Unless renewed', '']}
+        columns=${['Name', 'Holder', 'Queue', 'Expiry', '']}
         rows=${locks.map((lock) => html`<${LockRow} key=${lock.holder.token} lock=${lock} isWanted=${prefix !== '' && keyOfDocument(lock.name, lock.name64) === prefix} />`)}
       />
       <${Table}
-        title="Leases of keys"
-        columns=${['Lease', 'Keys', 'Granted', 'Unless renewed', '']}
+        title="Leases with keys"
+        columns=${['Lease', 'Keys', 'TTL', 'Expiry', '']}
         rows=${ofKeys.map((lease) => html`<${LeaseRow} key=${lease.id} lease=${lease} />`)}
       />
-      ${isMore && html`<p class="hint">The first ${count(SHOWN)} of each are here.</p>`}
+      ${isMore && html`<p class="hint">Showing the first ${count(SHOWN)} of each.</p>`}
     <//>
   `
 }
@@ -99,7 +99,7 @@ const Table = ({ title, columns, rows }: TableProps) => html`
   <h1 class="heading">${title} <span class="hint">${count(rows.length)}</span></h1>
   ${
     rows.length === 0
-      ? html`<p class="hint">There are none.</p>`
+      ? html`<p class="hint">None.</p>`
       : html`<table>
           <thead>
             <tr>
@@ -124,7 +124,7 @@ async function confirmAndDelete(path: string, question: Parameters<typeof confir
 }
 
 const Holder = ({ place: { owner, token } }: { place: Contender }) => html`
-  <span title=${owner}>${holderOf(owner) || html`<span class="hint">no name</span>`}</span>
+  <span title=${owner}>${holderOf(owner) || html`<span class="hint">unnamed</span>`}</span>
   <span class="hint number">token ${count(token)}</span>
 `
 
@@ -143,7 +143,7 @@ function LockRow({ lock, isWanted }: { lock: HeldLock; isWanted: boolean }) {
   const release = (): Promise<void> =>
     confirmAndDelete(`${path}?token=${holder.token}`, {
       title: `Release ${labelOf(key)}?`,
-      text: `${holderOf(holder.owner) || 'The holder'} loses it at once, and the next one in the queue gets it. Writes with its fence are refused.`,
+      text: `${holderOf(holder.owner) || 'The holder'} loses it immediately, and the next waiter acquires it. Writes with the old fencing token are rejected.`,
       action: 'Release',
       isDangerous: true,
     })
@@ -154,7 +154,7 @@ function LockRow({ lock, isWanted }: { lock: HeldLock; isWanted: boolean }) {
       <td>
         ${
           waiting === 0
-            ? html`<span class="hint">nobody waits</span>`
+            ? html`<span class="hint">no waiters</span>`
             : kind === 'election'
               ? plural(waiting, 'candidate')
               : html`<button type="button" aria-expanded=${queue !== undefined} onClick=${toggle}>
@@ -186,7 +186,7 @@ function LeaseRow({ lease: { id, ttlMs, remainingMs, keyCount } }: { lease: Leas
   const revoke = (): Promise<void> =>
     confirmAndDelete(`/v1/leases/${id}`, {
       title: 'Revoke this lease?',
-      text: `It ends at once, and ${plural(keyCount, 'key')} are deleted with it.`.replace('1 key are', '1 key is'),
+      text: `This immediately deletes the lease and its ${plural(keyCount, 'key')}.`,
       action: 'Revoke',
       isDangerous: true,
     })
@@ -197,7 +197,7 @@ function LeaseRow({ lease: { id, ttlMs, remainingMs, keyCount } }: { lease: Leas
         <button type="button" aria-expanded=${keys !== undefined} onClick=${toggle}>${plural(keyCount, 'key')}</button>
         ${keys?.slice(0, SHOWN).map((key) => html`<div><a href=${`#/keys/?key=${encodeKey(key)}`}>${labelOf(key)}</a></div>`)}
       </td>
-      <td>for ${duration(ttlMs)}</td>
+      <td><span class="narrow">TTL </span>${duration(ttlMs)}</td>
       <td><${TimeLeft} ms=${remainingMs} /></td>
       <td class="end"><button type="button" onClick=${revoke}>Revoke</button></td>
     </tr>

@@ -14,8 +14,7 @@ export function Login() {
     event.preventDefault()
     token.set(typed.trim())
     try {
-      if ((await readAccount()) === '')
-        throw new Error('This token is not valid. It may have expired, or been revoked.')
+      if ((await readAccount()) === '') throw new Error('This token is not valid. It may have expired or been revoked.')
       isLoginNeeded.set(false)
     } catch (error) {
       token.set('')
@@ -24,8 +23,8 @@ export function Login() {
   }
   return html`
     <form class="login" onSubmit=${logIn}>
-      <h1>This cluster wants a token</h1>
-      <p>It stays in this tab until you close it.</p>
+      <h1>This cluster requires a token</h1>
+      <p>The token is kept only until you close this tab.</p>
       <input
         type="password"
         autocomplete="off"

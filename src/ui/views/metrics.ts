@@ -19,12 +19,11 @@ const FORMATS: Readonly<Record<ChartUnit, (value: number) => string>> = {
 export function Metrics() {
   const known = useObservable(readings)
   const { isCurrent } = useHealth()
-  if (known.length < 2)
-    return html`<${Page} label="Figures"><p class="empty">The first figures come in a few seconds.</p><//>`
+  if (known.length < 2) return html`<${Page} label="Metrics"><p class="empty">Collecting metrics …</p><//>`
   const hasMetrics = known.at(-1)?.metrics !== undefined
   return html`
-    <${Page} label="Figures">
-      ${!hasMetrics && html`<p class="strip">This node gives no metrics to this page, so it shows what the status has.</p>`}
+    <${Page} label="Metrics">
+      ${!hasMetrics && html`<p class="strip">/metrics is unavailable or not permitted, so only charts based on the node status are shown.</p>`}
       <div class="charts">
         ${CHARTS.map((chart) => {
           const series = seriesOf(chart, known)

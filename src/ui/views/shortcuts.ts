@@ -8,14 +8,14 @@ import { VIEWS } from '../model/route.ts'
 
 const KEYS = [
   [`${COMMAND_KEY} K`, 'Jump to any key, lock or node'],
-  ['1 … 5', 'Views'],
+  ['1 … 5', 'Switch views'],
   ['/', 'Find keys'],
-  ['↑ ↓ Enter', 'Move in a list, open'],
-  ['←', 'Leave a folder'],
-  ['Esc', 'From a value back to the list'],
+  ['↑ ↓ Enter', 'Move in a list and open an item'],
+  ['←', 'Go to the parent folder'],
+  ['Esc', 'Return from the value to the list'],
   [`${COMMAND_KEY} S`, 'Save the open value'],
   [`${COMMAND_KEY} F`, 'Find in the open value'],
-  ['?', 'This list'],
+  ['?', 'Show this list'],
 ] as const
 
 /** True for text inputs, in which single-key shortcuts are disabled. */
@@ -59,7 +59,7 @@ interface Props {
 export function Shortcuts({ isOpen, onOpen }: Props) {
   if (!isOpen) return null
   return html`
-    <${Dialog} title="Keyboard" onCancel=${() => onOpen(false)}>
+    <${Dialog} title="Keyboard shortcuts" onCancel=${() => onOpen(false)}>
       <dl>
         ${KEYS.map(
           ([keys, what]) =>

@@ -15,16 +15,16 @@ export const Main = ({ children }: { children?: ComponentChildren }) =>
 /** A short summary of the cluster's health that links to the Cluster view. */
 export function ClusterBadge() {
   const { isCurrent, failure, ageMs, status, cluster } = useHealth()
-  if (failure !== undefined) return html`<${BadgeLink} health="bad" text=${`No answer for ${duration(ageMs)}`} />`
+  if (failure !== undefined) return html`<${BadgeLink} health="bad" text=${`No response for ${duration(ageMs)}`} />`
   // There is no current data yet, because the page has just loaded or the tab was suspended.
   if (!isCurrent || status === undefined) return html`<span class="state"></span>`
   if (cluster === undefined)
     return html`<${BadgeLink}
       health=${status.leader === null ? 'bad' : 'good'}
-      text=${status.leader === null ? 'No leader' : `${status.leader.name} leads`}
+      text=${status.leader === null ? 'No leader' : `Leader: ${status.leader.name}`}
     />`
   const { health, text, meaning } = summarize(cluster)
-  return html`<${BadgeLink} health=${health} text=${text} title=${`${meaning} This page comes from ${status.name}.`} />`
+  return html`<${BadgeLink} health=${health} text=${text} title=${`${meaning} Connected to ${status.name}.`} />`
 }
 
 const BadgeLink = ({ health, text, title = text }: { health: HealthLevel; text: string; title?: string }) => html`
@@ -43,7 +43,7 @@ export function Banner() {
     const others = cluster?.members.filter(({ name, url }) => name !== status?.name && url !== null) ?? []
     return html`<p class="banner bad">
       <b role="alert">${failure}</b>
-      <span>${`What you see is ${duration(ageMs)} old. What you typed stays here, and the page tries again.`}</span>
+      <span>${`The data shown is ${duration(ageMs)} old. Your edits are kept while the UI reconnects.`}</span>
       ${others.map(({ name, url }) => html`<a href=${url} target="_blank" rel="noreferrer">Open ${name}</a>`)}
     </p>`
   }
@@ -51,7 +51,7 @@ export function Banner() {
   const staleMs = stale.ageMs + ageOf(stale.at, now)
   const age = staleMs < 1_000 ? '' : `, ${duration(staleMs)} old`
   return html`<p class="banner">
-    <b role="alert">There is no quorum, so nothing can be written.</b>
-    <span>${`This is what ${status?.name ?? 'this node'} has${age}.`}</span>
+    <b role="alert">There is no quorum, so writes are unavailable.</b>
+    <span>${`Showing the local data of ${status?.name ?? 'this node'}${age}.`}</span>
   </p>`
 }

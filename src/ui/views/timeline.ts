@@ -83,7 +83,7 @@ export function UpgradeNotice() {
   const { cluster } = useHealth()
   if (recordsMetadata(cluster?.clusterVersion)) return null
   return html`<p class="strip">
-    <span>Changes get times, authors and notes when the upgrade of this cluster is finished.</span>
+    <span>Times, authors and notes will be recorded once the cluster upgrade is finished.</span>
     <a class="button" href="#/cluster/">Cluster</a>
   </p>`
 }
@@ -101,7 +101,7 @@ export function NoteInput({ note, onNote }: NoteProps) {
     type="text"
     maxlength="200"
     aria-label="Note"
-    placeholder="Note: why?"
+    placeholder="Note (optional)"
     autocomplete="off"
     value=${note}
     onInput=${(event: InputEvent) => onNote((event.target as HTMLInputElement).value)}

@@ -1,15 +1,18 @@
-// Displays and edits a value as text, JSON or hexadecimal. A large value is truncated until the user asks for all of
-// it.
+// Displays and edits a value as text, JSON, YAML or hexadecimal. A large value is truncated until the user asks for
+// all of it.
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import type { CodeEditor } from '../components/code-editor.ts'
 import { Editor } from '../components/editor.ts'
 import { html } from '../components/html.ts'
 import { decodeText, head, hexDump } from '../model/bytes.ts'
-import { compact, findSyntaxError, hasLayout, prettyPrint, looksLikeJson } from '../model/json-text.ts'
+import { compact, findSyntaxError, hasLayout, prettyPrint } from '../model/json-text.ts'
 import type { JsonSyntaxError } from '../model/json-text.ts'
+import type { UiKey } from '../model/key-names.ts'
+import { languageOf } from '../model/language.ts'
+import type { ValueLanguage } from '../model/language.ts'
 import { size } from '../model/format.ts'
 
-type Mode = 'Text' | 'JSON' | 'Hex'
+type Mode = ValueLanguage | 'Hex'
 
 /** Number of bytes displayed of a truncated value. */
 const PART = 65_536
@@ -27,6 +30,7 @@ export interface ValueHandle {
 interface Props {
   /** The editor is recreated when the id changes. */
   readonly id: string
+  readonly name: UiKey
   readonly value: Uint8Array<ArrayBuffer>
   readonly contentType: string
   /** The stored value, if `value` is an unsaved draft. */
@@ -39,12 +43,12 @@ interface Props {
 }
 
 /** Holds the text and display mode, and exposes them to the panel through `onHandle`. */
-function useValue({ value, contentType, onEdited, onHandle }: Props) {
+function useValue({ name, value, contentType, onEdited, onHandle }: Props) {
   const given = useMemo(() => decodeText(value), [value])
   /** The text, including edits made before the last mode switch. */
   const [text, setText] = useState(given)
   const [isWhole, setWhole] = useState(value.length <= WHOLE_MAX)
-  const [mode, setMode] = useState<Mode>(() => modeOf(text, contentType, isWhole))
+  const [mode, setMode] = useState<Mode>(() => modeOf(text, name, contentType, isWhole))
   const [fault, setFault] = useState<JsonSyntaxError>()
   const editor = useRef<CodeEditor | undefined>(undefined)
   const timer = useRef<ReturnType<typeof setTimeout> | undefined>(undefined)
@@ -102,7 +106,7 @@ export function ValueEditor(props: Props) {
     ${
       !isWhole &&
       html`<p class="strip">
-        <span>The first ${size(PART)} of ${size(value.length)}.</span>
+        <span>Showing the first ${size(PART)} of ${size(value.length)}.</span>
         <button type="button" onClick=${onDownload}>Download</button>
         ${text !== undefined && html`<button type="button" onClick=${() => setWhole(true)}>Edit all</button>`}
       </p>`
@@ -112,7 +116,7 @@ export function ValueEditor(props: Props) {
       ...${contentOf(mode, isWhole, mode === 'Hex' ? text : laidOut, value)}
       saved=${savedText}
       label="Value"
-      isJson=${mode === 'JSON'}
+      language=${mode === 'Hex' ? 'Text' : mode}
       isReadOnly=${!isTyped}
       original=${theirText}
       canRevert=${true}
@@ -130,7 +134,7 @@ function contentOf(mode: Mode, isWhole: boolean, text: string | undefined, value
 
 const Modes = ({ mode, isText, onMode }: { mode: Mode; isText: boolean; onMode: (mode: Mode) => void }) => html`
   <div class="choice" role="group" aria-label="Show as">
-    ${(['Text', 'JSON', 'Hex'] as const).map(
+    ${(['Text', 'JSON', 'YAML', 'Hex'] as const).map(
       (name) =>
         html`<button
           type="button"
@@ -144,12 +148,9 @@ const Modes = ({ mode, isText, onMode }: { mode: Mode; isText: boolean; onMode: 
   </div>
 `
 
-function modeOf(text: string | undefined, contentType: string, isWhole: boolean): Mode {
+function modeOf(text: string | undefined, name: UiKey, contentType: string, isWhole: boolean): Mode {
   if (text === undefined) return 'Hex'
-  if (!isWhole) return 'Text'
-  return /[/+]json\b/i.test(contentType) || (looksLikeJson(text) && findSyntaxError(text) === undefined)
-    ? 'JSON'
-    : 'Text'
+  return isWhole ? languageOf(text, name, contentType) : 'Text'
 }
 
 interface JsonStateProps {

@@ -7,7 +7,7 @@ export const Welcome = ({ onCreate }: { onCreate: () => void }) => html`
   <div class="welcome">
     <i class="mark"></i>
     <h1>Welcome. This store is empty.</h1>
-    <p>Create the first key here, or send it from a terminal. It appears at once.</p>
+    <p>Create your first key here or from a terminal. It will appear automatically.</p>
     <p><button class="primary" type="button" onClick=${onCreate}>Create the first key</button></p>
     <${Command} text=${`curl -X PUT --data-binary hello ${BASE_URL}/v1/kv/greeting`} />
     <${Command} text=${`quorate put greeting hello --endpoints ${BASE_URL}`} />
