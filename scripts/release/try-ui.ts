@@ -1,9 +1,6 @@
 // Tests the web UI in a real browser, behind a reverse proxy that serves it under a path prefix. It exercises every
 // view on a loaded cluster that loses its leader, then its quorum, and finally all nodes.
 import assert from 'node:assert/strict'
-import { join } from 'node:path'
-import { chromium } from 'playwright-core'
-import type { Browser } from 'playwright-core'
 import { Client } from '../../src/client/index.ts'
 import { openGateway } from '../../test/support/gateway.ts'
 import { RealCluster } from '../../test/support/real-cluster.ts'
@@ -12,23 +9,22 @@ import { fill, load } from './try-ui/content.ts'
 import { EDITING } from './try-ui/editing.ts'
 import { FINDING } from './try-ui/finding.ts'
 import { OUTAGES } from './try-ui/outages.ts'
-import { findBrowser, UiSession, watchFor } from './try-ui/visit.ts'
-import type { Steps } from './try-ui/visit.ts'
+import { launchBrowser, UiSession, watchFor } from './try-ui/session.ts'
+import type { Steps } from './try-ui/session.ts'
 
-const HELP = `npx tsx scripts/release/try-ui.ts [--keys 100000] [--pictures FOLDER]
+const HELP = `npx tsx scripts/release/try-ui.ts [--keys 100000]
 
-Needs Chromium on PATH, such as Debian's package chromium, and a build. With --pictures it also writes each view in three sizes.
+Requires a build, and Chromium on PATH.
 `
-const { keys, pictures } = parseCommandLine(HELP, {
+const { keys } = parseCommandLine(HELP, {
   options: {
     keys: { type: 'string', default: '100000' },
-    pictures: { type: 'string' },
     help: { type: 'boolean', default: false },
   },
 })
 
 const FIRST_STEPS: Steps = {
-  async 'welcomes people to an empty store, where they create the first key'(session) {
+  async 'offers to create the first key in an empty store'(session) {
     await session.sees('This store is empty.')
     await session.button('Create the first key').click()
     await session.page.keyboard.type('greeting')
@@ -37,22 +33,6 @@ const FIRST_STEPS: Steps = {
     await session.page.keyboard.press('Control+s')
     await session.hasValue('greeting', 'hello')
   },
-}
-
-const SIZES = { telephone: [390, 844], tablet: [820, 1_180], desk: [1_440, 900] } as const
-const SHOWN = ['keys/values/?key=values/json', 'live/', 'cluster/', 'locks/', 'figures/']
-
-async function takePictures(browser: Browser, url: string, folder: string): Promise<void> {
-  for (const [size, [width, height]] of Object.entries(SIZES))
-    for (const colorScheme of ['light', 'dark'] as const) {
-      const page = await browser.newPage({ viewport: { width, height }, colorScheme })
-      for (const place of SHOWN) {
-        await page.goto(`${url}#/${place}`)
-        await page.waitForTimeout(place === 'figures/' ? 6_000 : 1_500)
-        await page.screenshot({ path: join(folder, `${place.split('/')[0]}-${size}-${colorScheme}.png`) })
-      }
-      await page.close()
-    }
 }
 
 async function take(steps: Steps, session: UiSession, faults: readonly string[]): Promise<void> {
@@ -64,12 +44,9 @@ async function take(steps: Steps, session: UiSession, faults: readonly string[])
   }
 }
 
-const executablePath = findBrowser()
+const browser = await launchBrowser()
 const cluster = await RealCluster.start()
 const client = new Client({ endpoints: cluster.urls, timeoutMs: 60_000 })
-// These flags stop Chromium from checking for updates.
-const args = ['--disable-background-networking', '--disable-component-update', '--disable-sync', '--no-first-run']
-const browser = await chromium.launch({ executablePath, args })
 await using gateway = await openGateway(cluster.node('n1').url)
 const url = `${gateway.url}/store/`
 try {
@@ -85,7 +62,6 @@ try {
   const end = load(client)
   try {
     await take({ ...FINDING, ...EDITING, ...OUTAGES }, session, faults)
-    if (pictures !== undefined) await takePictures(browser, url, pictures)
   } finally {
     await end()
   }

@@ -2,17 +2,17 @@
 import assert from 'node:assert/strict'
 import { until } from '../../../test/support/real-cluster.ts'
 import { MIXED, ODD_JSON } from './content.ts'
-import type { Steps } from './visit.ts'
+import type { Steps } from './session.ts'
 
 export const EDITING: Steps = {
-  async 'changes no byte that nobody typed'(session) {
+  async 'preserves all bytes that were not edited'(session) {
     await session.open('#/keys/values/?key=values/mixed')
     await session.type('!')
     await session.page.keyboard.press('Control+s')
     await session.hasValue('values/mixed', `!${MIXED}`)
   },
 
-  async 'opens JSON formatted, and saves it as it is left, with its numbers and its lease'(session) {
+  async 'pretty-prints JSON and saves it as displayed, preserving numbers and the lease'(session) {
     await session.open('#/keys/values/?key=values/json')
     await session.page.locator('.cm-line', { hasText: /^ {2}"n": 12345678901234567890\.10,$/ }).waitFor()
     // Nothing has been edited yet.
@@ -21,7 +21,7 @@ export const EDITING: Steps = {
     await session.button('Save').click()
     await session.hasValue('values/json', ' {\n  "n": 12345678901234567890.10,\n  "n": -0\n}')
     assert((await session.client.get('values/json'))?.lease !== undefined, 'the lease is gone')
-    await session.sees(/^ends in/)
+    await session.sees(/^expires in/)
   },
 
   async 'compares and restores earlier values, with a note'(session) {
@@ -34,14 +34,14 @@ export const EDITING: Steps = {
     await session.page.getByRole('option', { name: 'as it was' }).waitFor()
   },
 
-  async 'shows who changed a folder, and puts it back except for one key'(session) {
+  async 'shows the history of a folder, and rolls it back except for one key'(session) {
     const { client, page } = session
     await Promise.all(['color', 'count', 'size'].map((name) => client.put(`folder/${name}`, 'good')))
     for (const name of ['color', 'count', 'size']) await client.put(`folder/${name}`, 'bad')
     await client.put('folder/new', 'bad')
     await session.open('#/keys/folder/')
-    await session.button('Who changed what here').click()
-    const changes = page.getByRole('listbox', { name: 'changes of the folder' })
+    await session.button('Folder history').click()
+    const changes = page.getByRole('listbox', { name: 'folder history' })
     await changes.getByRole('option', { name: 'color bad' }).click()
     await page.getByRole('checkbox', { name: 'Restore count' }).uncheck()
     await session.button('Restore 2 keys, delete 1 key').click()
@@ -54,9 +54,18 @@ export const EDITING: Steps = {
     await changes.getByRole('option', { name: '3 keys: ' }).waitFor()
   },
 
-  async 'shows a large value in part'(session) {
+  async 'highlights YAML, and shows revisions in its history'(session) {
+    const { revision } = await session.client.put('values/yaml', 'web:\n  port: 80\n')
+    await session.open('#/keys/values/?key=values/yaml')
+    await session.page.getByRole('button', { name: 'YAML', exact: true, pressed: true }).waitFor()
+    await session.page.locator('.cm-line span', { hasText: /^port$/ }).waitFor()
+    await session.button('History').click()
+    await session.sees(new RegExp(`^r${revision}$`))
+  },
+
+  async 'truncates a large value'(session) {
     await session.open('#/keys/values/?key=values/large')
-    await session.sees('The first 64 KiB of 1 MiB.')
+    await session.sees('Showing the first 64 KiB of 1 MiB.')
     await session.button('Edit all').click()
     await session.type('!')
     await session.page.keyboard.press('Backspace')
@@ -71,14 +80,14 @@ export const EDITING: Steps = {
     await session.type('mine ')
     await session.client.put('values/shared', 'one\ntheirs\n')
     await session.button('Save').click()
-    await session.sees(/while you were editing. Green is yours/)
+    await session.sees(/while you were editing. Your version is in green/)
     await session.sees('theirs')
     assert.equal(await session.value('values/shared'), 'one\ntheirs\n')
     await session.button('Save').click()
     await session.hasValue('values/shared', 'mine one\ntwo\n')
   },
 
-  async 'brings a deleted key back'(session) {
+  async 'undoes a deletion'(session) {
     await session.client.put('values/gone', 'text')
     await session.open('#/keys/values/?key=values/gone')
     await session.button('Delete the key').click()

@@ -1,15 +1,15 @@
 // Steps that find keys with the mouse, the keyboard and the search.
 import assert from 'node:assert/strict'
 import { HOSTILE } from './content.ts'
-import type { Steps } from './visit.ts'
+import type { Steps } from './session.ts'
 
 export const FINDING: Steps = {
-  async 'shows a hostile name as text, and finds a key among many without freezing'(session) {
+  async 'shows a key that contains HTML as text, and finds a key among many without freezing'(session) {
     await session.open('#/keys/')
     await session.page.getByRole('option', { name: HOSTILE }).click()
     await session.sees('version 1')
     await session.open('#/keys/many/')
-    await session.sees(/^1,000 here/)
+    await session.sees(/^1,000\+ items/)
     // Measures the longest gap between two frames during a search.
     await session.page.evaluate(`{
       let last = performance.now()
@@ -21,7 +21,7 @@ export const FINDING: Steps = {
     // The result appears long before the search has scanned all keys.
     await session.page.getByRole('option', { name: '0007777' }).waitFor()
     const longest = Number(await session.page.evaluate('longest'))
-    assert(longest < 1_000, `the page stood still for ${Math.round(longest)} ms`)
+    assert(longest < 1_000, `the page froze for ${Math.round(longest)} ms`)
   },
 
   async 'can be used with the keyboard'(session) {
@@ -52,7 +52,7 @@ export const FINDING: Steps = {
     await session.sees('version 1')
   },
 
-  async 'opens a key by its whole name, also in a link'(session) {
+  async 'opens a key by its full name, typed or in a link'(session) {
     await session.open('#/keys/')
     await session.page.getByLabel('Prefix').fill('values/mixed')
     await session.page.keyboard.press('Enter')
@@ -61,7 +61,7 @@ export const FINDING: Steps = {
     await session.page.getByRole('heading', { name: 'values/json' }).waitFor()
   },
 
-  async 'jumps to any key, lock or node, also while somebody types a value'(session) {
+  async 'jumps to any key, lock or node, even from the editor'(session) {
     const { page } = session
     await session.open('#/keys/values/?key=values/json')
     await page.locator('.cm-content').click()
@@ -78,7 +78,7 @@ export const FINDING: Steps = {
     await jump('n3')
     await page.locator('article[aria-current]', { hasText: 'n3' }).waitFor()
     await page.keyboard.press('Control+k')
-    await session.sees('opened before')
+    await session.sees('recently opened')
     await page.keyboard.press('Escape')
   },
 }

@@ -1,7 +1,7 @@
 // Steps that inspect the cluster while members fail.
 import assert from 'node:assert/strict'
 import { until } from '../../../test/support/real-cluster.ts'
-import type { Steps } from './visit.ts'
+import type { Steps } from './session.ts'
 
 export const OUTAGES: Steps = {
   async 'saves once while the leader is killed'(session) {
@@ -14,8 +14,8 @@ export const OUTAGES: Steps = {
     await session.hasValue('values/edited', 'new text')
     assert.equal((await session.client.get('values/edited'))?.version, 2)
     await session.open('#/cluster/')
-    await session.sees(`${leader.name} does not answer`)
-    await session.sees('If one more voter fails, nothing can be written until it is back.')
+    await session.sees(`${leader.name} is unreachable`)
+    await session.sees('If another voter fails, writes are unavailable until it recovers.')
     leader.start()
     await session.sees('All 3 members are up')
   },
@@ -31,11 +31,11 @@ export const OUTAGES: Steps = {
     const before = await note.textContent()
     await session.page.waitForTimeout(500)
     assert.equal(await note.textContent(), before)
-    await session.button('Go on').click()
-    await until('the list moves on', async () => (await note.textContent()) !== before)
+    await session.button('Resume').click()
+    await until('the list is updated', async () => (await note.textContent()) !== before)
   },
 
-  async 'shows who holds a lock, and figures'(session) {
+  async 'shows lock holders and metrics'(session) {
     await session.open('#/locks/')
     await session.sees(/^worker/)
     await session.open('#/figures/')
@@ -46,21 +46,21 @@ export const OUTAGES: Steps = {
     const others = session.cluster.nodes.slice(1)
     for (const node of others) node.signal('SIGKILL')
     await session.open('#/keys/values/?key=values/mixed')
-    await session.sees(/This is what n1 has/)
+    await session.sees(/Showing the local data of n1/)
     await session.sees(/^revision/)
     await Promise.all(others.map((node) => node.exit()))
     for (const node of others) node.start()
     await session.page.getByText(/There is no quorum/).waitFor({ state: 'detached', timeout: 60_000 })
   },
 
-  async 'says nothing good about a cluster that is gone'(session) {
+  async 'does not show an unreachable cluster as healthy'(session) {
     await session.open('#/cluster/')
-    await session.sees('leads the cluster')
+    await session.page.locator('.card.leader').waitFor()
     const { nodes } = session.cluster
     for (const node of nodes) node.signal('SIGKILL')
-    await session.sees(/^No answer for \d+ s/)
+    await session.sees(/^No response for \d+ s/)
     assert.equal(await session.page.locator('.dot.good').count(), 0)
-    assert.doesNotMatch(await session.page.locator('body').innerText(), /leads the cluster|are up|the others go on/)
+    assert.doesNotMatch(await session.page.locator('body').innerText(), /Leader|are up|tolerates/)
     await Promise.all(nodes.map((node) => node.exit()))
     for (const node of nodes) node.start()
     await session.sees('All 3 members are up')

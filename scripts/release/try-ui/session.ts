@@ -2,12 +2,13 @@
 import { accessSync, constants } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { env } from 'node:process'
-import type { Page } from 'playwright-core'
+import { chromium } from 'playwright-core'
+import type { Browser, Page } from 'playwright-core'
 import type { Client } from '../../../src/client/index.ts'
 import { until } from '../../../test/support/real-cluster.ts'
 import type { RealCluster } from '../../../test/support/real-cluster.ts'
 
-export function findBrowser(): string {
+function findBrowser(): string {
   for (const name of ['chromium', 'chromium-browser', 'google-chrome'])
     for (const folder of (env['PATH'] ?? '').split(delimiter)) {
       const path = join(folder, name)
@@ -18,7 +19,13 @@ export function findBrowser(): string {
         // The browser is not in this directory; try the next one.
       }
     }
-  throw new Error('there is no Chromium on PATH; on Debian: apt-get install chromium')
+  throw new Error('Chromium was not found on PATH; on Debian, run apt-get install chromium')
+}
+
+export function launchBrowser(): Promise<Browser> {
+  // These flags stop Chromium from checking for updates.
+  const args = ['--disable-background-networking', '--disable-component-update', '--disable-sync', '--no-first-run']
+  return chromium.launch({ executablePath: findBrowser(), args })
 }
 
 /**
