@@ -1,9 +1,10 @@
-// How the tests run, in three parts that follow each other: units, together with the exploration of the core with its private fields
-// opened; the zoo, which hunts its bugs in processes of its own; whole clusters. The first has a worker for each core: left to itself,
-// vitest keeps one core back, which is half of a small machine. Of the clusters, two files run side by side: they mostly wait, for
-// elections and time-outs, and more of them would make each other's elections late.
-// `npm test` has the mode `quick`. `rest` is what it leaves out, and any other mode has all.
-// QUORATE_ZOO=id plants that bug into the sources first (test/system/mutation), and QUORATE_RESULTS=file notes what became of each test.
+// Runs the tests in three consecutive groups: unit tests, mutation tests and real clusters. Unit tests use every core,
+// because vitest's default of one fewer would halve a small machine. Cluster tests mostly wait, but only two files run
+// at a time, so that they do not delay each other's elections.
+//
+// The mode `quick` is `npm test`, `rest` is its complement, and any other mode runs everything. QUORATE_MUTATION=id
+// injects that bug into the sources, and QUORATE_RESULTS=file records the result of each test.
+import { globSync } from 'tinyglobby'
 import { availableParallelism } from 'node:os'
 import { argv, env as given } from 'node:process'
 import { defineConfig } from 'vitest/config'
@@ -16,47 +17,64 @@ const CORES = availableParallelism()
 const RESULTS = given['QUORATE_RESULTS']
 
 /**
- * Units whose files have a process each: they start others, use the whole machine, or replace what all files share. The others share their
- * processes, which spares loading the sources again. A hunt runs one file alone.
+ * Unit test files that get their own process, because they start processes or replace globals. The others share
+ * processes, which avoids reloading the sources. A mutation run executes a single file and needs no isolation.
  */
-const APART =
-  given['QUORATE_ZOO'] === undefined
+const ISOLATED =
+  given['QUORATE_MUTATION'] === undefined
     ? [
-        ...['backup/schedule', 'cli', 'server/embed', 'server/etcd', 'system/simulation', 'system/crash-sweep', 'testing'].map(
-          (folder) => `test/${folder}/**/*.test.ts`,
-        ),
-        // They replace or look at what is once in each process.
+        ...[
+          'backup/schedule',
+          'cli',
+          'server/embed',
+          'server/etcd',
+          'system/simulation',
+          'system/crash-sweep',
+          'testing',
+        ].map((folder) => `test/${folder}/**/*.test.ts`),
+        // These replace or inspect process-wide state.
         'test/server/http/over-tls.test.ts',
         'test/server/observability/metrics.test.ts',
         'test/storage/state-db/unmapped-files.test.ts',
-        // It waits for calls that come every five seconds.
+        // This waits for a five-second timer.
         'test/server/restore/returning-members.test.ts',
       ]
     : []
 
-/** What a cluster has to survive before anybody commits. */
+/** The cluster tests that `npm test` includes. */
 const QUICK_CLUSTERS = ['test/system/cluster/failover.test.ts', 'test/system/cluster/faults.test.ts']
 /** Too slow for `npm test`. */
-const SLOW_UNITS = [
+const SLOW = [
   'test/backup/schedule/restore.test.ts',
   'test/cli/dev-process.test.ts',
   'test/cli/locked-command.test.ts',
   'test/server/restore/returning-members.test.ts',
   'test/system/simulation/determinism.test.ts',
 ]
-/** Each mode has some of their cases (test/support/cases.ts). */
-const SHARED_UNITS = ['test/system/simulation/seeds.test.ts', 'test/system/simulation/etcd/seeds.test.ts', 'test/system/crash-sweep/sweep.test.ts']
+/** `quick` and `rest` each run some of the cases in these files (test/support/cases.ts). */
+const SPLIT = [
+  'test/system/simulation/seeds.test.ts',
+  'test/system/simulation/etcd/seeds.test.ts',
+  'test/system/crash-sweep/sweep.test.ts',
+]
 
 export default defineConfig(({ mode }) => {
-  // A file that is named on the command line runs, whatever the mode.
+  // A file that is named on the command line runs in every mode.
   const isNamed = argv.some((word, at) => /^(\.\/)?test\/./.test(word) && !argv[at - 1]!.startsWith('--'))
   const [isQuick, isRest] = [mode === 'quick' && !isNamed, mode === 'rest' && !isNamed]
+  const select = (include: string[], exclude: string[] = []) => ({
+    include: globSync(include, { cwd: import.meta.dirname, ignore: exclude }).filter((file) =>
+      isRest ? SLOW.includes(file) || SPLIT.includes(file) : !(isQuick && SLOW.includes(file)),
+    ),
+  })
   const units = {
     plugins: [injectBug(), openPrivates('/src/node/')],
     test: {
       name: 'unit',
-      include: ['test/**/*.test.ts'],
-      exclude: ['test/system/cluster/**', 'test/raft/exploration/**', 'test/system/mutation/detection.test.ts', ...APART],
+      ...select(
+        ['test/**/*.test.ts'],
+        ['test/system/cluster/**', 'test/raft/exploration/**', 'test/system/mutation/detection.test.ts', ...ISOLATED],
+      ),
       setupFiles: ['test/support/fast-check.setup.ts'],
       isolate: false,
       maxWorkers: CORES,
@@ -64,12 +82,11 @@ export default defineConfig(({ mode }) => {
       hookTimeout: 60_000,
     },
   }
-  const apart = {
+  const isolated = {
     plugins: [injectBug()],
     test: {
-      name: 'apart',
-      include: isRest ? [...SLOW_UNITS, ...SHARED_UNITS] : APART,
-      exclude: isQuick ? SLOW_UNITS : [],
+      name: 'isolated',
+      ...select(ISOLATED),
       maxWorkers: CORES,
       testTimeout: 60_000,
       hookTimeout: 60_000,
@@ -81,14 +98,14 @@ export default defineConfig(({ mode }) => {
     plugins: [injectBug(), openPrivates('/src/raft/', '/test/raft/support/')],
     test: {
       name: 'exploration',
-      include: ['test/raft/exploration/**/*.test.ts'],
+      ...select(['test/raft/exploration/**/*.test.ts']),
       maxWorkers: CORES,
       testTimeout: 120_000,
     },
   }
-  const hunts = {
+  const mutations = {
     test: {
-      name: 'zoo',
+      name: 'mutation',
       include: ['test/system/mutation/detection.test.ts'],
       maxConcurrency: CORES,
       sequence: { groupOrder: 1 },
@@ -100,7 +117,7 @@ export default defineConfig(({ mode }) => {
       include: isQuick ? QUICK_CLUSTERS : ['test/system/cluster/**/*.test.ts'],
       exclude: isRest ? QUICK_CLUSTERS : [],
       maxWorkers: 2,
-      // What is compiled need not be transformed.
+      // Built files need no transformation.
       server: { deps: { external: [/\/dist\/.*\.js$/] } },
       sequence: { groupOrder: 2 },
       testTimeout: 240_000,
@@ -111,12 +128,9 @@ export default defineConfig(({ mode }) => {
     test: {
       reporters: RESULTS === undefined ? ['default'] : ['default', new Results(RESULTS)],
       sequence: { sequencer: LongFirst },
-      projects: [
-        ...(isRest ? [] : [units, exploration]),
-        ...(APART.length === 0 ? [] : [apart]),
-        ...(isQuick ? [] : [hunts]),
-        clusters,
-      ],
+      projects: [units, exploration, isolated, ...(isQuick ? [] : [mutations]), clusters].filter(
+        (project) => project.test.include.length > 0,
+      ),
     },
   }
 })

@@ -1,4 +1,4 @@
-// Mutation testing (npm run zoo): applies each mutation in test/system/mutation and runs the suites that must catch it.
+// Mutation testing (npm run mutate): applies each mutation in test/system/mutation and runs the suites that must catch it.
 import { availableParallelism } from 'node:os'
 import process, { exit, stdout } from 'node:process'
 import Table from 'cli-table3'
@@ -9,7 +9,7 @@ import { Control, detectBySimulation } from '../../test/system/mutation/simulati
 import type { Verdict } from '../../test/system/mutation/simulation.ts'
 import { parseCommandLine } from '../command-line.ts'
 
-const HELP = `npm run zoo -- [options]
+const HELP = `npm run mutate -- [options]
 
 Plants each bug of the zoo, runs the suites that must notice it, and prints a table. Exits with 1 when a bug survives one of its suites.
   --list        print the bugs and their suites, and hunt nothing

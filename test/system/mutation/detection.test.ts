@@ -1,12 +1,12 @@
-// The starred bugs of the zoo are caught by their fastest suite. All of them by all of theirs: npm run zoo.
-// QUORATE_HUNTS=2/3 hunts the second third of them.
+// The starred bugs of the zoo are caught by their fastest suite. All of them by all of theirs: npm run mutate.
+// QUORATE_MUTATION_SHARD=2/3 hunts the second third of them.
 import { env } from 'node:process'
 import { afterAll, describe, expect, test } from 'vitest'
 import { BUGS } from './bugs.ts'
 import { MutationRunners } from './runner.ts'
 import { Control, detectBySimulation } from './simulation.ts'
 
-const [part = 1, parts = 1] = (env['QUORATE_HUNTS'] ?? '').split('/').filter(Boolean).map(Number)
+const [part = 1, parts = 1] = (env['QUORATE_MUTATION_SHARD'] ?? '').split('/').filter(Boolean).map(Number)
 const STARRED = BUGS.filter(({ isStarred }) => isStarred === true).filter((_, at) => at % parts === part - 1)
 
 const runners = new MutationRunners()

@@ -1,4 +1,4 @@
-// Plants one bug into the sources while they are loaded: QUORATE_ZOO=id. There are no switches in src; a patch whose anchor is gone
+// Plants one bug into the sources while they are loaded: QUORATE_MUTATION=id. There are no switches in src; a patch whose anchor is gone
 // fails loudly, so that a bug cannot become extinct unnoticed.
 import { env } from 'node:process'
 import type { Plugin } from 'vitest/config'
@@ -12,7 +12,7 @@ export function applyPatch(text: string, { file, find, replace }: Patch): string
 }
 
 /** A plugin that does nothing unless a bug is asked for. */
-export function injectBug(id: string | undefined = env['QUORATE_ZOO']): Plugin {
+export function injectBug(id: string | undefined = env['QUORATE_MUTATION']): Plugin {
   const bug = BUGS.find((candidate) => candidate.id === id)
   if (id !== undefined && id !== '' && bug === undefined) throw new Error(`there is no bug ${id} in the zoo`)
   return {

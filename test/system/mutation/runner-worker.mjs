@@ -9,7 +9,7 @@ delete process.env['VITEST']
 
 async function hunt({ id, suite, narrowedTo }) {
   // The plugin that plants the bug reads it while the configuration is loaded, each time anew.
-  process.env['QUORATE_ZOO'] = id
+  process.env['QUORATE_MUTATION'] = id
   const vitest = await createVitest('test', {
     root: ROOT,
     run: true,
