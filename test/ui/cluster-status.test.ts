@@ -84,7 +84,7 @@ describe('the cluster summary', () => {
   })
 
   it.each([
-    [{ role: 'leader' }, 'good', 'Accepts and replicates writes'],
+    [{ role: 'leader' }, 'good', 'Leads the cluster'],
     [{}, 'good', 'Follows the leader'],
     [{ reachable: false }, 'bad', 'Unreachable'],
     [{ lagEntries: 12_345 }, 'warning', 'Catching up, 12,345 entries behind'],
@@ -126,6 +126,7 @@ describe('operator actions', () => {
 
   it('can finish an upgrade once all members support it', () => {
     expect(finishUpgradeAction(cluster(1))).toBeUndefined()
+    expect(finishUpgradeAction(cluster(1, undefined, { clusterVersion: 3, bootstrapping: true }))).toBeUndefined()
     expect(finishUpgradeAction(cluster(1, undefined, { clusterVersion: 3 }))?.path).toBe('/v1/cluster/version')
     expect(
       finishUpgradeAction(cluster(1, [member('n1'), member('n2', { supports: null })], { clusterVersion: 3 })),

@@ -55,6 +55,13 @@ const clock = (time: number, distance: number): string =>
     ...(distance < 60 ? { second: '2-digit' } : {}),
   })
 
+/** Returns the indexes of samples without neighbors. They are drawn as dots, because no line passes through them. */
+function isolatedPoints({ data }: uPlot, series: number): number[] {
+  const values = Array.from(data[series] ?? [])
+  const isSample = (at: number): boolean => typeof values[at] === 'number'
+  return [...values.keys()].filter((at) => isSample(at) && !isSample(at - 1) && !isSample(at + 1))
+}
+
 function optionsFor(
   element: HTMLElement,
   names: readonly string[],
@@ -93,7 +100,12 @@ function optionsFor(
     ],
     series: [
       {},
-      ...names.map((label, at) => ({ label, stroke: colour(`--line-${at % 6}`), width: 1.5, points: { show: false } })),
+      ...names.map((label, at) => ({
+        label,
+        stroke: colour(`--line-${at % 6}`),
+        width: 1.5,
+        points: { show: false, size: 4, filter: isolatedPoints },
+      })),
     ],
   }
 }

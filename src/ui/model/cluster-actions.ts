@@ -72,9 +72,14 @@ export function cancelChangeAction({ change, tolerance }: ClusterStatus): Cluste
 }
 
 /** Returns undefined if no upgrade is pending, or if a member does not run the new release yet. */
-export function finishUpgradeAction({ members, clusterVersion }: ClusterStatus): ClusterAction | undefined {
+export function finishUpgradeAction({
+  members,
+  clusterVersion,
+  bootstrapping,
+}: ClusterStatus): ClusterAction | undefined {
   const supported = Math.min(...members.map(({ supports }) => supports ?? 0))
-  if (supported <= clusterVersion) return undefined
+  // A new cluster raises its version automatically.
+  if (supported <= clusterVersion || bootstrapping === true) return undefined
   return {
     name: 'Finish the upgrade',
     method: 'POST',

@@ -102,7 +102,7 @@ export function roleOf({ kind, role, standby, reachable }: MemberStatus): 'Leade
 /** Describes a member's replication state, or what it is waiting for. */
 export function stateOf({ kind, role, reachable, lagEntries, standby, waitsFor }: MemberStatus): Summary {
   if (reachable === false) return { health: 'bad', text: 'Unreachable' }
-  if (role === 'leader') return { health: 'good', text: 'Accepts and replicates writes' }
+  if (role === 'leader') return { health: 'good', text: 'Leads the cluster' }
   if (kind === 'learner' && waitsFor !== null) return { health: standby === true ? 'good' : 'warning', text: waitsFor }
   if (reachable === null) return { health: 'warning', text: 'Status unknown' }
   if (lagEntries !== null && lagEntries > 1_000)

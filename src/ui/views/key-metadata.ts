@@ -26,7 +26,7 @@ export function KeyMetadata({ entry, ttlMs, isNew, waiting }: Props) {
   const { revision, version, value, contentType, origin } = entry
   return html`<p class="facts">
     ${origin.atMs !== undefined && html`<${Age} atMs=${origin.atMs} by=${origin.by} />`}
-    <span>revision ${count(revision)}</span>
+    <span>revision ${revision}</span>
     <span>version ${count(version)}</span>
     <span>${size(value.length)}</span>
     ${contentType !== '' && html`<span>${contentType}</span>`}

@@ -49,8 +49,8 @@ export function Live() {
 }
 
 const ChangeRow = ({ change: { kind, key, revision, value, at } }: { change: LiveChange }) => html`
-  <span class="hint number time">${new Date(at).toLocaleTimeString()}</span>
-  <span class="hint number revision">${count(revision)}</span>
+  <span class="hint number time">${new Date(at).toLocaleTimeString([], { hourCycle: 'h23' })}</span>
+  <span class="hint number revision">r${revision}</span>
   <span class=${`kind ${kind}`}>${kind}</span>
   <span class="name">${labelOf(key)}</span>
   <span class="value">${value}</span>
