@@ -1,15 +1,16 @@
-// Assertions about the program's own state, kept in production. Never use them on input from a network, a disk or a user.
+// Assertions about the program's own state, kept in production. Never use them on input from a network, a disk or a
+// user.
 //
 // A failed assertion is a bug: the node stops instead of continuing with an inconsistent state.
 
-/** A failed assertion. Only the composition root catches it, and stops the node. */
+/** A failed assertion. Only the server's top level catches it, to stop the node. */
 export class AssertionError extends Error {
   override readonly name = 'AssertionError'
 }
 
 /**
- * Throws an {@link AssertionError} unless `claim` holds. Include the values in the message: it may be the only trace. On hot
- * paths pass a function, so that the message is built only on failure.
+ * Throws an {@link AssertionError} unless the condition holds. Include the values in the message, because it may be the
+ * only evidence. On hot paths, pass a function, so that the message is built only on failure.
  */
 export function assert(condition: boolean, message: string | (() => string)): asserts condition {
   if (!condition) throw new AssertionError(typeof message === 'string' ? message : message())

@@ -1,5 +1,5 @@
-// Byte helpers: keys as strings, strict base64url, and a bounds-checked reader and writer for binary formats. Numbers are
-// little-endian unless a name says otherwise; varints are LEB128 in their shortest form, at most 2^53 - 1.
+// Byte helpers: keys as strings, strict base64url, and a bounds-checked reader and writer for binary formats. Numbers
+// are little-endian unless a name says otherwise; varints are LEB128 in their shortest form, at most 2^53 - 1.
 
 /** A key as a string with one code unit per byte (latin1): `<` orders keys by their bytes, and a Map can hold them. */
 export type KeyString = string
@@ -7,7 +7,7 @@ export type KeyString = string
 export const keyFromBytes = (bytes: Uint8Array): KeyString => asBuffer(bytes).toString('latin1')
 export const keyToBytes = (key: KeyString): Buffer => Buffer.from(key, 'latin1')
 
-/** The same memory as a Buffer; nothing is copied. */
+/** Returns a Buffer over the same memory, without copying. */
 export function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }
@@ -16,13 +16,15 @@ export const EMPTY_BYTES: Uint8Array = new Uint8Array(0)
 
 export const equalBytes = (a: Uint8Array, b: Uint8Array): boolean => Buffer.compare(a, b) === 0
 
-/** Decodes canonical base64url. Returns undefined for padding, foreign characters or non-zero trailing bits. */
+/** Decodes canonical base64url. Returns undefined for padding, invalid characters or non-zero trailing bits. */
 export function fromBase64url(text: string): Buffer | undefined {
   const bytes = Buffer.from(text, 'base64url')
   return bytes.toString('base64url') === text ? bytes : undefined
 }
 
-/** Input from a peer, a disk or a caller violates its format. Not a bug: callers refuse the input and report it. */
+/**
+ * Input from a peer, a disk or a caller violates its format. This is not a bug: callers reject the input and report it.
+ */
 export class DecodeError extends Error {
   override readonly name = 'DecodeError'
 }
@@ -122,10 +124,10 @@ function safe(value: number): number {
   return value
 }
 
-/** Up to this length a loop is faster than a call of the native function. */
+/** Up to this length, a loop is faster than the native function. */
 const LOOPED_MAX = 32
 
-/** Writes one byte per code unit and returns the end position. The caller makes sure that there is room. */
+/** Writes one byte per code unit and returns the end position. The caller must ensure that there is enough space. */
 export function putLatin1(bytes: Buffer, at: number, text: string): number {
   const end = at + text.length
   if (text.length > LOOPED_MAX) bytes.write(text, at, 'latin1')
@@ -213,18 +215,18 @@ export class ByteWriter {
     return this.#bytes.subarray(from, to)
   }
 
-  /** Makes room for this many more bytes, without writing any. */
+  /** Reserves space for this many more bytes, without writing any. */
   reserve(length: number): void {
     this.#length = this.#grow(length)
   }
 
-  /** Starts over in the same memory, which overwrites the views returned so far. */
+  /** Restarts in the same memory. Later writes overwrite the views returned so far. */
   reset(): this {
     this.#length = 0
     return this
   }
 
-  /** Makes room and returns its position. May replace the buffer: call it before reading `#bytes`. */
+  /** Reserves space and returns its offset. It may replace the buffer, so call it before reading `#bytes`. */
   #grow(length: number): number {
     const at = this.#length
     this.#length = at + length

@@ -1,5 +1,5 @@
-// CRC-32 (the polynomial of zlib), to detect damage to stored or transmitted bytes. It is linear and unkeyed: do not use it where
-// an attacker may choose the values, nor for the digest of the state (see hash.ts).
+// CRC-32 as in zlib, for detecting corruption of stored or transmitted bytes. It is linear and unkeyed, so do not use
+// it where an attacker chooses the input, or for the state digest (see hash.ts).
 import { crc32 as zlibCrc32 } from 'node:zlib'
 
 /** Up to this length a loop is faster than the native function and the view that it needs. */
@@ -15,8 +15,8 @@ for (let byte = 0; byte < 256; byte++) {
 for (let at = 256; at < TABLE.length; at++) TABLE[at] = TABLE[TABLE[at - 256]! & 0xff]! ^ (TABLE[at - 256]! >>> 8)
 
 /**
- * The checksum of `bytes` from `from` up to `to`, as an unsigned 32-bit integer. Pass the checksum of the preceding bytes as
- * `seed` to chain calls.
+ * The checksum of `bytes` from `from` up to `to`, as an unsigned 32-bit integer. Pass the checksum of the preceding
+ * bytes as `seed` to chain calls.
  */
 export function crc32(bytes: Uint8Array, seed = 0, from = 0, to = bytes.length): number {
   if (to - from > LOOPED_MAX) return zlibCrc32(bytes.subarray(from, to), seed)

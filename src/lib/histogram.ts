@@ -1,13 +1,14 @@
-// Counts durations in buckets. To observe one adds to two numbers and allocates nothing, so that hot paths can afford it.
+// A histogram of durations. An observation updates two numbers and allocates nothing, so it is cheap enough for hot
+// paths.
 
-/** Upper bounds of the buckets in milliseconds: for requests of clients. */
+/** Bucket upper bounds for client requests, in milliseconds. */
 export const REQUEST_BOUNDS_MS = [0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000] as const
-/** The bounds for single steps, such as a write to the disk. */
+/** Bucket upper bounds for single steps, such as a disk write. */
 export const STEP_BOUNDS_MS = [0.1, 0.25, ...REQUEST_BOUNDS_MS] as const
 
 export class Histogram {
   readonly boundsMs: readonly number[]
-  /** How many durations each bucket holds, not those below it. The last one is for longer durations than any bound. */
+  /** Non-cumulative counts per bucket. The last bucket holds durations above all bounds. */
   readonly counts: number[]
   sumMs = 0
 
@@ -16,7 +17,7 @@ export class Histogram {
     this.counts = Array.from({ length: boundsMs.length + 1 }, () => 0)
   }
 
-  /** `times`: so many things took this long. */
+  /** `times` is the number of observations with this duration. */
   observe(durationMs: number, times = 1): void {
     const { boundsMs, counts } = this
     let at = 0

@@ -1,6 +1,7 @@
-// Times as text, for each key that is read or listed: `toISOString` takes a fifteenth of the time of a GET.
+// Fast ISO 8601 formatting, used for every key that is read or listed. `toISOString` would take a fifteenth of the time
+// of a GET.
 const DAY_MS = 86_400_000
-/** History reaches back 90 days by default, so most times have one of these days. */
+/** History covers 90 days by default, so most timestamps fall on a cached day. */
 const DAYS_MAX = 1_024
 
 const dates = new Map<number, string>()
@@ -9,7 +10,7 @@ const padded = (count: number, digits: number): readonly string[] =>
 const TWO = padded(60, 2)
 const THREE = padded(1_000, 3)
 
-/** The same as `new Date(atMs).toISOString()`, for whole milliseconds. */
+/** Equivalent to `new Date(atMs).toISOString()` for whole milliseconds. */
 export function isoTime(atMs: number): string {
   const day = Math.floor(atMs / DAY_MS)
   const ms = (atMs - day * DAY_MS) | 0
@@ -19,7 +20,7 @@ export function isoTime(atMs: number): string {
   return `${dateOf(day)}${hours}:${minutes}:${seconds}.${THREE[ms % 1_000]}Z`
 }
 
-/** With the `T` that follows it. */
+/** The date part, including the trailing `T`. */
 function dateOf(day: number): string {
   let date = dates.get(day)
   if (date === undefined) {

@@ -1,10 +1,10 @@
-// Finds what JSON.parse hides: the nesting depth of a text, and repeated members of an object, of which the parser keeps the
-// last.
+// Detects what JSON.parse hides: the nesting depth of a document, and duplicate object members, of which the parser
+// keeps only the last.
 
 export interface JsonScan {
-  /** Object members as written, including repeated ones. */
+  /** The number of object members in the source text, including duplicates. */
   readonly members: number
-  /** Of objects and arrays. */
+  /** The maximum nesting depth of objects and arrays. */
   readonly depth: number
 }
 

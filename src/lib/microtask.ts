@@ -1,6 +1,6 @@
-// Calls back when the running code has ended, before any timer and any input.
+// Schedules a callback to run after the current synchronous code, before any timer or I/O.
 
-/** Like `queueMicrotask`, which some test runners replace by one that waits for the test: a node in such a test would stand still. */
+/** Like `queueMicrotask`, which fake timers may replace. That would stall a node running inside such a test. */
 export function microtask(act: () => void): void {
   void Promise.resolve().then(act)
 }

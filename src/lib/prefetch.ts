@@ -1,11 +1,11 @@
-// Works one item ahead of its reader, so that what threads or disks do for the next item takes place while the reader uses this one.
+// Prefetches one item, so that the I/O for the next item overlaps with processing the current one.
 
-/** The results in the order of the items. A failure arrives in its place. */
+/** Yields the results in item order. An error is thrown at the position of its item. */
 export async function* prefetchMap<T, R>(items: AsyncIterable<T>, work: (item: T) => Promise<R>): AsyncGenerator<R> {
   let current: Promise<R> | undefined
   for await (const item of items) {
     const next = work(item)
-    // Nobody waits for it when the reader leaves or an earlier item fails.
+    // Nothing awaits this promise if the consumer stops or an earlier item fails.
     next.catch(() => {})
     if (current !== undefined) yield await current
     current = next

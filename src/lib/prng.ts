@@ -1,5 +1,6 @@
-// A seeded pseudo-random number generator (sfc32, by Chris Doty-Humphrey): the only source of randomness below the adapters. It
-// uses integers only, and ratios as probabilities, so that a seed gives the same sequence on every machine. Not for secrets.
+// A seeded pseudo-random number generator (sfc32, by Chris Doty-Humphrey), and the only source of randomness in the
+// deterministic layers. It uses only integers, with ratios as probabilities, so a seed gives the same sequence on every
+// machine. Do not use it for secrets.
 
 /** A reproducible stream of integers. */
 export class Prng {
@@ -25,7 +26,9 @@ export class Prng {
     return sum >>> 0
   }
 
-  /** A uniform integer in [0, limit), for 1 <= limit <= 2^32. Rejects the biased tail, so all values are equally likely. */
+  /**
+   * A uniform integer in [0, limit), for 1 <= limit <= 2^32. Rejects the biased tail, so all values are equally likely.
+   */
   below(limit: number): number {
     const fair = 2 ** 32 - (2 ** 32 % limit)
     let draw = this.uint32()
@@ -48,13 +51,13 @@ export class Prng {
     return items[this.below(items.length)]!
   }
 
-  /** An independent stream for one purpose: draws from it do not shift other streams. */
+  /** Returns an independent, labelled stream. Drawing from it does not affect other streams. */
   fork(label: string): Prng {
     return new Prng(`${this.uint32()}/${label}`)
   }
 }
 
-/** Spreads a text over three words (FNV-1a with three offsets). */
+/** Hashes a string into three words (FNV-1a with three offsets). */
 function seedWords(text: string): [number, number, number] {
   const word = (offset: number): number => {
     let hash = offset

@@ -1,15 +1,15 @@
-// A bound on concurrent work, first come, first served.
+// Limits the number of concurrent tasks. Waiting tasks start in FIFO order.
 
 export class Semaphore {
   #free: number
   readonly #waiting: (() => void)[] = []
 
-  /** At most `count` pieces of work run at a time. */
+  /** At most `count` tasks run at a time. */
   constructor(count: number) {
     this.#free = count
   }
 
-  /** Runs `work` as soon as a place is free. The queue has no bound of its own: callers limit how many wait. */
+  /** Runs `work` once a permit is free. The queue is unbounded, so callers must limit how many tasks wait. */
   async run<T>(work: () => Promise<T>): Promise<T> {
     if (this.#free > 0) this.#free--
     else await new Promise<void>((resolve) => this.#waiting.push(resolve))

@@ -1,13 +1,13 @@
-// A set and a map for short-lived items, such as requests in progress.
+// A set and a map for short-lived items, such as in-flight requests.
 //
-// V8's Set and Map grow a new table when the old one is full of deleted entries. The old table still holds its last entries and
-// points to the new one. Once one of them is in the old generation, it keeps all later tables alive, with everything that they
-// held, until the next full garbage collection (docs/decisions/short-lived-collections.md). These classes clear each place that
-// they free.
+// V8's Set and Map allocate a new table when the old one fills up with deleted entries. The old table keeps its last
+// entries and points to the new one. Once a table is in the old generation, it keeps all later tables and their entries
+// alive until the next full garbage collection (docs/decisions/short-lived-collections.md). These classes clear every
+// slot that they free.
 
 /** An item of a {@link TransientSet}. */
 export interface SlotHolder {
-  /** Its position in the set; -1 outside of one. Only the set writes it. */
+  /** The item's position in the set, or -1 if it is in none. Only the set may write it. */
   place: number
 }
 
@@ -40,7 +40,7 @@ export class TransientSet<T extends SlotHolder> {
     item.place = -1
   }
 
-  /** A copy: the set may change while the caller iterates. */
+  /** Returns a copy, so the set may change while the caller iterates. */
   values(): readonly T[] {
     return [...this.#items]
   }

@@ -4,17 +4,17 @@ import { assert, AssertionError, present, unreachable } from '../../src/lib/asse
 import { deferred } from '../../src/lib/deferred.ts'
 
 describe('an assertion', () => {
-  test('that fails names what was claimed', () => {
+  test('throws its message when it fails', () => {
     expect(() => assert(false, 'index 4 follows 2')).toThrow(new AssertionError('index 4 follows 2'))
     expect(() => assert(true, 'never seen')).not.toThrow()
   })
 
-  test('of presence gives the value, falsy ones too', () => {
+  test('of presence returns the value, even a falsy one', () => {
     expect([present(0, 'zero'), present('', 'text'), present(null, 'null')]).toEqual([0, '', null])
     expect(() => present(undefined, 'the leader')).toThrow('the leader is missing')
   })
 
-  test('of a forgotten case shows it', () => {
+  test('of an unreachable case shows the value', () => {
     expect(() => unreachable({ kind: 'new' } as never)).toThrow('unreachable case: {"kind":"new"}')
   })
 })

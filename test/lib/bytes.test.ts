@@ -21,7 +21,7 @@ describe('a key string', () => {
     expect(new Uint8Array(keyToBytes(key))).toEqual(all)
   })
 
-  test('orders as its bytes', () => {
+  test('sorts like its bytes', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 4 }), fc.uint8Array({ maxLength: 4 }), (a, b) => {
         const [left, right] = [keyFromBytes(a), keyFromBytes(b)]
@@ -61,7 +61,7 @@ describe('base64url', () => {
     ['non-zero trailing bits', 'YR'],
     ['a single character', 'Y'],
     ['a character outside of ASCII', 'YWé'],
-  ])('with %s is refused', (_what, text) => {
+  ])('with %s is rejected', (_what, text) => {
     expect(fromBase64url(text)).toBeUndefined()
   })
 })
@@ -78,7 +78,7 @@ describe('a written number', () => {
     reader.end()
   })
 
-  test('takes the shortest form, and no other is read', () => {
+  test('uses the shortest form, and other forms are rejected', () => {
     expect([...new ByteWriter().varint(300).finish()]).toEqual([0xac, 0x02])
     for (const longer of [
       [0x80, 0x00],
@@ -88,7 +88,7 @@ describe('a written number', () => {
       expect(() => new ByteReader(Buffer.from(longer)).varint(), longer.join()).toThrow(/shortest form/)
   })
 
-  test('above 2^53 - 1 is refused', () => {
+  test('above 2^53 - 1 is rejected', () => {
     expect(() => new ByteReader(Buffer.from('80808080808080 10'.replace(' ', ''), 'hex')).varint()).toThrow(DecodeError)
     expect(() => new ByteReader(Buffer.alloc(20, 0xff)).varint()).toThrow(DecodeError)
     expect(() => new ByteReader(Buffer.from('0000000000002000', 'hex')).uint64()).toThrow(/above 2\^53/)
@@ -112,7 +112,7 @@ describe('a reader', () => {
     ['latin1', (reader) => reader.latin1(3)],
   ]
 
-  test.each(steps)('refuses to take %s past the end', (_name, step) => {
+  test.each(steps)('fails to read %s past the end', (_name, step) => {
     expect(() => step(new ByteReader(Buffer.alloc(0)))).toThrow(DecodeError)
     expect(() => step(new ByteReader(Buffer.alloc(20, 0x80), 9, 9))).toThrow(DecodeError)
   })
@@ -125,18 +125,18 @@ describe('a reader', () => {
     expect(() => reader.uint8()).toThrow(/cut short: 1 bytes needed at offset 4, 0 left/)
   })
 
-  test('gives bytes as a view', () => {
+  test('returns bytes as a view', () => {
     const bytes = Buffer.from('abc')
     const view = new ByteReader(bytes).bytes(2)
     bytes[0] = 0x7a
     expect(view.toString()).toBe('zb')
   })
 
-  test('refuses bytes behind the end of the format', () => {
+  test('rejects trailing bytes', () => {
     expect(() => new ByteReader(Buffer.from('ab')).end()).toThrow('2 bytes too many')
   })
 
-  test('is not moved by a refused step', () => {
+  test('does not advance on a failed read', () => {
     const reader = new ByteReader(Buffer.from('ab'))
     expect(() => reader.uint32()).toThrow(DecodeError)
     expect(reader.latin1(2)).toBe('ab')
@@ -151,7 +151,7 @@ describe('a writer', () => {
     text: fc.uint8Array({ maxLength: 40 }),
   })
 
-  test('gives back what was written, however often it had to grow', () => {
+  test('returns what was written, however often it grew', () => {
     fc.assert(
       fc.property(fc.array(write, { maxLength: 40 }), (writes) => {
         const writer = new ByteWriter(1)

@@ -30,11 +30,11 @@ describe('sums of hashes', () => {
     )
   })
 
-  test('forget what is taken off again', () => {
+  test('are restored by subtraction', () => {
     fc.assert(fc.property(hash, hash, (a, b) => equalHash(subtractHash(addHash(a, b), b), a)))
   })
 
-  test('are the same in a sum that many go into', () => {
+  test('match the mutable sum', () => {
     fc.assert(
       fc.property(fc.array(fc.tuple(fc.boolean(), hash)), (steps) => {
         const sum = new HashSum()
@@ -62,7 +62,7 @@ describe('a hash', () => {
     expect(of()).toBe('724c6492052827ef')
   })
 
-  test('of a part of some bytes is that of a string of them', () => {
+  test('of a byte range equals that of the same string', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), fc.nat({ max: 9 }), fc.nat({ max: 9 }), (bytes, before, after) => {
         const from = Math.min(before, bytes.length)
@@ -73,7 +73,7 @@ describe('a hash', () => {
     )
   })
 
-  test('of a long text is that of its bytes, also where it has more than a key may have', () => {
+  test('of a string longer than any key equals that of its bytes', () => {
     const bytes = Buffer.from(Array.from({ length: 4_200 }, (_, at) => (at * 37 + 130) % 256))
     for (const length of [63, 64, 65, 100, 4_095, 4_096, 4_097, 4_200]) {
       const text = bytes.toString('latin1', 0, length)
@@ -81,7 +81,7 @@ describe('a hash', () => {
     }
   })
 
-  test('keeps fields apart', () => {
+  test('distinguishes field boundaries', () => {
     const all = [
       of('ab', 'c'),
       of('a', 'bc'),
@@ -99,7 +99,7 @@ describe('a hash', () => {
     expect(new Set(all).size).toBe(all.length)
   })
 
-  test('differs by its seed', () => {
+  test('depends on its seed', () => {
     expect(hashToHex(new Hasher64(1).finish())).not.toBe(hashToHex(new Hasher64(2).finish()))
   })
 

@@ -1,4 +1,4 @@
-// Work that is one item ahead of its reader.
+// Tests prefetching one item ahead of the consumer.
 import { describe, expect, it } from 'vitest'
 import { prefetchMap } from '../../src/lib/prefetch.ts'
 
@@ -9,8 +9,8 @@ async function* counted(asked, end) {
   }
 }
 
-describe('work ahead', () => {
-  it('gives all results in order, and has begun one more than the reader has', async () => {
+describe('prefetch', () => {
+  it('yields all results in order, and runs one item ahead', async () => {
     const begun = []
     const results = prefetchMap(counted([], 4), async (item) => {
       begun.push(item)
@@ -26,7 +26,7 @@ describe('work ahead', () => {
     ])
   })
 
-  it('reports a failure in its place, after the results before it', async () => {
+  it('throws an error after the results that precede it', async () => {
     const results = prefetchMap(counted([], 3), async (item) => {
       if (item > 1) throw new Error(`item ${item}`)
       return item
@@ -35,7 +35,7 @@ describe('work ahead', () => {
     await expect(results.next()).rejects.toThrow('item 2')
   })
 
-  it('asks for nothing more when its reader leaves, and nobody hears of the failure that was under way', async () => {
+  it('stops when the consumer leaves, without an unhandled rejection', async () => {
     const asked = []
     const results = prefetchMap(counted(asked, 9), async (item) => {
       if (item === 2) throw new Error('unheard')

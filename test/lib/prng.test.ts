@@ -55,7 +55,7 @@ describe('a generator', () => {
     expect([...seen].sort((a, b) => a - b)).toEqual([-1, 0, 1, 2])
   })
 
-  test('a chance is met as often as its ratio says', () => {
+  test('a chance is true at the rate of its ratio', () => {
     const prng = new Prng('chance')
     let met = 0
     for (let draw = 0; draw < 10_000; draw++) if (prng.chance(3, 100)) met++
@@ -73,12 +73,12 @@ describe('a generator', () => {
 })
 
 describe('a fork', () => {
-  test('is named: forks of one stream differ by label', () => {
+  test('differs by label', () => {
     expect(draws(new Prng('s').fork('network'))).not.toEqual(draws(new Prng('s').fork('disk')))
     expect(draws(new Prng('s').fork('network'))).toEqual(draws(new Prng('s').fork('network')))
   })
 
-  test('is not shifted by draws from another', () => {
+  test('is unaffected by draws from another fork', () => {
     const one = new Prng('s')
     const [network, disk] = [one.fork('network'), one.fork('disk')]
     draws(network)

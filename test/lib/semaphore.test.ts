@@ -1,4 +1,4 @@
-// The semaphore: its limit, its order, and that a failed call releases its place.
+// Tests the semaphore's limit and order, and that a failed task releases its permit.
 import { expect, it } from 'vitest'
 import { deferred } from '../../src/lib/deferred.ts'
 import type { Deferred } from '../../src/lib/deferred.ts'
@@ -6,7 +6,7 @@ import { Semaphore } from '../../src/lib/semaphore.ts'
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
-it('runs at most so many at a time, in the order of the calls', async () => {
+it('limits concurrency and starts tasks in call order', async () => {
   const semaphore = new Semaphore(2)
   const begun: number[] = []
   const ends: Deferred<void>[] = []

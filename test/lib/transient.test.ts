@@ -6,7 +6,7 @@ import { TransientMap, TransientSet } from '../../src/lib/transient.ts'
 const SEEDS = [1, 2, 3]
 
 describe('A transient set', () => {
-  test.each(SEEDS)('holds what a Set would (seed %i)', (seed) => {
+  test.each(SEEDS)('behaves like a Set (seed %i)', (seed) => {
     const random = new Prng(seed)
     const items = Array.from({ length: 50 }, (_, number) => ({ number, place: -1 }))
     const set = new TransientSet<(typeof items)[number]>()
@@ -26,7 +26,7 @@ describe('A transient set', () => {
     expect(new Set(set.values())).toEqual(model)
   })
 
-  test('lets things go and come while its values are looked at', () => {
+  test('allows additions and deletions during iteration', () => {
     const items = Array.from({ length: 5 }, () => ({ place: -1 }))
     const set = new TransientSet<{ place: number }>()
     for (const item of items) set.add(item)
@@ -40,7 +40,7 @@ describe('A transient set', () => {
     expect(set.size).toBe(5)
   })
 
-  test('does not take a thing of another set for its own', () => {
+  test('does not confuse an item of another set with its own', () => {
     const [one, other] = [new TransientSet<{ place: number }>(), new TransientSet<{ place: number }>()]
     const mine = { place: -1 }
     one.add(mine)
@@ -52,7 +52,7 @@ describe('A transient set', () => {
 })
 
 describe('A transient map', () => {
-  test.each(SEEDS)('holds what a Map would, in its order (seed %i)', (seed) => {
+  test.each(SEEDS)('behaves like a Map, including order (seed %i)', (seed) => {
     const random = new Prng(seed)
     const map = new TransientMap<string>()
     const model = new Map<number, string>()

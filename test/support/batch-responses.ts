@@ -1,4 +1,4 @@
-// The answer of a node to a batch of reads, for fake servers and transports.
+// Builds a node's response to a batch of reads, for fake servers and transports.
 import { BATCH_MEDIA_TYPE, decodeBatchRequest, encodeBatchResponse } from '../../src/api/codec/batch-codec.ts'
 import type { BatchItem } from '../../src/api/codec/batch-codec.ts'
 import type { BatchReadResponse } from '../../src/api/codec/batch-reads.ts'
@@ -8,7 +8,7 @@ export const BATCH_TYPE = { 'content-type': BATCH_MEDIA_TYPE }
 export const readsOf = (body: Uint8Array | undefined): readonly BatchItem[] =>
   decodeBatchRequest(body ?? new Uint8Array()).filter(({ op }) => op === 'read')
 
-/** Every key is there, and holds this. */
+/** Every key exists and has this value. */
 export function foundEverywhere(
   body: Uint8Array | undefined,
   value: Uint8Array = Buffer.from('hello'),

@@ -1,4 +1,4 @@
-// The answer to a call with a callback; there is at most one.
+// Captures the result of a callback, which must be called at most once.
 import { assert } from '../../src/lib/assert.ts'
 
 export class CapturedResult<T> {

@@ -1,4 +1,5 @@
-// The cases of a long suite that run now: `npm test` has the quick ones, `npm run test:all` all, in .ci/run those that are left.
+// Selects the cases of a long suite: the quick ones in `npm test`, all in `npm run test:all`, and the remaining ones in
+// .ci/run.
 import { env } from 'node:process'
 
 export function isWanted(isQuick: boolean, mode = env['QUORATE_TESTS']): boolean {

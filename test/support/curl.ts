@@ -9,7 +9,7 @@ export interface CurlResponse {
   readonly text: string
 }
 
-/** Whether this machine has it. */
+/** True if curl is installed. */
 export function hasCurl(): boolean {
   try {
     execFileSync('curl', ['--version'], { stdio: 'ignore' })
@@ -28,13 +28,13 @@ export function curl(args: readonly string[], body?: Uint8Array | string): Promi
       if (error === null) resolve(takeApart(stdout))
       else reject(error)
     })
-    // A server that refuses a body answers before it has read all of it; curl then closes its input early.
+    // A server that rejects a body responds before reading all of it, and curl then closes its input early.
     child.stdin?.on('error', () => {})
     child.stdin?.end(body ?? '')
   })
 }
 
-/** The last answer: curl shows interim ones (100 Continue) too. */
+/** Parse the last response, because curl also prints interim ones (100 Continue). */
 function takeApart(output: Buffer): CurlResponse {
   let rest = output
   for (;;) {

@@ -1,21 +1,21 @@
-// A consumer of server-sent events over a plain socket, as a browser's EventSource is one: it keeps what is whole, remembers the
-// last id, and when its node is gone goes on behind that id on another one.
+// Consumes server-sent events over a plain socket, like a browser's EventSource. It keeps complete revisions, remembers
+// the last id, and resumes from it on another node after a failure.
 import { type ClientRequest, get, type IncomingMessage } from 'node:http'
 import { pauseFor } from './scale.ts'
 
-/** Before another node is tried. */
+/** The delay before trying another node. */
 const RECONNECT_MS = 100
 
 export class EventConsumer {
-  /** `<revision> <key>` of each event whose revision arrived whole, in order. */
+  /** `<revision> <key>` for each event of a completely received revision, in order. */
   readonly heard: string[] = []
-  /** Connections that were begun. */
+  /** The number of connection attempts. */
   connections = 0
-  /** Events that announced an end, or that nobody expected. */
+  /** End-of-stream events and unexpected events. */
   readonly endings: string[] = []
   readonly #urls: readonly string[]
   readonly #query: string
-  /** Of the current connection: events of a revision that is not whole yet, and text that is not an event yet. */
+  /** Buffers for the current connection: events of an incomplete revision, and text of an incomplete event. */
   #partial: string[] = []
   #text = ''
   #lastId: string | undefined
@@ -93,7 +93,7 @@ export class EventConsumer {
   }
 }
 
-/** The events of a range from a revision up to another, as one node has them in its history. */
+/** Reads the events of a range between two revisions from one node's history. */
 export function historyOf(url: string, query: string, through: number): Promise<string[]> {
   return new Promise((resolve, reject) => {
     const found: string[] = []

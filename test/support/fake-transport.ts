@@ -1,4 +1,5 @@
-// A transport in memory: each endpoint is a function from request to answer. For what real sockets cannot show exactly.
+// An in-memory client transport in which each endpoint is a function from request to response. It gives precise control
+// where real sockets cannot.
 import { TransportError } from '../../src/client/index.ts'
 import type { Transport, TransportRequest, TransportResponse } from '../../src/client/index.ts'
 import { BATCH_TYPE, foundEverywhere } from './batch-responses.ts'
@@ -10,7 +11,7 @@ export class FakeTransport implements Transport {
   readonly #endpoints: Readonly<Record<string, FakeEndpoint>>
   isClosed = false
 
-  /** By origin. The test may change them. */
+  /** The endpoints by origin. Tests may change them. */
   constructor(endpoints: Readonly<Record<string, FakeEndpoint>>) {
     this.#endpoints = endpoints
   }
@@ -27,13 +28,13 @@ export class FakeTransport implements Transport {
   }
 }
 
-/** Answers nothing until it is given up. */
+/** An endpoint that hangs until the request is cancelled. */
 export const neverResponds: FakeEndpoint = ({ cancellation }) =>
   new Promise((_resolve, reject) => {
     cancellation.onCancel = () => reject(new TransportError('broken', 'given up'))
   })
 
-/** A node that takes every put and whose keys all hold `hello`. */
+/** An endpoint that accepts every put and returns `hello` for every key. */
 export function healthyNode(name: string, cluster: { leader: string | undefined; term: number }): FakeEndpoint {
   return ({ method, path, body: asked }) => {
     const headers: Record<string, string> = {

@@ -1,4 +1,4 @@
-// Searches a data directory for bytes, as somebody with the disk would.
+// Searches the raw files of a data directory for a byte sequence.
 import { readdirSync, readFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 

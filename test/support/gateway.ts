@@ -1,13 +1,13 @@
-// A gateway that serves a node below the path /store, as those do that have one address for many services.
+// A reverse proxy that serves a node under the path /store, like a gateway that shares one address among many services.
 import { createServer, request as ask } from 'node:http'
 import type { AddressInfo } from 'node:net'
 
 export interface Gateway extends AsyncDisposable {
-  /** Without the path. */
+  /** The gateway's URL, without the path. */
   readonly url: string
 }
 
-/** Forwards requests below `/store`, without this prefix. Answers all others with 404. */
+/** Forwards requests under `/store` with that prefix removed. Responds to all others with 404. */
 export async function openGateway(target: string): Promise<Gateway> {
   const server = createServer((request, response) => {
     const { url = '', method, headers } = request

@@ -1,5 +1,5 @@
-// What a node has given out, and must have back when it has closed: a test that ends with less has found a leak, whatever it is about.
-// vitest.config.ts opens the private fields of src/node for this.
+// Checks that a closed node has released all its resources, so that every test also detects leaks. vitest.config.ts
+// exposes the private fields of src/node for this purpose.
 import { assert } from '../../src/lib/assert.ts'
 import type { QuorateNode } from '../../src/node/quorate-node.ts'
 import type { ProcessClock } from '../../src/testing/memory-member.ts'
@@ -7,7 +7,7 @@ import type { VirtualClock } from './virtual-clock.ts'
 
 const LAST_TIMERS_MS = 1_000
 
-/** Where the counts are, and what they are when nothing is out. */
+/** The counters to check, with their values when nothing is held. */
 const COUNTS: readonly (readonly [path: string, what: string, idle: number])[] = [
   ['$services.shares.writes.$inUse.size', 'shares of pending writes', 0],
   ['$services.shares.reads.$inUse.size', 'shares of waiting reads', 0],
@@ -26,11 +26,11 @@ function countAt(node: QuorateNode, path: string): number {
   return found
 }
 
-/** On which this process listens. */
+/** The ports on which this process listens. */
 export const openPorts = (): number =>
   process.getActiveResourcesInfo().filter((name) => name === 'TCPServerWrap').length
 
-/** The nodes of a cluster that were closed properly. */
+/** The nodes of a cluster that were closed gracefully. */
 export class ClosedNodes {
   readonly #clocks = new Map<string, ProcessClock>()
 
@@ -41,7 +41,7 @@ export class ClosedNodes {
     assert(kept.length === 0, `${name} has closed and keeps ${named.join(', ')}`)
   }
 
-  /** Timers that end by themselves may do so first. */
+  /** Let self-expiring timers fire first. */
   end(clock: VirtualClock): void {
     clock.advance(LAST_TIMERS_MS)
     for (const [name, { timers }] of this.#clocks)

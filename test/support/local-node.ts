@@ -1,14 +1,14 @@
-// A node in the process of the test, in place of one of its own: started, supervised and ended as `quorate serve` does it. It cannot be killed
-// or paused, and starts in a fraction of the time.
+// Runs a node inside the test process, with the same startup, supervision and shutdown as `quorate serve`. It starts
+// much faster than a child process, but cannot be killed or paused.
 import { EventEmitter } from 'node:events'
 import { superviseNode } from '../../src/cli/serve/serve-lifecycle.ts'
 import type * as published from '../../src/index.ts'
 import { deferred } from '../../src/lib/deferred.ts'
 
-/** Compiled, because tests would transform each module of a node. */
+/** Imports the build, because vitest would otherwise transform every module of a node. */
 const PACKAGE = new URL('../../dist/index.js', import.meta.url).href
 
-/** What a test does with a running node, whether or not it has a process. */
+/** A running node, whether or not it has its own process. */
 export interface Running {
   readonly pid: number
   readonly isRunning: boolean
@@ -17,11 +17,11 @@ export interface Running {
   signal(signal: NodeJS.Signals): void
 }
 
-/** `--name value` as settings by their names. */
+/** Converts `--name value` arguments to settings. */
 export const settingsIn = (args: readonly string[]): Record<string, string> =>
   Object.fromEntries(args.flatMap((word, at) => (word.startsWith('--') ? [[word.slice(2), args[at + 1]!]] : [])))
 
-/** `print` gets the log. */
+/** `print` receives the log output. */
 export function startLocally(
   args: readonly string[],
   env: Readonly<Record<string, string>>,
@@ -33,7 +33,7 @@ export function startLocally(
   const ended = deferred<number>()
   const exit = (code: number): void => {
     isRunning = false
-    // The end of a process closes everything, also where the start goes on or has failed.
+    // Like a process exit, this closes everything, even if startup is in progress or has failed.
     const closed = starting?.then((node) => node.close()) ?? Promise.resolve()
     closed.then(
       () => ended.resolve(code),

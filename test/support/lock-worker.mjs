@@ -1,13 +1,14 @@
-// One of many processes that pass a lock around, for test/system/cluster/locking.test.ts: queues, writes with the lock's token as its fence
-// until it has done its share or is refused, releases, queues again. It ignores on purpose what the client says of a lock that may be
-// lost: the store alone has to stop it. Plain JavaScript over the built client, because it is started, and killed, often.
+// One of many processes that compete for a lock in test/system/cluster/locking.test.ts. It acquires the lock, writes
+// with its fencing token until it is done or rejected, releases the lock, and repeats. It deliberately ignores the
+// client's warning that the lock may be lost, so only the store can stop it. It is plain JavaScript on the built
+// client, because it is started and killed often.
 import { Client } from '../../dist/client/index.js'
 
 const [, , endpoints, name, owner, ttlMs] = process.argv
 const WRITES = 20
 const client = new Client({ endpoints, timeoutMs: 10_000 })
 
-/** What the test reads: one JSON object a line. */
+/** Reports to the test as one JSON object per line. */
 const say = (event, facts) => process.stdout.write(`${JSON.stringify({ event, ...facts })}\n`)
 
 async function hold() {
@@ -30,7 +31,7 @@ for (;;) {
   try {
     await hold()
   } catch (error) {
-    // After a long stop the session, the lock or the time is gone; such a holder starts afresh.
+    // After a long pause, the session or the lock may have expired or the call may have timed out. Start over.
     say('failed', { code: error.code, message: error.message })
     if (error.code === undefined) process.exit(1)
   }

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { LONG, rankOf } from './long-first.ts'
 
-test('the files that start first exist, and all others come after them', () => {
+test('the slow files exist and start before all others', () => {
   for (const [rank, file] of LONG.entries()) {
     expect(existsSync(new URL(`../../${file}`, import.meta.url)), file).toBe(true)
     expect(rankOf(`/anywhere/${file}`)).toBe(rank)

@@ -1,5 +1,5 @@
-// Whole nodes in one process: QuorateNode over logs, states and a network in memory, on a virtual clock. A node can be
-// stopped, crashed, and restarted from its disk; disks can be delayed or made to fail.
+// An in-process cluster of QuorateNodes on in-memory logs, states and network, with a virtual clock. A node can be
+// stopped, crashed, and restarted from its disk, and disks can be delayed or made to fail.
 import type { ClientCommand } from '../../src/api/commands.ts'
 import type { CommandResult } from '../../src/api/command-results.ts'
 import { NO_CONDITION } from '../../src/api/commands.ts'
@@ -41,13 +41,13 @@ export interface ClusterOptions {
   readonly logRetention?: NodeOptions['logRetention']
   readonly historyRetention?: NodeOptions['historyRetention']
   readonly logger?: Logger
-  /** The newest cluster version; otherwise the first one. */
+  /** Use the newest cluster version instead of the first. */
   readonly isNew?: boolean
   readonly adminTokenHash?: string
   readonly audit?: NodePorts['audit']
   /** The release of a node. */
   readonly versionOf?: (name: string) => string
-  /** What a node is told otherwise than the rest. */
+  /** Per-node overrides of the options. */
   readonly settingsOf?: (name: string) => Partial<NodeOptions>
 }
 
@@ -65,7 +65,7 @@ export class MemoryCluster {
   readonly states = new Map<string, StateStorage>()
   /** The reasons of nodes that stopped after a failure. */
   readonly failures = new Map<string, Error>()
-  /** The time that each message takes. */
+  /** The latency of each message. */
   latencyMs = 1
   /** Messages held back until `release`. */
   isHeld: (delivery: Delivery) => boolean = () => false
@@ -204,7 +204,7 @@ export class MemoryCluster {
     return node
   }
 
-  /** Closes a node properly, which gives everything back. */
+  /** Closes a node gracefully, which releases all its resources. */
   async stop(name: string): Promise<void> {
     const node = this.node(name)
     const { clock } = present(this.#processes.get(name), `a process of ${name}`)
@@ -213,7 +213,7 @@ export class MemoryCluster {
     if (!this.failures.has(name)) this.#closed.add(name, node, clock)
   }
 
-  /** Kills a node: pending operations never complete, and nobody is notified. */
+  /** Kills a node. Pending operations never complete, and no callbacks run. */
   crash(name: string): void {
     const { clock, transport } = present(this.#processes.get(name), `a process of ${name}`)
     this.nodes.delete(name)
@@ -310,7 +310,7 @@ export class MemoryCluster {
     return heard
   }
 
-  /** Writes and waits for the result. Throws errors, returns refusals. */
+  /** Writes and waits for the result. Errors are thrown, and rejected conditions are returned. */
   async must(name: string, command: ClientCommand): Promise<CommandResult> {
     const response = await this.answer(this.write(name, command))
     if (response instanceof QuorateError) throw response
@@ -346,7 +346,7 @@ export class MemoryCluster {
     return present(heard.answer, 'an answer')
   }
 
-  /** Advances the clock by milliseconds until the claim holds. Fails after a virtual minute. */
+  /** Advances the clock one millisecond at a time until the condition holds. Fails after a virtual minute. */
   async until(condition: () => boolean, withinMs = 60_000): Promise<void> {
     const endMs = this.clock.now() + withinMs
     while (!condition()) {
@@ -362,7 +362,7 @@ export class MemoryCluster {
 
   async step(): Promise<void> {
     this.clock.advance(1)
-    // Promise chains of the stores end before the clock advances.
+    // Let the stores' promise chains finish before the clock advances.
     for (let turn = 0; turn < 2; turn++) {
       await new Promise((resolve) => setImmediate(resolve))
       this.clock.settle()

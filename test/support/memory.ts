@@ -1,9 +1,12 @@
-// Whether something is still held: asks the garbage collector. Collected is what nothing refers to any more, so a test that keeps
-// only weak references learns what the object under test keeps.
+// Uses the garbage collector to test for retained memory. A test keeps only weak references, so whatever survives a
+// collection is held by the object under test.
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 
-/** How many of them the program still holds. Asynchronous, since what this turn has looked at is held to its end. */
+/**
+ * Counts the objects that are still reachable. Asynchronous, because a dereferenced WeakRef stays alive until the end
+ * of the current job.
+ */
 export async function countHeld(references: readonly WeakRef<object>[]): Promise<number> {
   const collect = collector()
   await new Promise((resolve) => setImmediate(resolve))
@@ -12,8 +15,8 @@ export async function countHeld(references: readonly WeakRef<object>[]): Promise
 }
 
 /**
- * Bytes by which V8's old generation grows with each call, measured between collections of the young one alone: what a call leaves behind
- * that only a full collection would find. The calls before the first measurement are those that V8 compiles during.
+ * Measures the growth of V8's old generation per call, using only minor collections. This is the garbage that only a
+ * full collection would free. Warm-up calls let V8 compile the code first.
  */
 export async function leftInOldGeneration(call: () => Promise<unknown>, calls: number): Promise<number> {
   const collect = collector()

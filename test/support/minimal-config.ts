@@ -1,4 +1,4 @@
-// The configuration of a node without what came after release 0.1.0, as programs of that time write it.
+// A node configuration with only the fields of release 0.1.0, as applications written for it pass.
 const LATER = new Set(['join', 'whenLost', 'upgrade', 'stateRepair', 'slowMs', 'scrubIntervalMs', 'backup'])
 
 export const minimalConfig = (config) => Object.fromEntries(Object.entries(config).filter(([name]) => !LATER.has(name)))

@@ -1,5 +1,5 @@
-// A transform for the exploration of the core: private fields become ordinary ones (`#term` becomes `$term`), so that a state can
-// be copied and compared as a whole. Nothing else changes, no field can be forgotten, and src needs no door for tests.
+// A transform that turns private fields into ordinary ones (`#term` becomes `$term`), so that the exploration can copy
+// and compare whole states. No field can be missed, and src needs no test hooks.
 import type { Plugin } from 'vitest/config'
 
 export const openPrivates = (...folders: readonly string[]): Plugin => ({

@@ -1,4 +1,5 @@
-// HTTP by hand over a socket: sends exactly these bytes and reads answers as they come, for what no client would send.
+// A raw HTTP client that sends exact bytes over a socket and parses responses as they arrive, for requests that no real
+// client would send.
 import { connect } from 'node:net'
 import type { Socket } from 'node:net'
 
@@ -9,7 +10,7 @@ export interface RawResponse {
   readonly body: Buffer
 }
 
-/** How connections are opened. A test of https sets another way. */
+/** Opens a connection. HTTPS tests override it. */
 export const dialling: { open: (port: number, host: string) => { socket: Socket; event: string } } = {
   open: (port, host) => ({ socket: connect({ port, host }), event: 'connect' }),
 }
@@ -48,7 +49,7 @@ export class RawConnection {
     })
   }
 
-  /** One code unit a byte. */
+  /** One code unit per byte. */
   send(text: string): void {
     this.socket.write(text, 'latin1')
   }
@@ -57,7 +58,7 @@ export class RawConnection {
     this.socket.write(bytes)
   }
 
-  /** The next answer, interim ones included. Rejects when the connection ends first. */
+  /** Reads the next response, including interim ones. Rejects if the connection closes first. */
   async answer(options: { isHead?: boolean } = {}): Promise<RawResponse> {
     const end = await this.#until(() => {
       const at = this.#received.indexOf('\r\n\r\n')
@@ -74,7 +75,7 @@ export class RawConnection {
     return { status, headers, body }
   }
 
-  /** The head of an answer whose body is a stream. */
+  /** Reads the headers of a streaming response. */
   async head(): Promise<Omit<RawResponse, 'body'>> {
     const end = await this.#until(() => {
       const at = this.#received.indexOf('\r\n\r\n')
@@ -85,7 +86,7 @@ export class RawConnection {
     return head
   }
 
-  /** What a stream has brought so far, once it holds `part`: chunks joined, in UTF-8. Reads on from the head. */
+  /** Reads the stream body until it contains `part`, and returns everything received so far as UTF-8. */
   streamed(part: string): Promise<string> {
     return this.#until(() => {
       const { text } = chunksOf(this.#received)
@@ -93,7 +94,10 @@ export class RawConnection {
     })
   }
 
-  /** The whole stream, once its last chunk has come; rejects when the connection ends before. What follows is the next answer. */
+  /**
+   * Reads the stream body to its last chunk, after which the next response can be read. Rejects if the connection
+   * closes first.
+   */
   async streamEnd(): Promise<string> {
     const { text, length } = await this.#until(() => {
       const chunks = chunksOf(this.#received)
@@ -103,7 +107,7 @@ export class RawConnection {
     return text
   }
 
-  /** Resolves when the other side has closed; whatever it still sent is kept. */
+  /** Resolves when the server has closed the connection. Data received until then is kept. */
   async closed(): Promise<Buffer> {
     while (!this.#isOver) await this.#news()
     return this.#received
@@ -145,7 +149,7 @@ function headOf(text: string): Omit<RawResponse, 'body'> {
   return { status, headers }
 }
 
-/** The chunks that are complete, of a body in chunked transfer coding. */
+/** Decodes the complete chunks of a body in chunked transfer encoding. */
 function chunksOf(received: Buffer): { text: string; isWhole: boolean; length: number } {
   const chunks: Buffer[] = []
   for (let at = 0; ;) {

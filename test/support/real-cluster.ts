@@ -1,5 +1,5 @@
-// Real nodes on loopback, as users run them: starts, kills, pauses and restarts `quorate serve`, and waits on states. Where nothing is
-// killed, the nodes can be in this process, which is quicker.
+// Runs real nodes on loopback: starts, kills, pauses and restarts `quorate serve`, and waits for conditions. Tests that
+// kill nothing can run the nodes in-process, which is faster.
 import { spawn } from 'node:child_process'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { createServer, type Server } from 'node:net'
@@ -15,9 +15,9 @@ import { type Running, startLocally } from './local-node.ts'
 
 /** The executable of this checkout. */
 export const BIN = fileURLToPath(new URL('../../dist/cli/quorate.cjs', import.meta.url))
-/** In place of an executable: the node runs in the process of the test, which must not kill or pause it. */
+/** Pass this instead of an executable to run the node in the test process. It then cannot be killed or paused. */
 export const LOCAL = 'local'
-/** Generous: machines are shared. A wait that takes this long has failed. */
+/** The timeout for any wait. It is generous, because machines are shared. */
 const WAIT_MS = 60_000
 
 export interface HttpResponse {
@@ -30,13 +30,16 @@ export interface HttpResponse {
 export interface ClusterOptions {
   readonly nodes?: number
   readonly flags?: readonly string[]
-  /** The executable of all nodes; by default that of this checkout. Or {@link LOCAL}. */
+  /** The executable for all nodes, or {@link LOCAL}. Defaults to this checkout's. */
   readonly bin?: string
   /** Where a node's data lives; by default in a temporary directory that is removed at the end. */
   readonly dataDir?: (name: string) => string
 }
 
-/** Polls until the claim gives something; the error tells what was awaited, in words that may depend on what there is by then. */
+/**
+ * Polls until the condition returns a value. The timeout error describes what was awaited, and that description may be
+ * computed lazily.
+ */
 export async function until<T>(
   what: string | (() => string),
   condition: () => T | undefined | false | Promise<T | undefined | false>,
@@ -51,14 +54,14 @@ export async function until<T>(
 }
 
 /**
- * Below those that the kernel gives out by itself: a node that is not up yet, or is down for a while, finds its port free when it comes.
- * A process has a block of them, because another one's cluster starts at the same time.
+ * Test ports lie below the kernel's ephemeral range, so a stopped node finds its port free when it starts. Each process
+ * reserves its own block, because clusters in other processes start concurrently.
  */
 const PORTS_FROM = 12_000
 const PORTS_TO = 32_000
 const PORTS_A_BLOCK = 200
 
-/** Resolves with a server on the port, or with nothing where somebody has it. */
+/** Resolves with a server on the port, or with undefined if the port is in use. */
 const listen = (port: number): Promise<Server | undefined> =>
   new Promise((resolve, reject) => {
     const server = createServer()
@@ -69,7 +72,10 @@ const listen = (port: number): Promise<Server | undefined> =>
     server.listen(port, '127.0.0.1', () => resolve(server))
   })
 
-/** Resolves with the first port of a block. Who listens on it has the others, and does for as long as the process lives. */
+/**
+ * Reserves a block of ports and resolves with the first. Listening on that port owns the block for the life of the
+ * process.
+ */
 export async function claimBlock(): Promise<number> {
   for (let first = PORTS_FROM; first < PORTS_TO; first += PORTS_A_BLOCK) {
     const condition = await listen(first)
@@ -105,7 +111,7 @@ function startProcess(
 ): Running {
   const child = spawn(process.execPath, [bin, 'serve', ...args], {
     stdio: ['ignore', 'ignore', 'pipe'],
-    // The allocator's setting is that of `quorate dev` and of the image.
+    // Uses the same allocator setting as `quorate dev` and the container image.
     env: { ...childEnvironment(process.env), NO_COLOR: '1', ...env },
   })
   child.stderr.on('data', (chunk: Buffer) => print(chunk.toString()))
@@ -138,7 +144,7 @@ export class RealNode {
     this.bin = bin
   }
 
-  /** All that the process and its predecessors wrote to stderr. */
+  /** The stderr output of this process and its predecessors. */
   get output(): string {
     return this.#output
   }
@@ -147,7 +153,7 @@ export class RealNode {
     return this.#running?.pid ?? 0
   }
 
-  /** A process that is stopped runs too. */
+  /** A paused process also counts as running. */
   get isRunning(): boolean {
     return this.#running?.isRunning === true
   }
@@ -270,7 +276,7 @@ export class RealCluster {
     return node
   }
 
-  /** As a test wants to find a cluster that others have used: all members run, and serve. */
+  /** Restores a shared cluster, so that all members are running and serving. */
   async whole(): Promise<void> {
     for (const node of this.nodes) {
       if (node.isRunning) node.signal('SIGCONT')
@@ -289,7 +295,7 @@ export class RealCluster {
     return found
   }
 
-  /** The node that leads in the highest term that anybody reports. */
+  /** Returns the leader of the highest term that any node reports. */
   leader(among: readonly RealNode[] = this.nodes): Promise<RealNode> {
     return until('there is a leader', async () => {
       const all = await Promise.all(among.map((node) => node.status()))
@@ -304,7 +310,7 @@ export class RealCluster {
     return this.nodes.filter((node) => node !== leader)
   }
 
-  /** All have applied the same, and are equal as far as a status can tell. */
+  /** Waits until all nodes report the same applied state. */
   converged(): Promise<unknown> {
     return until('all nodes have applied the same', async () => {
       const all = await Promise.all(this.nodes.map((node) => node.status()))

@@ -1,4 +1,5 @@
-// Earlier releases as test/system/compatibility keeps them: a package that runs, data directories, and what that release found in them.
+// Loads the fixtures in test/system/compatibility: each earlier release's package, its data directories, and the
+// content that it read from them.
 import { execFile } from 'node:child_process'
 import { mkdir, readFile, readdir, symlink } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -11,19 +12,22 @@ export const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 const pathOf = (release: string, file: string): string => join(ROOT, 'test', 'system', 'compatibility', release, file)
 
 /**
- * Settings of the nodes that wrote the directories, for those that open them. The token lets a member move to another address, and no
- * history is compacted while it is compared.
+ * The settings with which the directories were written and must be opened. The cluster token lets a member change its
+ * address, and compaction is disabled so that history can be compared.
  */
 export const FIXTURE_FLAGS = ['--cluster-token', 'released', '--log-segment-size', '4MiB', '--history-age', '8760h']
 
-/** Unpacks the package into an existing folder and resolves with its executable. It runs with the dependencies of this checkout. */
+/**
+ * Unpacks the package into an existing directory and resolves with its executable. It uses this checkout's
+ * dependencies.
+ */
 export async function unpackRelease(release: string, folder: string): Promise<string> {
   await run('tar', ['-xzf', pathOf(release, 'package.tgz'), '-C', folder])
   await symlink(join(ROOT, 'node_modules'), join(folder, 'node_modules'))
   return join(folder, 'package', 'dist', 'cli', 'quorate.cjs')
 }
 
-/** Unpacks the data directories of a cluster into a new folder; resolves with the options that run nodes on them. */
+/** Unpacks a cluster's data directories into a new directory, and resolves with the options to run nodes on them. */
 export async function unpackData(release: string, name: string, folder: string): Promise<ClusterOptions> {
   await mkdir(folder)
   await run('tar', ['-xzf', pathOf(release, `${name}.tgz`), '-C', folder])
@@ -31,13 +35,13 @@ export async function unpackData(release: string, name: string, folder: string):
   return { nodes, dataDir: (node) => join(folder, node), flags: FIXTURE_FLAGS }
 }
 
-/** What the release itself found in the directories. */
+/** The content that the release itself read from the directories. */
 export const savedContent = async (release: string, name: string): Promise<unknown> =>
   JSON.parse(await readFile(pathOf(release, `${name}.json`), 'utf8'))
 
 const withoutTimes = (name: string, value: unknown): unknown => (name === 'ttlMs' ? undefined : value)
 
-/** The whole state, as far as it does not change with time. */
+/** Reads all parts of the state that do not change with time. */
 export async function contentOf(node: RealNode): Promise<unknown> {
   const read = async (path: string): Promise<Record<string, unknown>> => {
     const response = await node.http('GET', path)
@@ -49,7 +53,7 @@ export async function contentOf(node: RealNode): Promise<unknown> {
   for (let revision = Number(now['revision']); revision > 0; revision -= 20)
     past.push(await read(`/v1/kv?revision=${revision}`))
   const { leases } = (await read('/v1/leases')) as { leases: { id: string; keyCount: number }[] }
-  // The digest covers what no route shows: sessions and results that are kept for repeated requests.
+  // The digest also covers what no route exposes: sessions and results stored for retries.
   const { digest } = await read('/v1/digest')
   return {
     now,

@@ -1,21 +1,21 @@
-// How large the tests of whole clusters are: small enough for every run, or with QUORATE_FULL=1 as large as what they claim.
+// Scales the cluster tests: small by default, and full size with QUORATE_FULL=1.
 import { readFile } from 'node:fs/promises'
 import type { RealNode } from './real-cluster.ts'
 
 export const IS_FULL = process.env['QUORATE_FULL'] === '1'
 
-/** The number for every run, and the full one. */
+/** Chooses between the default and the full size. */
 export const scaled = (everyRun: number, full: number): number => (IS_FULL ? full : everyRun)
 
-/** Beyond the project's own limit only where the full numbers were asked for. */
+/** Exceeds the default test timeout only at full size. */
 export const LONG_MS = IS_FULL ? 900_000 : 240_000
 
-/** Prints the figures of a test in one line. */
+/** Prints a test's measurements on one line. */
 export function printResult(line: string): void {
   process.stderr.write(`    ${line}\n`)
 }
 
-/** What the kernel says the process occupies, in MiB. */
+/** Returns the resident memory of a process, in MiB. */
 export async function residentMiB(node: RealNode): Promise<number> {
   const text = await readFile(`/proc/${node.pid}/status`, 'utf8')
   const kib = /^VmRSS:\s+(\d+) kB$/m.exec(text)?.[1]
@@ -23,7 +23,7 @@ export async function residentMiB(node: RealNode): Promise<number> {
   return Math.round(Number(kib) / 1024)
 }
 
-/** The files that the kernel says the process has mapped into its memory. */
+/** Returns the files that a process has mapped into memory. */
 export async function mappedFiles(node: RealNode): Promise<readonly string[]> {
   const text = await readFile(`/proc/${node.pid}/maps`, 'utf8')
   return text.split('\n').flatMap((line) => /\s(\/.*)$/.exec(line)?.[1] ?? [])
@@ -36,5 +36,5 @@ export function median(values: readonly number[]): number {
   return middle
 }
 
-/** For intervals that are part of a test's plan, as a rate of writes is. Never in place of waiting for a state. */
+/** Only for intervals that are part of a test's design, such as a write rate. Never use it to wait for a condition. */
 export const pauseFor = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))

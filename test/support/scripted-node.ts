@@ -1,4 +1,5 @@
-// An HTTP server on loopback that answers like a node, or misbehaves as told: refuses, resets, cuts, stalls, talks rubbish.
+// A loopback HTTP server that responds like a node, or misbehaves as scripted: it can reject, reset, truncate, stall or
+// send garbage.
 import { createServer } from 'node:http'
 import type { IncomingHttpHeaders, IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
@@ -17,7 +18,9 @@ export interface SeenRequest {
 /** What happens to one request, after its body has arrived. */
 export type Step = (request: SeenRequest, response: ServerResponse, socket: Socket) => void
 
-/** Several nodes that share one script: the first request to any of them meets the first step; the last step repeats. */
+/**
+ * Several nodes that share one script. Each request to any of them consumes the next step, and the last step repeats.
+ */
 export class ScriptedCluster {
   readonly nodes: ScriptedNode[] = []
   readonly requests: SeenRequest[] = []
@@ -103,7 +106,7 @@ export async function refusedEndpoint(): Promise<string> {
 
 // --------------------------------------------------------------------------------------------------------------- steps
 
-/** What a node answers when all is well. */
+/** A normal, successful response. */
 export function ok(): Step {
   return ({ method, url, node, body }, response) => {
     const path = url.split('?', 1)[0]!
@@ -201,21 +204,21 @@ export function page(status: number): Step {
   }
 }
 
-/** The request arrived; the connection is reset before any answer. */
+/** Resets the connection after receiving the request. */
 export const reset: Step = (_request, _response, socket) => {
   socket.resetAndDestroy()
 }
 
-/** The connection ends in the middle of the answer. */
+/** Closes the connection in the middle of the response. */
 export const cut: Step = (_request, response, socket) => {
   response.writeHead(200, { etag: '"17"', 'content-length': '100' })
   response.write('only ten b', () => socket.destroy())
 }
 
-/** Something that is not HTTP. */
+/** Sends something that is not HTTP. */
 export const garbage: Step = (_request, _response, socket) => {
   socket.end('\u0000\u0001 this is not HTTP\r\n\r\n')
 }
 
-/** Never answers. */
+/** Never responds. */
 export const silent: Step = () => {}

@@ -1,4 +1,5 @@
-// The seed of random tests. Every run draws the same cases, so that a failure comes from the change; SEED=text draws others.
+// The seed for random tests. Every run uses the same cases, so a new failure is caused by a code change. SEED=text
+// selects other cases.
 import { env } from 'node:process'
 
 export const SEED = env['SEED'] ?? '1'

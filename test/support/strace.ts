@@ -8,7 +8,7 @@ import { join } from 'node:path'
 /** A finished system call. Times are seconds since the epoch, equal for all processes of this machine. */
 export interface SystemCall {
   readonly name: string
-  /** The descriptor's file or connection, and what was written, as strace shows them. */
+  /** The descriptor's file or connection and the written data, as strace prints them. */
   readonly args: string
   readonly startedAt: number
   readonly endedAt: number
@@ -20,7 +20,7 @@ const WHOLE = /^(\w+)\((.*)\) = .* <(\d+\.\d+)>$/s
 const BEGUN = /^(\w+)\((.*) <unfinished \.\.\.>$/s
 const RESUMED = /^<\.\.\. (\w+) resumed>(.*)\) = /s
 
-/** Why this machine cannot trace, or undefined. */
+/** The reason why tracing is unavailable on this machine, or undefined. */
 export function whyNoStrace(): string | undefined {
   if (process.platform !== 'linux') return 'strace is for Linux'
   try {
@@ -42,7 +42,7 @@ export class Trace {
     this.#ended = new Promise((resolve) => child.once('close', resolve))
   }
 
-  /** Resolves once all threads are attached. `delayMs`: each pwrite, which only the log and the vote use, returns so much later. */
+  /** Resolves once all threads are attached. `delayMs` delays each pwrite, which only the log and the vote file use. */
   static attach(pid: number, delayMs = 0): Promise<Trace> {
     const file = join(tmpdir(), `quorate-strace-${pid}-${process.pid}`)
     const delay = delayMs === 0 ? [] : ['-e', `inject=pwrite64:delay_exit=${delayMs * 1_000}`]
@@ -59,7 +59,7 @@ export class Trace {
     })
   }
 
-  /** Detaches, and gives all calls that were finished. */
+  /** Detaches and returns all completed calls. */
   async stop(): Promise<SystemCall[]> {
     this.#child.kill('SIGINT')
     await this.#ended

@@ -1,8 +1,7 @@
-// A watcher for tests: writes down what it hears, and can be too busy to take more.
+// A watch consumer for tests. It records events and can apply backpressure.
 import type { QuorateError } from '../../src/api/errors.ts'
 import type { NodeWatchEvent, WatchHandle, WatchSink } from '../../src/node/facade.ts'
 
-/** A reader that notes what it hears, and can be busy. */
 export class Reader implements WatchSink {
   readonly heard: string[] = []
   readonly arrays: (readonly NodeWatchEvent[])[] = []

@@ -1,28 +1,28 @@
-// Writers that go on through faults and remember what they were told: each key counts up, so that what was acknowledged can be
-// looked for afterwards, and refused values must not be found. The client repeats writes by itself; the key's
-// version counts how often the store applied one, so that a write that was applied twice shows. No two loads share a key.
+// Writers that keep running through faults and record each outcome. Each key's value counts up, so a check can verify
+// that acknowledged values exist and rejected ones do not. The client retries automatically, and the key's version
+// reveals any write that was applied twice. No two loads share a key.
 import { randomUUID } from 'node:crypto'
 import { Client, ClientError } from '../../src/client/index.ts'
 import type { ClientOptions } from '../../src/client/index.ts'
 import { pauseFor } from './scale.ts'
 
 interface KeyLog {
-  /** The highest value that was acknowledged, and how many were. */
+  /** The highest acknowledged value, and the number of acknowledged writes. */
   acknowledged: number
   acknowledgements: number
   /** The highest value whose write may have taken effect. */
   attempted: number
-  /** Values that were refused for certain. */
+  /** Values that were definitely not applied. */
   readonly refused: Set<number>
   /**
-   * Values whose outcome nobody knows. A copy that is still on its way may take effect until the client's session has acknowledged
-   * its number, and that waits for every lower number, those of the other writers too.
+   * Values with an unknown outcome. A delayed copy may still take effect until the session has acknowledged its
+   * sequence number, which waits for all lower numbers, including those of other writers.
    */
   readonly unknown: Set<number>
 }
 
 export class WriteLoad {
-  /** Of its first writer. */
+  /** The number of this load's first writer. */
   readonly firstKey: string
   readonly #client: Client
   readonly #options: Partial<ClientOptions>
@@ -33,12 +33,12 @@ export class WriteLoad {
   acknowledgedCount = 0
   unknownCount = 0
   refusedCount = 0
-  /** The longest time that a write took. */
+  /** The highest write latency. */
   slowestMs = 0
   /** When the latest write was acknowledged, in milliseconds of `performance.now`. */
   lastAcknowledgedMs = performance.now()
 
-  /** Each writer pauses after each write. */
+  /** Each writer waits this long after each write. */
   constructor(endpoints: string[], writers = 8, pauseMs = 0, options: Partial<ClientOptions> = {}) {
     this.#pauseMs = pauseMs
     this.#options = options
@@ -60,7 +60,7 @@ export class WriteLoad {
     await this.#client[Symbol.asyncDispose]()
   }
 
-  /** Reads every key and lists what contradicts what the writers were told. */
+  /** Reads every key and lists any contradictions with the recorded outcomes. */
   async contradictions(endpoints: string[]): Promise<string[]> {
     await using client = new Client({ endpoints, ...this.#options })
     const found: string[] = []

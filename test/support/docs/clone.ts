@@ -1,5 +1,5 @@
-// What a reader of the manual has: a folder that looks like a clone, its tools, ports of its own, and the cluster of the quick start where a
-// page needs one. Several readers may use it, one after another.
+// The environment in which manual pages run: a directory that resembles a clone, its tools, dedicated ports, and the
+// quick start cluster if a page needs one. Several pages may use it in sequence.
 import {
   chmodSync,
   copyFileSync,
@@ -26,8 +26,8 @@ const LEFT_OUT = new Set(['.git', 'data', 'coverage'])
 const { scripts } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { scripts: { start: string } }
 
 /**
- * `curl` fails where the store refuses, so that no refusal goes unnoticed. `quorate` is the built one. `npm` knows `start` alone, without
- * its first half: that may install and build, while other tests use what is there.
+ * Wrappers for the tools. `curl` fails on an error status, so that no rejection goes unnoticed. `quorate` is the built
+ * CLI. `npm` supports only `start`, and skips installing and building, because other tests are using the build.
  */
 const TOOLS = {
   npm: `[ "$*" = start ] && ${scripts.start.replace('node scripts/build/prepare.mjs && ', '')}`,
@@ -72,19 +72,19 @@ export class Clone {
     return [0, 10, 20].map((step) => `http://127.0.0.1:${this.basePort + step}`)
   }
 
-  /** Starts a cluster as the quick start does, and writes the key that it writes. */
+  /** Starts a cluster and writes a key, as the quick start does. */
   async startCluster(): Promise<void> {
     this.#cluster = this.openTerminals()
     this.#cluster.open({ kind: 'terminal', text: 'quorate dev', line: 1, language: 'sh', note: '' })
     await this.ready()
-    // A new cluster raises its version as soon as all members have met, which may be a moment after they are ready.
+    // A new cluster raises its version once all members have connected, which may be shortly after they are ready.
     const url = this.urls[0]!
     await until(`${url} has the newest cluster version`, () => isRaised(url))
     const { statusCode, body } = await request(`${url}/v1/kv/greeting`, { method: 'PUT', body: 'hello' })
     if (statusCode !== 201) throw new Error(`the greeting is not written: ${await body.text()}`)
   }
 
-  /** Until each node of a cluster that was started on these ports serves. */
+  /** Waits until every node of the cluster on these ports is serving. */
   async ready(): Promise<void> {
     for (const url of this.urls) await until(`${url} is ready`, () => isReady(url))
   }

@@ -1,8 +1,9 @@
-// The code blocks of a page of the manual, with what the test has to know of each: how it is run, or why it cannot be.
-// A comment directly above a block says what is not as usual:
-//   <!-- keeps running -->       a terminal of its own, until the end of the page
-//   <!-- file: NAME -->          the reader saves it under this name
-//   <!-- not run: REASON -->     only the names of commands, flags and files in it are checked
+// Parses the code blocks of a manual page, and how each one is run. A comment directly above a block overrides the
+// default:
+//
+//   <!-- keeps running -->       runs in its own terminal until the end of the page
+//   <!-- file: NAME -->          is saved under this name
+//   <!-- not run: REASON -->     only its command, flag and file names are checked
 import { readFileSync } from 'node:fs'
 import { posix } from 'node:path'
 
@@ -11,14 +12,14 @@ export type BlockKind = 'command' | 'terminal' | 'program' | 'output' | 'file' |
 export interface Block {
   readonly kind: BlockKind
   readonly text: string
-  /** Of the first line of its text, in the page. */
+  /** The line number of the block's first line in the page. */
   readonly line: number
   readonly language: string
   /** The name of a file, or the reason for not running it. */
   readonly note: string
 }
 
-/** What a page says that is printed, with its line. `…` stands for any text. */
+/** Output that the page shows, with its line number. `…` matches any text. */
 export interface ExpectedOutput {
   readonly text: string
   readonly line: number
@@ -35,14 +36,16 @@ const KIND_OF_LANGUAGE: Readonly<Record<string, BlockKind>> = {
 
 export const readPage = (path: string): string => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8')
 
-/** As GitHub names the heading in an address. */
+/** Returns the anchor that GitHub generates for a heading. */
 const anchorOf = (heading: string): string =>
   heading
     .toLowerCase()
     .replaceAll(/[^\w\s-]/g, '')
     .replaceAll(' ', '-')
 
-/** Where a link on a page leads: to a section with all below it, or to a whole page. Empty when there is no such section. */
+/**
+ * Returns the target of a link: a section with its subsections, or a whole page. Empty if the section does not exist.
+ */
 export function sectionOf(from: string, link: string): string {
   const [path = '', anchor] = link.split('#')
   const page = readPage(path === '' ? from : posix.join(posix.dirname(from), path))
@@ -75,7 +78,10 @@ function kindOf(key: string, note: string, language: string): BlockKind | undefi
   return KIND_OF_LANGUAGE[language]
 }
 
-/** In shell blocks what stands behind `# -> `; in programs the comment behind `console.log(…)`; else all of it. */
+/**
+ * The expected output follows `# -> ` in shell blocks, and is the comment after `console.log(…)` in programs. In other
+ * blocks, it is the whole text.
+ */
 export function expectedOutputOf({ kind, text, line }: Block): readonly ExpectedOutput[] {
   if (kind === 'output') return [{ text, line }]
   const pattern = kind === 'program' ? /^.*\bconsole\.log\(.*\) \/\/ (.+)$/ : /^.*# -> (.+)$/
@@ -86,8 +92,8 @@ export function expectedOutputOf({ kind, text, line }: Block): readonly Expected
 }
 
 /**
- * Where an answer ends in what was printed, looked for from an offset on; undefined when it is not there. White space is one blank,
- * because the columns of a table follow their contents.
+ * Searches the output from an offset, and returns the end of the match or undefined. Whitespace is collapsed, because
+ * table column widths depend on their content.
  */
 export function findOutput(printed: string, { text }: ExpectedOutput, from: number): number | undefined {
   const parts = text.trim().split('…')

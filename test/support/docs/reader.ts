@@ -1,4 +1,5 @@
-// A reader who follows a page: does what each block says, in a folder that looks like a clone, and compares what is printed.
+// Follows a manual page as a reader would: runs each block in a directory that resembles a clone, and compares the
+// output.
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { ROOT } from './clone.ts'
@@ -8,11 +9,11 @@ import type { ExpectedOutput, Block } from './page.ts'
 import type { Terminals } from './terminal.ts'
 import { checkStatically } from './static-checks.ts'
 
-/** How long after the end of its command an answer may come, on a busy machine; and from one that goes on. */
+/** How long to wait for output on a busy machine, after a command has exited and from one that keeps running. */
 const ANSWER_MS = 1_000
 const EVENT_MS = 40_000
 
-/** Pages are written for the ports from 7700 on; a test has others. */
+/** Pages use ports from 7700 upwards, which are mapped to the test's own ports. */
 const portsFrom = (basePort: number, text: string): string =>
   text.replaceAll(
     /(127\.0\.0\.1:|port )77(\d\d)/g,
@@ -22,10 +23,10 @@ const portsFrom = (basePort: number, text: string): string =>
 export class Reader {
   readonly #clone: Clone
   readonly #terminals: Terminals
-  /** What does not do what the page says, with its line. */
+  /** Mismatches between the page and the actual behaviour, with line numbers. */
   readonly problems: string[] = []
   #program: Block[] = []
-  /** Where the output of the last commands begins, or goes on behind the last block that shows it. */
+  /** The offset from which to search for the next expected output. */
   #offset = 0
 
   constructor(clone: Clone) {
@@ -43,7 +44,7 @@ export class Reader {
     if (this.#program.length > 0) await this.#runProgram()
   }
 
-  /** Ends what the page has started. */
+  /** Stops everything that the page started. */
   async close(): Promise<void> {
     await this.#terminals.close()
   }
@@ -54,7 +55,7 @@ export class Reader {
     else if (block.kind === 'program') this.#program.push(block)
     else if (block.kind === 'output') {
       this.#offset = await this.#expect(expectedOutputOf(block), EVENT_MS)
-      // One node can say so while the others, which the next commands may ask, are still starting.
+      // One node may report readiness while others, which the next commands may use, are still starting.
       if (block.text.includes('Quorate is ready')) await this.#clone.ready()
     } else {
       this.#offset = this.#terminals.printed.length
@@ -66,14 +67,14 @@ export class Reader {
   async #run(block: Block): Promise<void> {
     const answers = expectedOutputOf(block)
     for (const line of await this.#terminals.run(block)) {
-      // A page may show a refusal, if it shows it as one.
+      // A command may fail if the page shows the failure.
       const response = answers.find((candidate) => candidate.line >= line)?.text ?? ''
       if (!/"status":[45]|^error: /.test(response)) this.#report(line, 'the command fails')
     }
     await this.#expect(answers)
   }
 
-  /** Blocks that follow each other are one program, until one begins with its imports. */
+  /** Consecutive blocks form one program, until a block starts with imports. */
   async #runProgram(): Promise<void> {
     const blocks = this.#program
     this.#program = []
@@ -94,14 +95,14 @@ export class Reader {
     await this.#expect(blocks.flatMap(expectedOutputOf))
   }
 
-  /** For programs that are tests: as in a project that has no other ones. */
+  /** Runs a test file as if it were the only one in its project. */
   #vitest(): readonly string[] {
     const config = join(this.#clone.folder, 'vitest.program.config.js')
     writeFileSync(config, "export default { test: { include: ['program-*.js'], testTimeout: 60_000 } }")
     return [join(ROOT, 'node_modules', 'vitest', 'vitest.mjs'), 'run', '--config', config]
   }
 
-  /** In their order; what comes from a terminal that goes on may take a while. */
+  /** Expected outputs must appear in order. Output from a background terminal may be delayed. */
   async #expect(answers: readonly ExpectedOutput[], waitMs = ANSWER_MS): Promise<number> {
     let offset = this.#offset
     for (const response of answers) {

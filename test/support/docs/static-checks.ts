@@ -1,4 +1,4 @@
-// What can be said of commands without running them: the subcommands, flags, scripts and files that they name exist.
+// Checks, without running them, that commands name existing subcommands, flags, scripts and files.
 import { spawnSync } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 import type { Command } from 'commander'
@@ -10,7 +10,7 @@ const ROOT = new URL('../../../', import.meta.url)
 const read = (path: string): string => readFileSync(new URL(path, ROOT), 'utf8')
 const program = buildProgram()
 
-/** Commands as people write them: `\` goes on, a comment ends, several may stand on a line. */
+/** Splits shell text into commands, handling line continuations, comments and several commands per line. */
 export function checkStatically({ text, line, language }: Block): readonly string[] {
   const problems: string[] = []
   if (language === 'sh') {
@@ -24,7 +24,7 @@ export function checkStatically({ text, line, language }: Block): readonly strin
   return problems.map((problem) => `line ${line}: ${problem}`)
 }
 
-/** Empty for a command of which nothing is known. */
+/** Returns no problems for an unknown command. */
 export function checkCommand(command: string): readonly string[] {
   const words = command
     .replace(/(^|\s)#.*/, '')
@@ -58,7 +58,7 @@ function checkQuorate(words: readonly string[]): readonly string[] {
 const settingsIn = (words: readonly string[]): Readonly<Record<string, string>> =>
   Object.fromEntries(words.flatMap((word, at) => (word.startsWith('--') ? [[word.slice(2), words[at + 1] ?? '']] : [])))
 
-/** What a node would say of them; the file of the secret is not here. */
+/** Validates the settings as a node would, except that the secret file does not exist here. */
 function checkSettings(settings: Readonly<Record<string, string>>): readonly string[] {
   if (settings['name'] === undefined) return []
   const { 'peer-secret-file': _file, ...flags } = settings
@@ -80,7 +80,7 @@ function checkNpm([command = '', script = '']: readonly string[]): readonly stri
   return isOwn && scripts[name] === undefined ? [`package.json has no script ${name}`] : []
 }
 
-/** Files exist, and the services' profiles. */
+/** Checks that the files and service profiles exist. */
 function checkCompose(words: readonly string[]): readonly string[] {
   return words.flatMap((word, at) => {
     const value = words[at + 1] ?? ''

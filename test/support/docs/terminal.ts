@@ -1,4 +1,5 @@
-// A reader's terminals: one bash for the commands of a page, in which variables and aliases last, and one for each command that goes on.
+// The terminals of a manual page: one bash session that keeps variables and aliases, and one more for each long-running
+// command.
 import { spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
@@ -8,8 +9,8 @@ import { until } from '../real-cluster.ts'
 import type { Block } from './page.ts'
 
 /**
- * Takes names of scripts from file descriptor 3 and runs each in the same shell. To descriptor 4 it writes the line of each command
- * that failed, and `done` behind each script.
+ * Reads script names from file descriptor 3 and runs each in the same shell. Writes the line of each failed command to
+ * descriptor 4, and `done` after each script.
  */
 const SHELL = `
 shopt -s expand_aliases
@@ -19,10 +20,10 @@ while read -r -u 3 script; do source "$script" </dev/null; echo done >&4; done`
 
 const STOP_MS = 20_000
 
-/** Several readers write their scripts into one folder. */
+/** Several pages write their scripts to the same directory. */
 let scripts = 0
 
-/** Everything that is printed in the terminals of a page, in one text. */
+/** The combined output of all terminals of a page. */
 export class Terminals {
   readonly #folder: string
   readonly #env: NodeJS.ProcessEnv
@@ -50,18 +51,18 @@ export class Terminals {
     return this.#reports.match(/^\d+$/gm)?.map(Number) ?? []
   }
 
-  /** Runs a program to its end; its output is printed, too. Resolves with its exit code. */
+  /** Runs a program to completion, captures its output, and resolves with its exit code. */
   async runProgram(args: readonly string[]): Promise<number | null> {
     const child = this.#start(args, process.execPath)
     return new Promise((resolve) => child.once('close', resolve))
   }
 
-  /** Starts commands that go on until the end of the page. */
+  /** Starts commands that run until the end of the page. */
   open(block: Block): void {
     this.#start([this.#script(block)])
   }
 
-  /** Ctrl-C in each terminal, the last one first. */
+  /** Sends Ctrl-C to each terminal, in reverse order. */
   async close(): Promise<void> {
     for (const { child, exited } of this.#running.reverse()) {
       const kill = (signal: NodeJS.Signals): void => {
@@ -75,10 +76,10 @@ export class Terminals {
     }
   }
 
-  /** With as many empty lines in front that the shell counts lines as the page does. */
+  /** Pad with empty lines, so that the shell's line numbers match the page's. */
   #script({ text, line }: Block): string {
     const path = join(this.#folder, `.block-${++scripts}.sh`)
-    // The last command's failure would be reported once more, as that of the script.
+    // Otherwise the last command's failure would be reported again as the script's.
     writeFileSync(path, `${'\n'.repeat(line - 1)}${text}\ntrue\n`)
     return path
   }
@@ -87,7 +88,7 @@ export class Terminals {
     const child = spawn(command, args, {
       cwd: this.#folder,
       env: this.#env,
-      // A process group of its own: a terminal sends Ctrl-C to all of one.
+      // Use a separate process group, because a terminal sends Ctrl-C to the whole group.
       detached: true,
       stdio: ['ignore', 'pipe', 'pipe', 'pipe', 'pipe'],
     })

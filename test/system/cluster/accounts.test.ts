@@ -1,4 +1,4 @@
-// Permissions are switched on in a running cluster, and tokens are exchanged, without a request that fails. No secret is left anywhere.
+// Enables permissions and rotates tokens in a running cluster. No request may fail, and no secret may leak.
 import { execFile } from 'node:child_process'
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { mkdtemp } from 'node:fs/promises'
@@ -45,7 +45,7 @@ afterAll(async () => {
   await rm(folder, { recursive: true, force: true })
 })
 
-it('from no accounts to enforced ones, with tokens exchanged: no request of a program fails', async () => {
+it('enabling accounts and rotating tokens fails no client request', async () => {
   const withoutToken = new WriteLoad(cluster.urls, 2, 5)
   await writeFile(join(folder, 'admin.token'), await tokenOf('init'))
   await quorate('auth', 'role', 'writer', '--read', 'load/', '--write', 'load/')
@@ -71,7 +71,7 @@ it('from no accounts to enforced ones, with tokens exchanged: no request of a pr
     expect([refusedCount, unknownCount]).toEqual([0, 0])
 })
 
-it('no secret is in logs, errors, files, bundles and lists of processes', async () => {
+it('no secret appears in logs, errors, files, bundles or process lists', async () => {
   await quorate('support', 'bundle', join(folder, 'bundle'))
   seen.push(gunzipSync(await readFile(join(folder, 'bundle'))).toString('latin1'))
   for (const { pid, output, dataDir } of cluster.nodes) {
@@ -81,6 +81,6 @@ it('no secret is in logs, errors, files, bundles and lists of processes', async 
   }
   expect(secrets).toHaveLength(4)
   for (const secret of secrets) expect(seen.some((text) => text.includes(secret))).toBe(false)
-  // The search would find them: each node knows the hash of a token.
+  // Confirm that the search works: each node stores the hash of a token.
   expect(seen.some((text) => text.includes('loader'))).toBe(true)
 })

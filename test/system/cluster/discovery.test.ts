@@ -1,5 +1,5 @@
-// All machines of a cluster are exchanged for new ones, while a client that was only given the first addresses writes, reads, watches and
-// holds a lock: no call fails, and no event is missing.
+// Replaces every machine of a cluster while a client that knows only the original addresses writes, reads, watches and
+// holds a lock. No call may fail, and no event may be lost.
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { afterEach, expect, it } from 'vitest'
@@ -9,19 +9,19 @@ import { LOCAL, RealCluster, type RealNode, until } from '../../support/real-clu
 import { LONG_MS, pauseFor, printResult } from '../../support/scale.ts'
 
 const CLIENT = new URL('../../../dist/client/index.js', import.meta.url).href
-/** The client's next work in the background would come later. */
+/** The client's next background refresh would come later than this. */
 const EXIT_MS_MAX = 40_000
 
 let cluster: RealCluster
 afterEach(() => cluster.close())
 
-/** A minute of the client's background work passes in two seconds. */
+/** Speeds up the client's background timers, so that a minute takes two seconds. */
 const QUICK_MINUTES = {
   ...SYSTEM_CLOCK,
   inBackground: (ms: number, callback: () => void) => SYSTEM_CLOCK.inBackground!(ms / 30, callback),
 }
 
-/** A client that works all the time, and what it has seen. */
+/** A continuously active client, and its observations. */
 class Worker {
   readonly client: Client
   readonly written: number[] = []
@@ -97,7 +97,7 @@ async function remove(old: RealNode, by: RealNode): Promise<void> {
 }
 
 it(
-  'a client outlives the exchange of every node that it was told about',
+  'a client survives the replacement of every node that it was configured with',
   async () => {
     cluster = await RealCluster.start()
     const old = cluster.nodes
@@ -121,7 +121,7 @@ it(
   LONG_MS,
 )
 
-it('a client and settings that nobody closes do not keep their process alive', async () => {
+it('an unclosed client and settings do not keep the process alive', async () => {
   cluster = await RealCluster.start({ nodes: 1, bin: LOCAL })
   const program = `
     import { Client } from ${JSON.stringify(CLIENT)}

@@ -1,5 +1,5 @@
-// The manual as its readers use it: every code block of the README and of docs/ is run, in the order of the page, and what the page
-// says is printed must be. test/support/docs/page.ts has the markers of blocks that are run in another way.
+// Runs every code block of the README and docs/ in page order, and checks the output that the page shows.
+// test/support/docs/page.ts lists the markers for blocks that run differently.
 import { readdirSync } from 'node:fs'
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
 import { Clone } from '../../support/docs/clone.ts'
@@ -8,7 +8,7 @@ import { Reader } from '../../support/docs/reader.ts'
 import { checkCommand } from '../../support/docs/static-checks.ts'
 import { claimBlock } from '../../support/real-cluster.ts'
 
-/** Pages whose commands start nodes of their own. To all others belongs the cluster of the quick start. */
+/** Pages that start their own nodes. All other pages get the quick start cluster. */
 const WITHOUT_CLUSTER = new Set([
   'README.md',
   'docs/configuration.md',
@@ -22,8 +22,8 @@ const WITHOUT_CLUSTER = new Set([
 ])
 const PAGES = ['README.md', ...readdirSync('docs').flatMap((name) => (name.endsWith('.md') ? `docs/${name}` : []))]
 /**
- * Pages that have a cluster together, in this order: the first one counts revisions, the last one may remove the data of a node. A page that
- * is not here has one of its own.
+ * Pages that share a cluster, in this order: the first depends on revision numbers, and the last may delete a node's
+ * data. Any other page gets its own cluster.
  */
 const TOGETHER = [
   ['http', 'client', 'errors', 'monitoring', 'moving-data', 'backups', 'members', 'lost-machines'],
@@ -56,14 +56,14 @@ describe.each([...TOGETHER, ...ALONE].map((pages) => ({ pages })))('with a clone
   let clone: Clone | undefined
   afterAll(() => clone?.close())
 
-  test.each(pages)('%s does what it says', async (path) => {
+  test.each(pages)('%s runs as documented', async (path) => {
     const page = readPage(path)
     clone ??= await openClone(!WITHOUT_CLUSTER.has(path) && /^```(?:sh|[jt]s)$/m.test(page))
     expect(await problemsOf(page, clone)).toBe('')
   })
 })
 
-test('commands in the text have the names and flags of the program', () => {
+test('commands in the text use existing names and flags', () => {
   const wrong = PAGES.flatMap((path) => {
     const spans =
       readPage(path)
@@ -74,7 +74,7 @@ test('commands in the text have the names and flags of the program', () => {
   expect(wrong).toEqual([])
 })
 
-test('links to headings lead to one', () => {
+test('links to headings resolve', () => {
   const wrong = [...PAGES, 'CHANGELOG.md'].flatMap((path) =>
     [...readPage(path).matchAll(/\]\(([^():\s]*#[^)]+)\)/g)].flatMap(([, link]) =>
       sectionOf(path, link!) === '' ? [`${path}: ${link}`] : [],
@@ -85,7 +85,7 @@ test('links to headings lead to one', () => {
 
 const block = (language: string, text: string, marker = ''): string => `${marker}\n\`\`\`${language}\n${text}\n\`\`\`\n`
 
-test('a block that does not do what it says is a problem of its page', async () => {
+test('a block that does not behave as documented is reported for its page', async () => {
   const clone = await openClone(false)
   onTestFinished(() => clone.close())
   const reader = new Reader(clone)

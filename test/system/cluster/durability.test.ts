@@ -1,14 +1,14 @@
-// What the operating system sees of the promise "durable before acknowledged": the log's write is synchronised, and it has
-// returned on a majority before the answer is handed to the socket.
+// Uses strace to verify that writes are durable before they are acknowledged: the log write is synchronous, and has
+// returned on a majority before the response is written to the socket.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { RealCluster, type RealNode } from '../../support/real-cluster.ts'
 import { openForSyncedWrites, type SystemCall, Trace, whyNoStrace } from '../../support/strace.ts'
 
 const NO_STRACE = whyNoStrace()
-/** Slower than any write of an idle machine, faster than anything that times out. */
+/** Longer than any write on an idle machine, but shorter than any timeout. */
 const DELAY_MS = 400
 
-/** When the log's write of this value had returned. */
+/** Returns the time at which the log write of this value returned. */
 function loggedAt(calls: readonly SystemCall[], value: string): number {
   const write = calls.find((call) => call.name === 'pwrite64' && call.args.includes(value))
   expect(write?.args).toMatch(/\/groups\/0\/log\/\d+\.log>/)
@@ -29,7 +29,7 @@ describe.skipIf(NO_STRACE !== undefined)('durable before acknowledged, as strace
   })
   afterAll(() => cluster.close())
 
-  /** Writes once through a node while the disks of some are slow, and tells when what happened. */
+  /** Writes once through a node while some disks are slow, and returns the timing of each step. */
   async function writeOnce(through: RealNode, slow: readonly RealNode[]) {
     const [key, value] = [`durable/${++writes}`, `a-value-that-is-easy-to-find-${writes}`]
     await cluster.whole()
@@ -41,7 +41,7 @@ describe.skipIf(NO_STRACE !== undefined)('durable before acknowledged, as strace
     const response = await through.http('PUT', `/v1/kv/${key}`, value)
     const tookMs = performance.now() - sentMs
     expect(response.status).toBe(201)
-    // The slow ones have all of it once they can read it back.
+    // The slow nodes have the write once they can read it back.
     for (const node of cluster.nodes) expect((await node.http('GET', `/v1/kv/${key}`)).text).toBe(value)
     const calls = new Map<RealNode, SystemCall[]>()
     for (const [node, trace] of traces) calls.set(node, await trace.stop())
@@ -52,7 +52,7 @@ describe.skipIf(NO_STRACE !== undefined)('durable before acknowledged, as strace
     }
   }
 
-  it('log and vote are open for synchronised writes', async () => {
+  it('the log and vote file are opened with O_DSYNC', async () => {
     for (const node of cluster.nodes) {
       const files = openForSyncedWrites(node.pid).map((path) => path.slice(node.dataDir.length))
       expect(files).toEqual(
@@ -79,7 +79,7 @@ describe.skipIf(NO_STRACE !== undefined)('durable before acknowledged, as strace
     expect(Math.min(logged(leader), logged(slow!))).toBeLessThan(answered)
   })
 
-  it('a follower that took the request answers no earlier', async () => {
+  it('a write through a follower is not acknowledged earlier', async () => {
     const followers = await cluster.followers()
     const { tookMs, answered, logged } = await writeOnce(followers[0]!, followers)
     expect(tookMs).toBeGreaterThanOrEqual(DELAY_MS)

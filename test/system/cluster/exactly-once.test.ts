@@ -1,4 +1,5 @@
-// Writes that the client repeats through kill -9 of leaders are applied once: increments add up, and versions count the writes.
+// Tests that writes retried across kill -9 of leaders are applied exactly once: increments add up, and versions match
+// the number of writes.
 import { afterEach, describe, expect, it } from 'vitest'
 import { Client, ClientError, type Transaction } from '../../../src/client/index.ts'
 import { RealCluster, until } from '../../support/real-cluster.ts'
@@ -9,9 +10,9 @@ const TIMEOUT_MS = 30_000
 
 interface Outcome {
   done: number
-  /** Nobody knows whether these were applied. */
+  /** Writes with an unknown outcome. */
   unknown: number
-  /** Runs of a transaction's function. More than one for an increment means a conflict with another client. */
+  /** The number of transaction function calls. More than one per increment indicates a conflict with another client. */
   runs: number
 }
 
@@ -32,7 +33,7 @@ async function killLeaders(at: readonly number[], outcome: Outcome): Promise<voi
   }
 }
 
-/** Repeats what was certainly not applied, until this many were, or may have been. */
+/** Retries writes that were definitely not applied, until this many have or may have been applied. */
 async function repeat(count: number, outcome: Outcome, increment: () => Promise<unknown>): Promise<void> {
   for (let done = 0; done < count;) {
     try {
@@ -70,7 +71,7 @@ async function sum(key: string): Promise<{ value: number; version: number }> {
   return { value: Number(entry?.text() ?? 0), version: entry?.version ?? 0 }
 }
 
-/** Of as many increments as were done, each was applied once; one of unknown outcome once or never. */
+/** Each acknowledged increment was applied once, and each with an unknown outcome at most once. */
 async function expectExact(key: string, outcome: Outcome): Promise<void> {
   const { value, version } = await sum(key)
   expect(value).toBeGreaterThanOrEqual(outcome.done)
@@ -79,7 +80,7 @@ async function expectExact(key: string, outcome: Outcome): Promise<void> {
 }
 
 describe('while leaders are killed', () => {
-  it('transactions of many clients add up, so do adds, and versions count puts', { timeout: LONG_MS }, async () => {
+  it('concurrent transactions and adds sum correctly, and versions count puts', { timeout: LONG_MS }, async () => {
     cluster = await RealCluster.start()
     const [clients, each, adders, addsEach] = [scaled(20, 50), scaled(8, 20), 20, scaled(50, 500)]
     const total = clients * each

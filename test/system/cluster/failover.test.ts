@@ -1,5 +1,5 @@
-// Fast failover with real processes: a leader that is killed is followed at once, not after the silence of an election timeout. The
-// timeout is so long here that a machine, however busy, can tell the two apart.
+// Tests fast failover with real processes: a killed leader is replaced immediately rather than after an election
+// timeout. The timeout is long enough here to distinguish the two on any machine.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { RealCluster, until } from '../../support/real-cluster.ts'
 
@@ -12,7 +12,7 @@ describe('three nodes with a very long election timeout', () => {
   })
   afterAll(() => cluster.close())
 
-  it('kill -9 of the leader: another one leads long before the timeout could have passed, and has what was acknowledged', async () => {
+  it('after kill -9 of the leader, a new one is elected well before the timeout and has all acknowledged writes', async () => {
     const leader = await cluster.leader()
     expect((await leader.http('PUT', '/v1/kv/kept', 'x')).status).toBe(201)
     const others = cluster.nodes.filter((node) => node !== leader)

@@ -1,4 +1,5 @@
-// A whole cluster of real processes under kill -9, SIGSTOP and SIGTERM: what was acknowledged stays, and service returns.
+// Subjects a cluster of real processes to kill -9, SIGSTOP and SIGTERM. Acknowledged writes must survive, and service
+// must resume.
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { RealCluster, until } from '../../support/real-cluster.ts'
 import { WriteLoad } from '../../support/write-load.ts'
@@ -23,7 +24,7 @@ describe('three real nodes', () => {
     }
   })
 
-  it('kill -9 of the leader under load loses nothing that was acknowledged, and every node answers again', async () => {
+  it('kill -9 of the leader under load loses no acknowledged write, and every node serves again', async () => {
     const load = new WriteLoad(cluster.urls)
     for (let round = 0; round < 3; round++) {
       const before = load.acknowledgedCount
@@ -50,7 +51,7 @@ describe('three real nodes', () => {
     for (const node of cluster.nodes) expect(await load.contradictions([node.url])).toEqual([])
   })
 
-  it('reads on the others never go back in time while the leader sleeps, nor on the leader when it wakes', async () => {
+  it('reads never go back in time while the leader is paused or after it resumes', async () => {
     const load = new WriteLoad(cluster.urls, 4)
     await until('the load runs', () => load.acknowledgedCount > 200)
     let seen = 0
@@ -85,7 +86,7 @@ describe('three real nodes', () => {
     for (const node of cluster.nodes) expect(await load.contradictions([node.url])).toEqual([])
   })
 
-  it('SIGTERM hands leadership over, answers what is in flight, and exits with 0', async () => {
+  it('SIGTERM transfers leadership, completes in-flight requests, and exits with 0', async () => {
     const load = new WriteLoad(cluster.urls)
     await until('the load runs', () => load.acknowledgedCount > 500)
     const leader = await cluster.leader()
@@ -99,7 +100,7 @@ describe('three real nodes', () => {
     expect(await load.contradictions([leader.url])).toEqual([])
   })
 
-  it('leadership moves where it is told to, through any node', async () => {
+  it('leadership can be transferred to a chosen member through any node', async () => {
     for (const target of cluster.nodes) {
       const response = await cluster.nodes[0]!.http('POST', '/v1/leader/transfer', JSON.stringify({ to: target.name }))
       expect([response.status, response.text]).toEqual([expect.any(Number), expect.any(String)])
@@ -114,11 +115,11 @@ describe('three real nodes', () => {
   })
 })
 
-describe('a small log, and other sizes', () => {
+describe('a small log, and other cluster sizes', () => {
   let cluster: RealCluster
   afterEach(() => cluster.close())
 
-  it('a follower that was away for longer than the log reaches returns by snapshot, while traffic goes on', async () => {
+  it('a follower that has fallen behind the log catches up by snapshot under load', async () => {
     const flags = ['--log-segment-size', '4MiB', '--log-retain-size', '4MiB', '--log-retain-entries', '500']
     cluster = await RealCluster.start({ flags })
     const [away] = await cluster.followers()
@@ -133,7 +134,8 @@ describe('a small log, and other sizes', () => {
     away!.start()
     await away!.ready()
     await load.stop()
-    // It serves from the state as soon as that is the current one; this is said when the log begins behind it, too.
+    // The follower serves from the snapshot as soon as it is installed, but logs this only once its log has restarted
+    // too.
     await until('the state is installed', () => away!.output.includes('installed a snapshot from the leader'))
     await cluster.converged()
     expect(await load.contradictions([away!.url])).toEqual([])
@@ -145,7 +147,7 @@ describe('a small log, and other sizes', () => {
     expect(await load.contradictions([away!.url])).toEqual([])
   })
 
-  it('one node alone is a cluster', async () => {
+  it('a single node is a cluster', async () => {
     cluster = await RealCluster.start({ nodes: 1 })
     const [node] = cluster.nodes
     expect((await node!.http('PUT', '/v1/kv/a', 'x')).status).toBe(201)
@@ -155,7 +157,7 @@ describe('a small log, and other sizes', () => {
     expect((await node!.http('GET', '/v1/kv/a')).text).toBe('x')
   })
 
-  it('five nodes go on without two, and stop without three', async () => {
+  it('five nodes tolerate two failures, but not three', async () => {
     cluster = await RealCluster.start({ nodes: 5 })
     const followers = await cluster.followers()
     await Promise.all(followers.slice(0, 2).map((node) => node.stop('SIGKILL')))

@@ -1,4 +1,4 @@
-// The past on a real node, through the client and the command line: who changed what and why, what differs, and the way back.
+// Tests history, diff and revert on a real node, through the client and the CLI.
 /* oxlint-disable unicorn/no-thenable -- transactions in JSON say `then` */
 import { Readable } from 'node:stream'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
@@ -27,7 +27,7 @@ const listed = async (changes) => {
   return all
 }
 
-/** The settings of a folder: on Monday, and after a wrong change. Gives the revision of Monday. */
+/** Writes the settings under a prefix as of Monday, followed by a bad change. Returns Monday's revision. */
 async function changedFolder(name) {
   await ada.put(`${name}/color`, 'red')
   const { revision } = await ada.putJson(`${name}/app`, { port: 80 })
@@ -37,7 +37,7 @@ async function changedFolder(name) {
 }
 
 describe('history', () => {
-  test('names who, when and why, newest first, in pages', async () => {
+  test('lists author, time and note, newest first, in pages', async () => {
     const monday = await changedFolder('named')
     const changes = await listed(ada.history({ prefix: 'named/' }, { pageSize: 1, values: true }))
     expect(changes).toMatchObject([
@@ -55,7 +55,7 @@ describe('history', () => {
     ])
   })
 
-  test('has the name and the note of every kind of write, with and without a session', async () => {
+  test('records the client name and note for every kind of write, with and without a session', async () => {
     for (const sessions of [true, false]) {
       await using ben = clientOf({ name: 'ben', sessions })
       const note = `why: "50 %" & more, ${sessions}`
@@ -77,7 +77,7 @@ describe('history', () => {
     }
   })
 
-  test('entries say when and by whom they were written where the answer says it', async () => {
+  test('entries expose their time and author if the response includes them', async () => {
     await changedFolder('entries')
     const [entry] = (await ada.page({ prefix: 'entries/' })).entries
     expect(entry).toMatchObject({ modifiedBy: 'ada@laptop', note: 'ticket 4711' })
@@ -91,7 +91,7 @@ describe('history', () => {
   })
 })
 
-test('get reads a key as it was: at a revision, at a time, and a time ago', async () => {
+test('get reads a key at a revision, at a timestamp, and at a relative time', async () => {
   const monday = await changedFolder('at')
   const [blue] = await listed(ada.history('at/color', { limit: 1 }))
   expect((await ada.get('at/color', { at: monday })).text()).toBe('red')
@@ -103,7 +103,7 @@ test('get reads a key as it was: at a revision, at a time, and a time ago', asyn
 })
 
 describe('diff and revert', () => {
-  test('show what differs, and put it back in one revision', async () => {
+  test('show the differences and revert them in one revision', async () => {
     const monday = await changedFolder('back')
     const { from, to, keys } = await ada.diff({ prefix: 'back/' }, { since: monday })
     expect([from.revision, to.revision]).toEqual([monday, monday + 2])
@@ -126,7 +126,7 @@ describe('diff and revert', () => {
     })
   })
 
-  test('take keys that are not text', async () => {
+  test('accept binary keys', async () => {
     const key = Uint8Array.of(0xff, 0x2f)
     const { revision } = await ada.put(key, Uint8Array.of(0xfe))
     await ada.put(key, 'text')
@@ -135,7 +135,7 @@ describe('diff and revert', () => {
     expect(Buffer.from((await ada.get(key)).value)).toEqual(Buffer.from([0xfe]))
   })
 
-  test('refuse what they cannot mean before anything is sent', async () => {
+  test('reject invalid arguments before sending anything', async () => {
     const refused = { code: 'BAD_PARAMETER', attempts: 0 }
     await expect(ada.revert({ from: 'a' }, { to: 1 })).rejects.toMatchObject(refused)
     await expect(ada.revert({}, { to: 1 })).rejects.toMatchObject(refused)
@@ -152,7 +152,7 @@ const quorate = (args, options) => run([...args, '--endpoints', cluster.nodes[0]
 const printed = async (...args) => (await quorate(args)).stdout.toString()
 
 describe('the command line', () => {
-  test('log names who, when and why; changes of a counter in a folder are one line', async () => {
+  test('log shows author, time and note, and collapses the changes of a counter under a prefix', async () => {
     for (let count = 0; count < 5; count++) await ada.add('shop/visits')
     await quorate(['put', 'shop/timeout', '30s'])
     await quorate(['put', 'shop/timeout', '30', '-m', 'ticket 4711'])
@@ -173,7 +173,7 @@ describe('the command line', () => {
     expect((await quorate(['log', 'shop'])).stderr).toBe('no changes; of the keys below it: quorate log shop/\n')
   })
 
-  test('diff and get --at show the past, and say which moment they understood', async () => {
+  test('diff and get --at show earlier values and the point in time that they resolved', async () => {
     const monday = await changedFolder('told')
     const { stdout, stderr } = await quorate(['diff', 'told/', '--since', `r${monday}`])
     expect(stderr).toBe(`since revision ${monday}\n`)
@@ -199,7 +199,7 @@ describe('the command line', () => {
       stderr: expect.stringMatching(/revert 2 keys\? .*nothing was written/),
     })
     expect(refused.stdout.toString()).toMatch(/^-blue\n\+red$/m)
-    // Somebody changes a key while the question stands.
+    // Another client changes a key while the confirmation prompt is open.
     const meanwhile = Readable.from(
       (async function* () {
         await ada.put('undone/size', '1')

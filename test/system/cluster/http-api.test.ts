@@ -1,5 +1,5 @@
-// What a request means to several nodes and to the client, asked with the curl of this machine: written through one, read through another.
-// test/server/http has the edges of each route.
+// Tests HTTP semantics across nodes with the real curl and the client, writing through one node and reading through
+// another. test/server/http covers the edge cases of each route.
 import { randomBytes } from 'node:crypto'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { Client } from '../../../src/client/index.ts'
@@ -8,7 +8,7 @@ import { LOCAL, RealCluster } from '../../support/real-cluster.ts'
 
 const MiB = 1024 * 1024
 
-/** As curl sends them, and the bytes they stand for. */
+/** Keys as curl sends them, with the bytes that they encode. */
 const KEYS = [
   ['..', '..'],
   ['.', '.'],
@@ -50,7 +50,7 @@ const order = (node, body) =>
   fetch(`${node.url}/v1/kv/once`, { method: 'PUT', body, headers: { 'Idempotency-Key': 'an-order' } })
 const problemOf = ({ text }) => JSON.parse(text)
 
-it.runIf(hasCurl())('strange keys are ordinary ones to curl, to each node and to the client', async () => {
+it.runIf(hasCurl())('unusual keys work with curl, every node and the client', async () => {
   for (const [writer, reader] of await pairs())
     for (const { path, key } of KEYS) {
       const value = randomBytes(8).toString('hex')
@@ -61,22 +61,19 @@ it.runIf(hasCurl())('strange keys are ordinary ones to curl, to each node and to
   for (const { key } of KEYS) expect((await client.delete(key)).deleted).toBe(true)
 })
 
-it.each([0, 1, 1.5 * MiB])(
-  'a value of %i bytes comes back as it was, one more than 1.5 MiB is refused',
-  async (size) => {
-    const value = randomBytes(size)
-    for (const [writer, reader] of await pairs()) {
-      await using one = new Client({ endpoints: writer.url })
-      await using other = new Client({ endpoints: reader.url })
-      await one.put('sized', value)
-      expect(Buffer.from((await other.get('sized')).value).equals(value)).toBe(true)
-      expect((await writer.http('PUT', '/v1/kv/large', Buffer.alloc(1.5 * MiB + 1))).status).toBe(413)
-      expect((await reader.http('GET', '/v1/kv/large')).status).toBe(404)
-    }
-  },
-)
+it.each([0, 1, 1.5 * MiB])('a value of %i bytes round-trips, and one above 1.5 MiB is rejected', async (size) => {
+  const value = randomBytes(size)
+  for (const [writer, reader] of await pairs()) {
+    await using one = new Client({ endpoints: writer.url })
+    await using other = new Client({ endpoints: reader.url })
+    await one.put('sized', value)
+    expect(Buffer.from((await other.get('sized')).value).equals(value)).toBe(true)
+    expect((await writer.http('PUT', '/v1/kv/large', Buffer.alloc(1.5 * MiB + 1))).status).toBe(413)
+    expect((await reader.http('GET', '/v1/kv/large')).status).toBe(404)
+  }
+})
 
-it('a condition is about what any node has written, and the refusal names that revision', async () => {
+it('a condition sees writes through any node, and its failure names the current revision', async () => {
   for (const [writer, reader] of await pairs()) {
     const path = `/v1/kv/condition/${writer.name}`
     const { headers } = await writer.http('PUT', `${path}?cas=0`, 'one')
@@ -88,7 +85,7 @@ it('a condition is about what any node has written, and the refusal names that r
   }
 })
 
-it('an Idempotency-Key makes a repeat through another node answer as the first did, and change nothing', async () => {
+it('an Idempotency-Key makes a retry through another node return the first response without effect', async () => {
   const [[leader, follower]] = await pairs()
   const [first, again] = [await order(leader, 'x'), await order(follower, 'x')]
   expect([first.status, again.status, again.headers.get('etag')]).toEqual([201, 201, first.headers.get('etag')])
@@ -97,7 +94,7 @@ it('an Idempotency-Key makes a repeat through another node answer as the first d
   expect((await leader.http('GET', '/v1/kv/once')).headers['quorate-key-version']).toBe('1')
 })
 
-it('an answer says who gave it, who leads, and how old it may be', async () => {
+it('a response names its node, the leader, and its maximum staleness', async () => {
   for (const [writer, reader] of await pairs()) {
     const { headers } = await writer.http('PUT', '/v1/kv/choices', writer.name)
     const revision = Number(headers.etag.slice(1, -1))
@@ -113,12 +110,12 @@ it('an answer says who gave it, who leads, and how old it may be', async () => {
   }
 })
 
-// Last, because it ends the other nodes.
-it('handing leadership over is not called done when nobody can take over', async () => {
+// This test runs last, because it stops the other nodes.
+it('a leadership transfer does not report success if no member can take over', async () => {
   const last = await cluster.leader()
   await Promise.all(cluster.nodes.filter((node) => node !== last).map((node) => node.stop()))
   const response = await last.http('POST', '/v1/leader/transfer')
-  // Without a majority it leads for a moment more, or no longer.
+  // Without a quorum, the node may or may not have stepped down yet.
   const { code, outcome } = problemOf(response)
   expect([
     [409, 'CONFLICT'],

@@ -1,5 +1,5 @@
-// docs/kubernetes.yaml, with a process in place of each pod: its environment is that of the file and of the image, and names in the DNS stand
-// for ports of this machine.
+// Runs docs/kubernetes.yaml with a process per pod. Each gets the environment of the manifest and the image, and DNS
+// names are mapped to local ports.
 import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -42,7 +42,7 @@ function environmentOf(name) {
   }
 }
 
-/** As the StatefulSet does it: the same template for each pod. */
+/** Uses the same template for each pod, as the StatefulSet does. */
 function schedule(ordinal) {
   const name = `quorate-${ordinal}`
   const pod = new RealNode(name, `http://${addressOf(ordinal, 0)}`, join(folder, name), [])

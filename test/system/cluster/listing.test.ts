@@ -1,4 +1,4 @@
-// A listing of very many keys through curl, as one stream: the node neither gathers it in memory nor keeps others waiting.
+// Streams a very large listing through curl. The node must neither buffer it in memory nor delay other requests.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { afterEach, describe, expect, it } from 'vitest'
@@ -11,12 +11,12 @@ const KEYS = scaled(50_000, 1_000_000)
 const KEYS_A_WRITE = 125
 const WRITERS = 16
 const VALUE = 'v'.repeat(32)
-/** Of the few keys of every run the young generation of the heap is the larger part: on Node.js 24 some 70 MiB, on 20 a few. */
+/** At the default size, the young generation dominates memory growth: about 70 MiB on Node.js 24, and a few on 20. */
 const GROWTH_MAX_MIB = scaled(100, 50)
-/** 300 MB: what a node with a million keys may take. Node.js 24 frees buffers later. */
+/** The memory limit for a node with a million keys is 300 MB. Node.js 24 frees buffers later. */
 const MEMORY_MAX_MIB = Number.parseInt(process.versions.node, 10) < 24 ? 286 : 400
 const SLOWER_MAX = 3
-/** Below this a ratio of latencies says more of the machine than of the node. */
+/** Below this latency, a ratio reflects the machine more than the node. */
 const LATENCY_FLOOR_MS = 1
 const SAMPLES = 500
 
@@ -42,7 +42,7 @@ async function fill(): Promise<void> {
   await Promise.all(Array.from({ length: WRITERS }, write))
 }
 
-/** Linearizable reads of one key, one after another, while the claim holds. */
+/** Performs sequential linearizable reads of one key while the condition holds. */
 async function readWhile(node: RealNode, isWanted: (count: number) => boolean): Promise<number[]> {
   const tookMs: number[] = []
   while (isWanted(tookMs.length)) {
@@ -54,7 +54,7 @@ async function readWhile(node: RealNode, isWanted: (count: number) => boolean): 
   return tookMs
 }
 
-/** Lists everything with curl; gives the number of lines and of those that are not the key that comes next. */
+/** Lists all keys with curl. Returns the number of lines, and the number that are out of sequence. */
 async function listing(node: RealNode): Promise<{ lines: number; strays: number }> {
   const url = `${node.url}/v1/kv?prefix=bulk/`
   const child = spawn('curl', ['--silent', '--show-error', '--fail', '-H', 'Accept: application/x-ndjson', url], {
@@ -72,8 +72,8 @@ async function listing(node: RealNode): Promise<{ lines: number; strays: number 
   return { lines, strays }
 }
 
-describe.skipIf(!hasCurl())('a listing of everything with curl', () => {
-  it('holds the memory of the node and the latency of others within bounds', { timeout: LONG_MS }, async () => {
+describe.skipIf(!hasCurl())('a full listing with curl', () => {
+  it("keeps the node's memory and the latency of other requests bounded", { timeout: LONG_MS }, async () => {
     cluster = await RealCluster.start()
     const startMs = performance.now()
     await fill()
@@ -81,7 +81,7 @@ describe.skipIf(!hasCurl())('a listing of everything with curl', () => {
     const node = (await cluster.followers())[0]!
     await readWhile(node, (count) => count < SAMPLES)
     const quiet = median(await readWhile(node, (count) => count < SAMPLES))
-    // The first one lets the heap's young generation grow to its size, which differs between releases of Node.js.
+    // The first listing lets the young generation reach its full size, which depends on the Node.js version.
     await listing(node)
     const before = await residentMiB(node)
     let peak = before
@@ -110,7 +110,7 @@ describe.skipIf(!hasCurl())('a listing of everything with curl', () => {
     expect((await mappedFiles(node)).filter((file) => file.includes('/state/'))).toEqual([])
     expect(peak - before).toBeLessThan(GROWTH_MAX_MIB)
     expect(peak).toBeLessThan(MEMORY_MAX_MIB)
-    // Shared machines are noisy: a ratio of times is claimed only where the full numbers were asked for.
+    // Shared machines are noisy, so the latency ratio is asserted only at full size.
     if (IS_FULL) expect(busy).toBeLessThan(SLOWER_MAX * Math.max(quiet, LATENCY_FLOOR_MS))
   })
 })

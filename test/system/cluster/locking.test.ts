@@ -1,5 +1,5 @@
-// A lock under kill -9 and SIGSTOP of its holders, keys with a time to live under kill -9 of the leader, and the commands that people
-// use for them: quorate lock, elect and watch.
+// Tests a lock under kill -9 and SIGSTOP of its holders, TTL keys under kill -9 of the leader, and the commands
+// `quorate lock`, `elect` and `watch`.
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
@@ -23,7 +23,7 @@ beforeEach(() => cluster.whole())
 afterEach(() => Promise.all([...children].map(end)))
 afterAll(() => cluster.close())
 
-/** Kills a process that may be stopped, and waits for its end. */
+/** Kills a possibly paused process, and waits for it to exit. */
 async function end(child: ChildProcess): Promise<void> {
   children.delete(child)
   if (child.exitCode !== null || child.signalCode !== null) return
@@ -51,7 +51,7 @@ const PROCESSES = scaled(8, 20)
 const LOCK_TTL_MS = 1_000
 const LOCK_MS = scaled(8_000, 120_000)
 
-/** Processes that pass the lock around, and their output. */
+/** Processes that compete for the lock, and their output. */
 class Crowd {
   readonly tokens: number[] = []
   readonly failures: string[] = []
@@ -64,7 +64,7 @@ class Crowd {
     this.#workers = Array.from({ length: PROCESSES }, (_, at) => this.#start(at))
   }
 
-  /** Kills or stops the holder of the lock. */
+  /** Kills or pauses the lock holder. */
   async disturb(client: Client, prng: Prng): Promise<void> {
     const { holder } = await client.lockInfo('passed')
     const at = Number(/^w(\d+)\//.exec(holder?.owner ?? '')?.[1] ?? prng.below(PROCESSES))
@@ -109,7 +109,7 @@ function turnOf(line: string): Turn {
   return { token: Number(token), owner: owner!, at: Number(at) }
 }
 
-/** What contradicts that one holder wrote after another, each its own numbers in order. */
+/** Lists violations of the rule that holders write one after another, each with consecutive numbers. */
 function interleavings(turns: readonly Turn[]): string[] {
   const found: string[] = []
   for (const [index, { token, owner, at }] of turns.entries()) {
@@ -124,8 +124,8 @@ function interleavings(turns: readonly Turn[]): string[] {
   return found
 }
 
-describe('a lock that is passed around', () => {
-  it('never has two holders whose writes interleave, and its tokens only grow', { timeout: LONG_MS }, async () => {
+describe('a contended lock', () => {
+  it('never has two holders whose writes interleave, and its tokens only increase', { timeout: LONG_MS }, async () => {
     const seed = `${process.pid}`
     const prng = new Prng(seed)
     await using client = new Client({ endpoints: cluster.urls, timeoutMs: 30_000 })
@@ -133,7 +133,7 @@ describe('a lock that is passed around', () => {
     const crowd = new Crowd()
     await until('it is passed around', () => crowd.tokens.length > PROCESSES)
     const endMs = performance.now() + LOCK_MS
-    // At least until a stopped holder was refused after it went on: otherwise the fence was not tested.
+    // Continue until a paused holder has been rejected after resuming, because fencing is otherwise untested.
     while (performance.now() < endMs || crowd.fenced === 0) {
       await crowd.disturb(client, prng)
       const passed = crowd.tokens.length
@@ -157,14 +157,17 @@ describe('a lock that is passed around', () => {
 })
 
 const TTL_MS = 3_000
-/** An election, the time that a dead leader had counted and told nobody, a second for expiry itself, and a busy machine. */
+/**
+ * Allows for an election, time that the dead leader counted but did not replicate, one second for expiry, and a busy
+ * machine.
+ */
 const LATE_MS_MAX = 10_000
 
 interface Life {
   readonly key: string
   readonly sentMs: number
   readonly acknowledgedMs: number
-  /** When a read that found it was sent, and when an answer that missed it had come. */
+  /** When the last read that found the key was sent, and when the first response without it arrived. */
   lastSeenMs: number
   missedMs: number | undefined
 }
@@ -177,8 +180,8 @@ async function observe(node: RealNode, life: Life): Promise<void> {
   else if (response?.status === 404) life.missedMs = performance.now()
 }
 
-describe('keys with a time to live', () => {
-  it('go never early, and within a bound after, although the leader is killed', { timeout: LONG_MS }, async () => {
+describe('keys with a TTL', () => {
+  it('never expire early, and expire within a bound even if the leader is killed', { timeout: LONG_MS }, async () => {
     await using client = new Client({ endpoints: cluster.urls, timeoutMs: 30_000 })
     const lives: Life[] = []
     for (let at = 0; at < scaled(40, 400); at++) {
@@ -209,7 +212,7 @@ describe('keys with a time to live', () => {
 })
 
 describe('the commands', () => {
-  it('quorate lock, elect and watch do what they say, also when the holder or the leader dies', async () => {
+  it('quorate lock, elect and watch work even if the holder or the leader dies', async () => {
     await using client = new Client({ endpoints: cluster.urls, timeoutMs: 30_000 })
     const changes: string[] = []
     const watching = run([BIN, 'watch', '--prefix', 'cli/', '--initial', '--json'], (line) => changes.push(line))
@@ -229,13 +232,14 @@ describe('the commands', () => {
     const told: string[] = []
     const candidate = (value: string, ttl: string) =>
       run([BIN, 'elect', 'chief', '--value', value, '--ttl', ttl], (line) => told.push(`${value}: ${line}`))
-    // ann is killed, so her lease is short. bob lives: his must not end because the machine is busy.
+    // ann will be killed, so her lease is short. bob's lease must not expire on a busy machine.
     const ann = candidate('ann', '1s')
     await until('ann leads', () => leaders.some((line) => line.endsWith('ann')))
     const bob = candidate('bob', '30s')
     await end(ann)
     await until('bob leads', () => leaders.some((line) => line.endsWith('bob')))
-    // Observers may hear of it before bob does, and a command that is interrupted while it waits does not know the outcome.
+    // Observers may be notified before bob is, and a command that is interrupted while waiting does not know its
+    // outcome.
     await until('bob knows', () => told.some((line) => line.startsWith('bob: leading')))
     bob.kill('SIGINT')
     expect(await exitOf(bob)).toBe(0)

@@ -1,5 +1,5 @@
-// Jobs whose processes are killed: a worker in the middle of a task, which is also the master, the command that began the job, and a worker
-// whose outputs are gone with it.
+// Tests jobs whose processes are killed: a worker in the middle of a task that is also the master, the command that
+// started the job, and a worker whose outputs are lost with it.
 import { spawn } from 'node:child_process'
 import { readdirSync, readFileSync, rmSync } from 'node:fs'
 import { createServer } from 'node:net'
@@ -64,7 +64,7 @@ async function keysIn(prefix) {
   return keys
 }
 
-/** What a single pass over the texts counts, as lines of a result. */
+/** Computes the expected word counts sequentially, as result lines. */
 function countPlainly(texts) {
   const counts = new Map()
   for (const word of texts.join(' ').split(/\s+/)) if (word !== '') counts.set(word, (counts.get(word) ?? 0) + 1)
@@ -74,7 +74,7 @@ function countPlainly(texts) {
 const byText = (a, b) => (a < b ? -1 : 1)
 const filesOf = (folder) => readdirSync(folder).sort(byText)
 
-test('each word counts once, though the master, its tasks and the command are killed', async () => {
+test('each word is counted once, even though the master, its tasks and the command are killed', async () => {
   const folder = directoryWith({ 'words.mjs': WORDS, 'broken.mjs': BROKEN, ...FILES })
   const before = [...filesOf(folder), '.quorate-mapreduce']
   const first = start(folder, 'worker', '--tasks', '2')
@@ -120,7 +120,7 @@ test('each word counts once, though the master, its tasks and the command are ki
   expect(await client.count({ prefix: `${prefix}workers/` })).toBe(0)
 })
 
-/** Notes each call, and waits at one of the files for as long as the file `hold` is there. */
+/** Records each call, and blocks on one input while the file `hold` exists. */
 const HELD = `
 import { appendFileSync, existsSync } from 'node:fs'
 export async function map(name, text) {
@@ -131,7 +131,7 @@ export async function map(name, text) {
 export const reduce = (word, counts) => [...counts].reduce((sum, count) => sum + count, 0)
 `
 
-/** Begins a job of 41 map tasks, and resolves when all are done but the one that waits. */
+/** Starts a job with 41 map tasks, and resolves when all but the blocked one are done. */
 async function startHeld(folder, workers) {
   for (const worker of workers) await until('the worker is ready', () => worker.output.includes('ready for 1 task'))
   const sizes = ['--split-size', '12', '--reducers', '1']
@@ -143,7 +143,7 @@ async function startHeld(folder, workers) {
   return command
 }
 
-/** How often the function got this input. */
+/** Counts the calls of the function with this input. */
 const callsOf = (folder, input) =>
   readFileSync(join(folder, 'calls'), 'utf8')
     .split('\n')
@@ -167,7 +167,7 @@ async function expectResult(folder, command) {
   expect(text).toBe(`${countPlainly(Object.values(INPUTS)).join('\n')}\n`)
 }
 
-test('map outputs that are gone with their worker are made again, however many', async () => {
+test('any number of map outputs lost with their worker are recomputed', async () => {
   const folder = directoryWith({ 'words.mjs': HELD, hold: '', ...INPUTS })
   const first = start(folder, 'worker', '--tasks', '1')
   const command = await startHeld(folder, [first])
@@ -180,13 +180,13 @@ test('map outputs that are gone with their worker are made again, however many',
   expect(done.filter((input) => callsOf(folder, input) < 2)).toEqual([])
 })
 
-test('map outputs that workers keep on their machines are fetched, and made again when their worker is gone', async () => {
+test('worker-local map outputs are fetched, and recomputed if their worker is lost', async () => {
   const folder = directoryWith({ 'words.mjs': HELD, hold: '', ...INPUTS })
   const machines = ['a', 'b', 'c'].map(() => directoryWith())
   const workers = machines.map((machine) =>
     start(folder, 'worker', '--tasks', '1', '--local-dir', machine, '--listen', '127.0.0.1:0'),
   )
-  /** Inputs whose map outputs are on this machine. Tasks are in the order of the names. */
+  /** Returns the inputs whose map outputs are on this machine. Tasks are ordered by input name. */
   const inputsOn = (machine) =>
     readdirSync(machine, { recursive: true }).flatMap((name) => {
       const [, number] = /map-(\d+)/.exec(name) ?? []
@@ -196,7 +196,7 @@ test('map outputs that workers keep on their machines are fetched, and made agai
   expect(readdirSync(workIn(folder))).toEqual([])
   const inputs = machines.map(inputsOn)
   expect(new Set(inputs.flat()).size).toBeGreaterThanOrEqual(40)
-  // One is killed and its disk is gone, another one loses its files and does not know it.
+  // One worker is killed and loses its disk, and another silently loses its files.
   const [whole, killed, robbed] = [0, 1, 2].sort((a, b) => inputs[b].length - inputs[a].length)
   workers[killed].child.kill('SIGKILL')
   empty(machines[killed])
@@ -212,11 +212,11 @@ test('map outputs that workers keep on their machines are fetched, and made agai
   }
 })
 
-test('workers that run but cannot reach each other do not hold up a job', async () => {
+test('workers that cannot reach each other do not block a job', async () => {
   const folder = directoryWith({ 'words.mjs': WORDS, ...FILES })
   const workers = []
   for (let number = 0; number < 2; number++) {
-    // In the place of the worker, as behind a firewall.
+    // Takes over the worker's address, to simulate a firewall.
     const wall = createServer((socket) => socket.destroy())
     await new Promise((resolve) => wall.listen(0, '127.0.0.1', resolve))
     onTestFinished(() => new Promise((resolve) => wall.close(resolve)))
@@ -231,7 +231,7 @@ test('workers that run but cannot reach each other do not hold up a job', async 
   expect(text).toBe(`${countPlainly(Object.values(FILES)).join('\n')}\n`)
 })
 
-/** A task that is given to a worker of this process, as the store and a mirror show it. */
+/** A task assigned to an in-process worker, as the store and a mirror show it. */
 async function givenTask(id, name, files = {}) {
   const pool = { client, folder: directoryWith(files), id }
   const names = namesOf(pool)
@@ -259,19 +259,19 @@ async function expectWaiting(pool, name) {
   expect((await client.get(names.tries('j', name))).text()).toBe('0')
 }
 
-test('a reduce task whose input was lost while it was given out waits again, and is not counted as tried', async () => {
+test('a reduce task whose input is lost while it is assigned is requeued without counting an attempt', async () => {
   const { pool, mirror, state, attempt } = await givenTask('input-lost', 'reduce-00000')
   const { signal } = new AbortController()
   await new AttemptRunner({ pool, mirror, state }).run(attempt, { unwanted: signal, signal })
   await expectWaiting(pool, 'reduce-00000')
 })
 
-test('an attempt that is ended because another one was faster is no failure', async () => {
+test('an attempt that is cancelled because another was faster is not a failure', async () => {
   const files = { 'words.mjs': HELD.replaceAll("'hold'", "name + '.hold'").replace("'calls'", 'name') }
   const folder = directoryWith({ 'last.txt': 'a', 'last.txt.hold': '' })
   const { pool, mirror, state, attempt } = await givenTask('ended', 'map-00000', files)
   await client.putJson(namesOf(pool).pieces('j', 'map-00000'), [[join(folder, 'last.txt'), 0, 1]])
-  // Compiled, because its threads run without the loader of the tests.
+  // Uses the build, because worker threads run without the test loader.
   const { Attempts: Compiled } = await import(new URL('../../../dist/mapreduce/attempts.js', import.meta.url).href)
   const unwanted = new AbortController()
   const { signal } = new AbortController()

@@ -1,4 +1,4 @@
-// Members change by the commands that a user types: each command that is printed is run as it is.
+// Changes the membership through the CLI, running each printed command verbatim.
 import { rm } from 'node:fs/promises'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { run } from '../../cli/data-harness.ts'
@@ -9,7 +9,7 @@ const joined: RealNode[] = []
 
 beforeAll(async () => {
   cluster = await RealCluster.start()
-  // A new cluster raises its version by itself, a moment after its first election.
+  // A new cluster raises its version automatically, shortly after its first election.
   await until('members may change', async () => {
     const { text } = await cluster.nodes[0]!.http('GET', '/v1/cluster')
     return (JSON.parse(text) as { readonly clusterVersion: number }).clusterVersion >= 3
@@ -20,7 +20,7 @@ afterAll(async () => {
   await cluster.close()
 })
 
-/** Expects success. Returns what is printed. */
+/** Runs a command that must succeed, and returns its output. */
 async function quorate(...args: readonly string[]): Promise<string> {
   const { stdout, stderr, exitCode } = await run([...args, '--endpoints', cluster.urls.join(','), '--timeout', '30s'])
   expect([exitCode, stderr], `quorate ${args.join(' ')}: ${stderr}`).toEqual([0, expect.not.stringContaining('error')])

@@ -1,17 +1,17 @@
-// Members that come, go and are lost while clients write: nothing that was acknowledged is lost, and no write fails.
+// Adds, removes and loses members while clients write. No acknowledged write may be lost, and no write may fail.
 import { rm } from 'node:fs/promises'
 import { afterEach, expect, it } from 'vitest'
 import { RealCluster, until } from '../../support/real-cluster.ts'
 import { printResult } from '../../support/scale.ts'
 import { WriteLoad } from '../../support/write-load.ts'
 
-/** An election takes a tenth of it. Machines are shared. */
+/** Ten times as long as an election, because machines are shared. */
 const PAUSE_MAX_MS = 5_000
 
 let cluster
 afterEach(() => cluster.close())
 
-/** Repeats an order while the cluster starts, or changes its members for another reason. */
+/** Retries a request while the cluster is starting or another membership change is in progress. */
 async function order(node, method, path) {
   let response
   await until(
@@ -44,7 +44,7 @@ async function expectIntact(load, nodes) {
   expect(load.slowestMs).toBeLessThan(PAUSE_MAX_MS)
 }
 
-it('one node becomes three, by itself, then five, three and one, by order', async () => {
+it('one node grows to three automatically, then to five, three and one on request', async () => {
   cluster = await RealCluster.start({ nodes: 1 })
   const names = ['n2', 'n3', 'n4', 'n5']
   for (const name of names) await cluster.newcomer(name)
@@ -58,7 +58,7 @@ it('one node becomes three, by itself, then five, three and one, by order', asyn
   expect(await order(n2, 'POST', '/v1/members/n4,n5/promote')).toEqual({ voters: 5, tolerance: 2 })
   expect(await votersAt(n5)).toEqual(['n1', ...names])
 
-  // One of them may lead, and one of them is asked.
+  // One of them may be the leader, and one of them receives the request.
   expect(await order(n1, 'DELETE', '/v1/members?names=n1,n2')).toMatchObject({ voters: 3 })
   for (const node of [n1, n2]) expect(await node.exit()).toBe(7)
   expect(await order(n5, 'DELETE', '/v1/members?names=n3,n4')).toEqual({ voters: 1, tolerance: 0 })
@@ -68,8 +68,9 @@ it('one node becomes three, by itself, then five, three and one, by order', asyn
   await expectIntact(load, [n5])
 })
 
-it('a machine that lost its directory is replaced by order, and another one by itself', async () => {
-  // A new leader counts the silence of a member anew, so that elections on a busy machine would make it wait.
+it('a machine that lost its directory is replaced on request, and another one automatically', async () => {
+  // A new leader restarts its silence timer for each member, so elections on a busy machine would delay the
+  // replacement.
   cluster = await RealCluster.start({ flags: ['--election-timeout-ms', '1000'] })
   const [n1, n2, n3] = cluster.nodes
   const load = new WriteLoad(cluster.urls, 4, 5)
@@ -78,7 +79,7 @@ it('a machine that lost its directory is replaced by order, and another one by i
   expect(await n3.start().exit()).toBe(7)
   expect(n3.output).toContain('quorate member replace n3')
   await order(n1, 'POST', '/v1/members/n3/replace')
-  // Ready means that it counts: the next machine can be exchanged.
+  // A ready node is a voter, so the next machine can be replaced.
   await n3.start().ready()
 
   await lose(n2)

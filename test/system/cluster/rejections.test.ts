@@ -1,4 +1,5 @@
-// Why a node refuses to start, or peers refuse it: a wrong or lost directory, a wrong secret, a full disk.
+// Tests why a node fails to start or is rejected by its peers: a wrong or lost directory, a wrong secret, or a full
+// disk.
 import { execFileSync } from 'node:child_process'
 import { cp, mkdir, mkdtemp, rename, rm, statfs, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -10,7 +11,7 @@ const MiB = 1024 * 1024
 
 const problem = (text: string): Record<string, unknown> => JSON.parse(text) as Record<string, unknown>
 
-/** Copies what a killed node left; the other tests of this cluster get it back. */
+/** Saves a killed node's directory, so that it can be restored for the other tests of this cluster. */
 async function keepCopyOf(node: RealNode): Promise<void> {
   const copy = `${node.dataDir}-kept`
   await cp(node.dataDir, copy, { recursive: true })
@@ -74,7 +75,7 @@ describe('a node refuses to run', () => {
     expect((await survivor.http('GET', '/v1/kv/kept')).text).toBe('kept')
   })
 
-  it('on a damaged log', async () => {
+  it('on a corrupt log', async () => {
     for (let at = 0; at < 50; at++) await cluster.node('n1').http('PUT', `/v1/kv/${at}`, 'x'.repeat(2_000))
     await cluster.converged()
     const victim = (await cluster.followers())[0]!
@@ -89,7 +90,7 @@ describe('a node refuses to run', () => {
     expect((await cluster.nodes.find((node) => node !== victim)!.http('PUT', '/v1/kv/after', 'y')).status).toBe(201)
   })
 
-  it('on an older copy of its directory, also after a restart, and the latest directory is still welcome', async () => {
+  it('on an older copy of its directory, even after a restart, while the latest directory still works', async () => {
     const follower = (await cluster.followers())[0]!
     await follower.stop('SIGTERM')
     const copy = `${follower.dataDir}-copy`
@@ -113,7 +114,7 @@ describe('a node refuses to run', () => {
 const logEnd = ({ name, isRunning, output }: RealNode): string =>
   `${name} (${isRunning ? 'runs' : 'has ended'}): ${output.slice(-800)}`
 
-describe('the peers refuse a node', () => {
+describe('the peers reject a node', () => {
   let cluster: RealCluster
   afterEach(() => cluster.close())
 
@@ -137,7 +138,7 @@ describe('the peers refuse a node', () => {
     await Promise.all(cluster.nodes.map((node) => node.ready()))
   })
 
-  it('that was given another list of members, and both sides say why', async () => {
+  it('that has a different member list, and both sides log the reason', async () => {
     cluster = await RealCluster.create()
     const [one, two, three] = cluster.nodes as [RealNode, RealNode, RealNode]
     one.start()
@@ -160,7 +161,7 @@ describe('a full disk', () => {
     }
   })
 
-  /** A file system of its own, of a given size; undefined where this process may not mount. */
+  /** Mounts a file system of the given size. Returns undefined if this process may not mount. */
   async function smallDisk(sizeMiB: number): Promise<string | undefined> {
     const mount = await mkdtemp(join(tmpdir(), 'quorate-disk-'))
     try {
@@ -173,7 +174,7 @@ describe('a full disk', () => {
     }
   }
 
-  it('refuses what adds data with 507, goes on reading and deleting, and recovers when space returns', async (context) => {
+  it('rejects writes that add data with 507, allows reads and deletes, and recovers when space is freed', async (context) => {
     const disks = await Promise.all([smallDisk(160), smallDisk(160), smallDisk(160)])
     context.skip(disks.includes(undefined), 'this process may not mount a file system')
     cluster = await RealCluster.create({
@@ -184,7 +185,7 @@ describe('a full disk', () => {
     await Promise.all(cluster.nodes.map((node) => node.ready()))
     const leader = await cluster.leader()
     expect((await leader.http('PUT', '/v1/kv/kept', 'here')).status).toBe(201)
-    // With one disk that is low, another member leads and writes go on.
+    // With only one full disk, another member leads and writes continue.
     const low = [leader, cluster.nodes.find((node) => node !== leader)!].map(
       ({ name }) => disks[Number(name.slice(1)) - 1]!,
     )

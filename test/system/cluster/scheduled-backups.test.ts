@@ -1,4 +1,4 @@
-// Scheduled backups as operators have them: a node that is killed while it writes, disks that are all lost, and the way back.
+// Tests scheduled backups end to end: killing a node during a backup, losing all disks, and restoring.
 import { readdirSync } from 'node:fs'
 import { rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -23,7 +23,7 @@ const quorate = (...args) => run(process.execPath, [BIN, ...args], { env: { ...p
 let cluster
 afterEach(() => cluster.close())
 
-it('a killed node leaves no half backup, and a cluster without disks begins again only by order', async () => {
+it('a killed node leaves no partial backup, and a cluster that lost its disks is restored only on request', async () => {
   const mock = await MockS3.start()
   const keyFile = join(temporaryDirectory(), 'key')
   await writeFile(keyFile, 'a key of at least 16 bytes')
@@ -38,7 +38,7 @@ it('a killed node leaves no half backup, and a cluster without disks begins agai
   )
   const start = (...extra) => node.start(extra, ENVIRONMENT)
 
-  // The first piece of the first backup is stored, and its answer never comes.
+  // The first chunk of the first backup is stored, but its response never arrives.
   let isStalled = false
   mock.faults.shift = () => (request, response) => {
     if (isStalled || !/\/base-.*\/0000$/.test(request.url)) return
@@ -74,7 +74,7 @@ it('a killed node leaves no half backup, and a cluster without disks begins agai
   expect(JSON.parse(restored.stdout)).toMatchObject({ keys: 1, reached: { revision: status.revision } })
   await start().ready()
   expect((await node.http('GET', '/v1/kv/after')).text).toBe('the backup')
-  // The new cluster has backups of its own, beside the old ones.
+  // The new cluster writes its own backups alongside the old ones.
   await until('the new cluster is backed up', async () => {
     const clusters = await archive.clusters()
     return clusters.length === 2 && (await Promise.all(clusters.map((id) => archive.bases(id)))).flat().length === 2
@@ -100,14 +100,14 @@ it('a killed node leaves no half backup, and a cluster without disks begins agai
   expect((await node.http('GET', '/v1/kv/after')).status).toBe(404)
 }, 180_000)
 
-it('a drive that hangs holds up neither requests nor the end of a node', async () => {
+it('a hung backup drive blocks neither requests nor shutdown', async () => {
   const place = temporaryDirectory()
   cluster = await RealCluster.create({ nodes: 1, flags: ['--backup-to', place, '--backup-log-every', '1s'] })
   const [node] = cluster.nodes
   await node.start().ready()
   const logAgeMs = async () => (await node.status())?.backup?.logAgeMs ?? undefined
   await until('the backups are complete', async () => (await logAgeMs()) !== undefined)
-  // Whoever writes to it waits for a reader.
+  // A write to it blocks until there is a reader.
   const partial = join(place, readdirSync(place)[0], 'n1.partial')
   await until('the pipe is in place', async () => {
     await run('mkfifo', [partial]).catch(() => {})

@@ -1,4 +1,4 @@
-// Upgrades from release 0.2.0: both releases in one cluster, the way back, and what the end of the upgrade brings.
+// Tests upgrades from release 0.2.0: a mixed cluster, rollback, and finishing the upgrade.
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -29,7 +29,7 @@ const versionOf = async (node) => JSON.parse((await node.http('GET', '/v1/cluste
 const note = (node) => node.http('PUT', '/v1/kv/noted?note=why', 'x')
 const changes = async (node) => JSON.parse((await node.http('GET', '/v1/history?key=named')).text).changes
 
-it('members of both releases serve together, and can go back until the upgrade is finished', async () => {
+it('members of both releases serve together, and can roll back until the upgrade is finished', async () => {
   cluster = await RealCluster.start({ bin: oldBin })
   const [n1, n2, n3] = cluster.nodes
   await until('the new cluster of 0.2.0 works as version 4', async () => (await versionOf(n1)) === 4)
@@ -57,7 +57,7 @@ it('members of both releases serve together, and can go back until the upgrade i
   expect([load.refusedCount, load.unknownCount]).toEqual([0, 0])
 })
 
-it.each(['one-killed', 'three-stopped'])('directories of %s open whole', async (name) => {
+it.each(['one-killed', 'three-stopped'])('directories of %s open intact', async (name) => {
   const options = await unpackData(RELEASE, name, join(folder, name))
   cluster = await RealCluster.start(options)
   await cluster.whole()

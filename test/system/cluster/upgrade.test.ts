@@ -1,4 +1,4 @@
-// Upgrades from the release in test/system/compatibility: both releases in one cluster, the way back, and the end of the upgrade.
+// Tests upgrades from release 0.1.0: a mixed cluster, rollback, and finishing the upgrade.
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -30,7 +30,7 @@ async function replace(node, bin, flags = []) {
 const secret = (name) => ['--peer-secret-file', join(folder, name)]
 const secretAlso = (name) => ['--peer-secret-also', join(folder, name)]
 
-/** The node's latest connection to each other one is encrypted, or none is. */
+/** Checks that either all or none of the node's latest peer connections are encrypted. */
 const encrypts = (node, isExpected) =>
   until(`${node.name} ${isExpected ? 'encrypts' : 'speaks in plain text'}`, () => {
     const lines = node.output.split('\n').filter((line) => line.includes('"msg":"connected to ') && line.endsWith('}'))
@@ -44,14 +44,14 @@ const lead = (node) =>
     return (await cluster.leader()) === node
   })
 
-/** Keeps the node away until the leader's log begins later, so that the leader has to send it a state. */
+/** Keeps the node down until the leader has compacted its log, which forces a snapshot. */
 async function returnsByState(node, leader) {
-  // The number of its current state, which is another one after each transfer.
+  // Returns the number of the node's current state, which changes with each snapshot.
   const state = async () => /"state":\d+/.exec(await readFile(join(node.dataDir, 'groups', '0', 'pointer'), 'utf8'))[0]
   const value = Buffer.alloc(256 * 1024, 'x')
   await lead(leader)
   const before = await state()
-  // The leader shortens its log only when its state is on disk, which may come after the writes.
+  // The leader compacts its log only once its state is on disk, which may be after the writes.
   for (let absences = 0; absences < 5 && (await state()) === before; absences++) {
     await node.stop('SIGKILL')
     for (let at = 0; at < 60; at++) expect((await leader.http('PUT', '/v1/kv/big', value)).status).toBeLessThan(300)
@@ -64,14 +64,14 @@ const append = (node) => node.http('POST', '/v1/kv/appended?append', 'x')
 const finish = (node, order = {}) => node.http('POST', '/v1/cluster/version', JSON.stringify(order))
 const clusterStatus = async (node) => JSON.parse((await node.http('GET', '/v1/cluster')).text)
 
-/** The error that answers a request. */
+/** Returns the error that a request fails with. */
 const problem = async (response) => JSON.parse((await response).text)
 const PENDING = { status: 409, code: 'UPGRADE_PENDING' }
 const conflict = (detail) => ({ status: 409, code: 'CONFLICT', detail: expect.stringContaining(detail) })
 
 const SMALL_LOG = ['--log-segment-size', '4MiB', '--log-retain-size', '4MiB', '--log-retain-entries', '500']
 
-it('members of both releases serve together, whoever leads, change their secret, and all can go back', async () => {
+it('members of both releases serve together under either leader, rotate their secret, and can all roll back', async () => {
   cluster = await RealCluster.start({ bin: oldBin, flags: [...SMALL_LOG, ...secret('earlier')] })
   const [n1, n2, n3] = cluster.nodes
   const load = new WriteLoad(cluster.urls, 2, 10)
@@ -106,7 +106,7 @@ it('members of both releases serve together, whoever leads, change their secret,
   expect([load.refusedCount, load.unknownCount]).toEqual([0, 0])
 })
 
-it('a member that died before the upgrade is left out, and replaced when the upgrade is finished', async () => {
+it('a member that died before the upgrade is excluded, and replaced when the upgrade is finished', async () => {
   cluster = await RealCluster.start({ bin: oldBin, flags: secret('earlier') })
   const [n1, n2, n3] = cluster.nodes
   const load = new WriteLoad(cluster.urls, 2, 10)
@@ -138,13 +138,13 @@ async function open(name) {
 }
 
 describe('directories of the older release', () => {
-  it('open whole after kill -9', async () => {
+  it('open intact after kill -9', async () => {
     cluster = await open('one-killed')
     await cluster.whole()
     expect(await contentOf(cluster.nodes[0])).toEqual(await savedContent(RELEASE, 'one-killed'))
   })
 
-  it('are refused by the older release when the upgrade is finished', async () => {
+  it('are rejected by the older release once the upgrade is finished', async () => {
     cluster = await open('three-stopped')
     const [n1, n2, n3] = cluster.nodes
     await Promise.all([n1, n2].map((node) => node.start().ready()))
@@ -158,7 +158,7 @@ describe('directories of the older release', () => {
     expect(stdout).toContain(`version ${CLUSTER_VERSION_MAX}`)
     expect((await append(n2)).status).toBe(201)
 
-    // Its directory is from before the end of the upgrade.
+    // Its directory predates the end of the upgrade.
     n3.bin = oldBin
     n3.start()
     await until('the others refuse n3', () => n3.output.includes('upgrade n3'))

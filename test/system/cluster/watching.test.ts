@@ -1,5 +1,5 @@
-// A crowd of watchers on one node while that node is killed: each resumes elsewhere by the id of its last event, and has every
-// event once and in order. What the crowd costs the node in memory is bounded.
+// Kills a node with many watchers. Each watcher resumes on another node from its last event id, and receives every
+// event once and in order. The node's memory use stays bounded.
 import { afterEach, describe, expect, it } from 'vitest'
 import { Client, op, type PutResult, type TxnStep } from '../../../src/client/index.ts'
 import { EventConsumer, historyOf } from '../../support/event-consumer.ts'
@@ -8,9 +8,9 @@ import { IS_FULL, LONG_MS, pauseFor, residentMiB, scaled, printResult } from '..
 
 const WATCHERS = scaled(300, 1_000)
 const WRITES = scaled(120, 1_200)
-/** Twenty a second. */
+/** Twenty writes per second. */
 const WRITE_EVERY_MS = 50
-/** What a node may grow by under the crowd: sockets and what is queued on them, not a copy of the events for each. MiB. */
+/** The allowed memory growth in MiB. It covers sockets and their queues, but not a copy of the events per watcher. */
 const GROWTH_MAX_MIB = 100
 
 let cluster: RealCluster
@@ -21,7 +21,7 @@ afterEach(async () => {
   await cluster.close()
 })
 
-/** Where two lists begin to differ. */
+/** Returns the first position at which two lists differ. */
 function difference(heard: readonly string[], expected: readonly string[]): string | undefined {
   const at = Array.from({ length: Math.max(heard.length, expected.length) }).findIndex(
     (_, i) => heard[i] !== expected[i],
@@ -29,13 +29,16 @@ function difference(heard: readonly string[], expected: readonly string[]): stri
   return at === -1 ? undefined : `event ${at} of ${expected.length}: ${heard[at]} instead of ${expected[at]}`
 }
 
-/** Named apart from a promise's `then`, which takes other things. */
+/** Not named `then`, to avoid confusion with a promise. */
 const together = (client: Client, steps: readonly TxnStep<PutResult>[]) => {
   const txn = client.txn()
   return txn.then(...steps).commit({ timeoutMs: 30_000 })
 }
 
-/** Every fourth write is a transaction whose three events share a revision, every tenth a deletion. Gives the last revision. */
+/**
+ * Every fourth write is a transaction whose three events share a revision, and every tenth is a deletion. Returns the
+ * last revision.
+ */
 async function writeSteadily(client: Client, onWrite: (at: number) => void): Promise<number> {
   const startMs = performance.now()
   let last = 0
@@ -63,8 +66,8 @@ async function restart(node: RealNode): Promise<void> {
   await node.ready()
 }
 
-describe('a crowd of watchers', () => {
-  it('each has every event once and in order, although its node is killed', { timeout: LONG_MS }, async () => {
+describe('many watchers', () => {
+  it('each receives every event once and in order, even though its node is killed', { timeout: LONG_MS }, async () => {
     cluster = await RealCluster.start()
     const leader = await cluster.leader()
     const victim = IS_FULL ? leader : (await cluster.followers())[0]!
@@ -73,7 +76,7 @@ describe('a crowd of watchers', () => {
     const before = await residentMiB(victim)
     printResult(`before: ${await memory()}`)
     const order = [victim, ...cluster.nodes.filter((node) => node !== victim)].map((node) => node.url)
-    // All begin on the victim; their second choices differ.
+    // All start on the victim, with different fallback nodes.
     const choices = [order, [order[0]!, order[2]!, order[1]!]]
     const query = `prefix=crowd/&revision=${first}`
     watchers = Array.from({ length: WATCHERS }, (_, at) => new EventConsumer(choices[at % 2]!, query, 0))

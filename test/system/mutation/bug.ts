@@ -1,28 +1,28 @@
-// What a seeded bug is: a known mistake as small search-and-replace patches of the sources, and who must notice it.
+// Defines a mutation: a known bug as search-and-replace patches to the sources, and the suites that must detect it.
 
 export interface Patch {
-  /** From the project's root. */
+  /** Relative to the project root. */
   readonly file: string
-  /** Occurs exactly once in the file, or the bug has to be planted anew. */
+  /** Must occur exactly once in the file. */
   readonly find: string
   readonly replace: string
 }
 
 export interface Bug {
-  /** The trap that it falls into, with a letter where there are several ways. */
+  /** A subject letter and a number, plus a letter for variants. */
   readonly id: string
   readonly what: string
   readonly isStarred?: boolean
   readonly patches: readonly Patch[]
-  /** Each of them must fail. The first is the fastest, and the one that CI runs. */
+  /** Each of these suites must fail. The first is the fastest, and is the one that CI runs. */
   readonly suites: readonly string[]
-  /** Only tests with this in their names run in the first suite: the others take long, and have nothing to do with the bug. */
+  /** Restricts the first suite to tests whose names contain this text, because the others are slow and unrelated. */
   readonly narrowedTo?: string
-  /** Why no seed of the simulation can show it: what it breaks is not part of that world. */
+  /** Explains why the simulation cannot detect the bug, because it does not model the affected part. */
   readonly beyondSimulation?: string
 }
 
-/** A trap that nothing can fall into yet. */
+/** A bug in a feature that does not exist yet. */
 export interface PendingBug {
   readonly id: string
   readonly what: string

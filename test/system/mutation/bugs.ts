@@ -1,4 +1,4 @@
-// The whole zoo: bugs that can be planted, and traps that wait for the feature that could fall into them.
+// Lists all mutations, and bugs that cannot be injected until their feature exists.
 import type { Bug, PendingBug } from './bug.ts'
 import { DATA_MODEL_BUGS } from './bugs/data-model.ts'
 import { DIVERGENCE_BUGS } from './bugs/divergence.ts'

@@ -1,5 +1,5 @@
-// The starred bugs of the zoo are caught by their fastest suite. All of them by all of theirs: npm run mutate.
-// QUORATE_MUTATION_SHARD=2/3 hunts the second third of them.
+// Checks that each starred mutation is detected by its fastest suite. QUORATE_MUTATION_SHARD=2/3 runs the second third
+// of them. test/system/mutation/README.md explains how to run all mutations against all their suites.
 import { env } from 'node:process'
 import { afterAll, describe, expect, test } from 'vitest'
 import { BUGS } from './bugs.ts'
@@ -12,8 +12,8 @@ const STARRED = BUGS.filter(({ isStarred }) => isStarred === true).filter((_, at
 const runners = new MutationRunners()
 afterAll(() => runners.close())
 
-describe('the zoo', () => {
-  test.concurrent('a bug that was planted is gone in the next hunt, although the same process does both', async () => {
+describe('mutation tests', () => {
+  test.concurrent('a mutation does not carry over to the next run in the same process', async () => {
     const bug = BUGS.find(({ id }) => id === 'R1')!
     const own = new MutationRunners()
     try {
@@ -24,7 +24,7 @@ describe('the zoo', () => {
     }
   }, 150_000)
 
-  test.concurrent('a vote that is not durable is caught by simulation too, and only where it is planted', async () => {
+  test.concurrent('the simulation detects a non-durable vote, and passes without the mutation', async () => {
     const bug = BUGS.find(({ id }) => id === 'E1a')!
     const control = new Control()
     try {

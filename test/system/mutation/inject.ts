@@ -1,5 +1,5 @@
-// Plants one bug into the sources while they are loaded: QUORATE_MUTATION=id. There are no switches in src; a patch whose anchor is gone
-// fails loudly, so that a bug cannot become extinct unnoticed.
+// Injects the mutation named by QUORATE_MUTATION while the sources are loaded, so src needs no switches. A patch that
+// no longer applies throws, so a mutation cannot become obsolete unnoticed.
 import { env } from 'node:process'
 import type { Plugin } from 'vitest/config'
 import { BUGS } from './bugs.ts'
@@ -11,10 +11,10 @@ export function applyPatch(text: string, { file, find, replace }: Patch): string
   return parts.join(replace)
 }
 
-/** A plugin that does nothing unless a bug is asked for. */
+/** The plugin does nothing unless a mutation is selected. */
 export function injectBug(id: string | undefined = env['QUORATE_MUTATION']): Plugin {
   const bug = BUGS.find((candidate) => candidate.id === id)
-  if (id !== undefined && id !== '' && bug === undefined) throw new Error(`there is no bug ${id} in the zoo`)
+  if (id !== undefined && id !== '' && bug === undefined) throw new Error(`there is no mutation ${id}`)
   return {
     name: 'plant-bug',
     enforce: 'pre',

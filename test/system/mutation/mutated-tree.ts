@@ -1,4 +1,4 @@
-// A copy of the sources with one bug planted in it, for what does not run under vitest: the simulation runs there as it does here.
+// Creates a copy of the sources with one mutation applied, for running the simulation outside vitest.
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -24,7 +24,7 @@ export interface MutatedTree {
   remove(): void
 }
 
-/** Without a bug: a plain copy. It goes with the process at the latest. */
+/** Without a mutation, this is a plain copy. It is removed when the process exits, at the latest. */
 export function createMutatedTree(bug: Bug | undefined): MutatedTree {
   const root = mkdtempSync(join(tmpdir(), 'quorate-zoo-'))
   for (const part of PARTS) cpSync(join(ROOT, part), join(root, part), { recursive: true })

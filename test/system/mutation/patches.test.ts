@@ -1,4 +1,4 @@
-// The zoo is intact: each bug can still be planted. detection.test.ts sees whether they are caught.
+// Checks that every mutation still applies. detection.test.ts checks that they are detected.
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, test } from 'vitest'
@@ -7,14 +7,14 @@ import { applyPatch } from './inject.ts'
 
 const read = (file: string): string => readFileSync(fileURLToPath(new URL(`../../../${file}`, import.meta.url)), 'utf8')
 
-describe('the zoo', () => {
-  test('holds at least 45 bugs, each with a name of its own', () => {
+describe('the mutations', () => {
+  test('number at least 45 and have unique ids', () => {
     const ids = [...BUGS, ...PENDING_BUGS].map(({ id }) => id)
     expect(ids.length).toBeGreaterThanOrEqual(45)
     expect(new Set(ids).size).toBe(ids.length)
   })
 
-  test.each(BUGS.map((bug) => [bug.id, bug] as const))('%s can be planted, and has a suite to catch it', (_, bug) => {
+  test.each(BUGS.map((bug) => [bug.id, bug] as const))('%s applies and names a suite that detects it', (_, bug) => {
     expect(bug.patches.length).toBeGreaterThan(0)
     expect(bug.suites.length).toBeGreaterThan(0)
     for (const patch of bug.patches) expect(applyPatch(read(patch.file), patch)).not.toBe(read(patch.file))

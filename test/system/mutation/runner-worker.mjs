@@ -1,5 +1,6 @@
-// The process that hunts: for each order it starts vitest on one suite, with one bug planted, and says what failed. Vitest itself is
-// loaded once, which takes longer than most suites do. Plain JavaScript, which needs no loader. It ends with its parent.
+// A worker process that runs one suite with one mutation per request, and reports what failed. It loads vitest only
+// once, because that takes longer than most suites. It is plain JavaScript, so it needs no loader, and it exits with
+// its parent.
 import { fileURLToPath } from 'node:url'
 import { createVitest } from 'vitest/node'
 
@@ -8,14 +9,14 @@ const ROOT = fileURLToPath(new URL('../../..', import.meta.url))
 delete process.env['VITEST']
 
 async function hunt({ id, suite, narrowedTo }) {
-  // The plugin that plants the bug reads it while the configuration is loaded, each time anew.
+  // The injection plugin reads this each time the configuration is loaded.
   process.env['QUORATE_MUTATION'] = id
   const vitest = await createVitest('test', {
     root: ROOT,
     run: true,
     watch: false,
     project: [suite.includes('/exploration/') ? 'exploration' : 'unit'],
-    // One file in a thread: it starts faster, and shares nothing with the thread of the next hunt.
+    // A thread starts faster than a process, and shares nothing with the next run.
     pool: 'threads',
     isolate: false,
     bail: 1,

@@ -1,5 +1,4 @@
-// Hunts bugs: runs a suite on sources in which one is planted, and sees whether a test fails. The processes that do it are used again
-// for the next one.
+// Runs a suite on mutated sources and reports whether a test fails. Worker processes are reused.
 import { fork } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
@@ -7,34 +6,34 @@ import type { Bug } from './bug.ts'
 
 const WORKER = fileURLToPath(new URL('runner-worker.mjs', import.meta.url))
 
-/** A suite that takes longer with a bug than this hangs on it, which nobody would miss either, but it is no proof. */
+/** A suite that takes longer has hung. That would be noticed in practice, but does not count as detection. */
 const PATIENCE_MS = 120_000
-/** What vitest leaves behind of each run would add up. */
+/** Workers are replaced periodically, because vitest leaks memory with each run. */
 const HUNTS_MAX = 12
-/** Of what a process prints, the end may tell why it ended. */
+/** The tail of a worker's output may explain why it exited. */
 const OUTPUT_MAX = 2_000
 
 export interface Detection {
   readonly suite: string
-  /** `broken`: the suite could not run at all. */
+  /** `broken` means that the suite could not run at all. */
   readonly result: 'caught' | 'survived' | 'hung' | 'broken'
   readonly seconds: number
-  /** The seed that found it, or the first claim that failed. */
+  /** The seed that detected the bug, or the first test that failed. */
   readonly evidence: string
 }
 
-/** What the process answers. */
+/** The worker's response. */
 interface Found {
   readonly passed: number
   readonly failed: { readonly name: string; readonly message: string } | undefined
   readonly errors: readonly string[]
 }
 
-/** As many processes as there are hunts at a time. */
+/** There is one worker per concurrent run. */
 export class MutationRunners {
   readonly #idle: Hunter[] = []
 
-  /** Without a bug the suite runs on the sources as they are. */
+  /** Without a mutation, the suite runs on the original sources. */
   async hunt(bug: Bug | undefined, suite: string): Promise<Detection> {
     const hunter = this.#idle.pop() ?? new Hunter()
     const startMs = performance.now()

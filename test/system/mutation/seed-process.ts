@@ -1,16 +1,19 @@
-// The process that runs seeds of the simulation in one tree, one after another. A bug may crash it or keep it busy for ever; the next
-// seed then gets a new one.
+// Runs simulation seeds sequentially in a child process on one source tree. If a mutation crashes or hangs the process,
+// the next seed gets a new one.
 import { fork } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { join } from 'node:path'
 import type { SeedTask, SeedReport } from '../simulation/campaign.ts'
 
-/** A seed takes about a second of CPU time. One that takes so long hangs, which is no proof on a busy machine. */
+/**
+ * A seed takes about a second of CPU time. One that takes this long has hung, which does not count as detection on a
+ * busy machine.
+ */
 const PATIENCE_MS = 120_000
 const HEAP_MB = 1_500
 
 export interface SeedEnd {
-  /** Undefined: the seed passed. */
+  /** Undefined if the seed passed. */
   readonly failure: string | undefined
   readonly isLate: boolean
   readonly cpuSeconds: number
@@ -53,7 +56,7 @@ export class SeedProcess {
 
   #fork(): ChildProcess {
     const options = ['--import', 'tsx', `--max-old-space-size=${HEAP_MB}`]
-    // What a crash prints is known from how it is seeded; the table has a line for it.
+    // A crash can be reproduced from its seed, so the report needs only one line.
     const stdio: ('ignore' | 'ipc')[] = ['ignore', 'ignore', 'ignore', 'ipc']
     return fork(join(this.#root, 'test/system/simulation/seed-worker.ts'), {
       cwd: this.#root,

@@ -1,5 +1,6 @@
-// Hunts one bug by simulation: seeds run on sources in which it is planted until one fails that passes without it. Several runs, of
-// seeds that no other run has, show whether that was luck. A bug that survives the first run counts as a survivor.
+// Tries to detect one mutation by simulation. It runs seeds on the mutated sources until one fails that passes on the
+// original. Several runs with disjoint seeds show whether that was luck. A mutation that survives the first run counts
+// as a survivor.
 import type { Bug } from './bug.ts'
 import { createMutatedTree } from './mutated-tree.ts'
 import type { MutatedTree } from './mutated-tree.ts'
@@ -7,15 +8,15 @@ import { SeedProcess } from './seed-process.ts'
 
 export interface Effort {
   readonly runs: number
-  /** A run ends after so many seeds, or as soon as it has taken so many CPU seconds. */
+  /** A run ends at this number of seeds or CPU seconds, whichever is reached first. */
   readonly seedsMax: number
   readonly secondsMax: number
 }
 
 export interface Run {
-  /** The one that noticed the bug. */
+  /** The seed that detected the mutation. */
   readonly seed: number | undefined
-  /** How many seeds it took, the last one included. */
+  /** The number of seeds run, including the last. */
   readonly seeds: number
   readonly cpuSeconds: number
   readonly evidence: string
@@ -23,15 +24,15 @@ export interface Run {
 
 export interface Verdict {
   readonly runs: readonly Run[]
-  /** Undefined: in most runs it survived. */
+  /** Undefined if the mutation survived most runs. */
   readonly medianSeeds: number | undefined
   readonly medianSeconds: number | undefined
 }
 
-/** Far from each other, and from the seeds of other suites. */
+/** The seed ranges are disjoint from each other and from those of other suites. */
 const firstSeed = (run: number): number => 10_000_000 * (run + 1)
 
-/** The same sources without a bug, to see that a seed fails because of it. */
+/** The unmutated sources, to confirm that the mutation causes the failure. */
 export class Control {
   readonly #tree: MutatedTree = createMutatedTree(undefined)
   readonly #process = new SeedProcess(this.#tree.root)
@@ -69,7 +70,7 @@ export async function detectBySimulation(bug: Bug, effort: Effort, control: Cont
   }
 }
 
-/** After a first run without a catch, or when most of them are, no further one is worth its time. */
+/** Stop early if the first run or a majority of runs missed the mutation. */
 const isDecided = (runs: readonly Run[], wanted: number): boolean =>
   (runs.length > 0 && runs[0]!.seed === undefined) || runs.filter(({ seed }) => seed === undefined).length > wanted / 2
 

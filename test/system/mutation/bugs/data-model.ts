@@ -1,4 +1,4 @@
-// Mistakes in the data model: sessions, leases, locks, transactions and watches.
+// Bugs in the data model: sessions, leases, locks, transactions and watches.
 import type { Bug, Patch } from '../bug.ts'
 
 const src = (file: string, find: string, replace: string): Patch => ({ file: `src/${file}`, find, replace })

@@ -1,4 +1,4 @@
-// Mistakes of a member that meets a leader with another history.
+// Bugs in the handling of a leader with a divergent history.
 import type { Bug, Patch } from '../bug.ts'
 
 const core = (file: string, find: string, replace: string): Patch => ({ file: `src/raft/${file}`, find, replace })

@@ -1,4 +1,4 @@
-// Mistakes in the encryption between nodes: it works, and protects nothing.
+// Bugs in peer encryption that leave it working but insecure.
 import type { Bug, Patch } from '../bug.ts'
 
 const transport = (file: string, find: string, replace: string): Patch => ({

@@ -1,4 +1,4 @@
-// Wrong results that the etcd API had. The simulation with etcd clients must find each one.
+// Former bugs in the etcd API. The simulation with etcd clients must detect each one.
 import type { Bug, Patch } from '../bug.ts'
 
 const etcd = (file: string, find: string, replace: string): Patch => ({

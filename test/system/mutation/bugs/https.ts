@@ -1,4 +1,4 @@
-// Mistakes in https for clients.
+// Bugs in HTTPS for clients.
 import type { Bug } from '../bug.ts'
 
 const beyondSimulation = 'its clients have no sockets'

@@ -1,4 +1,4 @@
-// Mistakes in comparing and replacing states. No member of the simulated world holds a wrong state, unless another bug makes it one.
+// Bugs in comparing and repairing states. A simulated member has an incorrect state only if another bug causes it.
 import type { Bug, Patch } from '../bug.ts'
 
 const src = (file: string, find: string, replace: string): Patch => ({ file: `src/${file}`, find, replace })

@@ -1,9 +1,9 @@
-// Mistakes of whole nodes while members change: who is admitted, who is dialled, who is taken for removed, and whom an order leaves behind.
+// Node-level bugs in membership changes: admission, dialling, detecting removal, and planning a change.
 import type { Bug, Patch } from '../bug.ts'
 
 const node = (file: string, find: string, replace: string): Patch => ({ file: `src/node/${file}`, find, replace })
 
-/** Clusters under faults: about half of the seeds change members. */
+/** Simulated clusters under faults. About half of the seeds change the membership. */
 const SIMULATION = ['test/system/simulation/seeds.test.ts']
 
 const BAD_MOMENTS = ['test/node/member-change-failures.test.ts']

@@ -1,4 +1,4 @@
-// Mistakes in the consensus core when members change: which configuration counts, which changes are safe, who may lead.
+// Membership bugs in the consensus core: which configuration is in effect, which changes are safe, and who may lead.
 import type { Bug, Patch } from '../bug.ts'
 
 const core = (file: string, find: string, replace: string): Patch => ({ file: `src/raft/${file}`, find, replace })

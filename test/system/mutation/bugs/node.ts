@@ -1,4 +1,4 @@
-// Mistakes around the core: the driver, the state machine, the transport, HTTP and the client.
+// Bugs outside the core: the driver, the state machine, the transport, HTTP and the client.
 import type { Bug, Patch } from '../bug.ts'
 
 const src = (file: string, find: string, replace: string): Patch => ({ file: `src/${file}`, find, replace })

@@ -1,4 +1,4 @@
-// Mistakes in the consensus core: elections, replication, reads, snapshots.
+// Bugs in the consensus core: elections, replication, reads and snapshots.
 import type { Bug, Patch } from '../bug.ts'
 
 const core = (file: string, find: string, replace: string): Patch => ({ file: `src/raft/${file}`, find, replace })

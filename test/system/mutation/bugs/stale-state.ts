@@ -1,4 +1,5 @@
-// Mistakes that show the second time: a later leadership, another state, a name that is used again, an answer that came late.
+// Bugs caused by stale state, which appear only the second time: in a later term, after a snapshot, with a reused name,
+// or with a late response.
 import type { Bug, Patch } from '../bug.ts'
 
 const src = (file: string, find: string, replace: string): Patch => ({ file: `src/${file}`, find, replace })

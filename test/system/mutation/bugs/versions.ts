@@ -1,4 +1,4 @@
-// Mistakes in upgrades: what the older release cannot read is written too early.
+// Upgrade bugs, which write data before the older release can read it.
 import type { Bug, Patch } from '../bug.ts'
 
 const src = (file: string, find: string, replace: string): Patch => ({ file: `src/${file}`, find, replace })
