@@ -31,5 +31,5 @@ export const BUGS: readonly Bug[] = [
 ]
 
 export const PENDING_BUGS: readonly PendingBug[] = [
-  { id: 'R6', what: 'a lease is trusted after a pause', waitsFor: 'lease reads, which are decided against' },
+  { id: 'R6', what: 'a lease is trusted after a pause', waitsFor: 'lease reads, which were rejected as a design' },
 ]

@@ -6,14 +6,14 @@ const src = (file: string, find: string, replace: string): Patch => ({ file: `sr
 export const DATA_MODEL_BUGS: readonly Bug[] = [
   {
     id: 'A2',
-    what: 'a repeated write applies twice',
+    what: 'a retried write is applied twice',
     isStarred: true,
     patches: [src('kv/execution/deduplicator.ts', "if (result !== undefined) return { kind: 'replayed', result }", '')],
     suites: ['test/kv/coordination.test.ts', 'test/node/cluster-locks.test.ts'],
   },
   {
     id: 'A3a',
-    what: 'what sessions remember is lost when a state is opened',
+    what: 'stored session results are lost when a state is opened',
     isStarred: true,
     patches: [
       src(
@@ -46,13 +46,13 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
   },
   {
     id: 'A5b',
-    what: 'a scan in a transaction shows what it put in the order of a Set',
+    what: 'a scan in a transaction returns its own puts in Set order',
     patches: [src('kv/execution/key-writer.ts', 'const inOrder = [...keys].sort()', 'const inOrder = [...keys]')],
     suites: ['test/kv/state-machine-model.test.ts', 'test/kv/txn.test.ts'],
   },
   {
     id: 'A7',
-    what: 'a leader counts the time that it slept, or that others led',
+    what: 'a leader counts time during which it was paused or others led',
     isStarred: true,
     patches: [
       src(
@@ -66,7 +66,7 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
   },
   {
     id: 'A7b',
-    what: 'a node that leads again goes on from what it had counted while it was cut off',
+    what: 'a re-elected leader continues from the time that it counted while partitioned',
     patches: [
       src(
         'node/time/cluster-clock.ts',
@@ -78,18 +78,18 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
   },
   {
     id: 'A7c',
-    what: 'a new leader counts from what the log says, not from what it has heard of the last one',
+    what: 'a new leader continues from the time in the log instead of its own count',
     isStarred: true,
     patches: [
       src('node/services.ts', '  onLeaderHeard(): void {\n    this.#view.countTime()\n', '  onLeaderHeard(): void {\n'),
     ],
     suites: ['test/node/expiry.test.ts'],
     narrowedTo: 'however often leadership is handed over',
-    beyondSimulation: 'it looks whether leases end, not how late',
+    beyondSimulation: 'it checks that leases expire, but not how late',
   },
   {
     id: 'A8',
-    what: 'a lease ends though it was kept alive after the leader had found it due',
+    what: 'a lease expires although it was renewed after the leader found it due',
     isStarred: true,
     patches: [
       src(
@@ -107,7 +107,7 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
   },
   {
     id: 'A15',
-    what: 'a lock that was free gives out small tokens again',
+    what: 'a released lock issues low fencing tokens again',
     isStarred: true,
     patches: [
       src(
@@ -120,7 +120,7 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
   },
   {
     id: 'A16',
-    what: 'a record that a transaction has fetched is let go when a later step asks for its pointer alone',
+    what: 'a fetched record is dropped when a later step of the transaction needs only its pointer',
     isStarred: true,
     patches: [
       src(
@@ -134,14 +134,14 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
   },
   {
     id: 'A17',
-    what: 'the answers of an entry are forgotten with the first one that is acknowledged',
+    what: 'all results of an entry are dropped when the first is acknowledged',
     isStarred: true,
     patches: [src('kv/tables/session-table.ts', 'if (page.left > 0) return true', 'if (page.left < 0) return true')],
     suites: ['test/kv/result-page.test.ts'],
   },
   {
     id: 'A18',
-    what: 'of a key that was deleted, compacted and written anew within a batch the older pointer may be the one that stays',
+    what: 'the older pointer wins for a key that is deleted, compacted and recreated within one batch',
     isStarred: true,
     patches: [
       src(
@@ -155,7 +155,7 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
   },
   {
     id: 'A21',
-    what: 'an observer of a lock is told of a holder by an entry that is applied in part',
+    what: 'a lock observer sees a holder from a partially applied entry',
     isStarred: true,
     patches: [
       src('node/locks.ts', 'soon(() => {\n      this.#port.betweenEntries(', 'soon(() => {\n      ;[true].forEach('),
@@ -164,20 +164,20 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
   },
   {
     id: 'A22',
-    what: 'a limited read in a transaction comes up short behind keys that were deleted one by one',
+    what: 'a limited read in a transaction returns too few keys after individual deletions',
     patches: [src('kv/execution/txn-plan.ts', 'KV_LIMITS.commandKeysMax : 1\n', 'KV_LIMITS.commandKeysMax : 0\n')],
     suites: ['test/kv/txn.test.ts'],
   },
   {
     id: 'A23',
-    what: 'who waits for a lock is not told of the holder that a received state has',
+    what: 'a lock waiter is not notified of the holder in an installed snapshot',
     patches: [src('node/services.ts', '    this.locks.onInstalled()\n', '')],
     suites: ['test/node/cluster-locks.test.ts'],
     narrowedTo: 'with the state it receives',
   },
   {
     id: 'A27',
-    what: 'the last values of a key go with the history',
+    what: 'retained versions are removed with the history',
     isStarred: true,
     patches: [src('storage/state-db/disk/purge-list.ts', ' && pastStep?.keepsReplaced !== true', '')],
     suites: ['test/storage/state-db/retained-versions.test.ts'],
@@ -192,7 +192,7 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
   },
   {
     id: 'W3',
-    what: 'a watch from the future gets old events',
+    what: 'a watch that starts at a future revision gets old events',
     isStarred: true,
     patches: [
       src(
@@ -205,7 +205,7 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
   },
   {
     id: 'A26',
-    what: 'a read in order inside a transaction fetches no values for keys that move up',
+    what: 'an ordered read in a transaction fetches no values for keys that move into its limit',
     patches: [src('kv/execution/txn-plan.ts', 'find.limit + this.#operations', 'find.limit')],
     suites: ['test/kv/txn.test.ts'],
   },

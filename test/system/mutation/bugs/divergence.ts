@@ -10,7 +10,7 @@ const NO_OLD_COPIES = 'none of its members starts from an old copy of its disk'
 export const DIVERGENCE_BUGS: readonly Bug[] = [
   {
     id: 'L22',
-    what: "a member follows a leader whose log excludes the member's committed entries",
+    what: 'a member follows a leader whose log conflicts with its committed entries',
     isStarred: true,
     patches: [
       core('following.ts', '  let check = checkLeader(core, message, prev)\n', '  let check = ACCEPTED\n'),
@@ -21,14 +21,14 @@ export const DIVERGENCE_BUGS: readonly Bug[] = [
   },
   {
     id: 'L23',
-    what: 'two histories with the same terms are taken for one',
+    what: 'two histories with the same terms are treated as identical',
     patches: [core('core.ts', 'this.isHistoryCompared = this.log.commitIndex === 0', 'this.isHistoryCompared = true')],
     suites: [DIVERGENCE, IN_A_CLUSTER],
     beyondSimulation: NO_OLD_COPIES,
   },
   {
     id: 'R7',
-    what: "a follower answers reads before its log is known to agree with the leader's",
+    what: 'a follower serves reads before its log is known to match the log of the leader',
     patches: [core('reads.ts', 'matchedIndex >= log.commitIndex', 'matchedIndex >= 0 || log.commitIndex === 0')],
     suites: [DIVERGENCE],
     beyondSimulation: NO_OLD_COPIES,

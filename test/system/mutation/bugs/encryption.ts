@@ -11,7 +11,7 @@ const beyondSimulation = 'its network passes objects'
 export const ENCRYPTION_BUGS: readonly Bug[] = [
   {
     id: 'K1',
-    what: 'a server with a trusted certificate is taken for a member, because TLS 1.3 is allowed',
+    what: 'a server with a trusted certificate is accepted as a member, because TLS 1.3 is allowed',
     patches: [transport('encryption.ts', "maxVersion: 'TLSv1.2'", "maxVersion: 'TLSv1.3'")],
     suites: ['test/transport/encryption.test.ts'],
     narrowedTo: 'a server without the key',
@@ -19,14 +19,14 @@ export const ENCRYPTION_BUGS: readonly Bug[] = [
   },
   {
     id: 'K2',
-    what: 'two members that can encrypt speak in plain text',
+    what: 'two members that can encrypt use plaintext',
     patches: [transport('handshake.ts', 'if (!this.#context.isEncrypted && this.#canEncrypt(hello))', 'if (false)')],
     suites: ['test/transport/handshake-machines.test.ts'],
     beyondSimulation,
   },
   {
     id: 'K3',
-    what: 'a member with the new secret does not call those that know the earlier one alone',
+    what: 'a member with the new secret cannot connect to members that know only the old one',
     patches: [
       transport(
         'dial-options.ts',

@@ -6,7 +6,7 @@ const beyondSimulation = 'its clients have no sockets'
 export const HTTPS_BUGS: readonly Bug[] = [
   {
     id: 'K11',
-    what: 'a client without a certificate reads and writes on the fast lane',
+    what: 'a client without a certificate can read and write on the fast path',
     patches: [
       {
         file: 'src/server/http/connections/tls-acceptor.ts',
@@ -19,7 +19,7 @@ export const HTTPS_BUGS: readonly Bug[] = [
   },
   {
     id: 'K12',
-    what: 'a client that gives up its handshake keeps its connection for ten seconds',
+    what: 'a client that abandons its handshake keeps its connection for ten seconds',
     patches: [
       {
         file: 'src/server/http/connections/tls-acceptor.ts',

@@ -8,7 +8,7 @@ const beyondSimulation = 'its members hold no wrong state'
 export const INTEGRITY_BUGS: readonly Bug[] = [
   {
     id: 'S8a',
-    what: 'the leader takes its own state for the right one',
+    what: 'the leader assumes that its own state is correct',
     patches: [
       src(
         'node/integrity/verdict.ts',
@@ -21,14 +21,14 @@ export const INTEGRITY_BUGS: readonly Bug[] = [
   },
   {
     id: 'S8b',
-    what: 'a received state counts as a witness for its sender',
+    what: 'a state installed from a snapshot counts as independent confirmation of its sender',
     patches: [src('node/integrity/verdict.ts', 'group.filter(({ isIndependent }) => isIndependent)', 'group.slice()')],
     suites: ['test/node/verdict.test.ts'],
     beyondSimulation,
   },
   {
     id: 'S8c',
-    what: 'a state that was given up is used again after a restart',
+    what: 'a distrusted state is used again after a restart',
     patches: [
       src(
         'storage/state-db/state-storage.ts',
@@ -41,7 +41,7 @@ export const INTEGRITY_BUGS: readonly Bug[] = [
   },
   {
     id: 'S8d',
-    what: 'the last member with a state gives it up by order',
+    what: 'the last member with a state distrusts it on request',
     patches: [src('node/integrity/repair.ts', 'await transferLeadership(undefined)', 'await Promise.resolve()')],
     suites: ['test/node/integrity.test.ts'],
     beyondSimulation,

@@ -11,7 +11,7 @@ const BAD_MOMENTS = ['test/node/member-change-failures.test.ts']
 export const MEMBER_BUGS: readonly Bug[] = [
   {
     id: 'M20',
-    what: 'only members that this node knows are admitted, so that a lagging voter refuses the vote that is needed',
+    what: 'only known members are admitted, so a lagging voter withholds a needed vote',
     patches: [
       node(
         'cluster/peer-handlers.ts',
@@ -23,7 +23,7 @@ export const MEMBER_BUGS: readonly Bug[] = [
   },
   {
     id: 'M21',
-    what: 'an admitted peer that is no member here is not dialled back, so that it never gets an answer',
+    what: 'an admitted peer that is not a known member is not dialled back, so it never gets a response',
     patches: [
       node(
         'members/roster.ts',
@@ -35,7 +35,7 @@ export const MEMBER_BUGS: readonly Bug[] = [
   },
   {
     id: 'M22',
-    what: 'a member that is absent from a configuration takes itself for removed',
+    what: 'a member that is absent from a configuration assumes that it was removed',
     patches: [
       node(
         'cluster/cluster-services.ts',
@@ -47,13 +47,13 @@ export const MEMBER_BUGS: readonly Bug[] = [
   },
   {
     id: 'M23',
-    what: 'the older release is admitted while a change of members is in the log',
+    what: 'the older release is admitted while a membership change is in the log',
     patches: [node('cluster/upgrade.ts', 'raft.hasConfigurationEntry ? MEMBERSHIP_VERSION : 1', '1')],
     suites: ['test/node/upgrade.test.ts'],
   },
   {
     id: 'M24',
-    what: 'an order is carried out although no majority of the voters that are left answers',
+    what: 'a change is executed although no majority of the remaining voters responds',
     patches: [
       node(
         'members/plan-change.ts',
@@ -65,7 +65,7 @@ export const MEMBER_BUGS: readonly Bug[] = [
   },
   {
     id: 'M25',
-    what: 'a next configuration is made from one that is applied, and the latest one in the log is not',
+    what: 'a configuration is derived from the applied one while a later one is in the log',
     patches: [
       node('members/membership-manager.ts', ' && raft.configurationIndex <= appliedIndex()', ''),
       node(
@@ -78,19 +78,19 @@ export const MEMBER_BUGS: readonly Bug[] = [
   },
   {
     id: 'M26',
-    what: 'an order that was passed on to the leader, and not answered, is said to be refused',
+    what: 'a forwarded change that got no response is reported as rejected',
     patches: [node('cluster/control-plane.ts', "kind === 'members' ? { outcome: 'unknown' } : {}", '{}')],
     suites: ['test/node/leader-requests.test.ts'],
   },
   {
     id: 'M27',
-    what: 'a member that was taken for lost and came back is replaced when it restarts',
+    what: 'a member that was considered lost and then returned is replaced when it restarts',
     patches: [node('members/membership-manager.ts', 'if (back.length > 0) return', 'if (back.length > 99) return')],
     suites: ['test/node/member-changes.test.ts'],
   },
   {
     id: 'M32',
-    what: 'an order relies on members that have answered lately, and not since it was given',
+    what: 'a change relies on responses from before it was requested',
     isStarred: true,
     patches: [
       node(
@@ -109,7 +109,7 @@ export const MEMBER_BUGS: readonly Bug[] = [
   },
   {
     id: 'M34',
-    what: 'an order whose change was withdrawn is said to be carried out',
+    what: 'a withdrawn change is reported as successful',
     patches: [
       node(
         'members/membership-manager.ts',
@@ -121,7 +121,7 @@ export const MEMBER_BUGS: readonly Bug[] = [
   },
   {
     id: 'M35',
-    what: 'a member that was promoted is still taken for a standby, and cannot be demoted again',
+    what: 'a promoted member still counts as a standby, and cannot be demoted again',
     patches: [
       node('members/changes.ts', 'membership.standbys.filter((id) => !add.includes(id))', 'membership.standbys'),
     ],
@@ -138,6 +138,6 @@ export const MEMBER_BUGS: readonly Bug[] = [
       },
     ],
     suites: ['test/transport/renewed-start.test.ts'],
-    beyondSimulation: 'its nodes have a hello of their own',
+    beyondSimulation: 'its nodes do not use the real handshake',
   },
 ]

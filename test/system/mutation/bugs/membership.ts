@@ -12,7 +12,7 @@ const EXPLORATION = 'test/raft/exploration/exploration.test.ts'
 const WHAT_COUNTS: readonly Bug[] = [
   {
     id: 'M3a',
-    what: 'a configuration counts only when its entry is applied',
+    what: 'a configuration takes effect only when its entry is applied',
     isStarred: true,
     patches: [
       core(
@@ -25,13 +25,13 @@ const WHAT_COUNTS: readonly Bug[] = [
   },
   {
     id: 'M3b',
-    what: 'a configuration counts after its entry was replaced',
+    what: 'a configuration stays in effect after its entry is overwritten',
     patches: [core('log.ts', '    this.configurations.truncateFrom(index)\n', '')],
     suites: [MEMBERSHIP, RANDOM],
   },
   {
     id: 'M4b',
-    what: 'a state replaces the configurations of later entries, too',
+    what: 'a snapshot also replaces the configurations of later entries',
     isStarred: true,
     patches: [
       core('configurations.ts', 'keepsLater ? this.#history.filter((entry) => entry.index > index) : []', '[]'),
@@ -105,14 +105,14 @@ const CHANGES: readonly Bug[] = [
 const WITHDRAWALS: readonly Bug[] = [
   {
     id: 'M28',
-    what: 'a later leader withdraws a change that an earlier one may have left for the new voters',
+    what: 'a later leader withdraws a change that an earlier leader may have completed',
     isStarred: true,
     patches: [core('withdrawal.ts', ' && log.commitIndex >= leader.termStartIndex', '')],
     suites: [WITHDRAWAL],
   },
   {
     id: 'M29',
-    what: 'a withdrawal leads to other voters than before',
+    what: 'a withdrawal restores a different set of voters',
     patches: [core('withdrawal.ts', 'isSameVoters(from.votersOutgoing, to.voters)', 'to.voters.length > 0')],
     suites: [WITHDRAWAL],
   },
@@ -124,7 +124,7 @@ const WITHDRAWALS: readonly Bug[] = [
   },
   {
     id: 'M31',
-    what: 'a leader stays in office without anybody while it may withdraw a change',
+    what: 'a leader that may withdraw a change stays in office without any quorum',
     patches: [
       core(
         'withdrawal.ts',
@@ -152,13 +152,13 @@ const LEADING: readonly Bug[] = [
   },
   {
     id: 'M5b',
-    what: 'a leader goes on after its removal',
+    what: 'a leader keeps leading after its removal',
     patches: [core('acknowledgements.ts', '  resignIfLeft(core, leader)\n', '')],
     suites: [MEMBERSHIP, GOLDEN],
   },
   {
     id: 'M6',
-    what: 'members campaign that were removed, or that are learners',
+    what: 'removed members and learners campaign',
     patches: [
       core(
         'election.ts',
@@ -183,13 +183,13 @@ const LEADING: readonly Bug[] = [
   },
   {
     id: 'M18',
-    what: 'a leader hands over to a voter without a state, which cannot lead',
+    what: 'a leader transfers leadership to a voter without a state',
     patches: [core('transfer.ts', ' && !isStateless', '')],
     suites: [MEMBERSHIP],
   },
   {
     id: 'M19',
-    what: 'a learner follows a silent leader for ever, and its reads wait',
+    what: 'a learner follows a silent leader forever, and its reads hang',
     patches: [core('election.ts', '  else if (isTimedOut) forgetLeader(core)\n', '')],
     suites: [MEMBERSHIP],
   },

@@ -6,7 +6,7 @@ const src = (file: string, find: string, replace: string): Patch => ({ file: `sr
 export const NODE_BUGS: readonly Bug[] = [
   {
     id: 'R5',
-    what: 'a confirmed read is answered before the state has got that far',
+    what: 'a confirmed read is served before its index is applied',
     patches: [
       src(
         'node/reads/reads.ts',
@@ -18,7 +18,7 @@ export const NODE_BUGS: readonly Bug[] = [
   },
   {
     id: 'A4',
-    what: 'apply looks at the clock of its machine',
+    what: 'apply reads the local clock',
     isStarred: true,
     patches: [
       src(
@@ -31,7 +31,7 @@ export const NODE_BUGS: readonly Bug[] = [
   },
   {
     id: 'A13',
-    what: 'a key that was deleted and made again goes on counting its versions',
+    what: 'a recreated key continues its old version count',
     patches: [
       src(
         'kv/execution/key-writer.ts',
@@ -47,11 +47,11 @@ export const NODE_BUGS: readonly Bug[] = [
     isStarred: true,
     patches: [src('kv/digest.ts', 'hasher.number(1).bytes(record.value)', 'hasher.number(record.value.length)')],
     suites: ['test/kv/digest.test.ts'],
-    beyondSimulation: 'it blinds a check, and breaks no replica',
+    beyondSimulation: 'it disables a check, but corrupts no replica',
   },
   {
     id: 'D11',
-    what: 'members of another cluster are let in',
+    what: 'members of another cluster are admitted',
     isStarred: true,
     patches: [
       src(
@@ -70,7 +70,7 @@ export const NODE_BUGS: readonly Bug[] = [
   },
   {
     id: 'H12',
-    what: 'a refusal in a verdict stops a node although its proof is wrong',
+    what: 'a rejection in a verdict stops a node although its MAC is invalid',
     isStarred: true,
     patches: [
       src(
@@ -80,7 +80,7 @@ export const NODE_BUGS: readonly Bug[] = [
       ),
     ],
     suites: ['test/transport/handshake-machines.test.ts', 'test/transport/handshake-responses.test.ts'],
-    beyondSimulation: 'its refusals need no proof',
+    beyondSimulation: 'its rejections are not authenticated',
   },
   {
     id: 'D13',
@@ -98,11 +98,11 @@ export const NODE_BUGS: readonly Bug[] = [
       ),
     ],
     suites: ['test/storage/start-registry.test.ts', 'test/node/start-guard.test.ts'],
-    beyondSimulation: 'its disks are never set back',
+    beyondSimulation: 'its disks are never restored from an older copy',
   },
   {
     id: 'D8b',
-    what: 'nobody looks whether the disk is nearly full',
+    what: 'low disk space is not detected',
     patches: [
       src('node/writes/space-guard.ts', "freeBytes >= this.#reserveBytes ? 'enough'", "freeBytes >= 0 ? 'enough'"),
     ],
@@ -117,7 +117,7 @@ export const NODE_BUGS: readonly Bug[] = [
   },
   {
     id: 'N6',
-    what: 'the applier does not look whether it was stopped while it waited for a read',
+    what: 'the applier does not check whether it was stopped during a read',
     patches: [
       src(
         'node/driver/applier.ts',
@@ -137,7 +137,7 @@ export const NODE_BUGS: readonly Bug[] = [
   },
   {
     id: 'H2',
-    what: 'bytes of a key that are no UTF-8 collapse into one character',
+    what: 'key bytes that are not valid UTF-8 collapse into one character',
     patches: [
       src(
         'server/http/parsing/target.ts',
@@ -170,7 +170,7 @@ export const NODE_BUGS: readonly Bug[] = [
   },
   {
     id: 'H9',
-    what: 'the client repeats writes whose outcome is unknown',
+    what: 'the client retries writes whose outcome is unknown',
     isStarred: true,
     patches: [
       src(
@@ -188,7 +188,7 @@ export const NODE_BUGS: readonly Bug[] = [
   },
   {
     id: 'H10',
-    what: 'a forwarded batch whose answer was lost is sent again',
+    what: 'a forwarded batch whose response was lost is sent again',
     patches: [
       src(
         'node/writes/writes.ts',
@@ -208,7 +208,7 @@ export const NODE_BUGS: readonly Bug[] = [
   },
   {
     id: 'R10',
-    what: 'an answered read of a follower keeps its place at the leader, which answers none in the end',
+    what: 'a completed follower read keeps its slot on the leader, which eventually serves no reads',
     patches: [
       src(
         'raft/reads.ts',
@@ -217,18 +217,18 @@ export const NODE_BUGS: readonly Bug[] = [
       ),
     ],
     suites: ['test/raft/reads.test.ts'],
-    beyondSimulation: 'it takes minutes until 4,096 places are taken',
+    beyondSimulation: 'filling 4,096 slots would take minutes',
   },
   {
     id: 'H11',
-    what: 'the bytes of answered forwards go on counting',
+    what: 'completed forwards still count towards the byte limit',
     patches: [src('transport/request-client.ts', '    this.#forwardBytes -= pending.frame.bytes\n', '')],
     suites: ['test/transport/requests.test.ts'],
-    beyondSimulation: 'it has a network of its own',
+    beyondSimulation: 'it uses a simulated network',
   },
   {
     id: 'D8c',
-    what: 'a leader with a low disk keeps leading, and refuses the writes that others have room for',
+    what: 'a leader that is low on disk space keeps leading, and rejects writes that others could store',
     isStarred: true,
     patches: [src('node/quorate-node.ts', '      if (this.#driver.isActive) this.#lowSpaceTransfer.check()\n', '')],
     suites: ['test/node/disk-space.test.ts'],

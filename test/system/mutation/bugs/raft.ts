@@ -21,7 +21,7 @@ const ELECTIONS: readonly Bug[] = [
   },
   {
     id: 'E1b',
-    what: 'votes are asked for before the own vote is durable',
+    what: 'a candidate requests votes before its own is durable',
     isStarred: true,
     patches: [core('election.ts', 'role.isRequested || !core.isVoteDurable) return', 'role.isRequested) return')],
     suites: [EXPLORATION, RANDOM],
@@ -103,7 +103,7 @@ const ELECTIONS: readonly Bug[] = [
   },
   {
     id: 'E7',
-    what: 'a leader does not step down for a higher term in an answer',
+    what: 'a leader does not step down on a higher term in a response',
     patches: [
       core(
         'terms.ts',
@@ -123,7 +123,7 @@ const ELECTIONS: readonly Bug[] = [
   },
   {
     id: 'E10b',
-    what: 'a leader that was taken for gone, and is heard, stays without stickiness',
+    what: 'stickiness is not restored when a leader that was reported gone is heard again',
     patches: [
       core('following.ts', '  core.role.fastElection = undefined\n', ''),
       core(
@@ -136,7 +136,7 @@ const ELECTIONS: readonly Bug[] = [
   },
   {
     id: 'E11',
-    what: 'a leader that hears from nobody goes on leading',
+    what: 'a leader that gets no responses keeps leading',
     isStarred: true,
     patches: [
       core(
@@ -184,7 +184,7 @@ const LOG: readonly Bug[] = [
   },
   {
     id: 'L5',
-    what: 'a previous entry below what memory holds is taken for a conflict',
+    what: 'a prev entry below the in-memory log is treated as a conflict',
     isStarred: true,
     patches: [
       core(
@@ -197,7 +197,7 @@ const LOG: readonly Bug[] = [
   },
   {
     id: 'L6',
-    what: 'an acknowledgement claims the whole own log, not what the append proved',
+    what: 'an acknowledgement covers the whole log instead of what the append proved',
     isStarred: true,
     patches: [
       core(
@@ -210,7 +210,7 @@ const LOG: readonly Bug[] = [
   },
   {
     id: 'L7',
-    what: 'the hint of a refusal counts as a match',
+    what: 'the hint in a rejection counts as a match',
     isStarred: true,
     patches: [
       core(
@@ -300,7 +300,7 @@ const LOG: readonly Bug[] = [
 const READ: readonly Bug[] = [
   {
     id: 'R1',
-    what: 'a new leader answers reads before it has committed in its term',
+    what: 'a new leader serves reads before it has committed in its term',
     isStarred: true,
     patches: [
       core(
@@ -313,7 +313,7 @@ const READ: readonly Bug[] = [
   },
   {
     id: 'R2',
-    what: 'a leader answers reads without asking anybody',
+    what: 'a leader serves reads without confirming its leadership',
     isStarred: true,
     patches: [
       core('reads.ts', "role.reads.add({ kind: 'local', id })", 'core.out.confirmRead(id, core.log.commitIndex)'),
@@ -329,7 +329,7 @@ const READ: readonly Bug[] = [
   },
   {
     id: 'R4',
-    what: 'an answer to a read of an earlier term is taken',
+    what: 'a read index response from an earlier term is accepted',
     isStarred: true,
     patches: [
       core(
@@ -385,7 +385,7 @@ const SNAPSHOTS: readonly Bug[] = [
   },
   {
     id: 'S7',
-    what: 'what a snapshot covers is handed out to be applied again',
+    what: 'entries covered by a snapshot are applied again',
     patches: [core('log.ts', '    this.#emittedIndex = state.index\n', '')],
     suites: [REPLICATION, RANDOM],
   },

@@ -7,13 +7,13 @@ const src = (file: string, find: string, replace: string): Patch => ({ file: `sr
 export const STALE_STATE_BUGS: readonly Bug[] = [
   {
     id: 'M37',
-    what: 'who answered before one order counts as alive for the next, although it has died since',
+    what: 'a response to one liveness probe also counts for the next, although the member has died',
     patches: [src('node/members/liveness-probe.ts', '    this.#round = undefined\n    return {', '    return {')],
     suites: ['test/node/reelection.test.ts'],
   },
   {
     id: 'M38',
-    what: 'after each check of the quorum the leader knows of nobody who could take over',
+    what: 'after each quorum check, the leader finds no transfer target',
     patches: [
       src('raft/progress.ts', 'return this.silentTicks <= this.#limits.electionTimeoutTicks', 'return this.isHeard'),
     ],
@@ -21,7 +21,7 @@ export const STALE_STATE_BUGS: readonly Bug[] = [
   },
   {
     id: 'S9',
-    what: 'a received state forgets that the one before it was wrong, so that a broken disk gets one state after another',
+    what: 'installing a snapshot clears the distrust record, so a faulty disk is repaired indefinitely',
     patches: [
       src(
         'storage/state-db/state-storage.ts',
@@ -30,11 +30,11 @@ export const STALE_STATE_BUGS: readonly Bug[] = [
       ),
     ],
     suites: ['test/storage/state-db/repeated-corruption.test.ts'],
-    beyondSimulation: 'its nodes are not given another state for a wrong one',
+    beyondSimulation: 'it does not repair incorrect states',
   },
   {
     id: 'A24',
-    what: 'a revocation that comes with a received state ends no watch, which then tells what it missed',
+    what: 'a revocation in an installed snapshot closes no watch, which then delivers the missed events',
     patches: [
       src(
         'node/services.ts',
@@ -47,14 +47,14 @@ export const STALE_STATE_BUGS: readonly Bug[] = [
   },
   {
     id: 'A25',
-    what: 'an account that is made again has the tokens of the one that was removed',
+    what: 'a recreated account inherits the tokens of the removed one',
     patches: [src('kv/tables/auth-table.ts', '!accounts.has(account) || (expiresAtMs', '(expiresAtMs')],
     suites: ['test/kv/recreated-accounts.test.ts'],
     beyondSimulation: 'it has no accounts',
   },
   {
     id: 'H13',
-    what: 'a client counts its lease from the late answer to a keep-alive, and works on after the store has ended it',
+    what: 'a client measures its lease from a late keepalive response, and continues after it has expired',
     patches: [
       src(
         'client/features/lease.ts',

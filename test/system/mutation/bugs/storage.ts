@@ -54,11 +54,11 @@ export const STORAGE_BUGS: readonly Bug[] = [
   },
   {
     id: 'D3',
-    what: 'a log that failed to sync goes on',
+    what: 'a log continues after a failed sync',
     isStarred: true,
     patches: [wal('raft-log.ts', 'if (this.#failure !== undefined) return Promise.reject(this.#failure)\n', '')],
     suites: ['test/storage/wal/disk-use.test.ts'],
-    beyondSimulation: 'the driver stops at the first failure, and never asks again',
+    beyondSimulation: 'the driver stops at the first failure and makes no further calls',
   },
   {
     id: 'D4',
@@ -80,7 +80,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
   },
   {
     id: 'D5b',
-    what: 'a damaged frame before intact ones is removed like an incomplete last write',
+    what: 'a corrupt frame before intact ones is removed like a torn write',
     isStarred: true,
     patches: [
       wal(
@@ -103,7 +103,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
       ),
     ],
     suites: ['test/storage/state-db/corruption.test.ts'],
-    beyondSimulation: 'its database never damages a value',
+    beyondSimulation: 'its database never corrupts a value',
   },
   {
     id: 'D8a',
@@ -168,7 +168,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
   },
   {
     id: 'S6',
-    what: 'a streamed state shows changes made after it was pinned',
+    what: 'a snapshot includes changes made after it was opened',
     patches: [state('state-storage.ts', 'return { engine: copied, where', 'return { engine, where')],
     suites: [SNAPSHOT],
   },
@@ -203,7 +203,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
   },
   {
     id: 'D17e',
-    what: 'a count forgets the keys that were created while an earlier one learned their number',
+    what: 'a count misses keys that were created during the scan of an earlier count',
     patches: [state('reads/key-counts.ts', 'size += change.by', 'size += 0')],
     suites: ['test/storage/state-db/key-counts.test.ts'],
   },

@@ -37,7 +37,7 @@ export const VERSION_BUGS: readonly Bug[] = [
   },
   {
     id: 'V4',
-    what: 'a raise that was lost with its term is taken for proposed, and never proposed again',
+    what: 'a version raise that was lost with its term is never proposed again',
     patches: [
       src('node/cluster/upgrade.ts', 'raft.isLeader && raft.term === this.#proposal.term ?', 'raft.isLeader ?'),
     ],
