@@ -35,3 +35,25 @@ it('the outcome is unknown if the leader does not respond', async () => {
   expect(await refusalBy(follower, 100)).toMatchObject({ code: 'NO_LEADER', outcome: 'unknown' })
   cluster.continue(leader)
 })
+
+it('a node that forwards its own removal keeps running until the request has a result', async () => {
+  await cluster.close()
+  cluster = await MemoryCluster.started(3, { isNew: true })
+  await cluster.advance(1_000)
+  const follower = cluster.members.find(({ name }) => name !== cluster.leader).name
+  const { leader } = cluster
+  cluster.isHeld = ({ kind }) => kind === 'control-answer'
+  const failedBeforeResult = cluster
+    .node(follower)
+    .changeMembers({ action: 'remove', names: [follower] }, 5_000)
+    .catch(() => undefined)
+    .then(() => cluster.failures.has(follower))
+  // The leader stalls after committing the removal, before its response is delivered.
+  await cluster.advance(200)
+  cluster.suspend(leader)
+  expect(await cluster.settled(failedBeforeResult)).toBe(false)
+  await cluster.until(() => cluster.failures.has(follower))
+  expect(cluster.failures.get(follower).code).toBe('REMOVED')
+  cluster.failures.clear()
+  cluster.continue(leader)
+})

@@ -252,7 +252,9 @@ export class ClusterServices {
   #removed(): void {
     const { clock } = this.#ports
     const { driver, roster } = this.#parts
-    this.#markRemoved(() => void clock.after(REMOVAL_GRACE_MS, () => driver.fail(removedMember(roster.self.name))))
+    const exitSoon = (): void => void clock.after(REMOVAL_GRACE_MS, () => driver.fail(removedMember(roster.self.name)))
+    // This node may have forwarded its own removal, and the leader's response can take longer than the grace period.
+    this.#markRemoved(() => void this.control.memberRequestsSettled().then(exitSoon))
   }
 
   /**

@@ -60,6 +60,7 @@ export class ControlPlane {
   readonly #ports: NodePorts
   readonly #driver: NodeDriver
   readonly #upgrade: Upgrade
+  readonly #pendingMemberRequests = new Set<Promise<unknown>>()
   readonly #roster: Roster
   readonly #membership: MembershipManager
   readonly #integrity: Integrity
@@ -136,7 +137,14 @@ export class ControlPlane {
   }
 
   changeMembers(order: MemberRequest, timeoutMs: number): Promise<MembersAnswer> {
-    return this.#members.order(order, timeoutMs)
+    const request = this.#members.order(order, timeoutMs)
+    this.#pendingMemberRequests.add(request)
+    return request.finally(() => this.#pendingMemberRequests.delete(request))
+  }
+
+  /** Resolves when the membership requests that are in progress on this node have a result. */
+  memberRequestsSettled(): Promise<unknown> {
+    return Promise.allSettled(this.#pendingMemberRequests)
   }
 
   /** Whether this node should write the scheduled backups. Poll it every few seconds. */

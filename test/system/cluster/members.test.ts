@@ -59,7 +59,19 @@ it('one node grows to three automatically, then to five, three and one on reques
   expect(await votersAt(n5)).toEqual(['n1', ...names])
 
   // One of them may be the leader, and one of them receives the request.
-  expect(await order(n1, 'DELETE', '/v1/members?names=n1,n2')).toMatchObject({ voters: 3 })
+  let removal
+  await until('the removal is accepted', async () => {
+    const { status, text } = await n1.http('DELETE', '/v1/members?names=n1,n2')
+    removal = JSON.parse(text)
+    return status === 200 || removal.outcome === 'unknown'
+  })
+  // An election on a busy machine can leave the outcome unknown. n1 may then exit at any time, so retry through n5.
+  if (removal.outcome === 'unknown') {
+    await until('n1 and n2 are removed', async () => {
+      await n5.http('DELETE', '/v1/members?names=n1,n2')
+      return (await votersAt(n5)).length === 3
+    })
+  } else expect(removal).toMatchObject({ voters: 3 })
   for (const node of [n1, n2]) expect(await node.exit()).toBe(7)
   expect(await order(n5, 'DELETE', '/v1/members?names=n3,n4')).toEqual({ voters: 1, tolerance: 0 })
   for (const node of [n3, n4]) expect(await node.exit()).toBe(7)
