@@ -20,21 +20,21 @@ Examples:
   quorate dev                          three nodes on this machine, until Ctrl-C
   quorate put greeting hello           write a key (through any node)
   quorate get greeting                 read it back
-  quorate watch --prefix config/       see changes as they happen
+  quorate watch --prefix config/       print changes as they happen
   quorate lock backup -- ./backup.sh   run a command on one machine at a time
   quorate status                       show the leader and the state of each node
-  quorate serve --help                 run one node of a real cluster
+  quorate serve --help                 run one node of a production cluster
 
-Exit codes: 0 ok, 1 not applied, 2 wrong usage, 3 not found, 4 precondition failed, 5 unavailable, 6 outcome unknown.`
+Exit codes: 0 success, 1 not applied, 2 invalid usage, 3 not found, 4 precondition failed, 5 unavailable, 6 outcome unknown.`
 
 /** Builds the command tree without parsing any arguments. */
 export function buildProgram(): Command {
   const program = new Command('quorate')
     .description('A replicated key-value store: Raft, LevelDB, plain HTTP, linearizable by default.')
-    .version(VERSION, '-V, --version', 'print the release')
+    .version(VERSION, '-V, --version', 'print the version')
     .helpOption('-h, --help', 'print help')
     .helpCommand('help [command]', 'print help for a command')
-    .showHelpAfterError('(run it with --help for an explanation)')
+    .showHelpAfterError('(run with --help for usage)')
     .showSuggestionAfterError()
     .exitOverride()
     .addHelpText('after', EXAMPLES)

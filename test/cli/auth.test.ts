@@ -78,7 +78,7 @@ describe('a new token', () => {
     const admin = ['--token-file', pathOf('admin.token')]
     for (const args of [['init'], ['token', 'admin', ...admin]]) {
       const again = await auth([...args, '--output', pathOf('admin.token')])
-      expect(again).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('exists already') })
+      expect(again).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('already exists') })
     }
     expect(textOf('admin.token')).toBe(before)
     const { tokens } = JSON.parse((await auth(['list', '--json', ...admin])).stdout.toString())
@@ -105,7 +105,7 @@ describe('a new token', () => {
     expect([first, modeOf('admin.token')]).toEqual([expect.stringMatching(/^qt_\S+\n$/), 0o600])
     for (const _ of ['second', 'third']) {
       const again = await redirected('admin.token', ['init'])
-      expect(again).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('is back') })
+      expect(again).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('restored the original token') })
       expect(textOf('admin.token')).toBe(first)
     }
     const copies = readdirSync(directory).filter((name) => name.endsWith('~'))
@@ -140,7 +140,7 @@ it('list shows missing permissions, except those that have since been granted', 
   const told = (await auth(['list', ...admin])).stdout.toString()
   expect(told).toMatch(/shop +write services\/web\/\* +1 +now/)
   await auth(['role', 'web', '--read', 'config/', '--write', 'services/web/', ...admin])
-  expect((await auth(['list', ...admin])).stdout.toString()).not.toContain('would be refused')
+  expect((await auth(['list', ...admin])).stdout.toString()).not.toContain('would be rejected')
 })
 
 const rescue = (peer, secret) =>

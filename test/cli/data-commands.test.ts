@@ -81,7 +81,7 @@ describe('put and get', () => {
     })
     expect(await quorate(['get', '_w==', '--key64'])).toMatchObject({
       exitCode: 2,
-      stderr: expect.stringMatching(/KEY is not base64url/),
+      stderr: expect.stringMatching(/KEY is not valid base64url/),
     })
   })
 
@@ -126,7 +126,7 @@ describe('del', () => {
     expect((await quorate(['del', 'gone', '--prev'])).stdout.toString()).toBe('v')
     const again = await quorate(['del', 'gone'])
     expect(again).toMatchObject({ exitCode: 0 })
-    expect(again.stdout.toString()).toBe('there was no such key\n')
+    expect(again.stdout.toString()).toBe('no such key; nothing was deleted\n')
     expect(json((await quorate(['del', 'gone', '--json', '--prev'])).stdout)).toMatchObject({ deleted: 0, prev: null })
     expect(await quorate(['del', 'gone', '--if-exists'])).toMatchObject({ exitCode: 4 })
   })
@@ -253,7 +253,7 @@ describe('status and cluster', () => {
     const { stdout } = await quorate(['cluster'])
     expect(stdout.toString()).toMatch(/^cluster [0-9a-f]+, term 3\nNAME +ID +KIND +ROLE/)
     expect(json((await quorate(['cluster', '--json'])).stdout)).toEqual(await node.cluster())
-    expect((await quorate(['transfer-leader', 'n1'])).stdout.toString()).toBe('leadership was handed over to n1\n')
+    expect((await quorate(['transfer-leader', 'n1'])).stdout.toString()).toBe('leadership was transferred to n1\n')
     expect(node.transfers.at(-1)).toBe('n1')
   })
 })

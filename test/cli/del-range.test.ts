@@ -40,8 +40,8 @@ const del = (args: readonly string[], options?: RunOptions): Promise<Run> =>
 test('deletes a large range in batches and reports it', async () => {
   const { stdout, stderr, exitCode } = await del(['--prefix', 'many/'])
   expect(exitCode).toBe(0)
-  expect(stderr).toBe('too many keys for one revision: they are deleted in parts, one after another\n')
-  expect(stdout.toString()).toMatch(/^50001 keys deleted in 6 parts, the last at revision \d+\n$/)
+  expect(stderr).toBe('too many keys for one revision; deleting them in batches\n')
+  expect(stdout.toString()).toMatch(/^50001 keys deleted in 6 batches, the last at revision \d+\n$/)
   expect([...cluster.node.entries.keys()]).toEqual(['beside'])
 })
 
@@ -60,7 +60,7 @@ test('reports the progress of an interrupted delete, and a rerun deletes the res
   }
   const { stderr, exitCode } = await del(['--prefix', 'many/'])
   expect(exitCode).toBe(6)
-  expect(stderr).toMatch(/20000 keys were deleted before\nhint: the same command deletes the rest\n$/)
+  expect(stderr).toMatch(/20000 keys were already deleted\nhint: run the command again to delete the remaining keys\n$/)
   expect(await del(['--prefix', 'many/'])).toMatchObject({ exitCode: 0, stderr: '' })
   expect([...cluster.node.entries.keys()]).toEqual(['beside'])
 })

@@ -59,7 +59,7 @@ Try:
 
   it('shows the leader, the addresses and example commands', () => {
     expect(banner(3)).toBe(`
-Quorate is ready: 3 nodes are up, n2 leads. Data is in ./data; Ctrl-C stops everything.
+Quorate is ready: 3 nodes are up, n2 is the leader. Data is in ./data; press Ctrl-C to stop.
 
   n1  http://127.0.0.1:7700
   n2  http://127.0.0.1:7710
@@ -74,11 +74,11 @@ Try:
   })
 
   it('reports missing nodes', () => {
-    expect(banner(3, 7700, 2)).toContain('Quorate is ready: 2 of 3 nodes are up, n2 leads.')
+    expect(banner(3, 7700, 2)).toContain('Quorate is ready: 2 of 3 nodes are up, n2 is the leader.')
   })
 
   it('reports nodes that joined or left', () => {
-    expect(banner(3, 7700, 3, ['n4 left the cluster.'])).toContain('stops everything.\nn4 left the cluster.\n\n')
+    expect(banner(3, 7700, 3, ['n4 left the cluster.'])).toContain('to stop.\nn4 left the cluster.\n\n')
   })
 
   it('includes the endpoints if they are not the defaults', () => {

@@ -24,20 +24,20 @@ const pidsIn = (output: string): number[] => [...output.matchAll(/\| pid (\d+)$/
 it('runs a cluster that survives a kill, restarts the node, and exits with 0 leaving no processes', async () => {
   const basePort = await freeBasePort(3)
   running = quorate(['dev', `--data-dir=${directory}`, `--base-port=${basePort}`])
-  await running.until(/Quorate is ready: 3 nodes are up, n[123] leads/)
+  await running.until(/Quorate is ready: 3 nodes are up, n[123] is the leader/)
   const put = await fetch(`http://127.0.0.1:${basePort}/v1/kv/a`, { method: 'PUT', body: 'one' })
   expect(put.status).toBe(201)
 
   const [victim] = pidsIn(running.output())
   process.kill(victim!, 'SIGKILL')
-  await running.until(new RegExp(`n1\\| pid ${victim} was ended by SIGKILL; restarting it in 2 s`))
+  await running.until(new RegExp(`n1\\| pid ${victim} was terminated by SIGKILL; restarting it in 2 s`))
   expect(await (await fetch(`http://127.0.0.1:${basePort + 10}/v1/kv/a`)).text()).toBe('one')
   await vi.waitFor(() => expect(running!.output().match(/n1\|.* serves http/g)).toHaveLength(2), 25_000)
   expect(await (await fetch(`http://127.0.0.1:${basePort}/v1/kv/a`)).text()).toBe('one')
 
   running.child.kill('SIGINT')
   expect(await running.exitCode).toBe(0)
-  expect(running.output().match(/handing over/g)).toHaveLength(3)
+  expect(running.output().match(/after transferring leadership/g)).toHaveLength(3)
   const pids = pidsIn(running.output())
   expect(pids).toHaveLength(4)
   expect(pids.filter(isAlive)).toEqual([])
@@ -45,7 +45,7 @@ it('runs a cluster that survives a kill, restarts the node, and exits with 0 lea
 
 it('children shut down when their parent is killed', async () => {
   running = quorate(['dev', '--nodes=1', `--data-dir=${directory}`, `--base-port=${await freeBasePort(1)}`])
-  await running.until(/Quorate is ready: one node is up, n1 leads/)
+  await running.until(/Quorate is ready: one node is up, n1 is the leader/)
   const [pid] = pidsIn(running.output())
   running.child.kill('SIGKILL')
   await vi.waitFor(() => expect(isAlive(pid!)).toBe(false), 15_000)
@@ -69,12 +69,9 @@ it('grows and shrinks the cluster without losing data when the number of nodes c
   const url = `http://127.0.0.1:${basePort}/v1/kv/a`
   let runs = 0
   for (const [nodes, banner] of [
-    [1, /one node is up, n1 leads/],
+    [1, /one node is up, n1 is the leader/],
     [3, /3 nodes are up.*\nn2 and n3 joined the cluster\./],
-    [
-      1,
-      /one node is up.*\nn2 and n3 left the cluster\. What they had is kept in .*n2\/retired-1 and .*n3\/retired-1\./,
-    ],
+    [1, /one node is up.*\nn2 and n3 left the cluster\. The old data is kept in .*n2\/retired-1 and .*n3\/retired-1\./],
   ] as const) {
     running = quorate(['dev', `--nodes=${nodes}`, `--data-dir=${directory}`, `--base-port=${basePort}`])
     await running.until(banner)

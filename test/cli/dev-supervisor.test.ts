@@ -46,7 +46,10 @@ it('restarts a child that dies, and reports it', async () => {
   const { output } = run(WELL_BEHAVED, { nodes: 1, restart: true })
   await vi.waitFor(() => expect(output()).toMatch(/\| up$/m), 20_000)
   process.kill(pids(output())[0]!, 'SIGKILL')
-  await vi.waitFor(() => expect(output()).toMatch(/n1\| pid \d+ was ended by SIGKILL; restarting it in 2 s/), 20_000)
+  await vi.waitFor(
+    () => expect(output()).toMatch(/n1\| pid \d+ was terminated by SIGKILL; restarting it in 2 s/),
+    20_000,
+  )
   await vi.waitFor(() => expect(pids(output())).toHaveLength(2), 20_000)
   process.kill(pids(output())[1]!, 'SIGKILL')
   await vi.waitFor(() => expect(pids(output())).toHaveLength(3), 20_000)
@@ -58,13 +61,13 @@ it('does not restart a child that reports a permanent failure', async () => {
   const { output } = run('process.exit(7)', { nodes: 1, restart: true })
   expect(supervisor!.isActive('n1')).toBe(true)
   expect(await supervisor!.ended).toBe(1)
-  expect(output()).toMatch(/ended with code 7$/m)
+  expect(output()).toMatch(/exited with code 7$/m)
   expect(supervisor!.isActive('n1')).toBe(false)
 })
 
 it('stops immediately while a restart is pending', async () => {
   const { output } = run('process.exit(3)', { nodes: 1, restart: true })
-  await vi.waitFor(() => expect(output()).toMatch(/ended with code 3; restarting it/), 20_000)
+  await vi.waitFor(() => expect(output()).toMatch(/exited with code 3; restarting it/), 20_000)
   supervisor!.stop()
   expect(await supervisor!.ended).toBe(0)
 })
@@ -72,7 +75,7 @@ it('stops immediately while a restart is pending', async () => {
 it('exits with 1 after the last child dies if restarts are disabled', async () => {
   const { output } = run('process.exit(3)', { nodes: 2, restart: false })
   expect(await supervisor!.ended).toBe(1)
-  expect(output()).toMatch(/n1\| pid \d+ ended with code 3$/m)
+  expect(output()).toMatch(/n1\| pid \d+ exited with code 3$/m)
 })
 
 it('runs each child in its own process group, so that a terminal cannot signal it twice', async () => {

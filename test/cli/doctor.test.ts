@@ -74,27 +74,27 @@ describe('identifies the cause', () => {
     [
       'two clusters behind one list of endpoints',
       { node: { n3: { status: { name: 'n3', clusterId: 'b', leader: { name: 'n3', url: '' } } } } },
-      [expect.stringMatching(/^problem: the endpoints lead to 2 clusters: n1, n2 \(cluster .*\); n3 \(cluster b\)/)],
+      [expect.stringMatching(/^problem: the endpoints belong to 2 clusters: n1, n2 \(cluster .*\); n3 \(cluster b\)/)],
     ],
     [
       'a slow disk',
       { metrics: { n3: { quorate_log_sync_seconds_sum: 900 } } },
-      ['problem: the disk of n3 is slow: 90 ms for a write'],
+      ['problem: the disk of n3 is slow: 90 ms per sync'],
     ],
     [
       'a disk that does not sync',
       { metrics: { n1: { quorate_log_sync_seconds_sum: 0.1 } } },
-      ['note: the disk of n1 stores data suspiciously quickly'],
+      ['note: the disk of n1 syncs suspiciously fast'],
     ],
     [
       'a link that works one way',
       { node: { n3: { status: { name: 'n3', leader: null } } } },
-      ['problem: n3 knows no leader, and others do'],
+      ['problem: n3 knows no leader, but other nodes do'],
     ],
     [
       'a member that is away',
       { cluster: { tolerance: 0, members: away }, node: { n3: gone } },
-      ['problem: n3 is away'],
+      ['problem: n3 is unreachable'],
     ],
     [
       'a member that is away, once, if the user calls this machine by its name',
@@ -105,7 +105,7 @@ describe('identifies the cause', () => {
         },
         node: { n3: { ...gone, endpoint: 'http://localhost:7730' } },
       },
-      ['problem: n3 is away'],
+      ['problem: n3 is unreachable'],
     ],
     [
       'a member that is away and wrote the backups',
@@ -114,28 +114,28 @@ describe('identifies the cause', () => {
         node: { n3: { ...gone, samples: undefined } },
         metrics: { n1: forgotten, n2: forgotten },
       },
-      ['problem: n3 is away', 'note: no node knows of a whole backup'],
+      ['problem: n3 is unreachable', 'note: no node knows of a complete backup'],
     ],
-    ['a port that is closed', { node: { n2: gone } }, ['problem: http://10.0.0.2:7700 does not answer']],
+    ['a port that is closed', { node: { n2: gone } }, ['problem: http://10.0.0.2:7700 does not respond']],
     [
       'a node that wants a token',
       { node: { n2: { status: undefined, failure: 'a valid token is needed', refusal: 'UNAUTHENTICATED' } } },
-      ['problem: http://10.0.0.2:7700 runs, but does not say how it is'],
+      ['problem: http://10.0.0.2:7700 responds, but did not return its status'],
     ],
     [
       'a token that may not see the metrics',
       { node: { n2: { samples: undefined, unseen: [unseen('PERMISSION_DENIED')] } } },
-      ['problem: n2 does not show its metrics: its disk, certificate, load and backups were not looked at'],
+      ['problem: n2 did not return its metrics, so its disk, certificate, load and backups were not checked'],
     ],
     [
       'a release without metrics',
       { node: { n2: { samples: undefined, unseen: [unseen('NOT_FOUND')] } } },
-      ['note: n2 has no metrics'],
+      ['note: n2 does not provide metrics'],
     ],
     [
       'an address of another network, as seen from a container',
       { node: { n2: { ...gone, isAdvertised: true } } },
-      ['note: n2 runs, but http://10.0.0.2:7700 does not answer here'],
+      ['note: n2 is running, but http://10.0.0.2:7700 is unreachable from this machine'],
     ],
     [
       'a cache that is too small',
@@ -146,7 +146,7 @@ describe('identifies the cause', () => {
     [
       'a member that is away during an upgrade',
       { cluster: { clusterVersion: 3, members: [...away.slice(0, 2), { ...away[2], version: null, supports: null }] } },
-      ['problem: n3 is away'],
+      ['problem: n3 is unreachable'],
     ],
     ['an unfinished upgrade', { cluster: { clusterVersion: 3 } }, ['note: the upgrade is not finished']],
     [
@@ -157,7 +157,7 @@ describe('identifies the cause', () => {
     [
       'states that differ',
       { cluster: { difference: 'The state of n3 is wrong.' } },
-      ['problem: members hold different states'],
+      ['problem: the states of the members have diverged'],
     ],
     [
       'a change of voters that waits',
@@ -167,7 +167,7 @@ describe('identifies the cause', () => {
     [
       'a busy machine',
       { metrics: { n1: { quorate_event_loop_delay_seconds_sum: 2_000 } } },
-      ['problem: n1 is too busy: its timers are 200 ms late'],
+      ['problem: n1 is overloaded: its event loop delay is 200 ms'],
     ],
     [
       'an address that clients cannot use',
@@ -207,8 +207,8 @@ describe('identifies the cause', () => {
   })
 
   it.each([
-    [60, 'note: there is no whole backup yet'],
-    [3_600, 'problem: no node knows of a whole backup'],
+    [60, 'note: there is no complete backup yet'],
+    [3_600, 'problem: no node knows of a complete backup'],
   ])('of a missing backup, %i seconds after startup', (seconds, expected) => {
     const unknown = {
       process_start_time_seconds: NOW_MS / 1_000 - seconds,
@@ -219,14 +219,14 @@ describe('identifies the cause', () => {
 
   it('of a cluster without a quorum', () => {
     expect(of({ node: { n1: leaderless('n1'), n2: leaderless('n2'), n3: gone } })).toEqual([
-      'problem: http://10.0.0.3:7700 does not answer',
+      'problem: http://10.0.0.3:7700 does not respond',
       'problem: there is no leader',
     ])
   })
 
   it('of a cluster that is down, with the reason for each endpoint', () => {
     const [finding] = diagnose([{ endpoint: 'http://a', failure: 'connect ECONNREFUSED' }], NOW_MS)
-    expect(finding).toMatchObject({ what: 'no node answers', why: 'http://a: connect ECONNREFUSED' })
+    expect(finding).toMatchObject({ what: 'no node responds', why: 'http://a: connect ECONNREFUSED' })
   })
 })
 
@@ -250,7 +250,7 @@ const late = (sum, count) =>
 it('samples twice and judges only current behavior', async () => {
   const quorate = await scripted(late(1, 1_000_000), late(11, 1_000_100))
   const { stdout, exitCode } = await quorate('doctor')
-  expect(stdout.toString()).toContain('n1 is too busy: its timers are 100 ms late')
+  expect(stdout.toString()).toContain('n1 is overloaded: its event loop delay is 100 ms')
   expect(exitCode).toBe(1)
 })
 
@@ -262,7 +262,7 @@ it('a support bundle lists what it is missing', async () => {
   expect(JSON.parse(stdout.toString())).toMatchObject({
     nodes: 1,
     answering: 1,
-    missing: [expect.stringContaining('n1 does not show its metrics')],
+    missing: [expect.stringContaining('n1 did not return its metrics')],
   })
 })
 
@@ -272,7 +272,7 @@ it('nodes that require a token are not reported as unreachable', async () => {
   cluster.script(problemStep('UNAUTHENTICATED'))
   const doctor = await run(['doctor', '--endpoints', cluster.endpoints[0]])
   expect(doctor).toMatchObject({ exitCode: 1 })
-  expect(doctor.stdout.toString()).toMatch(/runs, but does not say how it is[^]*--token-file/)
+  expect(doctor.stdout.toString()).toMatch(/responds, but did not return its status[^]*--token-file/)
   expect(await run(['top', '--endpoints', cluster.endpoints[0]])).toMatchObject({ exitCode: 1 })
 })
 
@@ -315,7 +315,7 @@ it('commands exit with 5 if no node responds, and with 1 if the bundle cannot be
   expect(await run(['doctor', ...endpoints])).toMatchObject({ exitCode: 5 })
   expect(await run(['top', ...endpoints])).toMatchObject({
     exitCode: 5,
-    stderr: expect.stringMatching(/^error: no node answers: /),
+    stderr: expect.stringMatching(/^error: no node responds: /),
   })
   expect(await bundle('bundle.gz')).toMatchObject({ exitCode: 5 })
   const { exitCode, stderr } = await bundle('none/bundle.gz')

@@ -83,7 +83,7 @@ describe('an export', () => {
     }
     expect(await exported([], { stdout: gone })).toMatchObject({
       exitCode: 1,
-      stderr: expect.stringMatching(/lost its reader/),
+      stderr: expect.stringMatching(/output was closed/),
     })
   })
 })
@@ -128,7 +128,7 @@ describe('an export to a file', () => {
   test('fails if the file cannot be created', async () => {
     expect(await exported(['--output', directory])).toMatchObject({
       exitCode: 1,
-      stderr: expect.stringMatching(/is not a file; use > instead/),
+      stderr: expect.stringMatching(/is not a regular file; redirect the output with > instead/),
     })
     expect(await exported(['--output', join(directory, 'no', 'file')])).toMatchObject({
       exitCode: 1,

@@ -53,7 +53,7 @@ async function following(prefix, work, args = [], port = source.port) {
   const options = { onReady: (call) => (interrupt = call), onStderr: (text) => (said += text) }
   const ended = imported(prefix, args, options, port)
   const message = (text) => until(`it says ${text}`, () => said.includes(text))
-  await Promise.race([message('follows etcd'), ended])
+  await Promise.race([message('following etcd'), ended])
   await work(message)
   interrupt()
   const { stdout, stderr, exitCode } = await ended
@@ -76,7 +76,7 @@ test('copies all keys or a prefix, optionally to another prefix', async () => {
   for (let at = 100; at < 700; at += 100)
     await transaction(Array.from({ length: 100 }, (_, more) => [`copy/a/${at + more}`, `${at + more}`]))
   await put('copy/b', 'other')
-  const copied = '700 keys written, 0 equal already, at revision N of etcd\n'
+  const copied = '700 keys written, 0 unchanged, at revision N of etcd\n'
   expect(await once('copy/a/', '--dry-run')).toMatchObject({ text: copied.replace('written', 'would be written') })
   expect(await content('copy/')).toEqual({})
   expect(await once('copy/a/')).toEqual({ text: copied, stderr: PREFIX_WARNING, exitCode: 0 })
@@ -98,7 +98,7 @@ test('follows changes, each transaction in one revision, until Ctrl-C', async ()
     await remove('follow/gone')
     await absence('follow/gone')
   })
-  expect(text).toMatch(/^2 keys written, .*\n(?:.* behind, .*\n)*ended: 0 behind, at revision \d+ of etcd\n$/)
+  expect(text).toMatch(/^2 keys written, .*\n(?:.* behind, .*\n)*stopped: 0 behind, at revision \d+ of etcd\n$/)
   expect(exitCode).toBe(0)
   expect(await content('follow/')).toEqual({ a: '2', b: '2' })
   const [a, b] = [await client.get('follow/a'), await client.get('follow/b')]
@@ -119,7 +119,7 @@ test('resumes an earlier run, and misses no deletion if etcd has compacted its h
   ])
   await compact()
   const { text } = await following('again/', () => arrival('again/c', '2'))
-  expect(text).toContain('2 keys written, 1 equal already, 1 deleted')
+  expect(text).toContain('2 keys written, 1 unchanged, 1 deleted')
   expect(await content('again/')).toEqual({ c: '2', d: '1', e: '2' })
   const { revision } = await client.get('again/c')
   expect(await client.get('again/e')).toMatchObject({ revision })
@@ -129,20 +129,20 @@ test('keeps and reports changes by other clients, and overwrites them with --rep
   for (const key of ['a', 'b', 'c', 'd']) await put(`mine/${key}`, 'etcd')
   await client.put('mine/a', 'here')
   await client.put('mine/own', 'here')
-  const left = 'left out: 1 that somebody else has changed or deleted here (--replace takes them from etcd)\n'
+  const left = 'skipped: 1 changed or deleted in this store by another client (use --replace to overwrite them)\n'
   const first = await once('mine/')
   expect(first).toMatchObject({ text: expect.stringContaining(left), exitCode: 1 })
-  expect(first.stderr).toBe(`${PREFIX_WARNING}left out: mine/a: it was changed or deleted here\n`)
+  expect(first.stderr).toBe(`${PREFIX_WARNING}skipped: mine/a: changed or deleted by another client\n`)
   const { text, exitCode } = await following('mine/', async () => {
     await client.put('mine/b', 'here')
     await put('mine/b', 'later')
     await remove('mine/d')
     await absence('mine/d')
   })
-  expect(text).toContain(`${left}left out: keys of an earlier run`)
+  expect(text).toContain(`${left}skipped: keys in an earlier run`)
   expect(exitCode).toBe(1)
   await client.delete('mine/c')
-  expect(await once('mine/')).toMatchObject({ text: expect.stringContaining('left out: 3 that'), exitCode: 1 })
+  expect(await once('mine/')).toMatchObject({ text: expect.stringContaining('skipped: 3 changed'), exitCode: 1 })
   expect(await content('mine/')).toEqual({ a: 'here', b: 'here', own: 'here' })
   expect(await once('mine/', '--replace')).toMatchObject({ exitCode: 0 })
   expect(await content('mine/')).toEqual({ a: 'etcd', b: 'later', c: 'etcd', own: 'here' })
@@ -153,7 +153,7 @@ test('copies leased keys only with --lease-ttl, which starts when the import exi
   await put('leased/a', '1', { lease })
   await put('leased/b', '1')
   expect(await once('leased/')).toMatchObject({
-    text: expect.stringContaining('left out: 1 with a lease'),
+    text: expect.stringContaining('skipped: 1 with a lease'),
     exitCode: 0,
   })
   expect(await content('leased/')).toEqual({ b: '1' })
@@ -178,16 +178,16 @@ test('skips oversized values, and splits large transactions', async () => {
     await put('large/end', 'x')
     await arrival('large/end', 'x')
   })
-  expect(text).toContain('ended: 0 behind')
+  expect(text).toContain('stopped: 0 behind')
   expect(stderr.match(/revision .* in parts/g)).toEqual([
-    expect.stringMatching(/revision \d+ of etcd has 128 keys, too many for one transaction: they came in parts/),
+    expect.stringMatching(/revision \d+ of etcd has 128 keys, too many for one transaction; it was copied in parts/),
   ])
   expect(Object.keys(await content('large/'))).toHaveLength(128 - 39 + 2)
   const long = 'k'.repeat(4_090)
   await put(long, 'x')
   expect(await once('kkk', '--to-prefix', 'long/long/')).toMatchObject({
     stderr: expect.stringMatching(
-      /^warning: .*\nleft out: long\/long\/k+…: the key has 4097 bytes; the limit is 4096\n$/,
+      /^warning: .*\nskipped: long\/long\/k+…: the key has 4097 bytes; the limit is 4096\n$/,
     ),
     exitCode: 1,
   })
@@ -211,13 +211,13 @@ test('waits for an unavailable etcd, and resumes when it returns', async () => {
   const work = async (message) => {
     isUp = false
     cut()
-    await message('; tries again')
+    await message('; retrying')
     await put('away/a', '2')
     isUp = true
     await arrival('away/a', '2')
   }
   const { text, exitCode } = await following('away/', work, [], proxy.address().port)
-  expect(text).toContain('ended: 0 behind')
+  expect(text).toContain('stopped: 0 behind')
   expect(exitCode).toBe(0)
   cut()
   await new Promise((resolve) => proxy.close(resolve))
@@ -233,7 +233,9 @@ test('fails if another import copies the same keys', async () => {
     await put('twice/a', `${++value}`)
     return first
   })
-  expect(first.stderr).toMatch(/error: somebody else has changed the key quorate\/from-etcd\/twice\/\w+: if another/)
+  expect(first.stderr).toMatch(
+    /error: another client has changed the checkpoint key quorate\/from-etcd\/twice\/\w+; if a second/,
+  )
   await arrival('twice/a', `${value}`)
   for (const interrupt of interrupts) interrupt()
   const codes = (await Promise.all(both)).map(({ exitCode }) => exitCode)
@@ -246,11 +248,11 @@ test('rejects an etcd that is behind the checkpoint, and the destination cluster
   const [record] = (await client.page({ prefix: 'quorate/from-etcd/back/' })).entries
   await client.put(record.key, JSON.stringify({ ...record.json(), revision: 1_000_000 }))
   expect(await once('back/')).toMatchObject({
-    stderr: expect.stringContaining('it was emptied, or restored from a backup. Nothing was changed here'),
+    stderr: expect.stringContaining('etcd was reset or restored from a backup. Nothing was changed'),
     exitCode: 1,
   })
   const { stderr, exitCode } = await imported('back/', [], {}, target.port)
-  expect(stderr).toContain('--from-etcd names the cluster into which it would copy')
+  expect(stderr).toContain('--from-etcd points to the destination cluster itself')
   expect(exitCode).toBe(2)
 })
 
@@ -289,10 +291,13 @@ describe('with accounts', () => {
   test('authenticates as an etcd user who can see only some keys', async () => {
     await admin.put('users/a', '1')
     const refused = await imported('users/', [], {}, guarded.port)
-    expect(refused).toMatchObject({ stderr: 'error: etcd has users: name one with --etcd-user\n', exitCode: 1 })
+    expect(refused).toMatchObject({
+      stderr: 'error: etcd requires authentication; specify a user with --etcd-user\n',
+      exitCode: 1,
+    })
     const args = ['--etcd-user', 'reader', '--etcd-password-file', join(directory, 'reader')]
     const denied = await imported('', args, {}, guarded.port)
-    expect(denied.stderr).toContain('the user of etcd may not read these keys: choose others with --prefix')
+    expect(denied.stderr).toContain('the etcd user may not read these keys; select other keys with --prefix')
     const work = async () => {
       await admin.put('users/a', '2')
       await arrival('users/a', '2')
@@ -325,7 +330,7 @@ test('verifies etcd against its CA, and presents a client certificate', async ()
   const { port, open } = await openNode({ name: 'n4', 'initial-cluster': 'n4=127.0.0.1:7701', ...flags })
   await open().call('KV/Put', { key: bytes('tls/a'), value: bytes('1') })
   const copied = (...args) => once('tls/', '--from-etcd', `https://127.0.0.1:${port}`, ...args)
-  expect((await copied()).stderr).toContain('from a CA that is not known here: give that of the CA with --etcd-ca')
+  expect((await copied()).stderr).toContain('from an unknown CA; pass the CA certificate with --etcd-ca')
   // A node explains the rejection to such a client, in responses that look like transient errors.
   const refused = await copied('--etcd-ca', ca, '--timeout', '300ms')
   expect(refused).toMatchObject({ stderr: expect.stringContaining('certificate'), exitCode: 5 })
@@ -338,7 +343,7 @@ test('verifies etcd against its CA, and presents a client certificate', async ()
 test('Ctrl-C copies what etcd received up to that time', async () => {
   const { text, exitCode } = await following('last/', () => put('last/a', '1'))
   expect([exitCode, await content('last/')]).toEqual([0, { a: '1' }])
-  expect(text).toContain('ended: 0 behind')
+  expect(text).toContain('stopped: 0 behind')
 })
 
 test('Ctrl-C fails while etcd is unreachable', async () => {
@@ -358,5 +363,5 @@ test('Ctrl-C fails while etcd is unreachable', async () => {
   }
   const { text, exitCode } = await following('outage/', work, [], (proxy.address() as { port: number }).port)
   expect(exitCode).toBe(1)
-  expect(text).toMatch(/ended: copied up to revision \d+ of etcd; later changes may be missing/)
+  expect(text).toMatch(/stopped: copied up to revision \d+ of etcd; later changes may be missing/)
 })

@@ -59,7 +59,7 @@ describe('help', () => {
 
   it('of dev lists its options with their variables and defaults', async () => {
     const text = (await run('dev', '--help')).output.replaceAll(/\s+/g, ' ')
-    expect(text).toMatch(/--nodes <COUNT> how many nodes, 1 to 7 \(default: 3, env: QUORATE_NODES\)/)
+    expect(text).toMatch(/--nodes <COUNT> number of nodes, 1 to 7 \(default: 3, env: QUORATE_NODES\)/)
     expect(text).toMatch(/--data-dir <DIR> .* \(default: "\.\/data", env: QUORATE_DATA_DIR\)/)
     expect(text).toMatch(/--base-port <PORT> HTTP port of n1 \(default: 7700, env: QUORATE_BASE_PORT\)/)
     expect(text).toContain('--no-restart')
@@ -72,7 +72,7 @@ describe('invalid usage', () => {
     [['serve', '--nmae', 'n1'], /unknown option '--nmae'[\s\S]*Did you mean --name\?/],
     [['serve', '--name'], /option '--name <NAME>' argument missing/],
     [['serve', 'extra'], /too many arguments for 'serve'/],
-    [['dev', '--nodes', '8'], /'--nodes <COUNT>' argument '8' is invalid\. It must be a whole number from 1 to 7/],
+    [['dev', '--nodes', '8'], /'--nodes <COUNT>' argument '8' is invalid\. It must be an integer from 1 to 7/],
     [['dev', '--base-port', '7e3'], /argument '7e3' is invalid/],
     [['dev', '--log-level', 'loud'], /Allowed choices are trace, debug/],
   ])('%j is explained', async (argv, expected) => {

@@ -95,9 +95,9 @@ describe('a Quorate export', () => {
         const first = await exported()
         await client.deleteRange({ prefix: '' })
         const count = entriesOf(first).length
-        expect(await imported(first)).toEqual(ok(`${count} ${count === 1 ? 'key' : 'keys'} written, 0 equal already\n`))
+        expect(await imported(first)).toEqual(ok(`${count} ${count === 1 ? 'key' : 'keys'} written, 0 unchanged\n`))
         expect(entriesOf(await exported())).toEqual(entriesOf(first))
-        expect(await piped(first)).toEqual(ok(`0 keys written, ${count} equal already\n`))
+        expect(await piped(first)).toEqual(ok(`0 keys written, ${count} unchanged\n`))
       }),
       { seed: 43, numRuns: 10 },
     )
@@ -105,7 +105,7 @@ describe('a Quorate export', () => {
 
   test('is written in batches, preserving the order of duplicate keys', async () => {
     const many = Array.from({ length: 3_000 }, (_, at) => ({ key: `k${at % 1_700}`, value: `${at}` }))
-    expect(await imported(lines(...many, end(3_000)))).toEqual(ok('3000 keys written, 0 equal already\n'))
+    expect(await imported(lines(...many, end(3_000)))).toEqual(ok('3000 keys written, 0 unchanged\n'))
     const found = await content()
     expect(Object.keys(found)).toHaveLength(1_700)
     expect(found).toMatchObject({ k0: '1700', k1299: '2999', k1300: '1300', k1699: '1699' })
@@ -114,7 +114,7 @@ describe('a Quorate export', () => {
   test('fits into its transactions with values of any size', async () => {
     const sizes = [1_000_000, 1_048_576, 5, 40_000, 1_048_576, 1_048_575, 600_000, 600_000]
     const large = sizes.map((size, at) => ({ key: `large/${at}`, value: 'x'.repeat(size) }))
-    expect(await imported(lines(...large, end(8)))).toEqual(ok('8 keys written, 0 equal already\n'))
+    expect(await imported(lines(...large, end(8)))).toEqual(ok('8 keys written, 0 unchanged\n'))
     const found = await content()
     expect(Object.values(found).map(({ length }) => length)).toEqual(sizes)
   })
@@ -127,7 +127,7 @@ describe('a Quorate export', () => {
     expect(await content()).toEqual({ 'c/1': 'mine' })
     expect(await imported(file, ...args)).toEqual(
       ok(
-        '1 key written, 0 equal already\nleft out: 1 not below --from-prefix\nleft out: 1 in the store with another value\n',
+        '1 key written, 0 unchanged\nskipped: 1 outside the prefix\nskipped: 1 already in the store with a different value\n',
       ),
     )
     expect(await content()).toEqual({ 'c/1': 'mine', 'c/2': 'y' })
@@ -155,8 +155,8 @@ describe('a Quorate export', () => {
     )
     const first = await imported(file)
     expect(first).toMatchObject({ exitCode: 1, stderr: '' })
-    expect(first.stdout.toString()).toMatch(/^1 key written.*\nleft out: 1 with a lease whose time/)
-    expect(await imported(file, '--lease-ttl', '2h')).toEqual(ok('1 key written, 1 equal already\n'))
+    expect(first.stdout.toString()).toMatch(/^1 key written.*\nskipped: 1 with a lease whose TTL/)
+    expect(await imported(file, '--lease-ttl', '2h')).toEqual(ok('1 key written, 1 unchanged\n'))
     const times = (await client.leases()).map(({ ttlMs }) => ttlMs).toSorted((a, b) => a - b)
     expect(times).toEqual([60_000, 7_200_000])
   })
@@ -171,12 +171,12 @@ describe('an incomplete file', () => {
   test.each([
     ['an empty one', '', /is empty/, []],
     ['one without its end', lines(...entries), /does not end with {"end":true,…}/, ['a', 'b']],
-    ['one that ends within a line', lines(...entries).slice(0, -9), /ends within line 2/, ['a']],
+    ['one that ends within a line', lines(...entries).slice(0, -9), /ends in the middle of line 2/, ['a']],
     ['one that lacks a line', lines(entries[1], end(2)), /lacks entries before line 2: it has 1 of 2/, ['b']],
     [
       'one of etcd that was cut',
       '{"header":{},"kvs":[{"key":"YQ==","value":"MQ=="},{"key":"Yg',
-      /within the doc/,
+      /middle of the JSON doc/,
       ['a'],
     ],
     [
@@ -185,12 +185,17 @@ describe('an incomplete file', () => {
       /has 1 of 5/,
       ['a'],
     ],
-    ['one of etcd with --keys-only', '{"header":{},"kvs":[{"key":"YQ=="}],"count":1}', /no value for any key/, ['a']],
-    ['one of Consul that was cut', '[{"key":"a","flags":0,"value":""},', /ends within the document/, ['a']],
+    ['one of etcd with --keys-only', '{"header":{},"kvs":[{"key":"YQ=="}],"count":1}', /has no values/, ['a']],
+    [
+      'one of Consul that was cut',
+      '[{"key":"a","flags":0,"value":""},',
+      /ends in the middle of the JSON document/,
+      ['a'],
+    ],
   ])('%s is rejected, or partly imported with --incomplete', async (_, text, expected, keys) => {
     const refused = await imported(text)
     expect(refused).toMatchObject({ exitCode: 1, stderr: expect.stringMatching(expected) })
-    expect(refused.stderr).toMatch(/nothing was written \(--incomplete imports the others\)/)
+    expect(refused.stderr).toMatch(/nothing was written \(use --incomplete to import it anyway\)/)
     expect(await content()).toEqual({})
     const warning = expect.stringMatching(expected)
     expect(await imported(text, '--incomplete')).toMatchObject({ exitCode: 0, stderr: warning })
@@ -200,7 +205,7 @@ describe('an incomplete file', () => {
   test('is also detected at the end of a pipe', async () => {
     const { stdout, stderr, exitCode } = await piped(lines(...entries))
     expect({ stdout: stdout.toString(), exitCode }).toEqual({
-      stdout: '2 keys written, 0 equal already\n',
+      stdout: '2 keys written, 0 unchanged\n',
       exitCode: 1,
     })
     expect(stderr).toMatch(/^error: standard input does not end with .*, so entries are missing\n$/)
@@ -211,24 +216,24 @@ describe('malformed input', () => {
   const good = lines({ key: 'a', value: '1' })
 
   test.each([
-    [`${good}{"key":"b",value:"2"}\n`, /line 2, column 12: this is not JSON; nothing was written/],
-    [`${good}{"key":"größe","value":"2",}\n`, /line 2, column 28: this is not JSON/],
-    [`${good}{"key":"b"\n${good}`, /line 2, column 11: this is not JSON/],
-    [`${good}[]\n`, /line 2: this is not an entry/],
-    [`${good}{"key":"b"}\n`, /line 2: there is no "value"/],
-    [`${good}{"value":"b"}\n`, /line 2: there is no "key"/],
-    [`${good}{"key64":"+/","value":"b"}\n`, /line 2: there is no "key"/],
-    [`${good}{"key":"b","value":"","tll":5}\n`, /line 2: an entry has no member "tll"/],
-    [`${good}{"key":"b","value":"","ttlMs":"5s"}\n`, /line 2: the "ttlMs" is not a number/],
-    [`${good}{"key":"b","value":"","contentType":5}\n`, /line 2: the "contentType" is not a text/],
-    [`${good}{"key":"\\ud800","value":""}\n`, /line 2: there is a lone surrogate/],
+    [`${good}{"key":"b",value:"2"}\n`, /line 2, column 12: invalid JSON; nothing was written/],
+    [`${good}{"key":"größe","value":"2",}\n`, /line 2, column 28: invalid JSON/],
+    [`${good}{"key":"b"\n${good}`, /line 2, column 11: invalid JSON/],
+    [`${good}[]\n`, /line 2: expected a JSON object/],
+    [`${good}{"key":"b"}\n`, /line 2: the entry needs a "value"/],
+    [`${good}{"value":"b"}\n`, /line 2: the entry needs a "key"/],
+    [`${good}{"key64":"+/","value":"b"}\n`, /line 2: the entry needs a "key"/],
+    [`${good}{"key":"b","value":"","tll":5}\n`, /line 2: unknown member "tll"/],
+    [`${good}{"key":"b","value":"","ttlMs":"5s"}\n`, /line 2: the "ttlMs" must be a non-negative integer/],
+    [`${good}{"key":"b","value":"","contentType":5}\n`, /line 2: the "contentType" must be a string/],
+    [`${good}{"key":"\\ud800","value":""}\n`, /line 2: the entry has a lone surrogate/],
     [
       Buffer.concat([Buffer.from(`${good}{"key":"b`), Buffer.of(0xff), Buffer.from('","value":""}\n')]),
-      /line 2, column 10: this is not UTF-8/,
+      /line 2, column 10: invalid UTF-8/,
     ],
-    ['greeting\thello\n', /line 1, column 1: this is not JSON/],
-    [gzipSync(good), /this is compressed; use gunzip -c/],
-    ['[\n\t{"key": "a", "value": "MQ=="}\n\t{}]', /line 3, column 2: this is not JSON/],
+    ['greeting\thello\n', /line 1, column 1: invalid JSON/],
+    [gzipSync(good), /the input is compressed; use gunzip -c/],
+    ['[\n\t{"key": "a", "value": "MQ=="}\n\t{}]', /line 3, column 2: invalid JSON/],
     ['[{"key": "a", "flags": 0, "value": "1"}]', /the "value" of entry 1 is not base64/],
     ['[{"flags": 0, "value": "MQ=="}]', /entry 1 has no "key"/],
     ['{"kvs": [{"key": "a"}]}', /the "key" of entry 1 is not base64/],
@@ -246,9 +251,7 @@ describe('malformed input', () => {
     const many = lines(...Array.from({ length: 700 }, (_, at) => ({ key: `k${at}`, value: '' })))
     const { stderr, exitCode } = await piped(Readable.from([Buffer.from(many), Buffer.from('{"key"\n')]))
     expect(exitCode).toBe(2)
-    expect(stderr).toMatch(
-      /^error: standard input: line 701, column 7: this is not JSON; 500 keys were written before\n$/,
-    )
+    expect(stderr).toMatch(/^error: standard input: line 701, column 7: invalid JSON; 500 keys were already written\n$/)
   })
 
   test('a missing file is reported', async () => {
@@ -263,7 +266,7 @@ test('an import of sorted new keys needs fewer reads than writes', async () => {
   await using cluster = await ModelCluster.start()
   const keys = Array.from({ length: 5_000 }, (_, at) => ({ key: `k${10_000 + at}`, value: '' }))
   const args = ['import', '-', '--endpoints', cluster.endpoints.join(',')]
-  expect(await run(args, { stdin: lines(...keys, end(5_000)) })).toEqual(ok('5000 keys written, 0 equal already\n'))
+  expect(await run(args, { stdin: lines(...keys, end(5_000)) })).toEqual(ok('5000 keys written, 0 unchanged\n'))
   // The import writes ten batches.
   expect(cluster.node.lists.length).toBeLessThan(10)
   expect(cluster.node.reads).toHaveLength(0)
@@ -280,9 +283,9 @@ describe('an import that stops early', () => {
     interrupt()
     expect(await running).toMatchObject({
       exitCode: 130,
-      stderr: 'error: interrupted after at least 500 keys; the same command goes on\n',
+      stderr: 'error: interrupted after at least 500 keys; run the command again to resume\n',
     })
-    expect(await piped(many + lines(end(700)))).toEqual(ok('200 keys written, 500 equal already\n'))
+    expect(await piped(many + lines(end(700)))).toEqual(ok('200 keys written, 500 unchanged\n'))
   })
 
   test('because no node responds waits for only one timeout', async () => {
@@ -305,9 +308,11 @@ describe('an import that stops early', () => {
     const args = ['import', '-', '--endpoints', cluster.endpoints.join(',')]
     const { stderr, exitCode } = await run(args, { stdin })
     expect(exitCode).toBe(6)
-    expect(stderr).toMatch(/^error: txn was refused: .* after at least 625 keys\nhint: the same command goes on: /)
+    expect(stderr).toMatch(
+      /^error: txn was refused: .* after at least 625 keys\nhint: run the command again to resume; /,
+    )
     cluster.node.script = () => undefined
-    expect(await run(args, { stdin })).toEqual(ok('4375 keys written, 625 equal already\n'))
+    expect(await run(args, { stdin })).toEqual(ok('4375 keys written, 625 unchanged\n'))
   })
 })
 
@@ -319,16 +324,16 @@ describe('an export from', () => {
   test('etcd has binary keys and values, and leases without a TTL', async () => {
     const { stdout, exitCode } = await piped(ETCD)
     expect(exitCode).toBe(1)
-    expect(stdout.toString()).toMatch(/^4 keys written, 0 equal already\nleft out: 1 with a lease whose time is not in/)
+    expect(stdout.toString()).toMatch(/^4 keys written, 0 unchanged\nskipped: 1 with a lease whose TTL is not in/)
     expect((await client.get(Buffer.from('bin\xff', 'latin1'))).text()).toBe('v')
     expect([...(await client.get('config/bytes')).value]).toEqual([0xff, 0, 1])
     expect((await client.get('config/empty')).value).toHaveLength(0)
     expect(await imported(JSON.stringify(JSON.parse(ETCD), undefined, 2), '--lease-ttl', '30s')).toEqual(
-      ok('1 key written, 4 equal already\n'),
+      ok('1 key written, 4 unchanged\n'),
     )
     expect(await client.get('service/web')).toMatchObject({ lease: expect.any(String) })
     const nothing = '{"header":{"cluster_id":15875391935852295136,"revision":6,"raft_term":2}}\n'
-    expect(await imported(nothing)).toEqual(ok('0 keys written, 0 equal already\n'))
+    expect(await imported(nothing)).toEqual(ok('0 keys written, 0 unchanged\n'))
   })
 
   test('Consul is an array', async () => {
@@ -339,10 +344,10 @@ describe('an export from', () => {
     ]
     const { stdout, stderr, exitCode } = await imported(`${JSON.stringify(entries, undefined, '\t')}\n`)
     expect(exitCode).toBe(1)
-    expect(stdout.toString()).toBe('2 keys written, 0 equal already\nleft out: 1 that the store does not take\n')
-    expect(stderr).toBe('left out: app/\ufffd: Consul has replaced bytes of the key that are not UTF-8\n')
+    expect(stdout.toString()).toBe('2 keys written, 0 unchanged\nskipped: 1 rejected by the store\n')
+    expect(stderr).toBe('skipped: app/\ufffd: the key was not valid UTF-8, and the Consul export has corrupted it\n')
     expect(await content()).toEqual({ 'app/': '', 'app/größe': 'ü' })
-    expect(await imported('[]\n')).toEqual(ok('0 keys written, 0 equal already\n'))
+    expect(await imported('[]\n')).toEqual(ok('0 keys written, 0 unchanged\n'))
   })
 
   test('another store may have oversized keys and values', async () => {
@@ -353,8 +358,8 @@ describe('an export from', () => {
     ]
     const { stdout, stderr, exitCode } = await imported(JSON.stringify({ header: {}, kvs, count: 3 }))
     expect(exitCode).toBe(1)
-    expect(stdout.toString()).toBe('1 key written, 0 equal already\nleft out: 2 that the store does not take\n')
-    expect(stderr).toMatch(/^left out: k{100}…: the key has 5000 bytes; the limit is 4096\nleft out: b: .*1572865/)
+    expect(stdout.toString()).toBe('1 key written, 0 unchanged\nskipped: 2 rejected by the store\n')
+    expect(stderr).toMatch(/^skipped: k{100}…: the key has 5000 bytes; the limit is 4096\nskipped: b: .*1572865/)
     expect((await client.get('c')).value).toHaveLength(1_572_864)
   })
 })
@@ -374,7 +379,7 @@ describe('text encodings and line endings', () => {
     expect(await content()).toEqual({ größe: 'ü' })
     // Feeding single bytes covers every possible chunk boundary.
     expect(await piped(Readable.from([...bytes].map((byte) => Buffer.of(byte))))).toEqual(
-      ok('0 keys written, 1 equal already\n'),
+      ok('0 keys written, 1 unchanged\n'),
     )
   })
 })

@@ -20,9 +20,9 @@ test('map outputs are in the shared directory by default', () => {
 })
 
 test.each([
-  [['--listen', '10.0.0.5:7800'], '--listen needs --local-dir'],
-  [['--advertise', 'http://worker:7800'], '--advertise needs --local-dir'],
-  [['--local-dir', 'x', '--listen', '0.0.0.0:7800'], '--listen on every interface needs --advertise'],
+  [['--listen', '10.0.0.5:7800'], '--listen requires --local-dir'],
+  [['--advertise', 'http://worker:7800'], '--advertise requires --local-dir'],
+  [['--local-dir', 'x', '--listen', '0.0.0.0:7800'], '--listen on all interfaces requires --advertise'],
   [['--local-dir', 'x', '--listen', '7800'], 'It must be host:port'],
   [['--local-dir', 'x', '--advertise', 'worker'], 'It must be a URL'],
 ])('%j is rejected with a reason', (argv, message) => {

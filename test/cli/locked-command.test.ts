@@ -159,7 +159,9 @@ describe('a command under a lock', () => {
     writeFileSync(join(directory, 'go'), '')
     expect(await ended).toMatchObject({
       exitCode: 4,
-      stderr: expect.stringMatching(/^warning: the lock stuck could not be released and ends within 15000 ms: .*\n$/),
+      stderr: expect.stringMatching(
+        /^warning: the lock stuck could not be released and expires within 15000 ms: .*\n$/,
+      ),
     })
   })
 })
@@ -215,7 +217,7 @@ describe('without a command', () => {
     const waiting = run(['lock', 'queue', ...options], { onReady: (send) => (second = send) })
     await expect.poll(() => cluster.node.locks.get('lock/queue')?.queue.length).toBe(1)
     second('SIGTERM')
-    expect(await waiting).toMatchObject({ exitCode: 143, stderr: 'error: interrupted while it waited\n' })
+    expect(await waiting).toMatchObject({ exitCode: 143, stderr: 'error: interrupted while waiting\n' })
     first('SIGTERM')
     expect(await holding).toMatchObject({ exitCode: 143, stderr: '' })
     expect(holder('queue')).toBeUndefined()

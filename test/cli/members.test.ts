@@ -63,7 +63,7 @@ describe('member list', () => {
 
   test('does not guess without a leader', async () => {
     cluster.script(viewOf([member('n1', { role: 'follower' })], { tolerance: null }))
-    expect((await quorate(['list'])).stdout.toString()).toMatch(/^1 voter, and no leader:/)
+    expect((await quorate(['list'])).stdout.toString()).toMatch(/^1 voter, no leader:/)
     expect(JSON.parse((await quorate(['list', '--json'])).stdout.toString())).toMatchObject({ tolerance: null })
   })
 })
@@ -91,7 +91,7 @@ describe('a membership command', () => {
     cluster.script(viewOf(three), done(2, 0))
     const { stdout, stderr } = await quorate(['remove', 'n3'])
     expect(stdout.toString()).toBe('n3 removed: 2 voters, no more may fail\n')
-    expect(stderr).toMatch(/^warning: if one more voter fails, nothing can be written until it is back\nhint: /)
+    expect(stderr).toMatch(/^warning: if one more voter fails, writes are unavailable until it returns\nhint: /)
     cluster.script(viewOf(three), done(1, 0))
     expect((await quorate(['remove', 'n2', 'n3'])).stderr).toMatch(/^warning: if the only voter fails/)
     cluster.script(viewOf(three), done(1, 0))
@@ -139,7 +139,7 @@ describe('member add', () => {
     })
     cluster.script(viewOf(far))
     const { stdout, stderr } = await quorate(['add', 'n4'])
-    expect(stderr).toMatch(/HOST is the address of that machine:\n$/)
+    expect(stderr).toMatch(/Replace HOST with the address of that machine:\n$/)
     expect(stdout.toString()).toBe(
       'quorate serve --name n4 --data-dir /var/lib/quorate --listen HOST:8020 --peer-listen HOST:8021 ' +
         '--join 10.0.0.1:8021,10.0.0.2:8021 --peer-secret-file /etc/quorate/peer-secret\n',
@@ -159,7 +159,7 @@ describe('member add', () => {
   test('rejects a host that cannot reach the other members', async () => {
     const refused = await quorate(['add', 'n4', '--host', '10.0.0.4'])
     expect(refused).toMatchObject({ exitCode: 2, stdout: Buffer.alloc(0) })
-    expect(refused.stderr).toContain('addresses of one machine, such as 127.0.0.1:7701')
+    expect(refused.stderr).toContain('they use loopback addresses')
     expect((await quorate(['add', 'n4', '--host', 'localhost'])).stdout.toString()).toContain('127.0.0.1:7730')
   })
 
@@ -195,7 +195,7 @@ describe('member replace', () => {
     const view = viewOf([...withLost, learner('n4', 'it waits', true)])
     cluster.script(view, done(3, 0), view)
     const { stdout, stderr } = await quorate(['replace', 'n3', '--by', 'n4'])
-    expect([stdout.toString(), stderr]).toEqual(['', expect.stringContaining('n4 is a member already')])
+    expect([stdout.toString(), stderr]).toEqual(['', expect.stringContaining('n4 is already a member')])
     expect(orders()).toEqual(['POST /v1/members/n3/replace {"by":"n4"}'])
   })
 
@@ -229,13 +229,13 @@ describe('member cancel', () => {
     cluster.script(viewOf(three, { change }))
     expect((await quorate(['list'])).stderr).toBe(`note: ${change}\n`)
     cluster.script(viewOf(three, { change }), done(3, 1))
-    expect((await quorate(['cancel'])).stdout.toString()).toBe('the change is taken back: 3 voters, 1 more may fail\n')
+    expect((await quorate(['cancel'])).stdout.toString()).toBe('the change was canceled: 3 voters, 1 more may fail\n')
     expect(orders()).toEqual(['DELETE /v1/cluster/change {}'])
   })
 
   test('reports that there is nothing to cancel', async () => {
     cluster.script(viewOf(three), done(3, 1))
-    expect((await quorate(['cancel'])).stdout.toString()).toMatch(/^no change was under way: /)
+    expect((await quorate(['cancel'])).stdout.toString()).toMatch(/^no change was in progress: /)
   })
 })
 
@@ -270,8 +270,8 @@ describe('--wait', () => {
     const { stdout, stderr, exitCode } = await waitThrough(
       ['add', 'n4', '--timeout', '100ms'],
       [
-        [/waiting until n4 joins/, reset],
-        [/no node answers/, viewOf([...three, learner('n4', 'it lacks 7 entries')])],
+        [/waiting for n4 to join/, reset],
+        [/no node responds/, viewOf([...three, learner('n4', 'it lacks 7 entries')])],
         [/n4 has joined: it lacks 7 entries/, viewOf([...three, member('n4'), member('n5')], { tolerance: 2 })],
       ],
     )
@@ -296,7 +296,7 @@ describe('--wait', () => {
     const { stdout } = await waitThrough(
       ['replace', 'n3'],
       [
-        [/waiting until n3 joins/, viewOf(during)],
+        [/waiting for n3 to join/, viewOf(during)],
         [/n3 has joined: it waits/, viewOf([member('n1'), member('n2'), fresh({})])],
       ],
     )
@@ -306,8 +306,8 @@ describe('--wait', () => {
   test('for a replacement fails if the lost member returns', async () => {
     const before = [member('n1'), member('n2'), member('n3', LOST)]
     cluster.script(viewOf(before), done(3, 0), viewOf(before))
-    const { stderr, exitCode } = await waitThrough(['replace', 'n3'], [[/waiting until n3 joins/, viewOf(three)]])
-    expect([exitCode, stderr]).toEqual([1, expect.stringContaining('n3 answers again, and keeps its place')])
+    const { stderr, exitCode } = await waitThrough(['replace', 'n3'], [[/waiting for n3 to join/, viewOf(three)]])
+    expect([exitCode, stderr]).toEqual([1, expect.stringContaining('n3 is reachable again, so it was not replaced')])
   })
 
   test('can be interrupted', async () => {
@@ -315,7 +315,7 @@ describe('--wait', () => {
     const running = quorate(['add', 'n4', '--wait'], {
       isTTY: true,
       onReady: (interrupt) => stop.push(interrupt),
-      onStderr: (text) => text.includes('waiting until n4 joins') && stop[0]!(),
+      onStderr: (text) => text.includes('waiting for n4 to join') && stop[0]!(),
     })
     expect(await running).toMatchObject({ exitCode: 130 })
   })

@@ -107,7 +107,7 @@ describe('writes', () => {
     expect(await quorate(['txn', '--json'], { stdin })).toMatchObject({ exitCode: 4 })
     expect(await quorate(['txn'], { stdin: '{' })).toMatchObject({
       exitCode: 2,
-      stderr: expect.stringMatching(/not JSON/),
+      stderr: expect.stringMatching(/not valid JSON/),
     })
     expect(await quorate(['txn', '/does/not/exist'])).toMatchObject({ exitCode: 2 })
   })
@@ -137,7 +137,7 @@ describe('writes', () => {
   })
 
   test('compact prints the first retained revision', async () => {
-    expect(lines(await quorate(['compact', '2']))).toEqual(['history is known from revision 2 on'])
+    expect(lines(await quorate(['compact', '2']))).toEqual(['history now starts at revision 2'])
   })
 })
 
@@ -170,7 +170,7 @@ describe('lease, lock and elect', () => {
     await quorate(['put', 'leased', 'v', '--lease', id!])
     expect(await quorate(['lease', 'keep-alive', id!])).toMatchObject({ exitCode: 0 })
     expect((await quorate(['lease', 'list'])).stdout.toString()).toContain(id!)
-    expect(lines(await quorate(['lease', 'revoke', id!]))).toEqual(['revoked; 1 key deleted with it'])
+    expect(lines(await quorate(['lease', 'revoke', id!]))).toEqual(['revoked; 1 key deleted'])
     expect(await quorate(['lease', 'keep-alive', id!])).toMatchObject({ exitCode: 3 })
     expect(await quorate(['lease', 'revoke', 'none'])).toMatchObject({ exitCode: 2 })
   })

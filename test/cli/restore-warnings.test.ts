@@ -39,7 +39,7 @@ const at = (minute) => ['--at', new Date(START_MS + minute * MINUTE_MS).toISOStr
 
 it('warns about unreachable log segments if the target needs them', async () => {
   const { folder: directory, restore } = await backupsWith(20, 40, 50)
-  const gap = /up to \S+ and revision 50, that no restore can reach: entries 21 to 30 before them are missing/
+  const gap = /up to \S+ and revision 50, cannot be restored: entries 21 to 30 are missing/
   for (const args of [[], at(4.5), ['--revision', '45']]) expect((await restore(...args)).stderr).toMatch(gap)
   for (const args of [at(1.5), ['--revision', '15']]) expect((await restore(...args)).stderr).not.toContain('warning')
   expect((await run(['backup', 'list', directory])).stderr).toMatch(gap)
@@ -48,8 +48,8 @@ it('warns about unreachable log segments if the target needs them', async () => 
 it('warns that the backups end before the requested point', async () => {
   const { restore } = await backupsWith(20)
   const end = new Date(START_MS + 2 * MINUTE_MS).toISOString()
-  expect((await restore(...at(5))).stderr).toContain(`the backups end ${end}, at revision 20: before the time of --at`)
-  expect((await restore('--revision', '21')).stderr).toContain('before the revision of --revision')
+  expect((await restore(...at(5))).stderr).toContain(`the backups end at ${end}, at revision 20, which is before --at`)
+  expect((await restore('--revision', '21')).stderr).toContain('which is before --revision')
   expect((await restore()).stderr).not.toContain('warning')
 })
 
@@ -69,6 +69,6 @@ it('warns about a clock that was wrong between two backups', async () => {
   expect((await restore(...at(3.5))).stderr).not.toContain('warning: a clock')
   // Cluster time has advanced by an hour, but the wall clock by only half an hour.
   await copy(23, 40, 68)
-  expect((await restore(...at(3.5))).stderr).toMatch(/a clock was wrong .* went back by 30 min/)
+  expect((await restore(...at(3.5))).stderr).toMatch(/a clock was wrong .* went back between .* by 30 min/)
   expect((await restore()).stderr).not.toContain('a clock')
 })

@@ -150,7 +150,10 @@ it('exits with a fatal log line if the node does not close in time', async () =>
     vi.useRealTimers()
   }
   expect(it.host.exits).toEqual([1])
-  expect(it.lines.at(-1)).toMatchObject({ level: 'fatal', msg: `not closed after ${CLOSE_DEADLINE_MS} ms: exiting` })
+  expect(it.lines.at(-1)).toMatchObject({
+    level: 'fatal',
+    msg: `shutdown did not finish within ${CLOSE_DEADLINE_MS} ms: exiting`,
+  })
 })
 
 it('a node that fails to close exits with 1', async () => {
@@ -160,7 +163,7 @@ it('a node that fails to close exits with 1', async () => {
   it.closed.reject(new Error('disk on fire'))
   await exited(it.host)
   expect(it.host.exits).toEqual([1])
-  expect(it.lines.at(-1)).toMatchObject({ msg: 'closing failed', err: { message: 'disk on fire' } })
+  expect(it.lines.at(-1)).toMatchObject({ msg: 'shutdown failed', err: { message: 'disk on fire' } })
 })
 
 it('a node that stops itself exits with 1 and logs the reason', async () => {
@@ -198,8 +201,8 @@ it.each(['uncaughtException', 'unhandledRejection'])(
 )
 
 it.each([
-  [{ code: 'EADDRINUSE', port: 7700 }, '--listen 127.0.0.1:7700: another process uses this port'],
-  [{ code: 'EADDRINUSE', port: 7701 }, '--peer-listen 127.0.0.1:7701: another process uses this port'],
+  [{ code: 'EADDRINUSE', port: 7700 }, '--listen 127.0.0.1:7700: another process is using this port'],
+  [{ code: 'EADDRINUSE', port: 7701 }, '--peer-listen 127.0.0.1:7701: another process is using this port'],
   [{ code: 'EADDRNOTAVAIL', port: 7701 }, '--peer-listen 127.0.0.1:7701: this machine does not have this address'],
   [{ code: 'EACCES', port: 7700 }, '--listen 127.0.0.1:7700: this user may not listen on this port'],
   [{ code: 'EACCES' }, 'original'],
@@ -218,7 +221,7 @@ it('a system error is logged without a stack trace, even if it is wrapped', asyn
   await exited(it.host)
   expect(it.lines.at(-1)).toMatchObject({
     code: 'EADDRINUSE',
-    msg: 'n1 cannot start: --peer-listen 127.0.0.1:7701: another process uses this port',
+    msg: 'n1 cannot start: --peer-listen 127.0.0.1:7701: another process is using this port',
   })
   expect(it.lines.at(-1)).not.toHaveProperty('err')
 })

@@ -40,14 +40,14 @@ const upgrade = (...args: string[]): Promise<Run> => run(['upgrade', ...args, '-
 
 describe('upgrade status', () => {
   test.each<[string, number, readonly Member[], number, RegExp, readonly string[]]>([
-    ['before it', 1, [OLD, OLD, OLD], 0, /^cluster version 1: no upgrade is under way\n/, ['-', '-', '-']],
+    ['before it', 1, [OLD, OLD, OLD], 0, /^cluster version 1: no upgrade is in progress\n/, ['-', '-', '-']],
     [
       'in the middle',
       1,
       [OLD, NEW, OLD],
       1,
-      /version 2 brings append.*\nSome members do not support version 2 yet/,
-      ['upgrade it last, because it leads', 'ready', 'upgrade it'],
+      /version 2 adds append.*\nSome members do not support version 2 yet/,
+      ['upgrade it last, because it is the leader', 'ready', 'upgrade it'],
     ],
     ['with the leader left', 1, [OLD, NEW, NEW], 1, /Some members/, ['upgrade it', 'ready', 'ready']],
     [
@@ -56,14 +56,14 @@ describe('upgrade status', () => {
       [NEW, NEW, AWAY],
       1,
       /Some members/,
-      ['ready', 'ready', 'start it; if it is gone for good: quorate upgrade finish --without n3'],
+      ['ready', 'ready', 'start it; if it is permanently lost: quorate upgrade finish --without n3'],
     ],
     [
       'when it can be finished',
       1,
       [NEW, NEW, NEW],
       0,
-      /To use it: quorate upgrade finish\n/,
+      /To enable it, run: quorate upgrade finish\n/,
       ['ready', 'ready', 'ready'],
     ],
     [
@@ -71,10 +71,10 @@ describe('upgrade status', () => {
       1,
       [LATEST, LATEST, LATEST],
       0,
-      /version 3 brings append, .*, and members that change .*\nAll members support version 3\./,
+      /version 3 adds append, .*, and members that change .*\nAll members support version 3\./,
       ['ready', 'ready', 'ready'],
     ],
-    ['after it', 2, [NEW, NEW, AWAY], 0, /^cluster version 2: no upgrade is under way\n/, ['-', '-', '-']],
+    ['after it', 2, [NEW, NEW, AWAY], 0, /^cluster version 2: no upgrade is in progress\n/, ['-', '-', '-']],
   ])('%s', async (_when, version, members, exitCode, summary, advice) => {
     answerWith(version, members)
     const shown = await upgrade('status')

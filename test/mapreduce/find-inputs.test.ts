@@ -71,7 +71,7 @@ test('files with non-UTF-8 names are read and get distinct names', async () => {
     ['in/gr\\xfcn', 'a\n'],
     ['in/\\xe4n/d', 'd\n'],
   ])
-  await expect(findInputs(folder, ['in/gr\uFFFDn'])).rejects.toThrow('put a pattern in quotes')
+  await expect(findInputs(folder, ['in/gr\uFFFDn'])).rejects.toThrow('use a quoted pattern')
 })
 
 test('an unreadable directory is an error, not an empty input', async () => {

@@ -8,31 +8,31 @@ import type { RescueOptions } from './rescue.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 
 const EXIT_CODES = `
-Exit codes: 0 done, 1 refused: the message says why, 2 wrong usage, 5 no node could do it (nothing was changed), 6 the outcome
-is unknown: look with quorate auth list.`
+Exit codes: 0 success, 1 rejected, 2 invalid usage, 5 cluster unavailable (nothing was changed), 6 outcome unknown
+(check with quorate auth list).`
 
 const HELP = `
-Without accounts, whoever reaches a node may do everything. To change that while the cluster is in use:
-  quorate auth init --output admin.token           the first administrator; nothing is refused yet
+Without accounts, anyone who can reach a node has full access. To enable authentication on a live cluster:
+  quorate auth init --output admin.token           create the first admin; nothing is rejected yet
   export QUORATE_TOKEN_FILE=admin.token
   quorate auth role web --read config/ --write services/web/ --lock jobs/
-  quorate auth account shop web                    the account shop has the role web
-  quorate auth token shop --output shop.token      for the program
-  quorate auth list                                shows requests that would be refused
+  quorate auth account shop web                    give the account shop the role web
+  quorate auth token shop --output shop.token      create a token for the application
+  quorate auth list                                show the requests that would be rejected
   quorate auth mode enforce
 ${EXIT_CODES}`
 
 const INIT_HELP = `
-The token of the account admin is written once. Requests without a token still pass, and are counted for quorate auth list.
+The admin token is shown only once. Requests without a token are still allowed, and are counted in quorate auth list.
 
 Example:
   quorate auth init --output admin.token
 
-Exit codes: 0 done, 1 there are accounts already, 5 no node could do it.`
+Exit codes: 0 success, 1 accounts already exist, 5 cluster unavailable.`
 
 const ROLE_HELP = `
-PREFIX '' means everything; a prefix that ends with = means one key or lock of exactly this name. A role is replaced as a
-whole.
+The PREFIX '' matches everything. A PREFIX that ends with = matches exactly one key or lock. The command replaces all
+permissions of an existing role.
 
 Examples:
   quorate auth role web --read config/ --write services/web/ --lock jobs/
@@ -44,12 +44,12 @@ ${EXIT_CODES}`
 const ACCOUNT_HELP = `
 Examples:
   quorate auth account shop web reader
-  quorate auth account ops admin                   the role admin may do everything
-  quorate auth account shop --remove               with its tokens
+  quorate auth account ops admin                   the admin role has full access
+  quorate auth account shop --remove               also revokes its tokens
 ${EXIT_CODES}`
 
 const TOKEN_HELP = `
-The token is written once, and nobody can read it again. An account can have several, so that they can be exchanged one by one.
+The token is shown only once. An account can have several tokens, so you can rotate them without downtime.
 
 Examples:
   quorate auth token shop --output shop.token
@@ -57,34 +57,34 @@ Examples:
 ${EXIT_CODES}`
 
 const REVOKE_HELP = `
-From the success on, no request with the token has any effect, through any node.
+Once the command succeeds, no request with the token takes effect on any node.
 
 Example:
-  quorate auth revoke 1f0c9a7be2d34410             the id from quorate auth list
+  quorate auth revoke 1f0c9a7be2d34410             quorate auth list shows the ids
 ${EXIT_CODES}`
 
 const MODE_HELP = `
-  permissive   requests without permission pass, and are counted
-  enforce      they are refused
-  off          nobody needs a token, except to change accounts
+  permissive   allow and count requests that lack permission
+  enforce      reject requests that lack permission
+  off          require a token only for changing accounts
 
 Example:
   quorate auth mode enforce
 ${EXIT_CODES}`
 
 const RESCUE_HELP = `
-For the day when no administrator's token is left. Whoever has the secret of the nodes can do everything anyway.
+Use this command if all admin tokens are lost. It grants no new power: the peer secret already gives full access.
 
 Example:
   quorate auth rescue --peer 10.0.0.1:7701 --peer-secret-file secret --output admin.token
 
-Exit codes: 0 done, 1 refused, 2 wrong usage, 5 the node could not do it.`
+Exit codes: 0 success, 1 rejected, 2 invalid usage, 5 node unavailable.`
 
 export function registerAuth(program: Command, io: DataIo): void {
   const auth = program
     .command('auth')
-    .summary('accounts, roles and tokens')
-    .description('Decides who may do what.')
+    .summary('manage accounts, roles and tokens')
+    .description('Manages authentication and permissions.')
     .addHelpText('after', HELP)
   registerInit(auth, io)
   registerShow(auth, io)
@@ -94,8 +94,8 @@ export function registerAuth(program: Command, io: DataIo): void {
   withCommonOptions(
     auth
       .command('mode')
-      .summary('count or refuse requests without permission')
-      .description('Decides what happens to requests without permission.')
+      .summary('set the enforcement mode')
+      .description('Sets how requests that lack permission are handled.')
       .addArgument(
         auth.createArgument('<MODE>', 'permissive, enforce or off').choices(['permissive', 'enforce', 'off']),
       ),
@@ -109,7 +109,10 @@ export function registerAuth(program: Command, io: DataIo): void {
 
 function registerInit(auth: Command, io: DataIo): void {
   withTokenOptions(
-    auth.command('init').summary('make the first administrator').description('Makes the first administrator.'),
+    auth
+      .command('init')
+      .summary('create the first admin')
+      .description('Creates the admin account and its first token.'),
   )
     .addHelpText('after', INIT_HELP)
     .action(async (options: TokenOptions) => {
@@ -118,10 +121,10 @@ function registerInit(auth: Command, io: DataIo): void {
     })
   auth
     .command('rescue')
-    .summary('make an administrator with the secret of the nodes')
-    .description('Makes a token for the account admin, with the secret of the nodes.')
+    .summary('create an admin token with the peer secret')
+    .description('Creates a token for the admin account, authenticating with the peer secret.')
     .requiredOption('--peer <HOST:PORT>', 'peer address of a running node')
-    .requiredOption('--peer-secret-file <FILE>', 'file with the secret that the nodes share')
+    .requiredOption('--peer-secret-file <FILE>', 'file that contains the peer secret')
     .option(...OUTPUT)
     .addHelpText('after', RESCUE_HELP)
     .action(async (options: RescueOptions) => {
@@ -135,13 +138,16 @@ function registerShow(auth: Command, io: DataIo): void {
     auth
       .command('list')
       .summary('show accounts, roles and tokens')
-      .description('Shows accounts, roles and tokens, and what would be refused.'),
+      .description('Shows accounts, roles and tokens, and the requests that enforcement would reject.'),
   ).action(async (options: CommonOptions) => {
     const { list } = await import('./auth.ts')
     await list(io, options)
   })
   withCommonOptions(
-    auth.command('self').summary('show whose token you use').description('Shows the account of the token in use.'),
+    auth
+      .command('self')
+      .summary('show the account of your token')
+      .description('Shows the account of the token in use.'),
   ).action(async (options: CommonOptions) => {
     const { self } = await import('./auth.ts')
     await self(io, options)
@@ -152,14 +158,14 @@ function registerRole(auth: Command, io: DataIo): void {
   withCommonOptions(
     auth
       .command('role')
-      .summary('set or remove a role')
-      .description('Says what a role allows.')
+      .summary('create, replace or remove a role')
+      .description('Sets the permissions of a role.')
       .argument('<NAME>', 'the role', name)
-      .option('--read <PREFIX>', 'read and watch these keys; can be repeated, as the others', collect)
-      .option('--write <PREFIX>', 'write these keys', collect)
-      .option('--lock <PREFIX>', 'use these locks and elections', collect)
+      .option('--read <PREFIX>', 'allow reading and watching these keys (repeatable)', collect)
+      .option('--write <PREFIX>', 'allow writing these keys (repeatable)', collect)
+      .option('--lock <PREFIX>', 'allow using these locks and elections (repeatable)', collect)
       .addOption(
-        new Option('--cluster <RIGHT>', 'status, metrics, backup or admin')
+        new Option('--cluster <PERMISSION>', 'grant a cluster permission (repeatable)')
           .choices(['status', 'metrics', 'backup', 'admin'])
           .argParser(collect),
       )
@@ -176,8 +182,8 @@ function registerAccount(auth: Command, io: DataIo): void {
   withCommonOptions(
     auth
       .command('account')
-      .summary('set or remove an account')
-      .description('Gives an account its roles.')
+      .summary('create, update or remove an account')
+      .description('Sets the roles of an account.')
       .argument('<NAME>', 'the account', name)
       .argument('[ROLE...]', 'its roles')
       .option('--remove', 'remove the account and its tokens'),
@@ -193,8 +199,8 @@ function registerTokens(auth: Command, io: DataIo): void {
   withTokenOptions(
     auth
       .command('token')
-      .summary('make a token for an account')
-      .description('Makes a token for an account.')
+      .summary('create a token for an account')
+      .description('Creates a token for an account.')
       .argument('<ACCOUNT>', 'the account', name),
   )
     .addHelpText('after', TOKEN_HELP)
@@ -205,9 +211,9 @@ function registerTokens(auth: Command, io: DataIo): void {
   withCommonOptions(
     auth
       .command('revoke')
-      .summary('end tokens')
-      .description('Ends tokens at once.')
-      .argument('<ID...>', 'ids of tokens'),
+      .summary('revoke tokens')
+      .description('Revokes tokens immediately.')
+      .argument('<ID...>', 'token ids'),
   )
     .addHelpText('after', REVOKE_HELP)
     .action(async (ids: string[], options: CommonOptions) => {
@@ -216,19 +222,21 @@ function registerTokens(auth: Command, io: DataIo): void {
     })
 }
 
-const OUTPUT = ['--output <FILE>', 'write the token to this new file, for your eyes only (default: stdout)'] as const
+const OUTPUT = ['--output <FILE>', 'write the token to this new file, readable only by you (default: stdout)'] as const
 
 const withTokenOptions = (command: Command): Command =>
   withCommonOptions(
     command
       .option(...OUTPUT)
-      .option('--ttl <TIME>', 'how long the token is valid (default: until it is revoked)', milliseconds)
-      .option('--note <TEXT>', 'what it is for'),
+      .option('--ttl <TIME>', 'how long the token is valid (default: until revoked)', milliseconds)
+      .option('--note <TEXT>', 'purpose of the token'),
   )
 
 function name(text: string): string {
   if (/^[A-Za-z0-9][\w.@-]{0,63}$/.test(text)) return text
-  throw new InvalidArgumentError('A name has letters, digits and . _ @ - and at most 64 characters.')
+  throw new InvalidArgumentError(
+    'It must start with a letter or digit, and have at most 64 letters, digits and . _ @ - characters.',
+  )
 }
 
 /** Accumulates the values of a repeatable option. */

@@ -42,23 +42,24 @@ export const init = (io: DataIo, options: TokenOptions): Promise<void> =>
   runCommand(io, { ...options, tokenFile: undefined }, async ({ client, signal }) => {
     const { file } = io.stdout
     const isAtRisk = options.output === undefined && file !== undefined && isEmptyFile(file)
-    const advice = 'requests without a token still pass: quorate auth mode enforce ends that'
+    const advice = 'requests without a token are allowed until you run "quorate auth mode enforce"'
     try {
       const issued = await issueToken(io, options, advice, () => client.auth.init({ ...tokenOptions(options), signal }))
       const copy = isAtRisk ? backUpToken(file, issued) : undefined
-      if (copy !== undefined) await write(io.stderr, `a copy is in ${copy}, in case the shell empties the file again\n`)
+      if (copy !== undefined)
+        await write(io.stderr, `saved a backup in ${copy}, in case the shell truncates the file again\n`)
       return EXIT.ok
     } catch (error) {
       const isInitialized = error instanceof ClientError && error.code === 'CONFLICT'
       const copy = isAtRisk && isInitialized ? await restoreToken(io, file, options) : undefined
-      if (copy !== undefined) await write(io.stderr, `the token of the first run is back, from ${copy}\n`)
+      if (copy !== undefined) await write(io.stderr, `restored the original token from ${copy}\n`)
       throw error
     }
   })
 
 export const createToken = (io: DataIo, account: string, options: TokenOptions): Promise<void> =>
   runCommand(io, options, async ({ client, signal }) => {
-    const advice = 'keep it: nobody can read it from the store'
+    const advice = 'store the token safely; it cannot be retrieved again'
     await issueToken(io, options, advice, () => client.auth.createToken(account, { ...tokenOptions(options), signal }))
     return EXIT.ok
   })
@@ -88,7 +89,7 @@ export async function issueToken(
   else {
     if (secret === undefined) await write(io.stdout, `${token}\n`)
     const location = secret === undefined ? '' : `, in ${secret.path}`
-    await write(io.stderr, `a token for ${issued.account}, with the id ${issued.id}${location}\nhint: ${advice}\n`)
+    await write(io.stderr, `created a token for ${issued.account} with id ${issued.id}${location}\nhint: ${advice}\n`)
   }
   return issued
 }
@@ -133,8 +134,13 @@ export const self = (io: DataIo, options: CommonOptions): Promise<void> =>
     const found = await client.auth.self({ signal })
     const isUnknown = found.mode !== 'off' && found.account === ''
     if (options.json === true) await writeJson(io, found)
-    else if (isUnknown) throw new CommandFailure('UNAUTHENTICATED', EXIT.notApplied, 'no valid token is in use')
-    else if (found.mode === 'off') await write(io.stdout, 'this store needs no token\n')
+    else if (isUnknown)
+      throw new CommandFailure(
+        'UNAUTHENTICATED',
+        EXIT.notApplied,
+        'no valid token was given; set --token-file or QUORATE_TOKEN',
+      )
+    else if (found.mode === 'off') await write(io.stdout, 'authentication is off; no token is required\n')
     else await write(io.stdout, `${found.account}: ${found.roles.join(', ') || 'no role'}\n`)
     return isUnknown ? EXIT.notApplied : EXIT.ok
   })
@@ -187,7 +193,7 @@ function describe({ mode, accounts, roles, tokens, missing }: Permissions): stri
     )
   if (mode === 'permissive' && missing.length > 0)
     parts.push(
-      `Requests that passed, and would be refused with the mode enforce:\n${tableText(
+      `Requests that were allowed but would be rejected in enforce mode:\n${tableText(
         ['ACCOUNT', 'MISSING', 'REQUESTS', 'LAST'],
         missing.map((one) => [
           one.account === '' ? null : one.account,

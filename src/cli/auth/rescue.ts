@@ -23,20 +23,20 @@ export interface RescueOptions {
 export async function rescue(io: DataIo, { peer, peerSecretFile, ...options }: RescueOptions): Promise<void> {
   try {
     const secret = readSecret(peerSecretFile)
-    await issueToken(io, options, 'revoke tokens that others may have: quorate auth list', () =>
+    await issueToken(io, options, 'review "quorate auth list" and revoke any token that may be compromised', () =>
       requestAdminToken(peer, secret),
     )
     io.exitWith(EXIT.ok)
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error)
-    await write(io.stderr, `error: there is no new administrator: ${reason}\n`)
+    await write(io.stderr, `error: cannot create an admin token: ${reason}\n`)
     io.exitWith(error instanceof NoResponseError ? EXIT.unavailable : EXIT.notApplied)
   }
 }
 
 function readSecret(file: string): string {
   const secret = readFileSync(file, 'utf8').trim()
-  if (secret === '') throw new Error(`${file} is empty; it must have the secret that the nodes share`)
+  if (secret === '') throw new Error(`${file} is empty; it must contain the peer secret`)
   return secret
 }
 

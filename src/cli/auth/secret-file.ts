@@ -27,7 +27,7 @@ export class SecretFile {
       if (file !== undefined) new SecretFile(path, file).drop()
       const reason =
         code === 'EEXIST'
-          ? `${path} exists already, and may have a token that is in use. Name a new file`
+          ? `${path} already exists and may contain a token that is in use; choose another file`
           : `${path} cannot be written: ${message}`
       throw new CommandFailure('OUTPUT', EXIT.notApplied, reason)
     }

@@ -51,7 +51,7 @@ export async function list(io: DataIo, archive: Archive, isJson: boolean): Promi
   for (const { cluster, bases, end, gap } of clusters) {
     const rows = bases.map(({ takenAt, revision, keys, bytes }) => [takenAt, revision, keys, sizeText(bytes)])
     const coverage =
-      end === undefined ? 'no whole backup yet' : `can be restored up to ${end.at}, revision ${end.revision}`
+      end === undefined ? 'no complete backup yet' : `can be restored up to ${end.at}, revision ${end.revision}`
     await write(io.stdout, `cluster ${cluster}: ${coverage}\n${tableText(['TAKEN', 'REVISION', 'KEYS', 'SIZE'], rows)}`)
     await printWarnings(io, gap === undefined ? [] : [gap])
   }
@@ -103,7 +103,7 @@ export async function verifyArchive(io: DataIo, archive: Archive, options: Verif
     if (options.quick !== true && damaged.length === 0) await testRestore(io, archive, cluster, damaged)
   }
   if (options.json === true) await writeJson(io, { ok: damaged.length === 0, checked, damaged })
-  else if (damaged.length === 0) await write(io.stdout, `all ${checked} backups and pieces of the log are whole\n`)
+  else if (damaged.length === 0) await write(io.stdout, `all ${checked} backups and log segments are intact\n`)
   else
     await write(
       io.stdout,
@@ -126,7 +126,7 @@ async function clustersOf(archive: Archive, idPrefix = ''): Promise<string[]> {
   if (found.length > 0) return found
   throw new ArchiveError(
     'NO_BACKUP',
-    `${archive.place.name} has no backups${idPrefix === '' ? '' : ` of a cluster ${idPrefix}`}`,
+    `${archive.place.name} has no backups${idPrefix === '' ? '' : ` of cluster ${idPrefix}`}`,
   )
 }
 
@@ -158,10 +158,10 @@ export async function planArchiveRestore(
     throw new CommandFailure(
       'SEVERAL_CLUSTERS',
       EXIT.usage,
-      `${source} has backups of several clusters: choose with --cluster ${clusters.join(' or ')}. "quorate backup list" tells more`,
+      `${source} has backups of several clusters; choose one with --cluster ${clusters.join(' or ')} (see "quorate backup list")`,
     )
   const warn = ({ message }: Error): void =>
-    void write(io.stderr, `warning: ${printable(message)}. An earlier backup is used, with the log after it\n`)
+    void write(io.stderr, `warning: ${printable(message)}. Using an earlier backup and the log that follows it\n`)
   const plan = await planRestore(archive, clusters[0]!, goal, warn)
   await printWarnings(io, await restoreWarnings(archive, plan, goal))
   return {
@@ -184,9 +184,9 @@ function parseRestoreTarget({ at, revision }: RestoreTargetOptions): RecoveryTar
     throw new CommandFailure(
       'BAD_TIME',
       EXIT.usage,
-      `--at ${timeText(goal.atMs)} is in the future: the clock of this machine says ${timeText(Date.now())}. To restore everything, leave --at out`,
+      `--at ${timeText(goal.atMs)} is in the future; the local clock shows ${timeText(Date.now())}. To restore the latest state, omit --at`,
     )
   if (goal.revision !== undefined && !(Number.isSafeInteger(goal.revision) && goal.revision > 0))
-    throw new CommandFailure('BAD_REVISION', EXIT.usage, `--revision must be a whole number, not ${revision}`)
+    throw new CommandFailure('BAD_REVISION', EXIT.usage, `--revision must be a positive integer, not ${revision}`)
   return goal
 }

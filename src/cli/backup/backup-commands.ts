@@ -8,30 +8,30 @@ import type { BackupOptions } from './backup.ts'
 import type { RestoreOptions } from './restore.ts'
 
 const BACKUP_HELP = `
-The backup has everything that was acknowledged before the command began. Other clients are served meanwhile. The file is
-read back at the end.
+The backup contains every write that was acknowledged before the command started. The cluster keeps serving clients in
+the meantime. The file is read back and verified at the end.
 
 Examples:
-  quorate backup /backups/                         a file named after node, time and revision
-  quorate backup today.backup --key-file key       encrypted; a key: openssl rand -out key 32
+  quorate backup /backups/                         name the file after the node, time and revision
+  quorate backup today.backup --key-file key       encrypt it; create a key with: openssl rand -out key 32
   quorate backup - | ssh host 'cat > q.backup'
-  quorate backup verify today.backup               can it be restored?`
+  quorate backup verify today.backup               check that it can be restored`
 
 const RESTORE_HELP = `
-Makes the data directory of the first node of a new cluster. The other nodes join it with empty directories. Keys and leases
-are there again; locks and sessions are not. Revisions and fencing tokens go on above all that the lost cluster gave out, so
-watches and caches notice.
+Creates the data directory for the first node of a new cluster; the other nodes join it with empty directories. Keys
+and leases are restored, but locks and sessions are not. Revisions and fencing tokens continue above any that the lost
+cluster issued, so that watches and caches detect the restore.
 
-SOURCE is a backup, a folder or bucket with scheduled backups (--backup-to of quorate serve), or the data directory of a node
-that does not run (see quorate recover).
+SOURCE is a backup file, a directory or bucket of scheduled backups (quorate serve --backup-to), or the data directory
+of a stopped node (see quorate recover).
 
 Examples:
   quorate restore today.backup --data-dir /var/lib/quorate --name n1 --peer-advertise 10.0.0.1:7701 --dead n1,n2,n3
-  quorate restore today.backup --data-dir ./trial --name n1 --copy       beside the living cluster`
+  quorate restore today.backup --data-dir ./trial --name n1 --copy       while the original cluster is running`
 
 const RECOVER_HELP = `
-For a cluster that has lost a majority of its nodes for ever. Copy the data directories that are left to one machine, and give
-all of them. Nothing in them is changed.
+Use this command after a majority of the nodes is permanently lost. Copy all surviving data directories to one machine
+and pass them as arguments. They are not modified.
 
 Example:
   quorate recover /mnt/n1 /mnt/n3`
@@ -39,12 +39,12 @@ Example:
 export function registerBackupCommands(program: Command, io: DataIo = processIo()): void {
   const command = program
     .command('backup')
-    .summary('save everything to a file')
-    .description('Saves the whole state of the cluster.')
+    .summary('back up the cluster to a file')
+    .description('Saves the entire state of the cluster.')
   const create = command
     .command('create', { isDefault: true, hidden: true })
     .argument('<TARGET>', 'a file, a directory, s3://BUCKET/PREFIX, or - for standard output')
-    .option('--key-file <FILE>', 'encrypt it with the content of this file')
+    .option('--key-file <FILE>', 'encrypt the backup with the key in this file')
   withCommonOptions(withBucketOptions(create)).action(async (target: string, options: BackupOptions) => {
     const { backup } = await import('./backup.ts')
     await backup(io, target, options)
@@ -52,22 +52,22 @@ export function registerBackupCommands(program: Command, io: DataIo = processIo(
   command.addHelpText('after', BACKUP_HELP)
   withBucketOptions(command.command('list'))
     .summary('list scheduled backups')
-    .description('Lists the scheduled backups in a folder or bucket, and how far a restore from them can go.')
-    .argument('<PLACE>', 'as given to --backup-to of quorate serve')
+    .description('Lists the scheduled backups in a directory or bucket, and the latest point that can be restored.')
+    .argument('<PLACE>', 'the directory or bucket given to quorate serve --backup-to')
     .option('--json', 'print one JSON object')
     .action(async (location: string, options: ArchiveCommandOptions) => {
       const { listBackups } = await import('./backup.ts')
       await listBackups(io, location, options)
     })
   withBucketOptions(command.command('verify'))
-    .summary('check backups')
+    .summary('verify backups')
     .description(
-      'Checks every byte of a backup, or of all scheduled backups of a folder or bucket, and restores the latest state into a temporary directory.',
+      'Verifies the checksums of a backup file, or of all scheduled backups in a directory or bucket, and restores the latest state into a temporary directory.',
     )
-    .argument('<SOURCE>', 'a backup, or the place of --backup-to')
-    .option('--cluster <ID>', 'check only the scheduled backups of this cluster')
+    .argument('<SOURCE>', 'a backup file, or a directory or bucket of scheduled backups')
+    .option('--cluster <ID>', 'verify only the scheduled backups of this cluster')
     .option('--key-file <FILE>', 'the key of an encrypted backup')
-    .option('--quick', 'compare only checksums, and restore nothing')
+    .option('--quick', 'verify only the checksums, without a test restore')
     .option('--json', 'print one JSON object')
     .action(async (file: string, options: VerifyOptions) => {
       const { verify } = await import('./backup.ts')
@@ -82,9 +82,9 @@ export function registerBackupCommands(program: Command, io: DataIo = processIo(
   registerRestore(program, io)
   program
     .command('recover')
-    .summary('compare what is left of a cluster without a majority')
-    .description('Compares the data directories that are left of a cluster, and names the one to go on with.')
-    .argument('<DIRECTORY...>', 'data directories of nodes that do not run')
+    .summary('compare the surviving nodes after a loss of quorum')
+    .description('Compares the surviving data directories of a cluster, and recommends the one to restore from.')
+    .argument('<DIRECTORY...>', 'data directories of stopped nodes')
     .option('--json', 'print one JSON object')
     .addHelpText('after', RECOVER_HELP)
     .action(async (paths: string[], options: { readonly json?: true }) => {
@@ -96,30 +96,33 @@ export function registerBackupCommands(program: Command, io: DataIo = processIo(
 const withBucketOptions = (command: Command): Command =>
   command
     .option('--backup-region <NAME>', 'region of the bucket (default: AWS_REGION, otherwise us-east-1)')
-    .option(
-      '--backup-endpoint <URL>',
-      'where the S3-compatible service is (default: AWS_ENDPOINT_URL_S3, otherwise AWS)',
-    )
+    .option('--backup-endpoint <URL>', 'URL of the S3-compatible service (default: AWS_ENDPOINT_URL_S3, otherwise AWS)')
 
 function registerRestore(program: Command, io: DataIo): void {
   withBucketOptions(program.command('restore'))
-    .summary('begin a new cluster from a backup')
-    .description('Begins a new cluster from a backup, or from what is left of a lost one.')
-    .argument('<SOURCE>', 'a backup, the place of scheduled backups, or the data directory of a node that does not run')
-    .requiredOption('--data-dir <DIR>', 'the new data directory: empty or missing')
+    .summary('create a new cluster from a backup')
+    .description('Creates a new cluster from a backup, or from a surviving node of a lost cluster.')
+    .argument(
+      '<SOURCE>',
+      'a backup file, a directory or bucket of scheduled backups, or the data directory of a stopped node',
+    )
+    .requiredOption('--data-dir <DIR>', 'the new data directory; must be empty or not exist')
     .requiredOption('--name <NAME>', 'the name of the node that will use it')
-    .option('--peer-advertise <HOST:PORT>', 'its address for the other nodes, as for quorate serve', '127.0.0.1:7701')
+    .option('--peer-advertise <HOST:PORT>', 'its peer address, as for quorate serve', '127.0.0.1:7701')
     .option('--key-file <FILE>', 'the key of an encrypted backup')
     .option(
       '--at <TIME>',
-      'from scheduled backups: the state at this time, such as 2026-03-01T09:30:00Z. Without a zone it is UTC',
+      'scheduled backups only: restore the state at this time, such as 2026-03-01T09:30:00Z (default zone: UTC)',
     )
-    .option('--revision <NUMBER>', 'from scheduled backups: the last state up to this revision')
-    .option('--cluster <ID>', 'from scheduled backups: of this cluster, if there are several')
-    .option('--dead <NAMES>', 'the members of the lost cluster, all gone for good: one that comes back is told to stop')
-    .option('--copy', 'a copy for another purpose: the cluster of the backup may live')
-    .option('--accept-loss', 'go on with the directory of one node, which may lack acknowledged writes')
-    .option('--admin-token-file <FILE>', 'end all tokens of accounts; the administrator gets the one in this file')
+    .option('--revision <NUMBER>', 'scheduled backups only: restore the latest state up to this revision')
+    .option('--cluster <ID>', 'scheduled backups only: the cluster to restore, if there are several')
+    .option(
+      '--dead <NAMES>',
+      'confirm that these members of the old cluster are permanently lost; any that return are stopped',
+    )
+    .option('--copy', 'create an independent copy; the original cluster may keep running')
+    .option('--accept-loss', 'restore from the data directory of one node, which may lack acknowledged writes')
+    .option('--admin-token-file <FILE>', 'revoke all tokens, and make the token in this file the admin token')
     .option('--json', 'print one JSON object')
     .addHelpText('after', RESTORE_HELP)
     .action(async (source: string, options: RestoreOptions) => {

@@ -91,7 +91,9 @@ export async function verify(io: DataIo, file: string, options: VerifyOptions): 
     const key = await readKey(options.keyFile)
     const preamble = await verifyChecksums(io, file, key)
     if (options.quick !== true)
-      await dryRunRestore(async (destination) => restoreBackup(destination, await openBackup(io, 'tried', file, key)))
+      await dryRunRestore(async (destination) =>
+        restoreBackup(destination, await openBackup(io, 'test-restored', file, key)),
+      )
     const { keys, revision, clusterId, takenAtMs, release, digest, members } = preamble
     const takenAt = new Date(takenAtMs).toISOString()
     if (options.json === true)
@@ -99,7 +101,7 @@ export async function verify(io: DataIo, file: string, options: VerifyOptions): 
     else
       await write(
         io.stdout,
-        `the backup is whole: ${keys} keys at revision ${revision}, taken ${takenAt} by release ${release}\n`,
+        `the backup is intact: ${keys} keys at revision ${revision}, taken ${takenAt} by release ${release}\n`,
       )
   } catch (error) {
     await reportFileError(io, error, options.json === true)

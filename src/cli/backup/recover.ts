@@ -31,7 +31,7 @@ export async function recover(io: DataIo, paths: readonly string[], options: { r
       throw new CommandFailure(
         'OTHER_CLUSTER',
         EXIT.usage,
-        `${best.path} and ${foreign.path} are from different clusters: give the directories of one`,
+        `${best.path} and ${foreign.path} belong to different clusters; pass the directories of only one cluster`,
       )
     await checkMembersUnreachable(best.members)
     const command = restoreCommand(best)
@@ -90,5 +90,5 @@ function restoreCommand({ path, name, members }: SurvivorState): string {
 }
 
 const recoveryAdvice = ({ name, path }: SurvivorState, command: string): string =>
-  `${name} has the latest entry. While a majority of the nodes can be started, start them: nothing is lost then.\n` +
-  `Otherwise go on with ${printable(path)}. Writes that were acknowledged by the other nodes alone are lost:\n\n  ${printable(command)}\n`
+  `${name} has the latest entry. If a majority of the nodes can still be started, start them instead; no data is lost that way.\n` +
+  `Otherwise restore from ${printable(path)}. Writes that were stored only on the lost nodes cannot be recovered:\n\n  ${printable(command)}\n`

@@ -17,12 +17,12 @@ export async function restoreWarnings(
   const warnings =
     atMs === Infinity ? [] : clockWarnings((await archive.bases(cluster)).map(({ preamble }) => preamble))
   if (last.takenAtMs >= atMs || (last.digest !== '' && last.revision >= revision)) return warnings
-  const end = `the backups end ${timeText(last.takenAtMs)}, at revision ${last.revision}`
+  const end = `the backups end at ${timeText(last.takenAtMs)}, at revision ${last.revision}`
   if (atMs !== Infinity)
     warnings.push(
-      `${end}: before the time of --at. If more was written until then, it is missing. If that seems wrong, compare the clocks with "quorate doctor"`,
+      `${end}, which is before --at. Any later writes are missing. If this is unexpected, check the clocks with "quorate doctor"`,
     )
-  if (revision !== Infinity) warnings.push(`${end}: before the revision of --revision`)
+  if (revision !== Infinity) warnings.push(`${end}, which is before --revision`)
   const gap = await gapWarning(archive, cluster, last.index)
   return gap === undefined ? warnings : [...warnings, gap]
 }
@@ -40,8 +40,8 @@ function clockWarnings(preambles: readonly Preamble[]): string[] {
     const lostMs = before === undefined ? 0 : clusterTimeMs - before.clusterTimeMs - (takenAtMs - before.takenAtMs)
     if (before !== undefined && lostMs > CLOCK_SKEW_MS_MAX)
       return [
-        `a clock was wrong while the backups were written: between those of ${timeText(before.takenAtMs)} and ${timeText(takenAtMs)} it went back by ` +
-          `${Math.round(lostMs / 60_000)} min or more, so --at may lead to another moment. Look at what was restored, or use --revision`,
+        `a clock was wrong while the backups were written: it went back between ${timeText(before.takenAtMs)} and ${timeText(takenAtMs)} by ` +
+          `${Math.round(lostMs / 60_000)} min or more, so --at may select a different point in time. Check the restored data, or use --revision`,
       ]
     before = { takenAtMs, clusterTimeMs }
   }
@@ -56,7 +56,7 @@ export async function gapWarning(archive: Archive, cluster: string, index: numbe
   const first = Math.min(...later.map((log) => log.first))
   const { takenAtMs, revision } = await archive.logPreamble(end)
   return (
-    `there are later pieces of the log, up to ${timeText(takenAtMs)} and revision ${revision}, that no restore can reach: ` +
-    `entries ${index + 1} to ${first - 1} before them are missing`
+    `later log segments, up to ${timeText(takenAtMs)} and revision ${revision}, cannot be restored: ` +
+    `entries ${index + 1} to ${first - 1} are missing`
   )
 }

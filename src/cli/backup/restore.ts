@@ -60,7 +60,7 @@ async function restoreFrom(
     throw new CommandFailure(
       'ONE_MOMENT',
       EXIT.usage,
-      '--at and --revision need scheduled backups, which have the log: give the folder or bucket of --backup-to',
+      '--at and --revision require scheduled backups, which include the log; pass the directory or bucket given to --backup-to',
     )
   const isDirectory = (await fs.stat(source)).isDirectory()
   return isDirectory
@@ -112,8 +112,8 @@ async function fromDirectory(
     throw new CommandFailure(
       'LOSS_NOT_ACCEPTED',
       EXIT.usage,
-      `the directory of one node may lack writes that the lost cluster had acknowledged. "quorate recover" compares the directories that are left. ` +
-        'To go on with this one, add --accept-loss',
+      `the directory of one node may lack writes that the lost cluster acknowledged. Compare the surviving directories with "quorate recover". ` +
+        'To restore from this one, add --accept-loss',
     )
   return await restoreDirectory(next, path)
 }
@@ -138,13 +138,13 @@ async function report(io: DataIo, options: RestoreOptions, outcome: RestoreSumma
     await write(io.stdout, `reached revision ${reached.revision}, written ${timeText(reached.atMs)}\n`)
   await write(
     io.stdout,
-    `restored ${keys} keys into ${printable(dataDir)}: cluster ${clusterId}, which goes on from revision ${revision}\n` +
-      `Start ${name} with this --data-dir. The other nodes start with empty directories and join it: --join ${options.peerAdvertise}\n`,
+    `restored ${keys} keys into ${printable(dataDir)}: cluster ${clusterId}, continuing from revision ${revision}\n` +
+      `Start ${name} with this --data-dir. Start the other nodes with empty directories and --join ${options.peerAdvertise}\n`,
   )
   if (tokens > 0 && options.adminTokenFile === undefined)
     await write(
       io.stderr,
-      `warning: ${tokens === 1 ? 'a token is' : `${tokens} tokens are`} valid as before, also if revoked after this state was saved. ` +
-        'Look at them with "quorate auth list", or restore with --admin-token-file to end all of them\n',
+      `warning: ${tokens === 1 ? 'a token is' : `${tokens} tokens are`} still valid, even if revoked after this state was saved. ` +
+        'Review the tokens with "quorate auth list", or restore with --admin-token-file to revoke all of them\n',
     )
 }

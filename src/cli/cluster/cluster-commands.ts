@@ -7,53 +7,52 @@ import type { CommonOptions, StatusCommandOptions } from '../shared/data-options
 import type { FinishOptions } from './upgrade.ts'
 
 const STATUS_HELP = `
-Asks each endpoint for its own status. Endpoints that do not answer are listed, too.
+Queries each endpoint for its own status. Unreachable endpoints are listed too.
 
 Examples:
   quorate status
-  quorate status --check --endpoints http://127.0.0.1:7700    for health checks: is this node ready?
+  quorate status --check --endpoints http://127.0.0.1:7700    health check: is this node ready?
 
-Exit codes: 0 a node answered (with --check: the node is ready), 5 no node answered (with --check: it is not ready).`
+Exit codes: 0 a node responded (with --check: it is ready), 5 no node responded (with --check: it is not ready).`
 
 const CLUSTER_HELP = `
-Any node returns the leader's view. A dash means unknown: without a leader, this is most of the table.
+Any node returns the leader's view. A dash means unknown; without a leader, most values are unknown.
 
 Examples:
   quorate cluster
   quorate cluster --json`
 
 const TRANSFER_HELP = `
-Useful before a node is taken down for maintenance. A node that is stopped with SIGTERM does it by itself.
+Useful before maintenance. A leader that receives SIGTERM transfers leadership automatically.
 
 Examples:
-  quorate transfer-leader                          to the member that is most up to date
+  quorate transfer-leader                          to the most up-to-date member
   quorate transfer-leader n2`
 
 const UPGRADE_HELP = `
-Install the new release on one node after another, the leader last. Until the upgrade is finished, the new operations are
-refused, and every node can go back to the older release.
+Install the new release on one node at a time, the leader last. Until you finish the upgrade, new features are rejected
+and every node can be rolled back to the previous release.
 
 Examples:
   quorate upgrade status
-  quorate upgrade finish                           when the new release has proved itself
-  quorate upgrade finish --without n3              n3 is gone for good
+  quorate upgrade finish                           once you are sure that you will not roll back
+  quorate upgrade finish --without n3              n3 is permanently lost
 
-Exit codes: 0 done, 1 a member lacks the new release, 5 no node could answer, 6 the outcome is unknown.`
+Exit codes: 0 success, 1 a member does not run the new release, 5 cluster unavailable, 6 outcome unknown.`
 
 const COMPACT_HELP = `
-Reads and watches below REVISION are refused afterwards. Nodes remove old history by themselves; this command removes
-more.
+Afterwards, reads and watches below REVISION are rejected. Nodes compact old history automatically; use this command
+to discard it sooner.
 
 Example:
   quorate compact 120000
 
-Exit codes: 0 done, 1 it is already compacted, 2 the store has not reached that revision, 5 no node could accept it,
-6 the outcome is unknown.`
+Exit codes: 0 success, 1 already compacted, 2 the revision is in the future, 5 cluster unavailable, 6 outcome unknown.`
 
 export function registerStatus(program: Command, io: DataIo): void {
   const command = program
     .command('status')
-    .summary('show every node')
+    .summary('show the status of each node')
     .description('Shows the status of each node: its role, the leader, and how up to date it is.')
     .option('--check', 'only check whether the first endpoint is ready')
   withCommonOptions(command)
@@ -85,8 +84,8 @@ export function registerCluster(program: Command, io: DataIo): void {
 export function registerTransferLeader(program: Command, io: DataIo): void {
   const command = program
     .command('transfer-leader')
-    .summary('hand leadership over')
-    .description('Hands leadership to another member.')
+    .summary('transfer leadership')
+    .description('Transfers leadership to another member.')
     .argument('[NAME]', 'the new leader')
   withCommonOptions(command)
     .addHelpText('after', TRANSFER_HELP)
@@ -97,12 +96,12 @@ export function registerTransferLeader(program: Command, io: DataIo): void {
 }
 
 export function registerUpgrade(program: Command, io: DataIo): void {
-  const upgrade = program.command('upgrade').summary('see and finish an upgrade').addHelpText('after', UPGRADE_HELP)
+  const upgrade = program.command('upgrade').summary('inspect and finish an upgrade').addHelpText('after', UPGRADE_HELP)
   withCommonOptions(
     upgrade
       .command('status')
       .summary('show the release of each member')
-      .description('Shows the release of each member, and what is left to do.'),
+      .description('Shows the release of each member, and the remaining steps.'),
   ).action(async (options: CommonOptions) => {
     const { status } = await import('./upgrade.ts')
     await status(io, options)
@@ -110,9 +109,9 @@ export function registerUpgrade(program: Command, io: DataIo): void {
   withCommonOptions(
     upgrade
       .command('finish')
-      .summary('allow the new operations')
-      .description('Raises the cluster version. After that, no node can go back to the older release.')
-      .option('--without <NAME...>', 'finish although these members cannot be reached, because they are gone for good'),
+      .summary('enable the features of the new release')
+      .description('Raises the cluster version. Afterwards, no node can be rolled back to the previous release.')
+      .option('--without <NAME...>', 'finish without these members, which are permanently lost'),
   ).action(async (options: FinishOptions) => {
     const { finish } = await import('./upgrade.ts')
     await finish(io, options)
@@ -122,8 +121,8 @@ export function registerUpgrade(program: Command, io: DataIo): void {
 export function registerCompact(program: Command, io: DataIo): void {
   const command = program
     .command('compact')
-    .summary('forget history')
-    .description('Forgets the history below a revision.')
+    .summary('discard old history')
+    .description('Discards the history below a revision.')
     .argument('<REVISION>', 'the first revision to keep', wholeNumber)
   withCommonOptions(command)
     .addHelpText('after', COMPACT_HELP)

@@ -38,6 +38,6 @@ export const transferLeader = (io: DataIo, to: string | undefined, options: Comm
   runCommand(io, options, async ({ client, signal }) => {
     await client.transferLeadership(to, { signal })
     if (options.json === true) await writeJson(io, { transferred: true, ...(to === undefined ? {} : { to }) })
-    else await write(io.stdout, `leadership was handed over${to === undefined ? '' : ` to ${printable(to)}`}\n`)
+    else await write(io.stdout, `leadership was transferred${to === undefined ? '' : ` to ${printable(to)}`}\n`)
     return EXIT.ok
   })

@@ -31,7 +31,7 @@ export function joinCommand(cluster: ClusterStatus, { name, host, lost }: NewMem
     throw new CommandFailure(
       'BAD_PARAMETER',
       EXIT.usage,
-      `${host} cannot reach the members: they have addresses of one machine, such as ${others[0]?.peer}`,
+      `${host} cannot reach the members, because they use loopback addresses; omit --host to add a member on this machine`,
     )
   const listen = isLocal ? localAddresses(others, lost) : addressesOn(host ?? UNKNOWN_HOST, others)
   const words = [

@@ -8,45 +8,45 @@ import type { CommonOptions } from '../shared/data-options.ts'
 import type { NewMemberOptions, ReplaceOptions } from './new-member.ts'
 
 const EXIT_CODES = `
-Exit codes: 0 done, 1 refused: the message says why, 2 wrong usage, 3 there is no such member, 5 no node could do it
-(nothing was changed), 6 the outcome is unknown: run the command again, a repeat does no harm.`
+Exit codes: 0 success, 1 rejected, 2 invalid usage, 3 no such member, 5 cluster unavailable (nothing was changed),
+6 outcome unknown (it is safe to run the command again).`
 
 const REMOVE_EXIT_CODES = `
-Exit codes: 0 done, also if a name has no member any more, 1 refused: the message says why, 2 wrong usage, 5 no node could do
-it (nothing was changed), 6 the outcome is unknown: run the command again, a repeat does no harm.`
+Exit codes: 0 success (even if a member was already removed), 1 rejected, 2 invalid usage, 5 cluster unavailable
+(nothing was changed), 6 outcome unknown (it is safe to run the command again).`
 
 const HELP = `
-Three voters survive the loss of one, five the loss of two. A new member becomes a voter by itself, when it has all data
-and voters stay odd in number. Until then it is a standby.
+Three voters tolerate one failure, and five tolerate two. A new member is promoted automatically once it has caught up,
+provided that the number of voters stays odd. Until then it is a standby (a Raft learner).
 
 Examples:
   quorate member list
-  quorate member add n4                            then n5: from three voters to five
-  quorate member remove n4 n5                      and back, in one change
-  quorate member replace n3                        n3 is lost
+  quorate member add n4                            then add n5 to grow from three voters to five
+  quorate member remove n4 n5                      shrink back to three in one change
+  quorate member replace n3                        replace the lost member n3
 ${EXIT_CODES}`
 
 const LIST_HELP = `
-LAG is the number of entries that a member has not stored yet. A dash means unknown: without a leader, this is most of the
-table.
+LAG is the number of log entries that a member has not stored yet. A dash means unknown; without a leader, most values
+are unknown.
 
 Examples:
   quorate member list
   quorate member list --json                       the same as quorate cluster --json
 
-Exit codes: 0 done, 5 no node could answer.`
+Exit codes: 0 success, 5 cluster unavailable.`
 
 const ADD_HELP = `
-Nothing changes in the cluster until the new member has started, and has shown that the leader can reach it.
+The cluster does not change until the new member has started and the leader can reach it.
 
 Examples:
   quorate member add n4 --host 10.0.0.4
-  quorate member add n4 --wait                     and wait until it is a voter or a standby
+  quorate member add n4 --wait                     also wait until it is a voter or a standby
 
-Exit codes: 0 done, 1 the name is taken or an upgrade is not finished, 2 wrong usage, 5 no node could answer.`
+Exit codes: 0 success, 1 the name is in use or an upgrade is unfinished, 2 invalid usage, 5 cluster unavailable.`
 
 const REPLACE_HELP = `
-The lost member counts until the new one has all data, then they change places. So the cluster never has fewer voters.
+The lost member remains a voter until its replacement has caught up, so the number of voters never drops.
 
 Examples:
   quorate member replace n3                        the new member has the same name
@@ -54,8 +54,8 @@ Examples:
 ${EXIT_CODES}`
 
 const REMOVE_HELP = `
-The members leave for good: they stop, and start again only with an empty data directory. Members that are removed together
-leave in one change. The leader refuses if too few of the others answer.
+Removal is permanent: the members stop, and can rejoin only with an empty data directory. Several members are removed
+in a single change. The leader rejects the change if too few of the remaining voters are reachable.
 
 Examples:
   quorate member remove n5
@@ -63,34 +63,35 @@ Examples:
 ${REMOVE_EXIT_CODES}`
 
 const PROMOTE_HELP = `
-Needed only for members that were demoted, and for an even number or more than five voters: others become voters by
-themselves.
+Members are normally promoted automatically. Use this command for a demoted member, for an even number of voters, or
+for more than five voters.
 
 Example:
   quorate member promote n4
 ${EXIT_CODES}`
 
 const DEMOTE_HELP = `
-A standby keeps all data and serves reads, but writes do not wait for it and it does not count. It stays one until it is
-promoted.
+A standby (a Raft learner) replicates all data and serves reads, but does not vote, and writes do not wait for it. It
+remains a standby until you promote it.
 
 Example:
   quorate member demote n3                         for example, because its disk is slow
 ${EXIT_CODES}`
 
 const CANCEL_HELP = `
-Writes wait while the new voters have not stored a change. The leader takes it back by itself after two election timeouts;
-this does it at once. quorate member list shows a change that is under way.
+Writes block until the new voters have stored a membership change. The leader cancels a stalled change automatically
+after two election timeouts; this command cancels it immediately. quorate member list shows a change in progress.
 
 Example:
   quorate member cancel
 
-Exit codes: 0 taken back, or nothing to do, 1 too late, 2 wrong usage, 5 no node could do it, 6 the outcome is unknown: run
-the command again, a repeat does no harm.`
+Exit codes: 0 canceled or nothing to do, 1 too late to cancel, 2 invalid usage, 5 cluster unavailable, 6 outcome
+unknown (it is safe to run the command again).`
 
 const DISTRUST_HELP = `
-Members compare their states all the time, and the majority is right. Without a majority, writes wait: then order this for
-the member that is wrong. It keeps its state for analysis, beside the new one, while there is room.
+Members continuously compare their states, and the majority decides which is correct. If no majority agrees, writes
+block until you run this command for the member whose state is wrong. If disk space allows, that member keeps a copy of
+its old state for analysis.
 
 Example:
   quorate member distrust n3
@@ -109,8 +110,8 @@ export function registerMember(program: Command, io: DataIo): void {
   registerCancel(member, io)
   const actions = [
     ['remove', 'remove members', 'Removes members from the cluster.', REMOVE_HELP],
-    ['promote', 'make members voters', 'Makes members voters.', PROMOTE_HELP],
-    ['demote', 'make members standbys', 'Makes members standbys.', DEMOTE_HELP],
+    ['promote', 'promote members to voters', 'Promotes members to voters.', PROMOTE_HELP],
+    ['demote', 'demote voters to standbys', 'Demotes voters to standbys.', DEMOTE_HELP],
   ] as const
   for (const [action, summary, description, help] of actions)
     withCommonOptions(
@@ -127,7 +128,7 @@ function registerList(member: Command, io: DataIo): void {
   const command = member
     .command('list')
     .summary('show the members')
-    .description('Shows who counts, who does not and why, and how many more may fail.')
+    .description('Shows the voters, the standbys, and how many more failures the cluster tolerates.')
   withCommonOptions(command)
     .addHelpText('after', LIST_HELP)
     .action(async (options: CommonOptions) => {
@@ -153,10 +154,10 @@ function registerAdd(member: Command, io: DataIo): void {
 function registerReplace(member: Command, io: DataIo): void {
   const command = member
     .command('replace')
-    .summary('let a new member take the place of a lost one')
-    .description('Lets a new member take the place of a lost one, and prints the command that starts it.')
+    .summary('replace a lost member')
+    .description('Replaces a lost member, and prints the command that starts its replacement.')
     .argument('<NAME>', 'the lost member', memberName)
-    .option('--by <NAME>', 'the new member (default: one with the same name)', memberName)
+    .option('--by <NAME>', 'name of the replacement (default: the same name)', memberName)
   withNewMemberOptions(command)
     .addHelpText('after', REPLACE_HELP)
     .action(async (name: string, options: ReplaceOptions) => {
@@ -168,8 +169,8 @@ function registerReplace(member: Command, io: DataIo): void {
 function registerDistrust(member: Command, io: DataIo): void {
   const command = member
     .command('distrust')
-    .summary('let a member with a wrong state receive another one')
-    .description('Lets a member give up its state and receive another one from the leader.')
+    .summary('replace the state of a member that has diverged')
+    .description('Makes a member discard its state and receive a snapshot from the leader.')
     .argument('<NAME>', 'the member whose state is wrong', memberName)
   withCommonOptions(command)
     .addHelpText('after', DISTRUST_HELP)
@@ -182,8 +183,8 @@ function registerDistrust(member: Command, io: DataIo): void {
 function registerCancel(member: Command, io: DataIo): void {
   const command = member
     .command('cancel')
-    .summary('take back a change of voters that is under way')
-    .description('Takes back a change of voters that has not taken effect yet.')
+    .summary('cancel a change of voters that is in progress')
+    .description('Cancels a change of voters that has not taken effect yet.')
   withCommonOptions(command)
     .addHelpText('after', CANCEL_HELP)
     .action(async (options: CommonOptions) => {
@@ -195,9 +196,9 @@ function registerCancel(member: Command, io: DataIo): void {
 const withNewMemberOptions = (command: Command): Command =>
   withCommonOptions(
     command
-      .option('--host <HOST>', 'address of the new machine, for the command that is printed')
-      .option('--wait', 'wait until the new member has all data and has its place'),
-    'for each question to the cluster; the wait for the member is not included',
+      .option('--host <HOST>', 'address of the new machine, used in the printed command')
+      .option('--wait', 'wait until the new member has caught up and is a voter or a standby'),
+    'time limit for each request; does not apply to --wait',
   )
 
 function memberName(text: string): string {

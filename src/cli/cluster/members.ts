@@ -60,7 +60,7 @@ export const distrust = (io: DataIo, name: string, options: CommonOptions): Prom
   runCommand(io, options, async ({ client, signal }) => {
     const response = await client.distrustMember(name, { signal })
     if (options.json === true) await writeJson(io, response)
-    else await write(io.stdout, `${name} gives up its state, and receives another one from the leader\n`)
+    else await write(io.stdout, `${name} discards its state and receives a snapshot from the leader\n`)
     return EXIT.ok
   })
 
@@ -70,7 +70,7 @@ export const cancel = (io: DataIo, options: CommonOptions): Promise<void> =>
     const response = await client.cancelMemberChange({ signal })
     if (options.json === true) await writeJson(io, response)
     else {
-      const done = change === undefined ? 'no change was under way' : 'the change is taken back'
+      const done = change === undefined ? 'no change was in progress' : 'the change was canceled'
       await write(io.stdout, `${done}: ${toleranceText(response)}\n`)
     }
     return EXIT.ok
@@ -81,7 +81,7 @@ async function warnIfNoTolerance(io: DataIo, { voters, tolerance }: MembersAnswe
   const what = voters === 1 ? 'the only voter' : 'one more voter'
   await write(
     io.stderr,
-    `warning: if ${what} fails, nothing can be written until it is back\nhint: quorate member add NAME adds a member\n`,
+    `warning: if ${what} fails, writes are unavailable until it returns\nhint: add a member with "quorate member add NAME"\n`,
   )
 }
 
@@ -93,7 +93,7 @@ export const toleranceText = ({ voters, tolerance }: MembersAnswer): string =>
 function summary({ members, tolerance }: ClusterStatus): string {
   const voters = members.filter(({ kind }) => kind === 'voter').length
   return tolerance === null
-    ? `${votersText(voters)}, and no leader: a majority of them must be up. What this node cannot know has a dash`
+    ? `${votersText(voters)}, no leader: a majority of the voters must be running. A dash means unknown`
     : toleranceText({ voters, tolerance })
 }
 

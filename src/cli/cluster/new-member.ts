@@ -29,10 +29,13 @@ export const add = (io: DataIo, name: string, options: NewMemberOptions): Promis
   runCommand(io, options, async (context) => {
     const cluster = await context.client.cluster({ signal: context.signal })
     if (cluster.clusterVersion < MEMBERSHIP_VERSION)
-      throw notApplied('UPGRADE_PENDING', 'members can join when the upgrade is finished: quorate upgrade finish')
+      throw notApplied(
+        'UPGRADE_PENDING',
+        'members cannot join until the upgrade is finished; run "quorate upgrade finish"',
+      )
     const isMember = cluster.members.some((member) => member.name === name)
     if (isMember && options.wait !== true)
-      throw notApplied('CONFLICT', `${name} is a member already. If it is lost: quorate member replace ${name}`)
+      throw notApplied('CONFLICT', `${name} is already a member. If it is lost, run "quorate member replace ${name}"`)
     const { host } = options
     if (!isMember) await print(context, joinCommand(cluster, { name, host, lost: undefined }), { name, host }, options)
     return options.wait === true ? waitFor(context, { name, lostId: undefined }, options) : EXIT.ok
@@ -53,7 +56,7 @@ export const replace = (io: DataIo, lostName: string, options: ReplaceOptions): 
     const isRunning = cluster.members.some((member) => member.name === name && member.reachable === true)
     if (!isRunning) await print(context, command, { name, host }, options)
     else if (options.json === true) await writeJson(io, { name, command: null })
-    else await write(io.stderr, `${name} is a member already, and takes the place when it has all data\n`)
+    else await write(io.stderr, `${name} is already a member, and takes over once it has caught up\n`)
     return options.wait === true ? waitFor(context, { name, lostId: lost?.id }, options) : EXIT.ok
   })
 
@@ -72,8 +75,8 @@ async function print(
   }
   const instruction = isLocal
     ? `Start ${name} with an empty data directory:`
-    : `Start ${name} on its machine, with an empty data directory and the secret of the other members` +
-      `${host === undefined ? `. ${UNKNOWN_HOST} is the address of that machine` : ''}:`
+    : `Start ${name} on its machine, with an empty data directory and the peer secret of the other members` +
+      `${host === undefined ? `. Replace ${UNKNOWN_HOST} with the address of that machine` : ''}:`
   await write(io.stderr, `${instruction}\n`)
   await write(io.stdout, `${commandText(words)}\n`)
 }
@@ -102,7 +105,8 @@ async function waitFor(
         return EXIT.ok
       }
       const returned = cluster?.members.find(({ id, reachable }) => id === expected.lostId && reachable === true)
-      if (returned !== undefined) throw notApplied('CONFLICT', `${returned.name} answers again, and keeps its place`)
+      if (returned !== undefined)
+        throw notApplied('CONFLICT', `${returned.name} is reachable again, so it was not replaced`)
       if (isShown) await write(io.stderr, `${ERASE}${progress(expected.name, cluster, member)}`)
       // After an abort, the next poll rejects.
       await pause(POLL_MS, undefined, { signal }).catch(() => {})
@@ -142,7 +146,8 @@ function outcome({ members, tolerance }: ClusterStatus, { name, kind, waitsFor }
 }
 
 function progress(name: string, cluster: ClusterStatus | undefined, member: MemberStatus | undefined): string {
-  if (cluster === undefined) return 'no node answers'
-  if (member === undefined) return `waiting until ${name} joins; if it runs, its log says what it waits for`
+  if (cluster === undefined) return 'no node responds'
+  if (member === undefined)
+    return `waiting for ${name} to join; if it is running, its log shows the reason for the delay`
   return `${name} has joined${member.waitsFor === null ? '' : `: ${member.waitsFor}`}`
 }

@@ -37,7 +37,7 @@ export function probeReadiness(endpoint: string, timeoutMs: number): Promise<Rea
     const fail = (error: Error): void =>
       resolve({ isReady: false, text: error.message || String(error), report: undefined })
     const signal = AbortSignal.timeout(timeoutMs)
-    signal.addEventListener('abort', () => fail(new Error(`no answer within ${timeoutMs} ms`)))
+    signal.addEventListener('abort', () => fail(new Error(`no response within ${timeoutMs} ms`)))
     const request = endpoint.startsWith('https:') ? requestHttps : requestHttp
     // Like kubelet probes, skip certificate verification: the request contains no secret, and the certificate may not
     // cover the node's loopback address.
@@ -47,7 +47,7 @@ export function probeReadiness(endpoint: string, timeoutMs: number): Promise<Rea
       response.setEncoding('utf8')
       response.on('data', (chunk: string) => {
         body += chunk
-        if (body.length > BODY_BYTES_MAX) response.destroy(new Error('the answer is too long'))
+        if (body.length > BODY_BYTES_MAX) response.destroy(new Error('the response is too large'))
       })
       response.on('error', fail)
       const aheadMs = Date.parse(response.headers.date ?? '') + HALF_SECOND_MS - Date.now()
@@ -65,7 +65,7 @@ function readinessOf(statusCode: number, body: string): Readiness {
   const isReady = statusCode === 200 && report?.['ok'] === true
   const checks = Object.entries((report?.['checks'] ?? {}) as Readonly<Record<string, unknown>>)
   const failed = checks.filter(([, line]) => line !== 'ok').map(([name, line]) => `${name}: ${String(line)}`)
-  const text = failed.length > 0 ? failed.join('; ') : `it answers with status ${statusCode}`
+  const text = failed.length > 0 ? failed.join('; ') : `it responded with status ${statusCode}`
   return { isReady, text: isReady ? 'ready' : text, report }
 }
 

@@ -55,23 +55,23 @@ function nextVersion({ clusterVersion, members }: ClusterStatus): number | undef
 const supportsVersion = ({ supports }: MemberStatus, version: number): boolean => (supports ?? 0) >= version
 
 function summary(version: number, next: number | undefined, isReady: boolean): string {
-  if (next === undefined) return `cluster version ${version}: no upgrade is under way`
+  if (next === undefined) return `cluster version ${version}: no upgrade is in progress`
   const features = Object.entries(CLUSTER_VERSION_FEATURES).flatMap(([at, brings]) =>
     Number(at) > version ? [brings] : [],
   )
-  const versions = `cluster version ${version}; version ${next}${features.length === 0 ? ' is available' : ` brings ${features.join(', and ')}`}`
+  const versions = `cluster version ${version}; version ${next}${features.length === 0 ? ' is available' : ` adds ${features.join(', and ')}`}`
   if (!isReady)
-    return `${versions}\nSome members do not support version ${next} yet. Every member can go back to the older release.`
+    return `${versions}\nSome members do not support version ${next} yet. All members can still be rolled back to the previous release.`
   return (
-    `${versions}\nAll members support version ${next}. To use it: quorate upgrade finish\n` +
-    'Until then every member can go back to the older release, afterwards none.'
+    `${versions}\nAll members support version ${next}. To enable it, run: quorate upgrade finish\n` +
+    'Members can be rolled back to the previous release until then, but not afterwards.'
   )
 }
 
 function nextStepFor(member: MemberStatus, next: number, members: readonly MemberStatus[]): string {
   if (supportsVersion(member, next)) return 'ready'
   const name = printable(member.name)
-  if (member.supports === null) return `start it; if it is gone for good: quorate upgrade finish --without ${name}`
+  if (member.supports === null) return `start it; if it is permanently lost: quorate upgrade finish --without ${name}`
   const isLast = members.every((other) => other === member || supportsVersion(other, next))
-  return member.role === 'leader' && !isLast ? 'upgrade it last, because it leads' : 'upgrade it'
+  return member.role === 'leader' && !isLast ? 'upgrade it last, because it is the leader' : 'upgrade it'
 }

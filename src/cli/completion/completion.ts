@@ -9,7 +9,7 @@ Examples:
   quorate completion fish > ~/.config/fish/completions/quorate.fish
   quorate completion powershell >> $PROFILE
 
-Open a new shell after that. quorate must be in its PATH.`
+Then open a new shell. quorate must be in the PATH.`
 
 const SHELLS = ['bash', 'zsh', 'fish', 'powershell'] as const
 
@@ -19,7 +19,7 @@ const END = ':0'
 export function registerCompletion(program: Command): void {
   program
     .command('completion')
-    .summary('complete commands and flags in your shell')
+    .summary('print a shell completion script')
     .description('Prints the script that completes commands and flags in a shell.')
     .addArgument(new Argument('<SHELL>', `${SHELLS.slice(0, -1).join(', ')} or ${SHELLS.at(-1)}`).choices(SHELLS))
     .addHelpText('after', HELP)

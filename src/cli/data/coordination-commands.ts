@@ -12,85 +12,92 @@ import type {
 } from '../shared/data-options.ts'
 
 const LEASE_HELP = `
-Keys that are put with a lease are deleted when it ends.
+Keys that are attached to a lease are deleted when it expires or is revoked.
 
 Examples:
   lease=$(quorate lease grant 30s)
   quorate put services/web/1 10.0.0.7:80 --lease $lease
-  quorate lease keep-alive $lease                  before the 30s are over
-  quorate lease revoke $lease                      deletes its keys at once
+  quorate lease keep-alive $lease                  renew it within 30 seconds
+  quorate lease revoke $lease                      delete its keys immediately
 
-Exit codes: 0 done, 3 there is no such lease, 5 no node could accept it, 6 the outcome is unknown.`
+Exit codes: 0 success, 3 no such lease, 5 cluster unavailable, 6 outcome unknown.`
 
 const LOCK_HELP = `
-Waits for the lock, runs COMMAND while the lock is held, and exits with its exit code. COMMAND has the token in
-QUORATE_LOCK_TOKEN and a value for --fence in QUORATE_FENCE. When the lock is lost, COMMAND and all its processes get
-SIGTERM, and SIGKILL after a twentieth of --ttl, before anybody else can hold the lock. SIGTERM, SIGHUP or SIGQUIT to
-quorate end COMMAND within 8 seconds, too, and release the lock. Without COMMAND the lock is held until Ctrl-C.
+Acquires the lock, runs COMMAND, releases the lock, and exits with the exit code of COMMAND. Without COMMAND, it holds
+the lock until Ctrl-C. COMMAND receives the fencing token in QUORATE_LOCK_TOKEN and a value for --fence in
+QUORATE_FENCE.
+
+If the lock is lost, all processes of COMMAND receive SIGTERM, and SIGKILL after a twentieth of --ttl, before another
+client can acquire the lock. If quorate receives SIGTERM, SIGHUP or SIGQUIT, it terminates COMMAND within 8 seconds and
+then releases the lock.
 
 Examples:
   quorate lock backup -- ./backup.sh
   quorate lock deploy --wait 0s -- make deploy     only if the lock is free
 
-Exit codes: that of COMMAND; otherwise 1 the lock is taken or was lost, 5 no node could answer, 128 plus the number of
-a signal.`
+Exit codes: that of COMMAND, or 1 the lock is held or was lost, 5 cluster unavailable, 128+N terminated by signal N.`
 
 const ELECT_HELP = `
-Waits to be elected, then leads while COMMAND runs, or until Ctrl-C. COMMAND has the token in QUORATE_LEADER_TOKEN
-and a value for --fence in QUORATE_FENCE. When leadership is lost, it is ended as by quorate lock. --observe prints the
-current leader, and each new one.
+Waits to be elected, then remains the leader while COMMAND runs, or until Ctrl-C. COMMAND receives the fencing token in
+QUORATE_LEADER_TOKEN and a value for --fence in QUORATE_FENCE. If leadership is lost, COMMAND is terminated as with
+quorate lock. --observe prints the current leader and every change of leader.
 
 Examples:
   quorate elect scheduler --value "$(hostname)" -- ./scheduler
   quorate elect scheduler --observe
 
-Exit codes: that of COMMAND; otherwise 1 another leads or leadership was lost, 5 no node could answer, 128 plus the
-number of a signal.`
+Exit codes: that of COMMAND, or 1 not elected or leadership was lost, 5 cluster unavailable, 128+N terminated by
+signal N.`
 
 const withLockOptions = (command: Command): Command =>
   withCommonOptions(
     command
       .addOption(
-        new Option('--ttl <TIME>', 'it is lost after this time without contact to the cluster')
+        new Option('--ttl <TIME>', 'expire after this long without contact with the cluster')
           .default(15_000, '15s')
           .argParser(milliseconds),
       )
       .addOption(
-        new Option('--wait <TIME>', 'how long to wait for it (default and maximum: one day)').argParser(milliseconds),
+        new Option('--wait <TIME>', 'how long to wait in the queue (default and maximum: one day)').argParser(
+          milliseconds,
+        ),
       )
-      .option('--owner <NAME>', 'shown to other clients'),
-    'for the first answer with all attempts, such as 10s; the wait for the lock is not included',
+      .option('--owner <NAME>', 'owner name shown to other clients'),
+    'time limit for the first response, including retries; does not apply to waiting in the queue',
   )
 
 export function registerLease(program: Command, io: DataIo): void {
   const lease = program
     .command('lease')
-    .summary('grant, keep, list and revoke leases')
-    .description('Leases delete their keys when they end.')
+    .summary('grant, renew, list and revoke leases')
+    .description('Manages leases, which delete their keys when they expire.')
     .addHelpText('after', LEASE_HELP)
   withCommonOptions(
-    lease.command('grant').summary('print the id of a new lease').argument('<TTL>', 'such as 30s', milliseconds),
+    lease
+      .command('grant')
+      .summary('create a lease and print its id')
+      .argument('<TTL>', 'time to live, such as 30s', milliseconds),
   )
-    .option('--keep', 'keep it alive until Ctrl-C, then revoke it')
+    .option('--keep', 'renew it until Ctrl-C, then revoke it')
     .action(async (ttlMs: number, options: LeaseGrantOptions) =>
       (await import('./lease.ts')).leaseGrant(io, ttlMs, options),
     )
   withCommonOptions(
-    lease.command('keep-alive').summary('restart the time of a lease').argument('<ID>', 'the lease'),
+    lease.command('keep-alive').summary('renew a lease for its full TTL').argument('<ID>', 'the lease'),
   ).action(async (id: string, options: CommonOptions) => (await import('./lease.ts')).leaseKeepAlive(io, id, options))
   withCommonOptions(
     lease
       .command('revoke')
-      .summary('end a lease, and delete its keys')
+      .summary('revoke a lease and delete its keys')
       .argument('<ID>', 'the lease')
       .addOption(noteOption()),
   ).action(async (id: string, options: CommonOptions & NoteCommandOptions) =>
     (await import('./lease.ts')).leaseRevoke(io, id, options),
   )
-  withCommonOptions(lease.command('list').summary('all leases')).action(async (options: CommonOptions) =>
+  withCommonOptions(lease.command('list').summary('list all leases')).action(async (options: CommonOptions) =>
     (await import('./lease.ts')).leaseList(io, options),
   )
-  withCommonOptions(lease.command('show').summary('one lease and its keys').argument('<ID>', 'the lease')).action(
+  withCommonOptions(lease.command('show').summary('show a lease and its keys').argument('<ID>', 'the lease')).action(
     async (id: string, options: CommonOptions) => (await import('./lease.ts')).leaseShow(io, id, options),
   )
 }
@@ -113,12 +120,12 @@ export function registerLock(program: Command, io: DataIo): void {
 export function registerElect(program: Command, io: DataIo): void {
   const command = program
     .command('elect')
-    .summary('lead, or see who leads')
-    .description('Takes part in an election, or observes it.')
+    .summary('run a command as the leader, or observe an election')
+    .description('Campaigns in an election, or observes it.')
     .argument('<NAME>', 'the election')
     .argument('[COMMAND...]', 'after --: the command to run as the leader')
-    .option('--value <TEXT>', 'shown to observers, such as an address')
-    .option('--observe', 'print the leaders, without taking part')
+    .option('--value <TEXT>', 'value shown to observers, such as an address')
+    .option('--observe', 'print each leader without campaigning')
   withLockOptions(command)
     .addHelpText('after', ELECT_HELP)
     .action(async (name: string, words: string[], options: ElectCommandOptions) => {

@@ -23,7 +23,7 @@ export async function delRange(context: CommandContext, options: DelCommandOptio
   const { client, io, signal } = context
   for (const name of ['ifRevision', 'ifExists', 'prev'] as const) {
     if (options[name] !== undefined)
-      throw new CommandFailure('BAD_PARAMETER', EXIT.usage, `${flagOf(name)} needs one KEY, not a range`)
+      throw new CommandFailure('BAD_PARAMETER', EXIT.usage, `${flagOf(name)} requires a single KEY, not a range`)
   }
   let result: DeleteRangeResult
   try {
@@ -40,8 +40,7 @@ export async function delRange(context: CommandContext, options: DelCommandOptio
 
 async function deleteInBatches({ io, signal }: CommandContext, options: DelCommandOptions): Promise<number> {
   const { fence, note } = options
-  if (options.json !== true)
-    await write(io.stderr, 'too many keys for one revision: they are deleted in parts, one after another\n')
+  if (options.json !== true) await write(io.stderr, 'too many keys for one revision; deleting them in batches\n')
   const { from, to } = rangeOf(boundsOf(options))
   const end = to === undefined ? undefined : keyToBytes(to)
   // A session allows each write to be retried until its outcome is known.
@@ -66,7 +65,7 @@ async function deleteInBatches({ io, signal }: CommandContext, options: DelComma
     await client.close()
   }
   if (options.json === true) await writeJson(io, { deleted, revision, parts })
-  else await write(io.stdout, `${deleted} keys deleted in ${parts} parts, the last at revision ${revision}\n`)
+  else await write(io.stdout, `${deleted} keys deleted in ${parts} batches, the last at revision ${revision}\n`)
   return EXIT.ok
 }
 
@@ -91,7 +90,7 @@ const showProgress = (io: DataIo, text: string): Promise<boolean> => write(io.st
 function partialFailure(error: ClientError, deleted: number): ClientError {
   if (deleted === 0) return error
   const { code, retryable, status, attempts, details } = error
-  return new ClientError(code, `${error.message}; ${deleted} keys were deleted before`, {
+  return new ClientError(code, `${error.message}; ${deleted} keys were already deleted`, {
     outcome: 'unknown',
     retryable,
     status,

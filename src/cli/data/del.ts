@@ -13,7 +13,11 @@ export const del = (io: DataIo, key: string | undefined, options: DelCommandOpti
     const { ifRevision, ifExists, prev, fence, note } = options
     const keys = keysOf(key, options)
     if (keys === undefined)
-      throw new CommandFailure('BAD_PARAMETER', EXIT.usage, 'give one KEY, or a range: --prefix, --from or --to')
+      throw new CommandFailure(
+        'BAD_PARAMETER',
+        EXIT.usage,
+        'specify either a KEY or a range (--prefix, --from or --to)',
+      )
     if (keys === 'range') return delRange(context, options)
     const name = argumentBytes(key!, options.key64, 'KEY')
     const result = await client.delete(name, { signal, ifRevision, ifExists, prev, fence, note })
@@ -23,7 +27,7 @@ export const del = (io: DataIo, key: string | undefined, options: DelCommandOpti
       await writeJson(io, prev === true ? { ...body, prev: previous === undefined ? null : entryJson(previous) } : body)
       return EXIT.ok
     }
-    const summary = deleted ? `deleted at revision ${revision}\n` : 'there was no such key\n'
+    const summary = deleted ? `deleted at revision ${revision}\n` : 'no such key; nothing was deleted\n'
     await write(prev === true ? io.stderr : io.stdout, summary)
     if (previous !== undefined) await writeValue(io, previous.value)
     return EXIT.ok

@@ -30,7 +30,11 @@ export const get = (io: DataIo, key: string | undefined, options: GetCommandOpti
   runCommand(io, options, async (context) => {
     const keys = keysOf(key, options)
     if (keys === undefined)
-      throw new CommandFailure('BAD_PARAMETER', EXIT.usage, 'give one KEY, or a range: --prefix, --from or --to')
+      throw new CommandFailure(
+        'BAD_PARAMETER',
+        EXIT.usage,
+        'specify either a KEY or a range (--prefix, --from or --to)',
+      )
     if (keys === 'range') return getRange(context, options)
     return getOne(context, key!, options)
   })
@@ -39,7 +43,11 @@ async function getOne(context: CommandContext, key: string, options: GetCommandO
   const { client, io, signal } = context
   for (const name of ['limit', 'keysOnly', 'count', 'reverse'] as const) {
     if (options[name] !== undefined)
-      throw new CommandFailure('BAD_PARAMETER', EXIT.usage, `${flagOf(name)} needs a range: --prefix, --from or --to`)
+      throw new CommandFailure(
+        'BAD_PARAMETER',
+        EXIT.usage,
+        `${flagOf(name)} requires a range (--prefix, --from or --to)`,
+      )
   }
   const name = argumentBytes(key, options.key64, 'KEY')
   const revision = await revisionOf(context, name, options)

@@ -27,11 +27,11 @@ import type {
 } from '../shared/data-options.ts'
 
 const WRITE_EXIT_CODES = `
-Exit codes: 0 done, 2 wrong usage, 4 the condition does not hold, 5 no node could accept it (nothing was changed),
-6 the outcome is unknown: check it before you repeat the command.`
+Exit codes: 0 success, 2 invalid usage, 4 precondition failed, 5 cluster unavailable (nothing was changed), 6 outcome
+unknown (check the key before you retry).`
 
 const PUT_HELP = `
-VALUE - reads standard input (for the value "-" itself: --value64 LQ). Write -- before a VALUE that begins with a minus:
+The VALUE - reads standard input (to store a literal "-", use --value64 LQ). Put -- before a VALUE that starts with -:
 quorate put temperature -- -5
 
 Examples:
@@ -39,27 +39,27 @@ Examples:
   quorate put config/app - --content-type application/json < app.json
   quorate put lock me --if-absent                  only if the key does not exist
   quorate put config/app "$(new)" --if-revision 17 only if it has not changed since revision 17
-  quorate put services/web 10.0.0.7 --ttl 30s      deleted after 30 seconds
+  quorate put services/web 10.0.0.7 --ttl 30s      expires after 30 seconds
 ${WRITE_EXIT_CODES}`
 
 const GET_HELP = `
-The value goes to stdout byte for byte; a newline is added only on a terminal.
+The value is written to stdout byte for byte; a newline is added only on a terminal.
 
 Examples:
   quorate get greeting
   quorate get photo > photo.jpg
   quorate get config/app --json                    value and revisions as one JSON object
-  quorate get --prefix config/                     one line for each: key, tab, value
+  quorate get --prefix config/                     one line per key: key, tab, value
   quorate get --prefix config/ --count
-  quorate get greeting --consistency stale         from one node, without asking the others: may be behind
-  quorate get config/app --at '2 hours ago'        as it was then, in local time
+  quorate get greeting --consistency stale         read the local state of one node, which may be outdated
+  quorate get config/app --at '2 hours ago'        the value at that time
 
-Exit codes: 0 found, 2 wrong usage, 3 there is no such key, 5 no node could answer.`
+Exit codes: 0 found, 2 invalid usage, 3 no such key, 5 cluster unavailable.`
 
 const DEL_HELP = `
 Deleting a key that does not exist is not an error, except with --if-exists. A range of more than 50,000 keys is
-deleted in parts: other clients see it partly deleted, and keys that they add meanwhile may stay. If it is interrupted,
-run it again.
+deleted in batches: other clients can see it partly deleted, and keys that they add in the meantime may remain. If the
+command is interrupted, run it again.
 
 Examples:
   quorate del greeting
@@ -69,14 +69,14 @@ Examples:
 ${WRITE_EXIT_CODES}`
 
 const ADD_HELP = `
-The value is a decimal 64-bit integer; a key that does not exist counts as 0. Write -- before a negative number:
+The value is a decimal 64-bit integer; a key that does not exist counts as 0. Put -- before a negative number:
 quorate add stock -- -3
 
 Examples:
   quorate add visits                               add 1
   quorate add visits 10
 
-Exit codes: 0 done, 1 the value is not a number, 5 no node could accept it, 6 the outcome is unknown.`
+Exit codes: 0 success, 1 the value is not a number, 5 cluster unavailable, 6 outcome unknown.`
 
 const APPEND_HELP = `
 A key that does not exist counts as empty.
@@ -85,58 +85,58 @@ Examples:
   quorate append path :/usr/local/bin
   date | quorate append log -
 
-Exit codes: 0 done, 1 the value would be too large or an upgrade is not finished, 4 the condition did not hold, 5 no node
-could accept it, 6 the outcome is unknown.`
+Exit codes: 0 success, 1 the value would be too large or an upgrade is unfinished, 4 precondition failed, 5 cluster
+unavailable, 6 outcome unknown.`
 
 const TXN_HELP = `
-FILE contains {"if": [...], "then": [...], "else": [...]}. Without FILE, or with -, standard input is read. All
-operations are applied in one revision, or none is.
+FILE contains {"if": [...], "then": [...], "else": [...]}. Without FILE, or with -, the transaction is read from
+standard input. The operations are applied atomically, in one revision.
 
 Examples:
   echo '{"if":[{"key":"lock","version":0}],"then":[{"put":{"key":"lock","value":"me"}}]}' | quorate txn
   quorate txn move.json
 
-Exit codes: 0 the comparisons held, 4 they did not ("else" was applied), 5 no node could accept it, 6 the outcome is
-unknown.`
+Exit codes: 0 the comparisons succeeded, 4 they failed ("else" was applied), 5 cluster unavailable, 6 outcome unknown.`
 
 const WATCH_HELP = `
-Each change is one line: revision, put or delete, key, value; with --json a JSON object. When nodes die, no change is
-lost or repeated. Without KEY and range, all keys are watched.
+Prints one line per change: revision, put or delete, key and value; or a JSON object with --json. No change is lost or
+duplicated when a node fails. Without a KEY or a range, all keys are watched.
 
 Examples:
   quorate watch greeting
   quorate watch --prefix config/ --initial         existing entries, then changes
   quorate watch --prefix config/ --revision 17 --json | jq .key
 
-Exit codes: 0 ended by Ctrl-C or because the output has lost its reader, 1 the history is compacted, 5 no node could
-answer.`
+Exit codes: 0 stopped by Ctrl-C or a closed output, 1 the history was compacted, 5 cluster unavailable.`
 
 /** Help text of --timeout for commands that keep running after the first response. */
-const FIRST_RESPONSE_TIMEOUT = 'for the first answer with all attempts, such as 10s; there is no limit after it'
+const FIRST_RESPONSE_TIMEOUT = 'time limit for the first response, including retries'
 
 function integer(text: string): bigint {
   if (/^-?\d{1,19}$/.test(text)) return BigInt(text)
-  throw new InvalidArgumentError('It must be a whole number in decimal digits.')
+  throw new InvalidArgumentError('It must be a decimal integer.')
 }
 
 export function registerPut(program: Command, io: DataIo): void {
   const command = program
     .command('put')
     .summary('write a key')
-    .description('Writes a key. It is durable on a majority of the nodes when the command ends.')
+    .description('Writes a key. When the command succeeds, the write is durable on a majority of the nodes.')
     .argument('<KEY>', 'the key')
     .argument('<VALUE>', 'the value, or - to read standard input')
     .addOption(ifRevisionOption())
     .addOption(ifAbsentOption())
     .addOption(ifExistsOption())
-    .option('--content-type <TYPE>', 'stored with the value, such as application/json')
+    .option('--content-type <TYPE>', 'media type to store with the value, such as application/json')
     .addOption(
-      new Option('--ttl <TIME>', 'delete it after this time, such as 30s').argParser(milliseconds).conflicts('lease'),
+      new Option('--ttl <TIME>', 'expire the key after this time, such as 30s')
+        .argParser(milliseconds)
+        .conflicts('lease'),
     )
-    .option('--lease <ID>', 'delete it with this lease')
+    .option('--lease <ID>', 'attach the key to this lease')
     .addOption(fenceOption())
     .option('--prev', 'print the value that was replaced')
-    .option('--value64', 'VALUE is base64url: for values that are not text')
+    .option('--value64', 'VALUE is base64url, for binary values')
     .addOption(noteOption())
   withKeyOptions(command)
     .addHelpText('after', PUT_HELP)
@@ -150,34 +150,32 @@ export function registerGet(program: Command, io: DataIo): void {
   const command = program
     .command('get')
     .summary('read a key or list a range')
-    .description('Reads a key, or lists a range. By default it sees every finished write, on any node.')
+    .description('Reads a key, or lists a range. By default, the result reflects every completed write.')
     .argument('[KEY]', 'the key')
     .addOption(
-      new Option('--consistency <KIND>', 'linearizable sees every finished write, stale may be behind')
+      new Option('--consistency <KIND>', 'linearizable reflects every completed write; stale may be outdated')
         .choices(['linearizable', 'stale'])
         .default('linearizable'),
     )
     .addOption(
-      new Option('--max-stale <TIME>', 'read stale, but not behind by more than this, such as 2s')
+      new Option('--max-stale <TIME>', 'allow a stale read that is at most this old, such as 2s')
         .argParser(milliseconds)
         .implies({ consistency: 'stale' }),
     )
     .addOption(
-      new Option('--min-revision <N>', 'wait until the node has applied this revision of the store').argParser(
-        wholeNumber,
-      ),
+      new Option('--min-revision <N>', 'wait until the node has applied this store revision').argParser(wholeNumber),
     )
-    .addOption(new Option('--revision <N>', 'read the state at this revision of the store').argParser(wholeNumber))
+    .addOption(new Option('--revision <N>', 'read the state at this store revision').argParser(wholeNumber))
     .addOption(
-      new Option('--at <MOMENT>', "read the state at this moment, such as 10:30, yesterday or '2 hours ago'")
+      new Option('--at <MOMENT>', "read the state at this point in time, such as 10:30, yesterday or '2 hours ago'")
         .argParser(pointInTimeArgument)
         .conflicts('revision'),
     )
-    .addOption(new Option('--limit <N>', 'of a range: maximum number of entries').argParser(wholeNumber))
-    .option('--keys-only', 'of a range: only the keys')
-    .option('--count', 'of a range: only the number of keys')
-    .option('--reverse', 'of a range: from the last key')
-    .option('--meta', 'print revisions, content type and size on stderr, too')
+    .addOption(new Option('--limit <N>', 'ranges: maximum number of entries').argParser(wholeNumber))
+    .option('--keys-only', 'ranges: print only the keys')
+    .option('--count', 'ranges: print only the number of keys')
+    .option('--reverse', 'ranges: list in descending order')
+    .option('--meta', 'also print the revisions, content type and size to stderr')
   withKeyOptions(withRangeOptions(command))
     .addHelpText('after', GET_HELP)
     .action(async (key: string | undefined, options: GetCommandOptions) => {
@@ -190,7 +188,7 @@ export function registerDel(program: Command, io: DataIo): void {
   const command = program
     .command('del')
     .summary('delete a key or a range')
-    .description('Deletes a key, or all keys of a range: in one revision up to 50,000 of them.')
+    .description('Deletes a key or a range. Up to 50,000 keys are deleted atomically.')
     .argument('[KEY]', 'the key')
     .addOption(ifRevisionOption())
     .addOption(ifExistsOption())
@@ -211,7 +209,7 @@ export function registerAdd(program: Command, io: DataIo): void {
     .summary('add to a counter')
     .description('Adds to the number in a key, and prints the sum.')
     .argument('<KEY>', 'the key')
-    .argument('[NUMBER]', 'the number to add, may be negative; default: 1', integer)
+    .argument('[NUMBER]', 'the number to add, which may be negative (default: 1)', integer)
     .addOption(ifRevisionOption())
     .addOption(fenceOption())
     .addOption(noteOption())
@@ -229,7 +227,7 @@ export function registerAppend(program: Command, io: DataIo): void {
     .summary('append to a value')
     .description('Appends to the value of a key.')
     .argument('<KEY>', 'the key')
-    .argument('<VALUE>', 'what to append, or - to read standard input')
+    .argument('<VALUE>', 'the data to append, or - to read standard input')
     .addOption(ifRevisionOption())
     .addOption(fenceOption())
     .addOption(noteOption())
@@ -264,9 +262,9 @@ export function registerWatch(program: Command, io: DataIo): void {
     .summary('print changes as they happen')
     .description('Prints the changes of a key or a range as they happen.')
     .argument('[KEY]', 'only this key')
-    .addOption(new Option('--revision <N>', 'begin with the changes of this revision').argParser(wholeNumber))
-    .option('--initial', 'begin with the existing entries')
-    .option('--prev', 'print the previous values, too')
+    .addOption(new Option('--revision <N>', 'start with the changes of this revision').argParser(wholeNumber))
+    .option('--initial', 'start with the existing entries')
+    .option('--prev', 'also print the previous values')
   withKeyOptions(withRangeOptions(command), FIRST_RESPONSE_TIMEOUT)
     .addHelpText('after', WATCH_HELP)
     .action(async (key: string | undefined, options: WatchCommandOptions) => {

@@ -17,7 +17,8 @@ export const leaseGrant = (io: DataIo, ttlMs: number, options: LeaseGrantOptions
       else await write(io.stdout, `${lease.id}\n`)
       if (options.keep !== true) return EXIT.ok
       await anyAborted(signal, lease.signal)
-      if (!signal.aborted) throw new CommandFailure('LEASE_NOT_FOUND', EXIT.notFound, `the lease ${lease.id} was lost`)
+      if (!signal.aborted)
+        throw new CommandFailure('LEASE_NOT_FOUND', EXIT.notFound, `the lease ${lease.id} has expired or was revoked`)
       await lease.revoke()
       return exitCodeOfStop(signal)
     },
@@ -28,7 +29,7 @@ export const leaseKeepAlive = (io: DataIo, id: string, options: CommonOptions): 
   runCommand(io, options, async ({ client, signal }) => {
     const ttlMs = await client.keepLeaseAlive(id, { signal })
     if (options.json === true) await writeJson(io, { ttlMs })
-    else await write(io.stdout, `lasts for another ${ttlMs} ms\n`)
+    else await write(io.stdout, `renewed for ${ttlMs} ms\n`)
     return EXIT.ok
   })
 
@@ -36,7 +37,7 @@ export const leaseRevoke = (io: DataIo, id: string, options: CommonOptions & Not
   runCommand(io, options, async ({ client, signal }) => {
     const deleted = await client.revokeLease(id, { signal, note: options.note })
     if (options.json === true) await writeJson(io, { deleted })
-    else await write(io.stdout, `revoked; ${deleted} ${deleted === 1 ? 'key' : 'keys'} deleted with it\n`)
+    else await write(io.stdout, `revoked; ${deleted} ${deleted === 1 ? 'key' : 'keys'} deleted\n`)
     return EXIT.ok
   })
 

@@ -29,7 +29,7 @@ export const purge = (io: DataIo, key: string | undefined, options: PurgeCommand
   runCommand(io, options, async (context) => {
     const { client, signal } = context
     if ((key === undefined) !== (options.status === true))
-      throw new CommandFailure('BAD_PARAMETER', EXIT.usage, 'give either a KEY or --status')
+      throw new CommandFailure('BAD_PARAMETER', EXIT.usage, 'specify either a KEY or --status')
     const result = key === undefined ? undefined : await purgeKey(context, argumentBytes(key, options.key64, 'KEY'))
     const status = result ?? (await client.purgeStatus({ signal }))
     if (options.json === true) await writeJson(io, status)

@@ -70,7 +70,7 @@ function documentOf(bytes: Uint8Array, file: string): object {
     document = JSON.parse(decodeFileText(bytes)) as unknown
   } catch (error) {
     const { message } = error as Error
-    const fault = error instanceof FileTextError ? message : `is not JSON: ${message}`
+    const fault = error instanceof FileTextError ? message : `is not valid JSON: ${message}`
     throw new CommandFailure('BAD_REQUEST', EXIT.usage, `${where} ${fault}`)
   }
   if (typeof document !== 'object' || document === null || Array.isArray(document))
@@ -86,6 +86,6 @@ export const compact = (io: DataIo, revision: number, options: CommonOptions): P
   runCommand(io, options, async ({ client, signal }) => {
     const compactRevision = await client.compact(revision, { signal })
     if (options.json === true) await writeJson(io, { compactRevision })
-    else await write(io.stdout, `history is known from revision ${compactRevision} on\n`)
+    else await write(io.stdout, `history now starts at revision ${compactRevision}\n`)
     return EXIT.ok
   })

@@ -18,7 +18,7 @@ async function printChanges(
 ): Promise<number> {
   const { revision, initial, prev, prefix, from, to } = options
   if (key !== undefined && (prefix ?? from ?? to) !== undefined)
-    throw new CommandFailure('BAD_PARAMETER', EXIT.usage, 'give one KEY, or a range: --prefix, --from or --to')
+    throw new CommandFailure('BAD_PARAMETER', EXIT.usage, 'specify either a KEY or a range (--prefix, --from or --to)')
   if (initial === true && revision !== undefined)
     throw new CommandFailure('BAD_PARAMETER', EXIT.usage, '--initial cannot be combined with --revision')
   const one = key === undefined ? {} : { key: argumentBytes(key, options.key64, 'KEY') }

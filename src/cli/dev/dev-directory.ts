@@ -53,7 +53,7 @@ async function waitUntilFree(path: string, deadlineMs: number): Promise<void> {
     } catch (error) {
       const isInUse = error instanceof DataDirectoryError && error.code === 'LOCKED'
       if (!isInUse || performance.now() > deadlineMs) throw error
-      if (!isReported) process.stderr.write(`waiting for the process that uses ${path} to end\n`)
+      if (!isReported) process.stderr.write(`waiting for the process that uses ${path} to exit\n`)
       await sleep(POLL_MS)
     }
   }

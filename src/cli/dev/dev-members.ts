@@ -53,7 +53,7 @@ async function add({ supervisor }: DevCluster, members: MembershipClient, nodes:
   const [standby] = standbys
   return standby === undefined
     ? joined
-    : `${joined} ${standby} is a standby: as one more voter it would not raise the number of failures that the cluster survives.`
+    : `${joined} ${standby} is a standby, because one more voter would not increase the number of failures that the cluster tolerates.`
 }
 
 async function remove(
@@ -68,7 +68,7 @@ async function remove(
     await sleep(RETRY_MS, undefined, { signal })
   }
   const directories = await Promise.all(names.map((name) => retireDirectory(join(dataDir, name))))
-  return `${list(names)} left the cluster. What they had is kept in ${list(directories)}.`
+  return `${list(names)} left the cluster. The old data is kept in ${list(directories)}.`
 }
 
 const list = (items: readonly string[]): string =>
@@ -102,7 +102,8 @@ class MembershipClient {
   status(): Promise<ClusterStatus> {
     return this.#retry(async () => {
       const status = (await this.#request('GET', '/v1/cluster')) as ClusterStatus
-      if (status.tolerance === null) throw new Error('the cluster has no leader: more than half of its voters must run')
+      if (status.tolerance === null)
+        throw new Error('the cluster has no leader: a majority of its voters must be running')
       return status
     })
   }
@@ -120,7 +121,7 @@ class MembershipClient {
       if (missing !== undefined) throw new Error(`${missing} has not joined yet`)
       const learners = members.filter(({ kind }) => kind === 'learner')
       const lagging = learners.find(({ lagEntries }) => lagEntries !== 0)
-      if (lagging !== undefined) throw new Error(`${lagging.name} lacks ${lagging.lagEntries} entries`)
+      if (lagging !== undefined) throw new Error(`${lagging.name} has not caught up yet`)
       // Exclude lost members, which have the same name as their replacement.
       const staying = members.filter(({ kind, name }) => kind === 'voter' && !names.includes(name))
       const count = learners.length - ((staying.length + learners.length + 1) % 2)

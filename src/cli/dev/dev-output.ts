@@ -60,7 +60,7 @@ export function bannerText({ nodes, upCount, leader, dataDir, command, changes: 
   const which = upCount === nodes.length ? all : `${upCount} of ${nodes.length} nodes are`
   return [
     '',
-    `Quorate is ready: ${which} up, ${leader} leads. Data is in ${dataDir}; Ctrl-C stops everything.`,
+    `Quorate is ready: ${which} up, ${leader} is the leader. Data is in ${dataDir}; press Ctrl-C to stop.`,
     ...news,
     '',
     ...nodes.map(({ name }, at) => `  ${name}  ${urls[at]}`),

@@ -137,7 +137,7 @@ export async function checkPorts(nodes: readonly DevNode[]): Promise<void> {
       const reason = await tryListen(port)
       if (reason === undefined) continue
       throw new DevError(
-        `port ${port}, which ${name} needs, cannot be used (${reason}). Stop the process that has it, or choose other ports with --base-port`,
+        `port ${port}, which ${name} needs, cannot be used (${reason}). Stop the process that is using it, or choose other ports with --base-port`,
       )
     }
   }

@@ -84,7 +84,7 @@ export class DevSupervisor {
     }
     child.once('error', (error) => end(`could not be started: ${error.message}`))
     child.once('exit', (code, signal) =>
-      end(signal === null ? `ended with code ${code}` : `was ended by ${signal}`, code),
+      end(signal === null ? `exited with code ${code}` : `was terminated by ${signal}`, code),
     )
     if (child.pid !== undefined) this.#log(prefix, `pid ${child.pid}`)
   }

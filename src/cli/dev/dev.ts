@@ -9,7 +9,7 @@ import type { DevCommandOptions } from './run-dev.ts'
 const HELP = `
 Node n1 listens on the base port (HTTP) and the next one (peers), n2 ten ports higher, and so on, all on 127.0.0.1.
 A node that dies is restarted after two seconds. Kill one to see what happens.
-With another number of nodes than last time, the cluster grows or shrinks, and keeps its data.
+If you change the number of nodes between runs, the cluster grows or shrinks and keeps its data.
 
 Examples:
   quorate dev
@@ -21,13 +21,13 @@ export function registerDev(program: Command): void {
     .summary('run a cluster on this machine')
     .description('Runs a cluster on this machine, for development: one process per node, until Ctrl-C.')
     .addOption(
-      withVariable(new Option('--nodes <COUNT>', `how many nodes, 1 to ${NODES_MAX}`), 'QUORATE_NODES')
+      withVariable(new Option('--nodes <COUNT>', `number of nodes, 1 to ${NODES_MAX}`), 'QUORATE_NODES')
         .default(3)
         .argParser((text) => wholeNumber(text, 1, NODES_MAX)),
     )
     .addOption(
       withVariable(
-        new Option('--data-dir <DIR>', 'data directory, with one folder per node'),
+        new Option('--data-dir <DIR>', 'data directory, with one subdirectory per node'),
         'QUORATE_DATA_DIR',
       ).default('./data'),
     )
@@ -37,11 +37,11 @@ export function registerDev(program: Command): void {
         .argParser((text) => wholeNumber(text, 1, 65_534)),
     )
     .addOption(
-      withVariable(new Option('--log-level <LEVEL>', 'minimum level that the nodes log'), 'QUORATE_LOG_LEVEL')
+      withVariable(new Option('--log-level <LEVEL>', 'minimum log level of the nodes'), 'QUORATE_LOG_LEVEL')
         .choices(SETTINGS_SCHEMA.properties['log-level'].enum)
         .default('info'),
     )
-    .option('--tls', 'serve https as well, with a certificate that is made for this machine')
+    .option('--tls', 'also serve HTTPS, with a generated certificate for localhost')
     .option('--no-restart', 'do not restart nodes that die')
     .addHelpText('after', HELP)
     .action(async (options: DevCommandOptions) => {
@@ -53,5 +53,5 @@ export function registerDev(program: Command): void {
 function wholeNumber(text: string, min: number, max: number): number {
   const value = /^\d{1,5}$/.test(text) ? Number(text) : Number.NaN
   if (value >= min && value <= max) return value
-  throw new InvalidArgumentError(`It must be a whole number from ${min} to ${max}.`)
+  throw new InvalidArgumentError(`It must be an integer from ${min} to ${max}.`)
 }

@@ -57,7 +57,7 @@ export async function runDev(options: DevCommandOptions): Promise<number> {
     supervisor,
     dataDir: options.dataDir,
     signal: announcement.signal,
-    onWait: (reason: string) => process.stderr.write(`waiting to change the members: ${reason}\n`),
+    onWait: (reason: string) => process.stderr.write(`waiting to change the membership: ${reason}\n`),
   }
   void announce(cluster, certificates?.caFile)
   const exitCode = await supervisor.ended
@@ -72,7 +72,7 @@ function forwardSignals(supervisor: DevSupervisor): void {
       const now = performance.now()
       if (stoppedAt !== undefined && now - stoppedAt < SAME_SIGNAL_MS) return
       if (stoppedAt === undefined) {
-        process.stderr.write(`\n${signal}: stopping all nodes (repeat it to kill them)\n`)
+        process.stderr.write(`\n${signal}: stopping all nodes (signal again to kill them)\n`)
         supervisor.stop()
       } else {
         supervisor.kill()

@@ -5,29 +5,31 @@ import { withCommonOptions } from '../shared/data-options.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 
 const DOCTOR_HELP = `
-Asks all nodes, also those that --endpoints does not name. With accounts, it needs a token with the right status.
+Checks all members, including those not listed in --endpoints. If authentication is enabled, the token needs the
+"status" permission.
 
-Exit codes: 0 nothing is wrong (there may be notes), 1 something is, 2 wrong usage, 5 no node answers.`
+Exit codes: 0 no problems (there may be notes), 1 problems found, 2 invalid usage, 5 no node responded.`
 
 const TOP_HELP = `
-Rates are those of the last two seconds. Ctrl-C ends it.
+Rates cover the last two seconds. Press Ctrl-C to exit.
 
-Exit codes: 0 ended with Ctrl-C, 5 no node answers.`
+Exit codes: 0 stopped by Ctrl-C, 5 no node responded.`
 
 const BUNDLE_HELP = `
-The file has the status, members, metrics and findings of all nodes, as JSON lines. It has no keys, no values and no secrets.
+The file contains the status, members, metrics and doctor findings of all nodes as JSON lines. It contains no keys,
+values or secrets.
 
 Example:
   quorate support bundle                           writes quorate-support.jsonl.gz
 
-Exit codes: 0 written, 1 the file cannot be written, or the nodes refuse to answer, 5 no node answers.`
+Exit codes: 0 success, 1 the file cannot be written or the nodes rejected the requests, 5 no node responded.`
 
 export function registerDoctor(program: Command, io: DataIo): void {
   withCommonOptions(
     program
       .command('doctor')
-      .summary('say what is wrong, and what to do')
-      .description('Says what is wrong with a cluster, why it matters, and what to run.'),
+      .summary('diagnose problems and suggest remedies')
+      .description('Checks a cluster for problems, and explains the impact and remedy of each.'),
   )
     .addHelpText('after', DOCTOR_HELP)
     .action(async (options: CommonOptions) => {
@@ -35,7 +37,10 @@ export function registerDoctor(program: Command, io: DataIo): void {
       await doctor(io, options)
     })
   withCommonOptions(
-    program.command('top').summary('show what the nodes do').description('Shows what each node does, until Ctrl-C.'),
+    program
+      .command('top')
+      .summary('show live activity per node')
+      .description('Shows the request rates and load of each node until Ctrl-C.'),
   )
     .addHelpText('after', TOP_HELP)
     .action(async (options: CommonOptions) => {
@@ -44,14 +49,14 @@ export function registerDoctor(program: Command, io: DataIo): void {
     })
   const support = program
     .command('support')
-    .summary('collect what a report of a problem needs')
-    .description('Helps to report problems.')
+    .summary('collect diagnostics for a bug report')
+    .description('Collects diagnostics for a bug report.')
   withCommonOptions(
     support
       .command('bundle')
-      .summary('write it to a file')
-      .description('Writes what a report of a problem needs to a file.')
-      .argument('[FILE]', 'the file', 'quorate-support.jsonl.gz'),
+      .summary('write diagnostics to a file')
+      .description('Writes diagnostics for a bug report to a file.')
+      .argument('[FILE]', 'the output file', 'quorate-support.jsonl.gz'),
   )
     .addHelpText('after', BUNDLE_HELP)
     .action(async (file: string, options: CommonOptions) => {

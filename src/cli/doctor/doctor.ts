@@ -116,7 +116,7 @@ function failedChecks(report: unknown): Record<string, string> {
 
 function describe(findings: readonly Finding[], reports: readonly NodeReport[]): string {
   const nodes = reports.filter(({ status }) => status !== undefined).length
-  if (findings.length === 0) return `${nodes} nodes looked at: nothing to do\n`
+  if (findings.length === 0) return `checked ${nodes} ${nodes === 1 ? 'node' : 'nodes'}: no problems found\n`
   return findings
     .map(({ level, what, why, remedy }) => `${level}: ${what}\n  why:  ${why}\n  do:   ${remedy}\n`)
     .map(printableLines)

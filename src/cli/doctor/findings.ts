@@ -40,9 +40,9 @@ export function diagnose(nodes: readonly NodeReport[], nowMs: number): readonly 
   if (!isAnyReachable(nodes))
     return [
       problem(
-        'no node answers',
-        nodes.map(({ endpoint, failure }) => `${endpoint}: ${failure ?? 'no answer'}`).join('; '),
-        'start the nodes, or name others with --endpoints',
+        'no node responds',
+        nodes.map(({ endpoint, failure }) => `${endpoint}: ${failure ?? 'no response'}`).join('; '),
+        'start the nodes, or select other nodes with --endpoints',
       ),
     ]
   const view = { nodes, answering, cluster: viewOfLeader(answering), nowMs }

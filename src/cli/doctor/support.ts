@@ -21,7 +21,7 @@ const SAMPLE_INTERVAL_MS = 5_000
 export const bundle = (io: DataIo, file: string, options: CommonOptions): Promise<void> =>
   runCommand(io, options, async ({ client, signal }) => {
     if (options.json !== true)
-      await write(io.stderr, `asking the nodes twice, within ${SAMPLE_INTERVAL_MS / 1_000} seconds ...\n`)
+      await write(io.stderr, `sampling the nodes twice, ${SAMPLE_INTERVAL_MS / 1_000} seconds apart...\n`)
     const lines: object[] = [
       {
         kind: 'machine',
@@ -54,8 +54,8 @@ export const bundle = (io: DataIo, file: string, options: CommonOptions): Promis
 
 const describe = (file: string, answering: number, nodes: number, missing: readonly string[]): string =>
   [
-    `${file} has what ${answering} of ${nodes} nodes say of themselves, with names and addresses of members.`,
-    'It has no keys, no values and no secrets. Add the logs of the nodes yourself, and look through them first.',
+    `${file} contains diagnostics from ${answering} of ${nodes} nodes, including member names and addresses.`,
+    'It contains no keys, values or secrets. Node logs are not included; review them before you attach them.',
     ...missing.map((line) => `missing: ${line}`),
     '',
   ].join('\n')

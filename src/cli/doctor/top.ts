@@ -42,10 +42,11 @@ async function explain(io: DataIo, reports: readonly NodeReport[]): Promise<void
   const { failure, refusal } = reports.find((node) => node.refusal !== undefined) ?? reports[0]!
   if (!hasAnyStatus(reports))
     throw refusal === undefined
-      ? new CommandFailure('UNAVAILABLE', EXIT.unavailable, `no node answers: ${failure}`)
+      ? new CommandFailure('UNAVAILABLE', EXIT.unavailable, `no node responds: ${failure ?? 'the request timed out'}`)
       : new CommandFailure(refusal, EXIT.notApplied, failure ?? refusal)
   const unseen = reports.flatMap((node) => node.unseen ?? []).find(({ what }) => what === 'metrics')
-  if (unseen !== undefined) await write(io.stderr, `there are no rates without metrics: ${unseen.reason}\n`)
+  if (unseen !== undefined)
+    await write(io.stderr, `cannot show rates, because metrics are unavailable: ${unseen.reason}\n`)
 }
 
 interface Counts {

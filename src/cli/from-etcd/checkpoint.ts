@@ -39,20 +39,20 @@ export const selfImportError = (): CommandFailure =>
   new CommandFailure(
     'BAD_PARAMETER',
     EXIT.usage,
-    '--from-etcd names the cluster into which it would copy. To copy keys within it, use quorate export and quorate import',
+    '--from-etcd points to the destination cluster itself. To copy keys within a cluster, use quorate export and quorate import',
   )
 
 export const regressionError = (now: EtcdPosition, { revision }: ImportCheckpoint, key: KeyString): CommandFailure =>
   new CommandFailure(
     'CONFLICT',
     EXIT.notApplied,
-    `etcd is at revision ${now.revision}, and was copied up to revision ${revision} before: it was emptied, or restored from a backup. ` +
-      `Nothing was changed here. To delete here what it has no more, delete the key ${displayBytes(keyToBytes(key))} and start again`,
+    `etcd is at revision ${now.revision}, but an earlier import reached revision ${revision}, so etcd was reset or restored from a backup. ` +
+      `Nothing was changed. To import it anyway and delete the keys that etcd no longer has, delete the key ${displayBytes(keyToBytes(key))} and run the command again`,
   )
 
 export const concurrentImportError = (key: KeyString): CommandFailure =>
   new CommandFailure(
     'CONFLICT',
     EXIT.notApplied,
-    `somebody else has changed the key ${displayBytes(keyToBytes(key))}: if another import copies the same keys of this etcd, end one of them`,
+    `another client has changed the checkpoint key ${displayBytes(keyToBytes(key))}; if a second import is copying the same keys, stop one of them`,
   )

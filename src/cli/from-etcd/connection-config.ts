@@ -36,7 +36,8 @@ export const connectionConfigOf = (
 })
 
 function tlsOf({ etcdCa, etcdCert, etcdKey }: EtcdOptions): EtcdTls {
-  if ((etcdCert === undefined) !== (etcdKey === undefined)) throw usageError('give --etcd-cert and --etcd-key together')
+  if ((etcdCert === undefined) !== (etcdKey === undefined))
+    throw usageError('--etcd-cert and --etcd-key must be used together')
   return {
     ...(etcdCa === undefined ? {} : { ca: contentOf(etcdCa, '--etcd-ca') }),
     ...(etcdCert === undefined ? {} : { cert: contentOf(etcdCert, '--etcd-cert') }),
@@ -47,7 +48,7 @@ function tlsOf({ etcdCa, etcdCert, etcdKey }: EtcdOptions): EtcdTls {
 /** As in `etcdctl`, the password follows the first colon unless it is given separately. */
 function userOf({ etcdUser, etcdPasswordFile }: EtcdOptions): EtcdUser | undefined {
   if (etcdUser === undefined || etcdUser === '') {
-    if (etcdPasswordFile !== undefined) throw usageError('--etcd-password-file needs --etcd-user')
+    if (etcdPasswordFile !== undefined) throw usageError('--etcd-password-file requires --etcd-user')
     return undefined
   }
   const variable = process.env['ETCDCTL_PASSWORD']
@@ -58,7 +59,7 @@ function userOf({ etcdUser, etcdPasswordFile }: EtcdOptions): EtcdUser | undefin
   if (variable !== undefined && variable !== '') return { name: etcdUser, password: variable }
   const colon = etcdUser.indexOf(':')
   if (colon < 0)
-    throw usageError(`the password of ${etcdUser} is missing: --etcd-password-file, or the variable ETCDCTL_PASSWORD`)
+    throw usageError(`the password of ${etcdUser} is missing; set --etcd-password-file or ETCDCTL_PASSWORD`)
   return { name: etcdUser.slice(0, colon), password: etcdUser.slice(colon + 1) }
 }
 
@@ -73,13 +74,13 @@ function contentOf(path: string, flag: string): string {
 
 const usageError = (message: string): CommandFailure => new CommandFailure('BAD_PARAMETER', EXIT.usage, message)
 
-const UNKNOWN_CA = 'has a certificate from a CA that is not known here: give that of the CA with --etcd-ca'
-const NO_TLS = 'speaks no TLS: use http://'
+const UNKNOWN_CA = 'has a certificate from an unknown CA; pass the CA certificate with --etcd-ca'
+const NO_TLS = 'does not use TLS; use http://'
 
 const ADVICE: Readonly<Record<string, string>> = {
   ...adviceByCode(UNKNOWN_CA, NO_TLS),
-  ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED: 'wants a certificate: --etcd-cert and --etcd-key',
-  ERR_SSL_SSLV3_ALERT_BAD_CERTIFICATE: 'does not accept the certificate: --etcd-cert and --etcd-key',
+  ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED: 'requires a client certificate; set --etcd-cert and --etcd-key',
+  ERR_SSL_SSLV3_ALERT_BAD_CERTIFICATE: 'rejected the client certificate; check --etcd-cert and --etcd-key',
 }
 
 /**
@@ -91,8 +92,8 @@ export function describeConnectionError(error: unknown, url: string, hasResponde
   const { code, message } = (first ?? {}) as { readonly code?: unknown; readonly message?: unknown }
   if (typeof code === 'string' && Object.hasOwn(ADVICE, code)) return ADVICE[code]!
   const isReachable = code === undefined || code === 'ECONNRESET' || code === 'ERR_HTTP2_ERROR'
-  if (code === 'ERR_STREAM_PREMATURE_CLOSE') return 'has closed the connection'
-  if (!isReachable || hasResponded) return `does not answer: ${String(message)}`
+  if (code === 'ERR_STREAM_PREMATURE_CLOSE') return 'closed the connection'
+  if (!isReachable || hasResponded) return `does not respond: ${String(message)}`
   const other = url.startsWith('https:') ? 'http://' : 'https://'
-  return `does not answer as etcd (${String(message)}): is this the port for clients, and should it be ${other}?`
+  return `does not respond like etcd (${String(message)}); check that this is the client port, or try ${other}`
 }

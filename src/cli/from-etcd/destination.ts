@@ -323,6 +323,6 @@ export class ImportDestination {
   }
 }
 
-const LEASE_EXPIRED = 'the lease of the copied keys has ended'
+const LEASE_EXPIRED = 'the lease of the copied keys has expired'
 /** Stands in for the shared lease before it is granted. It matches no key. */
 const NO_LEASE_YET = ''

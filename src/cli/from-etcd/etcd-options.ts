@@ -19,7 +19,7 @@ export interface EtcdOptions {
 }
 
 const PORT = 2379
-const EXPECTED = 'It must be the addresses of etcd, such as http://10.0.0.1:2379, separated by commas.'
+const EXPECTED = 'It must be a comma-separated list of etcd endpoints, such as http://10.0.0.1:2379.'
 
 /** Parses a comma-separated list of endpoints into origins. The scheme and port are optional. */
 export function etcdEndpoints(text: string): string[] {
@@ -36,7 +36,7 @@ function originOf(text: string): string {
   const whole = /^[a-z]+:\/\//i.test(text) ? text : `http://${text}`
   if (!URL.canParse(whole)) throw new InvalidArgumentError(EXPECTED)
   const url = new URL(whole)
-  if (url.username !== '') throw new InvalidArgumentError('Give the user with --etcd-user, not in the address.')
+  if (url.username !== '') throw new InvalidArgumentError('Specify the user with --etcd-user, not in the address.')
   if (!['http:', 'https:'].includes(url.protocol) || !['', '/'].includes(url.pathname + url.search + url.hash))
     throw new InvalidArgumentError(EXPECTED)
   // `URL` drops an explicit port if it is the scheme's default.
@@ -48,17 +48,18 @@ function originOf(text: string): string {
 export const withEtcdOptions = (command: Command): Command =>
   command
     .addOption(
-      new Option('--from-etcd <URLS>', 'instead of FILE: a running etcd, whose changes are followed until Ctrl-C')
+      new Option(
+        '--from-etcd <URLS>',
+        'import from a running etcd instead of FILE, and follow its changes until Ctrl-C',
+      )
         .argParser(etcdEndpoints)
         .conflicts(['ifAbsent', 'incomplete']),
     )
     .addOption(new Option('--follow').hideHelp())
-    .option('--no-follow', 'with --from-etcd: end when all keys are compared')
-    .option('--replace', 'with --from-etcd: also replace keys that somebody else has written here')
-    .addOption(withVariable(new Option('--etcd-user <NAME>', 'a user of etcd, or NAME:PASSWORD'), 'ETCDCTL_USER'))
-    .option('--etcd-password-file <FILE>', 'file with the password; or the variable ETCDCTL_PASSWORD')
-    .addOption(
-      withVariable(new Option('--etcd-ca <FILE>', 'the CA that signed the certificates of etcd'), 'ETCDCTL_CACERT'),
-    )
-    .addOption(withVariable(new Option('--etcd-cert <FILE>', 'a certificate for etcd'), 'ETCDCTL_CERT'))
-    .addOption(withVariable(new Option('--etcd-key <FILE>', 'the private key of --etcd-cert'), 'ETCDCTL_KEY'))
+    .option('--no-follow', 'with --from-etcd: exit after the initial copy')
+    .option('--replace', 'with --from-etcd: overwrite keys that other clients have changed in this store')
+    .addOption(withVariable(new Option('--etcd-user <NAME>', 'etcd user name, or NAME:PASSWORD'), 'ETCDCTL_USER'))
+    .option('--etcd-password-file <FILE>', 'file that contains the password (or set ETCDCTL_PASSWORD)')
+    .addOption(withVariable(new Option('--etcd-ca <FILE>', 'CA certificate for verifying etcd'), 'ETCDCTL_CACERT'))
+    .addOption(withVariable(new Option('--etcd-cert <FILE>', 'client certificate for etcd'), 'ETCDCTL_CERT'))
+    .addOption(withVariable(new Option('--etcd-key <FILE>', 'private key for --etcd-cert'), 'ETCDCTL_KEY'))

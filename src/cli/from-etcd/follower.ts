@@ -94,7 +94,7 @@ export class EtcdFollower {
 
   async #copy(): Promise<never> {
     for await (const update of this.#ports.source.changes(this.#position.revision)) await this.#applyUpdate(update)
-    throw new Error('the changes of etcd have no end')
+    throw new Error('the etcd watch ended unexpectedly')
   }
 
   async #monitorLag(signal: AbortSignal, quietMs: number): Promise<void> {

@@ -45,12 +45,12 @@ export async function unaryCall<Q extends object, A extends object>(
   metadata: GrpcMetadata,
 ): Promise<A> {
   const stream = session.request(headersOf(path, metadata), { endStream: false })
-  const timeout = new Error(`no answer within ${RESPONSE_TIMEOUT_MS / 1_000} s`)
+  const timeout = new Error(`no response within ${RESPONSE_TIMEOUT_MS / 1_000} s`)
   stream.setTimeout(RESPONSE_TIMEOUT_MS, () => stream.destroy(timeout))
   stream.end(frame(request, given))
   let payload: Buffer | undefined
   for await (const [message] of messagesOf(stream, BYTES_MAX.single)) payload = message
-  if (payload === undefined) throw new Error('the answer is empty')
+  if (payload === undefined) throw new Error('the response is empty')
   return decode(response, payload, Infinity)
 }
 
@@ -95,7 +95,7 @@ async function* messagesOf(stream: Stream, bytesMax: number): AsyncGenerator<rea
     frames.push(chunk, (message) => messages.push(message))
     if (messages.length > 0) yield messages
   }
-  if (end === undefined) throw new Error('the stream broke')
+  if (end === undefined) throw new Error('the stream ended unexpectedly')
   const code = Number(end['grpc-status'])
   if (code !== CODE.ok) throw new GrpcError(code, unescape(String(end['grpc-message'] ?? '')))
 }

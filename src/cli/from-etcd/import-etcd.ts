@@ -174,7 +174,7 @@ class EtcdImport {
     this.#isReported = true
     const verb = options.dryRun === true ? 'would be written' : 'written'
     const deletions = deleted === 0 ? '' : `, ${deleted} ${options.dryRun === true ? 'would be deleted' : 'deleted'}`
-    const first = `${written} ${written === 1 ? 'key' : 'keys'} ${verb}, ${equal} equal already${deletions}, at revision ${revision} of etcd`
+    const first = `${written} ${written === 1 ? 'key' : 'keys'} ${verb}, ${equal} unchanged${deletions}, at revision ${revision} of etcd`
     await this.#display.printResult([first, ...losses.lines()], {
       written,
       equal,
@@ -188,7 +188,7 @@ class EtcdImport {
   async #follow(position: EtcdPosition): Promise<void> {
     const { source, destination, mapping: naming, signal } = this.#context
     if (this.#follower === undefined)
-      await this.#display.printNotice(`follows etcd from revision ${position.revision} on; ${HOW_TO_SWITCH}`)
+      await this.#display.printNotice(`following etcd from revision ${position.revision}; ${HOW_TO_SWITCH}`)
     const onCourse = async (course: ReplicationStatus): Promise<void> => {
       this.#lastFailure = ''
       await this.#keepAbove(course.latest)
@@ -196,7 +196,7 @@ class EtcdImport {
     }
     const onDivided = (revision: number, keys: number): Promise<void> =>
       this.#display.printNotice(
-        `revision ${revision} of etcd has ${keys} keys, too many for one transaction: they came in parts`,
+        `revision ${revision} of etcd has ${keys} keys, too many for one transaction; it was copied in parts`,
       )
     this.#follower = new EtcdFollower(
       { source, destination, mapping: naming, signal, onStatus: onCourse, onSplit: onDivided },
@@ -210,7 +210,7 @@ class EtcdImport {
     const { signal } = this.#context
     if (signal.aborted) return
     const text = failure instanceof Error ? failure.message : String(failure)
-    if (text !== '' && text !== this.#lastFailure) await this.#display.printNotice(`${text}; tries again`)
+    if (text !== '' && text !== this.#lastFailure) await this.#display.printNotice(`${text}; retrying`)
     this.#lastFailure = text
     if (text !== '') this.#display.reset()
     await pause(TIMES.retry, undefined, { signal }).catch(() => {})
@@ -222,12 +222,12 @@ class EtcdImport {
     const { status: course, failure } = await this.#finalCheck(this.#follower!)
     const { written, deleted, skipped: losses, hasEarlierSkips: hasEarlierLosses } = destination
     const isWhole = losses.areAllExpected && !hasEarlierLosses
-    const earlier = hasEarlierLosses ? ['left out: keys of an earlier run (--no-follow names them)'] : []
+    const earlier = hasEarlierLosses ? ['skipped: keys in an earlier run (use --no-follow to list them)'] : []
     const state =
       failure === undefined
         ? lagText(course)
         : `copied up to revision ${course.revision} of etcd; later changes may be missing: ${failure}`
-    const lines = [`ended: ${state}`, ...losses.lines(), ...earlier]
+    const lines = [`stopped: ${state}`, ...losses.lines(), ...earlier]
     await this.#display.printResult(lines, {
       ended: true,
       ...course,
@@ -255,7 +255,7 @@ class EtcdImport {
       return { status: { revision, latest: revision, behind: 0 } }
     } catch (error) {
       const failure = deadline.aborted
-        ? `the last check did not finish within ${TIMES.finalCheck / 1_000} s`
+        ? `the final check did not finish within ${TIMES.finalCheck / 1_000} s`
         : (error as Error).message
       return { status: { ...follower.status, behind: undefined }, failure }
     } finally {
@@ -265,7 +265,7 @@ class EtcdImport {
 }
 
 const HOW_TO_SWITCH =
-  'to switch, stop the programs that write there, wait for "0 behind", press Ctrl-C, and start them with this store'
+  'to cut over, stop the applications that write to etcd, wait for "0 behind", press Ctrl-C, and restart them against this store'
 
 /** Limits the comparisons for a user who cannot see all keys to about 5% of the time. */
 const QUIET_FACTOR = 20
@@ -284,14 +284,14 @@ const isTransient = (error: unknown): boolean =>
 const TRANSIENT_EXIT_CODES: ReadonlySet<number> = new Set([EXIT.unavailable, EXIT.outcomeUnknown])
 
 const ADVICE: Readonly<Record<string, string>> = {
-  [ETCD.userMissing().message]: 'etcd has users: name one with --etcd-user',
-  [ETCD.authFailed().message]: 'etcd does not know this user with this password',
-  [ETCD.denied().message]: 'the user of etcd may not read these keys: choose others with --prefix',
+  [ETCD.userMissing().message]: 'etcd requires authentication; specify a user with --etcd-user',
+  [ETCD.authFailed().message]: 'etcd rejected the user name or password',
+  [ETCD.denied().message]: 'the etcd user may not read these keys; select other keys with --prefix',
 }
 
 function translateEtcdError(error: unknown): unknown {
   if (error instanceof EtcdUnavailableError) return new CommandFailure('UNAVAILABLE', EXIT.unavailable, error.message)
   if (!(error instanceof GrpcError)) return error
-  const message = ADVICE[error.message] ?? `etcd has refused the request: ${error.message}`
+  const message = ADVICE[error.message] ?? `etcd rejected the request: ${error.message}`
   return new CommandFailure('ETCD', EXIT.notApplied, message)
 }

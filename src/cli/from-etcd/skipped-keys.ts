@@ -5,9 +5,9 @@ import { displayBytes } from '../shared/output.ts'
 import type { SkipReason, DesiredKey } from './desired-key.ts'
 
 const TEXTS: Readonly<Record<SkipReason, string>> = {
-  lease: 'with a lease: their programs write them again when they start with this store (--lease-ttl copies them)',
-  refused: 'that this store does not take',
-  changed: 'that somebody else has changed or deleted here (--replace takes them from etcd)',
+  lease: 'with a lease; their owners recreate them after the cutover (use --lease-ttl to copy them)',
+  refused: 'rejected by this store',
+  changed: 'changed or deleted in this store by another client (use --replace to overwrite them)',
 }
 const NAMES_SHOWN = 10
 /** Keys in messages are truncated to this many characters. */
@@ -44,7 +44,7 @@ export class SkippedKeys {
   }
 
   lines(): string[] {
-    return Object.entries(this.counts()).map(([why, count]) => `left out: ${count} ${TEXTS[why as SkipReason]}`)
+    return Object.entries(this.counts()).map(([why, count]) => `skipped: ${count} ${TEXTS[why as SkipReason]}`)
   }
 
   /** Describes the first few skipped keys, excluding leased keys. */
@@ -52,7 +52,7 @@ export class SkippedKeys {
     const lines: string[] = []
     for (const [name, { why, detail }] of this.#all) {
       if (why === 'lease') continue
-      lines.push(`left out: ${shownKey(name)}: ${detail ?? 'it was changed or deleted here'}`)
+      lines.push(`skipped: ${shownKey(name)}: ${detail ?? 'changed or deleted by another client'}`)
       if (lines.length === NAMES_SHOWN) break
     }
     return lines

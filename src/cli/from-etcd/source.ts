@@ -53,7 +53,7 @@ export class EtcdSource {
   async now(patienceMs?: number): Promise<EtcdPosition> {
     // Any key that the user may read will do.
     const { header } = await this.#connection.request(RANGE, { key: this.#range.key, keys_only: true }, patienceMs)
-    if (header === undefined) throw new Error('the answer of etcd has no header')
+    if (header === undefined) throw new Error('the response from etcd has no header')
     return { cluster: header.cluster_id, revision: header.revision, term: header.raft_term }
   }
 
@@ -114,7 +114,7 @@ export class EtcdSource {
       const update = reader.delivery()
       if (update !== undefined) yield update
     }
-    throw new EtcdUnavailableError('etcd has ended the watch')
+    throw new EtcdUnavailableError('etcd closed the watch')
   }
 
   #reasonOf({ compact_revision, cancel_reason }: WatchResponse): Error {
@@ -122,7 +122,7 @@ export class EtcdSource {
     if (cancel_reason.includes(ETCD.denied().message)) return ETCD.denied()
     // The token may have expired, and reconnecting obtains a new one.
     this.close()
-    return new EtcdUnavailableError(`etcd has ended the watch: ${cancel_reason}`)
+    return new EtcdUnavailableError(`etcd canceled the watch: ${cancel_reason || 'no reason given'}`)
   }
 }
 

@@ -67,6 +67,6 @@ export class StatusDisplay {
 }
 
 export function lagText({ revision, latest, behind }: ReplicationStatus): string {
-  if (behind === undefined) return `copied up to revision ${revision} of etcd; looks for more`
+  if (behind === undefined) return `copied up to revision ${revision} of etcd; checking for more changes`
   return behind === 0 ? `0 behind, at revision ${latest} of etcd` : `${behind} behind, at revision ${revision} of etcd`
 }

@@ -33,7 +33,7 @@ export const diff = (io: DataIo, name: string | undefined, options: DiffCommandO
     const paint = paintFor(io)
     for (const difference of keys) if (!(await write(io.stdout, differenceText(difference, paint)))) break
     for (const key of unknown)
-      await write(io.stderr, `changed, but what it was is no longer known: ${displayBytes(key)}\n`)
+      await write(io.stderr, `changed, but its earlier value is no longer available: ${displayBytes(key)}\n`)
     return exitCodeOf(unknown)
   })
 

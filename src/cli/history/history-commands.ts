@@ -9,10 +9,10 @@ import { pointInTimeArgument } from './point-in-time.ts'
 import type { RevertCommandOptions } from './revert.ts'
 
 const POINT_IN_TIME_HELP = `
-Moments are in local time: 10:30, yesterday, 'friday 17:00', '2 hours ago', 2026-12-18, or a revision such as r812.`
+A MOMENT is a local time (10:30, yesterday, 'friday 17:00', '2 hours ago', 2026-12-18) or a revision (r812).`
 
 const LOG_HELP = `
-A KEY that ends with a slash means all keys below it; repeated changes of a key by one author within an hour are then one
+A KEY that ends with a slash is a prefix; repeated changes to a key by one author within an hour are then shown on one
 line. Without KEY, the changes of all keys are listed.
 ${POINT_IN_TIME_HELP}
 
@@ -20,30 +20,30 @@ Examples:
   quorate log config/color --values
   quorate log config/ --since yesterday
 
-Exit codes: 0 done, 2 wrong usage, 5 no node could answer.`
+Exit codes: 0 success, 2 invalid usage, 5 cluster unavailable.`
 
 const DIFF_HELP = `
-A KEY that ends with a slash means all keys below it.
+A KEY that ends with a slash is a prefix.
 ${POINT_IN_TIME_HELP}
 
 Examples:
   quorate diff config/ --since yesterday
   quorate diff config/app --since r812 --until r840
 
-Exit codes: 0 done, 1 the history does not go back that far, 2 wrong usage, 5 no node could answer.`
+Exit codes: 0 success, 1 the history does not go back that far, 2 invalid usage, 5 cluster unavailable.`
 
 const REVERT_HELP = `
-Shows the difference and asks. Up to 128 keys are restored atomically. More keys are restored in batches; if that is
-interrupted, run the same revert again to resume. Keys with a lease stay as they are.
-A KEY that ends with a slash means all keys below it.
+Shows the diff and asks for confirmation. Up to 128 keys are restored atomically, and more in batches; if that is
+interrupted, run the same revert again to resume. Keys with a lease are not changed.
+A KEY that ends with a slash is a prefix.
 ${POINT_IN_TIME_HELP}
 
 Examples:
   quorate revert config/ --to 10:30 -m 'the port was wrong'
   quorate revert config/ --to yesterday --except config/visits config/cache/
 
-Exit codes: 0 done, 1 not confirmed, or the history does not go back that far, 2 wrong usage, 4 somebody changed the keys
-meanwhile, 5 no node could accept it (nothing was changed), 6 the outcome is unknown.`
+Exit codes: 0 success, 1 not confirmed or the history does not go back that far, 2 invalid usage, 4 the keys changed
+after the preview, 5 cluster unavailable (nothing was changed), 6 outcome unknown.`
 
 export function registerHistory(program: Command, io: DataIo): void {
   registerLog(program, io)
@@ -51,7 +51,7 @@ export function registerHistory(program: Command, io: DataIo): void {
   registerRevert(program, io)
 }
 
-const prefixOption = (): Option => new Option('--prefix <TEXT>', "all keys that begin with this; '' means all keys")
+const prefixOption = (): Option => new Option('--prefix <TEXT>', "all keys with this prefix; '' means all keys")
 
 const pointInTimeOption = (flags: string, description: string): Option =>
   new Option(flags, description).argParser(pointInTimeArgument)
@@ -59,15 +59,15 @@ const pointInTimeOption = (flags: string, description: string): Option =>
 function registerLog(program: Command, io: DataIo): void {
   const command = program
     .command('log')
-    .summary('who changed a key or folder, and when')
-    .description('Lists the changes of a key or folder, newest first: time, author, revision, size, note.')
-    .argument('[KEY]', 'the key, or a folder such as config/')
+    .summary('show who changed a key or prefix, and when')
+    .description('Lists the changes of a key or prefix, newest first: time, author, revision, size, note.')
+    .argument('[KEY]', 'the key, or a prefix such as config/')
     .addOption(prefixOption())
-    .addOption(pointInTimeOption('--since <MOMENT>', 'only changes after it'))
+    .addOption(pointInTimeOption('--since <MOMENT>', 'only changes after this point'))
     .addOption(
-      new Option('--limit <N>', 'maximum number of lines (default: 30; with --json all)').argParser(wholeNumber),
+      new Option('--limit <N>', 'maximum number of lines (default: 30; unlimited with --json)').argParser(wholeNumber),
     )
-    .option('--values', 'print the beginning of each value, too')
+    .option('--values', 'also print the start of each value')
   withKeyOptions(command)
     .addHelpText('after', LOG_HELP)
     .action(async (key: string | undefined, options: LogOptions) => {
@@ -79,12 +79,12 @@ function registerLog(program: Command, io: DataIo): void {
 function registerDiff(program: Command, io: DataIo): void {
   const command = program
     .command('diff')
-    .summary('compare a key or folder with the past')
-    .description('Shows how a key or folder differs from what it was.')
-    .argument('[KEY]', 'the key, or a folder such as config/')
+    .summary('compare a key or prefix with an earlier state')
+    .description('Shows how a key or prefix has changed since a point in time.')
+    .argument('[KEY]', 'the key, or a prefix such as config/')
     .addOption(prefixOption())
-    .addOption(pointInTimeOption('--since <MOMENT>', 'what to compare with').makeOptionMandatory())
-    .addOption(pointInTimeOption('--until <MOMENT>', 'the later moment (default: now)'))
+    .addOption(pointInTimeOption('--since <MOMENT>', 'the earlier point in time').makeOptionMandatory())
+    .addOption(pointInTimeOption('--until <MOMENT>', 'the later point in time (default: now)'))
   withKeyOptions(command)
     .addHelpText('after', DIFF_HELP)
     .action(async (key: string | undefined, options: DiffCommandOptions) => {
@@ -96,14 +96,14 @@ function registerDiff(program: Command, io: DataIo): void {
 function registerRevert(program: Command, io: DataIo): void {
   const command = program
     .command('revert')
-    .summary('put a key or folder back')
-    .description('Puts a key or folder back to what it was.')
-    .argument('[KEY]', 'the key, or a folder such as config/')
+    .summary('roll back a key or prefix')
+    .description('Restores a key or prefix to its state at a point in time.')
+    .argument('[KEY]', 'the key, or a prefix such as config/')
     .addOption(prefixOption())
-    .addOption(pointInTimeOption('--to <MOMENT>', 'what to go back to').makeOptionMandatory())
-    .option('--except <KEY...>', 'keys, and folders such as config/cache/, that stay as they are')
-    .option('--dry-run', 'show what would be written, and write nothing')
-    .option('-y, --yes', 'do not ask')
+    .addOption(pointInTimeOption('--to <MOMENT>', 'the point in time to restore').makeOptionMandatory())
+    .option('--except <KEY...>', 'keys, or prefixes such as config/cache/, to leave unchanged')
+    .option('--dry-run', 'show the changes without writing them')
+    .option('-y, --yes', 'do not ask for confirmation')
     .addOption(noteOption())
   withKeyOptions(command)
     .addHelpText('after', REVERT_HELP)

@@ -20,7 +20,7 @@ export function historyTarget(name: string | undefined, { prefix, key64 }: Histo
   throw new CommandFailure(
     'BAD_PARAMETER',
     EXIT.usage,
-    "give one KEY, or a folder such as config/, or --prefix ('' means all keys)",
+    "specify either a KEY, which may be a prefix such as config/, or --prefix ('' means all keys)",
   )
 }
 

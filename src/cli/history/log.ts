@@ -48,7 +48,9 @@ export const log = (io: DataIo, name: string | undefined, options: LogOptions): 
   })
 
 const hint = (name: string | undefined): string =>
-  name === undefined || name.endsWith('/') ? '' : `; of the keys below it: quorate log ${printable(name)}/`
+  name === undefined || name.endsWith('/')
+    ? ''
+    : `; for the keys under this prefix, run: quorate log ${printable(name)}/`
 
 async function linesOf(
   { client, signal }: CommandContext,
@@ -62,7 +64,10 @@ async function linesOf(
   let read = 0
   for await (const change of client.history(keys, { values, since: since?.moment, pageSize, signal })) {
     if (isFolded && ++read > CHANGES_MAX)
-      return { lines, older: `there are older changes than the last ${CHANGES_MAX}: give a longer name, or one key` }
+      return {
+        lines,
+        older: `only the last ${CHANGES_MAX} changes were read; for older ones, specify a longer prefix or a single key`,
+      }
     const key = displayBytes(change.key)
     const line = isFolded ? latest.get(key) : undefined
     if (line !== undefined && isSameGroup(line.oldest, change)) {
@@ -70,7 +75,8 @@ async function linesOf(
       line.count++
       continue
     }
-    if (lines.length === limit) return { lines, older: `there are older changes: --limit ${2 * limit}` }
+    if (lines.length === limit)
+      return { lines, older: `there are older changes; to see more, use --limit ${2 * limit}` }
     const next = { newest: change, oldest: change, count: 1 }
     lines.push(next)
     latest.set(key, next)

@@ -38,13 +38,13 @@ async function run(context: CommandContext, name: string | undefined, options: R
   const { client, io, signal } = context
   const { except, note, json, yes, dryRun } = options
   if (json === true && yes !== true && dryRun !== true)
-    throw new CommandFailure('BAD_PARAMETER', EXIT.usage, 'with --json nobody is asked: give --yes, too')
+    throw new CommandFailure('BAD_PARAMETER', EXIT.usage, '--json cannot ask for confirmation; add --yes or --dry-run')
   const keys = historyTarget(name, options)
   const outside = except?.filter((entry) => !canMatch(entry, keys)) ?? []
   const { preview, batches } = await plan(context, keys, options)
   if (json !== true) {
     const warnings = outside.map(outsideText).join('')
-    await write(io.stderr, `back to ${resolvedText(options.to, preview.to)}\n${unchangedText(preview)}${warnings}`)
+    await write(io.stderr, `reverting to ${resolvedText(options.to, preview.to)}\n${unchangedText(preview)}${warnings}`)
     if (preview.keys.length === 0) {
       await write(io.stdout, 'nothing to revert: no key differs\n')
       return EXIT.ok
@@ -58,7 +58,11 @@ async function run(context: CommandContext, name: string | undefined, options: R
     return EXIT.ok
   }
   if (json !== true && yes !== true && !(await isConfirmed(context, preview)))
-    throw new CommandFailure('ABORTED', EXIT.notApplied, 'nothing was written; --yes reverts without a question')
+    throw new CommandFailure(
+      'ABORTED',
+      EXIT.notApplied,
+      'nothing was written; use --yes to revert without confirmation',
+    )
   // Only what was shown is written: the target is fixed, and a later change of an affected key rejects the revert.
   const request = { to: preview.to.revision, ifRevision: preview.revision, except, note, batches, signal }
   const progress = new ProgressLine(io.stderr, { verb: 'reverted', unit: 'keys', total: preview.keys.length })
@@ -82,7 +86,7 @@ function canMatch(entry: string, keys: HistoryCommandTarget): boolean {
 }
 
 const outsideText = (entry: string): string =>
-  `warning: --except ${printable(entry)} is outside the reverted keys and excludes nothing; give the full key or prefix\n`
+  `warning: --except ${printable(entry)} is outside the reverted keys and excludes nothing; specify the full key or prefix\n`
 
 /** Performs a dry run. Batches are requested only if one transaction is not enough. */
 async function plan(
@@ -119,7 +123,7 @@ const batchesText = ({ keys, transactions, to }: RevertResult): string =>
 
 function unchangedText({ skipped, skippedCount, excluded, excludedCount }: RevertResult): string {
   const lines = [
-    ...skipped.map((key) => `stays as it is, because it has a lease: ${displayBytes(key)}\n`),
+    ...skipped.map((key) => `skipped because it has a lease: ${displayBytes(key)}\n`),
     ...excluded.map((key) => `excluded: ${displayBytes(key)}\n`),
   ]
   const others = skippedCount + excludedCount - lines.length

@@ -20,7 +20,7 @@ export class AtomicFile {
     return orFailure(path, async () => {
       const known = await stat(path).catch(() => undefined)
       // Renaming a file over a device or a pipe would replace it.
-      if (known?.isFile() === false) throw new Error('it is not a file; use > instead')
+      if (known?.isFile() === false) throw new Error('it is not a regular file; redirect the output with > instead')
       // For a symbolic link, replace the target and keep the link.
       const target = known === undefined ? path : await realpath(path)
       const temporary = `${target}.${process.pid}.tmp`

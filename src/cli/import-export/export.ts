@@ -48,7 +48,7 @@ export const exportRange = (io: DataIo, options: ExportOptions): Promise<void> =
 /** A closed stdout is an error here, because the reader has received an incomplete export. */
 async function writeOut(io: DataIo, text: string): Promise<void> {
   if (!(await write(io.stdout, text)))
-    throw new CommandFailure('OUTPUT', EXIT.notApplied, 'the output has lost its reader before the export was complete')
+    throw new CommandFailure('OUTPUT', EXIT.notApplied, 'the output was closed before the export was complete')
 }
 
 interface ExportTrailer {

@@ -7,7 +7,7 @@ import type { EntryReader, ImportedEntry, InputEnd } from './import-entry.ts'
 import { JsonChunks } from './import-json.ts'
 import { entryOf } from './import-lines.ts'
 
-const TRUNCATED = 'ends within the document'
+const TRUNCATED = 'ends in the middle of the JSON document'
 
 /**
  * Reads `{"header": …, "kvs": [{"key", "value", "lease", …}], "more": true, "count": N}`. etcd omits zero and empty
@@ -32,8 +32,9 @@ export class EtcdReader implements EntryReader {
   }
 
   #incompleteness(): string | undefined {
-    if (this.#count !== this.#entryCount) return `has ${this.#entryCount} of ${this.#count} keys, as after --limit`
-    if (this.#entryCount > 0 && !this.#hasValue) return 'has no value for any key, as after --keys-only'
+    if (this.#count !== this.#entryCount)
+      return `has ${this.#entryCount} of ${this.#count} keys (was it exported with --limit?)`
+    if (this.#entryCount > 0 && !this.#hasValue) return 'has no values (was it exported with --keys-only?)'
     return undefined
   }
 
@@ -81,7 +82,7 @@ export class ArrayReader implements EntryReader {
     this.#isConsul ??= 'flags' in entry
     if (this.#isConsul !== 'flags' in entry)
       throw new InputError(
-        `entry ${this.#entryCount}: either all entries have "flags", as in an export of Consul, or none`,
+        `entry ${this.#entryCount}: "flags" must be present in all entries, as in a Consul export, or in none`,
       )
     if (this.#isConsul) this.#takeFromConsul(entry)
     else this.#entries.push(entryOf(entry, `entry ${this.#entryCount}`))
@@ -95,7 +96,7 @@ export class ArrayReader implements EntryReader {
       key,
       value: bytesOf(entry, 'value', this.#entryCount),
       hasLease: false,
-      damage: isDamaged ? 'Consul has replaced bytes of the key that are not UTF-8' : undefined,
+      damage: isDamaged ? 'the key was not valid UTF-8, and the Consul export has corrupted it' : undefined,
     })
   }
 }

@@ -35,7 +35,7 @@ export class InputReader implements EntryReader {
   #detectFormat(mustDecide: boolean): readonly ImportedEntry[] {
     const bytes = this.#head
     if (bytes.subarray(0, 2).equals(GZIP))
-      throw new InputError('this is compressed; use gunzip -c FILE | quorate import -')
+      throw new InputError('the input is compressed; use gunzip -c FILE | quorate import -')
     if (bytes.length < 4 && !mustDecide) return []
     const encoding = encodingOf(bytes)
     if (encoding !== 'utf-8') this.#decoder = new TextDecoder(encoding, { fatal: true })
@@ -56,7 +56,7 @@ export class InputReader implements EntryReader {
     try {
       return Buffer.from(this.#decoder.decode(chunk, { stream: true }))
     } catch {
-      throw new InputError('this begins as UTF-16 and is not valid UTF-16; save it as UTF-8')
+      throw new InputError('the input starts as UTF-16 but is not valid UTF-16; save it as UTF-8')
     }
   }
 }

@@ -45,7 +45,7 @@ export class JsonChunks {
       const offset = error instanceof DuplicateMemberError ? this.#token : offsetOf(error as Error, this.#token)
       this.#count(chunk, offset - this.#before)
       if (error instanceof DuplicateMemberError) throw new InputError(`line ${this.#line}: ${error.message}`)
-      throw new InputError(`line ${this.#line}, column ${offset - this.#lineStart + 1}: this is not JSON`)
+      throw new InputError(`line ${this.#line}, column ${offset - this.#lineStart + 1}: invalid JSON`)
     }
     this.#count(chunk, chunk.length)
     this.#before += chunk.length
@@ -79,7 +79,7 @@ export class JsonChunks {
     } catch {
       const valid = chunk.toString('utf8').split('\ufffd', 1)[0]!
       this.#count(chunk, Buffer.byteLength(valid))
-      throw new InputError(`line ${this.#line}: this is not UTF-8`)
+      throw new InputError(`line ${this.#line}: invalid UTF-8`)
     }
   }
 

@@ -65,7 +65,7 @@ export class JsonLinesReader implements EntryReader {
     } catch (error) {
       const isCutOff = error instanceof InputError && this.#isInExport && isUnfinished(rest)
       if (!isCutOff) throw error
-      return { entries: [], incompleteness: `ends within line ${this.#line}` }
+      return { entries: [], incompleteness: `ends in the middle of line ${this.#line}` }
     }
     if (this.#isEmpty) return { entries, incompleteness: 'is empty' }
     return {
@@ -110,9 +110,9 @@ export class JsonLinesReader implements EntryReader {
     } catch {
       const bytes = Buffer.from(line)
       const column = bytes.subarray(0, syntaxErrorOffset(bytes)).toString('utf8').length + 1
-      throw new InputError(`line ${this.#line}, column ${column}: this is not JSON`)
+      throw new InputError(`line ${this.#line}, column ${column}: invalid JSON`)
     }
-    if (!isObject(document)) throw this.#lineError('this is not an entry')
+    if (!isObject(document)) throw this.#lineError('expected a JSON object')
     const duplicate = findDuplicateMember(line, Object.keys(document).length)
     if (duplicate !== undefined) throw this.#lineError(duplicateText(duplicate))
     return document
@@ -133,7 +133,7 @@ export class JsonLinesReader implements EntryReader {
       if (!isUtf8(line)) {
         this.#line++
         const column = line.toString('utf8').indexOf('\ufffd') + 1
-        throw new InputError(`line ${this.#line}, column ${column}: this is not UTF-8`)
+        throw new InputError(`line ${this.#line}, column ${column}: invalid UTF-8`)
       }
       start = end + 1
     }
@@ -147,7 +147,7 @@ export class JsonLinesReader implements EntryReader {
     if (bytes.length === 0) return
     this.#rest.push(bytes)
     this.#restLength += bytes.length
-    if (this.#restLength > LINE_BYTES_MAX) throw new InputError(`line ${this.#line + 1} is longer than any entry`)
+    if (this.#restLength > LINE_BYTES_MAX) throw new InputError(`line ${this.#line + 1} is too long to be an entry`)
   }
 }
 
@@ -171,22 +171,21 @@ const ALTERNATIVES = [
 /** Validates an entry in Quorate's format. `where` is its position in the input, for error messages. */
 export function entryOf(document: JsonObject, where: string): ImportedEntry {
   const invalid = (why: string): InputError => new InputError(`${where}: ${why}`)
-  for (const name in document)
-    if (!ENTRY_MEMBERS.has(name)) throw invalid(`an entry has no member ${JSON.stringify(name)}`)
+  for (const name in document) if (!ENTRY_MEMBERS.has(name)) throw invalid(`unknown member ${JSON.stringify(name)}`)
   for (const [name, name64] of ALTERNATIVES) {
     // Generated files may have null for the unused alternative.
     const [text, base64] = [document[name] ?? undefined, document[name64] ?? undefined]
-    if (text !== undefined && base64 !== undefined) throw invalid(`give either "${name}" or "${name64}", not both`)
+    if (text !== undefined && base64 !== undefined) throw invalid(`specify either "${name}" or "${name64}", not both`)
     if (base64 === undefined && name in document && typeof text !== 'string')
       throw invalid(`the "${name}" must be a string`)
   }
   const [key, value] = [keyOfJson(document), valueOfJson(document)]
   const { contentType, lease, ttlMs } = document
-  if (key === undefined) throw invalid('there is no "key", and no "key64" in base64url')
-  if (value === undefined) throw invalid('there is no "value", and no "value64" in base64url')
+  if (key === undefined) throw invalid('the entry needs a "key", or a "key64" in base64url')
+  if (value === undefined) throw invalid('the entry needs a "value", or a "value64" in base64url')
   if (LONE_SURROGATE.test(String(key)) || LONE_SURROGATE.test(String(document['value'])))
-    throw invalid('there is a lone surrogate, which no UTF-8 can hold')
-  if (contentType !== undefined && typeof contentType !== 'string') throw invalid('the "contentType" is not a text')
-  if (ttlMs !== undefined && !isCount(ttlMs)) throw invalid('the "ttlMs" is not a number of milliseconds')
+    throw invalid('the entry has a lone surrogate, which UTF-8 cannot encode')
+  if (contentType !== undefined && typeof contentType !== 'string') throw invalid('the "contentType" must be a string')
+  if (ttlMs !== undefined && !isCount(ttlMs)) throw invalid('the "ttlMs" must be a non-negative integer')
   return { key, value, contentType, ttlMs, hasLease: lease !== undefined || ttlMs !== undefined }
 }

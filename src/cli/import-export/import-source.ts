@@ -45,7 +45,7 @@ export class ImportSource {
         progress.update(bytes)
       })
       if (lack === undefined || allowsIncomplete) return count
-      const message = `${this.name} ${lack}, so entries are missing; nothing was written (--incomplete imports the others)`
+      const message = `${this.name} ${lack}, so entries are missing; nothing was written (use --incomplete to import it anyway)`
       throw new CommandFailure('INCOMPLETE', EXIT.notApplied, message)
     } finally {
       await progress.end()

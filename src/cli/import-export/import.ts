@@ -82,10 +82,10 @@ export function importFailure(error: unknown, written: number, signal: AbortSign
     return new CommandFailure(
       'ABORTED',
       exitCodeOfSignal(signal.reason as StopSignal),
-      `interrupted${part}; the same command goes on`,
+      `interrupted${part}; run the command again to resume`,
     )
   if (error instanceof InputError) {
-    const before = written === 0 ? 'nothing was written' : `${written} keys were written before`
+    const before = written === 0 ? 'nothing was written' : `${written} keys were already written`
     return new CommandFailure('BAD_REQUEST', EXIT.usage, `${error.message}; ${before}`)
   }
   if (!(error instanceof ClientError) || written === 0) return error
@@ -102,13 +102,13 @@ export function importFailure(error: unknown, written: number, signal: AbortSign
 
 /** `isRequested` means that the user's options asked for these keys to be skipped. */
 const REASONS: Readonly<Record<ImportSkipReason, { readonly text: string; readonly isRequested: boolean }>> = {
-  'outside-prefix': { text: 'not below --from-prefix', isRequested: true },
-  existing: { text: 'in the store with another value', isRequested: true },
+  'outside-prefix': { text: 'outside the prefix', isRequested: true },
+  existing: { text: 'already in the store with a different value', isRequested: true },
   'lease-without-time': {
-    text: 'with a lease whose time is not in the file (--lease-ttl gives them one)',
+    text: 'with a lease whose TTL is not in the file (use --lease-ttl to import them)',
     isRequested: false,
   },
-  refused: { text: 'that the store does not take', isRequested: false },
+  refused: { text: 'rejected by the store', isRequested: false },
 }
 
 async function report(
@@ -122,11 +122,11 @@ async function report(
     await writeJson(io, { written, equal, leftOut: Object.fromEntries(leftOut) })
   } else {
     const verb = options.dryRun === true ? 'would be written' : 'written'
-    const lines = [`${written} ${written === 1 ? 'key' : 'keys'} ${verb}, ${equal} equal already`]
-    for (const [why, count] of leftOut) lines.push(`left out: ${count} ${REASONS[why].text}`)
+    const lines = [`${written} ${written === 1 ? 'key' : 'keys'} ${verb}, ${equal} unchanged`]
+    for (const [why, count] of leftOut) lines.push(`skipped: ${count} ${REASONS[why].text}`)
     await write(io.stdout, `${lines.join('\n')}\n`)
   }
-  if (refusals.length > 0) await write(io.stderr, refusals.map((rejection) => `left out: ${rejection}\n`).join(''))
+  if (refusals.length > 0) await write(io.stderr, refusals.map((rejection) => `skipped: ${rejection}\n`).join(''))
   if (lack !== undefined && options.incomplete !== true)
     throw new CommandFailure('INCOMPLETE', EXIT.notApplied, `${lack}, so entries are missing`)
   if (lack !== undefined) await write(io.stderr, `warning: ${lack}, so entries are missing\n`)
@@ -141,7 +141,7 @@ export function prefixOf(options: ImportOptions): WriteRules['prefix'] {
     throw new CommandFailure(
       'BAD_PARAMETER',
       EXIT.usage,
-      "give --from-prefix and --to-prefix together; '' is an empty one",
+      "--from-prefix and --to-prefix must be used together; pass '' for an empty prefix",
     )
   const name = (text: string, flag: string): string => boundString(argumentBytes(text, key64, flag))
   return { from: name(fromPrefix, '--from-prefix'), to: name(toPrefix, '--to-prefix') }

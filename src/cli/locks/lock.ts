@@ -93,7 +93,7 @@ async function awaitAcquisition<T>(signal: AbortSignal, acquisition: Promise<T>)
     return await acquisition
   } catch (error) {
     if (!(error instanceof ClientError) || error.code !== 'ABORTED') throw error
-    throw new CommandFailure('ABORTED', exitCodeOfSignal(signal.reason as StopSignal), 'interrupted while it waited')
+    throw new CommandFailure('ABORTED', exitCodeOfSignal(signal.reason as StopSignal), 'interrupted while waiting')
   }
 }
 
@@ -135,7 +135,7 @@ async function hold(context: CommandContext, held: HeldLock): Promise<number> {
       throw new CommandFailure(
         'LEASE_NOT_FOUND',
         EXIT.notApplied,
-        `the ${what} ${name} was lost: another client may have it now`,
+        `the ${what} ${name} was lost; another client may hold it now`,
       )
     return exitCode
   } finally {
@@ -171,7 +171,7 @@ async function giveBack(
     await giveBack(callOptions)
   } catch (error) {
     if (!(error instanceof ClientError)) throw error
-    const text = `the ${what} ${name} could not be released and ends within ${options.ttl} ms: ${printable(error.message)}`
+    const text = `the ${what} ${name} could not be released and expires within ${options.ttl} ms: ${printable(error.message)}`
     await write(io.stderr, options.json === true ? `${JSON.stringify({ warning: text })}\n` : `warning: ${text}\n`)
   }
 }

@@ -76,7 +76,7 @@ export async function runLockedCommand({ io, words, env, lost, ttlMs }: LockedCo
       throw new CommandFailure(
         'COMMAND',
         EXIT.notApplied,
-        `${file!} could not be killed and is still running: it may run as another user`,
+        `${file!} could not be killed and is still running: it may belong to another user`,
       )
     // A shell's background processes ignore SIGINT, so terminate them explicitly.
     if (end.signal === 'SIGINT') terminator.stop(GRACE.signalMs)

@@ -31,7 +31,7 @@ export async function findInputs(directory: string, inputs: readonly string[]): 
 
 const byName = (a: InputFile, b: InputFile): number => (a.path < b.path ? -1 : 1)
 
-const UNQUOTED = '. Its name is not in UTF-8: put a pattern in quotes, such as "input/*"'
+const UNQUOTED = '. The name is not valid UTF-8; use a quoted pattern such as "input/*"'
 
 const usageError = (message: string): CommandFailure => new CommandFailure('BAD_PARAMETER', EXIT.usage, message)
 

@@ -16,18 +16,18 @@ export const withLocalOptions = (command: Command): Command =>
   command
     .option(
       '--local-dir <FOLDER>',
-      'keep map outputs here, and offer them to the other machines over HTTP (default: in the shared folder)',
+      'store map outputs here and serve them to other workers over HTTP (default: the shared directory)',
     )
     .addOption(
       new Option(
         '--listen <ADDRESS>',
-        'with --local-dir: where to offer them, such as 10.0.0.5:7800 (default: a free port of the first address of this machine)',
+        'with --local-dir: the address to listen on, such as 10.0.0.5:7800 (default: a free port on the first local address)',
       ).argParser(valid((text) => parseAddress(text, { allowsPortZero: true }))),
     )
     .addOption(
       new Option(
         '--advertise <URL>',
-        'with --local-dir: how other machines reach --listen, if that is not the same',
+        'with --local-dir: the URL that other workers use, if it differs from --listen',
       ).argParser(valid(parseBaseUrl)),
     )
 
@@ -36,10 +36,10 @@ const usageError = (message: string): CommandFailure => new CommandFailure('BAD_
 export function localOptionsOf({ localDir, listen, advertise }: LocalCommandOptions): LocalOutputOptions | undefined {
   if (localDir === undefined) {
     if (listen === undefined && advertise === undefined) return undefined
-    throw usageError(`${listen === undefined ? '--advertise' : '--listen'} needs --local-dir`)
+    throw usageError(`${listen === undefined ? '--advertise' : '--listen'} requires --local-dir`)
   }
   if (listen !== undefined && isWildcard(listen.host) && advertise === undefined)
-    throw usageError('--listen on every interface needs --advertise: the URL under which other machines reach this one')
+    throw usageError('--listen on all interfaces requires --advertise, the URL at which other workers reach this one')
   return { folder: localDir, listen, url: advertise }
 }
 

@@ -25,49 +25,54 @@ interface TaskOptions {
 }
 
 const MAPREDUCE_HELP = `
-MODULE exports map(name, text), which makes pairs [key, value], and reduce(key, values), which returns the value of a line
-in the result. INPUT is a file, a folder, or a pattern in quotes.
+MODULE exports map(name, text), which yields [key, value] pairs, and reduce(key, values), which returns the value for
+one line of the result. INPUT is a file, a directory, or a quoted glob pattern.
 
-The job goes on if this command is killed, as long as a quorate worker runs in the same folder. Ctrl-C cancels it.
-The file .quorate-mapreduce stays in the folder: workers know by it that they share one.
+If this command is killed, the job continues as long as a quorate worker runs in the same directory. Ctrl-C cancels the
+job. The file .quorate-mapreduce remains in the directory; workers use it to recognize that they share the directory.
 
 Examples:
   quorate mapreduce words.mjs 'input/**/*.txt' --output result
-  quorate mapreduce top.mjs result --output top --reducers 1       the result of one job is the input of the next
-  quorate mapreduce words.mjs input --output result --tasks 0      leave the work to quorate worker
+  quorate mapreduce top.mjs result --output top --reducers 1       use one job's result as the next job's input
+  quorate mapreduce words.mjs input --output result --tasks 0      leave all tasks to quorate worker
 
-Exit codes: 0 the result is complete, 1 the job failed, 2 wrong usage, 5 no node could answer, 130 cancelled.`
+Exit codes: 0 success, 1 the job failed, 2 invalid usage, 5 cluster unavailable, 130 canceled.`
 
 const WORKER_HELP = `
-Run it in the same shared folder on each machine. It takes tasks of all jobs that are started in that folder.
-
-The pairs between map and reduce go through the shared folder too. With --local-dir they stay on the machine that made
-them, and the others fetch them from there.
+Run a worker in the same shared directory on each machine. It takes tasks from all jobs started in that directory.
+Map outputs are also stored in the shared directory. With --local-dir, they stay on the machine that produced them, and
+other workers fetch them over HTTP.
 
 Examples:
   cd /mnt/shared && quorate worker --endpoints http://10.0.0.1:7700
   cd /mnt/shared && quorate worker --endpoints http://10.0.0.1:7700 --local-dir /var/tmp
 
-Exit codes: 0 ended by Ctrl-C, 2 wrong usage, 5 no node could answer.`
+Exit codes: 0 stopped by Ctrl-C, 2 invalid usage, 5 cluster unavailable.`
 
-const NODES_TIMEOUT = 'for each call to the cluster, such as 10s'
+const NODES_TIMEOUT = 'time limit for each request to the cluster'
 
 export function registerMapReduce(program: Command, io: DataIo = processIo()): void {
   const mapReduce = program
     .command('mapreduce')
     .summary('run a map and a reduce function on many files')
-    .description('Runs a map and a reduce function on text files, with all workers in this folder.')
+    .description('Runs a map and a reduce function on text files, using all workers in this directory.')
     .argument('<MODULE>', 'a JavaScript module')
     .argument('<INPUT...>', 'text files')
-    .option('--output <FOLDER>', 'where the result appears when it is complete; it must not exist (required)')
+    .option('--output <FOLDER>', 'directory for the result; must not exist, and appears on completion (required)')
     .addOption(new Option('--out <FOLDER>').hideHelp().conflicts('output'))
-    .addOption(new Option('--reducers <N>', 'files of the result').default(4).argParser(wholeNumber))
-    .addOption(new Option('--attempts <N>', 'failures of one task that end the job').default(3).argParser(wholeNumber))
+    .addOption(new Option('--reducers <N>', 'number of result files').default(4).argParser(wholeNumber))
+    .addOption(
+      new Option('--attempts <N>', 'fail the job after this many failures of one task')
+        .default(3)
+        .argParser(wholeNumber),
+    )
   mapReduce.addOption(
-    new Option('--split-size <SIZE>', 'input of one task: less where map takes long (default: 16MiB)').argParser(bytes),
+    new Option('--split-size <SIZE>', 'input size per map task; reduce it if map is slow (default: 16MiB)').argParser(
+      bytes,
+    ),
   )
   mapReduce.addOption(
-    new Option('--encoding <NAME>', 'of the input, such as windows-1252 (default: utf-8)').argParser(encoding),
+    new Option('--encoding <NAME>', 'encoding of the input, such as windows-1252 (default: utf-8)').argParser(encoding),
   )
   withCommonOptions(withLocalOptions(withTasks(mapReduce)), NODES_TIMEOUT)
     .addHelpText('after', MAPREDUCE_HELP)
@@ -80,7 +85,7 @@ export function registerMapReduce(program: Command, io: DataIo = processIo()): v
   const worker = program
     .command('worker')
     .summary('run tasks of quorate mapreduce')
-    .description('Runs tasks of the jobs in this folder, until Ctrl-C.')
+    .description('Runs tasks of the jobs in this directory, until Ctrl-C.')
   withCommonOptions(withLocalOptions(withTasks(worker)), NODES_TIMEOUT)
     .addHelpText('after', WORKER_HELP)
     .action(async (options: WorkerOptions) => {
@@ -92,7 +97,7 @@ export function registerMapReduce(program: Command, io: DataIo = processIo()): v
 const withTasks = (command: Command): Command =>
   command
     .addOption(
-      new Option('--tasks <N>', 'tasks at the same time in this process (default: one for each core)').argParser(
+      new Option('--tasks <N>', 'number of concurrent tasks in this process (default: one per core)').argParser(
         wholeNumber,
       ),
     )
@@ -105,6 +110,7 @@ function encoding(text: string): string {
   } catch {
     throw new InvalidArgumentError('It must be the name of an encoding, such as windows-1252, shift_jis or gb18030.')
   }
-  if (name.startsWith('utf-16')) throw new InvalidArgumentError('Convert files in UTF-16 with iconv first.')
+  if (name.startsWith('utf-16'))
+    throw new InvalidArgumentError('UTF-16 is not supported; convert the files with iconv first.')
   return name
 }

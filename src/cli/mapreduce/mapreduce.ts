@@ -97,7 +97,7 @@ async function follow(io: DataIo, pool: WorkerPool, { member, job, signal }: Run
       if (state?.record !== undefined) {
         const { total, done, running, again } = progressOf(state, member.state.workers)
         progress.total = total
-        progress.update(done, `, ${running} running${again === 0 ? '' : `, ${again} again`}`)
+        progress.update(done, `, ${running} running${again === 0 ? '' : `, ${again} retried`}`)
       }
       await Promise.race([member.changes.after(count, POLL_MS, isCancelled ? never : signal), failure])
     }
@@ -118,7 +118,7 @@ async function report(io: DataIo, record: JobRecord, { options, seconds, signal 
   if (phase === 'failed') {
     if (signal.aborted)
       throw new CommandFailure('ABORTED', exitCodeOfSignal(signal.reason as StopSignal), 'the job was cancelled')
-    throw new CommandFailure('JOB_FAILED', EXIT.notApplied, `the job failed: ${error}`)
+    throw new CommandFailure('JOB_FAILED', EXIT.notApplied, `the job failed: ${error ?? 'no reason was recorded'}`)
   }
   const { out } = options
   if (options.json === true)

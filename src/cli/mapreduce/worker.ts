@@ -24,7 +24,7 @@ export const worker = (io: DataIo, options: WorkerOptions): Promise<void> =>
         const member = await joinPool(pool, { slots, local }, signal)
         const tasks = `${slots} ${slots === 1 ? 'task' : 'tasks'}`
         const outputs = member.url === undefined ? '' : `, with map outputs at ${member.url}`
-        await write(io.stderr, `ready for ${tasks} at a time in ${pool.folder}${outputs}; Ctrl-C ends this worker\n`)
+        await write(io.stderr, `ready for ${tasks} at a time in ${pool.folder}${outputs}; press Ctrl-C to stop\n`)
         await member.ended
         return exitCodeOfStop(signal)
       } catch (error) {

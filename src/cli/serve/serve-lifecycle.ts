@@ -31,7 +31,7 @@ export interface Supervision {
 /** Less than the ten seconds after which container engines send SIGKILL. */
 export const CLOSE_DEADLINE_MS = 8_000
 
-const PARENT_GONE = 'the parent process has ended'
+const PARENT_GONE = 'the parent process has exited'
 const SIGNALS = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const
 
 /** Restarting with the same command and directory would fail again, so service managers should not retry. */
@@ -115,7 +115,7 @@ class Lifecycle {
     const { log } = this.#supervision.nodeLog
     if (this.#firstSignalAtMs !== undefined) {
       if (performance.now() - this.#firstSignalAtMs < SAME_SIGNAL_MS) return
-      log.warn(`${reason} again: exiting at once`)
+      log.warn(`${reason} again: exiting immediately`)
       this.#exit(1)
       return
     }
@@ -126,19 +126,19 @@ class Lifecycle {
       this.#exit(0)
       return
     }
-    log.info(`${reason}: stopping, after handing over leadership and finishing pending requests`)
+    log.info(`${reason}: stopping after transferring leadership and finishing pending requests`)
     void this.#close(this.#node)
   }
 
   async #close(node: StoppableNode): Promise<void> {
     const deadline = setTimeout(
-      () => this.#exitWithError(undefined, `not closed after ${CLOSE_DEADLINE_MS} ms: exiting`),
+      () => this.#exitWithError(undefined, `shutdown did not finish within ${CLOSE_DEADLINE_MS} ms: exiting`),
       CLOSE_DEADLINE_MS,
     )
     try {
       await node.close()
     } catch (error) {
-      this.#exitWithError(error, 'closing failed')
+      this.#exitWithError(error, 'shutdown failed')
       return
     } finally {
       clearTimeout(deadline)
@@ -167,7 +167,7 @@ function explainStart(error: unknown, config: Supervision['config']): string {
   const isPeer = port === config.peerListen.port && port !== config.listen.port
   const flag = `--${isPeer ? 'peer-listen' : 'listen'} ${formatAddress(isPeer ? config.peerListen : config.listen)}`
   if (port === undefined) return error.message
-  if (code === 'EADDRINUSE') return `${flag}: another process uses this port`
+  if (code === 'EADDRINUSE') return `${flag}: another process is using this port`
   if (code === 'EADDRNOTAVAIL') return `${flag}: this machine does not have this address`
   if (code === 'EACCES') return `${flag}: this user may not listen on this port`
   return error.message

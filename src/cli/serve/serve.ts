@@ -11,21 +11,21 @@ const EXIT_USAGE = 2
 
 const HELP = `
 Every option is also an environment variable (--data-dir is ${variableOf('data-dir')}) and a key of the config file
-("data-dir"). Options beat variables, variables beat the file. Use the same command for each start.
+("data-dir"). Flags override variables, which override the file. Use the same command for every start.
 
 Examples:
-  A cluster of one node, for a trial:
+  A single-node cluster, for evaluation:
     quorate serve --name n1 --data-dir ./data/n1 --initial-cluster n1=127.0.0.1:7701
 
   One of three machines. A new cluster forms when all three nodes are running:
     quorate serve --name n1 --data-dir /var/lib/quorate --listen 10.0.0.1:7700 --peer-listen 10.0.0.1:7701 \\
       --initial-cluster n1=10.0.0.1:7701,n2=10.0.0.2:7701,n3=10.0.0.3:7701 --peer-secret-file /etc/quorate/peer-secret
 
-  A fourth machine, which joins them while they run ("quorate member add" prints this command):
+  A fourth machine, which joins the running cluster ("quorate member add" prints this command):
     quorate serve --name n4 --data-dir /var/lib/quorate --listen 10.0.0.4:7700 --peer-listen 10.0.0.4:7701 \\
       --join 10.0.0.1:7701,10.0.0.2:7701,10.0.0.3:7701 --peer-secret-file /etc/quorate/peer-secret
 
-Exit codes: 0 stopped by a signal, 1 a failure, 2 wrong usage, 7 the same start would end in the same way: the log says what to do.`
+Exit codes: 0 stopped by a signal, 1 failure, 2 invalid usage, 7 permanent failure (do not restart; see the log).`
 
 const HEADINGS = {
   common: 'Common options:',
@@ -86,7 +86,7 @@ async function serve(flags: Readonly<Record<string, string>>): Promise<void> {
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error
     for (const problem of error.problems) process.stderr.write(`error: ${problem}\n`)
-    process.stderr.write('(run it with --help for an explanation)\n')
+    process.stderr.write('(run with --help for usage)\n')
     process.exitCode = EXIT_USAGE
     return
   }

@@ -100,7 +100,7 @@ export interface StatusCommandOptions extends CommonOptions {
   readonly check?: true
 }
 
-const TIMEOUT = 'for the whole command with all attempts, such as 500ms or 10s'
+const TIMEOUT = 'time limit for the whole command, including retries, such as 500ms or 10s'
 
 /**
  * Adds the options common to all data commands. `timeoutOf` is the help text of --timeout. `timeoutMs` is only the
@@ -114,7 +114,7 @@ export const withCommonOptions = (
   command
     .addOption(
       withVariable(
-        new Option('--endpoints <URLS>', 'nodes to talk to, separated by commas; any of them will do'),
+        new Option('--endpoints <URLS>', 'comma-separated node URLs; any node can serve any request'),
         'QUORATE_ENDPOINTS',
       )
         .default(parseEndpoints(DEFAULT_ENDPOINTS), DEFAULT_ENDPOINTS)
@@ -127,22 +127,17 @@ export const withCommonOptions = (
       ).argParser(timeout),
     )
     .addOption(
-      withVariable(
-        new Option('--ca <FILE>', 'for https: the CA that signed the certificates of the nodes'),
-        'QUORATE_CA_FILE',
-      ),
+      withVariable(new Option('--ca <FILE>', 'CA certificate for verifying HTTPS endpoints'), 'QUORATE_CA_FILE'),
     )
-    .addOption(
-      withVariable(new Option('--cert <FILE>', 'for https: a certificate of this client'), 'QUORATE_CERT_FILE'),
-    )
-    .addOption(withVariable(new Option('--key <FILE>', 'for https: the private key of --cert'), 'QUORATE_KEY_FILE'))
+    .addOption(withVariable(new Option('--cert <FILE>', 'client certificate for HTTPS endpoints'), 'QUORATE_CERT_FILE'))
+    .addOption(withVariable(new Option('--key <FILE>', 'private key for --cert'), 'QUORATE_KEY_FILE'))
     .addOption(
       withVariable(
-        new Option('--token-file <FILE>', 'file with the token of this client; or the variable QUORATE_TOKEN'),
+        new Option('--token-file <FILE>', 'file that contains the access token; alternatively set QUORATE_TOKEN'),
         'QUORATE_TOKEN_FILE',
       ),
     )
-    .option('--json', 'results and errors as JSON')
+    .option('--json', 'print results and errors as JSON')
 
 /**
  * Binds an option to an environment variable. As for `serve`, an empty variable counts as unset, because shells and
@@ -152,7 +147,7 @@ export const withVariable = (option: Option, name: string): Option =>
   process.env[name] === '' ? option : option.env(name)
 
 export const withKeyOptions = (command: Command, timeoutOf?: string): Command =>
-  withCommonOptions(command.option('--key64', 'KEY is base64url: for keys that are not text'), timeoutOf)
+  withCommonOptions(command.option('--key64', 'KEY is base64url, for binary keys'), timeoutOf)
 
 export const ifRevisionOption = (): Option =>
   new Option('--if-revision <N>', "only if the key's revision is N (0: only if it does not exist)")
@@ -166,16 +161,16 @@ export const ifExistsOption = (): Option => new Option('--if-exists', 'only if t
 
 export const withRangeOptions = (command: Command): Command =>
   command
-    .addOption(
-      new Option('--prefix <TEXT>', "all keys that begin with this; '' means all keys").conflicts(['from', 'to']),
-    )
+    .addOption(new Option('--prefix <TEXT>', "all keys with this prefix; '' means all keys").conflicts(['from', 'to']))
     .option('--from <KEY>', 'the first key of a range')
     .option('--to <KEY>', 'the end of a range (exclusive)')
 
-export const noteOption = (): Option => new Option('-m, --note <TEXT>', 'why, for quorate log')
+export const noteOption = (): Option => new Option('-m, --note <TEXT>', 'reason for the change, shown by quorate log')
 
 export const fenceOption = (): Option =>
-  new Option('--fence <LOCK:TOKEN>', 'only while this token holds this lock or leads this election').argParser(fence)
+  new Option('--fence <LOCK:TOKEN>', 'only if this fencing token still holds the lock or leads the election').argParser(
+    fence,
+  )
 
 /** Accepts member names separated by spaces or, like other lists such as --endpoints, by commas. */
 export const splitNames = (words: readonly string[]): readonly string[] =>
@@ -197,7 +192,7 @@ export const flagOf = (name: string): string => `--${name.replaceAll(/[A-Z]/g, (
 /** Splits at the last colon, because the lock name may contain colons. */
 function fence(text: string): FenceOption {
   const at = text.lastIndexOf(':')
-  if (at < 1) throw new InvalidArgumentError('It must be the name of a lock, a colon and a token, such as deploy:17.')
+  if (at < 1) throw new InvalidArgumentError('It must have the form LOCK:TOKEN, such as deploy:17.')
   return { name: text.slice(0, at), token: wholeNumber(text.slice(at + 1)) }
 }
 
@@ -218,7 +213,7 @@ export function wholeNumber(text: string): number {
 
 export function bytes(text: string): number {
   const size = valueOf(parseSize(unquoted(text)))
-  if (size === 0) throw new InvalidArgumentError('It must be more than 0.')
+  if (size === 0) throw new InvalidArgumentError('It must be greater than 0.')
   return size
 }
 

@@ -62,14 +62,14 @@ export function exitCodeOf(error: ClientError): number {
 }
 
 const NO_NODE =
-  'is a node running there? Start a cluster with quorate dev, choose another with --endpoints, or wait for this one with --timeout 30s'
+  'is a node running there? Start a cluster with quorate dev, select another with --endpoints, or wait for it with --timeout 30s'
 const NO_MAJORITY = 'a majority of the nodes must be up; quorate status shows which ones are'
 const LATER = 'try again later, or allow more time with --timeout'
 
 export type Hints = Readonly<Partial<Record<ClientErrorCode, string>>>
 
 const HINTS: Hints = {
-  COMPACTED: 'this history is removed: read the current state, and watch from its revision',
+  COMPACTED: 'this history has been compacted; read the current state and watch from its revision',
   UNAVAILABLE: NO_NODE,
   CONNECTION_LOST: NO_NODE,
   NO_LEADER: NO_MAJORITY,
@@ -83,10 +83,10 @@ const HINTS: Hints = {
 export function hintOf(error: ClientError, hints: Hints = {}): string | undefined {
   // The message already includes the remedy.
   if (error.details['needs'] !== undefined || isUntrusted(error.cause)) return undefined
-  if (typeof error.details['deleted'] === 'number') return 'the same command deletes the rest'
-  if (typeof error.details['written'] === 'number') return 'the same command goes on: it skips what is equal already'
+  if (typeof error.details['deleted'] === 'number') return 'run the command again to delete the remaining keys'
+  if (typeof error.details['written'] === 'number') return 'run the command again to resume; unchanged keys are skipped'
   if (error.outcome === 'unknown')
-    return 'check the current state (quorate get KEY, or quorate status) before you repeat the command'
+    return 'check the current state (quorate get KEY, or quorate status) before you retry the command'
   if (error.code === 'PRECONDITION_FAILED') return hintOfPrecondition(error.details['currentRevision'])
   return hints[error.code] ?? HINTS[error.code]
 }

@@ -119,6 +119,6 @@ export function argumentBytes(text: string, isBase64: boolean | undefined, what:
   throw new CommandFailure(
     'BAD_PARAMETER',
     EXIT.usage,
-    `${what} is not base64url: letters, digits, - and _ only, without = at the end`,
+    `${what} is not valid base64url; use only letters, digits, - and _, without = padding`,
   )
 }

@@ -55,7 +55,7 @@ it('enabling accounts and rotating tokens fails no client request', async () => 
   const withToken = new WriteLoad(cluster.urls, 2, 5, { tokenFile })
   await until('writes with a token succeed', () => withToken.acknowledgedCount > 20)
   await withoutToken.stop()
-  expect(await quorate('auth', 'list')).toContain('would be refused')
+  expect(await quorate('auth', 'list')).toContain('would be rejected')
 
   await quorate('auth', 'mode', 'enforce')
   const refused = await cluster.nodes[0].http('GET', `/v1/kv/${withToken.firstKey}`)

@@ -168,9 +168,11 @@ describe('the command line', () => {
     expect(await printed('log', 'shop/timeout', '--values')).toMatch(/ticket 4711 {2}30\n.*30s\n$/)
     const short = await quorate(['log', 'shop/visits', '--limit', '2'])
     expect(short.stdout.toString().trim().split('\n')).toHaveLength(2)
-    expect(short.stderr).toBe('there are older changes: --limit 4\n')
+    expect(short.stderr).toBe('there are older changes; to see more, use --limit 4\n')
     expect(JSON.parse(await printed('log', 'shop/timeout', '--limit', '1', '--json'))).toMatchObject({ bytes: 2 })
-    expect((await quorate(['log', 'shop'])).stderr).toBe('no changes; of the keys below it: quorate log shop/\n')
+    expect((await quorate(['log', 'shop'])).stderr).toBe(
+      'no changes; for the keys under this prefix, run: quorate log shop/\n',
+    )
   })
 
   test('diff and get --at show earlier values and the point in time that they resolved', async () => {

@@ -84,12 +84,12 @@ it('a killed node leaves no partial backup, and a cluster that lost its disks is
   const { clusters } = JSON.parse((await quorate('backup', 'list', ...bucket, '--json')).stdout)
   expect(clusters.map(({ bases }) => bases.length).toSorted()).toEqual([1, 2])
   expect((await quorate('backup', 'verify', ...bucket, ...key)).stdout).toMatch(
-    /^all \d+ backups and pieces of the log are whole\n$/,
+    /^all \d+ backups and log segments are intact\n$/,
   )
   const target = ['--data-dir', `${node.dataDir}.copy`, '--name', 'copy', '--copy', ...key]
   await expect(quorate('restore', ...bucket, ...target)).rejects.toMatchObject({
     code: 2,
-    stderr: expect.stringContaining(`choose with --cluster ${clusters[0].cluster} or ${clusters[1].cluster}`),
+    stderr: expect.stringContaining(`choose one with --cluster ${clusters[0].cluster} or ${clusters[1].cluster}`),
   })
   const { stdout } = await quorate('restore', ...bucket, ...target, '--cluster', name, '--revision', '1')
   expect(stdout).toMatch(/^reached revision 1, written .*\nrestored 0 keys into /)

@@ -7,22 +7,29 @@ export const access = ({ nodes }: Pick<DiagnosisInput, 'nodes'>): readonly Findi
   ...nodes.flatMap((node) => (node.unseen ?? []).map((unseen) => missingSection(node, unseen))),
 ]
 
-const TOKEN = 'use a token whose account has the right status: --token-file, or QUORATE_TOKEN_FILE'
+const TOKEN = 'pass a token with the "status" permission in --token-file or QUORATE_TOKEN_FILE'
 
 const REMEDIES: Readonly<Record<string, string>> = {
   UNAUTHENTICATED: TOKEN,
-  UNEXPECTED_ANSWER: 'name the HTTP ports of the nodes with --endpoints',
+  UNEXPECTED_ANSWER: 'set --endpoints to the HTTP ports of the nodes',
 }
 
 const rejectedStatus = ({ endpoint, failure = '', refusal }: NodeReport): Finding[] =>
   refusal === undefined
     ? []
-    : [problem(`${endpoint} runs, but does not say how it is`, failure, REMEDIES[refusal] ?? 'see the reason')]
+    : [
+        problem(
+          `${endpoint} responds, but did not return its status`,
+          failure,
+          REMEDIES[refusal] ?? 'fix the error above and try again',
+        ),
+      ]
 
 function missingSection(node: NodeReport, { what, code, reason }: MissingSection): Finding {
-  if (code === 'NOT_FOUND') return note(`${nameOf(node)} has no ${what}`, 'its release is older', 'upgrade it')
+  if (code === 'NOT_FOUND')
+    return note(`${nameOf(node)} does not provide ${what}`, 'it runs an older release', 'upgrade it')
   const remedy =
-    code === 'PERMISSION_DENIED' || code === 'UNAUTHENTICATED' ? TOKEN : 'try again, and see the log of this node'
+    code === 'PERMISSION_DENIED' || code === 'UNAUTHENTICATED' ? TOKEN : 'try again, and check the log of this node'
   const parts = what === 'metrics' ? 'its disk, certificate, load and backups were' : 'the other members were'
-  return problem(`${nameOf(node)} does not show its ${what}: ${parts} not looked at`, reason, remedy)
+  return problem(`${nameOf(node)} did not return its ${what}, so ${parts} not checked`, reason, remedy)
 }

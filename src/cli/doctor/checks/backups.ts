@@ -14,7 +14,7 @@ const isAnyUnreachable = (nodes: readonly NodeReport[], cluster: ClusterStatus |
 const downgradeToNote = (finding: Finding): Finding =>
   finding.level === 'note'
     ? finding
-    : { ...finding, level: 'note', why: `${finding.why}; or a node that does not answer knows of later ones` }
+    : { ...finding, level: 'note', why: `${finding.why}; however, an unreachable node may know of newer backups` }
 
 const FIRST_BACKUP_SECONDS = 600
 /** The log is archived at least once an hour; this adds a margin. */
@@ -28,11 +28,11 @@ const startOf = (nodes: readonly NodeReport[]): number =>
 function unknownBackup(nodes: readonly NodeReport[], nowMs: number): Finding {
   const startedAt = startOf(nodes)
   return nowMs / 1_000 - startedAt < FIRST_BACKUP_SECONDS
-    ? note('there is no whole backup yet', 'the nodes have started a short while ago', 'ask again in ten minutes')
+    ? note('there is no complete backup yet', 'the nodes started recently', 'check again in ten minutes')
     : problem(
-        'no node knows of a whole backup',
-        'backups fail, or another node has begun to write them just now',
-        'ask again in a minute, and see the logs of the nodes',
+        'no node knows of a complete backup',
+        'backups are failing, or another node has just taken them over',
+        'check again in a minute, and check the logs of the nodes',
       )
 }
 
@@ -44,8 +44,8 @@ function ageOf(nodes: readonly NodeReport[], nowMs: number): Finding[] {
     return [
       note(
         'no backups are scheduled',
-        'what is lost on all nodes, or deleted by mistake, is gone',
-        'serve --backup-to, or quorate backup by cron',
+        'data cannot be restored after an accidental deletion or the loss of all nodes',
+        'start the nodes with --backup-to, or run quorate backup from cron',
       ),
     ]
   const verifiedAt = latest('quorate_backup_last_verified_timestamp_seconds')
@@ -57,15 +57,15 @@ function ageOf(nodes: readonly NodeReport[], nowMs: number): Finding[] {
       : [
           problem(
             'the latest writes are not in the backups',
-            'for more than an hour, nothing could be copied',
-            'see the log of the node that writes them',
+            'the log has not been archived for more than an hour',
+            'check the log of the node that writes the backups',
           ),
         ]
   return [
     problem(
       'the last backup is too old',
-      'two intervals have passed without a whole copy that could be read back',
-      'see the log of the node that writes them',
+      'no full backup has been written and verified for two intervals',
+      'check the log of the node that writes the backups',
     ),
   ]
 }

@@ -16,8 +16,8 @@ function expiry(node: NodeReport, nowMs: number): Finding[] {
       days < 0
         ? `the certificate of ${nameOf(node)} has expired`
         : `the certificate of ${nameOf(node)} expires in ${days} days`,
-      'clients refuse the connection then',
-      'renew the files; the node reads them again by itself',
+      'clients reject an expired certificate',
+      'replace the certificate files; the node reloads them automatically',
     ),
   ]
 }

@@ -24,8 +24,8 @@ export const clocks: DoctorCheck = ({ answering }) => {
         nodes.length === 1
           ? `the clocks of ${nodes[0]!.name} and this machine differ by ${durationText(Math.abs(offMs))}`
           : `the clock of ${name} is ${off}`,
-        'times in logs and backups are wrong: "quorate restore --at" could lead to another moment',
-        `let chrony or another service for network time set the clock${nodes.length === 1 ? 's' : ` of ${name}`}`,
+        'timestamps in logs and backups are wrong, so "quorate restore --at" may select the wrong point in time',
+        `synchronize the clock${nodes.length === 1 ? 's' : ` of ${name}`} with an NTP service such as chrony`,
       ),
     ]
   })

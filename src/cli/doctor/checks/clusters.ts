@@ -13,9 +13,9 @@ export const clusters: DoctorCheck = ({ answering }) => {
   const parts = [...names].map(([id, members]) => `${members.join(', ')} (cluster ${id})`)
   return [
     problem(
-      `the endpoints lead to ${names.size} clusters: ${parts.join('; ')}`,
-      'clients that know all of them write to one or the other, and what one has stored is missing in the other',
-      'stop the nodes of the wrong one, or leave them out of --endpoints',
+      `the endpoints belong to ${names.size} clusters: ${parts.join('; ')}`,
+      'clients that use these endpoints may write to either cluster, so each one is missing some writes',
+      'stop the nodes of the wrong cluster, or remove them from --endpoints',
     ),
   ]
 }

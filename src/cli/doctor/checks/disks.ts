@@ -11,13 +11,13 @@ function space(node: NodeReport): Finding[] {
   ]
   if (free === undefined || reserve === undefined || free > 2 * reserve) return []
   const name = nameOf(node)
-  const remedy = `free some space on the disk of ${name}, or use a larger one`
+  const remedy = `free up space on the disk of ${name}, or use a larger disk`
   const left = `${Math.floor(free / 1_048_576)} MiB are free`
   return free < reserve
     ? [
         problem(
           `the disk of ${name} is full`,
-          `${left}: it cannot lead, and with a majority like this writes fail`,
+          `${left}; the node cannot be the leader, and writes fail if a majority of the disks are full`,
           remedy,
         ),
       ]
@@ -37,22 +37,22 @@ function speed(nodes: readonly NodeReport[]): Finding[] {
     if (mean < IMPLAUSIBLE_SYNC_SECONDS)
       return [
         note(
-          `the disk of ${name} stores data suspiciously quickly`,
-          'it may be in memory, or report data as stored that a power cut would lose',
-          'check where --data-dir is',
+          `the disk of ${name} syncs suspiciously fast`,
+          'it may be a RAM disk or ignore fsync, so a power failure could lose data',
+          'check which device --data-dir is on',
         ),
       ]
     const isWorse = means.length > 1 && mean > 3 * best
     if (mean < SLOW_SYNC_SECONDS || (means.length > 1 && !isWorse && mean < 5 * SLOW_SYNC_SECONDS)) return []
     return [
       problem(
-        `the disk of ${name} is slow: ${Math.round(mean * 1_000)} ms for a write`,
+        `the disk of ${name} is slow: ${Math.round(mean * 1_000)} ms per sync`,
         isWorse
-          ? 'the others are quicker. While this node leads, each write waits for its disk'
-          : 'each write waits for disks',
+          ? 'the other nodes are faster; while this node is the leader, every write waits for its disk'
+          : 'every write waits for a disk sync',
         isWorse
-          ? `use a quicker disk, or let it not count: quorate member demote ${name}`
-          : 'use quicker disks, best SSDs',
+          ? `use a faster disk, or make the node a standby: quorate member demote ${name}`
+          : 'use faster disks, preferably SSDs',
       ),
     ]
   })

@@ -5,6 +5,6 @@ import type { DoctorCheck } from '../check.ts'
 export const divergence: DoctorCheck = ({ cluster }) => {
   const difference = cluster?.difference ?? null
   if (difference === null) return []
-  const remedy = 'see docs/corruption.md; quorate member distrust NAME decides'
-  return [problem('members hold different states', difference, remedy)]
+  const remedy = 'see docs/corruption.md; to discard the state of a member: quorate member distrust NAME'
+  return [problem('the states of the members have diverged', difference, remedy)]
 }

@@ -8,16 +8,16 @@ export const leadership: DoctorCheck = ({ answering: nodes }) => {
   if (without.length < nodes.length)
     return without.map((node) =>
       problem(
-        `${nameOf(node)} knows no leader, and others do`,
-        'it cannot take writes. Either its peer port is cut off, or messages pass in one direction only',
-        'look for a firewall between its peer port and those of the others; its log names whom it cannot reach',
+        `${nameOf(node)} knows no leader, but other nodes do`,
+        'it cannot accept writes; it is partitioned from the other nodes in one or both directions',
+        'check for a firewall between the peer ports; its log lists the nodes that it cannot reach',
       ),
     )
   return [
     problem(
       'there is no leader',
-      'nothing can be written or read until a majority of the voters is up and reaches each other',
-      'start the other nodes. If they are lost for ever, see: quorate recover --help',
+      'writes and linearizable reads fail until a majority of the voters are running and can reach each other',
+      'start the other nodes; if they are permanently lost, see: quorate recover --help',
     ),
   ]
 }

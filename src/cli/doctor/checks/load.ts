@@ -16,16 +16,16 @@ function loadOf(node: NodeReport): Finding[] {
   if (delay > EVENT_LOOP_DELAY_SECONDS_MAX)
     findings.push(
       problem(
-        `${nameOf(node)} is too busy: its timers are ${Math.round(delay * 1_000)} ms late`,
-        'it may miss heartbeats, and requests wait',
-        'give it more processor time, or move other programs away',
+        `${nameOf(node)} is overloaded: its event loop delay is ${Math.round(delay * 1_000)} ms`,
+        'it may miss heartbeats, and requests are delayed',
+        'give it more CPU time, or move other workloads off its machine',
       ),
     )
   if (cache !== undefined && wanted !== undefined && wanted > cache && cache < CACHE_BYTES_MAX)
     findings.push(
       note(
         `the cache of ${nameOf(node)} is too small for its keys`,
-        'some writes must read from the disk first',
+        'some writes must read from disk first',
         `start it with --cache-size ${Math.ceil(Math.min(wanted, CACHE_BYTES_MAX) / 1_048_576)}MiB`,
       ),
     )

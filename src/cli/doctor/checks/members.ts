@@ -9,20 +9,24 @@ export const members: DoctorCheck = ({ cluster }) => {
   const unreachable = voters.filter(({ reachable }) => reachable === false).map(({ name }) => name)
   const findings = unreachable.map((name) =>
     problem(
-      `${name} is away`,
-      tolerance === 0 ? 'if one more member fails, nothing can be written' : `${tolerance} more may fail`,
+      `${name} is unreachable`,
+      tolerance === 0 ? 'if one more voter fails, writes become unavailable' : `${tolerance} more may fail`,
       `start it; if its machine is lost: quorate member replace ${name}`,
     ),
   )
   if (voters.length === 1)
     findings.push(
-      note('there is one voter only', 'if it fails, nothing works', 'quorate member add NAME, for two more'),
+      note(
+        'there is only one voter',
+        'if it fails, the cluster is unavailable',
+        'add two more members: quorate member add NAME',
+      ),
     )
   else if (voters.length % 2 === 0)
     findings.push(
       note(
         `there are ${voters.length} voters`,
-        `${voters.length - 1} survive as many failures, and are quicker`,
+        `${voters.length - 1} would tolerate the same number of failures and be faster`,
         'add a member, or make one a standby: quorate member demote NAME',
       ),
     )
@@ -36,7 +40,7 @@ export const members: DoctorCheck = ({ cluster }) => {
       findings.push(
         problem(
           `${name} advertises ${url}`,
-          'clients on other machines cannot reach it there',
+          'clients on other machines cannot reach a loopback address',
           `start ${name} with --advertise`,
         ),
       )

@@ -9,18 +9,18 @@ export const reachability: DoctorCheck = ({ nodes, cluster }) =>
       const member = cluster?.members.find(({ url }) => isSameEndpoint(url, endpoint))
       return status === undefined && refusal === undefined && member?.reachable !== false
     })
-    .map(({ endpoint, isAdvertised, failure = 'there was no answer in time' }) => {
+    .map(({ endpoint, isAdvertised, failure = 'the request timed out' }) => {
       const runs = cluster?.members.find(({ url, reachable }) => isSameEndpoint(url, endpoint) && reachable === true)
       // This is normal for a node in a container or behind a proxy.
       if (isAdvertised === true && runs !== undefined)
         return note(
-          `${runs.name} runs, but ${endpoint} does not answer here`,
+          `${runs.name} is running, but ${endpoint} is unreachable from this machine`,
           failure,
-          `if there are clients here, start ${runs.name} with an --advertise that they reach`,
+          `if clients run on this machine, start ${runs.name} with an --advertise URL that they can reach`,
         )
       return problem(
-        `${endpoint} does not answer`,
+        `${endpoint} does not respond`,
         failure,
-        'start the node; if it runs, its port is not reachable from here: clients on this machine cannot use it either',
+        'start the node; if it is running, check the network, because clients on this machine cannot reach it either',
       )
     })

@@ -8,4 +8,4 @@ const unready = (node: NodeReport): Finding[] =>
   Object.entries(node.unready ?? {})
     // Other checks report these.
     .filter(([check]) => check !== 'leader' && check !== 'disk')
-    .map(([check, reason]) => problem(`${nameOf(node)} is not ready: ${check}`, reason, 'see the log of this node'))
+    .map(([check, reason]) => problem(`${nameOf(node)} is not ready: ${check}`, reason, 'check the log of this node'))

@@ -12,10 +12,16 @@ export const versions: DoctorCheck = ({ cluster }) => {
     return [
       note(
         `the members run ${[...releases].sort((a, b) => (a < b ? -1 : 1)).join(' and ')}`,
-        'states are not repaired automatically meanwhile',
-        'upgrade the others: quorate upgrade status',
+        'diverged states are not repaired automatically while releases differ',
+        'upgrade the remaining members: quorate upgrade status',
       ),
     ]
   if (supported <= clusterVersion) return []
-  return [note('the upgrade is not finished', 'newer operations are refused until then', 'quorate upgrade finish')]
+  return [
+    note(
+      'the upgrade is not finished',
+      'the features of the new release are rejected until it is finished',
+      'quorate upgrade finish',
+    ),
+  ]
 }

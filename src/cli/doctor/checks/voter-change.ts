@@ -8,6 +8,6 @@ export const voterChange: DoctorCheck = ({ answering, cluster }) => {
   const known = hasLeader ? cluster.change : answering.flatMap(({ status }) => status?.change ?? [])[0]
   if (known === undefined) return []
   return hasLeader
-    ? [note('the voters are changing', known, 'wait, or take the change back: quorate member cancel')]
-    : [problem('a change of voters is not finished', known, 'start the members that it names')]
+    ? [note('the voters are changing', known, 'wait, or cancel the change: quorate member cancel')]
+    : [problem('a change of voters is not finished', known, 'start the members listed above')]
 }
