@@ -1,4 +1,5 @@
 // The options and argument types of a test cluster, and their validation.
+import { parseDurationMs } from '../lib/duration.ts'
 import type { Logger } from '../node/ports.ts'
 
 export interface TestClusterOptions {
@@ -33,12 +34,9 @@ export function checkOptions(options: TestClusterOptions): void {
     throw new TypeError('the option tick must be a function that takes milliseconds')
 }
 
-const UNITS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const
-
 export function millisecondsOf(duration: Duration): number {
-  const found = /^\s*(\d+(?:\.\d+)?)\s*(ms|s|m|h|d)\s*$/.exec(String(duration))
-  const ms = found === null ? Number(duration) : Number(found[1]) * UNITS[found[2] as keyof typeof UNITS]
-  if (typeof duration === 'string' && found === null)
+  const ms = typeof duration === 'string' ? parseDurationMs(duration) : Number(duration)
+  if (ms === undefined)
     throw new TypeError(`${JSON.stringify(duration)} is no time: give milliseconds, or a number with ms, s, m, h or d`)
   if (!Number.isFinite(ms) || ms < 0) throw new TypeError(`time cannot advance by ${String(duration)}`)
   return ms

@@ -2,6 +2,7 @@
 // `r812`. Times are local, and a time without a date means its most recent occurrence.
 import { InvalidArgumentError } from 'commander'
 import type { FoundMoment, Moment } from '../../client/index.ts'
+import { parseDurationMs } from '../../lib/duration.ts'
 import { parseTimestamp } from '../backup/parse-timestamp.ts'
 
 export interface PointInTimeArgument {
@@ -11,19 +12,9 @@ export interface PointInTimeArgument {
   readonly text: string
 }
 
-const UNITS: readonly (readonly [RegExp, number])[] = [
-  [/^(?:ms|milliseconds?)$/, 1],
-  [/^(?:s|secs?|seconds?)$/, 1_000],
-  [/^(?:m|mins?|minutes?)$/, 60_000],
-  [/^(?:h|hrs?|hours?)$/, 3_600_000],
-  [/^(?:d|days?)$/, 86_400_000],
-  [/^(?:w|weeks?)$/, 604_800_000],
-]
 const DAYS = ['sunday', 'monday', 'tuesday', 'wednesday', 'thursday', 'friday', 'saturday']
 const MONTHS = ['jan', 'feb', 'mar', 'apr', 'may', 'jun', 'jul', 'aug', 'sep', 'oct', 'nov', 'dec']
 
-const AMOUNTS = /^(?:(?:\d+(?:\.\d+)?|an?)\s*[a-z]+(?:\s+and\s+|[\s,]*))+$/
-const AMOUNT = /(\d+(?:\.\d+)?|\ban?(?=\s))\s*([a-z]+)/g
 const CLOCK = /^(?<hour>\d\d?)(?::(?<minute>\d\d)(?::(?<second>\d\d))?)?\s*(?<half>[ap]m)?$/
 /** Matches `18 dec 2026` and `dec 18`. */
 const DATE =
@@ -45,25 +36,13 @@ export function parsePointInTime(input: string, now: Date): PointInTimeArgument 
   // Also accept what the commands print: `revision 812`, alone or after a time.
   const revision = /^(?:r|(?:.+, )?revision )(\d{1,15})$/.exec(text)?.[1]
   if (revision !== undefined) return { moment: Number(revision), text: `revision ${revision}` }
-  const agoMs = text === 'now' ? 0 : durationIn(text.replace(/ ago$/, ''))
+  const agoMs = text === 'now' ? 0 : parseDurationMs(text.replace(/ ago$/, ''))
   if (agoMs !== undefined) return { moment: `${agoMs}ms`, text: localTime(new Date(now.getTime() - agoMs)) }
   const time = parseLocalTimestamp(input.trim()) ?? parseDayAndTime(text, now)
   // A time with milliseconds was copied from output and comes from the leader's clock, which may be ahead of the local
   // one.
   const isPrinted = /:\d\d\.\d{3}/.test(text)
   return time === undefined || (time > now && !isPrinted) ? undefined : { moment: time, text: localTime(time) }
-}
-
-/** Parses `2h`, `1 hour 30 minutes` or `a day` into milliseconds. */
-function durationIn(text: string): number | undefined {
-  if (!AMOUNTS.test(text)) return undefined
-  let sumMs = 0
-  for (const [, amount, unit] of text.matchAll(AMOUNT)) {
-    const scale = UNITS.find(([names]) => names.test(unit!))?.[1]
-    if (scale === undefined) return undefined
-    sumMs += (amount!.startsWith('a') ? 1 : Number(amount)) * scale
-  }
-  return Number.isSafeInteger(Math.round(sumMs)) ? Math.round(sumMs) : undefined
 }
 
 /** Parses the same timestamps as `restore --at`, but defaults to the local time zone. */

@@ -1,5 +1,6 @@
-// Parses sizes such as 16MiB and durations such as 300ms. Units are case-insensitive. Everything else is strict, so
-// that a typo is not read as a different number.
+// Parses the sizes, durations and numbers in settings and flags. Units are case-insensitive. Unknown units and other
+// number formats are rejected, so that a typo is not read as a different number.
+import { parseDurationMs } from '../../lib/duration.ts'
 import type { SettingKind } from './settings.ts'
 
 /** Keyed by lowercase unit. */
@@ -11,8 +12,6 @@ const SIZES: Readonly<Record<string, number>> = {
   gib: 1024 ** 3,
   tib: 1024 ** 4,
 }
-
-const DURATIONS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }
 
 /** At most 15 digits, so that the number is exact. */
 const QUANTITY = /^(\d{1,15})([A-Za-z]*)$/
@@ -27,18 +26,21 @@ export function parseSize(text: string): ParsedQuantity {
 /** Parses `300ms`, `5s`, `10m`, `1h` or `7d` into milliseconds. The unit is required, except for `0`. */
 export function parseDuration(text: string): ParsedQuantity {
   if (text === '0') return { value: 0 }
-  return scaled(text, DURATIONS, 'must be a time with its unit, such as 300ms, 5s, 10m, 1h or 7d')
+  return durationOr(parseDurationMs(text), 'must be a time with its unit, such as 300ms, 5s, 10m, 1h or 7d')
 }
 
 /** Parses `300`, `300ms` or `5s` into milliseconds. */
 export function parseMilliseconds(text: string): ParsedQuantity {
-  return scaled(text, { ...DURATIONS, '': 1 }, 'must be a number of milliseconds or a time such as 300ms or 2s')
+  return durationOr(parseDurationMs(text, 1), 'must be a number of milliseconds or a time such as 300ms or 2s')
 }
 
 /** Accepts decimal digits only. */
 export function parseNumber(text: string): ParsedQuantity {
   return scaled(text, { '': 1 }, 'must be a whole number in decimal digits')
 }
+
+const durationOr = (value: number | undefined, problem: string): ParsedQuantity =>
+  value === undefined ? { problem } : { value }
 
 function scaled(text: string, units: Readonly<Record<string, number>>, problem: string): ParsedQuantity {
   const [, digits, letters] = QUANTITY.exec(text) ?? []

@@ -62,7 +62,7 @@ describe('a parameter', () => {
       ['0', 0],
     ])
       expect(duration(parse(`a=${text}`), 'a')).toBe(ms)
-    for (const bad of ['', '=', '=s', '=1.5s', '=-1s', '=1S', '=1 s', '=1sec', '=999999999999999d'])
+    for (const bad of ['', '=', '=s', '=1.5', '=-1s', '=1e3s', '=1y', '=1s 1', '=999999999999999d'])
       rejected(() => duration(parse(`a${bad}`), 'a'))
   })
 

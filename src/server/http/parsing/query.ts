@@ -5,6 +5,7 @@ import type { Fence } from '../../../api/commands.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import { fromBase64url, keyFromBytes } from '../../../lib/bytes.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
+import { DAY_MS, HOUR_MS, parseDurationMs, SECOND_MS } from '../../../lib/duration.ts'
 
 /** Parameter values by name. The value is null for a parameter without `=`. */
 export type QueryParameters = ReadonlyMap<string, string | null>
@@ -59,9 +60,7 @@ export function integer(parameters: QueryParameters, name: string): number | und
   return Number(text)
 }
 
-const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }
-
-/** Parses an integer with a unit, or a number of seconds, and returns milliseconds. */
+/** Parses a duration and returns milliseconds. A bare integer means seconds. */
 export function duration(parameters: QueryParameters, name: string): number | undefined {
   const text = parameters.get(name)
   if (text === undefined) return undefined
@@ -72,18 +71,13 @@ export function duration(parameters: QueryParameters, name: string): number | un
 }
 
 /** Returns milliseconds, or undefined if the text is not a duration. */
-export function durationOf(text: string): number | undefined {
-  const match = /^(\d{1,15})(ms|s|m|h|d)?$/.exec(text)
-  if (match === null) return undefined
-  const durationMs = Number(match[1]) * UNIT_MS[match[2] ?? 's']!
-  return Number.isSafeInteger(durationMs) ? durationMs : undefined
-}
+export const durationOf = (text: string): number | undefined => parseDurationMs(text, SECOND_MS)
 
 /** Parses `ttl` and returns milliseconds. */
 export function timeToLive(parameters: QueryParameters): number | undefined {
   const ttlMs = duration(parameters, 'ttl')
   if (ttlMs !== undefined && (ttlMs < 1 || ttlMs > WIRE_LIMITS.ttlMsMax))
-    throw invalid(`The parameter ttl must be from 1ms to ${WIRE_LIMITS.ttlMsMax / UNIT_MS['d']!}d.`)
+    throw invalid(`The parameter ttl must be from 1ms to ${WIRE_LIMITS.ttlMsMax / DAY_MS}d.`)
   return ttlMs
 }
 
@@ -99,7 +93,7 @@ export function limitOf(parameters: QueryParameters, whenAbsent: number): number
 export function waitMs(parameters: QueryParameters): number | undefined {
   const wait = duration(parameters, 'wait')
   if (wait !== undefined && wait > WIRE_LIMITS.waitMsMax)
-    throw invalid(`The parameter wait must be at most ${WIRE_LIMITS.waitMsMax / UNIT_MS['h']!}h.`)
+    throw invalid(`The parameter wait must be at most ${WIRE_LIMITS.waitMsMax / HOUR_MS}h.`)
   return wait
 }
 
