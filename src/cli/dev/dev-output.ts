@@ -3,30 +3,27 @@ import { get } from 'node:http'
 import { basename, relative } from 'node:path'
 import { Transform } from 'node:stream'
 import { StringDecoder } from 'node:string_decoder'
+import { LineSplitter } from '../../lib/lines.ts'
 import { shellQuote } from './dev-plan.ts'
 import type { DevNode } from './dev-plan.ts'
 
 /** Longer lines are split to bound memory use. */
-const LINE_CHARACTERS_MAX = 65_536
+const LINE_BYTES_MAX = 65_536
 
 /** Prefixes each line. The transform stream propagates backpressure to the node. */
 export function prefixLines(prefix: string): Transform {
+  const splitter = new LineSplitter()
+  // The decoder carries over a character that spans two parts of an overlong line.
   const decoder = new StringDecoder('utf8')
-  let rest = ''
-  const line = (text: string): string => `${prefix} ${text}\n`
+  const format = (line: Uint8Array): string => `${prefix} ${decoder.write(line)}\n`
   return new Transform({
     transform(chunk: Buffer, _encoding, done) {
-      const parts = (rest + decoder.write(chunk)).split('\n')
-      rest = parts.pop() ?? ''
-      if (rest.length > LINE_CHARACTERS_MAX) {
-        parts.push(rest)
-        rest = ''
-      }
-      done(null, parts.map(line).join(''))
+      const lines = splitter.push(chunk)
+      if (splitter.pendingBytes > LINE_BYTES_MAX) lines.push(splitter.flush())
+      done(null, lines.map(format).join(''))
     },
     flush(done) {
-      const last = rest + decoder.end()
-      done(null, last === '' ? '' : line(last))
+      done(null, splitter.pendingBytes === 0 ? '' : format(splitter.flush()))
     },
   })
 }

@@ -5,6 +5,8 @@ import { WIRE_LIMITS } from '../../api/limits.ts'
 import { isCount, isObject, keyOfJson, valueOfJson } from '../../client/values/json.ts'
 import type { JsonObject } from '../../client/values/json.ts'
 import { LONE_SURROGATE } from '../../client/values/keys.ts'
+import { asBuffer } from '../../lib/bytes.ts'
+import { LineSplitter } from '../../lib/lines.ts'
 import { InputError } from './import-entry.ts'
 import type { EntryReader, ImportedEntry, InputEnd } from './import-entry.ts'
 import { findDuplicateMember, duplicateText, syntaxErrorOffset, membersOf } from './import-json.ts'
@@ -30,9 +32,7 @@ export const ENTRY_MEMBERS: ReadonlySet<string> = new Set([
 ])
 
 export class JsonLinesReader implements EntryReader {
-  /** The start of an unterminated line. */
-  #rest: Buffer[] = []
-  #restLength = 0
+  readonly #lines = new LineSplitter()
   /** The number of the last complete line. */
   #line = 0
   /** The number of entries since the last trailer. */
@@ -44,24 +44,17 @@ export class JsonLinesReader implements EntryReader {
   #incompleteness: string | undefined
 
   push(bytes: Buffer): readonly ImportedEntry[] {
-    const chunk = this.#withNewlines(bytes)
-    const end = chunk.lastIndexOf(NEWLINE)
-    if (end === -1) {
-      this.#keep(chunk)
-      return []
-    }
-    const lines = Buffer.concat([...this.#rest, chunk.subarray(0, end)])
-    this.#rest = []
-    this.#restLength = 0
-    this.#keep(chunk.subarray(end + 1))
-    return this.#entriesOf(lines)
+    const entries = this.#entriesOf(this.#lines.push(this.#withNewlines(bytes)))
+    if (this.#lines.pendingBytes > LINE_BYTES_MAX)
+      throw new InputError(`line ${this.#line + 1} is too long to be an entry`)
+    return entries
   }
 
   end(): InputEnd {
-    const rest = Buffer.concat(this.#rest)
+    const rest = asBuffer(this.#lines.flush())
     let entries: readonly ImportedEntry[] = []
     try {
-      entries = this.#entriesOf(rest)
+      entries = this.#entriesOf([rest])
     } catch (error) {
       const isCutOff = error instanceof InputError && this.#isInExport && isUnfinished(rest)
       if (!isCutOff) throw error
@@ -82,11 +75,11 @@ export class JsonLinesReader implements EntryReader {
     return chunk.includes(RETURN) ? Buffer.from(chunk.toString('latin1').replaceAll(/\r\n?/g, '\n'), 'latin1') : chunk
   }
 
-  #entriesOf(lines: Buffer): readonly ImportedEntry[] {
-    if (!isUtf8(lines)) this.#rejectInvalidUtf8(lines)
+  #entriesOf(lines: readonly Uint8Array[]): readonly ImportedEntry[] {
     const entries: ImportedEntry[] = []
-    for (const text of lines.toString('utf8').split('\n')) {
+    for (const bytes of lines) {
       this.#line++
+      const text = this.#decode(bytes)
       // Concatenated files may have a byte order mark on any line.
       const line = text.startsWith('\ufeff') ? text.slice(1) : text
       if (/^\s*$/.test(line)) continue
@@ -126,28 +119,16 @@ export class JsonLinesReader implements EntryReader {
     this.#isInExport = false
   }
 
-  #rejectInvalidUtf8(lines: Buffer): never {
-    for (let start = 0; ; this.#line++) {
-      const end = lines.indexOf(NEWLINE, start)
-      const line = lines.subarray(start, end === -1 ? lines.length : end)
-      if (!isUtf8(line)) {
-        this.#line++
-        const column = line.toString('utf8').indexOf('\ufffd') + 1
-        throw new InputError(`line ${this.#line}, column ${column}: invalid UTF-8`)
-      }
-      start = end + 1
-    }
+  #decode(line: Uint8Array): string {
+    const text = asBuffer(line).toString('utf8')
+    // Invalid bytes decode to U+FFFD, so only lines that contain it need to be validated.
+    const column = text.indexOf('\ufffd') + 1
+    if (column > 0 && !isUtf8(line)) throw new InputError(`line ${this.#line}, column ${column}: invalid UTF-8`)
+    return text
   }
 
   #lineError(why: string): InputError {
     return new InputError(`line ${this.#line}: ${why}`)
-  }
-
-  #keep(bytes: Buffer): void {
-    if (bytes.length === 0) return
-    this.#rest.push(bytes)
-    this.#restLength += bytes.length
-    if (this.#restLength > LINE_BYTES_MAX) throw new InputError(`line ${this.#line + 1} is too long to be an entry`)
   }
 }
 

@@ -145,7 +145,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
   },
   /** Runs in the browser and uses only the HTTP API. */
   ui: {
-    inside: [],
+    inside: ['lib/lines.ts'],
     types: ['api/json/status.ts'],
     outside: ['preact', 'htm', 'uplot', '@codemirror/*', '@lezer/highlight', 'style-mod'],
   },
