@@ -76,15 +76,24 @@ function readerOf(head: string, mustDecide: boolean): EntryReader | undefined {
   if (first === '[') return new ArrayReader()
   if (first !== '{') return new JsonLinesReader()
   const members = membersOf(head)
+  const seen: string[] = []
   let hasOwnName = false
   for (let next = members.next(); ; next = members.next()) {
     if (next.done === true) {
       if (!next.value && !mustDecide) return undefined
+      if (isTrailer(seen)) return new JsonLinesReader()
       return next.value || hasOwnName ? new FlatReader() : new JsonLinesReader()
     }
     const [name, token] = next.value
     if (ETCD_MARK.test(name + token)) return new EtcdReader()
-    if (ENTRY_CORE.test(name) || name + token === '"end"true') return new JsonLinesReader()
+    if (ENTRY_CORE.test(name)) return new JsonLinesReader()
+    seen.push(name + token)
     hasOwnName ||= !ENTRY_MEMBERS.has(name.slice(1, -1))
   }
 }
+
+const TRAILER_MEMBER = /^(?:"end"true|"count"\d+|"revision"\d+)$/
+
+/** An empty export consists of its trailer. A flat object may share some member names with it, but not all three. */
+const isTrailer = (members: readonly string[]): boolean =>
+  members.length === 3 && members.every((member) => TRAILER_MEMBER.test(member))
