@@ -60,6 +60,15 @@ it('finds nothing in a healthy cluster', () => {
   expect(of()).toEqual([])
 })
 
+it.each([
+  [null, 'the cluster tolerates fewer failures while a voter is down'],
+  [0, 'if one more voter fails, writes become unavailable'],
+  [1, '1 more may fail'],
+])('explains an unreachable voter if the reported tolerance is %s', (tolerance, why) => {
+  const members = [member('n1'), member('n2'), member('n3', { reachable: false })]
+  expect(diagnose(nodesWith({ cluster: { tolerance, members } }), NOW_MS)).toMatchObject([{ why }])
+})
+
 const leaderless = (name) => ({ status: { name, leader: null }, cluster: undefined })
 
 const unseen = (code) => ({ what: 'metrics', code, reason: 'it says so' })

@@ -41,6 +41,7 @@ describe.each([1, 65_536])('in chunks of %i bytes', (size) => {
     ['', 'is empty'],
     [' \n', 'is empty'],
     ['{}', 'is empty'],
+    [`${EXPORTED}\n{"end":true}`, 'has a trailer without a valid "count" in line 2'],
     [`${EXPORTED}\n`, 'does not end with'],
     [`${EXPORTED}\n{"key":"b","val`, 'ends in the middle of line 2'],
   ])('reports %j as incomplete', (text, lack) => expect(read(text).incompleteness).toContain(lack))
@@ -56,6 +57,7 @@ describe.each([1, 65_536])('in chunks of %i bytes', (size) => {
     ['{"a":"\\ud800"}', 'lone surrogate'],
     [`[${line('a', '\ud800')}]`, 'lone surrogate'],
     ['{"a":{"b":1}}', 'must be a string'],
+    ['{"kvs":[],"count":"many"}', 'the "count" must be a number'],
     ['{"a":null}', 'must be a string'],
     ['{"a":"1"}\n{"b":"2"}', 'line 2'],
     ['{"a":"1",', 'not closed'],

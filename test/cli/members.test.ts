@@ -61,6 +61,11 @@ describe('member list', () => {
     ])
   })
 
+  test('omits the tolerance if the leader does not report it', async () => {
+    cluster.script(viewOf(three, { tolerance: undefined }))
+    expect((await quorate(['list'])).stdout.toString()).toMatch(/^3 voters\n/)
+  })
+
   test('does not guess without a leader', async () => {
     cluster.script(viewOf([member('n1', { role: 'follower' })], { tolerance: null }))
     expect((await quorate(['list'])).stdout.toString()).toMatch(/^1 voter, no leader:/)
@@ -286,6 +291,11 @@ describe('--wait', () => {
     expect([stdout.toString(), stderr]).toEqual(['n4 is a standby: with 4 voters it would survive no more\n', ''])
     const asJson = await quorate(['add', 'n4', '--wait', '--json'])
     expect(JSON.parse(asJson.stdout.toString())).toMatchObject({ member: { name: 'n4', standby: true }, tolerance: 1 })
+  })
+
+  test('omits the reason for a standby if the leader gives none', async () => {
+    cluster.script(viewOf([...three, member('n4', { kind: 'learner', role: 'learner', standby: true })]))
+    expect((await quorate(['add', 'n4', '--wait'])).stdout.toString()).toBe('n4 is a standby\n')
   })
 
   test('for a replacement returns only after the lost member has left', async () => {

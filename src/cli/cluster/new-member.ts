@@ -140,7 +140,7 @@ const isSettled = (
 ): boolean => tolerance !== null && (kind === 'voter' || standby === true) && members.every(({ id }) => id !== lostId)
 
 function outcome({ members, tolerance }: ClusterStatus, { name, kind, waitsFor }: MemberStatus): string {
-  if (kind !== 'voter') return `${name} is a standby: ${waitsFor}`
+  if (kind !== 'voter') return `${name} is a standby${waitsFor === null ? '' : `: ${waitsFor}`}`
   const voters = members.filter((member) => member.kind === 'voter').length
   return `${name} is a voter: ${toleranceText({ voters, tolerance: tolerance ?? 0 })}`
 }

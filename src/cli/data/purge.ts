@@ -79,6 +79,7 @@ function statusLines({ members }: PurgeStatus): string[] {
 function unfinishedLine({ name, state, error }: MemberPurgeStatus): string[] {
   if (state === 'erased') return []
   if (state === 'erasing') return [`${name} is still erasing`]
-  if (state === 'failing') return [`${name} could not erase the values yet, and retries: ${error}`]
+  if (state === 'failing')
+    return [`${name} could not erase the values yet, and is retrying: ${error ?? 'its log has the reason'}`]
   return [`${name} is down or unreachable and may still have the values; it erases them when it returns`]
 }

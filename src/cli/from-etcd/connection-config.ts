@@ -93,7 +93,10 @@ export function describeConnectionError(error: unknown, url: string, hasResponde
   if (typeof code === 'string' && Object.hasOwn(ADVICE, code)) return ADVICE[code]!
   const isReachable = code === undefined || code === 'ECONNRESET' || code === 'ERR_HTTP2_ERROR'
   if (code === 'ERR_STREAM_PREMATURE_CLOSE') return 'closed the connection'
-  if (!isReachable || hasResponded) return `does not respond: ${String(message)}`
+  // Some socket errors have a code but no message.
+  const reason =
+    [message, code].find((text): text is string => typeof text === 'string' && text !== '') ?? 'unknown error'
+  if (!isReachable || hasResponded) return `does not respond: ${reason}`
   const other = url.startsWith('https:') ? 'http://' : 'https://'
-  return `does not respond like etcd (${String(message)}); check that this is the client port, or try ${other}`
+  return `does not respond like etcd (${reason}); check that this is the client port, or try ${other}`
 }

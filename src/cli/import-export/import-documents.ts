@@ -40,7 +40,9 @@ export class EtcdReader implements EntryReader {
 
   #take(value: unknown, name: string | number | undefined): void {
     if (typeof name !== 'number') {
-      if (name === 'count') this.#count = Number(value)
+      if (name !== 'count') return
+      this.#count = Number(value)
+      if (Number.isNaN(this.#count)) throw new InputError('the "count" must be a number')
       return
     }
     this.#entryCount++

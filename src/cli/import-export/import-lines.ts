@@ -113,8 +113,9 @@ export class JsonLinesReader implements EntryReader {
 
   /** Checks the trailer's count. The input may contain several concatenated exports. */
   #endExport({ count }: JsonObject): void {
-    if (count !== this.#count)
-      this.#incompleteness ??= `lacks entries before line ${this.#line}: it has ${this.#count} of ${String(count)}`
+    if (!isCount(count)) this.#incompleteness ??= `has a trailer without a valid "count" in line ${this.#line}`
+    else if (count !== this.#count)
+      this.#incompleteness ??= `lacks entries before line ${this.#line}: it has ${this.#count} of ${count}`
     this.#count = 0
     this.#isInExport = false
   }

@@ -10,7 +10,7 @@ export const members: DoctorCheck = ({ cluster }) => {
   const findings = unreachable.map((name) =>
     problem(
       `${name} is unreachable`,
-      tolerance === 0 ? 'if one more voter fails, writes become unavailable' : `${tolerance} more may fail`,
+      impactOf(tolerance),
       `start it; if its machine is lost: quorate member replace ${name}`,
     ),
   )
@@ -49,3 +49,9 @@ export const members: DoctorCheck = ({ cluster }) => {
 
 const isRemoteUrl = (url: string | null): boolean =>
   url !== null && url !== '' && !/\/\/(?:localhost|127\.|\[::1\])/.test(url)
+
+/** The tolerance is null without a leader, or if the leader's release does not report it. */
+function impactOf(tolerance: number | null): string {
+  if (tolerance === null) return 'the cluster tolerates fewer failures while a voter is down'
+  return tolerance === 0 ? 'if one more voter fails, writes become unavailable' : `${tolerance} more may fail`
+}
