@@ -35,7 +35,7 @@ export function checkOptions(options: TestClusterOptions): void {
 }
 
 export function millisecondsOf(duration: Duration): number {
-  const ms = typeof duration === 'string' ? parseDurationMs(duration) : Number(duration)
+  const ms = typeof duration === 'string' ? parseDurationMs(duration) : duration
   if (ms === undefined)
     throw new TypeError(`${JSON.stringify(duration)} is no time: give milliseconds, or a number with ms, s, m, h or d`)
   if (!Number.isFinite(ms) || ms < 0) throw new TypeError(`time cannot advance by ${String(duration)}`)
