@@ -68,7 +68,7 @@ describe('FORMAT.md lists', () => {
 
   test('each rejection', () => {
     const rows = byNumber(REJECTIONS).map(([name, { number, code }]) => `| ${number} | ${name} | ${code} |`)
-    expect(rowsUnder('Refusals')).toEqual(rows)
+    expect(rowsUnder('Rejections')).toEqual(rows)
   })
 })
 
@@ -81,7 +81,7 @@ test.each([
     ],
   ],
   ['results', Object.values(RESULTS)],
-  ['refusals', Object.values(REJECTIONS)],
+  ['rejections', Object.values(REJECTIONS)],
 ])('the numbers of %s are unique', (_table, rows) => {
   const numbers = rows.map(({ number }) => number)
   const taken = numbers.filter((number, at) => numbers.indexOf(number) !== at)
