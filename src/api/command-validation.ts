@@ -28,8 +28,7 @@ export function checkClientCommand(
     checkNested(command, { operations: operationsMax, compares: operationsMax, max: operationsMax }, 1)
 }
 
-// ---------------------------------------------------------------------------------------------------------
-// transactions
+// -------------------------------------------------------------------------------------------------------- transactions
 
 /** The number of operations and comparisons that the rest of a transaction may still contain. */
 interface TxnBudget {

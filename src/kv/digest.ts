@@ -27,15 +27,15 @@ export function recordHash(record: KeyRecord): Hash64 {
     .number(record.at.sub)
     .number(record.version)
     .latin1(record.lease)
-  const { origin, retentionStep: pastStep } = record
+  const { origin, retentionStep } = record
   if (origin !== undefined) {
     hasher.number(origin.atMs)
     for (const text of [origin.account, origin.client, origin.note]) hashText(hasher, text)
   }
   // If two nodes retain different versions of a key, this makes their digests differ at the key's next change.
-  if (pastStep !== undefined) {
-    hasher.number(RETAINED_TAG + (pastStep.keepsReplaced ? 1 : 0))
-    for (const { revision, sub } of pastStep.left) hasher.number(revision).number(sub)
+  if (retentionStep !== undefined) {
+    hasher.number(RETAINED_TAG + (retentionStep.keepsReplaced ? 1 : 0))
+    for (const { revision, sub } of retentionStep.left) hasher.number(revision).number(sub)
   }
   return hasher.finish()
 }

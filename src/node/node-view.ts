@@ -160,10 +160,10 @@ export class NodeView {
     to: NodeId,
     number: number,
     body: Uint8Array,
-    response: (response: ForwardResponse) => void,
+    respond: (response: ForwardResponse) => void,
     term?: Term,
   ): void {
-    this.#ports.transport.forward(to, number, body, response, term)
+    this.#ports.transport.forward(to, number, body, respond, term)
   }
 
   fail(error: unknown): void {

@@ -16,7 +16,7 @@ import type {
   Term,
 } from '../raft/index.ts'
 
-// -------------------------------------------------------------------------------------------------------------- time
+// ---------------------------------------------------------------------------------------------------------------- time
 
 export interface Timer {
   cancel(): void
@@ -122,7 +122,7 @@ export interface RaftStorage {
 export type { ClusterConfiguration, MemberInfo, MembershipState, Replacement } from './configuration.ts'
 export type * from './state-ports.ts'
 
-// ------------------------------------------------------------------------------------------------------------- peers
+// --------------------------------------------------------------------------------------------------------------- peers
 
 /** The information that a peer sends about itself in the handshake. */
 export interface PeerHello {
@@ -223,7 +223,7 @@ export interface PeerHandlers {
     from: PeerHello,
     number: number,
     commands: Uint8Array,
-    response: (response: ForwardResponse) => void,
+    respond: (response: ForwardResponse) => void,
     term?: Term,
   ): void
   onControl(from: PeerHello, kind: ControlKind, body: unknown): Promise<unknown>
@@ -276,7 +276,7 @@ export interface PeerTransport {
   close(): Promise<void>
 }
 
-// -------------------------------------------------------------------------------------------------- small local files
+// --------------------------------------------------------------------------------------------------- small local files
 
 /**
  * The incarnation of each member that this node has registered. A record is durable before the member gets a response.

@@ -18,6 +18,6 @@ function follower(control) {
 it('a membership request has an unknown outcome if the leader, or the next leader, does not respond', async () => {
   const former = follower(() => Promise.reject(new Error('the connection broke')))
   await expect(former.changeMembers(order, 200)).rejects.toMatchObject({ outcome: 'unknown' })
-  const asking = follower((_to, kind, body) => former.answer({}, kind, body))
+  const asking = follower((_to, kind, body) => former.handle({}, kind, body))
   await expect(asking.changeMembers(order, 200)).rejects.toMatchObject({ outcome: 'unknown' })
 })

@@ -35,7 +35,7 @@ const three = clusterOf(['n1', 'n2', 'n3'], ['b'])
 
 it.each([
   ['silent', three, { isAlive: false }, /is not responding/, false],
-  ['behind', three, { lagEntries: 7 }, /lacks 7 entries/, false],
+  ['behind', three, { lagEntries: 7 }, /7 entries behind/, false],
   ['new', three, { isStable: false }, /just joined/, false],
   ['single beside an odd number', three, {}, /with 4 voters .* than with 3: add another/, true],
   ['one of two beside an odd number', clusterOf(['n1', 'n2', 'n3'], ['b', 'c']), {}, /about to become/, false],

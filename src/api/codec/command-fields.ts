@@ -104,8 +104,7 @@ export function checkFence({ lock, token }: Fence): void {
   checkToken(token)
 }
 
-// ---------------------------------------------------------------------------------------------------------------
-// fields
+// -------------------------------------------------------------------------------------------------------------- fields
 
 const number = (what: string, checkNumber?: (value: number) => void): LayoutField<number> =>
   field<number>(
@@ -243,8 +242,7 @@ export const proclaimed: LayoutField<Uint8Array> = {
   check: (bytes) => checkLength('the value of the election', bytes.length, WIRE_LIMITS.proclaimedBytesMax),
 }
 
-// ------------------------------------------------------------------------------------------------------------
-// comparisons
+// --------------------------------------------------------------------------------------------------------- comparisons
 
 const TARGETS = ['version', 'createRevision', 'modRevision', 'value', 'lease'] as const
 const OPERATORS: readonly CompareOperator[] = ['=', '!=', '<', '>']

@@ -7,8 +7,7 @@ import { NO_CONDITION } from '../commands.ts'
 import type { Condition, Fence, KeyRange, LeaseId, DedupId } from '../commands.ts'
 import type { KeyEntry } from '../command-results.ts'
 
-// ------------------------------------------------------------------------------------------------------------
-// conditions
+// ---------------------------------------------------------------------------------------------------------- conditions
 
 const CONDITION_NUMBER = { none: 0, revision: 1, exists: 2, never: 3 } as const
 const CONDITION_BITS = 0b11
@@ -38,8 +37,7 @@ export function decodeCondition(reader: ByteReader, flags: number): Condition {
   }
 }
 
-// -------------------------------------------------------------------------------------------------------- numbers and
-// ids
+// ----------------------------------------------------------------------------------------------------- numbers and ids
 
 /** Asserts that a varint can represent the number. Any other number would be corrupted silently. */
 export function natural(value: number, what: string): number {

@@ -83,8 +83,7 @@ export const Problem = Type.Object({
   retryAfterMs: Type.Optional(count('With 429 and 503: when to retry')),
 })
 
-// ---------------------------------------------------------------------------------------------------------
-// transactions
+// -------------------------------------------------------------------------------------------------------- transactions
 
 const keyOrRange = {
   ...namedBytes('key'),
@@ -201,8 +200,7 @@ export const TxnAnswer = Type.Object(
   closed,
 )
 
-// ------------------------------------------------------------------------------------------- leases, locks and
-// elections
+// ----------------------------------------------------------------------------------------- leases, locks and elections
 
 export const LeaseRequest = Type.Object({ ttl: Ttl, id: Type.Optional(LeaseId) }, closed)
 
@@ -311,8 +309,7 @@ export const ElectionInfoAnswer = Type.Object(
   closed,
 )
 
-// ----------------------------------------------------------------------------------------------------------
-// maintenance
+// --------------------------------------------------------------------------------------------------------- maintenance
 
 export const CompactRequest = Type.Object({ revision: Type.Integer({ minimum: 1 }) }, closed)
 

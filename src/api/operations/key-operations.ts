@@ -190,8 +190,7 @@ export const KEY_OPERATIONS = {
   },
 } as const satisfies { readonly [O in TxnOperation['op']]: Operation<Extract<TxnOperation, { op: O }>> }
 
-// ---------------------------------------------------------------------------------------------------------
-// transactions
+// -------------------------------------------------------------------------------------------------------- transactions
 
 const rowOf = (operation: TxnOperation): Operation<TxnOperation> =>
   KEY_OPERATIONS[operation.op] as unknown as Operation<TxnOperation>

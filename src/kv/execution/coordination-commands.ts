@@ -32,14 +32,14 @@ export class CoordinationCommands {
   constructor(parts: {
     tables: CoordinationTables
     commands: KeyCommands
-    moment: ApplyContext
+    context: ApplyContext
     writer: RowWriter
     author: CommandAuthorizer
     lastToken: number
   }) {
     this.#tables = parts.tables
     this.#commands = parts.commands
-    this.#context = parts.moment
+    this.#context = parts.context
     this.#writer = parts.writer
     this.#authorizer = parts.author
     this.#lastToken = parts.lastToken
@@ -49,15 +49,14 @@ export class CoordinationCommands {
     return this.#lastToken
   }
 
-  // ---------------------------------------------------------------------------------------------------------------
-  // leases
+  // ------------------------------------------------------------------------------------------------------------ leases
 
   grant({ lease, ttlMs }: LeaseGrantCommand): CommandResult {
     const { leaseTable } = this.#tables
-    if (leaseTable.get(lease) !== undefined) return this.#commands.refused('lease-exists')
+    if (leaseTable.get(lease) !== undefined) return this.#commands.rejected('lease-exists')
     const fields = { ttlMs, expiresAtMs: this.#nowMs + ttlMs, isPrivate: false, account: this.#authorizer.account }
     if (!leaseTable.admits(classOf(fields), this.#context.clusterVersion))
-      return this.#commands.refused('too-many-leases')
+      return this.#commands.rejected('too-many-leases')
     leaseTable.create(lease, fields)
     return { kind: 'lease', revision: this.#revision, lease, ttlMs }
   }
@@ -65,8 +64,8 @@ export class CoordinationCommands {
   keepAlive(id: LeaseId): CommandResult {
     const { leaseTable } = this.#tables
     const lease = leaseTable.get(id)
-    if (lease === undefined) return this.#commands.refused('lease-not-found')
-    if (!this.#authorizer.mayUse(lease)) return this.#commands.refused('foreign-lease')
+    if (lease === undefined) return this.#commands.rejected('lease-not-found')
+    if (!this.#authorizer.mayUse(lease)) return this.#commands.rejected('foreign-lease')
     const { ttlMs } = lease
     const { account } = this.#authorizer
     if (lease.account === '' && account !== '') leaseTable.claim(lease, account)
@@ -77,24 +76,23 @@ export class CoordinationCommands {
 
   *revoke(id: LeaseId): Steps<CommandResult> {
     const lease = this.#tables.leaseTable.get(id)
-    if (lease === undefined) return this.#commands.refused('lease-not-found')
+    if (lease === undefined) return this.#commands.rejected('lease-not-found')
     if (!this.#authorizer.mayUse(lease) || !this.#authorizer.mayRevoke(lease))
-      return this.#commands.refused('foreign-lease')
+      return this.#commands.rejected('foreign-lease')
     const count = yield* this.#removeLease(lease)
     return { kind: 'lease-revoked', revision: this.#revision, count }
   }
 
-  // ----------------------------------------------------------------------------------------------------------------
-  // locks
+  // ------------------------------------------------------------------------------------------------------------- locks
 
   lock(command: LockCommand): CommandResult {
     const { locks, leaseTable } = this.#tables
     const { kind, name, lease: id, ttlMs, waitMs, owner, value } = command
-    if (leaseTable.get(id) !== undefined) return this.#commands.refused('lease-exists')
+    if (leaseTable.get(id) !== undefined) return this.#commands.rejected('lease-exists')
     const length = locks.queue(kind, name).length
-    if (length > 0 && waitMs === 0) return this.#commands.refused('locked')
-    if (length >= KV_LIMITS.lockQueueMax) return this.#commands.refused('queue-full')
-    if (!leaseTable.admits(kind, this.#context.clusterVersion)) return this.#commands.refused('too-many-leases')
+    if (length > 0 && waitMs === 0) return this.#commands.rejected('locked')
+    if (length >= KV_LIMITS.lockQueueMax) return this.#commands.rejected('queue-full')
+    if (!leaseTable.admits(kind, this.#context.clusterVersion)) return this.#commands.rejected('too-many-leases')
     const expiresAtMs = this.#nowMs + ttlMs + (length > 0 ? waitMs : 0)
     const lease = leaseTable.create(
       id,
@@ -110,13 +108,13 @@ export class CoordinationCommands {
   *unlock({ kind, name, token, onlyWaiting }: UnlockCommand): Steps<CommandResult> {
     const { locks } = this.#tables
     const place = locks.find(kind, name, token)
-    if (place === undefined) return this.#commands.refused('token-not-found')
+    if (place === undefined) return this.#commands.rejected('token-not-found')
     // The lock permission is not required here, because losing it is one of the reasons for releasing a queue entry.
     const { keys } = place.lease
     if (!this.#authorizer.mayUse(place.lease) || !this.#authorizer.mayRevoke({ keys, place: undefined }))
-      return this.#commands.refused('foreign-lease')
+      return this.#commands.rejected('foreign-lease')
     const wasHeld = locks.holder(kind, name) === place
-    if (wasHeld && onlyWaiting === true) return this.#commands.refused('held')
+    if (wasHeld && onlyWaiting === true) return this.#commands.rejected('held')
     yield* this.#removeLease(place.lease)
     return { kind: 'unlocked', revision: this.#revision, wasHeld }
   }
@@ -124,21 +122,20 @@ export class CoordinationCommands {
   proclaim({ name, token, value }: ProclaimCommand): CommandResult {
     const { locks } = this.#tables
     const place = locks.find('election', name, token)
-    if (place === undefined) return this.#commands.refused('token-not-found')
-    if (!this.#authorizer.mayUse(place.lease)) return this.#commands.refused('foreign-lease')
-    if (locks.holder('election', name) !== place) return this.#commands.refused('fenced')
+    if (place === undefined) return this.#commands.rejected('token-not-found')
+    if (!this.#authorizer.mayUse(place.lease)) return this.#commands.rejected('foreign-lease')
+    if (locks.holder('election', name) !== place) return this.#commands.rejected('fenced')
     locks.proclaim(place, Buffer.from(value))
     return { kind: 'proclaimed', revision: this.#revision }
   }
 
-  // -------------------------------------------------------------------------------------------------------------
-  // sessions
+  // ---------------------------------------------------------------------------------------------------------- sessions
 
   /** Opening an existing session succeeds, because the request may be a retry after a lost response. */
   openSession({ session: id, ttlMs }: SessionOpenCommand): CommandResult {
     const { sessions } = this.#tables
     const known = sessions.get(id)
-    if (known === undefined && sessions.isFull) return this.#commands.refused('too-many-sessions')
+    if (known === undefined && sessions.isFull) return this.#commands.rejected('too-many-sessions')
     const session = known ?? sessions.open(id, ttlMs, this.#nowMs)
     sessions.setTtl(session, ttlMs)
     sessions.touch(session, this.#nowMs)
@@ -148,7 +145,7 @@ export class CoordinationCommands {
   keepSessionAlive(id: SessionId): CommandResult {
     const { sessions } = this.#tables
     const session = sessions.get(id)
-    if (session === undefined) return this.#commands.refused('session-gone')
+    if (session === undefined) return this.#commands.rejected('session-gone')
     sessions.touch(session, this.#nowMs)
     return { kind: 'session', revision: this.#revision, session: id, ttlMs: session.ttlMs }
   }
@@ -156,13 +153,12 @@ export class CoordinationCommands {
   *closeSession(id: SessionId): Steps<CommandResult> {
     const { sessions } = this.#tables
     const session = sessions.get(id)
-    if (session === undefined) return this.#commands.refused('session-gone')
+    if (session === undefined) return this.#commands.rejected('session-gone')
     yield* sessions.close(session, this.#writer)
     return { kind: 'session-closed', revision: this.#revision }
   }
 
-  // ------------------------------------------------------------------------------------------------------------
-  // restore
+  // ----------------------------------------------------------------------------------------------------------- restore
 
   /** Releases every lock as `unlock` would: its lease is removed along with any attached keys. */
   *beginLife({ revision, token }: BeginLifeCommand): Steps<CommandResult> {
@@ -178,8 +174,7 @@ export class CoordinationCommands {
     return { kind: 'compacted', revision: this.#revision }
   }
 
-  // ---------------------------------------------------------------------------------------------------------------
-  // expiry
+  // ------------------------------------------------------------------------------------------------------------ expiry
 
   /**
    * Removes the listed leases and sessions if they are still expired. They may have been renewed since the proposal.

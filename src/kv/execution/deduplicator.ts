@@ -34,7 +34,7 @@ export class Deduplicator {
    * Returns the original result for a retry, or a rejection if the command cannot be deduplicated. If it returns
    * undefined, the caller must execute the command and pass the result to `remember`.
    */
-  answer(dedup: DedupId, command: Command): DedupOutcome | undefined {
+  check(dedup: DedupId, command: Command): DedupOutcome | undefined {
     return dedup.kind === 'session' ? this.#ofSession(dedup, command) : this.#ofKey(dedup, command)
   }
 
@@ -64,7 +64,7 @@ export class Deduplicator {
     sessions.touch(session, this.#context.clusterTimeMs)
     sessions.acknowledge(session, acknowledgedBelow, this.#writer)
     if (sequence < session.acknowledgedBelow) return rejected('sequence-forgotten')
-    const result = sessions.answer(session, sequence)
+    const result = sessions.resultOf(session, sequence)
     if (result !== undefined) return { kind: 'replayed', result }
     const isFull = session.resultCount >= KV_LIMITS.sessionResultsMax || this.#isMemoryFull(command)
     return isFull ? rejected('too-many-sequences') : undefined

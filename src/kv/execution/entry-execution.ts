@@ -86,7 +86,7 @@ export class EntryExecution implements Execution {
     this.#coordination = new CoordinationCommands({
       tables,
       commands: this.#commands,
-      moment: context,
+      context,
       writer: this.#writer,
       author: this.#authorizer,
       lastToken,
@@ -142,8 +142,7 @@ export class EntryExecution implements Execution {
     return { results: this.#results, changes: this.#keys.changes, lockChanges, meta }
   }
 
-  // --------------------------------------------------------------------------------------------------------------
-  // reading
+  // ----------------------------------------------------------------------------------------------------------- reading
 
   /** Returns the prefetch or pause that the command needs next, or undefined once it has been executed. */
   #nextStepOf(command: Command): StepRequest | undefined {
@@ -180,8 +179,7 @@ export class EntryExecution implements Execution {
     return reads.readSet()
   }
 
-  // ------------------------------------------------------------------------------------------------------------
-  // executing
+  // --------------------------------------------------------------------------------------------------------- executing
 
   #addResult(result: CommandResult): void {
     this.#results[this.#group]!.push(result)
@@ -196,7 +194,7 @@ export class EntryExecution implements Execution {
     while (this.#at >= this.#groupEnds[this.#group]!) this.#group += 1
     const group = this.#groups[this.#group]!
     const first = this.#groupEnds[this.#group]! - group.commands.length
-    if (!this.#authorizer.begin(group, this.#at - first)) return this.#commands.refused('unchecked')
+    if (!this.#authorizer.begin(group, this.#at - first)) return this.#commands.rejected('unchecked')
     if (this.#wallMs !== undefined) this.#keys.origin = this.#metadataOf(this.#flat[this.#at]!, this.#wallMs)
     return undefined
   }
@@ -213,34 +211,34 @@ export class EntryExecution implements Execution {
   }
 
   #execute(command: SharedCommand): CommandResult {
-    const authorize = this.#authorize()
-    if (authorize !== undefined) return authorize
-    const deduplicator = 'dedup' in command ? command.dedup : undefined
-    if (deduplicator === undefined) return this.#rejectionOf(command) ?? this.#perform(command)
-    return this.#checkDuplicate(deduplicator, command) ?? this.#storeResult(deduplicator, this.#performBounded(command))
+    const denied = this.#authorize()
+    if (denied !== undefined) return denied
+    const dedup = 'dedup' in command ? command.dedup : undefined
+    if (dedup === undefined) return this.#rejectionOf(command) ?? this.#perform(command)
+    return this.#checkDuplicate(dedup, command) ?? this.#storeResult(dedup, this.#performBounded(command))
   }
 
   *#executeExclusive(command: ExclusiveCommand): Steps<CommandResult> {
-    const authorize = this.#authorize()
-    if (authorize !== undefined) return authorize
-    const deduplicator = 'dedup' in command ? command.dedup : undefined
-    const checkDuplicate = deduplicator && this.#checkDuplicate(deduplicator, command)
-    if (checkDuplicate !== undefined) return checkDuplicate
+    const denied = this.#authorize()
+    if (denied !== undefined) return denied
+    const dedup = 'dedup' in command ? command.dedup : undefined
+    const outcome = dedup && this.#checkDuplicate(dedup, command)
+    if (outcome !== undefined) return outcome
     const rejected = this.#rejectionOf(command)
-    const bytesMax = deduplicator === undefined ? Infinity : KV_LIMITS.resultBytesMax
+    const bytesMax = dedup === undefined ? Infinity : KV_LIMITS.resultBytesMax
     const result = rejected ?? (yield* this.#performExclusive(command, bytesMax))
-    return deduplicator === undefined ? result : this.#storeResult(deduplicator, result)
+    return dedup === undefined ? result : this.#storeResult(dedup, result)
   }
 
   /** Returns the stored result for a retry, or a rejection if the store cannot deduplicate the command. */
-  #checkDuplicate(deduplicator: DedupId, command: Command): CommandResult | undefined {
-    const checkDuplicate = this.#deduplicator.answer(deduplicator, command)
-    if (checkDuplicate?.kind !== 'replayed') return checkDuplicate && this.#commands.refused(checkDuplicate.reason)
-    return { kind: 'replayed', revision: this.#keys.revision, result: checkDuplicate.result }
+  #checkDuplicate(dedup: DedupId, command: Command): CommandResult | undefined {
+    const outcome = this.#deduplicator.check(dedup, command)
+    if (outcome?.kind !== 'replayed') return outcome && this.#commands.rejected(outcome.reason)
+    return { kind: 'replayed', revision: this.#keys.revision, result: outcome.result }
   }
 
-  #storeResult(deduplicator: DedupId, result: CommandResult): CommandResult {
-    this.#deduplicator.remember(deduplicator, result)
+  #storeResult(dedup: DedupId, result: CommandResult): CommandResult {
+    this.#deduplicator.remember(dedup, result)
     return result
   }
 
@@ -248,9 +246,9 @@ export class EntryExecution implements Execution {
   #rejectionOf(command: Command): CommandResult | undefined {
     // A leader should never propose such a command. This guards against one that was wrong about the version.
     if (this.#clusterVersion < CLUSTER_VERSION_MAX && versionNeededBy(command) > this.#clusterVersion)
-      return this.#commands.refused('upgrade-pending')
+      return this.#commands.rejected('upgrade-pending')
     const isFenced = 'fence' in command && command.fence !== undefined && !this.#isHeld(command.fence)
-    return isFenced ? this.#commands.refused('fenced') : undefined
+    return isFenced ? this.#commands.rejected('fenced') : undefined
   }
 
   /**
@@ -278,7 +276,7 @@ export class EntryExecution implements Execution {
     if (!isTooLarge && result.kind !== 'refused') return undefined
     this.#keys.rollback()
     this.#tables.undo.rollback()
-    return this.#commands.refused(result.kind === 'refused' ? result.reason : 'result-too-large')
+    return this.#commands.rejected(result.kind === 'refused' ? result.reason : 'result-too-large')
   }
 
   *#commit(result: CommandResult): Steps<CommandResult> {
@@ -335,7 +333,7 @@ export class EntryExecution implements Execution {
       case 'advance-revision':
         return this.#keys.advance(command.revision)
           ? { kind: 'advanced', revision: this.#keys.revision }
-          : this.#commands.refused('too-many-gaps')
+          : this.#commands.rejected('too-many-gaps')
       case 'lease-grant':
         return this.#coordination.grant(command)
       case 'lease-keep-alive':
@@ -352,7 +350,7 @@ export class EntryExecution implements Execution {
         const reason = this.#tables.auth.change(command, this.#before, this.#writer)
         return reason === undefined
           ? { kind: 'auth-changed', revision: this.#keys.revision }
-          : this.#commands.refused(reason)
+          : this.#commands.rejected(reason)
       }
       case 'raise-version':
         return this.#raiseVersion(command.version)

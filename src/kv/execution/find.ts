@@ -54,7 +54,7 @@ export function* executeFind(
   keys: readonly KeyString[],
   commands: KeyCommands,
 ): Steps<RangeResult | RejectedResult> {
-  if (keys.length > KV_LIMITS.commandKeysMax) return commands.refused('range-too-large')
+  if (keys.length > KV_LIMITS.commandKeysMax) return commands.rejected('range-too-large')
   const writer = commands.keys
   const found = yield* keysInOrder(find, keys, writer)
   const entries: KeyEntry[] = []

@@ -83,7 +83,7 @@ export class KeyCommands {
     let lease: LeaseId = ''
     if (command.lease !== undefined || command.ttlMs !== undefined) {
       const reason = this.#leaseRejection(command)
-      if (reason !== undefined) return this.refused(reason)
+      if (reason !== undefined) return this.rejected(reason)
       lease = this.#leaseFor(command)
     }
     const previous = command.wantsPrevious && current ? keys.entry(command.key, current) : undefined
@@ -105,7 +105,7 @@ export class KeyCommands {
   /** `read` is the prefetched range, or undefined for a single key. A rejection always precedes the first deletion. */
   *deleteRange(range: KeyRange, read: RangeRead | undefined): Steps<DeletedResult | RejectedResult> {
     const found = this.keysIn(range, read)
-    if (found.length > KV_LIMITS.commandKeysMax) return this.refused('range-too-large')
+    if (found.length > KV_LIMITS.commandKeysMax) return this.rejected('range-too-large')
     for (const [nth, key] of found.entries()) {
       if (nth > 0 && nth % KEYS_PER_SLICE === 0) yield 'pause'
       this.deleteKey(key, this.existing(key))
@@ -121,7 +121,7 @@ export class KeyCommands {
     const record = current && this.keys.record(key, current)
     const before = record === undefined ? 0n : parseDecimal(record.value)
     const value = before === undefined ? undefined : before + by
-    if (value === undefined || !isInt64(value)) return this.refused('not-a-number')
+    if (value === undefined || !isInt64(value)) return this.rejected('not-a-number')
     const content = { key, value: Buffer.from(value.toString(), 'latin1'), contentType: record?.contentType ?? '' }
     this.keys.change(last, content, record?.lease ?? '')
     return { kind: 'added', revision: this.keys.revision, value }
@@ -135,7 +135,7 @@ export class KeyCommands {
     const record = current && this.keys.record(key, current)
     const before = record?.value ?? EMPTY_BYTES
     const bytesMax = this.#context.clusterVersion < LIMITS_VERSION ? KV_LIMITS.valueBytesMaxV5 : KV_LIMITS.valueBytesMax
-    if (before.length + command.value.length > bytesMax) return this.refused('value-too-large')
+    if (before.length + command.value.length > bytesMax) return this.rejected('value-too-large')
     const value = this.#appendBuffer.concat(before, command.value)
     this.keys.change(last, { key, value, contentType: record?.contentType ?? '' }, record?.lease ?? '')
     return { kind: 'put', revision: this.keys.revision, isCreated: current === undefined, previous: undefined }
@@ -144,9 +144,9 @@ export class KeyCommands {
   #revise({ key, newValue, newLease, wantsPrevious }: ReviseOperation): KeyPutResult | RejectedResult {
     const { keys } = this
     const current = keys.current(key)
-    if (current === undefined) return this.refused('key-missing')
+    if (current === undefined) return this.rejected('key-missing')
     const reason = newLease === undefined ? undefined : this.#leaseRejection({ key, lease: newLease })
-    if (reason !== undefined) return this.refused(reason)
+    if (reason !== undefined) return this.rejected(reason)
     const kept = newValue === undefined ? keys.record(key, current) : undefined
     const previous = wantsPrevious ? keys.entry(key, current) : undefined
     const content = { key, value: newValue ?? kept?.value, contentType: kept?.contentType ?? '' }
@@ -156,7 +156,7 @@ export class KeyCommands {
     return { kind: 'put', revision: keys.revision, isCreated: false, previous }
   }
 
-  refused(reason: RejectionReason): RejectedResult {
+  rejected(reason: RejectionReason): RejectedResult {
     return { kind: 'refused', revision: this.keys.revision, reason }
   }
 

@@ -152,8 +152,7 @@ export class KeyWriter {
     this.compact(this.#revision, false)
   }
 
-  // --------------------------------------------------------------------------------------------------------------
-  // reading
+  // ----------------------------------------------------------------------------------------------------------- reading
 
   /**
    * The pointer to a key's latest change. A tombstone below `compactRevision` counts as absent whether or not this node
@@ -175,8 +174,8 @@ export class KeyWriter {
 
   /** The record of an existing key, given its `current` pointer. */
   record(key: KeyString, current: KeyPointer): KeyRecord & { value: Uint8Array } {
-    const buffer = this.#buffer?.latest.get(key)?.record
-    const record = buffer ?? present(this.#state.latestRecord(key), 'the record that a pointer refers to')
+    const buffered = this.#buffer?.latest.get(key)?.record
+    const record = buffered ?? present(this.#state.latestRecord(key), 'the record that a pointer refers to')
     const { at, value } = record
     assert(value !== undefined, `the record at revision ${at.revision} is a deletion, its pointer is not`)
     assert(at.revision === current.at.revision, `record ${at.revision} where ${current.at.revision} was expected`)
@@ -208,8 +207,7 @@ export class KeyWriter {
     return read.reverse ? inOrder.reverse() : inOrder
   }
 
-  // --------------------------------------------------------------------------------------------------------------
-  // writing
+  // ----------------------------------------------------------------------------------------------------------- writing
 
   /**
    * Writes a change. It gets its own revision unless changes are buffered or a shared revision is open. `last` is the
@@ -286,13 +284,13 @@ export class KeyWriter {
     last: KeyPointer,
     revision: Revision,
   ): RetentionUpdate | undefined {
-    const buffer = this.#buffer?.deletionsWeight ?? 0
+    const bufferedWeight = this.#buffer?.deletionsWeight ?? 0
     const change = versionsAfterDeletion(before, last, revision, {
-      weight: this.#marks.weight + buffer,
+      weight: this.#marks.weight + bufferedWeight,
       nowS: this.#nowS,
     })
     if (change?.past === undefined) return undefined
-    const weight = buffer + change.past.weight + tombstoneWeightOf(key)
+    const weight = bufferedWeight + change.past.weight + tombstoneWeightOf(key)
     if (!this.#marks.hasRoomForDeletion(key, weight, change.isShortLived)) return undefined
     if (this.#buffer !== undefined) this.#buffer.deletionsWeight = weight
     return change
@@ -328,8 +326,7 @@ export class KeyWriter {
     this.changes.push(change)
   }
 
-  // -----------------------------------------------------------------------------------------------------------
-  // buffering
+  // --------------------------------------------------------------------------------------------------------- buffering
 
   get bufferedCount(): number {
     return this.#buffer?.pending.length ?? 0
@@ -363,8 +360,7 @@ export class KeyWriter {
     if (value !== undefined) buffer.put.add(key)
   }
 
-  // -----------------------------------------------------------------------------------------------------------
-  // finishing
+  // --------------------------------------------------------------------------------------------------------- finishing
 
   /** The metadata after the entry. `rows` is the amount by which its row changes alter the digest. */
   metaAfter(before: KvMeta, clusterVersion: number, lastToken: number, rows: Hash64): KvMeta {

@@ -131,8 +131,7 @@ export class TxnPlan {
     return this.#rejection !== undefined || this.#phase === 'ready'
   }
 
-  // -------------------------------------------------------------------------------------------------------------
-  // counting
+  // ---------------------------------------------------------------------------------------------------------- counting
 
   #countKeys(scan: RangeScan): void {
     const read = this.reads.get(scan.reader)
@@ -167,8 +166,7 @@ export class TxnPlan {
     return count
   }
 
-  // --------------------------------------------------------------------------------------------------------------
-  // choosing
+  // ---------------------------------------------------------------------------------------------------------- choosing
 
   /**
    * Chooses the branches of all transactions at one depth. Transactions nested in those branches form the next depth.

@@ -16,7 +16,7 @@ export function* executeTxn(
   plan: TxnPlan,
   commands: KeyCommands,
 ): Steps<TxnResult | RejectedResult> {
-  if (plan.rejection !== undefined) return commands.refused(plan.rejection)
+  if (plan.rejection !== undefined) return commands.rejected(plan.rejection)
   return yield* executeChosen(command, plan, commands)
 }
 
@@ -26,7 +26,7 @@ function* executeChosen(txn: TxnCommand, plan: TxnPlan, commands: KeyCommands): 
   for (const operation of operations) {
     const result = yield* executeOperation(operation, plan, commands)
     if (result.kind === 'refused') return result
-    if (commands.keys.bufferedCount > KV_LIMITS.commandKeysMax) return commands.refused('range-too-large')
+    if (commands.keys.bufferedCount > KV_LIMITS.commandKeysMax) return commands.rejected('range-too-large')
     results.push(result)
   }
   return { kind: 'txn', revision: commands.keys.revision, succeeded, results }
@@ -63,7 +63,7 @@ function executeGet(get: TxnGet, plan: TxnPlan, commands: KeyCommands): RangeRes
   const found = commands.keysIn(get.range, plan.reads.get(get))
   const revision = keys.revision
   if (get.countOnly) {
-    if (found.length > KV_LIMITS.commandKeysMax) return commands.refused('range-too-large')
+    if (found.length > KV_LIMITS.commandKeysMax) return commands.rejected('range-too-large')
     return { kind: 'range', revision, entries: [], count: found.length, isMore: false }
   }
   const entries: KeyEntry[] = []

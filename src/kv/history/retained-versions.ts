@@ -231,8 +231,8 @@ export function versionsAfterDeletion(
 }
 
 /** Whether a record is the tombstone of a retained deletion. */
-export const isRetainedDeletion = ({ value, retentionStep: pastStep }: KeyRecord): boolean =>
-  value === undefined && pastStep?.keepsReplaced === true
+export const isRetainedDeletion = ({ value, retentionStep }: KeyRecord): boolean =>
+  value === undefined && retentionStep?.keepsReplaced === true
 
 /** Evicts all versions of a key. Used for a deletion that is not retained. */
 export const evictAll = (past: RetainedVersions): RetentionStep => ({

@@ -59,7 +59,7 @@ export class RetentionMarksBuilder {
 
   #updateIndex({ pointer, record }: KeyChange, last: KeyPointer | undefined): void {
     if (last === undefined) return
-    const { key, at, retentionStep: pastStep } = record
+    const { key, at, retentionStep } = record
     if (last.isTombstone && last.past !== undefined && last.at.revision > this.#marks.weighedFrom)
       this.#index.addWeight(key, -(last.past.weight + tombstoneWeightOf(key)))
     if (pointer.isTombstone) {
@@ -67,7 +67,7 @@ export class RetentionMarksBuilder {
       else if (record.lease === '') this.#index.noteLost(key, at.revision, at.revision)
     }
     // A version older than the key's latest creation is either a deleted value or its tombstone.
-    const oldestDropped = pastStep?.left[0]?.revision ?? Infinity
+    const oldestDropped = retentionStep?.left[0]?.revision ?? Infinity
     const { createRevision } = pointer.isTombstone ? last : pointer
     if (oldestDropped < createRevision) this.#index.noteLost(key, oldestDropped, createRevision)
   }

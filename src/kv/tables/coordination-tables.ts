@@ -55,8 +55,7 @@ export class CoordinationTables implements CoordinationState {
     for (const place of loaded.place.sort((a, b) => a.parsed.token - b.parsed.token)) this.#loadQueueEntry(place)
   }
 
-  // ----------------------------------------------------------------------------------------------- queries for the
-  // node
+  // ---------------------------------------------------------------------------------------------- queries for the node
 
   lease(id: LeaseId): LeaseState | undefined {
     const lease = this.leaseTable.get(id)
@@ -114,8 +113,7 @@ export class CoordinationTables implements CoordinationState {
     return leases.length + sessions.length === 0 ? undefined : { op: 'expire', leases, sessions }
   }
 
-  // ----------------------------------------------------------------------------------------------- updates for
-  // commands
+  // ---------------------------------------------------------------------------------------------- updates for commands
 
   /** Total size of the results that are stored for retries. */
   get resultBytes(): number {

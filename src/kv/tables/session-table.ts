@@ -111,7 +111,7 @@ export class SessionTable {
   }
 
   /** The stored result for a sequence number. Undefined if it has not been executed or has been acknowledged. */
-  answer({ highestSequence, pages }: SessionRecord, sequence: number): CommandResult | undefined {
+  resultOf({ highestSequence, pages }: SessionRecord, sequence: number): CommandResult | undefined {
     // The common case is a new sequence number.
     if (sequence > highestSequence) return undefined
     for (const page of pages) {

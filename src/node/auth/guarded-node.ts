@@ -61,8 +61,7 @@ export class GuardedNode implements facade.NodeFacade {
     this.#awaitPropagation = awaitPropagation
   }
 
-  // --------------------------------------------------------------------------------------------- no permission
-  // required
+  // -------------------------------------------------------------------------------------------- no permission required
 
   nodeInfo(): facade.NodeInfo {
     return this.#node.nodeInfo()
@@ -89,7 +88,7 @@ export class GuardedNode implements facade.NodeFacade {
     return this.#node.leaseTtlMs(lease)
   }
 
-  // ----------------------------------------------------------------------------------------------------------- writes
+  // ------------------------------------------------------------------------------------------------------------ writes
 
   write(command: ClientCommand, timeoutMs: number, done: Done<CommandResult>): void {
     if (this.#client.isFree && command.op !== 'auth') return this.#node.write(command, timeoutMs, done, this.#client)
@@ -98,20 +97,20 @@ export class GuardedNode implements facade.NodeFacade {
       this.#client.audit(['become the first administrator'], 'auth-exists')
       return done({ kind: 'refused', revision: this.#node.nodeInfo().revision, reason: 'auth-exists' })
     }
-    const response = this.#withFairShare(this.#shares.writes, done)
-    if (response === undefined) return
+    const respond = this.#withFairShare(this.#shares.writes, done)
+    if (respond === undefined) return
     this.#admit(requiredPermissions(command), timeoutMs, (rejection) => {
-      if (rejection !== undefined) return response(rejection)
+      if (rejection !== undefined) return respond(rejection)
       const show: Done<CommandResult> = (outcome, timing) =>
-        response(redactResult(this.#client, command, outcome), timing)
+        respond(redactResult(this.#client, command, outcome), timing)
       // Delay the response to an auth change until it has propagated. Until then, other nodes may serve stale reads
       // under the old permissions.
-      const awaitPropagation: Done<CommandResult> = (outcome, timing) =>
+      const showWhenPropagated: Done<CommandResult> = (outcome, timing) =>
         void this.#awaitPropagation().then(() => show(outcome, timing))
       this.#node.write(
         scopedToAccount(this.#client, command),
         timeoutMs,
-        command.op === 'auth' ? awaitPropagation : show,
+        command.op === 'auth' ? showWhenPropagated : show,
         this.#client,
       )
     })
@@ -148,12 +147,12 @@ export class GuardedNode implements facade.NodeFacade {
     }
   }
 
-  // ------------------------------------------------------------------------------------------------------------ reads
+  // ------------------------------------------------------------------------------------------------------------- reads
 
   read(key: KeyString, options: facade.NodeReadOptions, done: Done<facade.NodeReadResult>): void {
-    const response = this.#withFairShare(this.#shares.reads, done)
-    if (response !== undefined)
-      this.#node.read(key, options, this.#checked([reading(rangeOfKey(key))], options, response))
+    const respond = this.#withFairShare(this.#shares.reads, done)
+    if (respond !== undefined)
+      this.#node.read(key, options, this.#checked([reading(rangeOfKey(key))], options, respond))
   }
 
   readAtRevision(
@@ -166,15 +165,15 @@ export class GuardedNode implements facade.NodeFacade {
   }
 
   list(request: facade.ListRequest, options: facade.NodeReadOptions, done: Done<facade.NodeListResult>): void {
-    const response = this.#withFairShare(this.#shares.reads, done)
-    if (response !== undefined)
-      this.#node.list(request, options, this.#checked([reading(request.range)], options, response))
+    const respond = this.#withFairShare(this.#shares.reads, done)
+    if (respond !== undefined)
+      this.#node.list(request, options, this.#checked([reading(request.range)], options, respond))
   }
 
   history(request: facade.HistoryRequest, options: facade.NodeReadOptions, done: Done<facade.NodeHistoryResult>): void {
-    const response = this.#withFairShare(this.#shares.reads, done)
-    if (response !== undefined)
-      this.#node.history(request, options, this.#checked([reading(request.range)], options, response))
+    const respond = this.#withFairShare(this.#shares.reads, done)
+    if (respond !== undefined)
+      this.#node.history(request, options, this.#checked([reading(request.range)], options, respond))
   }
 
   changedKeys(
@@ -222,9 +221,9 @@ export class GuardedNode implements facade.NodeFacade {
         return undefined
       }
     }
-    const response: Done<facade.Freshness & { readonly found: T | undefined }> = (outcome) =>
+    const respond: Done<facade.Freshness & { readonly found: T | undefined }> = (outcome) =>
       done(denial ?? (outcome as QuorateError | (facade.Freshness & { readonly found: T })))
-    this.#node.inspect(options, checkedCallback, this.#checked([], options, response))
+    this.#node.inspect(options, checkedCallback, this.#checked([], options, respond))
   }
 
   watch(request: facade.NodeWatchRequest, sink: facade.WatchSink): facade.WatchHandle {

@@ -13,7 +13,7 @@ const ROWS_MAX = 10_000
 interface Row {
   readonly account: string
   /** Undefined if the request lacked a valid token. */
-  readonly need: RequiredPermission | undefined
+  readonly permission: RequiredPermission | undefined
   count: number
   lastMs: number
 }
@@ -30,7 +30,7 @@ export class MissingPermissions {
     if (counted.has(id)) return
     counted.add(id)
     const row = this.#rows.get(id)
-    if (row === undefined) this.#rows.set(id, { account, need: kept, count: 1, lastMs: nowMs })
+    if (row === undefined) this.#rows.set(id, { account, permission: kept, count: 1, lastMs: nowMs })
     else {
       row.count++
       row.lastMs = nowMs
@@ -40,7 +40,7 @@ export class MissingPermissions {
   /** Groups the counts by the prefix that a grant would need, most frequent first. Omits what `auth` now allows. */
   list(auth: Pick<AuthState, 'accounts' | 'permissionsOf'>, nowMs: number): readonly MissingPermission[] {
     const found = new Map<string, MissingPermission>()
-    for (const [id, { account, need: permission, count, lastMs }] of this.#rows) {
+    for (const [id, { account, permission, count, lastMs }] of this.#rows) {
       const isGone = account !== '' && !auth.accounts.has(account)
       if (isGone || (permission !== undefined && auth.permissionsOf(account).allows(permission))) {
         this.#rows.delete(id)

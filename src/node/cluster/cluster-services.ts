@@ -71,7 +71,7 @@ export class ClusterServices {
     this.upgrade = new Upgrade({
       ...shared,
       options: options.upgrade,
-      propose: (command, response) => proposer.addOwn(command, response),
+      propose: (command, respond) => proposer.addOwn(command, respond),
     })
     this.#hasSecret = options.hasPeerSecret === true
     this.#tokenMark = options.tokenMark

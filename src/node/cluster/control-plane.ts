@@ -155,7 +155,7 @@ export class ControlPlane {
   }
 
   /** Handles a control request from a peer. An exception reaches the peer as a failed request. */
-  async answer(from: PeerHello, kind: ControlKind, body: unknown): Promise<unknown> {
+  async handle(from: PeerHello, kind: ControlKind, body: unknown): Promise<unknown> {
     switch (kind) {
       case 'register':
         return registerIncarnation(this.#ports.registry, from.id, requiredText(body, 'incarnation'))
@@ -299,9 +299,9 @@ export class ControlPlane {
     throw new QuorateError(code, response.detail, response.outcome === 'unknown' ? { outcome: 'unknown' } : {})
   }
 
-  async #respond(response: () => Promise<unknown>): Promise<ControlResponse> {
+  async #respond(run: () => Promise<unknown>): Promise<ControlResponse> {
     try {
-      return { ok: (await response()) ?? null }
+      return { ok: (await run()) ?? null }
     } catch (error) {
       if (error instanceof QuorateError) return { code: error.code, detail: error.message, outcome: error.outcome }
       throw error

@@ -61,7 +61,7 @@ export function peerHandlers(parts: PeerHandlerParts): PeerHandlers {
     onForward: forwardHandler(parts),
     onControl: async (from, kind, body) => {
       if (kind === 'register') await starts.onRenewed(from, body)
-      return control.answer(from, kind, body)
+      return control.handle(from, kind, body)
     },
     onSnapshot: (from, term, chunks) => driver.onSnapshot(from.id, term, chunks),
     onConnection: (peer, isUp) => {
@@ -85,22 +85,22 @@ export function peerHandlers(parts: PeerHandlerParts): PeerHandlers {
  * guarantees that nothing was proposed.
  */
 function forwardHandler({ driver, proposer, rejection }: PeerHandlerParts): PeerHandlers['onForward'] {
-  return (from, number, body, response, term) => {
+  return (from, number, body, respond, term) => {
     const isLeader = driver.isActive && driver.raft.isLeader && (term ?? driver.raft.term) === driver.raft.term
-    if (!isLeader) return response(notProposed('NO_LEADER', 'This node is not the leader.'))
+    if (!isLeader) return respond(notProposed('NO_LEADER', 'This node is not the leader.'))
     let commands: ClientCommand[]
     try {
       commands = decodeClientCommands(body)
     } catch (error) {
-      return response(notProposed('BAD_REQUEST', `Invalid forwarded commands: ${String(error)}`))
+      return respond(notProposed('BAD_REQUEST', `Invalid forwarded commands: ${String(error)}`))
     }
     for (const command of commands) {
       const error = rejection(command)
-      if (error !== undefined) return response(notProposed(error.code, error.message))
+      if (error !== undefined) return respond(notProposed(error.code, error.message))
     }
     const valueReads = commands.reduce((reads, command) => reads + applyCostOf(command), 0)
     const tag = { member: from.id, boot: from.boot, number }
-    proposer.add(tag, { body, commands: commands.length, valueReads, term }, response)
+    proposer.add(tag, { body, commands: commands.length, valueReads, term }, respond)
   }
 }
 

@@ -67,10 +67,10 @@ export class StartGuard {
 
   /** Called when a peer has accepted this node. */
   onAdmitted(peer: NodeId): void {
-    const { starts, logger, isRegisteredInitialMember: isRegisteredFounder } = this.#parts
+    const { starts, logger, isRegisteredInitialMember } = this.#parts
     // The peer may have joined later. It must know this incarnation, so that it can reject this member after a data
     // loss.
-    if (isRegisteredFounder()) this.#announceWithRetry(peer)
+    if (isRegisteredInitialMember()) this.#announceWithRetry(peer)
     if (this.#isAdmitted || starts === undefined) return
     this.#isAdmitted = true
     this.#scheduleRenewal(starts)

@@ -34,7 +34,7 @@ export interface UpgradeParts {
   readonly clock: Clock
   readonly logger: Logger
   /** The callback reports whether the command was appended to the log. */
-  readonly propose: (command: Command, response: (response: ForwardResponse) => void) => void
+  readonly propose: (command: Command, respond: (response: ForwardResponse) => void) => void
 }
 
 interface Waiter {

@@ -112,7 +112,7 @@ export function checkQuorum(next: ManagedConfiguration, liveness: Liveness, what
       .join(', ')
     throw new QuorateError(
       'WOULD_LOSE_QUORUM',
-      `${what} would leave the voters ${group.map(nameOf).join(', ')}without a quorum. Not responding: ${unresponsive}. ` +
+      `${what} would leave the voters ${group.map(nameOf).join(', ')} without a quorum. Not responding: ${unresponsive}. ` +
         `Start it and retry or, if its machine is lost, run: quorate member replace ${nameOf(silent[0]!)}`,
     )
   }

@@ -141,7 +141,7 @@ function changeOf(record: KeyRecord, { wantsValues }: HistoryRequest, { purges }
   return { at, key, isDeletion, bytes, value: shown, contentType, createRevision, version, lease, origin }
 }
 
-// ---------------------------------------------------------------------------------------------------- lookup by time
+// ------------------------------------------------------------------------------------------------------ lookup by time
 
 /** Bounds that read a single revision. */
 const ONE = { recordsMax: 1, bytesMax: 1 }

@@ -170,21 +170,21 @@ export class Listings {
       if (outcome instanceof QuorateError) return done(outcome)
       const state = this.#pin(revision, this.#floorFor(options), { isFloating: true })
       if (state instanceof QuorateError) return done(state)
-      const response = (result: T | QuorateError): void => {
+      const respond = (result: T | QuorateError): void => {
         if (this.#pending.delete(pending)) done(result)
       }
-      const pending: Pending = { deadlineMs, timeoutMs: options.timeoutMs, fail: response }
+      const pending: Pending = { deadlineMs, timeoutMs: options.timeoutMs, fail: respond }
       this.#pending.add(pending)
       // Skip the read if the listing timed out while it was queued.
       const read = () =>
         this.#pending.has(pending) ? callback(state, outcome) : Promise.reject(timedOut(options.timeoutMs))
-      void this.#run(state, readsValues ? () => this.#pageReads.run(read) : read, response)
+      void this.#run(state, readsValues ? () => this.#pageReads.run(read) : read, respond)
     })
   }
 
-  async #run<T>(state: RevisionPin, callback: () => Promise<T>, response: Done<T>): Promise<void> {
+  async #run<T>(state: RevisionPin, callback: () => Promise<T>, respond: Done<T>): Promise<void> {
     try {
-      response(await callback().catch((error: unknown) => this.#asError(error)))
+      respond(await callback().catch((error: unknown) => this.#asError(error)))
     } finally {
       await state.end()
       this.#pinnedCount--

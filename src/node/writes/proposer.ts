@@ -28,7 +28,7 @@ export interface ProposalGroup {
 
 interface WaitingGroup extends ProposalGroup {
   readonly tag: GroupTag
-  readonly answer: (response: ForwardResponse) => void
+  readonly respond: (response: ForwardResponse) => void
 }
 
 /** The proposer's dependencies on the driver. */
@@ -70,28 +70,28 @@ export class Proposer {
   add(
     tag: GroupTag,
     { body, commands, valueReads, term }: ProposalGroup,
-    response: (response: ForwardResponse) => void,
+    respond: (response: ForwardResponse) => void,
   ): void {
     if (this.#groups.length === 0) this.#openedAtMs = this.#clock.now()
-    this.#groups.push({ tag, body, commands, valueReads, term, answer: response })
+    this.#groups.push({ tag, body, commands, valueReads, term, respond })
     this.#waitingBytes += body.length
     this.#waitingCommands += commands
     this.#port.requestTurn()
   }
 
   /** Adds a command that the leader issues itself. Its result is discarded. */
-  addOwn(command: Command, response: (response: ForwardResponse) => void): void {
+  addOwn(command: Command, respond: (response: ForwardResponse) => void): void {
     const { id, boot } = this.#self
     const body = new ByteWriter()
     encodeCommand(body, command)
     const group = { body: body.finish(), commands: 1, valueReads: applyCostOf(command) }
-    this.add({ member: id, boot, number: 0 }, group, response)
+    this.add({ member: id, boot, number: 0 }, group, respond)
   }
 
   /** Proposes the waiting groups, followed by an empty entry that only replicates the cluster time. */
-  stamp(response: (response: ForwardResponse) => void): void {
+  stamp(respond: (response: ForwardResponse) => void): void {
     this.#proposeAll()
-    response(this.#propose([]))
+    respond(this.#propose([]))
     this.#port.requestTurn()
   }
 
@@ -132,9 +132,9 @@ export class Proposer {
   }
 
   /** Rejects a group from an earlier term. It may have been waiting while this node lost and regained leadership. */
-  #isInTerm({ term, answer: response }: WaitingGroup): boolean {
+  #isInTerm({ term, respond }: WaitingGroup): boolean {
     if (term === undefined || term === this.#port.term) return true
-    response(NOT_LEADING)
+    respond(NOT_LEADING)
     return false
   }
 
@@ -149,7 +149,7 @@ export class Proposer {
       if (groups.length > 0) this.#port.onProposed?.({ index, openedAtMs: this.#openedAtMs, atMs })
     }
     const response = responseOf(outcome)
-    for (const group of groups) group.answer(response)
+    for (const group of groups) group.respond(response)
     return response
   }
 }

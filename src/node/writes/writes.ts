@@ -41,13 +41,7 @@ export interface WritePort {
   readonly term: Term
   /** Schedules `flush` for the end of this turn. */
   requestTurn(): void
-  forward(
-    to: NodeId,
-    number: number,
-    body: Uint8Array,
-    resolveGroup: (resolveGroup: ForwardResponse) => void,
-    term?: Term,
-  ): void
+  forward(to: NodeId, number: number, body: Uint8Array, respond: (response: ForwardResponse) => void, term?: Term): void
   /** Returns an error if this node must not propose the command now, for example because disk space is low. */
   rejection(command: ClientCommand): QuorateError | undefined
 }
@@ -313,22 +307,22 @@ export class Writes {
       giveUpAtMs: Infinity,
     }
     this.#submissions.set(submission.number, submission)
-    const resolveGroup = (resolveGroup: ForwardResponse): void => this.#onResponse(submission, resolveGroup)
+    const respond = (response: ForwardResponse): void => this.#onResponse(submission, response)
     const group = { body: body.finish(), commands: writes.length, valueReads }
     const { number, term } = submission
     const { id, boot } = this.#self
-    if (this.#port.isLeader) this.#proposer.add({ member: id, boot, number }, group, resolveGroup)
-    else if (leader !== undefined) this.#port.forward(leader, number, group.body, resolveGroup, term)
+    if (this.#port.isLeader) this.#proposer.add({ member: id, boot, number }, group, respond)
+    else if (leader !== undefined) this.#port.forward(leader, number, group.body, respond, term)
   }
 
   /** Handles the leader's response. It can only prove `not-applied`; success is known only from this node's own log. */
-  #onResponse(submission: Submission, resolveGroup: ForwardResponse): void {
+  #onResponse(submission: Submission, response: ForwardResponse): void {
     if (!this.#submissions.has(submission.number)) return
-    switch (resolveGroup.kind) {
+    switch (response.kind) {
       case 'proposed':
-        return this.#onProposed(submission, resolveGroup.id)
+        return this.#onProposed(submission, response.id)
       case 'not-proposed':
-        return this.#onRejected(submission, resolveGroup.code, resolveGroup.detail)
+        return this.#onRejected(submission, response.code, response.detail)
       case 'unsent':
         return this.#requeue(submission)
       case 'lost':
