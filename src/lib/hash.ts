@@ -1,9 +1,9 @@
-// A non-linear 64-bit hash as two 32-bit words, and sums of hashes modulo 2^64: the arithmetic of the state digest. Never use a
-// CRC for this: it is linear, so swapping two values can leave the sum unchanged. Not cryptographic.
+// A non-linear 64-bit hash as two 32-bit words, and sums of hashes modulo 2^64: the arithmetic of the state digest.
+// Never use a CRC for this: it is linear, so swapping two values can leave the sum unchanged. Not cryptographic.
 
 /**
- * `hi` and `lo` are 32 bits each, as signed integers. V8 stores small integers in the object itself, but allocates a heap object
- * for each unsigned one above 2^31.
+ * `hi` and `lo` are 32 bits each, as signed integers. V8 stores small integers in the object itself, but allocates a
+ * heap object for each unsigned one above 2^31.
  */
 export interface Hash64 {
   readonly hi: number

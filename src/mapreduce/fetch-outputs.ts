@@ -2,7 +2,7 @@
 import { open } from 'node:fs/promises'
 import { setTimeout as pause } from 'node:timers/promises'
 import { Agent, request } from 'undici'
-import { Semaphore } from '../lib/semaphore.ts'
+import { ConcurrencyLimiter } from '../lib/concurrency-limiter.ts'
 import { JobError } from './job-error.ts'
 import { messageOf } from './job-module.ts'
 import { runsOf } from './run-file.ts'
@@ -44,7 +44,7 @@ export async function fetchOutputs(
     headersTimeout: RETRY.responseMs,
     bodyTimeout: RETRY.responseMs,
   })
-  const slots = new Semaphore(CONCURRENCY)
+  const slots = new ConcurrencyLimiter(CONCURRENCY)
   /** Workers that have timed out. They are skipped, so that each of their outputs does not time out in turn. */
   const unresponsive = new Set<string>()
   try {

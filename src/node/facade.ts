@@ -11,7 +11,7 @@ import type { ClusterStatus, HealthReport, NodeStatus } from '../api/json/status
 import type { ChangeMetadata } from '../api/change-metadata.ts'
 import type { RevisionId } from '../kv/types.ts'
 import type { KeyString } from '../lib/bytes.ts'
-import type { Entry } from '../raft/index.ts'
+import type { LogEntry } from '../raft/index.ts'
 import type { RequestTiming } from './request-timing.ts'
 import type { ChangedKeysPage, ChangedKeysQuery } from './state-ports.ts'
 
@@ -301,7 +301,7 @@ export interface StateCopy extends StateSummary {
 /** A contiguous part of the log, for a backup. */
 export interface LogCopy {
   /** At least one entry. All of them have been applied on this node and are therefore committed. */
-  readonly entries: readonly Entry[]
+  readonly entries: readonly LogEntry[]
   /**
    * The state after the last applied entry. That is the last of `entries`, unless they did not all fit into one part.
    */

@@ -5,7 +5,7 @@ import type { RequestPhase } from './request-timing.ts'
 import type { StateSnapshot } from './state-ports.ts'
 import type {
   Boot,
-  Entry,
+  LogEntry,
   EntryId,
   HardState,
   LogIndex,
@@ -65,7 +65,7 @@ export interface EntryObserver {
 export interface LogWrite {
   readonly hardState: HardState | undefined
   /** Contiguous entries. If the first index is already in the log, they replace the suffix from that index on. */
-  readonly entries: readonly Entry[]
+  readonly entries: readonly LogEntry[]
   /**
    * The log restarts from this snapshot. Later entries are kept if the log contains exactly the snapshot's index and
    * term, and dropped otherwise.

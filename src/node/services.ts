@@ -8,7 +8,7 @@ import { coordinationView } from './time/coordination-view.ts'
 import { QuorateError } from '../api/errors.ts'
 import type { AuthState } from '../kv/index.ts'
 import type { Revision } from '../kv/types.ts'
-import type { ConfirmedRead, Entry, LogIndex, RaftNode, ReadId } from '../raft/index.ts'
+import type { ConfirmedRead, LogEntry, LogIndex, RaftNode, ReadId } from '../raft/index.ts'
 import { AuditLog } from './auth/audit.ts'
 import { FairShare } from './auth/fair-share.ts'
 import type { RequestShares } from './auth/access-control.ts'
@@ -188,7 +188,7 @@ export class NodeServices implements DriverListener {
   }
 
   /** Synchronizes the local clocks with the leader's stamps on the last entry. */
-  onReceived(entries: readonly Entry[]): void {
+  onReceived(entries: readonly LogEntry[]): void {
     const data = entries.findLast(({ kind }) => kind === 'normal')?.data
     const times = data && timesOf(data)
     if (times === undefined) return

@@ -2,7 +2,7 @@
 // so an invalid value is a bug and fails an assertion.
 import { assert } from '../lib/assert.ts'
 import type { Prng } from '../lib/prng.ts'
-import type { Boot, ConfState, Entry, EntryId, HardState, LogIndex, NodeId, Standing } from './types.ts'
+import type { Boot, ConfState, LogEntry, EntryId, HardState, LogIndex, NodeId, Standing } from './types.ts'
 
 export interface RaftConfig {
   readonly id: NodeId
@@ -28,7 +28,7 @@ export interface RaftInit {
   readonly hardState: HardState
   /** The entry before `entries`. Entries up to it are on disk or compacted. */
   readonly base: EntryId
-  readonly entries: readonly Entry[]
+  readonly entries: readonly LogEntry[]
   readonly confState: ConfState
   readonly appliedIndex: LogIndex
   readonly standing: Standing

@@ -6,7 +6,7 @@ import { RaftLog } from './log.ts'
 import { isLearner } from './quorum.ts'
 import { Outbox } from './ready.ts'
 import type { FollowerRole, RoleState } from './roles.ts'
-import type { ConfState, LogIndex, NodeId, Role, SnapshotMeta, Standing, Term, WriteId } from './types.ts'
+import type { ConfState, LogIndex, NodeId, RaftRole, SnapshotMeta, Standing, Term, WriteId } from './types.ts'
 
 /** The write that was passed to the driver and is not yet durable. */
 export interface OutstandingWrite {
@@ -88,7 +88,7 @@ export class Core {
     return this.role.kind === 'follower' ? this.role.leaderId : undefined
   }
 
-  get roleName(): Role {
+  get roleName(): RaftRole {
     return this.role.kind === 'follower' && isLearner(this.confState, this.id) ? 'learner' : this.role.kind
   }
 

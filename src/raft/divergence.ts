@@ -10,7 +10,7 @@ import type { Core } from './core.ts'
 import type { StepOutcome } from './ready.ts'
 import { ACCEPTED } from './ready.ts'
 import { becomeFollower } from './transitions.ts'
-import type { Entry, EntryId, LogIndex, NodeId, Term } from './types.ts'
+import type { LogEntry, EntryId, LogIndex, NodeId, Term } from './types.ts'
 
 export interface Divergence {
   readonly leader: NodeId
@@ -58,7 +58,7 @@ export function indexBeforeComparison(core: Core): LogIndex | undefined {
 }
 
 /** Compares the leader's entries with this node's committed ones. */
-export function checkContent(core: Core, from: NodeId, entries: readonly Entry[]): StepOutcome {
+export function checkContent(core: Core, from: NodeId, entries: readonly LogEntry[]): StepOutcome {
   const other = core.log.findDifferentContent(entries)
   return other === undefined ? ACCEPTED : diverged(core, from, other)
 }

@@ -12,7 +12,7 @@ import { assert, present } from '../lib/assert.ts'
 import { equalBytes } from '../lib/bytes.ts'
 import { openConfiguration } from './conf-state-codec.ts'
 import { Configurations } from './configurations.ts'
-import type { ConfState, Entry, EntryId, LogIndex, SnapshotMeta, Term } from './types.ts'
+import type { ConfState, LogEntry, EntryId, LogIndex, SnapshotMeta, Term } from './types.ts'
 
 /** Estimated memory overhead of an entry, excluding its data. */
 const ENTRY_OVERHEAD_BYTES = 64
@@ -23,15 +23,15 @@ const ENTRY_OVERHEAD_BYTES = 64
  */
 const COMPACT_AFTER = 1024
 /** Replaces an evicted entry, so that its data can be garbage collected. */
-const DROPPED: Entry = { term: 0, index: 0, kind: 'normal', data: new Uint8Array(0) }
+const DROPPED: LogEntry = { term: 0, index: 0, kind: 'normal', data: new Uint8Array(0) }
 
-export const entryBytes = (entry: Entry): number => entry.data.length + ENTRY_OVERHEAD_BYTES
+export const entryBytes = (entry: LogEntry): number => entry.data.length + ENTRY_OVERHEAD_BYTES
 
 export class RaftLog {
   readonly configurations: Configurations
   #base: EntryId
   /** Entries start at `#head`; the slots before it are unused. */
-  #entries: Entry[]
+  #entries: LogEntry[]
   #head = 0
   #commitIndex: LogIndex
   #persistedIndex: LogIndex
@@ -47,7 +47,7 @@ export class RaftLog {
    * All `entries` are durable. The commit index starts at the applied index, because the stored commit index is only a
    * hint. `confState` is the configuration after the applied entry or after `base`, whichever is later.
    */
-  constructor(base: EntryId, entries: readonly Entry[], appliedIndex: LogIndex, confState: ConfState) {
+  constructor(base: EntryId, entries: readonly LogEntry[], appliedIndex: LogIndex, confState: ConfState) {
     this.#base = base
     this.#entries = [...entries]
     this.#persistedIndex = this.lastIndex
@@ -127,7 +127,7 @@ export class RaftLog {
    * The first of these entries whose content differs from the entry with the same index and term here (violates Log
    * Matching, §3.5).
    */
-  findDifferentContent(entries: readonly Entry[]): Entry | undefined {
+  findDifferentContent(entries: readonly LogEntry[]): LogEntry | undefined {
     return entries.find((entry) => {
       const held = this.#at(entry.index)
       return held?.term === entry.term && !equalBytes(held.data, entry.data)
@@ -152,7 +152,7 @@ export class RaftLog {
   }
 
   /** Entries from `first` on, up to `bytesMax`, but at least one if there is one. */
-  slice(first: LogIndex, bytesMax: number): readonly Entry[] {
+  slice(first: LogIndex, bytesMax: number): readonly LogEntry[] {
     assert(first > this.#base.index, `entry ${first} is wanted, memory begins after ${this.#base.index}`)
     const start = this.#position(first)
     let bytes = 0
@@ -183,7 +183,7 @@ export class RaftLog {
   }
 
   /** Appends one entry. A leader changes its log in no other way (Leader Append-Only, §3.6.3). */
-  append(entry: Entry): void {
+  append(entry: LogEntry): void {
     assert(entry.index === this.lastIndex + 1, `entry ${entry.index} is appended after ${this.lastIndex}`)
     this.#push(entry)
   }
@@ -192,7 +192,7 @@ export class RaftLog {
    * Makes the log agree with the leader's `entries`; the entry before them must match. Matching entries are skipped,
    * not rewritten: a late or short message must not truncate a longer log that agrees (§3.5).
    */
-  reconcile(entries: readonly Entry[]): void {
+  reconcile(entries: readonly LogEntry[]): void {
     for (const entry of entries) {
       const held = this.termAt(entry.index)
       if (held === entry.term) continue
@@ -215,7 +215,7 @@ export class RaftLog {
   }
 
   /** The entries of the next write; empty when all are durable. `endWrite` must have ended the previous write. */
-  beginWrite(bytesMax: number): readonly Entry[] {
+  beginWrite(bytesMax: number): readonly LogEntry[] {
     const entries = this.#persistedIndex < this.lastIndex ? this.slice(this.#persistedIndex + 1, bytesMax) : []
     this.#writingIndex = this.#persistedIndex + entries.length
     return entries
@@ -232,7 +232,7 @@ export class RaftLog {
   }
 
   /** Committed and durable entries not handed out before, each exactly once. */
-  takeCommitted(): readonly Entry[] | undefined {
+  takeCommitted(): readonly LogEntry[] | undefined {
     const through = Math.min(this.#commitIndex, this.#persistedIndex)
     if (through <= this.#emittedIndex) return undefined
     const entries = this.#entries.slice(this.#position(this.#emittedIndex + 1), this.#position(through) + 1)
@@ -280,7 +280,7 @@ export class RaftLog {
     this.#recount()
   }
 
-  #at(index: LogIndex): Entry | undefined {
+  #at(index: LogIndex): LogEntry | undefined {
     return index > this.#base.index ? this.#entries[this.#position(index)] : undefined
   }
 
@@ -288,7 +288,7 @@ export class RaftLog {
     return this.#head + index - this.#base.index - 1
   }
 
-  #push(entry: Entry): void {
+  #push(entry: LogEntry): void {
     const bytes = entryBytes(entry)
     this.#entries.push(entry)
     this.#bytes += bytes
@@ -296,7 +296,7 @@ export class RaftLog {
     this.#noteConfiguration(entry)
   }
 
-  #noteConfiguration({ kind, index, data }: Entry): void {
+  #noteConfiguration({ kind, index, data }: LogEntry): void {
     if (kind === 'configuration') this.configurations.add(index, openConfiguration(data).confState)
   }
 

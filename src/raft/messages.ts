@@ -1,6 +1,6 @@
 // The messages between nodes: one tagged type each. Every message has its sender, its recipient and the sender's term.
 // The transport checks the types of the fields, `step` their consistency.
-import type { Boot, ConfState, Entry, EntryId, LogIndex, NodeId, ReadId, SnapshotMeta, Term } from './types.ts'
+import type { Boot, ConfState, LogEntry, EntryId, LogIndex, NodeId, ReadId, SnapshotMeta, Term } from './types.ts'
 
 interface Envelope {
   readonly from: NodeId
@@ -12,7 +12,7 @@ interface Envelope {
 export interface AppendEntries extends Envelope {
   readonly type: 'append-entries'
   readonly prev: EntryId
-  readonly entries: readonly Entry[]
+  readonly entries: readonly LogEntry[]
   readonly commitIndex: LogIndex
   readonly readRound: number
   /** The leader's last index. A node that lost entries must reach it before it may vote again. */

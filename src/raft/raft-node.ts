@@ -43,7 +43,7 @@ import type {
   LogSlice,
   NodeId,
   ReadId,
-  Role,
+  RaftRole,
   RoleChange,
   Standing,
   Term,
@@ -222,7 +222,7 @@ export class RaftNode {
     return this.#core.term
   }
 
-  get role(): Role {
+  get role(): RaftRole {
     return this.#core.roleName
   }
 

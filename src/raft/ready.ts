@@ -4,13 +4,13 @@ import type { Divergence } from './divergence.ts'
 import type { Message } from './messages.ts'
 import type {
   ConfirmedRead,
-  Entry,
+  LogEntry,
   EntryId,
   Load,
   LogIndex,
   NodeId,
   ReadId,
-  Role,
+  RaftRole,
   RoleChange,
   Standing,
   Term,
@@ -26,7 +26,7 @@ export interface Ready {
   /** The write of the log. At most one is outstanding: the next one comes after `persisted`. */
   readonly write: Write | undefined
   /** The entries to apply, in order. All of them are durable on this node. */
-  readonly committed: readonly Entry[]
+  readonly committed: readonly LogEntry[]
   readonly confirmedReads: readonly ConfirmedRead[]
   /** Reads that failed because the leader changed or too many are pending. The driver may retry them. */
   readonly abortedReads: readonly ReadId[]
@@ -122,7 +122,7 @@ export interface PeerStatus {
 export interface RaftStatus {
   readonly id: NodeId
   readonly term: Term
-  readonly role: Role
+  readonly role: RaftRole
   readonly leaderId: NodeId | undefined
   readonly votedFor: NodeId | undefined
   readonly standing: Standing
@@ -172,7 +172,7 @@ export class Outbox {
   /** The collected work with the given parts; undefined when there is none. */
   take(
     write: Write | undefined,
-    committed: readonly Entry[] | undefined,
+    committed: readonly LogEntry[] | undefined,
     roleChange: RoleChange | undefined,
   ): Ready | undefined {
     const isIdle =

@@ -10,14 +10,14 @@ import { tickLeaving } from './reconfiguration.ts'
 import type { ProposeOutcome } from './ready.ts'
 import type { LeaderRole } from './roles.ts'
 import { checkDisk, tickTransfer } from './transfer.ts'
-import type { Entry, EntryId, LogIndex, LogSlice, NodeId } from './types.ts'
+import type { LogEntry, EntryId, LogIndex, LogSlice, NodeId } from './types.ts'
 
 export function propose(core: Core, data: Uint8Array): ProposeOutcome {
   const leader = core.role
   if (leader.kind !== 'leader') return { kind: 'dropped', reason: 'not-leader' }
   if (leader.transfer !== undefined) return { kind: 'dropped', reason: 'transferring' }
   const { log, config } = core
-  const entry: Entry = { term: core.term, index: log.lastIndex + 1, kind: 'normal', data }
+  const entry: LogEntry = { term: core.term, index: log.lastIndex + 1, kind: 'normal', data }
   // An entry larger than the bound is accepted when no other entry is uncommitted.
   const isTooMuch = log.uncommittedBytes > 0 && log.uncommittedBytes + entryBytes(entry) > config.uncommittedBytesMax
   if (isTooMuch || log.unappliedBytes > config.unappliedBytesMax) return { kind: 'dropped', reason: 'overloaded' }
@@ -102,7 +102,7 @@ interface Append {
   readonly to: NodeId
   readonly progress: PeerProgress
   readonly prev: EntryId
-  readonly entries: readonly Entry[]
+  readonly entries: readonly LogEntry[]
 }
 
 function sendAppend(core: Core, leader: LeaderRole, { to, progress, prev, entries }: Append): void {

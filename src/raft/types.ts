@@ -21,7 +21,7 @@ export interface EntryId {
 
 export type EntryKind = 'normal' | 'no-op' | 'configuration'
 
-export interface Entry extends EntryId {
+export interface LogEntry extends EntryId {
   readonly kind: EntryKind
   /** Opaque to the core. Must not be changed after it was proposed or received. */
   readonly data: Uint8Array
@@ -33,7 +33,7 @@ export const ORIGIN: EntryId = { term: 0, index: 0 }
 /** Contiguous entries and the entry just before them. `entries[0].index === prev.index + 1`. */
 export interface LogSlice {
   readonly prev: EntryId
-  readonly entries: readonly Entry[]
+  readonly entries: readonly LogEntry[]
 }
 
 /** State that must survive a restart (§3.8). Its commit index is a hint and may be too low. */
@@ -57,7 +57,7 @@ export interface SnapshotMeta extends EntryId {
   readonly confState: ConfState
 }
 
-export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader' | 'learner'
+export type RaftRole = 'follower' | 'pre-candidate' | 'candidate' | 'leader' | 'learner'
 
 /**
  * What this node may do, decided at recovery.
@@ -81,7 +81,7 @@ export interface Write {
   /** Present when term, vote or commit index changed. */
   readonly hardState: HardState | undefined
   /** New entries. If they start at or below the log's last index, they replace all entries from there on. */
-  readonly entries: readonly Entry[]
+  readonly entries: readonly LogEntry[]
   /** Replace the state with this received and verified snapshot. The log restarts after it (§5). */
   readonly snapshot: SnapshotMeta | undefined
   /** False when only the commit index changed: it may be written with a later write. */
@@ -103,7 +103,7 @@ export interface Load {
 }
 
 export interface RoleChange {
-  readonly role: Role
+  readonly role: RaftRole
   readonly term: Term
   readonly leaderId: NodeId | undefined
 }

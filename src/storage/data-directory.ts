@@ -14,7 +14,7 @@ import type { ExpectedIdentity, DirectoryIdentity } from './identity-file.ts'
 import { createIncarnations, openIncarnations } from './incarnation-registry.ts'
 import { makeDirectories } from './make-directories.ts'
 import { nodeFileSystem } from './node-file-system.ts'
-import { Semaphore } from '../lib/semaphore.ts'
+import { ConcurrencyLimiter } from '../lib/concurrency-limiter.ts'
 import { finishRetirement, RETIRED } from './retirement.ts'
 import { openStarts } from './start-registry.ts'
 
@@ -129,7 +129,7 @@ async function openLocked(
   await checkComplete(paths, incarnations.isRegistered, stored?.members.length ?? 1)
   const starts = await openStarts(fileSystem, `${path}/starts`, random)
   void ballast.ensure()
-  const updates = new Semaphore(1)
+  const updates = new ConcurrencyLimiter(1)
   let current: DirectoryIdentity = stored ?? self
   const change = (changes: Partial<DirectoryIdentity>): Promise<void> =>
     updates.run(async () => {

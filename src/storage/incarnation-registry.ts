@@ -5,7 +5,7 @@ import type { IncarnationRegistry } from '../node/ports.ts'
 import type { NodeId } from '../raft/index.ts'
 import { DAMAGE_ADVICE, DataDirectoryError } from './errors.ts'
 import type { FileSystem } from './file-system.ts'
-import { Semaphore } from '../lib/semaphore.ts'
+import { ConcurrencyLimiter } from '../lib/concurrency-limiter.ts'
 import { readSmallFile, replaceSmallFile } from './small-file.ts'
 
 const FORMAT = 1
@@ -46,7 +46,7 @@ class FileIncarnations implements IncarnationRegistry {
   readonly #path: string
   #content: Content
   readonly #members: Map<NodeId, string>
-  readonly #changes = new Semaphore(1)
+  readonly #changes = new ConcurrencyLimiter(1)
 
   constructor(fileSystem: FileSystem, path: string, content: Content) {
     this.#fileSystem = fileSystem

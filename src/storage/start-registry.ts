@@ -5,7 +5,7 @@ import type { ProcessStart, StartRegistry } from '../node/ports.ts'
 import type { NodeId } from '../raft/index.ts'
 import { DAMAGE_ADVICE, DataDirectoryError } from './errors.ts'
 import type { FileSystem } from './file-system.ts'
-import { Semaphore } from '../lib/semaphore.ts'
+import { ConcurrencyLimiter } from '../lib/concurrency-limiter.ts'
 import { readSmallFile, replaceSmallFile } from './small-file.ts'
 
 const FORMAT = 1
@@ -48,7 +48,7 @@ class FileStarts implements StartRegistry {
   readonly #path: string
   /** The durable content. */
   #content: Content
-  readonly #changes = new Semaphore(1)
+  readonly #changes = new ConcurrencyLimiter(1)
 
   constructor(fileSystem: FileSystem, path: string, content: Content) {
     this.#fileSystem = fileSystem

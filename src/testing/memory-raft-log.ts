@@ -2,7 +2,7 @@
 // the on-disk log. A MemoryLogDisk survives the logs opened on it, as a disk survives processes.
 import { assert } from '../lib/assert.ts'
 import type { LogWrite, RaftStorage, RecoveredLog } from '../node/ports.ts'
-import type { Entry, EntryId, HardState, LogIndex, LogSlice, SnapshotMeta, Term } from '../raft/index.ts'
+import type { LogEntry, EntryId, HardState, LogIndex, LogSlice, SnapshotMeta, Term } from '../raft/index.ts'
 import { ORIGIN } from '../storage/wal/log-positions.ts'
 import type { ReadRange } from '../storage/wal/log-reader.ts'
 import { checkCompaction, planWrite } from '../storage/wal/plan-write.ts'
@@ -13,7 +13,7 @@ import { INITIAL_HARD_STATE } from '../storage/wal/recovery.ts'
 export class MemoryLogDisk {
   hardState: HardState = INITIAL_HARD_STATE
   marker: SnapshotMeta | undefined
-  entries: Entry[] = []
+  entries: LogEntry[] = []
 
   get base(): EntryId {
     return this.marker ?? ORIGIN
@@ -151,7 +151,7 @@ class MemoryRaftLog implements RaftStorage {
   #slice({ first, last, bytesMax }: ReadRange): LogSlice | undefined {
     const term = this.#disk.termAt(first - 1)
     if (term === undefined) return undefined
-    const entries: Entry[] = []
+    const entries: LogEntry[] = []
     let bytes = 0
     for (const entry of this.#disk.entries) {
       if (entry.index < first || entry.index > last) continue

@@ -7,7 +7,7 @@ import { DecodeError } from '../lib/bytes.ts'
 import { containEvents } from '../lib/contain.ts'
 import type { Clock, Timer } from '../node/ports.ts'
 import type { Counters } from './counters.ts'
-import { encodeFrame, FRAME, FrameReader, MAGIC } from './frame.ts'
+import { encodeFrame, FRAME, PeerFrameReader, MAGIC } from './frame.ts'
 import type { Frame, OutgoingFrame } from './frame.ts'
 import type { Handshake, HandshakeOutcome, HandshakeProgress } from './handshake.ts'
 import type { TransportLimits } from './limits.ts'
@@ -42,7 +42,7 @@ const ALIVE = encodeFrame(FRAME.alive, Buffer.alloc(0))
 export class PeerConnection {
   readonly #socket: Socket
   readonly #options: PeerConnectionOptions
-  readonly #reader: FrameReader
+  readonly #reader: PeerFrameReader
   readonly #queue: OutgoingQueue
   #handshake: Handshake | undefined
   #handler: FrameHandler | undefined
@@ -68,7 +68,7 @@ export class PeerConnection {
     this.#socket = socket
     this.#options = options
     this.#receivedAtMs = clock.now()
-    this.#reader = new FrameReader(limits.handshakeBytesMax)
+    this.#reader = new PeerFrameReader(limits.handshakeBytesMax)
     this.#queue = new OutgoingQueue({ socket, writeBytesMax: limits.writeBytesMax })
     containEvents(socket, this.#onFault)
     socket.setNoDelay(true)

@@ -98,7 +98,7 @@ function coalesce(pieces: readonly Uint8Array[]): Uint8Array[] {
 }
 
 /** Splits received bytes into frames. After an exception the connection must be closed. */
-export class FrameReader {
+export class PeerFrameReader {
   #bytesMax: number
   #isMagicRead = false
   /** An incomplete magic or prefix. */

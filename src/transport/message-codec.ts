@@ -3,7 +3,7 @@
 import { unreachable } from '../lib/assert.ts'
 import { DecodeError } from '../lib/bytes.ts'
 import type { AppendEntries, AppendEntriesResponse, InstallSnapshot, Message } from '../raft/messages.ts'
-import type { Entry, EntryId, EntryKind } from '../raft/types.ts'
+import type { LogEntry, EntryId, EntryKind } from '../raft/types.ts'
 import { encodeFrame, FRAME } from './frame.ts'
 import type { Frame, OutgoingFrame } from './frame.ts'
 import { HeaderReader, packHeader } from './header.ts'
@@ -205,12 +205,12 @@ function decodeAppend(header: HeaderReader, { from, to, term }: Envelope, body: 
   return { type: 'append-entries', from, to, term, prev, entries, commitIndex, readRound, lastIndex }
 }
 
-function decodeEntries(prev: EntryId, entryTable: readonly number[], body: Uint8Array): Entry[] {
+function decodeEntries(prev: EntryId, entryTable: readonly number[], body: Uint8Array): LogEntry[] {
   if (entryTable.length % FIELDS_PER_ENTRY !== 0)
     throw new DecodeError(`append-entries: ${entryTable.length} numbers do not describe whole entries`)
   const count = entryTable.length / FIELDS_PER_ENTRY
   if (prev.index + count > Number.MAX_SAFE_INTEGER) throw new DecodeError('append-entries: an index is above 2^53 - 1')
-  const entries: Entry[] = []
+  const entries: LogEntry[] = []
   let start = 0
   for (let at = 0; at < count; at++) {
     const kind = ENTRY_KINDS[entryTable[at * FIELDS_PER_ENTRY + 1]!]

@@ -8,7 +8,7 @@ import { initialMeta } from '../../src/kv/index.ts'
 import type { KeyPointer, KvMeta, ReadSet } from '../../src/kv/types.ts'
 import { Applier } from '../../src/node/driver/applier.ts'
 import type { StateStore } from '../../src/node/ports.ts'
-import type { Entry } from '../../src/raft/index.ts'
+import type { LogEntry } from '../../src/raft/index.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 
 /** A store without keys. It can delay `prefetch`. */
@@ -35,7 +35,7 @@ class WaitingStore {
   }
 }
 
-function put(index: number): Entry {
+function put(index: number): LogEntry {
   const body = new ByteWriter()
   const value = Buffer.from('v')
   encodeCommand(body, {
@@ -50,7 +50,7 @@ function put(index: number): Entry {
   return { term: 1, index, kind: 'normal', data: encodeEntry({ clusterTimeMs: 0, groups }) }
 }
 
-const entries = (first: number, last: number): Entry[] =>
+const entries = (first: number, last: number): LogEntry[] =>
   Array.from({ length: last - first + 1 }, (_, at) => put(first + at))
 
 class Bench {

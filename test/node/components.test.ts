@@ -17,7 +17,7 @@ import {
 import { remainingOf, coordinationView } from '../../src/node/time/coordination-view.ts'
 import { growthOf } from '../../src/api/operations/table.ts'
 import { type SpaceLevel, spaceRejection } from '../../src/node/writes/space-guard.ts'
-import type { Entry, EntryId, SnapshotMeta } from '../../src/raft/index.ts'
+import type { LogEntry, EntryId, SnapshotMeta } from '../../src/raft/index.ts'
 import { countHeld } from '../support/memory.ts'
 
 const silent: Logger = { debug() {}, info() {}, warn() {}, error() {} }
@@ -190,7 +190,7 @@ describe('the marks of log compaction', () => {
   it('keep no reference to an entry, whose data may be part of a larger message', async () => {
     const compaction = new LogCompaction({ retainBytes: 1e12, retainEntries: 100 })
     const references = Array.from({ length: 200 }, (_, nth) => {
-      const entry: Entry = { term: 1, index: nth + 1, kind: 'normal', data: Buffer.alloc(100) }
+      const entry: LogEntry = { term: 1, index: nth + 1, kind: 'normal', data: Buffer.alloc(100) }
       compaction.onAppended(entry, entry.data.length)
       return new WeakRef(entry.data)
     })
@@ -258,7 +258,7 @@ describe('the incarnation rule', () => {
   })
 })
 
-const entriesAfter = (prev: EntryId, terms: readonly number[]): Entry[] =>
+const entriesAfter = (prev: EntryId, terms: readonly number[]): LogEntry[] =>
   terms.map((term, at) => ({ term, index: prev.index + at + 1, kind: 'normal', data: new Uint8Array() }))
 
 describe('recovery', () => {

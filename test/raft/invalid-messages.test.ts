@@ -3,7 +3,7 @@
 import { env } from 'node:process'
 import { describe, expect, test } from 'vitest'
 import { Prng } from '../../src/lib/prng.ts'
-import type { ConfState, Entry, EntryId, Message } from '../../src/raft/index.ts'
+import type { ConfState, LogEntry, EntryId, Message } from '../../src/raft/index.ts'
 import { openConfiguration } from '../../src/raft/index.ts'
 import { RaftLog, entryBytes } from '../../src/raft/log.ts'
 import { Bench, configuration, confOf, entry, jointOf, logOf } from './support/bench.ts'
@@ -23,7 +23,7 @@ function randomConfState(prng: Prng): ConfState {
   return prng.chance(1, 2) ? confOf(some(), some()) : jointOf(some(), some())
 }
 
-function randomEntry(prng: Prng, index: number, term: number): Entry {
+function randomEntry(prng: Prng, index: number, term: number): LogEntry {
   if (!prng.chance(1, 4)) return entry(index, term)
   const change = configuration(index, term, randomConfState(prng))
   return prng.chance(1, 4) ? { ...change, data: change.data.subarray(prng.below(change.data.length)) } : change
@@ -35,7 +35,7 @@ function randomMessage(prng: Prng): Message {
   const from = prng.pick(['n2', 'n3', 'n9'])
   const envelope = { from, to: 'n1', term: prng.chance(1, 20) ? number(prng) : prng.below(6) }
   const prev = id()
-  const entries: Entry[] = Array.from({ length: prng.below(4) }, (_, at) =>
+  const entries: LogEntry[] = Array.from({ length: prng.below(4) }, (_, at) =>
     randomEntry(prng, prev.index + 1 + at + (prng.chance(1, 10) ? 1 : 0), prng.chance(1, 2) ? prev.term : number(prng)),
   )
   const common = { readRound: number(prng), commitIndex: number(prng), lastIndex: number(prng) }
@@ -98,7 +98,7 @@ describe('the log compared with a model', () => {
     for (const seed of seeds) {
       const prng = new Prng(seed)
       const log = new RaftLog({ term: 0, index: 0 }, [], 0, FOUNDED)
-      let model: Entry[] = []
+      let model: LogEntry[] = []
       let term = 1
       for (let at = 0; at < 100; at++) {
         term += prng.chance(1, 5) ? 1 : 0
@@ -127,7 +127,7 @@ describe('the log compared with a model', () => {
 const FOUNDED = confOf(['n1', 'n2', 'n3'])
 
 /** Recomputes everything that the log reports. */
-function compare(log: RaftLog, model: readonly Entry[]): void {
+function compare(log: RaftLog, model: readonly LogEntry[]): void {
   const sum = (above: number, through: number): number =>
     model.filter(({ index }) => index > above && index <= through).reduce((bytes, item) => bytes + entryBytes(item), 0)
   expect(log.lastIndex).toBe(model.length)

@@ -1,7 +1,7 @@
 // Tests the memory use of the core's log. Its terms and indices are tested through the core.
 import { describe, expect, it } from 'vitest'
 import { entryBytes, RaftLog } from '../../src/raft/log.ts'
-import type { Entry } from '../../src/raft/types.ts'
+import type { LogEntry } from '../../src/raft/types.ts'
 import { countHeld } from '../support/memory.ts'
 
 const DATA_BYTES = 1_000
@@ -11,7 +11,7 @@ const KEPT = 10
 function live(log: RaftLog, count: number, memoryBytesMax: number): WeakRef<object>[] {
   const first = log.lastIndex + 1
   const references = Array.from({ length: count }, (_, nth) => {
-    const entry: Entry = { term: 1, index: first + nth, kind: 'normal', data: Buffer.alloc(DATA_BYTES) }
+    const entry: LogEntry = { term: 1, index: first + nth, kind: 'normal', data: Buffer.alloc(DATA_BYTES) }
     log.append(entry)
     return new WeakRef(entry.data)
   })

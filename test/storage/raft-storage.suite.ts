@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 
 import { Prng } from '../../src/lib/prng.ts'
 import type { RaftStorage } from '../../src/node/ports.ts'
-import type { Entry, LogIndex, SnapshotMeta } from '../../src/raft/index.ts'
+import type { LogEntry, LogIndex, SnapshotMeta } from '../../src/raft/index.ts'
 import { confState, contentOf, describeEntry, entries, hardState, marker, NODE_A, NODE_B, write } from './support.ts'
 
 export interface RaftStorageHarness {
@@ -57,7 +57,7 @@ export function raftStorageSuite(name: string, makeHarness: () => Promise<RaftSt
     })
 
     test('stores empty entries and entries of the maximum command size', async () => {
-      const empty: Entry = { index: 1, term: 1, kind: 'no-op', data: new Uint8Array(0) }
+      const empty: LogEntry = { index: 1, term: 1, kind: 'no-op', data: new Uint8Array(0) }
       const [large] = entries(2, 2, 1, { bytes: 2 * 1024 * 1024 + 100 })
       await log.append(write({ entries: [empty, large!] }))
       await log.append(write({ entries: entries(3, 3, 1) }))
@@ -282,7 +282,7 @@ export function raftStorageSuite(name: string, makeHarness: () => Promise<RaftSt
     const seed = process.env['SEED'] ?? 'raft-storage'
     const prng = new Prng(seed)
     let base = { term: 0, index: 0 }
-    let model: Entry[] = []
+    let model: LogEntry[] = []
     let term = 1
     for (let step = 0; step < 250; step++) {
       const lastIndex = model.at(-1)?.index ?? base.index

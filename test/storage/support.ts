@@ -5,7 +5,7 @@ import path from 'node:path'
 
 import { Prng } from '../../src/lib/prng.ts'
 import type { Logger, LogWrite, RaftStorage } from '../../src/node/ports.ts'
-import type { ConfState, Entry, HardState, LogIndex, SnapshotMeta, Term } from '../../src/raft/index.ts'
+import type { ConfState, LogEntry, HardState, LogIndex, SnapshotMeta, Term } from '../../src/raft/index.ts'
 import type { FileSystem } from '../../src/storage/file-system.ts'
 import type { DirectoryIdentity } from '../../src/storage/identity-file.ts'
 import type { SimulatedFileSystem } from '../../src/testing/simulated-file-system.ts'
@@ -32,8 +32,8 @@ export function entries(
   last: LogIndex,
   term: Term,
   options: { bytes?: number; salt?: string } = {},
-): Entry[] {
-  const made: Entry[] = []
+): LogEntry[] {
+  const made: LogEntry[] = []
   for (let index = first; index <= last; index++) {
     const text = `${index}/${term}/${options.salt ?? ''}`
     const data = Buffer.alloc(Math.max(options.bytes ?? 0, text.length), `${text} `)
@@ -63,7 +63,7 @@ export interface Content {
   readonly entries: readonly string[]
 }
 
-export const describeEntry = ({ index, term, kind, data }: Entry): string =>
+export const describeEntry = ({ index, term, kind, data }: LogEntry): string =>
   `${index} ${term} ${kind} ${Buffer.from(data).toString('hex')}`
 
 /** Returns the content of a newly opened log. Reads the entries from disk and checks them against the tail. */

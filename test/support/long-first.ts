@@ -1,4 +1,5 @@
-// The order in which test files start: slow ones first, so that none runs alone at the end. The others keep vitest's order.
+// The order in which test files start: slow ones first, so that none runs alone at the end. The others keep vitest's
+// order.
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
 
 /** The longest first. A file that is missing here only starts later. */

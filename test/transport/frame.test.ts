@@ -2,7 +2,7 @@
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { DecodeError } from '../../src/lib/bytes.ts'
-import { encodeFrame, FrameReader, MAGIC } from '../../src/transport/frame.ts'
+import { encodeFrame, PeerFrameReader, MAGIC } from '../../src/transport/frame.ts'
 
 const BYTES_MAX = 100_000
 
@@ -16,7 +16,7 @@ const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex')
 
 function read(pieces: readonly Uint8Array[], bytesMax = BYTES_MAX): Copy[] {
   const frames: Copy[] = []
-  const reader = new FrameReader(bytesMax)
+  const reader = new PeerFrameReader(bytesMax)
   for (const piece of pieces)
     reader.push(piece, ({ type, header, body }) => frames.push({ type, header: hex(header), body: hex(body) }) > 0)
   return frames
@@ -71,7 +71,7 @@ describe('reading', () => {
       ...encodeFrame(2, Buffer.alloc(0)).chunks,
     ])
     const types: number[] = []
-    new FrameReader(BYTES_MAX).push(stream, ({ type }) => {
+    new PeerFrameReader(BYTES_MAX).push(stream, ({ type }) => {
       types.push(type)
       return false
     })
@@ -82,7 +82,7 @@ describe('reading', () => {
     const frame = encodeFrame(1, Buffer.alloc(0), [Buffer.alloc(92)])
     expect(read([MAGIC, ...frame.chunks], 100)).toHaveLength(1)
     expect(() => read([MAGIC, ...frame.chunks], 99)).toThrow('above the limit of 99')
-    const reader = new FrameReader(99)
+    const reader = new PeerFrameReader(99)
     reader.push(MAGIC, () => true)
     reader.setBytesMax(100)
     let count = 0

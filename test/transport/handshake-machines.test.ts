@@ -1,7 +1,7 @@
 // Tests both ends of the handshake as state machines, without sockets.
 import { randomBytes } from 'node:crypto'
 import { describe, expect, test } from 'vitest'
-import { encodeFrame, FRAME, FrameReader, MAGIC } from '../../src/transport/frame.ts'
+import { encodeFrame, FRAME, PeerFrameReader, MAGIC } from '../../src/transport/frame.ts'
 import type { OutgoingFrame } from '../../src/transport/frame.ts'
 import { decodeHello, encodeHello } from '../../src/transport/handshake-codec.ts'
 import { CalleeHandshake, CallerHandshake, commonVersion } from '../../src/transport/handshake.ts'
@@ -37,7 +37,7 @@ function talk(
   const outcomes: (HandshakeOutcome | undefined)[] = [undefined, undefined]
   let passed = 0
   const pass = (frame: OutgoingFrame, end: CallerHandshake | CalleeHandshake, at: number): void => {
-    const reader = new FrameReader(10_000)
+    const reader = new PeerFrameReader(10_000)
     const bytes = Buffer.concat([MAGIC, ...tamper(frame, passed++).chunks])
     if (outcomes[at] !== undefined) return
     reader.push(bytes, (one) => {

@@ -4,7 +4,7 @@ import { createServer } from 'node:net'
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { deferred } from '../../src/lib/deferred.ts'
 import type { PeerRejection } from '../../src/node/ports.ts'
-import { encodeFrame, FRAME, FrameReader, MAGIC } from '../../src/transport/frame.ts'
+import { encodeFrame, FRAME, PeerFrameReader, MAGIC } from '../../src/transport/frame.ts'
 import type { Frame, OutgoingFrame } from '../../src/transport/frame.ts'
 import { encodeDecision, encodeChallenge, encodeRejection, proofOf } from '../../src/transport/handshake-codec.ts'
 import type { HandshakeRejection } from '../../src/transport/handshake-codec.ts'
@@ -27,7 +27,7 @@ async function refusedBy(answer: (code: PeerRejection, frame: Frame) => Outgoing
   let calls = 0
   const server = createServer((socket) => {
     const code = calls++ % 2 === 0 ? 'incarnation' : 'set-back'
-    const reader = new FrameReader(10_000)
+    const reader = new PeerFrameReader(10_000)
     socket.on('error', () => {})
     socket.write(MAGIC)
     socket.on('data', (piece) =>

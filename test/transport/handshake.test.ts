@@ -5,7 +5,7 @@ import { connect } from 'node:net'
 import type { Socket } from 'node:net'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import type { MemberInfo, PeerHello, PeerRejection } from '../../src/node/ports.ts'
-import { encodeFrame, FRAME, FrameReader, MAGIC } from '../../src/transport/frame.ts'
+import { encodeFrame, FRAME, PeerFrameReader, MAGIC } from '../../src/transport/frame.ts'
 import { decodeHello, encodeHello, proofOf } from '../../src/transport/handshake-codec.ts'
 import { CLUSTER, heartbeat, helloOf, idOf, RecordingHandlers, TestCluster, until } from './support/network.ts'
 import type { NodeOptions, TestNode } from './support/network.ts'
@@ -164,7 +164,7 @@ class Stranger {
   constructor(port: number) {
     // Otherwise a second frame waits for the kernel's delayed ACK of the first.
     this.#socket = connect({ host: '127.0.0.1', port, noDelay: true })
-    const reader = new FrameReader(2 ** 20)
+    const reader = new PeerFrameReader(2 ** 20)
     this.#socket.on('error', () => {})
     this.#socket.on('close', () => (this.isClosed = true))
     this.#socket.on('data', (chunk: Buffer) =>

@@ -6,7 +6,7 @@ import { Packr } from 'msgpackr'
 import { describe, expect, test } from 'vitest'
 import { DecodeError } from '../../src/lib/bytes.ts'
 import type { Message } from '../../src/raft/index.ts'
-import { FRAME, FrameReader, MAGIC } from '../../src/transport/frame.ts'
+import { FRAME, PeerFrameReader, MAGIC } from '../../src/transport/frame.ts'
 import type { Frame, OutgoingFrame } from '../../src/transport/frame.ts'
 import { decodeMessage, encodeMessage } from '../../src/transport/message-codec.ts'
 import type { WireMessage } from '../../src/transport/message-codec.ts'
@@ -20,7 +20,7 @@ const to = 'ffffffffffffffff'
 /** Round-trips a message through the frame format, as a socket would deliver it. */
 function received(frame: OutgoingFrame): Frame {
   const frames: Frame[] = []
-  new FrameReader(64 * 2 ** 20).push(Buffer.concat([MAGIC, ...frame.chunks]), (one) => frames.push(one) > 0)
+  new PeerFrameReader(64 * 2 ** 20).push(Buffer.concat([MAGIC, ...frame.chunks]), (one) => frames.push(one) > 0)
   expect(frames).toHaveLength(1)
   return frames[0]!
 }
@@ -150,7 +150,7 @@ describe('round trips', () => {
     }
     const frames: Frame[] = []
     const stream = Buffer.concat([MAGIC, ...encodeMessage(small).chunks, ...encodeMessage(append).chunks])
-    const reader = new FrameReader(2 ** 20)
+    const reader = new PeerFrameReader(2 ** 20)
     // The second frame comes in two reads.
     for (const piece of [stream.subarray(0, 200), stream.subarray(200)])
       reader.push(piece, (frame) => {

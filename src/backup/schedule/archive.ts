@@ -5,7 +5,7 @@ import { compressed, decompressed } from '../format/compression.ts'
 import { readBackup, readPreamble, writeBackup } from '../format/frames.ts'
 import type { OpenedBackup, BackupPart } from '../format/frames.ts'
 import type { Preamble } from '../format/preamble.ts'
-import type { Entry } from '../../raft/types.ts'
+import type { LogEntry } from '../../raft/types.ts'
 import { decodeEntries, encodeEntries } from './entries-codec.ts'
 import {
   parseBaseName,
@@ -34,7 +34,7 @@ export interface BaseBackup {
 
 export interface LogSegment {
   readonly preamble: Preamble
-  readonly entries: readonly Entry[]
+  readonly entries: readonly LogEntry[]
   readonly sha256: string
 }
 
@@ -171,7 +171,7 @@ export class Archive {
   }
 
   /** Writes a log segment and verifies it by reading it back. */
-  async writeLog(preamble: Preamble, entries: readonly Entry[]): Promise<VerifiedLogSegment> {
+  async writeLog(preamble: Preamble, entries: readonly LogEntry[]): Promise<VerifiedLogSegment> {
     const file: Buffer[] = []
     for await (const chunk of writeBackup(preamble, compressed('entries', single(encodeEntries(entries))), this.#key))
       file.push(chunk)
@@ -211,7 +211,7 @@ export class Archive {
 
   async #decoded({ first, last }: LogSegmentName, content: Buffer): Promise<LogSegment> {
     const { preamble, parts } = await readBackup(single(content), this.#key)
-    const entries: Entry[] = []
+    const entries: LogEntry[] = []
     for await (const part of parts) entries.push(...decodeEntries(await decompressed(part)))
     if (entries[0]?.index !== first || entries.at(-1)?.index !== last || entries.length !== last - first + 1)
       throw new ArchiveError('DAMAGED', 'it holds other entries than its name says')

@@ -15,7 +15,7 @@ import {
 } from '../../kv/index.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import type { KeyChange, KvMeta } from '../../kv/types.ts'
-import type { Entry, EntryId, LogIndex } from '../../raft/index.ts'
+import type { LogEntry, EntryId, LogIndex } from '../../raft/index.ts'
 import { decodeConfiguration } from '../configuration-codec.ts'
 import type { Clock, ClusterConfiguration, StateStore } from '../ports.ts'
 import { applyError } from './apply-error.ts'
@@ -61,13 +61,13 @@ export class Applier {
   readonly #port: ApplierPort
   #store: StateStore
   #machine: KvStateMachine
-  #queue: Entry[] = []
+  #queue: LogEntry[] = []
   #head = 0
   /** The already decoded entries that follow the head of the queue. */
   #decodedAhead: (EntryBatch | undefined)[] = []
   #isRunning = false
   /** The entry that was applied last, or is being applied. */
-  #current: Entry | undefined
+  #current: LogEntry | undefined
   /** Set while `pause` waits for the current entry to finish. */
   #pauseRequest: Deferred<void> | undefined
   #isPaused = false
@@ -108,7 +108,7 @@ export class Applier {
     return this.#queue.length - this.#head
   }
 
-  enqueue(committed: readonly Entry[]): void {
+  enqueue(committed: readonly LogEntry[]): void {
     for (const entry of committed) this.#queue.push(entry)
     this.#run()
   }
@@ -241,7 +241,7 @@ export class Applier {
     return new Promise((resolve) => this.#clock.soon(resolve))
   }
 
-  async #finishAfter(first: Promise<void>, execution: Execution, entry: Entry, batch: EntryBatch): Promise<void> {
+  async #finishAfter(first: Promise<void>, execution: Execution, entry: LogEntry, batch: EntryBatch): Promise<void> {
     this.#isMidEntry = true
     for (let fetching: Promise<void> | undefined = first; fetching !== undefined;) {
       await fetching
@@ -260,7 +260,7 @@ export class Applier {
     for (const callback of callbacks) callback(isComplete)
   }
 
-  #end(entry: Entry, applied: Omit<AppliedEntry, 'id' | 'dataBytes'>): void {
+  #end(entry: LogEntry, applied: Omit<AppliedEntry, 'id' | 'dataBytes'>): void {
     this.#store.commitEntry(applied.meta, applied.configuration)
     this.#queue[this.#head++] = undefined as never
     if (this.#head >= COMPACT_AFTER && this.#head * 2 >= this.#queue.length) {
@@ -281,4 +281,5 @@ export class Applier {
 }
 
 /** Returns undefined for entries without commands. */
-const decoded = ({ kind, data }: Entry): EntryBatch | undefined => (kind === 'normal' ? decodeEntry(data) : undefined)
+const decoded = ({ kind, data }: LogEntry): EntryBatch | undefined =>
+  kind === 'normal' ? decodeEntry(data) : undefined

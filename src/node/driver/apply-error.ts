@@ -3,7 +3,7 @@
 import { decodeEntry } from '../../api/codec/command-codec.ts'
 import { AssertionError } from '../../lib/assert.ts'
 import { DecodeError } from '../../lib/bytes.ts'
-import type { Entry } from '../../raft/index.ts'
+import type { LogEntry } from '../../raft/index.ts'
 
 /** Error types that indicate a bug. Disk errors are passed through unchanged, because a restart may succeed. */
 const FAULTS = [AssertionError, DecodeError, TypeError, RangeError]
@@ -12,14 +12,14 @@ const ADVICE =
   'This is a bug in this release: every node that runs it stops at this entry, even after a restart. No data is lost. Keep the data ' +
   'directories, install a fixed release on each node, and report this message.'
 
-export function applyError(entry: Entry | undefined, error: unknown): Error {
+export function applyError(entry: LogEntry | undefined, error: unknown): Error {
   const cause = error instanceof Error ? error : new Error(String(error))
   if (entry === undefined || !FAULTS.some((fault) => cause instanceof fault)) return cause
   const message = `Entry ${entry.index} of the log (${contentOf(entry)}) cannot be applied: ${cause.message}. ${ADVICE}`
   return Object.assign(new Error(message, { cause }), { code: 'CANNOT_APPLY' })
 }
 
-function contentOf({ kind, data }: Entry): string {
+function contentOf({ kind, data }: LogEntry): string {
   if (kind !== 'normal') return kind
   try {
     const operations = decodeEntry(data).groups.flatMap(({ commands }) => commands.map(({ op }) => op))

@@ -5,7 +5,7 @@ import type { StepOutcome, Write } from '../../raft/index.ts'
 import {
   RaftNode,
   type ConfirmedRead,
-  type Entry,
+  type LogEntry,
   type Load,
   type LogIndex,
   type Message,
@@ -79,7 +79,7 @@ export interface DriverListener {
   /** A message from the current leader was accepted. */
   onLeaderHeard(): void
   /** Entries received from the leader are about to be written to the log. */
-  onReceived(entries: readonly Entry[]): void
+  onReceived(entries: readonly LogEntry[]): void
   onTick(): void
   /** The turn is ending. Proposals and read index requests made now are sent with this turn's messages. */
   onTurnEnd(): void
@@ -240,7 +240,7 @@ export class NodeDriver {
     this.#deps.transport.send(messages)
   }
 
-  #apply(committed: readonly Entry[]): void {
+  #apply(committed: readonly LogEntry[]): void {
     this.measures.onCommitted(committed.at(-1)!.index, this.#deps.clock.now())
     this.applier.enqueue(committed)
   }

@@ -5,7 +5,7 @@ import { isEmptyRange } from '../../api/ranges.ts'
 import type { KeyRange } from '../../api/commands.ts'
 import { present } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
-import { Semaphore } from '../../lib/semaphore.ts'
+import { ConcurrencyLimiter } from '../../lib/concurrency-limiter.ts'
 import { deletionsKnownFrom } from '../../kv/history/deletion-index.ts'
 import type { Revision } from '../../kv/types.ts'
 import type {
@@ -46,7 +46,7 @@ type ListingReader<T> = (state: RevisionPin, freshness: Freshness) => Promise<T>
 const PAGE_READS_MAX = 8
 
 export class Listings {
-  readonly #pageReads = new Semaphore(PAGE_READS_MAX)
+  readonly #pageReads = new ConcurrencyLimiter(PAGE_READS_MAX)
   readonly #clock: Clock
   readonly #port: PinPort
   readonly #reads: Pick<Reads, 'confirm'>
@@ -224,7 +224,7 @@ class Stream implements EntryStream {
   readonly listedRevision: number
   readonly #pages: RangePager
   readonly #state: RevisionPin
-  readonly #pageReads: Semaphore
+  readonly #pageReads: ConcurrencyLimiter
   readonly #onClosed: () => void
   #reading: ReturnType<RangePager['next']> | undefined
   #isClosed = false
@@ -233,7 +233,7 @@ class Stream implements EntryStream {
     state: RevisionPin,
     request: ListRequest,
     freshness: Freshness,
-    pageReads: Semaphore,
+    pageReads: ConcurrencyLimiter,
     onClosed: () => void,
   ) {
     this.#pageReads = pageReads

@@ -1,7 +1,7 @@
 // Serves all watches on this node from its applied state. Each revision is delivered whole, in order and exactly once.
 import type { QuorateError } from '../../api/errors.ts'
 import { singleKeyOf } from '../../api/ranges.ts'
-import { Semaphore } from '../../lib/semaphore.ts'
+import { ConcurrencyLimiter } from '../../lib/concurrency-limiter.ts'
 import type { CoordinationState, KvMeta, Revision } from '../../kv/types.ts'
 import type { AppliedEntry } from '../driver/applier.ts'
 import type { WatchHandle, NodeWatchRequest, WatchSink } from '../facade.ts'
@@ -39,7 +39,7 @@ export class WatchHub {
   readonly #window: WatchWindow
   readonly #deletions: RecentDeletions
   readonly #lagBytesMax: number
-  readonly #pageReads = new Semaphore(LIMITS.watchPagesMax)
+  readonly #pageReads = new ConcurrencyLimiter(LIMITS.watchPagesMax)
   readonly #source: WatchSource
   #revision: Revision
   #compactRevision: Revision

@@ -3,7 +3,7 @@
 import { QuorateError } from '../../api/errors.ts'
 import { assert } from '../../lib/assert.ts'
 import { type Deferred, deferred } from '../../lib/deferred.ts'
-import type { Semaphore } from '../../lib/semaphore.ts'
+import type { ConcurrencyLimiter } from '../../lib/concurrency-limiter.ts'
 import type { Revision } from '../../kv/types.ts'
 import type { NodeWatchEvent, WatchHandle, NodeWatchRequest, WatchSink } from '../facade.ts'
 import { LIMITS } from '../limits.ts'
@@ -28,7 +28,7 @@ export interface WatchSource extends HistorySource {
   /** Limits the undelivered events of a paused watch. */
   readonly lagBytesMax: number
   /** Limits concurrent reads of history pages. */
-  readonly pageReads: Semaphore
+  readonly pageReads: ConcurrencyLimiter
   readonly canServe: boolean
   /** The time of the last sweep, which is precise enough to find idle watches. */
   readonly nowMs: number

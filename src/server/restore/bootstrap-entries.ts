@@ -9,9 +9,9 @@ import type { AuthState, KvMeta } from '../../kv/types.ts'
 import { administrator } from '../../node/auth/administrator.ts'
 import { encodeConfiguration } from '../../node/configuration-codec.ts'
 import type { ClusterConfiguration, MemberInfo } from '../../node/ports.ts'
-import type { Entry } from '../../raft/index.ts'
+import type { LogEntry } from '../../raft/index.ts'
 
-type EntryContent = Pick<Entry, 'kind' | 'data'>
+type EntryContent = Pick<LogEntry, 'kind' | 'data'>
 
 /** An upper bound on the revisions or fencing tokens that a cluster issues per millisecond. */
 const PER_MS = 100
@@ -36,7 +36,7 @@ export function bootstrapEntries(
   member: MemberInfo,
   nowMs: number,
   auth: readonly AuthChange[],
-): Entry[] {
+): LogEntry[] {
   const number = firstNumber(before, nowMs)
   const normal = (command: Command): EntryContent => ({ kind: 'normal', data: payloadOf(before, member, command) })
   const parts: EntryContent[] = [

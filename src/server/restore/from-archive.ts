@@ -8,7 +8,7 @@ import { BackupError } from '../../backup/format/errors.ts'
 import { clusterTimeOf } from '../../api/codec/command-codec.ts'
 import { hashToHex } from '../../lib/hash.ts'
 import type { StateStore } from '../../node/ports.ts'
-import type { Entry } from '../../raft/index.ts'
+import type { LogEntry } from '../../raft/index.ts'
 import { restoreBackup } from './from-backup.ts'
 import type { Replay } from './replay.ts'
 import type { RestoreResult, RestoreDestination } from './staging-directory.ts'
@@ -188,7 +188,7 @@ class LogReplay {
 }
 
 async function applyOneByOne(
-  entries: readonly Entry[],
+  entries: readonly LogEntry[],
   replay: Replay,
   store: StateStore,
   revision: number,
@@ -212,7 +212,7 @@ function verifyDigest({ digest, index }: LogSegment['preamble'], { meta }: State
  * Returns when each entry was written, by the wall clock of the node that archived it. An entry without a timestamp
  * inherits that of its predecessor.
  */
-function timesOf({ preamble }: LogSegment, entries: readonly Entry[], beforeMs: number): number[] {
+function timesOf({ preamble }: LogSegment, entries: readonly LogEntry[], beforeMs: number): number[] {
   const { takenAtMs, log } = preamble
   let timeMs = beforeMs
   return entries.map(({ kind, data }) => {

@@ -3,7 +3,7 @@ import { type Deferred, deferred } from '../../lib/deferred.ts'
 import type { AuthState } from '../../kv/types.ts'
 import { Applier } from '../../node/driver/applier.ts'
 import type { Clock, StateStore } from '../../node/ports.ts'
-import type { Entry, LogIndex } from '../../raft/index.ts'
+import type { LogEntry, LogIndex } from '../../raft/index.ts'
 
 export class Replay {
   readonly #store: StateStore
@@ -28,7 +28,7 @@ export class Replay {
   }
 
   /** Resolves when the entries are applied. They must follow the state without a gap. */
-  async apply(entries: readonly Entry[]): Promise<void> {
+  async apply(entries: readonly LogEntry[]): Promise<void> {
     const last = entries.at(-1)
     if (last === undefined) return
     if (this.#failure !== undefined) throw this.#failure

@@ -19,7 +19,7 @@ import type {
 import type { LogIndex, SnapshotMeta } from '../../raft/types.ts'
 import { DAMAGE_ADVICE, FileSystemError } from '../errors.ts'
 import type { FileSystem } from '../file-system.ts'
-import { Semaphore } from '../../lib/semaphore.ts'
+import { ConcurrencyLimiter } from '../../lib/concurrency-limiter.ts'
 import { EngineLimiter } from './disk/engine-limiter.ts'
 import type { EngineStore, StateEngine } from './disk/engine.ts'
 import { StateCorruptionError, StateDirectoryError } from './format/errors.ts'
@@ -31,7 +31,7 @@ import type { StatePointer } from './disk/pointer-file.ts'
 import type { RowDigest } from './disk/rows.ts'
 import { ReceivedState, StateReceiver } from './snapshots/snapshot-receiver.ts'
 import type { RecordDigest } from './snapshots/state-check.ts'
-import type { CopiedState } from './snapshots/snapshot-sender.ts'
+import type { CopiedState } from './snapshots/snapshot-source.ts'
 import { StateDb } from './state-db.ts'
 import type { StateDbLimits } from './limits.ts'
 import { decode, initialiseState, openStoredState } from './disk/stored-state.ts'
@@ -281,7 +281,7 @@ class StateDirectory implements StateStorage {
   readonly #pointerFile: PointerFile
   #current: OpenState
   #pointer: StatePointer
-  readonly #changes = new Semaphore(1)
+  readonly #changes = new ConcurrencyLimiter(1)
   #isDistrusted = false
   /** The previous state, kept until the log's snapshot marker is durable. */
   #previous: OpenState | undefined

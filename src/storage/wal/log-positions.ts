@@ -1,7 +1,7 @@
 // Maps log entries to their frames on disk, using extents (runs of entries in one frame) and runs of equal terms.
 // Memory use grows with the number of frames, not of entries. Recovery builds the map, and appends keep it current.
 import { assert } from '../../lib/assert.ts'
-import type { Entry, EntryId, LogIndex, SnapshotMeta, Term } from '../../raft/index.ts'
+import type { LogEntry, EntryId, LogIndex, SnapshotMeta, Term } from '../../raft/index.ts'
 import type { Segment } from './segment-files.ts'
 
 export interface FrameLocation {
@@ -87,7 +87,7 @@ export class LogPositions {
   }
 
   /** Appends entries, replacing any existing entries from the first new index onwards (Raft thesis, §3.5). */
-  append(entries: readonly Entry[], frame: FrameLocation): void {
+  append(entries: readonly LogEntry[], frame: FrameLocation): void {
     const first = entries[0]!.index
     this.#supersedeFrom(first)
     for (const { index, term } of entries) {

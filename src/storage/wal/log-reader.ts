@@ -1,7 +1,7 @@
 // Reads entries from the on-disk log, for followers that lag behind the in-memory log and to load the tail at startup.
 // Every frame is verified again, so corruption since the write never reaches a peer.
 import { DecodeError } from '../../lib/bytes.ts'
-import type { Entry, LogIndex, LogSlice } from '../../raft/index.ts'
+import type { LogEntry, LogIndex, LogSlice } from '../../raft/index.ts'
 import { CorruptionError } from '../errors.ts'
 import { chainedChecksum, FRAME_HEADER_BYTES } from './frame.ts'
 import type { Extent, FrameLocation, LogPositions } from './log-positions.ts'
@@ -25,7 +25,7 @@ export async function readEntries(positions: LogPositions, range: ReadRange): Pr
   const prevTerm = positions.termAt(prevIndex)
   if (prevTerm === undefined) return undefined
   const extents = positions.overlapping(range.first, Math.min(range.last, positions.last.index), range.bytesMax)
-  const entries: Entry[] = []
+  const entries: LogEntry[] = []
   let bytes = 0
   const unpin = pin(extents)
   try {
@@ -81,11 +81,11 @@ async function readFrames(extents: readonly Extent[]): Promise<SegmentPart> {
 }
 
 /** Checks and decodes each frame when its first entry is requested. */
-function* entriesIn(extents: readonly Extent[], part: SegmentPart): Generator<Entry> {
+function* entriesIn(extents: readonly Extent[], part: SegmentPart): Generator<LogEntry> {
   for (const extent of extents) yield* entriesOf(extent, part)
 }
 
-function entriesOf(extent: Extent, part: SegmentPart): readonly Entry[] {
+function entriesOf(extent: Extent, part: SegmentPart): readonly LogEntry[] {
   const frame = extent.frame!
   const at = frame.offset - part.offset + FRAME_HEADER_BYTES
   const body = part.bytes.subarray(at, at + frame.bodyBytes)

@@ -2,12 +2,12 @@
 // frame of a segment. Decoding validates every byte. Decoded entry data is a view of the frame.
 import { unreachable } from '../../lib/assert.ts'
 import { DecodeError, ByteReader, varintLength } from '../../lib/bytes.ts'
-import type { ConfState, Entry, EntryId, EntryKind, HardState, NodeId, SnapshotMeta } from '../../raft/index.ts'
+import type { ConfState, LogEntry, EntryId, EntryKind, HardState, NodeId, SnapshotMeta } from '../../raft/index.ts'
 import type { Epoch } from './frame.ts'
 
 export type LogRecord =
   | { readonly kind: 'hard-state'; readonly hardState: HardState }
-  | { readonly kind: 'entries'; readonly entries: readonly Entry[] }
+  | { readonly kind: 'entries'; readonly entries: readonly LogEntry[] }
   /** Drops entries up to the marker. */
   | { readonly kind: 'compaction'; readonly marker: SnapshotMeta }
   /** The log restarts from the marker. `keepsSuffix` records whether the entries after it were kept. */
@@ -80,7 +80,7 @@ export class RecordWriter {
   }
 
   /** Indexes are contiguous, so only the first is written. */
-  #entries(entries: readonly Entry[]): void {
+  #entries(entries: readonly LogEntry[]): void {
     this.#varint(entries[0]!.index)
     this.#varint(entries.length)
     for (const entry of entries) {
@@ -199,11 +199,11 @@ function readHardState(reader: ByteReader): HardState {
   return { term, votedFor, commitIndex: reader.varint() }
 }
 
-function readEntries(reader: ByteReader): Entry[] {
+function readEntries(reader: ByteReader): LogEntry[] {
   const first = reader.varint()
   const count = reader.varint()
   if (first < 1 || count < 1) throw new DecodeError(`${count} entries from index ${first}`)
-  const entries: Entry[] = []
+  const entries: LogEntry[] = []
   for (let index = first; index < first + count; index++) {
     const term = reader.varint()
     const kind = ENTRY_KINDS[reader.uint8()]

@@ -14,7 +14,7 @@ import { initialMeta } from '../../../src/kv/index.ts'
 import { ByteWriter } from '../../../src/lib/bytes.ts'
 import type { Logger, StateStorage } from '../../../src/node/ports.ts'
 import { StateCopies } from '../../../src/node/reads/state-copies.ts'
-import type { Entry } from '../../../src/raft/index.ts'
+import type { LogEntry } from '../../../src/raft/index.ts'
 import { Replay } from '../../../src/server/restore/replay.ts'
 import { systemClock } from '../../../src/server/start-node.ts'
 import { openStateStorage } from '../../../src/storage/state-db/index.ts'
@@ -49,7 +49,7 @@ export const openStates = (directory: string): Promise<StateStorage> =>
 type Content = Readonly<Record<string, string>>
 
 export class TestSource implements BackupSource {
-  readonly log: Entry[] = []
+  readonly log: LogEntry[] = []
   /** The contents after each entry. */
   readonly model: { readonly revision: number; readonly atMs: number; readonly content: Content }[] = []
   hasDuty = true
@@ -101,7 +101,7 @@ export class TestSource implements BackupSource {
       return { tag: { member: MEMBER, boot: 1, number: this.log.length * 100 + number }, body: body.finish() }
     })
     const data = encodeEntry({ clusterTimeMs: atMs, groups })
-    const entry: Entry = { term: 1, index: this.log.length + 1, kind: 'normal', data }
+    const entry: LogEntry = { term: 1, index: this.log.length + 1, kind: 'normal', data }
     this.log.push(entry)
     await this.#replay.apply([entry])
     const content = { ...this.model.at(-1)?.content }

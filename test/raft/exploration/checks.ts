@@ -1,6 +1,6 @@
 // The invariants of every explored state: durability, and the properties of thesis figure 3.2 that a single state can
 // show. The core asserts Leader Append-Only itself on each input, and messages are checked when they are sent.
-import type { Entry, Message, NodeId, Term } from '../../../src/raft/index.ts'
+import type { LogEntry, Message, NodeId, Term } from '../../../src/raft/index.ts'
 import { hasQuorum } from '../../../src/raft/quorum.ts'
 import type { Committed } from './explorer.ts'
 import type { Local } from './local.ts'
@@ -77,7 +77,7 @@ function logMatching(nodes: readonly Local[]): void {
   }
 }
 
-const isSame = (a: Entry, b: Entry): boolean => a.term === b.term && Buffer.compare(a.data, b.data) === 0
+const isSame = (a: LogEntry, b: LogEntry): boolean => a.term === b.term && Buffer.compare(a.data, b.data) === 0
 
 /** A leader has every entry that was committed in an earlier term. */
 function leaderCompleteness(nodes: readonly Local[], committed: readonly Committed[]): void {

@@ -2,7 +2,7 @@
 // and the committed entries. A message may be delivered at any time, any number of times or never, so loss, duplication
 // and reordering need no separate steps. Each state is stored as a short string of numbers that identify the node
 // states, the messages and the remaining budget.
-import type { ConfState, Entry, LogIndex, Message, NodeId, Term } from '../../../src/raft/index.ts'
+import type { ConfState, LogEntry, LogIndex, Message, NodeId, Term } from '../../../src/raft/index.ts'
 import { confStateIn } from '../support/disk.ts'
 import { checkCluster } from './checks.ts'
 import type { Effect, Input, Local, Tuning } from './local.ts'
@@ -80,7 +80,7 @@ export interface Exploration {
 interface Outcome {
   readonly local: number
   readonly messages: readonly number[]
-  readonly committed: readonly Entry[]
+  readonly committed: readonly LogEntry[]
 }
 
 interface State {
@@ -248,7 +248,7 @@ export class Explorer {
   }
 
   /** State Machine Safety (figure 3.2): a committed entry never changes. */
-  #commit(number: number, entries: readonly Entry[], by: Term): number {
+  #commit(number: number, entries: readonly LogEntry[], by: Term): number {
     const committed = [...this.#committed.items[number]!]
     for (const entry of entries) {
       const { index, term, kind, data } = entry

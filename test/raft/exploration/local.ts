@@ -1,6 +1,6 @@
 // One node of the explored cluster, as a value: the production core and its disk. An input produces a new value. Equal
 // values get equal names, so each transition of a node is computed once, however many cluster states share it.
-import type { Entry, EntryId, Message, NodeId, RaftConfig, Ready, Write } from '../../../src/raft/index.ts'
+import type { LogEntry, EntryId, Message, NodeId, RaftConfig, Ready, Write } from '../../../src/raft/index.ts'
 import { beginConfiguration, ORIGIN, RaftNode } from '../../../src/raft/index.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
 import { Disk } from '../support/disk.ts'
@@ -42,7 +42,7 @@ export interface Local {
 
 export interface Effect {
   readonly messages: readonly Message[]
-  readonly committed: readonly Entry[]
+  readonly committed: readonly LogEntry[]
 }
 
 export const CONF_STATE = Object.freeze({
@@ -246,7 +246,7 @@ function tick(raft: RaftNode): void {
 function pump(local: Local): Effect {
   const { raft } = local
   const messages: Message[] = []
-  const committed: Entry[] = []
+  const committed: LogEntry[] = []
   for (let ready = raft.takeReady(); ready !== undefined; ready = raft.takeReady()) {
     messages.push(...ready.messages)
     committed.push(...ready.committed)

@@ -1,6 +1,6 @@
 // Checks the statements of Ongaro's thesis on log replication (§3.5).
 import { describe, expect, test } from 'vitest'
-import type { Entry, EntryId, NodeId } from '../../../src/raft/index.ts'
+import type { LogEntry, EntryId, NodeId } from '../../../src/raft/index.ts'
 import { ORIGIN } from '../../../src/raft/index.ts'
 import { Bench, confOf, entry, logOf } from '../support/bench.ts'
 import { Cluster } from '../support/cluster.ts'
@@ -235,7 +235,7 @@ describe('inconsistent logs (figure 3.6)', () => {
 
   test('a follower deletes the conflicting entry and all that follow, and no entry before it', () => {
     const bench = new Bench({ entries: logOf(1, 1, 2, 2, 2) })
-    const theirs: readonly Entry[] = [entry(2, 1), entry(3, 2), entry(4, 3)]
+    const theirs: readonly LogEntry[] = [entry(2, 1), entry(3, 2), entry(4, 3)]
     bench.append({ term: 1, index: 1 } satisfies EntryId, theirs, 3)
     expect(terms(bench)).toEqual([1, 1, 2, 3])
     const written = bench.readies.flatMap(({ write }) => write?.entries ?? [])

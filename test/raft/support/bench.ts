@@ -2,7 +2,7 @@
 import { EMPTY_BYTES } from '../../../src/lib/bytes.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import { beginConfiguration, ORIGIN, RaftNode } from '../../../src/raft/index.ts'
-import type { Entry, EntryId, Message, NodeId, RaftConfig, RaftInit, Ready } from '../../../src/raft/index.ts'
+import type { LogEntry, EntryId, Message, NodeId, RaftConfig, RaftInit, Ready } from '../../../src/raft/index.ts'
 
 export const CONFIG: RaftConfig = {
   id: 'n1',
@@ -27,10 +27,10 @@ export const confOf = (voters: readonly NodeId[], learners: readonly NodeId[] = 
 })
 
 /** Entries from index 1 on with these terms. */
-export const logOf = (...terms: readonly number[]): Entry[] =>
+export const logOf = (...terms: readonly number[]): LogEntry[] =>
   terms.map((term, at) => ({ term, index: at + 1, kind: 'normal', data: Buffer.from(`${at + 1}@${term}`) }))
 
-export const entry = (index: number, term: number, data: Uint8Array = EMPTY_BYTES): Entry => ({
+export const entry = (index: number, term: number, data: Uint8Array = EMPTY_BYTES): LogEntry => ({
   term,
   index,
   kind: 'normal',
@@ -38,7 +38,7 @@ export const entry = (index: number, term: number, data: Uint8Array = EMPTY_BYTE
 })
 
 /** A configuration entry. */
-export const configuration = (index: number, term: number, confState: RaftInit['confState']): Entry => ({
+export const configuration = (index: number, term: number, confState: RaftInit['confState']): LogEntry => ({
   term,
   index,
   kind: 'configuration',
@@ -57,7 +57,7 @@ export class Bench {
   readonly raft: RaftNode
   readonly sent: Message[] = []
   readonly readies: Ready[] = []
-  readonly applied: Entry[] = []
+  readonly applied: LogEntry[] = []
   isDiskHeld = false
   /** Committed entries are not applied until `apply` is called. */
   isApplyHeld = false
@@ -125,7 +125,7 @@ export class Bench {
     return taken as Extract<Message, { type: T }>[]
   }
 
-  append(prev: EntryId, entries: readonly Entry[], term: number, commitIndex = 0): ReturnType<RaftNode['step']> {
+  append(prev: EntryId, entries: readonly LogEntry[], term: number, commitIndex = 0): ReturnType<RaftNode['step']> {
     const lastIndex = prev.index + entries.length
     return this.step({ type: 'append-entries', term, prev, entries, commitIndex, readRound: 0, lastIndex })
   }

@@ -5,7 +5,7 @@ import { beginConfiguration, RaftNode } from '../../../src/raft/index.ts'
 import type {
   ConfState,
   ConfirmedRead,
-  Entry,
+  LogEntry,
   Load,
   Message,
   NodeId,
@@ -35,7 +35,7 @@ export interface TestNode {
   areLoadsHeld: boolean
   loads: Load[]
   /** The durable applied index, which trails the executed entries if the state is configured to lag. */
-  applied: Entry[]
+  applied: LogEntry[]
   reads: ConfirmedRead[]
   abortedReads: number[]
   snapshotsWanted: NodeId[]

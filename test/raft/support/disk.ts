@@ -2,12 +2,12 @@
 // entries with a lower first index replace the suffix, and a snapshot restarts the log.
 import type { RaftInit } from '../../../src/raft/index.ts'
 import { openConfiguration, ORIGIN } from '../../../src/raft/index.ts'
-import type { ConfState, Entry, EntryId, HardState, LogSlice, SnapshotMeta, Write } from '../../../src/raft/index.ts'
+import type { ConfState, LogEntry, EntryId, HardState, LogSlice, SnapshotMeta, Write } from '../../../src/raft/index.ts'
 
-const known = new WeakMap<Entry, ConfState>()
+const known = new WeakMap<LogEntry, ConfState>()
 
 /** Decodes a configuration entry. Returns the same object for the same entry. */
-export function confStateIn(entry: Entry): ConfState {
+export function confStateIn(entry: LogEntry): ConfState {
   const confState = known.get(entry) ?? openConfiguration(entry.data).confState
   known.set(entry, confState)
   return confState
@@ -17,7 +17,7 @@ export class Disk {
   hardState: HardState = { term: 0, votedFor: undefined, commitIndex: 0 }
   /** The entry before the first one, and the configuration after it. */
   base: SnapshotMeta
-  entries: Entry[] = []
+  entries: LogEntry[] = []
   /** The durable state of the state machine. */
   state: SnapshotMeta
 

@@ -1,6 +1,6 @@
 // Observes a cluster and checks the five properties of thesis figure 3.2 and their consequences, one per function. Any
 // violation is a bug in the core, whatever the schedule.
-import type { ConfState, Entry, Message, NodeId, RaftNode, Ready } from '../../../src/raft/index.ts'
+import type { ConfState, LogEntry, Message, NodeId, RaftNode, Ready } from '../../../src/raft/index.ts'
 import { hasQuorum } from '../../../src/raft/quorum.ts'
 import type { Cluster, Observer, TestNode } from './cluster.ts'
 
@@ -15,7 +15,7 @@ export class Safety implements Observer {
   readonly #votes = new Map<string, NodeId>()
   readonly #entries = new Map<string, Seen>()
   /** The entries applied on any node, by index. */
-  readonly committed: Entry[] = []
+  readonly committed: LogEntry[] = []
   readonly #leaderLogs = new Map<NodeId, { term: number; lastIndex: number; firstTerm: number }>()
   readonly #readFloors = new Map<string, number>()
   readonly #terms = new Map<NodeId, number>()
@@ -94,7 +94,7 @@ export class Safety implements Observer {
   }
 
   /** Two logs with an entry of the same index and term agree in it and in all before it. */
-  #logMatching(id: NodeId, entry: Entry, prevTerm: number | undefined): void {
+  #logMatching(id: NodeId, entry: LogEntry, prevTerm: number | undefined): void {
     const key = `${entry.index}@${entry.term}`
     const text = `${entry.kind}/${Buffer.from(entry.data).toString()}`
     const seen = this.#entries.get(key)
@@ -122,7 +122,7 @@ export class Safety implements Observer {
   }
 
   /** No two state machines apply different entries at one index, and applied entries are durable on a quorum. */
-  #stateMachineSafety(node: TestNode, entry: Entry): void {
+  #stateMachineSafety(node: TestNode, entry: LogEntry): void {
     const known = this.committed[entry.index - 1]
     if (known === undefined) {
       if (this.committed.length !== entry.index - 1) throw new Error(`${node.id} applies ${entry.index} out of order`)
@@ -135,7 +135,7 @@ export class Safety implements Observer {
     if (before !== undefined && before.index >= entry.index) throw new Error(`${node.id} applies ${entry.index} twice`)
   }
 
-  #durableOnQuorum(node: TestNode, entry: Entry): void {
+  #durableOnQuorum(node: TestNode, entry: LogEntry): void {
     const isHeld = (id: NodeId): boolean => {
       const { disk } = this.#cluster.node(id)
       return disk.base.index >= entry.index || disk.termAt(entry.index) === entry.term
@@ -202,7 +202,7 @@ export class Safety implements Observer {
     this.#terms.set(raft.id, hardState.term)
   }
 
-  #noteWrite(node: TestNode, entries: readonly Entry[]): void {
+  #noteWrite(node: TestNode, entries: readonly LogEntry[]): void {
     const first = entries[0]
     if (first === undefined) return
     if (first.index <= node.disk.last.index) this.truncationCount++

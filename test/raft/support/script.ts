@@ -1,7 +1,7 @@
 // Interprets golden scripts: scenarios in a small language, with the output below each command. The output consists of
 // core events (messages sent and lost, writes, roles, commits, reads), never log lines. golden/README.md describes the
 // language.
-import type { ConfState, Entry, Message, NodeId, Ready, RoleChange, Write } from '../../../src/raft/index.ts'
+import type { ConfState, LogEntry, Message, NodeId, Ready, RoleChange, Write } from '../../../src/raft/index.ts'
 import type { TestNode } from './cluster.ts'
 import { Cluster } from './cluster.ts'
 import { confStateIn } from './disk.ts'
@@ -185,7 +185,7 @@ class Runner {
 const describeRole = ({ role, term, leaderId }: RoleChange): string =>
   `${role} in term ${term}${leaderId === undefined || role === 'leader' ? '' : ` of ${leaderId}`}`
 
-function describeData(entry: Entry): string {
+function describeData(entry: LogEntry): string {
   if (entry.kind === 'configuration') return `members ${describeConfState(confStateIn(entry))}`
   return entry.kind === 'normal' ? Buffer.from(entry.data).toString() : entry.kind
 }

@@ -23,7 +23,7 @@ import { SimulatedFileSystem } from '../../../src/testing/simulated-file-system.
 import type { DiskFault, Survival } from '../../../src/testing/simulated-file-system.ts'
 import { openStateStorage } from '../../../src/storage/state-db/index.ts'
 import { MemoryStore } from '../../../src/testing/memory-engine.ts'
-import { Semaphore } from '../../../src/lib/semaphore.ts'
+import { ConcurrencyLimiter } from '../../../src/lib/concurrency-limiter.ts'
 import { replaceSmallFile } from '../../../src/storage/small-file.ts'
 import { openStarts } from '../../../src/storage/start-registry.ts'
 import { openRaftLog } from '../../../src/storage/wal/index.ts'
@@ -141,7 +141,7 @@ export class Machine {
     const { id, name } = self
     const hello = { id, name, boot, incarnation: registry.own, url: '', version: '0.0.0', start: starts.own }
     const transport = network.transport(hello)
-    const notes = new Semaphore(1)
+    const notes = new ConcurrencyLimiter(1)
     const node = await QuorateNode.open(
       {
         clusterId: '00000000000000aa',

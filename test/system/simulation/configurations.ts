@@ -2,7 +2,7 @@
 // one, the majority of the old voters decides together with that of the new ones (§4.3).
 import { decodeConfiguration } from '../../../src/node/configuration-codec.ts'
 import type { ClusterConfiguration, MemberInfo } from '../../../src/node/ports.ts'
-import type { Entry, EntryId, LogIndex, NodeId, Term } from '../../../src/raft/index.ts'
+import type { LogEntry, EntryId, LogIndex, NodeId, Term } from '../../../src/raft/index.ts'
 import type { LogMirror } from './log-mirror.ts'
 import type { Situations } from './situations.ts'
 import type { World } from './world.ts'
@@ -49,7 +49,7 @@ export class Configurations {
   }
 
   /** An entry is in a log for the first time. */
-  onEntry({ index, term, kind, data }: Entry, before: Configuration): void {
+  onEntry({ index, term, kind, data }: LogEntry, before: Configuration): void {
     if (kind !== 'configuration') return
     const withdrawn = this.#withdrawn
     const configuration = {

@@ -7,7 +7,7 @@ import { QuorateNode } from '../../../src/node/quorate-node.ts'
 import { openAmnesiaFlag } from '../../../src/storage/amnesia-flag.ts'
 import { openIncarnations } from '../../../src/storage/incarnation-registry.ts'
 import { openStarts } from '../../../src/storage/start-registry.ts'
-import { Semaphore } from '../../../src/lib/semaphore.ts'
+import { ConcurrencyLimiter } from '../../../src/lib/concurrency-limiter.ts'
 import { readSmallFile, replaceSmallFile } from '../../../src/storage/small-file.ts'
 import { openRaftLog } from '../../../src/storage/wal/index.ts'
 import { findCluster } from './bootstrap.ts'
@@ -173,7 +173,7 @@ export class Member {
       pid: this.#boots,
     }
     const version = isOldRelease ? undefined : this.#foundedVersion
-    const notes = new Semaphore(1)
+    const notes = new ConcurrencyLimiter(1)
     const node = await QuorateNode.open(nodeOptions(swarm, this.index, identity, version), {
       clock: host.clock,
       wallMs: () => WALL_MS + this.index * WALL_APART_MS + host.clock.now(),

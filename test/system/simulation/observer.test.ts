@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import type { KvMeta } from '../../../src/kv/types.ts'
 import { initialMeta } from '../../../src/kv/index.ts'
 import type { LogWrite, RecoveredLog } from '../../../src/node/ports.ts'
-import type { Entry, HardState, Message } from '../../../src/raft/index.ts'
+import type { LogEntry, HardState, Message } from '../../../src/raft/index.ts'
 import { Observer } from './observer.ts'
 import { Situations } from './situations.ts'
 import { World } from './world.ts'
@@ -22,7 +22,7 @@ function observed(): { world: World; observer: Observer; write: (node: number, w
   return { world, observer, write }
 }
 
-const entry = (index: number, term: number, text = ''): Entry => ({
+const entry = (index: number, term: number, text = ''): LogEntry => ({
   index,
   term,
   // What commands do is the oracle's business.
@@ -45,7 +45,7 @@ const meta = (index: number, term: number, more: Partial<KvMeta> = {}): KvMeta =
   term,
   ...more,
 })
-const recovered = (hardState: HardState, entries: Entry[]): RecoveredLog => ({
+const recovered = (hardState: HardState, entries: LogEntry[]): RecoveredLog => ({
   hardState,
   marker: undefined,
   tail: { prev: { index: 0, term: 0 }, entries },

@@ -4,7 +4,7 @@
 import type { KeyChange, KvMeta } from '../../../src/kv/types.ts'
 import { hashToHex } from '../../../src/lib/hash.ts'
 import type { LogWrite, RecoveredLog } from '../../../src/node/ports.ts'
-import type { Entry, EntryId, LogIndex, Message, NodeId, Term } from '../../../src/raft/index.ts'
+import type { LogEntry, EntryId, LogIndex, Message, NodeId, Term } from '../../../src/raft/index.ts'
 import { valueText } from '../linearizability/models/quorate-types.ts'
 import { Configurations, votersWithout } from './configurations.ts'
 import type { Configuration } from './configurations.ts'
@@ -171,7 +171,7 @@ export class Observer {
   }
 
   /** Log Matching: an index and a term name one entry, and all that came before it (§3.5). */
-  #checkEntries(member: ObservedMember, prev: EntryId, entries: readonly Entry[]): void {
+  #checkEntries(member: ObservedMember, prev: EntryId, entries: readonly LogEntry[]): void {
     let prevTerm = prev.term
     for (const entry of entries) {
       const { index, term, kind, data } = entry
@@ -186,7 +186,7 @@ export class Observer {
     }
   }
 
-  #onNewEntry(member: ObservedMember, entry: Entry): void {
+  #onNewEntry(member: ObservedMember, entry: LogEntry): void {
     this.oracle.onEntry(entry)
     this.configurations.onEntry(entry, this.configurations.inForce(member.mirror, entry.index - 1))
   }

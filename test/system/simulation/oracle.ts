@@ -7,7 +7,7 @@ import type { CommandResult, KeyEntry } from '../../../src/api/command-results.t
 import { encodeResult } from '../../../src/api/codec/result-codec.ts'
 import type { KeyChange, KvMeta } from '../../../src/kv/types.ts'
 import { ByteWriter } from '../../../src/lib/bytes.ts'
-import type { Entry, LogIndex, Term } from '../../../src/raft/index.ts'
+import type { LogEntry, LogIndex, Term } from '../../../src/raft/index.ts'
 import { Model } from '../../kv/model.ts'
 import { hasAppend } from '../../kv/model-state.ts'
 import type { ModelChange } from '../../kv/model-state.ts'
@@ -56,7 +56,7 @@ export class Oracle {
   readonly #situations: Situations
   readonly #coordination: CoordinationChecker
   /** By `index/term`: entries that nobody has applied yet. */
-  readonly #entries = new Map<string, Entry>()
+  readonly #entries = new Map<string, LogEntry>()
   readonly #applications = new Map<string, Application[]>()
   readonly #refused = new Map<string, string>()
   readonly #changes: (readonly ModelChange[])[] = []
@@ -68,7 +68,7 @@ export class Oracle {
     this.versions = new VersionChecker(world, situations)
   }
 
-  onEntry(entry: Entry): void {
+  onEntry(entry: LogEntry): void {
     this.versions.onEntry(entry)
     this.#entries.set(`${entry.index}/${entry.term}`, entry)
   }

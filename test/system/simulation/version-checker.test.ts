@@ -5,7 +5,7 @@ import { NO_CONDITION } from '../../../src/api/commands.ts'
 import { initialMeta } from '../../../src/kv/index.ts'
 import type { KvMeta } from '../../../src/kv/types.ts'
 import { ByteWriter } from '../../../src/lib/bytes.ts'
-import type { Entry } from '../../../src/raft/index.ts'
+import type { LogEntry } from '../../../src/raft/index.ts'
 import { Situations } from './situations.ts'
 import { VersionChecker } from './version-checker.ts'
 import { World } from './world.ts'
@@ -15,7 +15,7 @@ function witnessed(): { world: World; witness: VersionChecker } {
   return { world, witness: new VersionChecker(world, new Situations()) }
 }
 
-function appendAt(index: number): Entry {
+function appendAt(index: number): LogEntry {
   const body = new ByteWriter()
   encodeCommand(body, { op: 'append', key: 'k', value: Buffer.from('x'), condition: NO_CONDITION })
   const tag = { member: '0000000000000001', boot: 1, number: 1 }

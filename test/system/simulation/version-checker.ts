@@ -3,7 +3,7 @@
 import { MEMBERSHIP_VERSION } from '../../../src/api/cluster-version.ts'
 import { decodeEntry } from '../../../src/api/codec/command-codec.ts'
 import type { KvMeta } from '../../../src/kv/types.ts'
-import type { Entry, EntryId, LogIndex, Term } from '../../../src/raft/index.ts'
+import type { LogEntry, EntryId, LogIndex, Term } from '../../../src/raft/index.ts'
 import { hasAppend } from '../../kv/model-state.ts'
 import type { Situations } from './situations.ts'
 import type { World } from './world.ts'
@@ -45,7 +45,7 @@ export class VersionChecker {
   }
 
   /** An entry is in a log for the first time. The raise that matters is applied before a leader proposes what needs it. */
-  onEntry({ index, term, kind, data }: Entry): void {
+  onEntry({ index, term, kind, data }: LogEntry): void {
     this.#lastTerm = Math.max(this.#lastTerm, term)
     if (kind === 'configuration' && this.at(index - 1) < MEMBERSHIP_VERSION)
       this.#world.violate(`entry ${index} of term ${term} changes members, and no raise before it is applied`)

@@ -26,7 +26,7 @@ interface Head {
   readonly past: RetainedVersions | undefined
 }
 
-export interface HistorySource {
+export interface RangeHistorySource {
   readonly state: PinnedState
   readonly reach: RetentionBounds
   readonly throttledScan: ThrottledScan
@@ -34,7 +34,7 @@ export interface HistorySource {
 }
 
 /** Returns undefined if the range has too many keys. */
-export async function rangeHistory(source: HistorySource, query: ChangesQuery): Promise<ChangesPage | undefined> {
+export async function rangeHistory(source: RangeHistorySource, query: ChangesQuery): Promise<ChangesPage | undefined> {
   const { cursors } = source
   const saved = cursors.take(query)
   const heads = saved === undefined ? await scanHeads(source, query) : []
@@ -46,7 +46,7 @@ export async function rangeHistory(source: HistorySource, query: ChangesQuery): 
 }
 
 async function readPage(
-  { state, reach, throttledScan }: HistorySource,
+  { state, reach, throttledScan }: RangeHistorySource,
   { below, since, recordsMax, bytesMax }: ChangesQuery,
   queue: HeadQueue,
 ): Promise<ChangesPage> {
@@ -87,12 +87,12 @@ async function readPage(
 class HeadQueue {
   /** Newest last. */
   readonly heads: Head[]
-  readonly #source: HistorySource
+  readonly #source: RangeHistorySource
   readonly #query: ChangesQuery
   /** Newest last. */
   readonly #unresolved: KeyPosition[]
 
-  constructor(source: HistorySource, query: ChangesQuery, heads: Head[], unresolved: KeyPosition[]) {
+  constructor(source: RangeHistorySource, query: ChangesQuery, heads: Head[], unresolved: KeyPosition[]) {
     this.#source = source
     this.#query = query
     this.heads = heads
@@ -123,7 +123,7 @@ class HeadQueue {
 }
 
 /** Returns the heads of all keys in the range, newest last, or undefined if there are too many keys. */
-async function scanHeads(source: HistorySource, query: ChangesQuery): Promise<Head[] | undefined> {
+async function scanHeads(source: RangeHistorySource, query: ChangesQuery): Promise<Head[] | undefined> {
   const { state, throttledScan, cursors } = source
   const { range, keysMax = KEYS_MAX } = query
   if (cursors.isTooLarge(query)) return undefined
@@ -140,7 +140,7 @@ async function scanHeads(source: HistorySource, query: ChangesQuery): Promise<He
 }
 
 async function headsOf(
-  { state, reach }: HistorySource,
+  { state, reach }: RangeHistorySource,
   { below, since }: ChangesQuery,
   keys: readonly ScannedKey[],
 ): Promise<Head[]> {

@@ -4,7 +4,7 @@ import { DecodeError } from '../../../lib/bytes.ts'
 import { BackgroundThrottle } from '../../background-throttle.ts'
 import { StateClosedError, StateCorruptionError } from '../format/errors.ts'
 import { readStoredMeta } from '../disk/stored-state.ts'
-import type { SnapshotSource } from './snapshot-sender.ts'
+import type { SnapshotSource } from './snapshot-source.ts'
 import { checkState } from './state-check.ts'
 
 const PAUSE_FACTOR = 4

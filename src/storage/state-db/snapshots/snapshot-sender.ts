@@ -8,12 +8,12 @@ import { afterPrefix } from '../../../api/ranges.ts'
 import { ByteWriter, DecodeError } from '../../../lib/bytes.ts'
 import { PURGE_ROW_PREFIX, PurgeIndex } from '../../../kv/history/purges.ts'
 import type { KvMeta } from '../../../kv/types.ts'
-import type { Clock, MemberInfo, StateSnapshot } from '../../../node/ports.ts'
+import type { MemberInfo, StateSnapshot } from '../../../node/ports.ts'
 import type { SnapshotMeta } from '../../../raft/types.ts'
 import { BackgroundThrottle } from '../../background-throttle.ts'
 import { ForegroundActivity } from '../disk/foreground-activity.ts'
 import { keyAfter, scanRows } from '../disk/engine.ts'
-import type { Engine, EngineRow } from '../disk/engine.ts'
+import type { EngineRow } from '../disk/engine.ts'
 import { decodeStored } from '../format/decode-stored.ts'
 import { withoutPurgedValue } from '../format/erased-record.ts'
 import { StateClosedError, StateCorruptionError } from '../format/errors.ts'
@@ -30,8 +30,8 @@ import {
 } from './snapshot-format.ts'
 import { openValue } from '../format/stored-value.ts'
 import { Scrub } from './scrub.ts'
+import type { CopiedState, SnapshotSource } from './snapshot-source.ts'
 import { LiveSum } from './state-check.ts'
-import type { DigestShares } from './state-check.ts'
 import { readStoredMeta } from '../disk/stored-state.ts'
 import type { StoredMeta } from '../disk/stored-state.ts'
 
@@ -40,27 +40,6 @@ const ROWS_PER_CALL = 512
 const PAUSE_FACTOR = 2
 /** Caps the pause, which after a stalled disk read could otherwise exceed the transfer timeout. */
 const PAUSE_MS_MAX = 1_000
-
-/** An immutable copy of a state. */
-export interface CopiedState {
-  readonly engine: Engine
-  /** The location of the copy, for use in messages. */
-  readonly where: string
-  /** Closes and removes the copy. */
-  dispose(): Promise<void>
-}
-
-export interface SnapshotSource extends DigestShares {
-  /** The location of the state, for use in messages. */
-  readonly where: string
-  /** Copies the state as of the last batch. An error does not fail the store, because the disk may just be full. */
-  readonly copy: () => Promise<CopiedState>
-  /** Runs an engine call. Any error fails the store. */
-  readonly run: <T>(call: () => Promise<T>) => Promise<T>
-  /** See {@link ForegroundActivity}. */
-  readonly operationCount: () => number
-  readonly clock: Clock
-}
 
 /** The open snapshots of one state. */
 export class OpenSnapshots {

@@ -173,11 +173,8 @@ const LOG: readonly Bug[] = [
     patches: [
       core(
         'log.ts',
-        'reconcile(entries: readonly Entry[]): void {\n',
-        `reconcile(entries: readonly Entry[]): void {
-    const first = entries[0]
-    if (first !== undefined && first.index <= this.lastIndex) this.#truncateFrom(first.index)
-`,
+        'reconcile(entries: readonly LogEntry[]): void {\n',
+        'reconcile(entries: readonly LogEntry[]): void {\n    const first = entries[0]\n    if (first !== undefined && first.index <= this.lastIndex) this.#truncateFrom(first.index)\n',
       ),
     ],
     suites: [REPLICATION, RANDOM],

@@ -1,6 +1,6 @@
 // Limits the number of concurrent tasks. Waiting tasks start in FIFO order.
 
-export class Semaphore {
+export class ConcurrencyLimiter {
   #free: number
   readonly #waiting: (() => void)[] = []
 

@@ -1,13 +1,13 @@
-// Tests the semaphore's limit and order, and that a failed task releases its permit.
+// Tests the limiter's limit and order, and that a failed task releases its permit.
 import { expect, it } from 'vitest'
 import { deferred } from '../../src/lib/deferred.ts'
 import type { Deferred } from '../../src/lib/deferred.ts'
-import { Semaphore } from '../../src/lib/semaphore.ts'
+import { ConcurrencyLimiter } from '../../src/lib/concurrency-limiter.ts'
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
 it('limits concurrency and starts tasks in call order', async () => {
-  const semaphore = new Semaphore(2)
+  const semaphore = new ConcurrencyLimiter(2)
   const begun: number[] = []
   const ends: Deferred<void>[] = []
   const runs = [0, 1, 2, 3, 4].map((nth) =>
@@ -33,7 +33,7 @@ it('limits concurrency and starts tasks in call order', async () => {
 })
 
 it('passes errors on and lets the next one run', async () => {
-  const semaphore = new Semaphore(1)
+  const semaphore = new ConcurrencyLimiter(1)
   const failing = semaphore.run(() => Promise.reject(new Error('broken')))
   const next = semaphore.run(() => Promise.resolve('next'))
   await expect(failing).rejects.toThrow('broken')
