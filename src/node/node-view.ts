@@ -134,6 +134,10 @@ export class NodeView {
     this.store.read(key, done)
   }
 
+  isInMemory(key: KeyString): boolean {
+    return this.store.isInMemory(key)
+  }
+
   betweenEntries(callback: (isComplete: boolean) => void): void {
     this.#driver.applier.betweenEntries(callback)
   }

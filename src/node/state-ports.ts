@@ -53,6 +53,8 @@ export interface StateStore extends KvState {
    * An error is fatal for this store.
    */
   read(key: KeyString, done: (outcome: LatestRecord | Error) => void): void
+  /** Whether `read` can return the key without reading from disk. */
+  isInMemory(key: KeyString): boolean
   /**
    * Pins the state as of the last committed entry, for listings and past revisions. The view must be closed, or space
    * is never reclaimed.

@@ -52,6 +52,10 @@ class Bench implements ReadPort {
     else this.onDisk.push(done)
   }
 
+  isInMemory(): boolean {
+    return this.onDisk === undefined
+  }
+
   fail(error: unknown): void {
     this.failures.push(error)
   }
@@ -255,6 +259,20 @@ describe('the read path', () => {
     expect(outcome.heard).toEqual([])
     fixture.onDisk[0]!(record(9))
     expect(outcome.heard).toMatchObject([{ revision: 9, entry: { modRevision: 9 } }])
+  })
+
+  it('few large values are read from disk concurrently, and reads from memory do not wait for them', () => {
+    const large = { ...record(3), value: new Uint8Array(1_048_576) }
+    fixture.found = large
+    fixture.read({ consistency: 'stale' })
+    const onDisk = (fixture.onDisk = [])
+    const outcomes = Array.from({ length: 20 }, () => fixture.read({ consistency: 'stale' }))
+    expect(onDisk.length).toBe(4)
+    fixture.onDisk = undefined
+    expect(fixture.read({ consistency: 'stale' }).heard.length).toBe(1)
+    fixture.onDisk = onDisk
+    for (const finish of fixture.onDisk) finish(large)
+    expect(outcomes.map(({ heard }) => heard.length)).toEqual(Array(20).fill(1))
   })
 
   it('a tombstone reads as no entry', () => {

@@ -33,6 +33,8 @@ export interface ReadPort {
   stalenessMs(freshAtMs: number | undefined): number | undefined
   /** Calls back once, possibly synchronously, with the latest record. */
   find(key: KeyString, done: (outcome: LatestRecord | Error) => void): void
+  /** Whether `find` would call back synchronously. */
+  isInMemory(key: KeyString): boolean
   fail(error: unknown): void
 }
 
@@ -91,6 +93,11 @@ const IDLE_ROUNDS_MAX = 64
  * Concurrent value reads from disk. The size of a value is unknown until it is read, so each may have the maximum size.
  */
 const VALUE_READS_MAX = 32
+/**
+ * While values are large, only about this many bytes are read from disk concurrently. The threads that read have their
+ * own malloc arenas, each of which stays as large as the largest batch that it has held.
+ */
+const VALUE_READ_BYTES = 4 * 1_048_576
 
 export class Reads {
   readonly #clock: Clock
@@ -112,6 +119,8 @@ export class Reads {
   #freshAtMs: number | undefined
   /** The number of value reads in progress. */
   #findsRunning = 0
+  /** The size of the largest recently read value. It decays with each read. */
+  #recentValueBytes = 0
   /** Confirmed reads that are waiting for a free slot, in order. */
   readonly #queued = new Set<PendingRead>()
   #isServingQueue = false
@@ -325,7 +334,7 @@ export class Reads {
     const revision = this.#port.revision
     if (read.key === undefined) return this.#resolve(read, { entry: undefined, revision, stalenessMs })
     this.#waiting.add(read)
-    if (this.#findsRunning >= VALUE_READS_MAX) return void this.#queued.add(read)
+    if (!this.#hasFreeSlot && !this.#port.isInMemory(read.key)) return void this.#queued.add(read)
     this.#findsRunning++
     this.#port.find(read.key, (found) => {
       this.#findsRunning--
@@ -333,6 +342,7 @@ export class Reads {
         this.#resolve(read, stateUnreadable(found))
         this.#port.fail(found)
       } else {
+        this.#recentValueBytes = Math.max(found?.value?.length ?? 0, (this.#recentValueBytes * 7) >>> 3)
         const latest = Math.max(revision, found?.at.revision ?? 0)
         this.#resolve(read, { entry: toEntry(found), revision: latest, stalenessMs })
       }
@@ -340,11 +350,15 @@ export class Reads {
     })
   }
 
+  get #hasFreeSlot(): boolean {
+    return this.#findsRunning < VALUE_READS_MAX && this.#findsRunning * this.#recentValueBytes < VALUE_READ_BYTES
+  }
+
   #serveQueue(): void {
     if (this.#isServingQueue) return
     this.#isServingQueue = true
     for (const read of this.#queued) {
-      if (this.#findsRunning >= VALUE_READS_MAX) break
+      if (!this.#hasFreeSlot) break
       this.#queued.delete(read)
       this.#serve(read)
     }

@@ -250,6 +250,10 @@ export class StateDb implements StateStore {
 
   // ---------------------------------------------------------------------------------------------- for other readers
 
+  isInMemory(key: KeyString): boolean {
+    return this.#keys.isInMemory(key)
+  }
+
   read(key: KeyString, done: (outcome: LatestRecord | Error) => void): void {
     const rejection = this.#rejection
     if (rejection !== undefined) return done(rejection)

@@ -183,6 +183,15 @@ describe('the cache', () => {
     expect(text(cache.get('a', true))).toBe('and the next')
   })
 
+  it('keeps only the pointer of a large record, also in place of a cached small one', () => {
+    const cache = cacheOf(8 * 1_048_576)
+    const large = Buffer.alloc(300_000)
+    put(cache, 'a', 2, Buffer.from('small'))
+    put(cache, 'a', 3, large)
+    attachOften(cache, 'a', 3, large)
+    expect(cache.get('a', true)).toMatchObject({ pointer: { at: { revision: 3 } }, record: undefined })
+  })
+
   it('attaches a record only to the pointer that refers to it', () => {
     const cache = cacheOf(8_000)
     cache.set('a', keyBytes('a', 5))

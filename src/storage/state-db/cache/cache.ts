@@ -28,6 +28,11 @@ const BYTES_PER_SLOT = 40
 const SLOTS_MIN = 4
 /** Maximum size of an entry as a fraction of the ring, so that one entry cannot evict all others. */
 const ENTRY_SHARE_MAX = 1 / 8
+/**
+ * Larger records are not cached. A few hundred would fill the whole cache just when large requests need memory, and
+ * the fixed cost of a disk read matters little at this size.
+ */
+const RECORD_BYTES_MAX = 256 * 1_024
 /** Entry sizes are rounded up to this, so that an entry that grows by a byte can usually be updated in place. */
 const ALIGNMENT_BYTES = ENTRY_ALIGNMENT
 /**
@@ -150,6 +155,7 @@ export class Cache implements IndexedEntries {
    * would otherwise evict pointers in favour of records that are never read again.
    */
   attach(key: KeyString, change: RevisionId, record: Buffer): void {
+    if (record.length > RECORD_BYTES_MAX) return
     if (this.#isFull && ++this.#recordsLoaded % RECORD_SAMPLING_INTERVAL > 0) return
     const hash = hashOf(key)
     const at = this.#index.find(key, hash)
@@ -168,7 +174,8 @@ export class Cache implements IndexedEntries {
     const pointerBytes = found.pointerEnd - found.pointerAt
     const recordBytes = wantsRecord ? found.recordEnd - found.recordAt : 0
     const size = sizeOf(key.length, pointerBytes, recordBytes)
-    if (size > sizeMax && recordBytes > 0) return this.#store(key, hash, before, found, false)
+    if ((size > sizeMax && recordBytes > 0) || recordBytes > RECORD_BYTES_MAX)
+      return this.#store(key, hash, before, found, false)
     if (before !== undefined && size <= sizeMax && this.#sizeAt(before) >= size)
       return this.#write(before, this.#sizeAt(before), key, found, recordBytes)
     if (before !== undefined) this.#index.delete(this.#index.slotOf(before, hash)!)

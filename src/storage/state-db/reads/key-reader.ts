@@ -43,6 +43,11 @@ export class KeyReader {
     return { pointer: cached.pointer, record: table.recordAt(cached.pointer!.at) }
   }
 
+  isInMemory(key: KeyString): boolean {
+    const known = this.known(key, true)
+    return known !== undefined && isFullyLoaded(known)
+  }
+
   /** Returns at least the pointers, as of some point between the call and its result. */
   async lookUp(keys: readonly KeyString[], wantsRecords = false): Promise<readonly KnownKey[]> {
     const known = keys.map((key) => this.known(key, wantsRecords))

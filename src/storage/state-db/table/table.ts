@@ -26,7 +26,16 @@ const SPARE_FACTOR_MAX = 4
 /** Memory per key in the map of latest changes, measured and rounded up. */
 const FOUND_KEY_BYTES = 120
 
+/**
+ * Values above this size count several times towards the limit of the table. They fill it faster than the disk can
+ * write, and a batch is copied several times on its way into LevelDB.
+ */
+const LARGE_VALUE_BYTES = 64 * 1_024
+const LARGE_VALUE_COPIES = 3
+
 export class Generation {
+  /** The total size of the values above LARGE_VALUE_BYTES. */
+  largeValueBytes = 0
   readonly number: number
   /** All changes, in order. */
   readonly changes: EncodedChanges
@@ -94,6 +103,8 @@ export class Generation {
     for (const { record } of changes) {
       if (record.predecessor !== undefined) this.changes.replace(record.predecessor)
       this.purgeLists.add(purgeItemOf(record))
+      const valueBytes = record.value?.length ?? 0
+      if (valueBytes > LARGE_VALUE_BYTES) this.largeValueBytes += valueBytes
     }
     for (const row of rows) this.rows.add(row)
     this.meta = meta
@@ -208,6 +219,11 @@ export class WriteBehindTable {
     let size = this.#active.sizeBytes + (this.#writing?.sizeBytes ?? 0)
     for (const generation of this.#retained) size += generation.sizeBytes
     return size
+  }
+
+  /** Memory that the large values of the table need while they are written, in addition to `sizeBytes`. */
+  get copyBytes(): number {
+    return LARGE_VALUE_COPIES * (this.#active.largeValueBytes + (this.#writing?.largeValueBytes ?? 0))
   }
 
   /**

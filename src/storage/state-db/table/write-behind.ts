@@ -102,7 +102,8 @@ export class WriteBehind {
   }
 
   get #isFull(): boolean {
-    return this.#options.table.sizeBytes >= this.#options.limits.tableBytesMax
+    const { table, limits } = this.#options
+    return table.sizeBytes + table.copyBytes >= limits.tableBytesMax
   }
 
   /** Starts the next batch if it is due; otherwise sets a timer. */
