@@ -12,6 +12,11 @@ export const LIMITS = {
    * lease removals count as several reads (see `applyCostOf`).
    */
   batchValueReadsMax: 64,
+  /**
+   * Appends that a node has proposed and not yet applied; further ones wait. Each rewrites a whole value, so a long
+   * backlog in the log would delay every read and write behind it.
+   */
+  activeAppendsMax: 128,
   /** Size of one encoded command. With its overhead, it must fit into `peerFrameBytesMax`. */
   commandBytesMax: 3 * MiB,
   /** Commands that this node has accepted but not yet completed. Further commands fail with OVERLOADED. */

@@ -15,6 +15,30 @@ describe('the write path', () => {
     fixture = new WriteFixture()
   })
 
+  it('defers appends beyond a limit in arrival order, and lets other writes pass', () => {
+    const max = LIMITS.activeAppendsMax
+    const outcomes: unknown[] = []
+    const append = (key: string, timeoutMs: number): void =>
+      fixture.writes.submit(
+        { op: 'append', key, value: new Uint8Array(1), condition: NO_CONDITION },
+        timeoutMs,
+        (one) => outcomes.push(one),
+      )
+    const sentKeys = (): string[] => fixture.sent.flatMap(({ commands }) => commands.map(keyOf))
+    for (let at = 0; at < max; at++) append('active', 60_000)
+    append('impatient', 3_000)
+    append('first', 60_000)
+    append('second', 60_000)
+    fixture.put('put', { timeoutMs: 60_000 })
+    fixture.clock.settle()
+    fixture.advance(3_000)
+    expect(sentKeys().slice(max)).toEqual(['put'])
+    expect(outcomes).toMatchObject([{ code: 'TIMEOUT', outcome: 'not-applied' }])
+    fixture.apply({ index: 1, term: 1 }, fixture.sent[0])
+    fixture.clock.settle()
+    expect(sentKeys().slice(max)).toEqual(['put', 'first', 'second'])
+  })
+
   it('limits the values that an entry reads, however small its commands are', () => {
     fixture.isLeader = true
     for (let at = 0; at < 200; at++) {

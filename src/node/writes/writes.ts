@@ -71,6 +71,9 @@ export class Writes {
   #nextNumber = 1
   readonly #outstanding = new TransientSet<QueuedWrite>()
   #outstandingBytes = 0
+  /** Appends that are queued or proposed, and those that wait for one of them to complete, in arrival order. */
+  readonly #activeAppends = new Set<QueuedWrite>()
+  readonly #deferredAppends = new Set<QueuedWrite>()
   readonly #submissions = new TransientMap<Submission>()
   /** Submissions by the log index of their entry. */
   readonly #byIndex = new TransientMap<Submission[]>()
@@ -114,8 +117,36 @@ export class Writes {
     }
     this.#outstanding.add(write)
     this.#outstandingBytes += write.sizeBytes
+    if (command.op === 'append' && !this.#admitAppend(write)) return
     this.#queue.push(write)
     if (!this.#port.isLeader || this.#port.isBootstrapping) this.#isAdmissionDue = true
+    this.#requestFlush()
+  }
+
+  /** Returns false if the append is deferred. */
+  #admitAppend(write: QueuedWrite): boolean {
+    const hasSlot = this.#activeAppends.size < LIMITS.activeAppendsMax
+    if (hasSlot) this.#activeAppends.add(write)
+    else {
+      // It waits for a slot, not for a leader, so only its deadline applies.
+      write.heldUntilMs = Infinity
+      this.#deferredAppends.add(write)
+    }
+    return hasSlot
+  }
+
+  /** Passes the slot of a completed append to the oldest deferred one, which is checked again before it is sent. */
+  #releaseAppend(write: QueuedWrite): void {
+    this.#deferredAppends.delete(write)
+    if (!this.#activeAppends.delete(write)) return
+    const [next] = this.#deferredAppends
+    if (next === undefined) return
+    this.#deferredAppends.delete(next)
+    this.#activeAppends.add(next)
+    next.heldUntilMs = this.#clock.now() + holdMs(next.timeoutMs)
+    this.#queue.push(next)
+    this.#isAdmissionDue = true
+    this.#checkedChanges = -1
     this.#requestFlush()
   }
 
@@ -416,6 +447,7 @@ export class Writes {
     write.isDone = true
     this.#outstanding.delete(write)
     this.#outstandingBytes -= write.sizeBytes
+    if (write.command.op === 'append') this.#releaseAppend(write)
     write.done(outcome, timing)
   }
 }
