@@ -1,4 +1,7 @@
 // Responses that are encoded piece by piece, and clients that compete for the memory budget, against a real node.
+import { once } from 'node:events'
+import { createInterface } from 'node:readline'
+import { Readable } from 'node:stream'
 import { beforeAll, expect, it } from 'vitest'
 import { BATCH_MEDIA_TYPE, decodeBatchResponse, encodeBatchRequest } from '../../../src/api/codec/batch-codec.ts'
 import { bytes, openNode, under } from './harness.ts'
@@ -73,6 +76,36 @@ it('streams the result of a native transaction, as JSON and in a batch', async (
   })
   const [{ result }] = decodeBatchResponse(Buffer.from(await response.arrayBuffer()))
   expect(numbersIn(result.results.flatMap(({ entries }) => entries))).toEqual([1, 2, 1, 2])
+})
+
+it('streams large initial entries and events to an HTTP watcher', async () => {
+  const response = await fetch(url('/v1/watch?prefix=big/&initial&prev'), {
+    headers: { accept: 'application/x-ndjson' },
+  })
+  const values = []
+  for await (const line of createInterface({ input: Readable.fromWeb(response.body) })) {
+    const { event, value, prev } = JSON.parse(line)
+    if (event === 'sync') await etcd.call('KV/Put', { key: bytes(keyOf(1)), value: valueOf(1) })
+    if (event === 'put') values.push(value)
+    if (prev === undefined) continue
+    values.push(prev.value)
+    break
+  }
+  expect(numbersOf(values.map(bytes))).toEqual([...all, 1, 1])
+})
+
+it('completes a large range whose revision is compacted while it is sent', async () => {
+  const call = node.open().stream('KV/Range')
+  call.stream.pause()
+  call.send(under('big/'))
+  call.end()
+  await once(call.stream, 'response')
+  const last = { key: bytes(keyOf(COUNT - 1)) }
+  await etcd.call('KV/DeleteRange', last)
+  const { header } = await etcd.call('KV/Put', { ...last, value: valueOf(0) })
+  await etcd.call('KV/Compact', { revision: header.revision })
+  call.stream.resume()
+  expect(numbersIn((await call.next()).kvs)).toEqual(all)
 })
 
 it('disconnects stalled readers for a large read, and serves small requests meanwhile', async () => {

@@ -253,9 +253,9 @@ describe('a watch', () => {
     let encodings = 0
     const counted = {
       ...entry('a', 5),
-      get value() {
+      get contentType() {
         encodings++
-        return Buffer.from('x')
+        return ''
       },
     }
     const events: NodeWatchEvent[] = [{ kind: 'put', entry: counted, previous: undefined }, put('b', 5)]

@@ -68,7 +68,7 @@ class ElectionStream {
   #keepAlive(): void {
     this.#alive = this.#context.after(HTTP_LIMITS.streamIdleMs, () => {
       this.#keepAlive()
-      this.#sendProgress()
+      this.#context.responder.guarded(this.#request, this.#reply, () => this.#sendProgress())
     })
   }
 

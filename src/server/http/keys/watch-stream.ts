@@ -9,7 +9,7 @@ import { drained, writePieces } from '../../budget/output.ts'
 import { microtask } from '../../../lib/microtask.ts'
 import type { NodeWatchEvent, WatchHandle, NodeWatchRequest, WatchSink } from '../../../node/facade.ts'
 import type { HttpContext } from '../context.ts'
-import type { EventEncoder } from '../responses/event-encoder.ts'
+import { type EncodedEvents, type EventEncoder, LazyEvents } from '../responses/event-encoder.ts'
 import { problemOf } from '../responses/problems.ts'
 
 export class WatchStream implements WatchSink {
@@ -77,12 +77,12 @@ export class WatchStream implements WatchSink {
     })
   }
 
-  #hasRoom(text: Buffer): boolean {
-    return this.#grantedBytes > 0 || this.#memory.canShare(text, text.length)
+  #hasRoom(text: EncodedEvents): boolean {
+    return this.#grantedBytes > 0 || this.#memory.canShare(sourceOf(text), text.length)
   }
 
   onInitial(items: readonly KeyEntry[]): boolean {
-    const text = Buffer.from(items.map((entry) => this.#text.initial(entry)).join(''))
+    const text = this.#text.initial(items)
     // Later pages cannot be dropped. Their memory is reserved before the watch resumes.
     if (!this.#hasSentInitial && !this.#hasRoom(text)) return this.#reopenWhenRoom(text.length, this.#watch)
     this.#hasSentInitial = true
@@ -134,17 +134,20 @@ export class WatchStream implements WatchSink {
     return this.#through === undefined || !this.#hasBegun ? '' : this.#text.mark('progress', this.#through)
   }
 
-  #write(text: string | Buffer): boolean {
+  #write(text: string | EncodedEvents): boolean {
     if (this.#isOver) return false
     this.#begin()
     // A reopened watch begins with its position, before the events for which the memory was granted.
     if (typeof text !== 'string') this.#releaseGrant()
     const response = this.#reply.raw
-    const isLarge = text.length > SLICE_BYTES
+    const isLazy = text instanceof LazyEvents
+    const isLarge = isLazy || text.length > SLICE_BYTES
     if (text.length === 0 || (!isLarge && response.write(text))) return true
     const { length } = text
-    const release = typeof text === 'string' ? undefined : this.#memory.share(text, length)
-    const sent = isLarge ? writePieces(this.#memory, response, [text]) : drained(this.#memory, response)
+    const release = typeof text === 'string' ? undefined : this.#memory.share(sourceOf(text), length)
+    const sent = isLarge
+      ? writePieces(this.#memory, response, isLazy ? text.pieces : [text])
+      : drained(this.#memory, response)
     const resumeWhenSent = async (): Promise<void> => {
       await sent
       this.#writing = undefined
@@ -193,3 +196,5 @@ export class WatchStream implements WatchSink {
     this.#handle?.cancel()
   }
 }
+
+const sourceOf = (text: EncodedEvents): object => (text instanceof LazyEvents ? text.source : text)

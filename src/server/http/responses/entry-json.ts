@@ -108,16 +108,37 @@ const PLAIN_BYTES_MAX = 1_024
  * class per entry.
  */
 export function entryText(entry: KeyEntry, { keysOnly = false, valueBytes }: EntryShape = {}, ttlMs?: number): string {
-  const { key, value, contentType, createRevision, modRevision, version, lease } = entry
-  const shown = valueBytes === undefined ? value : truncateUtf8(value, valueBytes)
+  const shown = valueBytes === undefined ? entry.value : truncateUtf8(entry.value, valueBytes)
   const content = keysOnly ? '' : `,${bytesMember('value', shown)}`
-  const size = valueBytes === undefined ? '' : `,"bytes":${value.length}`
+  const size = valueBytes === undefined ? '' : `,"bytes":${entry.value.length}`
+  return `{${keyMember('key', entry.key)}${content}${size}${metadataMembers(entry, keysOnly, ttlMs)}}`
+}
+
+/** Bytes of a value that are encoded at a time. A multiple of three, so that base64 pieces can be concatenated. */
+const PIECE_BYTES = 48 * 1_024
+
+/** Yields `entryText(entry)` without its braces, in pieces, so that a large value is never encoded as a whole. */
+export function* entryMemberPieces(entry: KeyEntry): Generator<string> {
+  const value = asBuffer(entry.value)
+  const isText = isUtf8(value)
+  yield `${keyMember('key', entry.key)},"${isText ? 'value' : 'value64'}":"`
+  for (let rest = value; rest.length > 0;) {
+    const length = isText ? truncateUtf8(rest, PIECE_BYTES).length : PIECE_BYTES
+    yield isText ? JSON.stringify(rest.toString('utf8', 0, length)).slice(1, -1) : rest.toString('base64url', 0, length)
+    rest = rest.subarray(length)
+  }
+  yield `"${metadataMembers(entry, false, undefined)}`
+}
+
+/** The members that follow the value, each preceded by a comma. */
+function metadataMembers(entry: KeyEntry, keysOnly: boolean, ttlMs: number | undefined): string {
+  const { contentType, createRevision, modRevision, version, lease } = entry
   const type = contentType === '' ? '' : `,"contentType":${JSON.stringify(contentType)}`
   const numbers = `,"createRevision":${createRevision},"modRevision":${modRevision},"version":${version}`
   const owner = lease === '' ? '' : `,"lease":${JSON.stringify(lease)}`
   const ttl = ttlMs === undefined ? '' : `,"ttlMs":${ttlMs}`
   const origin = keysOnly || entry.origin === undefined ? '' : `,${changeMetadataMembers(entry.origin)}`
-  return `{${keyMember('key', key)}${content}${size}${type}${numbers}${owner}${ttl}${origin}}`
+  return `${type}${numbers}${owner}${ttl}${origin}`
 }
 
 function changeMetadataMembers(origin: ChangeMetadata): string {

@@ -1,14 +1,37 @@
 // Encodes watch events as server-sent events or NDJSON. Watchers share the encoded text, which is cached for as long as
-// the node references the event or the revision's event array.
+// the node references the event or the revision's event array. Large values are instead encoded for each watcher as it
+// reads, because JSON can make a value six times as long.
 import { keyToBytes } from '../../../lib/bytes.ts'
 import type { KeyEntry } from '../../../api/command-results.ts'
 import type { NodeWatchEvent } from '../../../node/facade.ts'
+import { SLICE_BYTES } from '../../budget/limits.ts'
+import { entryBytes } from '../../budget/sizes.ts'
 import { EVENT_STREAM, NDJSON } from '../parsing/accept.ts'
-import { entryDocument, entryText, bytesField } from './entry-json.ts'
+import { bytesField, entryMemberPieces, entryText, jsonMembers } from './entry-json.ts'
 
 export type EventStreamType = typeof EVENT_STREAM | typeof NDJSON
 
 type Kind = 'put' | 'delete' | 'sync' | 'progress' | 'compacted' | 'lagging' | 'leader' | 'problem'
+
+/** Events with more bytes of values than this are encoded while they are sent. */
+const EAGER_VALUE_BYTES_MAX = 256 * 1_024
+
+/** Events that are not encoded yet. */
+export class LazyEvents {
+  /** The object that holds the values. Watchers that share it are charged for it once. */
+  readonly source: object
+  /** The memory that the events occupy until they are sent, in bytes. */
+  readonly length: number
+  readonly pieces: Iterable<string>
+
+  constructor(source: object, length: number, tokens: Iterable<string>) {
+    this.source = source
+    this.length = length
+    this.pieces = joinSmall(tokens)
+  }
+}
+
+export type EncodedEvents = Buffer | LazyEvents
 
 /** Encodes events in one stream format. A client can resume only from an event that has an `id`. */
 export class EventEncoder {
@@ -23,12 +46,17 @@ export class EventEncoder {
 
   /** `data` must be a non-empty JSON object. */
   event(kind: Kind, data: string, id?: number): string {
-    if (this.type === NDJSON) {
-      const mark = id === undefined ? '' : `"id":${id},`
-      return `{"event":"${kind}",${mark}${data.slice(1)}\n`
-    }
-    const mark = id === undefined ? '' : `id: ${id}\n`
-    return `event: ${kind}\n${mark}data: ${data}\n\n`
+    return `${this.#prefix(kind, id)}${data.slice(1)}${this.#suffix}`
+  }
+
+  /** The text before the first member of the data. */
+  #prefix(kind: Kind, id: number | undefined): string {
+    if (this.type === NDJSON) return `{"event":"${kind}",${id === undefined ? '' : `"id":${id},`}`
+    return `event: ${kind}\n${id === undefined ? '' : `id: ${id}\n`}data: {`
+  }
+
+  get #suffix(): string {
+    return this.type === NDJSON ? '\n' : '\n\n'
   }
 
   /** Encodes a position marker whose id is the revision. */
@@ -36,16 +64,19 @@ export class EventEncoder {
     return this.event(kind, `{"revision":${revision}}`, revision)
   }
 
-  /** Encodes an entry that existed when the watch started. */
-  initial(entry: KeyEntry): string {
-    return this.event('put', putData(entry, undefined))
+  /** Encodes entries that existed when the watch started. */
+  initial(entries: readonly KeyEntry[]): EncodedEvents {
+    const events = entries.map((entry): NodeWatchEvent => ({ kind: 'put', entry, previous: undefined }))
+    if (isLarge(events)) return this.#lazy(events, undefined)
+    return Buffer.from(events.map((event) => this.event('put', dataOf(event))).join(''))
   }
 
   /** Encodes all events of one revision. Only the last event carries the revision as its id. */
-  revision(revision: number, events: readonly NodeWatchEvent[]): Buffer {
-    if (events.length === 1) return this.#single(events[0]!, revision)
-    let text = this.#ofRevision.get(events)
+  revision(revision: number, events: readonly NodeWatchEvent[]): EncodedEvents {
+    let text = events.length === 1 ? undefined : this.#ofRevision.get(events)
     if (text === undefined) {
+      if (isLarge(events)) return this.#lazy(events, revision)
+      if (events.length === 1) return this.#single(events[0]!, revision)
       const last = events.length - 1
       text = Buffer.concat(events.map((event, at) => this.#single(event, at === last ? revision : undefined)))
       this.#ofRevision.set(events, text)
@@ -62,25 +93,54 @@ export class EventEncoder {
     }
     return text
   }
+
+  #lazy(events: readonly NodeWatchEvent[], id: number | undefined): LazyEvents {
+    const bytes = events.reduce((sum, { entry, previous }) => sum + entryBytes(entry) + entryBytes(previous), 0)
+    return new LazyEvents(events.length === 1 ? events[0]! : events, bytes, this.#tokens(events, id))
+  }
+
+  /** Yields the same text as `event` and `dataOf`. Only the last event carries the id. */
+  *#tokens(events: readonly NodeWatchEvent[], id: number | undefined): Generator<string> {
+    for (const [at, { kind, entry, previous }] of events.entries()) {
+      yield `${this.#prefix(kind, at === events.length - 1 ? id : undefined)}"revision":${entry.modRevision},`
+      yield* kind === 'put' ? entryMemberPieces(entry) : [deleteMembers(entry)]
+      if (previous !== undefined) {
+        yield ',"prev":{'
+        yield* entryMemberPieces(previous)
+        yield '}'
+      }
+      yield `}${this.#suffix}`
+    }
+  }
 }
 
-const dataOf = ({ kind, entry, previous }: NodeWatchEvent): string =>
-  kind === 'put' ? putData(entry, previous) : deleteData(entry, previous)
+function isLarge(events: readonly NodeWatchEvent[]): boolean {
+  let bytes = 0
+  for (const { entry, previous } of events) bytes += entry.value.length + (previous?.value.length ?? 0)
+  return bytes > EAGER_VALUE_BYTES_MAX
+}
 
-const putData = (entry: KeyEntry, previous: KeyEntry | undefined): string => {
+/** Concatenates tokens into pieces of at least half a slice. */
+function* joinSmall(tokens: Iterable<string>): Generator<string> {
+  let text = ''
+  for (const token of tokens) {
+    text += token
+    if (text.length < SLICE_BYTES / 2) continue
+    yield text
+    text = ''
+  }
+  yield text
+}
+
+function dataOf({ kind, entry, previous }: NodeWatchEvent): string {
+  const members = kind === 'put' ? entryText(entry).slice(1, -1) : deleteMembers(entry)
   const prev = previous === undefined ? '' : `,"prev":${entryText(previous)}`
-  return `{"revision":${entry.modRevision},${entryText(entry).slice(1, -1)}${prev}}`
+  return `{"revision":${entry.modRevision},${members}${prev}}`
 }
 
 /** A delete event has no value and no createRevision. */
-const deleteData = (entry: KeyEntry, previous: KeyEntry | undefined): string =>
-  JSON.stringify({
-    revision: entry.modRevision,
-    ...bytesField('key', keyToBytes(entry.key)),
-    modRevision: entry.modRevision,
-    version: entry.version,
-    ...(previous === undefined ? {} : { prev: entryDocument(previous) }),
-  })
+const deleteMembers = ({ key, modRevision, version }: KeyEntry): string =>
+  `${jsonMembers(bytesField('key', keyToBytes(key)))},"modRevision":${modRevision},"version":${version}`
 
 /** Call once per server, so that all watchers share one cache. */
 export const createEventEncoders = (): Readonly<Record<EventStreamType, EventEncoder>> => ({
