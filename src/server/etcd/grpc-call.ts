@@ -23,6 +23,7 @@ const OK = { 'grpc-status': '0' }
 const GRPC = 'application/grpc'
 /** A unary call is closed when its client has neither sent nor read for this long. It exceeds the maximum deadline. */
 const STALLED_MS = 90_000
+/** After the status is sent, the client has this long to close its side of the stream. */
 const LINGER_MS = 5_000
 /** A request is in memory twice while it is processed: as received, and encoded for the log. */
 const REQUEST_COPIES = 2
@@ -261,7 +262,19 @@ class GrpcCall implements StreamWriter<object> {
     }
     // Discard further input until the client closes the stream or the linger timeout expires.
     stream.resume()
-    stream.setTimeout(LINGER_MS, () => (this.#queue?.isBusy === true ? reset(stream) : stream.close()))
+    this.#closeWhenIdle()
+  }
+
+  /** The status follows the last message, so a slow reader gets more time, unless the connection is shutting down. */
+  #closeWhenIdle(): void {
+    const stream = this.#stream
+    let hasSentStatus = !this.#hasBegun
+    const timeoutMs = hasSentStatus || stream.session?.closed === true ? LINGER_MS : STALLED_MS
+    stream.setTimeout(timeoutMs, () => (hasSentStatus ? stream.close() : reset(stream)))
+    stream.once('wantTrailers', () => {
+      hasSentStatus = true
+      stream.setTimeout(LINGER_MS)
+    })
   }
 
   #begin(): void {
