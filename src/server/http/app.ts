@@ -1,6 +1,7 @@
 // Builds the HTTP server: Fastify with routes, limits and error handling. It accesses the node only through its facade,
 // and does not depend on the process or the environment.
 import Fastify from 'fastify'
+import { METHODS } from 'node:http'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { FastifyBaseLogger, FastifyInstance } from 'fastify'
@@ -192,12 +193,16 @@ async function listenOn(
     )
 }
 
+const ROUTER_METHODS: ReadonlySet<string | undefined> = new Set(METHODS)
+
 function createServer(protocolErrors: ProtocolErrors): FastifyInstance {
   const server: FastifyInstance = Fastify({
     // With a logger, Fastify creates a child logger and listeners for every request. The responder logs errors instead.
     logger: false,
     // Replace the target with an internal path, because the router must not interpret keys.
     rewriteUrl: (request) => {
+      // Node's parser also admits PRI and RTSP methods, which the router does not know. No route allows TRACE either.
+      if (!ROUTER_METHODS.has(request.method)) request.method = 'TRACE'
       const target = request.url ?? ''
       const authority = authorityOf(target)
       if (authority !== undefined) request.headers.host = authority

@@ -223,6 +223,15 @@ describe('an invalid HTTP request', () => {
     expectProblem(await ask('PUT /v1/kv/a', [...allowed, 'If-Match: "9"']), 412, 'PRECONDITION_FAILED')
   })
 
+  it.each(['PRI /v1/kv/a', 'PLAY /v1/kv/a RTSP/1.0\r\nHost: localhost'])(
+    'includes %j, which the router does not know',
+    async (line) => {
+      const connection = await (await listenApp()).connect()
+      connection.send(`${line}\r\n\r\n`)
+      expect([400, 405]).toContain((await connection.answer()).status)
+    },
+  )
+
   it('includes unsupported methods, which get an Allow header', async () => {
     const { ask, connect } = await listenApp()
     for (const method of ['TRACE', 'PATCH', 'LOCK', 'PROPFIND']) {

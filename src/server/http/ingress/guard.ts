@@ -164,9 +164,6 @@ function handleUnrouted(responder: Responder, request: FastifyRequest, reply: Fa
     responder.finish(reply, 204, headers, undefined)
     return
   }
-  const rejection = new QuorateError(
-    'METHOD_NOT_ALLOWED',
-    `This path does not allow the method ${request.method}; it allows ${allow}.`,
-  )
+  const rejection = new QuorateError('METHOD_NOT_ALLOWED', `This path does not allow the method; it allows ${allow}.`)
   responder.fail(request, reply, rejection, ['Allow', allow])
 }
