@@ -1,9 +1,6 @@
 // Change metadata records when a change was made, by whom and why. A client can annotate a write with its name and a
 // note. The annotation is encoded before the command.
 import { DecodeError } from '../lib/bytes.ts'
-import type { ByteReader, ByteWriter } from '../lib/bytes.ts'
-import { decodeText, encodeText } from './codec/primitives.ts'
-import { ANNOTATION_NUMBER } from './operations/types.ts'
 
 /** The metadata that a client supplies with a write. */
 export interface ChangeAnnotation {
@@ -25,19 +22,6 @@ export interface ChangeMetadata extends ChangeAnnotation {
 
 /** Maximum lengths, in Unicode code points. */
 export const ANNOTATION_LIMITS = { client: 100, note: 200 } as const
-
-export function encodeAnnotation(writer: ByteWriter, { client, note }: ChangeAnnotation): void {
-  writer.uint8(ANNOTATION_NUMBER)
-  encodeText(writer, client)
-  encodeText(writer, note)
-}
-
-/** The caller has already consumed the annotation's operation number. */
-export function decodeAnnotation(reader: ByteReader): ChangeAnnotation {
-  const annotation = { client: decodeText(reader), note: decodeText(reader) }
-  if (annotation.client === '' && annotation.note === '') throw new DecodeError('an empty annotation')
-  return annotation
-}
 
 /** Throws a DecodeError whose message is safe to send to the client. */
 export function checkAnnotation(annotation: ChangeAnnotation): void {

@@ -20,8 +20,8 @@ export const KV_LIMITS = {
   attachedBytesMax: 128 * 1_048_576,
   leasesMax: 100_000,
   /**
-   * From cluster version 6, each lease class (tables/lease-quota.ts) may have this many leases and this many keys, even when
-   * other classes have exhausted the shared limits.
+   * From cluster version 6, each lease class (tables/lease-quota.ts) may have this many leases and this many keys, even
+   * when other classes have exhausted the shared limits.
    */
   reservedLeases: 10_000,
   /** Total size of the key names in one class's reserve. */

@@ -7,7 +7,6 @@ import type { ChangeMetadata } from '../api/change-metadata.ts'
 import type { PermissionSet } from '../api/permission-set.ts'
 import type { KeyString } from '../lib/bytes.ts'
 import type { Hash64 } from '../lib/hash.ts'
-import type { RetainedVersions, RetentionStep } from './history/retained-versions.ts'
 
 /** The store's revision. It starts at 1 and increases by one with each write. */
 export type Revision = number
@@ -48,6 +47,30 @@ export interface KeyPointer {
    * compaction does not remove it.
    */
   readonly past: RetainedVersions | undefined
+}
+
+/** A key's most recent values before the current one. See history/retained-versions.ts. */
+export interface RetainedVersions {
+  readonly count: number
+  /** Total weight of the versions. */
+  readonly weight: number
+  /** The revision of the oldest version. */
+  readonly from: Revision
+  /** The revision that replaced the newest version. */
+  readonly end: Revision
+  /**
+   * The encoded versions, oldest first. Each has its weight and flags, its distance from the previous version (if not
+   * zero), its lifetime in revisions, and its sub-revision (if not zero).
+   */
+  readonly bytes: Uint8Array
+}
+
+/** The effect of a change on the retained versions of its key. */
+export interface RetentionStep {
+  /** Whether the value that the change replaces is retained. */
+  readonly keepsReplaced: boolean
+  /** The evicted versions, oldest first. */
+  readonly left: readonly RevisionId[]
 }
 
 /** A complete change (keyspace `z`). A deletion has no value. */

@@ -227,7 +227,7 @@ export interface LockQueue {
 }
 
 /** A lock or election that is currently held. */
-export interface HeldLock {
+export interface LockSummary {
   readonly kind: LockKind
   readonly name: KeyString
   readonly holder: LockQueueEntry
@@ -247,7 +247,7 @@ export interface CoordinationView {
    * Up to `max` locks and elections whose holder has a token above `after`, ordered by token. Pass 0 for the first
    * page.
    */
-  heldLocks(after: number, max: number): readonly HeldLock[]
+  heldLocks(after: number, max: number): readonly LockSummary[]
 }
 
 /** The node name, revision, term and leader, which are reported with every response. */

@@ -11,7 +11,6 @@ import type { Revision } from '../kv/types.ts'
 import type { ConfirmedRead, LogEntry, LogIndex, RaftNode, ReadId } from '../raft/index.ts'
 import { AuditLog } from './auth/audit.ts'
 import { FairShare } from './auth/fair-share.ts'
-import type { RequestShares } from './auth/access-control.ts'
 import { LIMITS } from './limits.ts'
 import { FirstAdministrator } from './auth/administrator.ts'
 import type { AppliedEntry } from './driver/applier.ts'
@@ -31,6 +30,7 @@ import { StateCopies } from './reads/state-copies.ts'
 import { WatchHub } from './watches/watch-hub.ts'
 import { SlowEntryReporter } from './writes/slow-entry-reporter.ts'
 import { Writes } from './writes/writes.ts'
+import type { RequestShares } from './auth/fair-share.ts'
 
 /** Sweeps between two freshness probes, which stale reads depend on. */
 const PROBE_SWEEPS = 5

@@ -10,7 +10,7 @@ import { isInRange } from '../../src/api/ranges.ts'
 import type { KeyString } from '../../src/lib/bytes.ts'
 import type {
   EntryStream,
-  HeldLock,
+  LockSummary,
   NodeLeaseInfo,
   NodeListResult,
   ListedItem,
@@ -48,7 +48,7 @@ export class MemoryNode extends MemoryAdmin implements NodeFacade {
   readonly leaseInfos: NodeLeaseInfo[] = []
   readonly locks = new Map<string, LockQueue>()
   /** In the order of their tokens. */
-  readonly heldLocks: HeldLock[] = []
+  readonly heldLocks: LockSummary[] = []
   readonly inspections: NodeReadOptions[] = []
   readonly lists: { readonly request: ListRequest; readonly options: NodeReadOptions }[] = []
   readonly watches: MemoryWatch[] = []

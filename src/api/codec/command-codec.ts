@@ -5,12 +5,12 @@ import { ByteReader, ByteWriter, DecodeError, varintLength } from '../../lib/byt
 import { checkClientCommand } from '../command-validation.ts'
 import type { ClientCommand, Command } from '../commands.ts'
 import type { CommandGroup, EntryBatch, GroupTag } from '../log-entries.ts'
-import { natural } from './primitives.ts'
+import { decodeText, encodeText, natural } from './primitives.ts'
 import { WIRE_LIMITS } from '../limits.ts'
 import { ANNOTATION_NUMBER, AUTH_STAMP_NUMBER } from '../operations/types.ts'
 import type { Operation } from '../operations/types.ts'
 import { operationOf, OPERATIONS } from '../operations/table.ts'
-import { decodeAnnotation, encodeAnnotation } from '../change-metadata.ts'
+import type { ChangeAnnotation } from '../change-metadata.ts'
 import { lengthOfPutOrDelete } from './put-codec.ts'
 import { checkAuthStamp, decodeAuthStamp } from '../auth-stamp.ts'
 import type { AuthStamp } from '../auth-stamp.ts'
@@ -47,6 +47,12 @@ export function encodeCommand(writer: ByteWriter, command: Command): void {
   const { number, codec } = operationOf(command)
   if ('annotation' in command && command.annotation !== undefined) encodeAnnotation(writer, command.annotation)
   codec.encode(writer.uint8(number), command)
+}
+
+function encodeAnnotation(writer: ByteWriter, { client, note }: ChangeAnnotation): void {
+  writer.uint8(ANNOTATION_NUMBER)
+  encodeText(writer, client)
+  encodeText(writer, note)
 }
 
 /** The exact number of bytes that {@link encodeCommand} appends. */
@@ -168,4 +174,11 @@ export function decodeCommand(reader: ByteReader): Command {
   if (row === undefined) throw new DecodeError(`unknown operation ${number} at offset ${reader.offset - 1}`)
   const command = row.codec.decode(reader, 0)
   return annotation === undefined ? command : Object.assign(command, { annotation })
+}
+
+/** The caller has already consumed the annotation's operation number. */
+function decodeAnnotation(reader: ByteReader): ChangeAnnotation {
+  const annotation = { client: decodeText(reader), note: decodeText(reader) }
+  if (annotation.client === '' && annotation.note === '') throw new DecodeError('an empty annotation')
+  return annotation
 }

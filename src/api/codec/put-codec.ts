@@ -1,5 +1,5 @@
-// Hand-written encoders for puts and deletes, which make up nearly all commands. ../operations/key-operations.ts defines the same
-// encodings as layouts, and a test checks that the two agree.
+// Hand-written encoders for puts and deletes, which make up nearly all commands. ../operations/key-operations.ts
+// defines the same encodings as layouts, and a test checks that the two agree.
 import { DecodeError, varintLength } from '../../lib/bytes.ts'
 import type { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { FLAGS } from './command-fields.ts'

@@ -20,12 +20,21 @@ import {
   tombstoneWeightOf,
   weightOf,
 } from '../history/retained-versions.ts'
-import type { RetainedVersions, RetentionUpdate } from '../history/retained-versions.ts'
+import type { RetentionUpdate } from '../history/retained-versions.ts'
 import { advanceTo } from '../history/revision-gaps.ts'
 import { nextSkips } from '../history/skip-list.ts'
 import { KEYS_PER_SLICE } from './slices.ts'
 import type { Steps } from './slices.ts'
-import type { KeyChange, KeyPointer, KeyRecord, KvMeta, KvState, RangeRead, Revision } from '../types.ts'
+import type {
+  KeyChange,
+  KeyPointer,
+  KeyRecord,
+  KvMeta,
+  KvState,
+  RangeRead,
+  RetainedVersions,
+  Revision,
+} from '../types.ts'
 
 /** The fields of a change that come from its command. */
 export interface ChangeContent {

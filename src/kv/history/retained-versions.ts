@@ -5,36 +5,21 @@
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { KV_LIMITS } from '../limits.ts'
-import type { KeyPointer, KeyRecord, RetentionMarks, Revision, RevisionId } from '../types.ts'
-
-export interface RetainedVersions {
-  readonly count: number
-  /** Total weight of the versions. */
-  readonly weight: number
-  /** The revision of the oldest version. */
-  readonly from: Revision
-  /** The revision that replaced the newest version. */
-  readonly end: Revision
-  /**
-   * The encoded versions, oldest first. Each has its weight and flags, its distance from the previous version (if not
-   * zero), its lifetime in revisions, and its sub-revision (if not zero).
-   */
-  readonly bytes: Uint8Array
-}
+import type {
+  KeyPointer,
+  KeyRecord,
+  RetainedVersions,
+  RetentionMarks,
+  RetentionStep,
+  Revision,
+  RevisionId,
+} from '../types.ts'
 
 /** A version that was current from `at` up to, but not including, revision `end`. */
 export interface RetainedVersion {
   readonly at: RevisionId
   readonly end: Revision
   readonly weight: number
-}
-
-/** The effect of a change on the retained versions of its key. */
-export interface RetentionStep {
-  /** Whether the value that the change replaces is retained. */
-  readonly keepsReplaced: boolean
-  /** The evicted versions, oldest first. */
-  readonly left: readonly RevisionId[]
 }
 
 const HAS_SUB = 1

@@ -1,7 +1,7 @@
 // Stores leases with their keys and expiry times. The rows of changed leases are written at the end of each entry.
 // Results must not depend on the iteration order of Maps and Sets, which differs after a restart.
 import { LIMITS_VERSION } from '../../api/cluster-version.ts'
-import type { LeaseId } from '../../api/commands.ts'
+import type { LeaseId, LockKind } from '../../api/commands.ts'
 import { assert } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { rowHash } from '../digest.ts'
@@ -10,7 +10,6 @@ import type { Expiring } from './expiry-queue.ts'
 import { classOf, LEASE_CLASSES, LeaseQuota, perClass } from './lease-quota.ts'
 import type { LeaseClass } from './lease-quota.ts'
 import { KV_LIMITS } from '../limits.ts'
-import type { QueueEntry } from './lock-table.ts'
 import { ATTACHMENT_VALUE, attachmentPrefix, attachmentRow, encodeLease, leaseRow, rowOf } from './rows.ts'
 import type { LeaseFields, TableRow, RowWriter } from './rows.ts'
 import type { UndoLog } from './undo-log.ts'
@@ -23,6 +22,19 @@ export interface LeaseRecord extends Expiring, LeaseFields {
   readonly keys: Set<KeyString>
   /** The lock queue entry that is removed together with this lease. */
   place: QueueEntry | undefined
+  readonly row: TableRow
+}
+
+/** An entry in the queue of a lock (lock-table.ts). It and its lease refer to each other. */
+export interface QueueEntry {
+  /** The fencing token, which also orders the queue. Tokens increase across all locks and are never reused. */
+  readonly token: number
+  readonly kind: LockKind
+  readonly name: KeyString
+  readonly lease: LeaseRecord
+  readonly owner: string
+  value: Uint8Array
+  isGone: boolean
   readonly row: TableRow
 }
 

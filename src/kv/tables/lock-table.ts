@@ -3,22 +3,10 @@
 import type { LockKind } from '../../api/commands.ts'
 import { assert } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
-import type { LeaseRecord } from './lease-table.ts'
+import type { QueueEntry } from './lease-table.ts'
 import { encodeQueueEntry, lockPrefix, queueEntryRow, rowOf } from './rows.ts'
 import type { TableRow, RowWriter } from './rows.ts'
 import type { LockChange } from '../types.ts'
-
-export interface QueueEntry {
-  /** The fencing token, which also orders the queue. Tokens increase across all locks and are never reused. */
-  readonly token: number
-  readonly kind: LockKind
-  readonly name: KeyString
-  readonly lease: LeaseRecord
-  readonly owner: string
-  value: Uint8Array
-  isGone: boolean
-  readonly row: TableRow
-}
 
 export class LockTable {
   /** Each queue is ordered by token. Empty queues are removed. */

@@ -1,38 +1,17 @@
 // Gives each client a view of the node that enforces the client's permissions. The view is used even while auth is off,
 // because auth may be enabled during a long-running request.
-import type { AuthState } from '../../kv/index.ts'
 import type { Caller, NodeFacade, AuthReport } from '../facade.ts'
-import type { AuditLog } from './audit.ts'
 import type { FaultHandler } from '../../lib/contain.ts'
 import { FaultIsolatedNode } from './fault-isolated-node.ts'
 import { GuardedClient } from './guarded-client.ts'
-import type { ClientCredentials } from './guarded-client.ts'
+import type { AuthContext, ClientCredentials } from './guarded-client.ts'
 import { GuardedNode } from './guarded-node.ts'
 import type { SharedGuardState, UnguardedNode } from './guarded-node.ts'
 import { MissingPermissions } from './missing-permissions.ts'
 import { OpenRequests } from './open-requests.ts'
-import type { FairShare } from './fair-share.ts'
 
 /** Sweeps between two reviews of open requests, which detect expired tokens. */
 const REVIEW_SWEEPS = 20
-
-/** The live state on which authorization depends. */
-export interface AuthContext {
-  readonly auth: AuthState
-  /** True while a new store rejects all requests because its first administrator does not exist yet. */
-  readonly awaitsAdministrator: boolean
-  /** The cluster time against which token expiry is checked. */
-  readonly timeMs: number
-  readonly audit: AuditLog | undefined
-  readonly shares: RequestShares
-}
-
-/** One fair share for each of the node's concurrency limits. */
-export interface RequestShares {
-  readonly writes: FairShare
-  readonly reads: FairShare
-  readonly watches: FairShare
-}
 
 export class AccessControl {
   readonly #node: UnguardedNode & NodeFacade

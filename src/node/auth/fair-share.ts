@@ -6,6 +6,13 @@ import { overloaded } from '../errors.ts'
 
 const CONTENDED_MS = 10_000
 
+/** One fair share for each of the node's concurrency limits. */
+export interface RequestShares {
+  readonly writes: FairShare
+  readonly reads: FairShare
+  readonly watches: FairShare
+}
+
 export class FairShare {
   readonly #clock: Clock
   readonly #max: number

@@ -7,9 +7,22 @@ import type { RequiredPermission } from '../../api/required-permissions.ts'
 import type { Caller, TokenCredentials, SelfReport } from '../facade.ts'
 import { awaitingAdministrator, unauthenticated } from '../errors.ts'
 import type { WriteAuthor } from '../writes/pending-write.ts'
-import type { AuthContext } from './access-control.ts'
+import type { AuthState } from '../../kv/index.ts'
+import type { AuditLog } from './audit.ts'
+import type { RequestShares } from './fair-share.ts'
 import { describePermission } from './describe-permission.ts'
 import type { MissingPermissions } from './missing-permissions.ts'
+
+/** The live state on which authorization depends. */
+export interface AuthContext {
+  readonly auth: AuthState
+  /** True while a new store rejects all requests because its first administrator does not exist yet. */
+  readonly awaitsAdministrator: boolean
+  /** The cluster time against which token expiry is checked. */
+  readonly timeMs: number
+  readonly audit: AuditLog | undefined
+  readonly shares: RequestShares
+}
 
 /** A token, or the common name of a verified client certificate. */
 export type ClientCredentials = TokenCredentials | { readonly commonName: string }

@@ -22,9 +22,8 @@ import type { GuardedClient } from './guarded-client.ts'
 import { coordinationViewFor } from './guarded-coordination.ts'
 import { checkedCopy, checkedEntries, sinkWithCleanup, handleWithCleanup } from './guarded-streams.ts'
 import { scopedToAccount, redactResult } from './guarded-writes.ts'
-import type { RequestShares } from './access-control.ts'
 import type { OpenRequests } from './open-requests.ts'
-import type { FairShare } from './fair-share.ts'
+import type { FairShare, RequestShares } from './fair-share.ts'
 
 type Done<T> = (outcome: T | QuorateError, timing?: facade.RequestTiming) => void
 

@@ -1,6 +1,6 @@
 // GET /v1/locks: lists the locks and elections that are currently held, optionally paginated.
 import { WIRE_LIMITS } from '../../../api/limits.ts'
-import type { HeldLock } from '../../../node/facade.ts'
+import type { LockSummary } from '../../../node/facade.ts'
 import type { RouteHandler, HttpContext } from '../context.ts'
 import { invalidCursor } from '../parsing/cursor.ts'
 import { inspect } from './inspection.ts'
@@ -28,7 +28,7 @@ export const lockList = (context: HttpContext): RouteHandler =>
     ['limit', 'cursor'],
   )
 
-const document = ({ kind, name, holder, waiting, remainingMs }: HeldLock): object => ({
+const document = ({ kind, name, holder, waiting, remainingMs }: LockSummary): object => ({
   kind,
   ...nameField(name),
   holder: contenderDocument(holder),

@@ -3,9 +3,8 @@
 // versions listed in the pointer. The cost therefore depends on the keys in the range, not on unrelated writes. Only
 // the first page scans the range; later pages continue from a saved cursor (history-cursors.ts).
 import { compareIds } from '../../../kv/history/skip-list.ts'
-import type { RetainedVersions } from '../../../kv/history/retained-versions.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
-import type { KeyRecord, RevisionId } from '../../../kv/types.ts'
+import type { KeyRecord, RetainedVersions, RevisionId } from '../../../kv/types.ts'
 import type { ChangesPage, ChangesQuery } from '../../../node/ports.ts'
 import type { HistoryCursors, KeyPosition } from './history-cursors.ts'
 import { isRetainedTombstone, valueBefore } from './retained-versions.ts'

@@ -1,10 +1,9 @@
 // Reads values from before the compact revision. For each key, these are the value that was current at the compact
 // revision and the retained versions listed in its pointer.
 import { decodeVersions } from '../../../kv/history/retained-versions.ts'
-import type { RetainedVersions } from '../../../kv/history/retained-versions.ts'
 import { compareIds } from '../../../kv/history/skip-list.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
-import type { KeyRecord, Revision, RevisionId } from '../../../kv/types.ts'
+import type { KeyRecord, RetainedVersions, Revision, RevisionId } from '../../../kv/types.ts'
 import type { PinnedState } from './pinned-state.ts'
 
 /** How far back a view can read. */
