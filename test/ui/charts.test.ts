@@ -54,14 +54,14 @@ describe('a chart', () => {
     const shown = Object.fromEntries(
       CHARTS.map((figure) => [figure.title, seriesOf(figure, [reading(10, 5), reading(12, 25), reading(14, 25)])]),
     )
-    expect(shown['Changes of the store']).toEqual({
-      names: ['all nodes'],
+    expect(shown['Revisions']).toEqual({
+      names: ['cluster'],
       data: [
         [12, 14],
         [10, 0],
       ],
     })
-    expect(shown['How far members are behind']).toEqual({
+    expect(shown['Replication lag (entries)']).toEqual({
       names: ['n1', 'n2'],
       data: [
         [12, 14],

@@ -64,7 +64,7 @@ describe('the cluster summary', () => {
 
   it('reports a membership change unless there is a worse problem', () => {
     const change =
-      'the voters are changing from n1 to n1, n2; writes wait, and n2 has not. To take it back: quorate member cancel'
+      'the voters are changing from n1 to n1, n2; writes wait, and n2 has not. To cancel it, run: quorate member cancel'
     expect(summarize(cluster(1, undefined, { change }))).toMatchObject({
       health: 'warning',
       text: 'Membership change in progress',

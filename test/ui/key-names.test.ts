@@ -26,7 +26,7 @@ describe('a key', () => {
         expect(fromBase64url(toBase64url(key))).toBe(key)
         const place = { view: 'keys', prefix, key } as const
         expect(parseRoute(hashOf(place))).toEqual(place)
-        const past = { ...place, isPast: true }
+        const past = { ...place, isHistory: true }
         expect(parseRoute(hashOf(past))).toEqual(past)
       }),
     )

@@ -6,7 +6,7 @@ import { poll, Observable, useObservable } from '../components/store.ts'
 import { ageOf, CURRENT_MS } from '../model/clock-reading.ts'
 import type { ClockReading } from '../model/clock-reading.ts'
 import { json, messageOf, parse, request, RequestError } from './request.ts'
-import type { FetchOptions } from './request.ts'
+import type { ApiRequestOptions } from './request.ts'
 
 export interface PolledHealth {
   /** When the node last responded. */
@@ -63,7 +63,7 @@ export function useHealth(): PolledHealth & { readonly isCurrent: boolean; reado
 }
 
 /** Performs a linearizable read, and falls back to a stale read from this node if there is no quorum. */
-export async function read(path: string, options: FetchOptions = {}): Promise<Response> {
+export async function read(path: string, options: ApiRequestOptions = {}): Promise<Response> {
   const separator = path.includes('?') ? '&' : '?'
   if (health.value.status?.leader !== null) {
     try {
@@ -80,5 +80,5 @@ export async function read(path: string, options: FetchOptions = {}): Promise<Re
   return response
 }
 
-export const readJson = async <T>(path: string, options?: FetchOptions): Promise<T> =>
+export const readJson = async <T>(path: string, options?: ApiRequestOptions): Promise<T> =>
   parse<T>(await read(path, options), options?.signal)

@@ -44,7 +44,7 @@ async function add({ status, cluster, failure }: PolledHealth, signal: AbortSign
 /** Takes one reading after each health poll. Returns a function that stops it. */
 export function pollMetrics(): () => void {
   const controller = new AbortController()
-  const end = health.subscribe((answer) => void add(answer, controller.signal))
+  const end = health.subscribe((polled) => void add(polled, controller.signal))
   return () => {
     end()
     controller.abort()

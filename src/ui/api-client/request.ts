@@ -64,7 +64,7 @@ function readClock({ headers }: Response): void {
   if (!Number.isNaN(apartMs)) skewMs = Math.abs(apartMs) < SKEW_TOLERANCE_MS ? 0 : apartMs
 }
 
-export interface FetchOptions {
+export interface ApiRequestOptions {
   readonly method?: 'GET' | 'HEAD' | 'PUT' | 'POST' | 'DELETE'
   readonly headers?: Readonly<Record<string, string>>
   readonly body?: BodyInit
@@ -74,7 +74,7 @@ export interface FetchOptions {
 }
 
 /** Resolves with a successful response. Rejects with a RequestError, or with the abort reason of `signal`. */
-export async function request(path: string, options: FetchOptions = {}): Promise<Response> {
+export async function request(path: string, options: ApiRequestOptions = {}): Promise<Response> {
   const { method = 'GET', headers = {}, body, signal, timeoutMs = 10_000 } = options
   const controller = new AbortController()
   const stop = (): void => controller.abort(signal?.reason)
@@ -119,7 +119,7 @@ export async function parse<T>(response: Response, signal: AbortSignal | undefin
   }
 }
 
-export const json = async <T>(path: string, options?: FetchOptions): Promise<T> =>
+export const json = async <T>(path: string, options?: ApiRequestOptions): Promise<T> =>
   parse<T>(await request(path, options), options?.signal)
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
@@ -133,7 +133,7 @@ const RETRY_DEADLINE_MS = 30_000
  */
 export async function write(
   path: string,
-  options: FetchOptions,
+  options: ApiRequestOptions,
   onWait: (error: RequestError) => void,
 ): Promise<Response> {
   const key = Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, '0')).join(

@@ -69,8 +69,8 @@ function optionsFor(
   format: (value: number) => string,
 ): uPlot.Options {
   const style = getComputedStyle(element)
-  const colour = (name: string): string => style.getPropertyValue(name).trim()
-  const axis = { stroke: colour('--muted'), font: `11px ${colour('--sans')}`, ticks: { show: false } }
+  const color = (name: string): string => style.getPropertyValue(name).trim()
+  const axis = { stroke: color('--muted'), font: `11px ${color('--sans')}`, ticks: { show: false } }
   return {
     width: element.clientWidth,
     height: HEIGHT,
@@ -91,7 +91,7 @@ function optionsFor(
       },
       {
         ...axis,
-        grid: { stroke: colour('--line'), width: 1 },
+        grid: { stroke: color('--line'), width: 1 },
         size: 62,
         space: 36,
         ...(unit === 'bytes' ? { incrs: POWERS } : unit === 'entries' ? { incrs: WHOLE } : {}),
@@ -102,7 +102,7 @@ function optionsFor(
       {},
       ...names.map((label, at) => ({
         label,
-        stroke: colour(`--line-${at % 6}`),
+        stroke: color(`--line-${at % 6}`),
         width: 1.5,
         points: { show: false, size: 4, filter: isolatedPoints },
       })),

@@ -54,30 +54,30 @@ interface Confirmation {
   readonly isDangerous?: boolean
 }
 
-const confirmation = new Observable<(Confirmation & { readonly answer: (isYes: boolean) => void }) | undefined>(
+const confirmation = new Observable<(Confirmation & { readonly settle: (isConfirmed: boolean) => void }) | undefined>(
   undefined,
 )
 
 /** Shows a confirmation dialog. Resolves with true if the user confirms. */
 export const confirmAction = (pending: Confirmation): Promise<boolean> =>
   new Promise((resolve) => {
-    const answer = (isYes: boolean): void => {
+    const settle = (isConfirmed: boolean): void => {
       confirmation.set(undefined)
-      resolve(isYes)
+      resolve(isConfirmed)
     }
-    confirmation.set({ ...pending, answer })
+    confirmation.set({ ...pending, settle })
   })
 
 export function ConfirmationDialog() {
   const pending = useObservable(confirmation)
   if (pending === undefined) return null
-  const { title, text, action, isDangerous, answer } = pending
+  const { title, text, action, isDangerous, settle } = pending
   return html`
-    <${Dialog} title=${title} onCancel=${() => answer(false)}>
+    <${Dialog} title=${title} onCancel=${() => settle(false)}>
       <p>${text}</p>
       <div class="actions">
-        <button type="button" onClick=${() => answer(false)}>Cancel</button>
-        <button type="button" class=${isDangerous === true ? 'danger' : 'primary'} onClick=${() => answer(true)}>
+        <button type="button" onClick=${() => settle(false)}>Cancel</button>
+        <button type="button" class=${isDangerous === true ? 'danger' : 'primary'} onClick=${() => settle(true)}>
           ${action}
         </button>
       </div>

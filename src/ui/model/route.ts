@@ -12,7 +12,7 @@ export interface UiRoute {
   /** The open key. Undefined if no key is open, and in views other than Keys. */
   readonly key: UiKey | undefined
   /** Whether the history is displayed: that of the open key or, if no key is open, that of the prefix. */
-  readonly isPast?: boolean
+  readonly isHistory?: boolean
 }
 
 const ROUTE = /^#?\/?(\w*)\/?([^?]*)(?:\?key=(.*))?$/
@@ -20,7 +20,7 @@ const HISTORY = /[?&]history$/
 
 /** An unrecognized fragment opens the root of the Keys view. */
 export function parseRoute(hash: string): UiRoute {
-  const isPast = HISTORY.test(hash)
+  const isHistory = HISTORY.test(hash)
   const [, name = '', prefix = '', key] = ROUTE.exec(hash.replace(HISTORY, '')) ?? []
   // The Metrics view keeps its original name in URLs, so that bookmarks continue to work.
   const view = name === 'metrics' ? 'figures' : (VIEWS.find((candidate) => candidate === name) ?? 'keys')
@@ -28,11 +28,11 @@ export function parseRoute(hash: string): UiRoute {
     view,
     prefix: decodeKey(prefix),
     key: key === undefined || key === '' ? undefined : decodeKey(key),
-    ...(isPast ? { isPast } : {}),
+    ...(isHistory ? { isHistory } : {}),
   }
 }
 
-export function hashOf({ view, prefix = '', key, isPast }: Partial<UiRoute> & Pick<UiRoute, 'view'>): string {
-  const parts = [...(key === undefined ? [] : [`key=${encodeKey(key)}`]), ...(isPast === true ? ['history'] : [])]
+export function hashOf({ view, prefix = '', key, isHistory }: Partial<UiRoute> & Pick<UiRoute, 'view'>): string {
+  const parts = [...(key === undefined ? [] : [`key=${encodeKey(key)}`]), ...(isHistory === true ? ['history'] : [])]
   return `#/${view}/${encodeKey(prefix)}${parts.length === 0 ? '' : `?${parts.join('&')}`}`
 }

@@ -40,7 +40,7 @@ export function FolderHistory({ prefix, onClose }: Props) {
         <h1 title=${title}>${title}</h1>
         <${IconButton} icon="again" label="Refresh" onClick=${() => setVersion(version + 1)} />
       </header>
-      <p class="facts">Select a change to preview a rollback to the state before it.</p>
+      <p class="metadata">Select a change to preview a rollback to the state before it.</p>
       <${UpgradeNotice} />
       <div class="history">
         <div class="timeline">
@@ -220,7 +220,7 @@ function Line({ difference, folder, revisions, isAlone, isLeft, onToggle }: Line
       disabled=${hasLease || !isText}
       onChange=${onToggle}
     />
-    <a class="name" href=${hashOf({ view: 'keys', prefix: parentOf(key), key, isPast: true })}>${label}</a>
+    <a class="name" href=${hashOf({ view: 'keys', prefix: parentOf(key), key, isHistory: true })}>${label}</a>
     ${now === undefined ? ABSENT : html`<del>${now}</del>`}
     <span class="hint">→</span>
     ${earlier === undefined ? ABSENT : html`<ins>${earlier}</ins>`}

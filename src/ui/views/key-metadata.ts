@@ -18,13 +18,13 @@ interface Props {
 }
 
 export function KeyMetadata({ entry, ttlMs, isNew, waiting }: Props) {
-  if (waiting !== '') return html`<p class="facts" role="status"><b>${waiting}</b></p>`
+  if (waiting !== '') return html`<p class="metadata" role="status"><b>${waiting}</b></p>`
   if (entry === undefined)
-    return html`<p class="facts">
+    return html`<p class="metadata">
       ${isNew ? 'Saving creates the key.' : 'This key does not exist. Saving creates it.'}
     </p>`
   const { revision, version, value, contentType, origin } = entry
-  return html`<p class="facts">
+  return html`<p class="metadata">
     ${origin.atMs !== undefined && html`<${Age} atMs=${origin.atMs} by=${origin.by} />`}
     <span>revision ${revision}</span>
     <span>version ${count(version)}</span>
@@ -37,8 +37,8 @@ export function KeyMetadata({ entry, ttlMs, isNew, waiting }: Props) {
 /** Shows when the key was last changed, and by whom. */
 function Age({ atMs, by }: { atMs: number; by: string }) {
   useObservable(clock)
-  const past = age(nodeNow() - atMs)
-  const when = past === 'now' ? 'changed just now' : `changed ${past} ago`
+  const elapsed = age(nodeNow() - atMs)
+  const when = elapsed === 'now' ? 'changed just now' : `changed ${elapsed} ago`
   return html`<span title=${new Date(atMs).toLocaleString()}>${by === '' ? when : `${when} by ${by}`}</span>`
 }
 

@@ -25,8 +25,8 @@ interface Props {
   readonly firstName: UiKey
   readonly onClose: () => void
   readonly onSaved: (name: UiKey) => void
-  readonly isPast: boolean
-  readonly onPast: (isPast: boolean) => void
+  readonly isHistory: boolean
+  readonly onHistory: (isHistory: boolean) => void
 }
 
 const EMPTY = new Uint8Array(0)
@@ -43,7 +43,7 @@ function isNamed(typed: UiKey): boolean {
   return false
 }
 
-export function KeyPanel({ name, firstName, onClose, onSaved, isPast, onPast }: Props) {
+export function KeyPanel({ name, firstName, onClose, onSaved, isHistory, onHistory }: Props) {
   const [session] = useState(() => new KeySession(name))
   const [newName, setNewName] = useState(firstName)
   const [note, setNote] = useState('')
@@ -73,25 +73,31 @@ export function KeyPanel({ name, firstName, onClose, onSaved, isPast, onPast }: 
       <header class="title">
         <${IconButton} icon="back" label="Back to the list" onClick=${onClose} />
         ${name === undefined ? html`<${NameInput} name=${newName} onName=${setNewName} />` : html`<h1 title=${labelOf(name)}>${labelOf(name)}</h1>`}
-        <${Actions} session=${session} shown=${shown} isPast=${isPast} onPast=${onPast} onClose=${onClose} />
-        ${isEdited && !isPast && html`<${NoteInput} note=${note} onNote=${setNote} />`}
+        <${Actions}
+          session=${session}
+          shown=${shown}
+          isHistory=${isHistory}
+          onHistory=${onHistory}
+          onClose=${onClose}
+        />
+        ${isEdited && !isHistory && html`<${NoteInput} note=${note} onNote=${setNote} />`}
         <button class="primary" type="button" aria-disabled=${!session.canSave} onClick=${save}>Save</button>
       </header>
       <${KeyMetadata} entry=${shown.entry} ttlMs=${ttlMs} isNew=${name === undefined} waiting=${waiting} />
       <${Warnings} session=${session} shown=${shown} isNewer=${isNewer} />
       ${
-        isPast &&
+        isHistory &&
         name !== undefined &&
         html`<${KeyHistory}
           name=${name}
           entry=${shown.entry}
           onRestored=${() => {
-            onPast(false)
+            onHistory(false)
             void session.load()
           }}
         />`
       }
-      <div class="value-box" hidden=${isPast}>
+      <div class="value-box" hidden=${isHistory}>
         <${Value} key=${shown.id} session=${session} shown=${shown} />
       </div>
     </div>
@@ -163,12 +169,12 @@ function Warnings({ session, shown, isNewer }: { session: KeySession; shown: Edi
 interface ActionsProps {
   readonly session: KeySession
   readonly shown: EditorContent
-  readonly isPast: boolean
-  readonly onPast: (isPast: boolean) => void
+  readonly isHistory: boolean
+  readonly onHistory: (isHistory: boolean) => void
   readonly onClose: () => void
 }
 
-function Actions({ session, shown, isPast, onPast, onClose }: ActionsProps) {
+function Actions({ session, shown, isHistory, onHistory, onClose }: ActionsProps) {
   const { entry } = shown
   const choose = async (event: Event): Promise<void> => {
     const input = event.target as HTMLInputElement
@@ -183,7 +189,7 @@ function Actions({ session, shown, isPast, onPast, onClose }: ActionsProps) {
     </label>
     ${
       session.name !== undefined &&
-      html`<${IconButton} icon="clock" label="History" isOn=${isPast} onClick=${() => onPast(!isPast)} />`
+      html`<${IconButton} icon="clock" label="History" isOn=${isHistory} onClick=${() => onHistory(!isHistory)} />`
     }
     ${
       entry !== undefined &&

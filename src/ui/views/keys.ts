@@ -61,7 +61,7 @@ const isEmptyStore = ({ prefix, text, rows, failure }: KeyListing): boolean =>
   prefix === '' && text === '' && rows.length === 0 && failure === ''
 
 export function Keys() {
-  const { prefix, key, isPast = false } = useObservable(route)
+  const { prefix, key, isHistory = false } = useObservable(route)
   const [text, setText] = useState('')
   /** The initial name of the key being created. Undefined if no key is being created. */
   const [created, create] = useState<UiKey>()
@@ -73,11 +73,11 @@ export function Keys() {
     create(undefined)
     navigate({ view: 'keys', prefix, key: next })
   }
-  const showHistory = (next: boolean): void => navigate({ view: 'keys', prefix, key, isPast: next })
+  const showHistory = (next: boolean): void => navigate({ view: 'keys', prefix, key, isHistory: next })
   const isNew = created !== undefined
   const isWelcome = listing !== undefined && isEmptyStore(listing)
   return html`
-    <div class=${isNew || isWelcome || isPast || key !== undefined ? 'split open' : 'split'}>
+    <div class=${isNew || isWelcome || isHistory || key !== undefined ? 'split open' : 'split'}>
       <section class="side" aria-label="Keys">
         <${Tools} prefix=${prefix} text=${text} onText=${setText} onCreate=${() => create(folder)} />
         <${KeyList} listing=${listing} open=${isNew ? undefined : key} onOpen=${show} onCreate=${create} />
@@ -92,10 +92,10 @@ export function Keys() {
                 firstName=${created ?? ''}
                 onClose=${() => show(undefined)}
                 onSaved=${show}
-                isPast=${isPast && !isNew}
-                onPast=${showHistory}
+                isHistory=${isHistory && !isNew}
+                onHistory=${showHistory}
               />`
-            : isPast
+            : isHistory
               ? html`<${FolderHistory} key=${prefix} prefix=${prefix} onClose=${() => showHistory(false)} />`
               : isWelcome
                 ? html`<${Welcome} onCreate=${() => create('')} />`
@@ -203,8 +203,8 @@ interface ToolsProps {
 
 /** The toolbar: the prefix input, the search box, and the history and create buttons. */
 function Tools({ prefix, text, onText, onCreate }: ToolsProps) {
-  const { key, isPast } = useObservable(route)
-  const isOpen = isPast === true && key === undefined
+  const { key, isHistory } = useObservable(route)
+  const isOpen = isHistory === true && key === undefined
   return html`
     <div class="tools">
       <${IconButton}
@@ -232,7 +232,7 @@ function Tools({ prefix, text, onText, onCreate }: ToolsProps) {
         icon="clock"
         label="Folder history"
         isOn=${isOpen}
-        onClick=${() => navigate({ view: 'keys', prefix, isPast: !isOpen })}
+        onClick=${() => navigate({ view: 'keys', prefix, isHistory: !isOpen })}
       />
       <${IconButton} icon="plus" label="New key" onClick=${onCreate} />
     </div>

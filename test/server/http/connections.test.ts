@@ -8,7 +8,7 @@ import { connectionsOf, eventually, expectProblem, listenApp } from './harness.t
 import type { ListeningApp } from './harness.ts'
 
 const WAYS = [
-  ['the fast lane', 'Host: localhost\r\n'],
+  ['the fast path', 'Host: localhost\r\n'],
   ['Node’s server', 'Host: localhost\r\nX-Strange: 1\r\n'],
 ] as const
 

@@ -37,12 +37,12 @@ const BATCH = batchOf(batchPut, batchRead)
 const batch = (body: string, query = '', headers = HOST, type: string = BATCH_MEDIA_TYPE): string =>
   `POST /v1/batch${query} HTTP/1.1\r\n${headers}Content-Type: ${type}\r\nContent-Length: ${body.length}\r\n\r\n${body}`
 
-interface LaneBench extends ListeningApp {
+interface FastPathApp extends ListeningApp {
   /** Requests that were handled by Node's server. */
   readonly byNode: () => number
 }
 
-async function laneBench(options: Parameters<typeof listenApp>[0] = {}): Promise<LaneBench> {
+async function fastPathApp(options: Parameters<typeof listenApp>[0] = {}): Promise<FastPathApp> {
   const fixture = await listenApp(options)
   let count = 0
   fixture.app.server.server.on('request', () => count++)
@@ -72,24 +72,24 @@ describe('a fast-path response', () => {
     ['of a batch that has too much time', [batch(BATCH, '?timeout=9999999ms')]],
     ['of a batch that asks for too many values', [batch(batchOf(...Array.from({ length: 1_000 }, () => batchPut)))]],
   ])('%s is identical to that of Node’s server', async (_what, requests) => {
-    const lane = await laneBench()
-    const node = await laneBench()
-    const onLane = await lane.connect()
+    const fast = await fastPathApp()
+    const node = await fastPathApp()
+    const onFastPath = await fast.connect()
     const onNode = await node.connect()
     for (const request of requests) {
-      onLane.send(request)
+      onFastPath.send(request)
       onNode.send(request.replace(HOST, HOST + STRANGE))
-      const [found, expected] = [await onLane.answer(), await onNode.answer()]
+      const [found, expected] = [await onFastPath.answer(), await onNode.answer()]
       const headers = (response: typeof found): string[] =>
         [...response.headers].filter(([name]) => name !== 'date').map(([name, value]) => `${name}: ${value}`)
       expect([found.status, headers(found), found.body]).toEqual([expected.status, headers(expected), expected.body])
       expect(found.headers.get('date')).toMatch(/GMT$/)
     }
-    expect([lane.byNode(), node.byNode()]).toEqual([0, requests.length])
+    expect([fast.byNode(), node.byNode()]).toEqual([0, requests.length])
   })
 
   it('is a problem document for any error from the node', async () => {
-    const { connect, node, byNode } = await laneBench()
+    const { connect, node, byNode } = await fastPathApp()
     const connection = await connect()
     node.failure = new QuorateError('NO_LEADER', 'Nobody leads.')
     for (const request of [get('a'), put('a', 'x')]) {
@@ -128,7 +128,7 @@ describe('Node’s server takes over', () => {
     ['a batch that is asked for', `GET /v1/batch HTTP/1.1\r\n${HOST}\r\n`, 405],
     ['another path', `GET /v1/status HTTP/1.1\r\n${HOST}\r\n`, 200],
   ])('for %s', async (_what, request, status) => {
-    const { connect, byNode } = await laneBench()
+    const { connect, byNode } = await fastPathApp()
     const connection = await connect()
     // Send a fast-path request first, so that the connection is handed over.
     connection.send(get('nothing'))
@@ -139,7 +139,7 @@ describe('Node’s server takes over', () => {
   })
 
   it('for a body that arrives after its headers, and for all later requests on the connection', async () => {
-    const { connect, node, byNode } = await laneBench()
+    const { connect, node, byNode } = await fastPathApp()
     const connection = await connect()
     const request = put('a', 'value')
     connection.send(request.slice(0, -3))
@@ -153,7 +153,7 @@ describe('Node’s server takes over', () => {
   })
 
   it('for headers that arrive in pieces, wherever they are split', async () => {
-    const { connect } = await laneBench()
+    const { connect } = await fastPathApp()
     const request = get('nothing')
     for (let at = 1; at < request.length; at += 7) {
       const connection = await connect()
@@ -168,7 +168,7 @@ describe('Node’s server takes over', () => {
 
 describe('a fast-path connection', () => {
   it('responds to pipelined requests in order', async () => {
-    const { connect, node } = await laneBench()
+    const { connect, node } = await fastPathApp()
     const connection = await connect()
     node.isHolding = true
     connection.send(put('a', 'x'))
@@ -182,7 +182,7 @@ describe('a fast-path connection', () => {
   })
 
   it('sends the pending response after the client half-closes', async () => {
-    const { connect, node } = await laneBench()
+    const { connect, node } = await fastPathApp()
     const connection = await connect()
     node.isHolding = true
     connection.send(put('a', 'x'))
@@ -194,7 +194,7 @@ describe('a fast-path connection', () => {
   })
 
   it('is cleaned up when its client disconnects', async () => {
-    const { connect, node } = await laneBench()
+    const { connect, node } = await fastPathApp()
     const gone = await connect()
     node.isHolding = true
     gone.send(put('a', 'x'))
@@ -208,7 +208,7 @@ describe('a fast-path connection', () => {
   })
 
   it('does not respond to a second request until the client has read the first response', async () => {
-    const { connect, byNode } = await laneBench()
+    const { connect, byNode } = await fastPathApp()
     const connection = await connect()
     const value = 'v'.repeat(1_000_000)
     connection.send(put('a', value))
@@ -221,7 +221,7 @@ describe('a fast-path connection', () => {
   })
 
   it('rejects new requests during shutdown, and closes', async () => {
-    const { connect, app } = await laneBench()
+    const { connect, app } = await fastPathApp()
     const connection = await connect()
     connection.send(get('a'))
     await connection.answer()
@@ -233,7 +233,7 @@ describe('a fast-path connection', () => {
   })
 
   it('does not block shutdown: it closes soon if idle, and otherwise after its response', async () => {
-    const { connect, app, node } = await laneBench()
+    const { connect, app, node } = await fastPathApp()
     const idle = await connect()
     idle.send(get('a'))
     await idle.answer()
@@ -250,7 +250,7 @@ describe('a fast-path connection', () => {
   })
 
   it('that sends nothing gets the same timeout error as on Node’s server, and closes', async () => {
-    const { app, connect } = await laneBench()
+    const { app, connect } = await fastPathApp()
     app.server.server.headersTimeout = 100
     const silent = await connect()
     expectProblem(await silent.answer(), 408, 'REQUEST_TIMEOUT')
@@ -258,7 +258,7 @@ describe('a fast-path connection', () => {
   })
 
   it('ignores requests that arrive after the final response', async () => {
-    const { app, connect, node } = await laneBench()
+    const { app, connect, node } = await fastPathApp()
     const connection = await connect()
     node.isHolding = true
     connection.send(put('a', 'x'))
@@ -275,7 +275,7 @@ describe('a fast-path connection', () => {
   })
 
   it('is not used when requests are logged', async () => {
-    const { connect, logged } = await laneBench({ level: 'debug' } as object)
+    const { connect, logged } = await fastPathApp({ level: 'debug' } as object)
     const connection = await connect()
     connection.send(get('a'))
     await connection.answer()

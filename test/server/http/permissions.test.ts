@@ -173,8 +173,8 @@ describe('permissions', () => {
       const token = role === undefined ? fixture.admin : await accountWith(name, role)
       for (const { what, method, url, more, needs } of REQUESTS) {
         const response = await ask(method, url, { ...more, token })
-        const isRefused = response.code === 'PERMISSION_DENIED' || response.text.includes('has no permission to')
-        expect(isRefused, `${name}: ${what}: ${response.text.slice(0, 200)}`).toBe(
+        const isRejected = response.code === 'PERMISSION_DENIED' || response.text.includes('has no permission to')
+        expect(isRejected, `${name}: ${what}: ${response.text.slice(0, 200)}`).toBe(
           !needs.every((need) => isAllowed(role, need)),
         )
         expect(response.status).not.toBe(401)

@@ -368,16 +368,16 @@ describe('DELETE of a range', () => {
 
   it('requires an explicit range to delete everything, and rejects preconditions', async () => {
     const fixture = openApp()
-    const refuse = async (url: string, code: string, headers: Record<string, string> = {}): Promise<void> =>
+    const expectRejected = async (url: string, code: string, headers: Record<string, string> = {}): Promise<void> =>
       void expectInjectedProblem(await fixture.app.server.inject({ method: 'DELETE', url, headers }), 400, code)
-    await refuse('/v1/kv', 'BAD_REQUEST')
-    await refuse('/v1/kv?timeout=1s', 'BAD_REQUEST')
-    await refuse('/v1/kv?from=', 'BAD_PARAMETER')
-    await refuse('/v1/kv?prefix=a&prev', 'BAD_PARAMETER')
-    await refuse('/v1/kv?prefix=a&limit=1', 'BAD_PARAMETER')
-    await refuse('/v1/kv?prefix=a', 'BAD_REQUEST', { 'if-match': '*' })
+    await expectRejected('/v1/kv', 'BAD_REQUEST')
+    await expectRejected('/v1/kv?timeout=1s', 'BAD_REQUEST')
+    await expectRejected('/v1/kv?from=', 'BAD_PARAMETER')
+    await expectRejected('/v1/kv?prefix=a&prev', 'BAD_PARAMETER')
+    await expectRejected('/v1/kv?prefix=a&limit=1', 'BAD_PARAMETER')
+    await expectRejected('/v1/kv?prefix=a', 'BAD_REQUEST', { 'if-match': '*' })
     expect(fixture.node.writes).toEqual([])
     fixture.node.script = () => ({ kind: 'refused', revision: 1, reason: 'range-too-large' })
-    await refuse('/v1/kv?prefix=a', 'RANGE_TOO_LARGE')
+    await expectRejected('/v1/kv?prefix=a', 'RANGE_TOO_LARGE')
   })
 })

@@ -14,7 +14,7 @@ const countsIn = (meter) =>
       .filter(([, count]) => count > 0),
   )
 
-async function measuredBench(observer) {
+async function measuredApp(observer) {
   let meter
   const fixture = await listenApp({
     observer,
@@ -29,7 +29,7 @@ async function measuredBench(observer) {
 
 describe('the meter', () => {
   it('counts responses by route and code, without key names', async () => {
-    const { ask, node, meter } = await measuredBench()
+    const { ask, node, meter } = await measuredApp()
     await ask('PUT /v1/kv/secret', [], 'x')
     await ask('GET /v1/kv/secret')
     await ask('GET /v1/kv/other')
@@ -53,7 +53,7 @@ describe('the meter', () => {
   })
 
   it('counts a batch that contains an error under that error’s code', async () => {
-    const { app, node, meter } = await measuredBench()
+    const { app, node, meter } = await measuredApp()
     const item = { op: 'read', key: 'a', consistency: 'linearizable', maxStaleMs: undefined, minRevision: undefined }
     const send = () =>
       app.server.inject({
@@ -69,7 +69,7 @@ describe('the meter', () => {
   })
 
   it('counts a watch that its client closes as a success, without a duration', async () => {
-    const { connect, node, meter } = await measuredBench({ slowMs: 0, isTracing: true, report: () => {} })
+    const { connect, node, meter } = await measuredApp({ slowMs: 0, isTracing: true, report: () => {} })
     const connection = await connect()
     connection.send('GET /v1/watch HTTP/1.1\r\nHost: localhost\r\n\r\n')
     await connection.head()
@@ -82,7 +82,7 @@ describe('the meter', () => {
 
   it('reports slow requests with their key length, key prefix and trace', async () => {
     const reports = []
-    const { ask, node } = await measuredBench({ slowMs: 30, isTracing: false, report: (one) => void reports.push(one) })
+    const { ask, node } = await measuredApp({ slowMs: 30, isTracing: false, report: (one) => void reports.push(one) })
     const traceparent = '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01'
     await ask('PUT /v1/kv/users/anna', [], 'x')
     for (const path of ['users/anna', 'anna']) {

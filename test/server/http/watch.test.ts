@@ -37,7 +37,7 @@ async function scripted(query = '', headers: readonly string[] = []) {
   fixture.node.isWatchScripted = true
   const connection = await watch(fixture, query, headers)
   const { sink, request } = fixture.node.watches[0]!
-  return { bench: fixture, connection, sink, request, state: fixture.node.watches[0]! }
+  return { fixture, connection, sink, request, state: fixture.node.watches[0]! }
 }
 
 const NDJSON = ['Accept: application/x-ndjson']
@@ -218,7 +218,7 @@ describe('a watch', () => {
   })
 
   it('ends with its resume position when the server drains, and releases its connection', async () => {
-    const { bench: fixture, connection, sink, state } = await scripted()
+    const { fixture, connection, sink, state } = await scripted()
     sink.onEvents(5, [put('a', 5)])
     await fixture.app.drain()
     await connection.head()
@@ -264,7 +264,7 @@ describe('a watch', () => {
   })
 
   it('is limited to one per connection', async () => {
-    const { bench: fixture, connection, sink } = await scripted()
+    const { fixture, connection, sink } = await scripted()
     connection.send(`GET /v1/watch HTTP/1.1\r\nHost: localhost:${fixture.port}\r\n\r\n`)
     connection.send(`GET /v1/kv HTTP/1.1\r\nHost: localhost:${fixture.port}\r\nAccept: application/x-ndjson\r\n\r\n`)
     // The node sees this request only after it has processed the earlier ones.

@@ -29,16 +29,11 @@ export function maintenanceRoutes(context: HttpContext): MaintenanceRoutes {
         const to = document.text('to', 64)
         document.close()
         if (to !== undefined && !MEMBER_NAME.test(to)) throw document.error('must be the name of a node', 'to')
-        const node = responder.nodeFor(request)
-        node.transferLeadership(to).then(
-          () =>
-            responder.guarded(request, reply, () => {
-              const headers = responder.head(undefined)
-              headers.push('Cache-Control', 'no-store')
-              responder.finish(reply, 204, headers, undefined)
-            }),
-          (error: unknown) => responder.fail(request, reply, error),
-        )
+        responder.whenResolved(request, reply, responder.nodeFor(request).transferLeadership(to), () => {
+          const headers = responder.head(undefined)
+          headers.push('Cache-Control', 'no-store')
+          responder.finish(reply, 204, headers, undefined)
+        })
       })
     },
 

@@ -47,7 +47,7 @@ export async function writeBatches(
   node: HistoryReader,
   batches: readonly Batch[],
   target: number,
-  remark: ChangeAnnotation | undefined,
+  annotation: ChangeAnnotation | undefined,
 ): Promise<number | undefined> {
   const written = new Map<KeyString, number>()
   let revision: number | undefined
@@ -66,7 +66,7 @@ export async function writeBatches(
         compares,
         success,
         failure: [],
-        ...(remark && { annotation: remark }),
+        ...(annotation && { annotation }),
       })
       for (const { key } of batch) written.set(key, revision)
     }

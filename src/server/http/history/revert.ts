@@ -52,7 +52,7 @@ export function revertRoute(context: HttpContext): RouteHandler {
 }
 
 async function revert(node: HistoryReader, request: RevertRequest, nowMs: number): Promise<{ revision: number }> {
-  const { range, except, cursor, ifRevision, isDryRun, allowsBatches, annotation: remark } = request
+  const { range, except, cursor, ifRevision, isDryRun, allowsBatches, annotation } = request
   const target =
     cursor === undefined ? await resolvePointInTime(node, 'to', request.to, nowMs) : { revision: cursor.from }
   const now = await node.now()
@@ -67,7 +67,7 @@ async function revert(node: HistoryReader, request: RevertRequest, nowMs: number
   // A dry run checks the later pages when it reaches them.
   if (cursor === undefined && !isDryRun) await checkLaterPages(node, planner, range, plan)
   const batches = passes.flat()
-  const written = isDryRun ? undefined : await writeBatches(node, batches, scope.from, remark)
+  const written = isDryRun ? undefined : await writeBatches(node, batches, scope.from, annotation)
   const document = {
     revision: written ?? scope.to,
     to: pointInTimeDocument(target),

@@ -11,8 +11,8 @@ const BYTES_MAX = 1_024
 
 /** Returns the field to spread into the command. */
 export function changeMetadataOf(parameters: QueryParameters): { readonly annotation?: ChangeAnnotation } {
-  const remark = checked(parameters.get('client') ?? '', parameters.get('note') ?? '')
-  return remark === undefined ? {} : { annotation: remark }
+  const annotation = checked(parameters.get('client') ?? '', parameters.get('note') ?? '')
+  return annotation === undefined ? {} : { annotation }
 }
 
 export const changeMetadataIn = (document: JsonObjectReader): ChangeAnnotation | undefined =>
@@ -20,12 +20,12 @@ export const changeMetadataIn = (document: JsonObjectReader): ChangeAnnotation |
 
 function checked(client: string, note: string): ChangeAnnotation | undefined {
   if (client === '' && note === '') return undefined
-  const remark = { client, note }
+  const annotation = { client, note }
   try {
-    checkAnnotation(remark)
+    checkAnnotation(annotation)
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error
     throw new QuorateError('BAD_PARAMETER', `Invalid parameter: ${error.message}.`)
   }
-  return remark
+  return annotation
 }
