@@ -1,8 +1,8 @@
-# Series of imagined clusters, and the alerts that they raise: promtool test rules alerts-test.yaml
+# Unit tests for the alerting rules. Run them with: promtool test rules alerts-test.yaml
 rule_files: [alerts.yaml]
 evaluation_interval: 1m
 tests:
-  - name: all nodes of one cluster are down, and another cluster runs
+  - name: all nodes of one cluster are down, while another cluster is healthy
     interval: 1m
     input_series:
       - { series: 'up{job="a",instance="n1"}', values: '1x9 0x600' }
@@ -19,11 +19,11 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, job: a }
             exp_annotations:
-              summary: No node knows a leader, or none answers Prometheus.
-              action: Start the nodes that are down. "quorate status" shows them.
+              summary: The cluster has no leader, or no node can be scraped.
+              action: Start the nodes that "quorate status" shows as down.
       - { <<: *down, eval_time: 10h }
 
-  - name: Prometheus does not reach the leader, which alone knows how many voters there are
+  - name: Prometheus cannot reach the leader, the only node that exports the number of voters
     interval: 1m
     input_series:
       - { series: 'quorate_has_leader{job="a",instance="n1"}', values: '1x40' }
@@ -37,6 +37,6 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: a }
             exp_annotations:
-              summary: Prometheus does not get the metrics of all nodes.
-              action: Start the missing node, or add it to the targets.
+              summary: Prometheus is not scraping all nodes.
+              action: Start the missing node, or add it to the scrape targets.
       - { eval_time: 25m, alertname: QuorateNotScraped }

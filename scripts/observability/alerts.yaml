@@ -1,26 +1,26 @@
-# Alerts for Prometheus. Each one is a symptom that somebody has to act on; docs/monitoring.md says how. A restart of one node after the other
-# raises none. Page somebody for the severity `page`.
+# Prometheus alerting rules. Every alert requires action (see docs/monitoring.md), and a rolling restart triggers none.
+# Alerts with the severity `page` should page the on-call engineer.
 groups:
   - name: quorate
     rules:
       - alert: QuorateNoLeader
-        # Nodes that are down have no metrics. They are known from those that they had in the last days.
+        # Nodes that are down export no metrics, so a Quorate job is recognized by its metrics of the last 7 days.
         expr: >-
           max by (job) (quorate_has_leader) == 0
           or max by (job) (up) == 0 and on (job) count by (job) (count_over_time(quorate_has_leader[7d]))
         for: 1m
         labels: { severity: page }
         annotations:
-          summary: No node knows a leader, or none answers Prometheus.
-          action: Start the nodes that are down. "quorate status" shows them.
+          summary: The cluster has no leader, or no node can be scraped.
+          action: Start the nodes that "quorate status" shows as down.
 
       - alert: QuorateNextFailureIsAnOutage
         expr: min by (job) (quorate_failure_tolerance) == 0 and max by (job) (quorate_voters) >= 3
         for: 10m
         labels: { severity: page }
         annotations:
-          summary: One more failure stops the cluster.
-          action: Start or replace the member that is away. "quorate member list" names it.
+          summary: One more failure will cost the cluster its quorum.
+          action: Start or replace the member that "quorate member list" shows as unavailable.
 
       - alert: QuorateWritesFail
         expr: >-
@@ -29,8 +29,8 @@ groups:
         for: 5m
         labels: { severity: page }
         annotations:
-          summary: '{{ $value | humanizePercentage }} of the writes fail.'
-          action: The label "code" of quorate_http_requests_total names the errors, and the logs of the nodes the cause.
+          summary: '{{ $value | humanizePercentage }} of writes are failing.'
+          action: Check the "code" label of quorate_http_requests_total for the errors, and the node logs for their cause.
 
       - alert: QuorateWritesSlow
         expr: >-
@@ -39,15 +39,15 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: One of 100 writes takes {{ $value | humanizeDuration }} or longer.
-          action: The logs of the nodes name the cause of each slow request.
+          summary: p99 write latency is {{ $value | humanizeDuration }}.
+          action: Check the node logs, which give the cause of each slow request.
 
       - alert: QuorateDiskFills
         expr: predict_linear(quorate_disk_free_bytes[1h], 6 * 3600) < quorate_disk_reserve_bytes
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: The disk of {{ $labels.instance }} will have too little space for writes within six hours.
+          summary: The disk of {{ $labels.instance }} is projected to fall below its space reserve within six hours.
           action: Free some space, or use a larger disk.
 
       - alert: QuorateBackupStale
@@ -58,14 +58,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The last complete backup is {{ $value | humanizeDuration }} old.
-          action: The log of the node that writes the backups says why they fail.
+          action: Check the log of the node that writes the backups.
 
       - alert: QuorateStatesDiffer
         expr: sum by (job) (increase(quorate_digest_checks_total{outcome=~"wrong|undecided"}[10m])) > 0
         labels: { severity: page }
         annotations:
           summary: The members hold different data.
-          action: The log of the leader names the wrong member. It is repaired unless no majority agrees; see docs/corruption.md.
+          action: The leader logs which member differs. It is repaired automatically if a majority agrees; see docs/corruption.md.
 
       - alert: QuorateCertificateExpires
         expr: quorate_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
@@ -76,7 +76,7 @@ groups:
           action: Renew it.
 
       - alert: QuorateNotScraped
-        # Only the leader tells the number of voters. If others know one, and none leads, it is missing itself.
+        # Only the leader exports the number of voters. If there is a leader but no scraped node is it, the leader is missing.
         expr: >-
           max by (job) (quorate_voters) > count by (job) (quorate_has_leader)
           or max by (job) (quorate_has_leader) == 1 unless on (job) quorate_is_leader == 1
@@ -84,8 +84,8 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: Prometheus does not get the metrics of all nodes.
-          action: Start the missing node, or add it to the targets.
+          summary: Prometheus is not scraping all nodes.
+          action: Start the missing node, or add it to the scrape targets.
 
       - alert: QuorateUpgradeUnfinished
         expr: min by (job) (quorate_cluster_version_supported) > max by (job) (quorate_cluster_version)
@@ -93,4 +93,4 @@ groups:
         labels: { severity: info }
         annotations:
           summary: All nodes run a newer release, but the upgrade is not finished.
-          action: Run "quorate upgrade finish" when you do not want to go back.
+          action: Run "quorate upgrade finish" once you no longer need to roll back.

@@ -126,7 +126,7 @@ export class Collector {
     }
     if (typeof combined !== 'object' || combined === null || !('then' in combined || 'next' in combined))
       return combined
-    throw new JobError('combine must return one value: it cannot be async, and not a generator')
+    throw new JobError('combine must return one value; it cannot be async or a generator')
   }
 
   #reducerOf(key: string): number {
@@ -135,7 +135,7 @@ export class Collector {
     const reducer: unknown = partition(key, this.#reducers)
     if (Number.isInteger(reducer) && Number(reducer) >= 0 && Number(reducer) < this.#reducers) return Number(reducer)
     throw new JobError(
-      `partition must return a whole number from 0 to ${this.#reducers - 1}; for the key ${JSON.stringify(key)} it returned ${String(reducer)}`,
+      `partition must return an integer from 0 to ${this.#reducers - 1}; for the key ${JSON.stringify(key)} it returned ${String(reducer)}`,
     )
   }
 }
@@ -150,7 +150,7 @@ export function reducerOf(key: string, reducers: number): number {
 
 function nameOf(key: unknown): string {
   if (typeof key === 'number') return String(key)
-  throw new JobError(`map must make pairs [key, value] whose key is a text or a number, not ${typeof key}`)
+  throw new JobError(`map must emit [key, value] pairs whose key is a string or a number, not ${typeof key}`)
 }
 
 const sizeOf = (value: JobValue): number =>

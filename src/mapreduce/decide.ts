@@ -96,7 +96,7 @@ function errorOf({ failures, tries, name }: TaskState, attempts: number): string
   if (final !== undefined) return final.message
   if (all.length >= attempts) return `${all.at(-1)!.message}; it was tried ${all.length} times`
   if (tries < TRIES_MAX) return undefined
-  return `the task ${name} was given out ${tries} times, and its workers ended or its output was lost: does it take all memory?`
+  return `the task ${name} was assigned ${tries} times, but its workers exited or its output was lost. It may be running out of memory`
 }
 
 /** Returns the straggler threshold, or Infinity if no task has finished yet. */

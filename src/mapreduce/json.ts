@@ -17,7 +17,7 @@ export function jsonOf(what: string, key: string, value: unknown): string {
   }
   const loss = json === undefined ? typeof value : mayBeLossy(json) ? lossIn(value) : undefined
   if (json !== undefined && loss === undefined) return json
-  throw new ValueError(`${what} for the key ${JSON.stringify(key)} is ${loss}, which JSON cannot hold`)
+  throw new ValueError(`${what} for the key ${JSON.stringify(key)} is ${loss}, which JSON cannot represent`)
 }
 
 /** A cheap test for the traces that lossy serialization leaves. Most values have none and need no inspection. */
@@ -34,7 +34,7 @@ function lossIn(value: unknown): string | undefined {
   if (Array.isArray(value)) {
     const list = value as unknown[]
     const at = list.findIndex((item) => WITHOUT_JSON.has(typeof item))
-    if (at !== -1) return `a list with ${typeof list[at]} in it`
+    if (at !== -1) return `an array containing ${typeof list[at]}`
   } else if (hasHiddenContent(value)) return `a ${value.constructor.name}`
   for (const item of Object.values(value)) {
     const loss = lossIn(item)

@@ -39,7 +39,7 @@ export class LineWriter {
     const line = `${key}\t${isText ? String(value) : jsonOf('the result', key, value)}`
     if (line.includes('\n'))
       throw new JobError(
-        `a line of the result has a line end in it, for the key ${JSON.stringify(key)}: return an object, which is written as JSON`,
+        `the result for the key ${JSON.stringify(key)} contains a newline; return an object instead, which is written as JSON`,
       )
     this.#text += `${line}\n`
     this.count++

@@ -72,7 +72,7 @@ export async function prepareLocalDirectory({ client, id }: WorkerPool, path: st
     }
   } catch (error) {
     if ((error as NodeJS.ErrnoException).syscall === undefined) throw error
-    throw new JobError(`the local folder cannot be used: ${messageOf(error)}`)
+    throw new JobError(`the local directory cannot be used: ${messageOf(error)}`)
   }
   return join(folder, prefix)
 }

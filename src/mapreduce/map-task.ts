@@ -52,7 +52,7 @@ async function eachPair(
   else throw new JobError(NO_PAIRS)
 }
 
-const NO_PAIRS = 'map must return pairs [key, value], in an array or as a generator'
+const NO_PAIRS = 'map must return [key, value] pairs, in an array or as a generator'
 
 const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null
 

@@ -149,7 +149,7 @@ class Master {
       if (error instanceof JobError) return this.#close(job, { phase: 'failed', error: error.message })
       // Cancel rather than remove the files: this master may have been replaced in the meantime. Whichever master sees
       // the cancellation removes them.
-      return this.#cancel(job, `the result cannot be put into its place: ${messageOf(error)}`)
+      return this.#cancel(job, `the result cannot be moved to the output directory: ${messageOf(error)}`)
     }
     const leftover = await removeWork(folder, record)
     const lines = tasks.reduce((sum, { done }) => sum + done!.count, 0)

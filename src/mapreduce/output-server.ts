@@ -38,7 +38,7 @@ export async function serveOutputs(state: PoolState, listen: OutputListenAddress
     const { job, output, reducer } = request.params
     const record = state.jobs.get(job)?.record
     if (record?.phase !== 'running' || !isEqual(request.headers.authorization, `Bearer ${record.token}`))
-      return reply.code(403).send({ error: { code: 'FORBIDDEN', message: 'this needs the token of a running job' } })
+      return reply.code(403).send({ error: { code: 'FORBIDDEN', message: 'the token of a running job is required' } })
     // Request parameters are looked up in a map and never used to build a path.
     const path = outputs?.find(job, output)
     const number = /^\d{1,4}$/.test(reducer) ? Number(reducer) : Infinity
@@ -51,7 +51,7 @@ export async function serveOutputs(state: PoolState, listen: OutputListenAddress
   try {
     await app.listen(listen)
   } catch (error) {
-    throw new JobError(`map outputs cannot be offered: ${messageOf(error)}`)
+    throw new JobError(`cannot start the server for map outputs: ${messageOf(error)}`)
   }
   return {
     port: (app.server.address() as AddressInfo).port,

@@ -33,7 +33,7 @@ export async function openPool(client: Client, folder: string): Promise<WorkerPo
     if (ID.test(found)) return { client, folder, id: found }
     await pause(READS.everyMs)
   }
-  throw new JobError(`${path} does not have the id of this folder: delete it when no job runs here`)
+  throw new JobError(`${path} does not contain a valid pool id; delete it while no job is running here`)
 }
 
 /** The common prefix of all pools, so that permissions on one prefix cover all their keys and locks. */

@@ -28,13 +28,11 @@ export async function publishResult(
       return await rename(complete, destination)
     } catch (error) {
       if (['ENOTEMPTY', 'EEXIST', 'ENOTDIR'].includes(codeOf(error)))
-        throw new JobError(
-          `${out} exists, and was not there when the job began. The result is in ${join(work, 'result')}`,
-        )
+        throw new JobError(`${out} was created while the job was running. The result is in ${join(work, 'result')}`)
       if (codeOf(error) !== 'ENOENT') throw error
     }
   }
-  if ((await partsIn(destination)) < outputs.length) throw new Error(`somebody has removed files from ${work}`)
+  if ((await partsIn(destination)) < outputs.length) throw new Error(`files are missing from ${work}`)
 }
 
 const partsIn = async (folder: string): Promise<number> =>

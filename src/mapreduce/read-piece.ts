@@ -19,11 +19,11 @@ export interface PieceText {
 
 /** Signatures of files that cannot be split at newline bytes. `undefined` matches any byte. */
 const UNSUPPORTED_FORMATS = [
-  { begins: [0xff, 0xfe], what: 'is in UTF-16, not UTF-8: convert it with iconv -f UTF-16 -t UTF-8' },
-  { begins: [0xfe, 0xff], what: 'is in UTF-16, not UTF-8: convert it with iconv -f UTF-16 -t UTF-8' },
-  { begins: [undefined, 0], what: 'is in UTF-16, not UTF-8: convert it with iconv -f UTF-16LE -t UTF-8' },
-  { begins: [0, undefined], what: 'is in UTF-16, not UTF-8: convert it with iconv -f UTF-16BE -t UTF-8' },
-  { begins: [0x1f, 0x8b], what: 'is compressed: unpack it with gunzip first' },
+  { begins: [0xff, 0xfe], what: 'is in UTF-16, not UTF-8; convert it with iconv -f UTF-16 -t UTF-8' },
+  { begins: [0xfe, 0xff], what: 'is in UTF-16, not UTF-8; convert it with iconv -f UTF-16 -t UTF-8' },
+  { begins: [undefined, 0], what: 'is in UTF-16, not UTF-8; convert it with iconv -f UTF-16LE -t UTF-8' },
+  { begins: [0, undefined], what: 'is in UTF-16, not UTF-8; convert it with iconv -f UTF-16BE -t UTF-8' },
+  { begins: [0x1f, 0x8b], what: 'is compressed; decompress it with gunzip first' },
 ] as const
 
 /**
@@ -35,7 +35,7 @@ export function readPiece(path: string, piece: InputPiece, encoding?: string): P
   const name = shownName(piece[0])
   const file = openSync(fileOf(path), 'r')
   try {
-    if (fstatSync(file).size < to) throw new JobError(`${name} is shorter than when the job began`)
+    if (fstatSync(file).size < to) throw new JobError(`${name} was truncated after the job started`)
     // Read one byte earlier to see whether a line starts exactly at `from`.
     const before = Math.min(from, 1)
     const head = readAt(file, from - before, to - from + before)
@@ -76,7 +76,7 @@ function restOfLine(file: number, { name, path, to, own }: PartialLine): Buffer[
       const line = lineNumberAt(path, to - begun)
       const most = LIMITS.lineBytesMax / 1_048_576
       throw new JobError(
-        `${name}, line ${line}: the line is longer than ${most} MiB. Is this a text file with line ends?`,
+        `${name}, line ${line}: the line is longer than ${most} MiB. Check that this is a text file with line breaks`,
       )
     }
     if (end > 0 || chunk.length < CHUNK) return chunks
@@ -116,7 +116,7 @@ function wrongLineIn(bytes: Buffer, encoding: string | undefined): number {
 
 const otherEncoding = (name: string, line: number, encoding = 'UTF-8'): JobError =>
   new JobError(
-    `${name}, line ${line}: the text is not in ${encoding}. If the whole input has another encoding, name it, such as --encoding ` +
+    `${name}, line ${line}: the text is not valid ${encoding}. If the whole input uses another encoding, specify it, for example with --encoding ` +
       'windows-1252. Otherwise convert the file with iconv',
   )
 

@@ -28,7 +28,7 @@ export function splitInputs(
   const total = files.reduce((sum, { size }) => sum + size, 0)
   // Allow a factor of two, because a task can be half empty when the next piece does not fit.
   const most = Math.max(splitBytes, Math.ceil((total / LIMITS.mapTasksMax) * 2))
-  if (most > LIMITS.splitBytesMax) throw new JobError('the input is too large for one job: divide it')
+  if (most > LIMITS.splitBytesMax) throw new JobError('the input is too large for one job; split it into several jobs')
   const tasks: InputPiece[][] = []
   let [bytes, characters] = [0, 0]
   for (const piece of files.flatMap((file) => cut(file, most))) {
@@ -44,7 +44,9 @@ export function splitInputs(
     characters += path.length
   }
   if (tasks.length <= LIMITS.mapTasksMax) return tasks
-  throw new JobError(`the input has too many files for one job: ${files.length}. Divide it, or join small files`)
+  throw new JobError(
+    `the input has too many files for one job (${files.length}). Split it into several jobs, or concatenate small files`,
+  )
 }
 
 /** Cuts a file into pieces of equal size. */

@@ -37,7 +37,7 @@ export async function submitJob(pool: WorkerPool, request: JobRequest): Promise<
     throw new JobError(`a job can have 1 to ${LIMITS.reducersMax} reducers`)
   await loadJobModule(resolve(folder, module))
   if (await exists(resolve(folder, out)))
-    throw new JobError(`${out} exists: choose another folder for the result, or delete it`)
+    throw new JobError(`${out} already exists; delete it or choose another output directory`)
   const tasks = splitInputs(request.files, request.splitBytes)
   const id = `${new Date().toISOString().slice(0, 19).replaceAll(/[-:]/g, '')}-${randomText(3)}`
   const work = join(dirname(out), `.${basename(out)}.${id}`)

@@ -38,12 +38,15 @@ export class TaskThread {
     this.#worker.on('error', (error) => {
       this.isAlive = false
       const isFull = (error as NodeJS.ErrnoException).code === 'ERR_WORKER_OUT_OF_MEMORY'
-      const hint = isFull ? ': a function of the module keeps too much in memory' : ''
+      const hint = isFull ? ': a function in the module uses too much memory' : ''
       this.#end({ message: `the task failed: ${messageOf(error)}${hint}`, isFinal: false })
     })
     this.#worker.on('exit', () => {
       this.isAlive = false
-      this.#end({ message: 'the task ended its thread: the module must not call process.exit', isFinal: false })
+      this.#end({
+        message: 'the thread running the task exited; the module must not call process.exit',
+        isFinal: false,
+      })
     })
   }
 

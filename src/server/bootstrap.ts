@@ -41,7 +41,7 @@ export async function findJoinTarget(
   const incarnation = directory.kind === 'unused' ? directory.incarnation : undefined
   const target = await new ClusterSearch(config, logger, network, incarnation).run()
   if (target !== undefined && directory.kind === 'unused')
-    await retire(config, logger, 'this node was to found another cluster')
+    await retire(config, logger, 'this directory was initialized for a different cluster')
   return target
 }
 
@@ -66,13 +66,13 @@ export async function retireUnusableDirectory(
   if (whenLost === 'stop' || isAlone || !UNUSABLE.has((error as { code?: unknown }).code)) return false
   logger.error({}, error instanceof Error ? error.message : String(error))
   if ((await new ClusterSearch(config, logger, network).run()) === undefined) return false
-  await retire(config, logger, 'the data of this node are damaged')
+  await retire(config, logger, 'the data directory of this node is damaged')
   return true
 }
 
 async function retire({ dataDir }: NodeConfig, logger: PinoLogger, reason: string): Promise<void> {
   const folder = await retireDirectory(dataDir)
-  logger.info({ folder }, `${reason}: it joins as a new member, and its earlier data are in ${folder}`)
+  logger.info({ folder }, `${reason}: joining as a new member. The previous data was moved to ${folder}`)
 }
 
 class ClusterSearch {
@@ -121,7 +121,7 @@ class ClusterSearch {
       if (best !== undefined) return this.#decide(best)
       if (this.#founderId !== undefined) return this.#bootstrap()
       if (this.#clock.now() >= warnAtMs) {
-        const reasons = [...addresses].map((address) => this.#reasons.get(address) ?? `${address}: no answer yet`)
+        const reasons = [...addresses].map((address) => this.#reasons.get(address) ?? `${address}: no response yet`)
         this.#logger.warn({}, `waiting for a member of a running cluster: ${reasons.join('; ')}`)
         warnAtMs = this.#clock.now() + WARN_EVERY_MS
       }
@@ -157,7 +157,7 @@ class ClusterSearch {
       const isForeign = response?.isFormed === true && this.#isForeign(response, [response])
       this.#reasons.set(
         address,
-        `${address}: ${isForeign ? 'its cluster has another --cluster-token' : 'it is not a member yet'}`,
+        `${address}: ${isForeign ? 'its cluster has a different --cluster-token' : 'it is not a member yet'}`,
       )
       return response
     } catch (error) {
@@ -173,7 +173,7 @@ class ClusterSearch {
     if (place === 'taken' && isPresent)
       throw fatal(
         'NAME_TAKEN',
-        `the cluster of ${bootstrap.name} has a member named ${name}, and it is running. Give this node another --name`,
+        `the cluster of ${bootstrap.name} already has a running member named ${name}. Give this node a different --name`,
       )
     if (place === 'taken' && whenLost === 'stop') throw lostDirectory(this.#config, bootstrap)
     this.#logger.info(
@@ -197,7 +197,7 @@ const lostDirectory = ({ name, dataDir }: NodeConfig, bootstrap: DiscoveryRespon
   fatal(
     'LOST_DATA',
     `${dataDir} is empty, but the cluster of ${bootstrap.name} knows a member named ${name}. If the directory of its last run still exists ` +
-      '(moved, or on a disk that is not mounted), start it with that one, never with an older copy. If it is lost, run ' +
+      '(moved, or on an unmounted disk), start the node with that directory, never with an older copy. If it is lost, run ' +
       `"quorate member replace ${name}" on any machine and start this node again, or start it with --when-lost rejoin`,
   )
 
@@ -205,13 +205,13 @@ const removed = ({ name, dataDir }: NodeConfig, atMs: number): Error =>
   fatal(
     'REMOVED',
     `${name} was removed from its cluster at ${new Date(atMs).toISOString()}. To let this machine join as a new member, start it with ` +
-      `another --data-dir, or move ${dataDir} away. With --when-lost rejoin it joins by itself ${REJOIN_AFTER_MS / 60_000} minutes after its removal`,
+      `another --data-dir, or move ${dataDir} away. With --when-lost rejoin, it rejoins automatically ${REJOIN_AFTER_MS / 60_000} minutes after its removal`,
   )
 
 const declaredLost = ({ name, dataDir }: NodeConfig, reason: string): Error =>
   fatal(
     'REMOVED',
-    `${name} must not run again with ${dataDir}: ${reason}. To use this machine in that cluster, start it with another --data-dir, and with --join. ` +
-      `Writes that only the lost cluster had are still in ${dataDir}. To look at them, make a copy that runs by itself: ` +
+    `${name} must not run again with ${dataDir}: ${reason}. To use this machine in that cluster, start it with another --data-dir and with --join. ` +
+      `Writes that only the lost cluster had are still in ${dataDir}. To inspect them, restore an independent copy: ` +
       `quorate restore ${dataDir} --data-dir NEW --name copy --copy --accept-loss`,
   )

@@ -46,7 +46,7 @@ async function updateAddresses({ initialCluster }: NodeConfig, directory: DataDi
   if (unknown.length + missing.length > 0) {
     logger.warn(
       { strangers: unknown, missing: missing.map(({ name }) => name) },
-      '--initial-cluster adds and removes no members once the cluster runs: only its addresses are used. See quorate member --help',
+      '--initial-cluster does not add or remove members after the cluster is bootstrapped; only its addresses are used. See quorate member --help',
     )
   }
 }

@@ -27,8 +27,8 @@ export function lowFileLimitWarning(limit: number): string | undefined {
   if (limit >= SMALL_LIMIT) return undefined
   const { data, clients } = fileShares(limit)
   return (
-    `this process may open only ${limit} files: ${clients} connections of clients and ${data} files of data. ` +
-    'Raise the limit to 65536: LimitNOFILE= of systemd, --ulimit nofile= of Docker, or ulimit -n in a shell'
+    `this process may open only ${limit} files, which allows ${clients} client connections and ${data} data files. ` +
+    'Raise the limit to 65536: LimitNOFILE= in systemd, --ulimit nofile= in Docker, or ulimit -n in a shell'
   )
 }
 

@@ -86,7 +86,7 @@ export async function startWith(config: NodeConfig, logger: PinoLogger, ports: O
     return await start(config, logger, ports, closers)
   } catch (error) {
     await undo().catch((second: unknown) =>
-      logger.warn({ error: String(second) }, 'closing after a failed start failed as well'),
+      logger.warn({ error: String(second) }, 'cleanup after a failed start also failed'),
     )
     if (await retireUnusableDirectory(config, logger, NETWORK, error)) return startWith(config, logger, ports)
     throw error

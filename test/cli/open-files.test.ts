@@ -17,7 +17,7 @@ it('a limit below the needs of the node leaves nothing, and no limit means unlim
 
 it('a low limit produces advice that names both shares', () => {
   expect(lowFileLimitWarning(1_024)).toMatch(
-    /1024 files: 448 connections of clients and 448 files of data.*LimitNOFILE/,
+    /1024 files, which allows 448 client connections and 448 data files.*LimitNOFILE/,
   )
   expect(lowFileLimitWarning(65_536)).toBeUndefined()
 })

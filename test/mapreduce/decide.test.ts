@@ -134,7 +134,7 @@ test('does not retry a permanent failure', () => {
 test('fails the job if a task keeps crashing its workers', () => {
   put(names.job('j'), JOB)
   put(names.tries('j', 'map-00000'), 30)
-  expect(decisions()[0]).toMatch(/^fail j the task map-00000 was given out 30 times, and its workers ended/)
+  expect(decisions()[0]).toMatch(/^fail j the task map-00000 was assigned 30 times, but its workers exited/)
 })
 
 test('leaves preparing jobs alone, ends cancelled jobs, and deletes the tasks of a dead submitter', () => {

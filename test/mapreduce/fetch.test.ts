@@ -166,7 +166,7 @@ test('outputs are removed when their job ends, and a new worker removes those of
   expect(readdirSync(folder).sort()).toEqual(['quorate-other-gone', 'quorate-pool-running'])
   await expect(
     prepareLocalDirectory({ client: { get }, id: 'pool' }, join(directoryWith({ file: '' }), 'file', 'below')),
-  ).rejects.toThrow('the local folder cannot be used: ENOTDIR')
+  ).rejects.toThrow('the local directory cannot be used: ENOTDIR')
 })
 
 const address = (text, family = 'IPv4', internal = false) => ({ address: text, family, internal })

@@ -71,14 +71,14 @@ test('text in another encoding is rejected with its line number, unless the enco
   const path = join(directoryWith({ file: lines }), 'file')
   const read = (from, encoding) => readPiece(path, ['names.txt', from, lines.length], encoding)
   for (const from of [0, 2])
-    expect(() => read(from)).toThrow(/^names.txt, line 3: the text is not in UTF-8.* --encoding windows-1252/)
+    expect(() => read(from)).toThrow(/^names.txt, line 3: the text is not valid UTF-8.* --encoding windows-1252/)
   expect(read(2, 'windows-1252')).toEqual({ text: 'two\nHäser Höser\nend', offset: 4 })
-  expect(() => read(0, 'euc-jp')).toThrow('line 3: the text is not in euc-jp')
+  expect(() => read(0, 'euc-jp')).toThrow('line 3: the text is not valid euc-jp')
 })
 
 test('a file that has shrunk is rejected', () => {
   const folder = directoryWith({ file: 'a\n' })
-  expect(() => readPiece(join(folder, 'file'), ['file', 0, 3])).toThrow('file is shorter than when the job began')
+  expect(() => readPiece(join(folder, 'file'), ['file', 0, 3])).toThrow('file was truncated after the job started')
 })
 
 test('a 100 MB line is rejected with its line number by the task in which it starts', () => {

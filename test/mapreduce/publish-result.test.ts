@@ -41,7 +41,7 @@ test('a replaced master and its successor running concurrently publish one resul
 
 test('a result with deleted files is not reported as complete', async () => {
   const folder = directoryWith(workFiles(OUTPUTS.slice(1)))
-  await expect(publishResult(folder, JOB, OUTPUTS)).rejects.toThrow('somebody has removed files from .result.1')
+  await expect(publishResult(folder, JOB, OUTPUTS)).rejects.toThrow('files are missing from .result.1')
   expect(readdirSync(folder)).toEqual([JOB.work])
 })
 

@@ -85,12 +85,12 @@ test('reduce receives the next key even if it does not consume all values', asyn
 })
 
 test.each([
-  ['map makes no pairs', { ...words, map: () => [1] }, /^map must return pairs/],
-  ['map returns nothing', { ...words, map: () => undefined }, /^map must return pairs/],
+  ['map makes no pairs', { ...words, map: () => [1] }, /^map must return \[key, value\] pairs/],
+  ['map returns nothing', { ...words, map: () => undefined }, /^map must return \[key, value\] pairs/],
   ['a value cannot be kept', { ...words, map: () => [['a', () => 1]] }, /^the value for the key "a" is function/],
   ['combine is async', { ...words, map: () => [['a', 1], ['a', 1]], combine: async () => 1 }, /^combine must return one/], // prettier-ignore
-  ['partition is wrong', { ...words, partition: () => 7 }, /^partition must return a whole number from 0 to 0; .* 7$/],
-  ['a line would be two', { ...words, reduce: () => 'a\nb' }, /line end in it, for the key "1"/],
+  ['partition is wrong', { ...words, partition: () => 7 }, /^partition must return an integer from 0 to 0; .* 7$/],
+  ['a line would be two', { ...words, reduce: () => 'a\nb' }, /the result for the key "1" contains a newline/],
 ])('%s: the error gives the location', async (_, module, message) => {
   await expect(runJob(module, { 'a file': '1\n2\n3\nno json\n5\n' }, { splitBytes: 100 })).rejects.toThrow(message)
 })
@@ -102,17 +102,17 @@ const LOST: readonly (readonly [string, (line: string) => unknown])[] = [
   ['a Promise', async () => 1],
   ['a Uint8Array', () => Uint8Array.of(1)],
   ['an invalid date', () => new Date('no date')],
-  ['a list with undefined in it', () => [1, undefined]],
+  ['an array containing undefined', () => [1, undefined]],
 ]
 
 test.each(LOST)('%s cannot be represented in JSON: the error gives its source', async (what, valueOf) => {
   const map = (_, text) => text.trim().split('\n').map((line) => ['a', line === 'x' ? valueOf(line) : 1]) // prettier-ignore
-  const at = `the value for the key "a" is ${what}, which JSON cannot hold: at a file, line 3`
+  const at = `the value for the key "a" is ${what}, which JSON cannot represent: at a file, line 3`
   await expect(runJob({ ...words, map }, { 'a file': '1\n2\nx\n4\n' }, { splitBytes: 100 })).rejects.toThrow(at)
   const reduce = () => valueOf('x')
   const result = runJob({ ...words, reduce }, { 'a file': 'b' })
   if (what === 'a Promise') expect(await result).toEqual(['b\t1\n'])
-  else await expect(result).rejects.toThrow(`the result for the key "b" is ${what}, which JSON cannot hold`)
+  else await expect(result).rejects.toThrow(`the result for the key "b" is ${what}, which JSON cannot represent`)
 })
 
 const first = (_, [value]) => value
@@ -122,7 +122,7 @@ test('JSON values round-trip, and numbers are validated before they are combined
   const map = () => [['a', value]]
   expect(await runJob({ map, reduce: first }, { x: '1\n' })).toEqual([`a\t${JSON.stringify(value)}\n`])
   const sum = { ...words, combine: words.reduce, map: () => [['a', 1], ['a', NaN]] } // prettier-ignore
-  await expect(runJob(sum, { x: '1\n' })).rejects.toThrow('is NaN, which JSON cannot hold')
+  await expect(runJob(sum, { x: '1\n' })).rejects.toThrow('is NaN, which JSON cannot represent')
   expect(await runJob({ ...words, reduce: () => 2n ** 64n }, { x: 'a\n' })).toEqual(['a\t18446744073709551616\n'])
   await expect(runJob({ map: () => [['a', 1n]], reduce: first }, { x: 'a\n' })).rejects.toThrow(
     /cannot be written as JSON.*BigInt/,

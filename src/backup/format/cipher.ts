@@ -34,7 +34,7 @@ export class BackupCipher {
     const seal = new BackupCipher(secret, Buffer.from(salt, 'hex'))
     const [own, given] = [Buffer.from(seal.parameters.check, 'hex'), Buffer.from(check, 'hex')]
     if (own.length !== given.length || !timingSafeEqual(own, given))
-      throw new BackupError('WRONG_KEY', 'the backup was encrypted with another key than the one in --key-file')
+      throw new BackupError('WRONG_KEY', 'the backup was encrypted with a different key from the one in --key-file')
     return seal
   }
 
@@ -50,7 +50,7 @@ export class BackupCipher {
       decipher.setAAD(Buffer.from(kind)).setAuthTag(sealed.subarray(end))
       return Buffer.concat([decipher.update(sealed.subarray(0, end)), decipher.final()])
     } catch (error) {
-      throw new BackupError('DAMAGED', `frame ${number} of the backup was changed after it was encrypted`, {
+      throw new BackupError('DAMAGED', `frame ${number} of the backup was modified after it was encrypted`, {
         cause: error,
       })
     }

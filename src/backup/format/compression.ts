@@ -19,6 +19,6 @@ export async function decompressed({ payload }: BackupPart): Promise<Buffer> {
   try {
     return await unpack(payload, { chunkSize: CHUNK_BYTES })
   } catch (error) {
-    throw new BackupError('DAMAGED', 'a part of the backup cannot be unpacked. Use another copy', { cause: error })
+    throw new BackupError('DAMAGED', 'part of the backup cannot be decompressed. Use another copy', { cause: error })
   }
 }

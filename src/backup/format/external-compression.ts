@@ -38,13 +38,13 @@ export async function* withoutExternalCompression(
     return
   }
   const format = EXTERNAL_FORMATS.find(({ magic }) => beginsWith(head, magic))
-  if (format !== undefined) throw notBackup(file, `was packed with ${format.name}`, format.command)
-  if (head.toString('latin1', TAR.at) === TAR.text) throw notBackup(file, 'is an archive of tar', 'tar xf FILE')
+  if (format !== undefined) throw notBackup(file, `was compressed with ${format.name}`, format.command)
+  if (head.toString('latin1', TAR.at) === TAR.text) throw notBackup(file, 'is a tar archive', 'tar xf FILE')
   yield* rest
 }
 
 const notBackup = (file: string, what: string, command: string): BackupError =>
-  new BackupError('NOT_A_BACKUP', `${file} ${what}. Unpack it first: ${command.replace('FILE', () => file)}`)
+  new BackupError('NOT_A_BACKUP', `${file} ${what}. Extract it first: ${command.replace('FILE', () => file)}`)
 
 const beginsWith = (bytes: Uint8Array, magic: readonly number[]): boolean =>
   magic.every((byte, at) => bytes[at] === byte)
@@ -58,11 +58,11 @@ async function* gunzipped(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uin
   } catch (error) {
     const { code = '' } = error as NodeJS.ErrnoException
     if (code === 'Z_BUF_ERROR')
-      throw new BackupError('INCOMPLETE', 'the backup is incomplete: it was packed with gzip, and its end is missing', {
+      throw new BackupError('INCOMPLETE', 'the backup is incomplete: the gzip stream is truncated', {
         cause: error,
       })
     if (code.startsWith('Z_'))
-      throw new BackupError('DAMAGED', 'the backup was packed with gzip, and is damaged. Use another copy', {
+      throw new BackupError('DAMAGED', 'the backup is damaged: the gzip stream is corrupt. Use another copy', {
         cause: error,
       })
     throw error

@@ -68,7 +68,7 @@ export async function readBackup(
   const reader = new FrameReader(chunks)
   const { sealed, ...preamble } = await readFirstFrame(reader)
   if (sealed !== undefined && key === undefined)
-    throw new BackupError('KEY_NEEDED', 'the backup is encrypted: give its key with --key-file')
+    throw new BackupError('KEY_NEEDED', 'the backup is encrypted; specify its key with --key-file')
   const cipher = sealed === undefined ? undefined : BackupCipher.open(key!, sealed)
   return { preamble, parts: partsOf(reader, cipher) }
 }
@@ -81,8 +81,7 @@ export async function readPreamble(chunks: AsyncIterable<Uint8Array>): Promise<P
 
 async function readFirstFrame(reader: FrameReader): Promise<ReturnType<typeof parsePreamble>> {
   const first = await reader.next()
-  if (first?.kind !== 'preamble')
-    throw new BackupError('NOT_A_BACKUP', 'this is not a backup: it does not begin like one')
+  if (first?.kind !== 'preamble') throw new BackupError('NOT_A_BACKUP', 'this is not a backup: it has no backup header')
   return parsePreamble(first.payload)
 }
 
@@ -92,15 +91,14 @@ async function* partsOf(reader: FrameReader, cipher: BackupCipher | undefined): 
     const frame = await reader.next()
     if (frame === undefined) throw new BackupError('INCOMPLETE', 'the backup is incomplete: its end is missing')
     const { kind, number, isEncrypted: isSealed } = frame
-    if (kind === 'preamble' || isSealed !== (cipher !== undefined))
-      throw damaged(reader.at, 'a frame is not where it belongs')
+    if (kind === 'preamble' || isSealed !== (cipher !== undefined)) throw damaged(reader.at, 'a frame is out of place')
     const payload = cipher === undefined ? frame.payload : cipher.opened(number, kind, frame.payload)
     if (kind !== 'end') {
       yield { kind, payload }
       continue
     }
     const { sha256 } = JSON.parse(Buffer.from(payload).toString()) as { readonly sha256?: unknown }
-    if (sha256 !== expected()) throw damaged(reader.at, 'its SHA-256 is another one')
+    if (sha256 !== expected()) throw damaged(reader.at, 'its SHA-256 does not match')
     await reader.end()
     return
   }
@@ -150,11 +148,11 @@ class FrameReader {
   /** Returns undefined at the end of the stream. */
   async next(): Promise<Frame | undefined> {
     if (this.#number === 0 && !(await this.#beginsLikeBackup()))
-      throw new BackupError('NOT_A_BACKUP', 'this is not a backup: it does not begin like one')
+      throw new BackupError('NOT_A_BACKUP', 'this is not a backup: it has no backup header')
     const head = await this.#take(LENGTH_BYTES)
     if (head === undefined) return undefined
     const length = head.readUInt32LE(0)
-    if (length < OVERHEAD_BYTES || length > FRAME_BYTES_MAX) throw damaged(this.at, 'a length is impossible')
+    if (length < OVERHEAD_BYTES || length > FRAME_BYTES_MAX) throw damaged(this.at, 'a frame length is invalid')
     const rest = await this.#take(length)
     if (rest === undefined) throw new BackupError('INCOMPLETE', `the backup is incomplete: it ends at byte ${this.at}`)
     const covered = rest.length - CRC_BYTES
@@ -165,7 +163,7 @@ class FrameReader {
     if (format !== FRAME_FORMAT)
       throw new BackupError(
         'NEWER_FORMAT',
-        `the backup has format ${format}, and this release reads ${FRAME_FORMAT}: use the release that made it`,
+        `the backup has format ${format}, but this release supports only format ${FRAME_FORMAT}; use the release that wrote it`,
       )
     const kind = (Object.keys(KINDS) as Kind[]).find((name) => KINDS[name] === rest[1])
     const number = rest.readUInt32LE(2)
@@ -177,7 +175,7 @@ class FrameReader {
 
   /** Throws if the stream has more data. */
   async end(): Promise<void> {
-    if ((await this.#take(1)) !== undefined) throw damaged(this.at, 'something follows after its end')
+    if ((await this.#take(1)) !== undefined) throw damaged(this.at, 'there is data after the end frame')
   }
 
   /** Detects files in other formats before their first bytes are interpreted as a frame length. */

@@ -56,14 +56,14 @@ export function parsePreamble(payload: Uint8Array): Preamble & { readonly sealed
   try {
     content = JSON.parse(Buffer.from(payload).toString()) as Partial<Preamble>
   } catch (error) {
-    throw new BackupError('NOT_A_BACKUP', 'this is not a backup: its beginning cannot be read', { cause: error })
+    throw new BackupError('NOT_A_BACKUP', 'this is not a backup: its header cannot be parsed', { cause: error })
   }
   if (content.format !== 'quorate-backup')
-    throw new BackupError('NOT_A_BACKUP', 'this is not a backup: its beginning says something else')
+    throw new BackupError('NOT_A_BACKUP', 'this is not a backup: its header names a different format')
   if (content.layout !== LAYOUT)
     throw new BackupError(
       'NEWER_FORMAT',
-      `the backup has layout ${content.layout}, and this release reads ${LAYOUT}: use release ${content.release} or a later one`,
+      `the backup has layout ${content.layout}, but this release supports only layout ${LAYOUT}; use release ${content.release} or later`,
     )
   return content as Preamble
 }

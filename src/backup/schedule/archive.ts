@@ -214,7 +214,7 @@ export class Archive {
     const entries: LogEntry[] = []
     for await (const part of parts) entries.push(...decodeEntries(await decompressed(part)))
     if (entries[0]?.index !== first || entries.at(-1)?.index !== last || entries.length !== last - first + 1)
-      throw new ArchiveError('DAMAGED', 'it holds other entries than its name says')
+      throw new ArchiveError('DAMAGED', 'its entries do not match its name')
     return { preamble, entries, sha256: sha256(content) }
   }
 

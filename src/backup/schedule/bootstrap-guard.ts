@@ -15,17 +15,16 @@ export async function checkNoEarlierBackups(config: GuardOptions, clusterId: str
   if (config.foundsEmpty) return
   const bases = await earlierBases(config, clusterId).catch((error: unknown) => {
     const reason = error instanceof Error ? error.message : String(error)
-    const advice =
-      'This must be known before a cluster is founded. If there was none, start the nodes once with --found-empty'
-    const message = `cannot tell whether there are backups of an earlier cluster: ${reason}. ${advice}`
+    const advice = 'Fix the problem or, if there was no earlier cluster, start the nodes once with --found-empty'
+    const message = `cannot check for backups of an earlier cluster before bootstrapping: ${reason}. ${advice}`
     throw Object.assign(new Error(message, { cause: error }), { code: 'PLACE_FAILED' })
   })
   if (bases.length === 0) return
   const newestMs = Math.max(...bases.map(({ takenAtMs }) => takenAtMs))
   const error = new Error(
-    `${config.to} has backups of an earlier cluster with the settings of this one, the last whole copy of ${new Date(newestMs).toISOString()}. ` +
-      `To go on from there, run "quorate restore ${config.to}" (see quorate restore --help) for one node, and let the others join it. ` +
-      'To begin with an empty cluster, start the nodes once with --found-empty',
+    `${config.to} has backups of an earlier cluster with the same settings; the latest base backup is from ${new Date(newestMs).toISOString()}. ` +
+      `To recover that cluster, run "quorate restore ${config.to}" for one node (see quorate restore --help) and let the others join it. ` +
+      'To bootstrap an empty cluster instead, start the nodes once with --found-empty',
   )
   throw Object.assign(error, { code: 'EARLIER_BACKUP' })
 }

@@ -95,7 +95,7 @@ export class DirectoryBackend implements ArchiveBackend {
     await fs.access(this.name).catch((error: unknown) => {
       throw new ArchiveError(
         'NO_FOLDER',
-        `the folder for backups ${this.name} does not exist: create it, or mount its disk`,
+        `the backup directory ${this.name} does not exist; create it or mount its drive`,
         { cause: error },
       )
     })

@@ -26,15 +26,18 @@ export class MountGuard {
     const isAbove = (point: string): boolean => point !== '/' && `${directory}/`.startsWith(`${point}/`)
     const writeMarker = markerPathOf(directory)
     const expected = [
-      ...(this.#mountedAt === undefined ? [] : [{ point: this.#mountedAt, source: 'it was there before' }]),
-      ...(await autoMountsIn(this.#system.table)).map((point) => ({ point, source: `${this.#system.table} has it` })),
-      ...((await textOf(writeMarker)) === '' ? [] : [{ point: directory, source: `${writeMarker} tells more` }]),
+      ...(this.#mountedAt === undefined ? [] : [{ point: this.#mountedAt, source: 'it was mounted there earlier' }]),
+      ...(await autoMountsIn(this.#system.table)).map((point) => ({
+        point,
+        source: `listed in ${this.#system.table}`,
+      })),
+      ...((await textOf(writeMarker)) === '' ? [] : [{ point: directory, source: `see ${writeMarker}` }]),
     ]
     const missing = expected.find(({ point }) => isAbove(point) && !mounts.includes(point))
     if (missing !== undefined)
       throw new ArchiveError(
         'NO_FOLDER',
-        `the drive of the folder for backups ${this.#directory} is not mounted at ${missing.point} (${missing.source}): mount it`,
+        `the drive of the backup directory ${this.#directory} is not mounted at ${missing.point} (${missing.source}); mount it`,
       )
     this.#mountedAt = mounts.filter(isAbove).toSorted((a, b) => b.length - a.length)[0]
     if (this.#mountedAt === directory) await this.#writeMarker(writeMarker)
@@ -48,8 +51,8 @@ export class MountGuard {
     if (this.#isMarkerWritten) return
     this.#isMarkerWritten = true
     const text =
-      'Quorate keeps backups on the drive that is mounted beside this file. While the file is here, it does not use the folder without a drive. ' +
-      'Delete the file when no drive belongs there any more.\n'
+      'Quorate stores backups on the drive mounted next to this file. While this file exists, it does not use that directory unless a drive is mounted. ' +
+      'Delete this file if the directory should no longer be a mount point.\n'
     await fs.writeFile(writeMarker, text, { flag: 'wx', mode: 0o644 }).catch(() => {})
   }
 }

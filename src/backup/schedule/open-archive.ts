@@ -43,6 +43,6 @@ export async function readKeyFile(file: string): Promise<Buffer> {
   if (key.length >= KEY_BYTES_MIN) return key
   throw new ArchiveError(
     'BAD_KEY',
-    `${file} has ${key.length} bytes, too few for a key. Make one with: openssl rand -out ${file} 32`,
+    `${file} has only ${key.length} bytes, which is too short for a key. Generate one with: openssl rand -out ${file} 32`,
   )
 }

@@ -62,7 +62,10 @@ export class IncompleteBaseTracker {
 async function removeAll({ place: backend }: Archive, names: readonly string[], logger: Logger): Promise<void> {
   for (const name of names) {
     if (await backend.remove(name)) continue
-    logger.info({ name }, `${backend.name} does not let this node remove old backups: its own rules have to do it`)
+    logger.info(
+      { name },
+      `${backend.name} does not allow this node to delete old backups; use a lifecycle rule to remove them`,
+    )
     return
   }
 }

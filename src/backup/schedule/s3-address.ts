@@ -18,7 +18,7 @@ export function parseBucketUrl(url: string): { readonly bucket: string; readonly
   if (bucket === undefined)
     throw new ArchiveError(
       'BAD_PLACE',
-      `${url} must be s3://BUCKET or s3://BUCKET/PREFIX. The name of a bucket has at least 3 letters, digits, dots, hyphens or underscores`,
+      `${url} must be s3://BUCKET or s3://BUCKET/PREFIX. A bucket name consists of at least 3 letters, digits, dots, hyphens or underscores`,
     )
   return { bucket, prefix: prefix === '' ? '' : `${prefix.replace(/\/+$/, '')}/` }
 }

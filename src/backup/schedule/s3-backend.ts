@@ -59,7 +59,7 @@ export class S3Backend implements ArchiveBackend {
     })
     const other = [...all].find((name) => !name.startsWith(fullPrefix))
     if (other !== undefined)
-      throw new ArchiveError('PLACE_FAILED', `the service lists ${other}, which is outside of ${this.name}/${prefix}`)
+      throw new ArchiveError('PLACE_FAILED', `the service listed ${other}, which is outside ${this.name}/${prefix}`)
     return [...all].map((name) => name.slice(this.#prefix.length))
   }
 }

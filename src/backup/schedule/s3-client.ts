@@ -85,11 +85,9 @@ export class S3Client {
         if (signal?.aborted === true || !isRetryable(error)) throw error
         const reason = error instanceof S3Error ? error.reason : error instanceof Error ? error.message : String(error)
         if (attempt === ATTEMPTS)
-          throw new ArchiveError(
-            'PLACE_FAILED',
-            `${url} does not answer as it should: ${reason} (${ATTEMPTS} attempts)`,
-            { cause: error },
-          )
+          throw new ArchiveError('PLACE_FAILED', `a request to ${url} failed: ${reason} (${ATTEMPTS} attempts)`, {
+            cause: error,
+          })
         const waitMs = error instanceof S3Error ? error.waitMs : 0
         await pause(Math.min(PAUSE_MS_MAX, Math.max(waitMs, pauseMs * 2 ** (attempt - 1))), signal)
       }
@@ -201,15 +199,15 @@ function certificateError(error: unknown, origin: string): ArchiveError | undefi
   if (UNKNOWN_CA.test(code))
     return new ArchiveError(
       'PLACE_FAILED',
-      `the certificate of ${origin} is from a CA that this machine does not know (${message}). If the CA is your own, start with the ` +
-        'variable NODE_EXTRA_CA_CERTS=FILE, a file with its certificate in PEM format',
+      `the certificate of ${origin} was issued by an unknown CA (${message}). To trust a private CA, set the ` +
+        'variable NODE_EXTRA_CA_CERTS=FILE, where FILE contains its certificate in PEM format',
       { cause: error },
     )
   if (!CERTIFICATE.test(code)) return undefined
   const now = new Date().toISOString()
   return new ArchiveError(
     'PLACE_FAILED',
-    `the certificate of ${origin} is not valid here and now, ${now}: ${message}`,
+    `the certificate of ${origin} is not valid for this host or at the local time ${now}: ${message}`,
     {
       cause: error,
     },

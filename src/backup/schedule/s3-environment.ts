@@ -48,14 +48,14 @@ async function loadCredentials(env: Environment): Promise<S3Credentials> {
   const profile = env['AWS_PROFILE'] || 'default'
   const text = await fs.readFile(file, 'utf8').catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return undefined
-    throw new ArchiveError('NO_KEYS', `the keys for the bucket cannot be read: ${error.message}`, { cause: error })
+    throw new ArchiveError('NO_KEYS', `the S3 credentials file cannot be read: ${error.message}`, { cause: error })
   })
   const found = text === undefined ? undefined : parseCredentials(text, profile)
   if (found !== undefined) return found
-  const state = text === undefined ? 'does not exist' : `has none for the profile ${profile}`
+  const state = text === undefined ? 'does not exist' : `has no credentials for the profile ${profile}`
   throw new ArchiveError(
     'NO_KEYS',
-    'a bucket needs keys: set the variables AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and for temporary keys AWS_SESSION_TOKEN; ' +
+    'no S3 credentials found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY (and AWS_SESSION_TOKEN for temporary credentials), ' +
       `or write them to ${file}, which ${state}`,
   )
 }

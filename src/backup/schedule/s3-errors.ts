@@ -71,8 +71,8 @@ export function s3ErrorOf(call: S3Request, response: S3Response, context: Bucket
   const { name, url } = context
   const reason = reasonOf(response)
   if (status < 300 || (status < 400 && regionOf(response) === undefined)) {
-    const location = status < 300 ? '' : `, and leads to ${String(response.headers['location'])}`
-    const message = `${new URL(url).origin} does not answer as a bucket service does (${reason})${location}: check --backup-endpoint`
+    const location = status < 300 ? '' : `, and redirects to ${String(response.headers['location'])}`
+    const message = `${new URL(url).origin} did not respond like an S3 service (${reason})${location}; check --backup-endpoint`
     return new S3Error('PLACE_FAILED', message, response)
   }
   const what = key === undefined ? name : `${key} in ${name}`
@@ -80,21 +80,21 @@ export function s3ErrorOf(call: S3Request, response: S3Response, context: Bucket
   if (status === 404)
     return new S3Error(isObject ? 'MISSING_OBJECT' : 'PLACE_FAILED', `${what} does not exist (${reason})`, response)
   const hints = [hintOf(response, context), clockSkewWarning(response)].filter((hint) => hint !== undefined)
-  return new S3Error('PLACE_FAILED', `${what}: ${method} was refused (${reason}); ${hints.join('; ')}`, response)
+  return new S3Error('PLACE_FAILED', `${what}: ${method} was rejected (${reason}); ${hints.join('; ')}`, response)
 }
 
 function hintOf(response: S3Response, { bucket, url, region }: BucketContext): string {
   const code = codeOf(response) ?? ''
   if (code.startsWith('Expired') || code === 'TokenRefreshRequired')
-    return 'the temporary keys have expired. Those in variables last until the node is started again, a credentials file is read each time'
+    return 'the temporary credentials have expired. Restart the node with new ones, or use a credentials file, which is reread for each request'
   if (NEEDS_VIRTUAL_HOST.test(code)) {
     const { protocol, host } = new URL(url)
-    return `the bucket has a host of its own: --backup-endpoint ${protocol}//${bucket}.${host}`
+    return `the bucket requires a virtual-hosted URL: use --backup-endpoint ${protocol}//${bucket}.${host}`
   }
   const other = regionOf(response)
   return other === undefined || other === region
-    ? 'check the keys, their rights, and --backup-region'
-    : `the bucket is in another region: --backup-region ${other}`
+    ? 'check the credentials, their permissions, and --backup-region'
+    : `the bucket is in another region: use --backup-region ${other}`
 }
 
 /** Returns the server's time if it differs significantly from `ownMs`. */
@@ -108,5 +108,5 @@ export function clockSkewWarning(response: S3Response): string | undefined {
   const serverMs = skewedTime(response, ownMs)
   if (serverMs === undefined) return undefined
   const [own, server] = [ownMs, serverMs].map((atMs) => new Date(atMs).toISOString().replace(/\.\d+/, ''))
-  return `the clock of this machine says ${own}, that of the bucket ${server}: one of them is wrong`
+  return `clock skew: the local time is ${own}, but the S3 service reports ${server}`
 }

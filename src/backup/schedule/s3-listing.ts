@@ -31,10 +31,7 @@ export async function listAllNames(
     emptyPages = page.names.length === 0 ? emptyPages + 1 : 0
     const isRepeated = (page.names.length > 0 && found.size === known) || isSame(next, query)
     if (next !== undefined && (isRepeated || emptyPages > EMPTY_PAGES_MAX))
-      throw new ArchiveError(
-        'PLACE_FAILED',
-        `the listing of ${location} has no end: the service sends the same page again and again. Its names cannot be told`,
-      )
+      throw new ArchiveError('PLACE_FAILED', `cannot list ${location}: the service keeps returning the same page`)
   }
   return found
 }
@@ -66,7 +63,7 @@ function after(location: string, objects: readonly string[], folders: readonly s
   if (last === undefined || !isSorted(objects) || !isSorted(folders))
     throw new ArchiveError(
       'PLACE_FAILED',
-      `the listing of ${location} is cut, and the service does not say how it goes on. Its names cannot be told`,
+      `cannot list ${location}: the response is truncated and has no continuation token`,
     )
   // To skip everything under a common prefix, replace its trailing slash with "0", the next character.
   const name = folders.includes(last) ? `${last.slice(0, -1)}0` : last

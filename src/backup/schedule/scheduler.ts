@@ -169,7 +169,7 @@ export class BackupScheduler {
     if (this.#archivedIndex === undefined || this.#archivedIndex >= this.#source.lastPurgeIndex()) return false
     this.#logger.info(
       { place: this.#archive.place.name },
-      'a key was purged: the backups continue from a new base. Earlier backups still contain the purged values',
+      'a key was purged: backups continue from a new base backup. Earlier backups still contain the purged values',
     )
     this.#archivedIndex = undefined
     return true
@@ -187,8 +187,8 @@ export class BackupScheduler {
       this.#logger.warn(
         { place: backend.name, missing: known.name },
         isEmpty
-          ? 'the place for backups had some of this cluster, and is empty now: was its drive unmounted, or the folder emptied? A new whole copy begins'
-          : 'no backup of this cluster can be continued any more: a new whole copy begins',
+          ? 'the backups of this cluster have disappeared; check whether the drive was unmounted or the directory emptied. Starting a new base backup'
+          : 'no backup of this cluster can be continued; starting a new base backup',
       )
     }
     const { base, log } = this.#chain
@@ -209,7 +209,7 @@ export class BackupScheduler {
     } catch (error) {
       if (!isBackupDamage(error)) throw error
       const { name: backend } = this.#archive.place
-      this.#logger.warn({ place: backend }, `what the backups continue is not there any more: ${error.message}`)
+      this.#logger.warn({ place: backend }, `the latest backup is missing or damaged: ${error.message}`)
       await this.#loadChain(cluster)
     }
   }
@@ -231,7 +231,10 @@ export class BackupScheduler {
       this.#chain = { base, log: log !== undefined && log.last > copy.index ? log : undefined }
       this.#baseAtMs = startedAtMs
       const { keys, revision } = preamble
-      this.#logger.info({ name: base.name, bytes: base.bytes, keys, revision }, 'a backup was written and read back')
+      this.#logger.info(
+        { name: base.name, bytes: base.bytes, keys, revision },
+        'a base backup was written and verified',
+      )
     } finally {
       await copy.close()
     }
@@ -247,8 +250,8 @@ export class BackupScheduler {
       if (copy === 'compacted') {
         this.#logger.warn(
           { after: this.#archivedIndex },
-          'the log was shortened before it was in the backups: there is no way back to the time between the last piece and the next ' +
-            'backup, which begins now. If this happens again, raise --log-retain-size',
+          'the log was compacted before it was backed up, so the period between the last log segment and the next base ' +
+            'backup, which starts now, cannot be restored. If this happens again, raise --log-retain-size',
         )
         this.#archivedIndex = undefined
         return
@@ -288,7 +291,7 @@ export class BackupScheduler {
     if (++this.#ticksWithoutLife !== TICKS_UNTIL_WARNING) return
     this.#logger.warn(
       {},
-      'no scheduled backups yet: they begin when all members have been running with this release. "quorate upgrade status" shows who is missing',
+      'scheduled backups have not started: they require that all members have started and that any upgrade is finished. See "quorate upgrade status"',
     )
   }
 
@@ -301,7 +304,7 @@ export class BackupScheduler {
     const reason = error instanceof Error ? error.message : String(error)
     this.#logger.warn(
       { place: this.#archive.place.name, baseAgeMs, logAgeMs },
-      `the scheduled backup failed: ${reason}. The next attempt is in ${RETRY_DELAY_MS / 1_000} s`,
+      `the scheduled backup failed: ${reason}. Retrying in ${RETRY_DELAY_MS / 1_000} s`,
     )
   }
 }

@@ -42,7 +42,7 @@ export class SubprocessBackend implements ArchiveBackend {
   constructor(path: string, options: SubprocessOptions) {
     this.name = path
     this.#options = options
-    options.signal.addEventListener('abort', () => this.#terminate('the node ends'), { once: true })
+    options.signal.addEventListener('abort', () => this.#terminate('the node is shutting down'), { once: true })
   }
 
   async put(name: string, content: Uint8Array): Promise<void> {
@@ -73,12 +73,12 @@ export class SubprocessBackend implements ArchiveBackend {
 
   #call(operation: SubprocessRequest['operation'], ...args: readonly unknown[]): Promise<unknown> {
     const { signal, timeoutMs = TIMEOUT_MS } = this.#options
-    if (signal.aborted) return Promise.reject(this.#failure('the node ends'))
+    if (signal.aborted) return Promise.reject(this.#failure('the node is shutting down'))
     clearTimeout(this.#idle)
     const number = ++this.#calls
     const response = deferred<unknown>()
     const timer = setTimeout(
-      () => this.#terminate(`nothing for ${timeoutMs / 1_000} s. Is its drive there?`),
+      () => this.#terminate(`timed out after ${timeoutMs / 1_000} s; check that its drive is available`),
       timeoutMs,
     )
     this.#pending.set(number, { response, timer })
@@ -101,7 +101,7 @@ export class SubprocessBackend implements ArchiveBackend {
     }
     child.on('message', (response: SubprocessResponse) => this.#settle(response))
     child.on('error', (error) => terminateWith(error.message)())
-    child.on('exit', terminateWith('the process that uses it has ended'))
+    child.on('exit', terminateWith('the process that accesses it has exited'))
     // The child must not keep the node's process alive.
     child.unref()
     child.channel?.unref()
@@ -132,6 +132,6 @@ export class SubprocessBackend implements ArchiveBackend {
   }
 
   #failure(reason: string): ArchiveError {
-    return new ArchiveError('PLACE_FAILED', `the folder for backups ${this.name} does not answer: ${reason}`)
+    return new ArchiveError('PLACE_FAILED', `the backup directory ${this.name} is not responding: ${reason}`)
   }
 }

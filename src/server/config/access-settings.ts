@@ -8,7 +8,7 @@ export const ACCESS_SETTINGS = {
     group: 'common',
     placeholder: 'PATH',
     description:
-      'file with a token for the first administrator. In an empty store it is needed at once; otherwise requests without one still pass',
+      'file with the initial admin token. In an empty store, permissions are enforced immediately; otherwise requests without a token are still allowed',
   },
   'audit-file': {
     type: 'string',
@@ -16,6 +16,6 @@ export const ACCESS_SETTINGS = {
     kind: 'path',
     group: 'common',
     placeholder: 'PATH',
-    description: 'write who has changed what, and what was refused, to this file',
+    description: 'write an audit trail of changes and rejected requests to this file',
   },
 } as const

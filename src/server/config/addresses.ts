@@ -30,13 +30,13 @@ export function parseAddress(text: string, options: { allowsPortZero: boolean })
   }
   const [, bracketed, plain, digits] = match
   const host = bracketed ?? plain ?? ''
-  if (host === '') throw new AddressError(`names no host; write 0.0.0.0:${digits} to listen on every interface`)
+  if (host === '') throw new AddressError(`has no host; use 0.0.0.0:${digits} to listen on all interfaces`)
   if (bracketed !== undefined ? !isIPv6(host) : isIP(host) === 0 && !isHostName(host)) {
-    throw new AddressError(`names ${quote(host)}, which is neither a host name nor an IP address`)
+    throw new AddressError(`has the host ${quote(host)}, which is neither a host name nor an IP address`)
   }
   const port = Number(digits)
-  if (port > 65_535) throw new AddressError(`has port ${port}; the highest is 65535`)
-  if (port === 0 && !options.allowsPortZero) throw new AddressError('has port 0, to which no node can connect')
+  if (port > 65_535) throw new AddressError(`has port ${port}; the maximum is 65535`)
+  if (port === 0 && !options.allowsPortZero) throw new AddressError('has port 0, which other nodes cannot connect to')
   return { host: host.toLowerCase(), port }
 }
 
@@ -88,7 +88,7 @@ export function parseOrigins(text: string): readonly string[] {
 
 function parseOrigin(text: string): string {
   if (text.includes('*'))
-    throw new AddressError('must name each origin: with *, any web page could read and change the store')
+    throw new AddressError('must list each origin explicitly: with *, any web page could read and modify the store')
   const url = URL.canParse(text) ? new URL(text) : undefined
   const isWeb = url?.protocol === 'http:' || url?.protocol === 'https:'
   // An origin has no path, query or credentials. A trailing slash is ignored.
@@ -106,7 +106,7 @@ export function parseInitialCluster(text: string): readonly InitialMember[] {
   const names = new Set<string>()
   const peers = new Map<string, string>()
   for (const { name, peer } of members) {
-    if (names.has(name)) throw new AddressError(`names ${name} twice`)
+    if (names.has(name)) throw new AddressError(`lists ${name} twice`)
     const other = peers.get(peer)
     if (other !== undefined) throw new AddressError(`gives ${other} and ${name} the same address ${peer}`)
     names.add(name)

@@ -15,7 +15,7 @@ export function readAdminToken(path: string): { readonly hash: string } | { read
   }
   if (token.length < CHARACTERS_MIN || !/^[!-~]+$/.test(token))
     return {
-      problem: `--admin-token-file (${path}): the token must be one line of at least ${CHARACTERS_MIN} characters without blanks; make one with: openssl rand -hex 32`,
+      problem: `--admin-token-file (${path}): the token must be one line of at least ${CHARACTERS_MIN} characters without spaces; generate one with: openssl rand -hex 32`,
     }
   return { hash: createHash('sha256').update(token).digest('hex') }
 }

@@ -10,7 +10,7 @@ export const BACKUP_SETTINGS = {
     group: 'backup',
     placeholder: 'PLACE',
     description:
-      'keep backups in this folder, or in s3://BUCKET/PREFIX. Give it to several nodes: one at a time writes',
+      'write scheduled backups to this directory or to s3://BUCKET/PREFIX. Set it on all nodes; one of them writes at a time',
     shownDefault: 'no backups',
   },
   'backup-every': {
@@ -20,7 +20,7 @@ export const BACKUP_SETTINGS = {
     kind: 'duration',
     group: 'backup',
     placeholder: 'TIME',
-    description: 'time between two copies of the whole state',
+    description: 'interval between base backups (full copies of the state)',
     default: 24 * HOUR_MS,
   },
   'backup-log-every': {
@@ -30,7 +30,7 @@ export const BACKUP_SETTINGS = {
     kind: 'duration',
     group: 'backup',
     placeholder: 'TIME',
-    description: 'time between two copies of what was written since: at most this much is lost with all nodes',
+    description: 'interval between log backups; if all nodes are lost, the writes of this interval are lost too',
     default: 10_000,
   },
   'backup-keep': {
@@ -40,7 +40,7 @@ export const BACKUP_SETTINGS = {
     kind: 'duration',
     group: 'backup',
     placeholder: 'TIME',
-    description: 'how far back a restore can go. The last two copies are always kept',
+    description: 'how far back a restore can go. The last two base backups are always kept',
     default: 14 * 24 * HOUR_MS,
   },
   'backup-key-file': {
@@ -49,7 +49,7 @@ export const BACKUP_SETTINGS = {
     kind: 'path',
     group: 'backup',
     placeholder: 'PATH',
-    description: 'encrypt backups with the content of this file, equal on each node',
+    description: 'encrypt backups with the key in this file, which must be identical on every node',
   },
   'backup-region': {
     type: 'string',
@@ -66,7 +66,7 @@ export const BACKUP_SETTINGS = {
     kind: 'text',
     group: 'backup',
     placeholder: 'URL',
-    description: 'where the S3-compatible service is',
+    description: 'URL of the S3-compatible service',
     shownDefault: 'AWS_ENDPOINT_URL_S3 or AWS_ENDPOINT_URL, otherwise AWS',
   },
   'found-empty': {
@@ -75,7 +75,7 @@ export const BACKUP_SETTINGS = {
     kind: 'text',
     group: 'backup',
     placeholder: 'ANSWER',
-    description: 'found an empty cluster although --backup-to has backups of an earlier one with this id',
+    description: 'bootstrap an empty cluster even if --backup-to has backups of an earlier one with the same id',
     default: 'no',
     preset: 'yes',
   },

@@ -50,6 +50,6 @@ function duplicateWarnings(path: string, text: string, document: object): string
   if (scanJson(text).members === countMembers(document)) return []
   const twice = SETTING_NAMES.filter((name) => text.split(new RegExp(`"${name}"\\s*:`)).length > 2)
   return [
-    `${path} gives ${twice.map((name) => `"${name}"`).join(', ') || 'a setting'} more than once; the last one counts`,
+    `${path} contains ${twice.map((name) => `"${name}"`).join(', ') || 'a setting'} more than once; the last value is used`,
   ]
 }

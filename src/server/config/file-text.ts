@@ -16,11 +16,11 @@ export function decodeFileText(bytes: Uint8Array): string {
   try {
     return new TextDecoder(encoding, { fatal: true }).decode(bytes)
   } catch {
-    if (encoding !== 'utf-8') throw new FileTextError(`begins as UTF-16 and is not valid UTF-16; ${SAVE_AS_UTF8}`)
+    if (encoding !== 'utf-8') throw new FileTextError(`looks like UTF-16 but is not valid UTF-16; ${SAVE_AS_UTF8}`)
     const at = firstInvalidByte(bytes)
     const byte = `0x${bytes[at]!.toString(16).padStart(2, '0')}`
     throw new FileTextError(
-      `is not UTF-8 (line ${lineOf(bytes, at)} holds the byte ${byte}, perhaps a letter in an older encoding such as Windows-1252); ${SAVE_AS_UTF8}`,
+      `is not UTF-8 (line ${lineOf(bytes, at)} contains the byte ${byte}, possibly from a legacy encoding such as Windows-1252); ${SAVE_AS_UTF8}`,
     )
   }
 }

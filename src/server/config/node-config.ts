@@ -204,13 +204,13 @@ function defaultUrl(listen: Address, tls: TlsConfig | undefined): string | undef
 
 function schemeWarning({ advertise, tls }: NodeConfig): string[] {
   if (tls?.mode !== 'require' || advertise?.startsWith('http:') !== true) return []
-  return [`--advertise ${advertise} should begin with https://, because --tls require refuses plain HTTP`]
+  return [`--advertise ${advertise} should begin with https://, because --tls require rejects plain HTTP`]
 }
 
 function exposureWarning({ listen, tls }: NodeConfig): string[] {
   if (isLoopback(listen.host) || (tls?.mode === 'require' && tls.clientCaFile !== undefined)) return []
   return [
-    `--listen ${formatAddress(listen)} is not a loopback address: unless accounts are enforced (quorate auth), every client that can reach this port can read and change all data`,
+    `--listen ${formatAddress(listen)} is not a loopback address: unless accounts are enforced (quorate auth), anyone who can reach this port can read and change all data`,
   ]
 }
 
@@ -239,7 +239,7 @@ class Checks {
       'data-dir': '--data-dir ./data/n1',
       'initial-cluster': '--initial-cluster n1=10.0.0.1:7701,n2=10.0.0.2:7701,n3=10.0.0.3:7701',
     }[name]
-    if (this.#settings.isMissing(name)) this.problem(`--${name} is required, as in: ${example}`)
+    if (this.#settings.isMissing(name)) this.problem(`--${name} is required, for example: ${example}`)
     return value
   }
 
@@ -265,7 +265,7 @@ class Checks {
     const { 'heartbeat-ms': heartbeatMs, 'election-timeout-ms': electionTimeoutMs } = this.#settings.values
     if (heartbeatMs === undefined || electionTimeoutMs === undefined || electionTimeoutMs >= 4 * heartbeatMs) return
     this.problem(
-      `${this.#settings.sourceOf('election-timeout-ms')} must be at least 4 times --heartbeat-ms: one lost heartbeat must not cause an election, but ${electionTimeoutMs} is less than 4 x ${heartbeatMs}`,
+      `${this.#settings.sourceOf('election-timeout-ms')} must be at least 4 times --heartbeat-ms, so that one lost heartbeat does not cause an election, but ${electionTimeoutMs} is less than 4 x ${heartbeatMs}`,
     )
   }
 
@@ -337,7 +337,7 @@ class Checks {
     if (peerListen === undefined) return undefined
     if (peerListen.port !== 0 && !isWildcard(peerListen.host)) return formatAddress(peerListen)
     this.problem(
-      `--peer-advertise is required, because the others cannot connect to --peer-listen ${formatAddress(peerListen)}: give the address that this node has for them`,
+      `--peer-advertise is required, because other nodes cannot connect to --peer-listen ${formatAddress(peerListen)}; set it to the address at which they reach this node`,
     )
     return undefined
   }
@@ -352,7 +352,7 @@ class Checks {
     const exposed = known.find(({ host }) => !isLoopback(host))
     if (exposed === undefined) return
     this.problem(
-      `--peer-secret-file is required, because the peer address ${formatAddress(exposed)} is not a loopback address: write the same random text (openssl rand -hex 32) to a file on each node, or set QUORATE_PEER_SECRET`,
+      `--peer-secret-file is required, because the peer address ${formatAddress(exposed)} is not a loopback address: write the same random secret (openssl rand -hex 32) to a file on every node, or set QUORATE_PEER_SECRET`,
     )
   }
 }

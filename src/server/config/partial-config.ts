@@ -67,5 +67,7 @@ export function completeConfig(config: PartialNodeConfig): NodeConfig {
   const complete: Partial<NodeConfig> = { ...defaults(), ...Object.fromEntries(given) }
   const missing = ORIGINAL_FIELDS.filter((name) => complete[name] === undefined && !MAY_BE_UNDEFINED.has(name))
   if (missing.length === 0) return complete as NodeConfig
-  throw new ConfigError([`the configuration of the node lacks ${missing.join(', ')}; loadConfig makes a complete one`])
+  throw new ConfigError([
+    `the node configuration is missing ${missing.join(', ')}; use loadConfig to create a complete one`,
+  ])
 }

@@ -36,7 +36,7 @@ export function readPeerSecrets(settings: MergedSettings, env: ConfigInput['env'
   const from = settings.sourceOf('other-peer-secret-file')
   const also = own.isGiven
     ? readSecretFile(path, from)
-    : invalid(`${from} names a second secret: the first one is missing (--peer-secret-file or ${VARIABLE})`)
+    : invalid(`${from} sets a second secret, but the first one is missing (--peer-secret-file or ${VARIABLE})`)
   return {
     ...own,
     also: also.secret,
@@ -88,17 +88,17 @@ function copyHazards(bytes: Buffer, source: string): string[] {
   if (secretOf(bytes).includes('\ufffd'))
     return [`${source}: the file is not UTF-8, which weakens the secret: ${advice}`]
   if (secretOf(bytes).includes('\r'))
-    return [`${source}: the secret has several lines with Windows line ends: ${advice}`]
+    return [`${source}: the secret has several lines with Windows line endings: ${advice}`]
   return []
 }
 
 function checked(secret: string, source: string): PeerSecret {
-  if (secret === '') return invalid(`${source}: the secret is empty; make one with: openssl rand -hex 32`)
+  if (secret === '') return invalid(`${source}: the secret is empty; generate one with: openssl rand -hex 32`)
   if (secret.length > CHARACTERS_MAX) return invalid(`${source}: the secret has more than ${CHARACTERS_MAX} characters`)
   const warnings =
     secret.length < CHARACTERS_ADVISED
       ? [
-          `${source}: the secret has less than ${CHARACTERS_ADVISED} characters; make a longer one with: openssl rand -hex 32`,
+          `${source}: the secret has fewer than ${CHARACTERS_ADVISED} characters; generate a longer one with: openssl rand -hex 32`,
         ]
       : []
   return { secret, isGiven: true, problems: [], warnings }

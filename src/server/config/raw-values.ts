@@ -24,9 +24,9 @@ export const pathOf = (raw: string): string => (isLiteral(raw) ? raw : normalize
 /** Returns a warning that completes a sentence starting with the path's source, or undefined for an ordinary path. */
 export function pathWarning(raw: string): string | undefined {
   if (isLiteral(raw))
-    return `is taken literally, because ${JSON.stringify(raw)} exists. Rename that to ${JSON.stringify(normalizedPath(raw))}, which is what other programs understand`
+    return `is taken literally, because ${JSON.stringify(raw)} exists. Rename it to ${JSON.stringify(normalizedPath(raw))}, the path that other programs would use`
   const path = normalizedPath(raw)
   return SHELL_SYNTAX.test(path)
-    ? `is ${JSON.stringify(path)}, and only a shell would replace its ~ or $: write the whole path`
+    ? `is ${JSON.stringify(path)}, but only a shell expands ~ and $; use the full path`
     : undefined
 }

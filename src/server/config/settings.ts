@@ -49,7 +49,7 @@ export const SETTINGS_SCHEMA = {
       kind: 'text',
       group: 'common',
       placeholder: 'NAME',
-      description: "this node's name, one of those in --initial-cluster unless it joins a running cluster",
+      description: "this node's name; must be listed in --initial-cluster unless the node joins a running cluster",
       hint: '1 to 64 letters, digits, dots, underscores or dashes',
     },
     'data-dir': {
@@ -58,14 +58,14 @@ export const SETTINGS_SCHEMA = {
       kind: 'path',
       group: 'common',
       placeholder: 'DIR',
-      description: "directory of this node's log and state; created when missing",
+      description: "directory for this node's log and state; created if missing",
     },
     listen: {
       type: 'string',
       kind: 'text',
       group: 'common',
       placeholder: 'HOST:PORT',
-      description: 'address of the HTTP port',
+      description: 'address to listen on for clients',
       default: '127.0.0.1:7700',
     },
     'peer-listen': {
@@ -73,7 +73,7 @@ export const SETTINGS_SCHEMA = {
       kind: 'text',
       group: 'common',
       placeholder: 'HOST:PORT',
-      description: 'address of the port for the other nodes',
+      description: 'address to listen on for other nodes',
       default: '127.0.0.1:7701',
     },
     'initial-cluster': {
@@ -81,14 +81,14 @@ export const SETTINGS_SCHEMA = {
       kind: 'text',
       group: 'common',
       placeholder: 'NAME=HOST:PORT,...',
-      description: 'all founding nodes and their peer addresses, equal on each node',
+      description: 'the initial members and their peer addresses, identical on every node',
     },
     join: {
       type: 'string',
       kind: 'text',
       group: 'common',
       placeholder: 'HOST:PORT,...',
-      description: 'peer addresses of some members: a node with an empty directory joins their cluster',
+      description: 'peer addresses of existing members; a node with an empty directory joins their cluster',
       shownDefault: 'those in --initial-cluster',
     },
     'when-lost': {
@@ -98,7 +98,7 @@ export const SETTINGS_SCHEMA = {
       group: 'common',
       placeholder: 'ACTION',
       description:
-        'when the directory is empty or unusable and the cluster knows this name: stop, because a disk may not be mounted; or rejoin as a new member',
+        'what to do if the directory is empty or unusable but the cluster knows this name: stop (a disk may be unmounted), or rejoin as a new member',
       default: 'stop',
     },
     advertise: {
@@ -106,8 +106,8 @@ export const SETTINGS_SCHEMA = {
       kind: 'text',
       group: 'common',
       placeholder: 'URL',
-      description: 'base URL under which clients reach this node',
-      shownDefault: 'http:// and --listen, unless that is a wildcard',
+      description: 'base URL at which clients reach this node',
+      shownDefault: 'http:// plus --listen, unless that is a wildcard',
     },
     ...ACCESS_SETTINGS,
     'allowed-origins': {
@@ -115,7 +115,7 @@ export const SETTINGS_SCHEMA = {
       kind: 'text',
       group: 'common',
       placeholder: 'URL,...',
-      description: 'origins of web pages that may use this node besides its own, such as https://app.example',
+      description: 'additional origins from which browsers may use this node, such as https://app.example',
       default: '',
       shownDefault: 'none',
     },
@@ -124,7 +124,7 @@ export const SETTINGS_SCHEMA = {
       kind: 'text',
       group: 'common',
       placeholder: 'HOST:PORT',
-      description: "peer address that the others use; must equal this node's in --initial-cluster",
+      description: 'address at which other nodes reach this one; must match its entry in --initial-cluster',
       shownDefault: 'taken from --initial-cluster, otherwise --peer-listen',
     },
     'cluster-token': {
@@ -133,7 +133,7 @@ export const SETTINGS_SCHEMA = {
       kind: 'text',
       group: 'common',
       placeholder: 'TEXT',
-      description: 'distinguishes clusters that were founded with the same names and addresses',
+      description: 'distinguishes clusters bootstrapped with the same names and addresses',
       default: '',
       shownDefault: 'none',
     },
@@ -144,7 +144,7 @@ export const SETTINGS_SCHEMA = {
       group: 'common',
       placeholder: 'PATH',
       description:
-        'file with the secret that all nodes share; or the variable QUORATE_PEER_SECRET. Optional while all peer addresses are loopback',
+        'file with the secret shared by all nodes (or set QUORATE_PEER_SECRET). Required unless all peer addresses are loopback',
     },
     'other-peer-secret-file': {
       type: 'string',
@@ -153,7 +153,7 @@ export const SETTINGS_SCHEMA = {
       kind: 'path',
       group: 'common',
       placeholder: 'PATH',
-      description: 'file with another secret that peers may use, while the secret is being changed',
+      description: 'file with a second secret to accept from peers while the secret is being rotated',
     },
     'log-level': {
       type: 'string',
@@ -180,7 +180,7 @@ export const SETTINGS_SCHEMA = {
       group: 'common',
       placeholder: 'MODE',
       description:
-        'when all members run a newer release: manual waits for `quorate upgrade finish`; auto finishes by itself, and there is no way back',
+        'when all members run a newer release: manual waits for `quorate upgrade finish`; auto finishes the upgrade automatically, which prevents a rollback',
       default: 'manual',
     },
     ...TLS_SETTINGS,
@@ -192,7 +192,7 @@ export const SETTINGS_SCHEMA = {
       kind: 'milliseconds',
       group: 'advanced',
       placeholder: 'MS',
-      description: "interval of the leader's heartbeats; must exceed the network's round trip",
+      description: "interval between the leader's heartbeats; must exceed the network round-trip time",
       default: 50,
     },
     'election-timeout-ms': {
@@ -223,7 +223,7 @@ export const SETTINGS_SCHEMA = {
       kind: 'size',
       group: 'advanced',
       placeholder: 'SIZE',
-      description: 'size of one file of the replicated log, a multiple of 4KiB',
+      description: 'size of one Raft log file, a multiple of 4KiB',
       default: 16 * MiB,
     },
     'log-retain-size': {
@@ -233,7 +233,7 @@ export const SETTINGS_SCHEMA = {
       kind: 'size',
       group: 'advanced',
       placeholder: 'SIZE',
-      description: 'log kept for nodes that were down, beyond what recovery needs',
+      description: 'Raft log retained for lagging nodes, beyond what crash recovery needs',
       default: 64 * MiB,
     },
     'log-retain-entries': {
@@ -243,7 +243,7 @@ export const SETTINGS_SCHEMA = {
       kind: 'number',
       group: 'advanced',
       placeholder: 'COUNT',
-      description: 'the same as a number of entries; the smaller limit applies',
+      description: 'the same limit as a number of entries; whichever is reached first applies',
       default: 100_000,
     },
     'space-reserve': {
@@ -253,7 +253,7 @@ export const SETTINGS_SCHEMA = {
       kind: 'size',
       group: 'advanced',
       placeholder: 'SIZE',
-      description: 'free disk space below which writes that add data are refused',
+      description: 'free disk space below which writes that add data are rejected',
       default: 256 * MiB,
     },
     'ballast-size': {
@@ -273,7 +273,7 @@ export const SETTINGS_SCHEMA = {
       group: 'advanced',
       placeholder: 'MODE',
       description:
-        'when the state of a member differs from that of the majority: auto replaces it, manual waits for `quorate member distrust`',
+        'when the state of a member differs from the majority: auto replaces it, manual waits for `quorate member distrust`',
       default: 'auto',
     },
     'slow-ms': {
@@ -283,7 +283,7 @@ export const SETTINGS_SCHEMA = {
       kind: 'milliseconds',
       group: 'advanced',
       placeholder: 'MS',
-      description: 'requests that take longer are logged with the cause; 0 for none',
+      description: 'log requests that take longer than this, with the cause; 0 disables it',
       default: 200,
     },
     'scrub-interval': {
@@ -293,7 +293,7 @@ export const SETTINGS_SCHEMA = {
       kind: 'duration',
       group: 'advanced',
       placeholder: 'TIME',
-      description: 'time between two slow checks of the whole state on disk; 0 for none',
+      description: 'interval between background checks of the whole state on disk; 0 disables them',
       default: 168 * HOUR_MS,
     },
     'history-age': {
@@ -303,7 +303,7 @@ export const SETTINGS_SCHEMA = {
       kind: 'duration',
       group: 'advanced',
       placeholder: 'TIME',
-      description: 'maximum age of past revisions',
+      description: 'maximum age of revisions in the history',
       default: 90 * 24 * HOUR_MS,
     },
     'history-revisions': {
@@ -313,7 +313,7 @@ export const SETTINGS_SCHEMA = {
       kind: 'number',
       group: 'advanced',
       placeholder: 'COUNT',
-      description: 'maximum number of past revisions',
+      description: 'maximum number of revisions in the history',
       default: 1_000_000,
     },
     'history-size': {
@@ -323,7 +323,7 @@ export const SETTINGS_SCHEMA = {
       kind: 'size',
       group: 'advanced',
       placeholder: 'SIZE',
-      description: 'maximum disk space of past revisions',
+      description: 'maximum disk space for the history',
       default: 512 * MiB,
     },
   },

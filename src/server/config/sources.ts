@@ -182,7 +182,7 @@ function explain(setting: Setting, keyword: string, params: Readonly<Record<stri
     case 'type':
       return `must be ${setting.kind === 'text' || setting.kind === 'path' ? 'a string' : 'a whole number, or a string with a unit'}`
     default:
-      return `does not fit (${keyword})`
+      return `is invalid (${keyword})`
   }
 }
 
@@ -190,7 +190,7 @@ function explain(setting: Setting, keyword: string, params: Readonly<Record<stri
 function verbatimWarnings(given: ReadonlyMap<SettingName, SourcedValue>): string[] {
   const { value, source } = given.get(VERBATIM) ?? {}
   if (typeof value !== 'string' || value === unquoted(value)) return []
-  return [`${source} has white space or quotes around it, which belong to the value: ${show(value)}`]
+  return [`${source} has surrounding whitespace or quotes, which are kept as part of the value: ${show(value)}`]
 }
 
 /** Skips secret files, because their variables may contain the secret itself by mistake. */
@@ -206,7 +206,7 @@ function pathWarnings(given: ReadonlyMap<SettingName, SourcedValue>): string[] {
 function timesWithoutUnit(given: ReadonlyMap<SettingName, SourcedValue>): string[] {
   return [...given]
     .filter(([name, { value }]) => settingOf(name).kind === 'duration' && typeof value === 'number' && value !== 0)
-    .map(([, { value, source }]) => `${source} is ${show(value)} milliseconds: give it a unit, such as "1h"`)
+    .map(([, { value, source }]) => `${source} is ${show(value)} milliseconds; add a unit, such as "1h"`)
 }
 
 /** Unknown variables are only warnings, because another release may use them and platforms inject their own. */

@@ -8,7 +8,7 @@ export const TLS_SETTINGS = {
     group: 'tls',
     placeholder: 'FILE',
     description:
-      "this node's certificate for clients, then those between it and its CA, in PEM. Changes are noticed within seconds",
+      "PEM file with this node's certificate, followed by any intermediates. Reloaded within seconds when it changes",
     shownDefault: 'plain HTTP only',
   },
   'tls-key': {
@@ -17,7 +17,7 @@ export const TLS_SETTINGS = {
     kind: 'path',
     group: 'tls',
     placeholder: 'FILE',
-    description: 'the private key of the certificate, in PEM without a pass phrase',
+    description: 'PEM file with the private key, without a passphrase',
   },
   'tls-client-ca': {
     type: 'string',
@@ -25,7 +25,7 @@ export const TLS_SETTINGS = {
     kind: 'path',
     group: 'tls',
     placeholder: 'FILE',
-    description: 'requests over https need a client certificate from a CA in this file, except health checks',
+    description: 'require a client certificate from a CA in this file for HTTPS requests, except health checks',
     shownDefault: 'clients need no certificate',
   },
   'tls-client-account': {
@@ -35,7 +35,7 @@ export const TLS_SETTINGS = {
     kind: 'text',
     group: 'tls',
     placeholder: 'MODE',
-    description: 'common-name: a request without a token uses the account that its client certificate names',
+    description: 'common-name: a request without a token uses the account named by its client certificate',
   },
   tls: {
     type: 'string',
@@ -43,7 +43,7 @@ export const TLS_SETTINGS = {
     kind: 'text',
     group: 'tls',
     placeholder: 'MODE',
-    description: 'accept: https and plain HTTP on the same port, to change from one to the other. require: https only',
+    description: 'accept: serve HTTPS and plain HTTP on the same port, for migration. require: serve only HTTPS',
     default: 'accept',
   },
 } as const

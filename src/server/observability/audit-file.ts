@@ -32,7 +32,10 @@ export class AuditFile implements AuditSink {
       bytesMax: WAITING_BYTES_MAX,
       onRoom: (lines) => this.write({ op: 'gap', lines, outcome: 'left out, because the disk was slow or full' }),
       onFailing: (error) =>
-        logger.error({ path, error: String(error) }, 'the audit trail cannot be written: its lines wait in memory'),
+        logger.error(
+          { path, error: String(error) },
+          'the audit trail cannot be written; buffering its lines in memory',
+        ),
       onEmpty: () => this.#rotate(),
     })
     if (found.isFile() && endsMidLine(path, found.size)) this.#queue.write('\n')
@@ -52,7 +55,7 @@ export class AuditFile implements AuditSink {
   async #close(): Promise<void> {
     await this.#queue.close()
     const lines = this.#queue.missing
-    if (lines > 0) this.#logger.error({ path: this.#path, lines }, `${lines} lines of the audit trail are lost`)
+    if (lines > 0) this.#logger.error({ path: this.#path, lines }, `${lines} lines of the audit trail were lost`)
   }
 
   #rotate(): void {
@@ -73,7 +76,7 @@ export class AuditFile implements AuditSink {
       const { message } = error as Error
       this.#logger.error(
         { path },
-        `the audit trail grows on: it cannot be renamed (${message}). Let the node change its folder`,
+        `the audit trail cannot be rotated and keeps growing (${message}). Give the node write access to its directory`,
       )
     }
   }

@@ -55,7 +55,7 @@ export function createLogger(settings: LoggerSettings): NodeLog {
   const log = pino(options, settings.pretty ? readable(destination, settings.color) : destination)
   if (settings.destination !== undefined) return { log, flush: () => {} }
   reportLost = (lost) =>
-    log.error({ lost }, `${lost} lines of this log are lost: nobody took them, or the disk was full`)
+    log.error({ lost }, `${lost} log lines were dropped, because the reader stalled or the disk was full`)
   return { log, flush: () => sharedQueue().flushSync() }
 }
 

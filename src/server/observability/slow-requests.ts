@@ -16,22 +16,22 @@ type RequestRole = 'leader' | 'follower' | 'read'
 
 const CAUSES: Readonly<Record<RequestRole, Partial<Record<StageName, string>>>> = {
   leader: {
-    wait: 'until this leader could take it (leadership was changing, or the process was busy)',
-    log: 'for the disk of this node to store it',
+    wait: 'for this leader to accept it (leadership was changing, or the process was busy)',
+    log: 'for the local disk to store it',
     quorum: 'for other members to store it (their disks, or the network)',
     apply: 'for earlier writes to be applied, or old values to be read',
   },
   follower: {
-    wait: 'for a leader to take it',
-    quorum: 'for the leader and a majority to store it (the log of the leader has the cause, with the same entry)',
+    wait: 'for a leader to accept it',
+    quorum: 'for the leader and a majority to store it (the leader logs the cause under the same entry)',
     apply: 'for this node to apply earlier writes, or to read old values',
   },
   read: {
-    confirm: 'for the leader to confirm that it leads (the network, or a busy leader)',
+    confirm: 'for the leader to confirm its leadership (a slow network, or a busy leader)',
     apply: 'for this node to catch up with the leader',
   },
 }
-const REST = 'for this node (the process was busy, or read from its disk)'
+const REST = 'for this node (the process was busy, or was reading from disk)'
 
 export class RequestReporter implements RequestObserver, EntryObserver {
   readonly slowMs: number
@@ -66,7 +66,7 @@ export class RequestReporter implements RequestObserver, EntryObserver {
 
   reportEntry(entry: SlowEntry): void {
     const { index, members } = entry
-    this.#log(`an entry with writes of ${members.join(' and ')}`, 'leader', entry, { entry: index, members })
+    this.#log(`an entry with writes from ${members.join(' and ')}`, 'leader', entry, { entry: index, members })
   }
 
   #log(what: string, role: RequestRole, times: Times, fields: Readonly<Record<string, unknown>>): void {
@@ -76,7 +76,7 @@ export class RequestReporter implements RequestObserver, EntryObserver {
     const cause = CAUSES[role][longest] ?? REST
     if (!this.#isWithinRateLimit(cause)) return
     const totalMs = Math.round(endedAtMs - startedAtMs)
-    this.#logger.warn({ ...fields, ms: totalMs, stages }, `${what} took ${totalMs} ms: ${ms} ms ${cause}`)
+    this.#logger.warn({ ...fields, ms: totalMs, stages }, `${what} took ${totalMs} ms: waited ${ms} ms ${cause}`)
   }
 
   #isWithinRateLimit(cause: string): boolean {
@@ -96,7 +96,7 @@ export class RequestReporter implements RequestObserver, EntryObserver {
     this.#others.clear()
     const count = causes.reduce((sum, [, times]) => sum + times, 0)
     const text = causes.map(([cause, times]) => `${times} waited ${cause}`).join('; ')
-    this.#logger.warn({ count }, `${count} more requests of the last second were slow: ${text}`)
+    this.#logger.warn({ count }, `${count} more requests were slow in the last second: ${text}`)
   }
 }
 

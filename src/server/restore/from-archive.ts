@@ -99,9 +99,9 @@ async function planLogs(
 
 function missing(bases: readonly BaseBackup[]): string {
   const oldest = bases[0]?.preamble
-  if (oldest === undefined) return 'has no whole backup of this cluster'
+  if (oldest === undefined) return 'has no complete backup of this cluster'
   const since = `${new Date(oldest.takenAtMs).toISOString()}, revision ${oldest.revision}`
-  return `has no usable backup from before that point: the oldest one is of ${since}`
+  return `has no usable backup from before that point; the oldest is from ${since}`
 }
 
 /**
@@ -151,7 +151,7 @@ class Overshoot extends Error {
   readonly index: number
 
   constructor(index: number) {
-    super(`entry ${index} leads beyond the wanted revision`)
+    super(`entry ${index} goes past the target revision`)
     this.index = index
   }
 }
@@ -203,8 +203,8 @@ function verifyDigest({ digest, index }: LogSegment['preamble'], { meta }: State
   if (digest === '' || digest === hashToHex(meta.digest.live)) return
   throw new ArchiveError(
     'DAMAGED',
-    `the restored state differs from that of the cluster after entry ${index} of its log. This is a bug or a hardware fault: ` +
-      'nothing was kept. Restore on another machine, or to an earlier time with --at',
+    `the restored state does not match the digest of the cluster after log entry ${index}. This indicates a bug or a hardware fault; ` +
+      'nothing was restored. Restore on another machine, or to an earlier time with --at',
   )
 }
 

@@ -20,7 +20,7 @@ export async function restoreBackup(
   if (preamble.log !== undefined)
     throw new BackupError(
       'INCOMPLETE',
-      'this file is only a part of the log: give the folder or bucket that it is from',
+      'this file is a log segment, not a complete backup; specify the directory or bucket that contains it',
     )
   const staging = await StagingDirectory.open(destination)
   try {
@@ -30,7 +30,8 @@ export async function restoreBackup(
       // This closes the initial empty state. No install marker is needed, because there is no log yet.
       await states.finishInstall()
       const { digest } = states.current.meta
-      if (hashToHex(digest.live) !== preamble.digest) throw invalidState('it has another digest than the backup says')
+      if (hashToHex(digest.live) !== preamble.digest)
+        throw invalidState('its digest does not match the one recorded in the backup')
       const replay = new Replay(states.current, destination.clock)
       await afterInstall(replay, states.current)
       return await staging.finish(states, replay)

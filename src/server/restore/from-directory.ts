@@ -66,8 +66,7 @@ async function restoreLocked(destination: RestoreDestination, path: string): Pro
       const log = await openCopiedLog(destination, `${path}/groups/0`, scratch, index)
       try {
         if (log !== undefined) await replay.apply(entriesAfter(log, index, path))
-        else
-          destination.logger.warn({}, `the log in ${path} is damaged: what came after entry ${index} is lost with it`)
+        else destination.logger.warn({}, `the log in ${path} is damaged; the entries after ${index} are lost`)
       } finally {
         await log?.close()
       }
@@ -102,7 +101,7 @@ export async function usableState(group: string): Promise<number> {
   if (distrusted?.state === state)
     throw new DataDirectoryError(
       'INCOMPLETE',
-      `the state in ${group} is wrong: ${distrusted.reason}. Use that of another member`,
+      `the state in ${group} is not trusted: ${distrusted.reason}. Use the directory of another member`,
     )
   return state
 }
@@ -152,7 +151,7 @@ export function entriesAfter(
   if (prev.index > applied)
     throw new DataDirectoryError(
       'INCOMPLETE',
-      `the log in ${path} begins after entry ${prev.index}, and its state ends at entry ${applied}: this directory was waiting for a state. Use another one`,
+      `the log in ${path} starts after entry ${prev.index}, but its state ends at entry ${applied}: the node was waiting for a snapshot. Use the directory of another member`,
     )
   return entries.slice(applied - prev.index)
 }

@@ -35,8 +35,8 @@ export async function checkMembersDead(members: readonly FormerMember[], dead: r
   const unnamed = members.filter(({ name }) => !dead.includes(name))
   if (unnamed.length > 0)
     throw new ClusterRunningError(
-      `${namesOf(unnamed)} of that cluster cannot be reached from here. If they are gone for good, say so with --dead ${members.map(({ name }) => name).join(',')}. ` +
-        'If they are only cut off, wait for them',
+      `${namesOf(unnamed)} of the original cluster cannot be reached. If they are permanently lost, confirm this with --dead ${members.map(({ name }) => name).join(',')}. ` +
+        'If they are only partitioned, wait for them to return',
     )
 }
 
@@ -46,8 +46,8 @@ export async function checkMembersUnreachable(members: readonly FormerMember[]):
   const reachable = members.filter((_, nth) => results[nth] === true)
   if (reachable.length === 0) return
   throw new ClusterRunningError(
-    `that cluster still runs: ${namesOf(reachable)} can be reached, and clients would write to two clusters. ` +
-      'If it can serve, use it: "quorate member replace" brings lost members back. Otherwise stop it first. For a copy beside the living cluster, or if another cluster uses these addresses now: --copy',
+    `the original cluster is still running: ${namesOf(reachable)} can be reached, so clients could write to two clusters. ` +
+      'If it has a quorum, replace lost members with "quorate member replace" instead. Otherwise stop it first. To create an independent copy, or if another cluster now uses these addresses, use --copy',
   )
 }
 

@@ -163,7 +163,7 @@ async function clear(path: string): Promise<void> {
   if (names.includes('identity'))
     throw new DataDirectoryError(
       'NOT_EMPTY',
-      `${path} is the data directory of a node, and would be lost. Give a new or empty directory as --data-dir`,
+      `${path} is already the data directory of a node and would be overwritten. Specify a new or empty directory with --data-dir`,
     )
   // A crash may have interrupted the final move. Without `identity`, whatever was moved is a leftover.
   const isOurs = names.includes(STAGING)
@@ -173,7 +173,7 @@ async function clear(path: string): Promise<void> {
   if (foreign !== undefined)
     throw new DataDirectoryError(
       'NOT_EMPTY',
-      `${path} is not empty (it holds ${foreign}). Give a new or empty directory as --data-dir`,
+      `${path} is not empty (it contains ${foreign}). Specify a new or empty directory with --data-dir`,
     )
   for (const name of leftovers) await fs.rm(`${path}/${name}`, { recursive: true, force: true })
 }

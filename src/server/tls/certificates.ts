@@ -124,14 +124,14 @@ export class Certificates {
     const problem =
       credentials === undefined ? fault : (validate(credentials, this.#files) ?? validityProblem(credentials))
     if (credentials === undefined || problem !== undefined) {
-      logger.error(`the changed certificate files are not used, and the earlier ones stay in use: ${problem}`)
+      logger.error(`ignoring the changed certificate files and keeping the previous certificate: ${problem}`)
       return
     }
     this.#credentials = credentials
     this.#leaf = new X509Certificate(credentials.cert)
     this.#warned = 'nothing'
     this.onChange?.(credentials)
-    logger.info({ validTo: this.#leaf.validTo }, 'the changed certificate files are in use for new connections')
+    logger.info({ validTo: this.#leaf.validTo }, 'reloaded the certificate files; new connections use them')
   }
 
   /** Logs once when the certificate in use is about to expire, and once when it has expired. */
@@ -143,7 +143,7 @@ export class Certificates {
       this.#warned = 'expired'
       this.#options.logger.error(
         { validTo },
-        `the certificate in ${certFile} has expired, so clients refuse it: renew it`,
+        `the certificate in ${certFile} has expired, so clients reject it; renew it`,
       )
     } else if (
       leftMs > 0 &&
@@ -151,7 +151,7 @@ export class Certificates {
       this.#warned === 'nothing'
     ) {
       this.#warned = 'late'
-      this.#options.logger.warn({ validTo }, `the certificate in ${certFile} expires soon: renew it`)
+      this.#options.logger.warn({ validTo }, `the certificate in ${certFile} expires soon; renew it`)
     }
   }
 }
@@ -193,16 +193,16 @@ export function certificatesIn(text: string): readonly X509Certificate[] | undef
 /** Returns why the credentials are unusable, or undefined if they are valid. */
 function validate({ cert, key, ca }: TlsCredentials, files: CertificateFiles): string | undefined {
   const { certFile, keyFile, clientCaFile } = files
-  const expected = 'certificates in PEM, each from BEGIN CERTIFICATE to END CERTIFICATE'
+  const expected = 'PEM certificates, each from BEGIN CERTIFICATE to END CERTIFICATE'
   const [leaf] = certificatesIn(cert) ?? []
-  if (leaf === undefined) return `${certFile} is not complete: it must hold ${expected}`
+  if (leaf === undefined) return `${certFile} is incomplete: it must contain ${expected}`
   if (ca !== undefined && certificatesIn(ca) === undefined)
-    return `${clientCaFile} is not complete: it must hold ${expected}`
+    return `${clientCaFile} is incomplete: it must contain ${expected}`
   try {
     if (!leaf.checkPrivateKey(createPrivateKey(key)))
-      return `${keyFile} does not hold the key of the certificate in ${certFile}`
+      return `${keyFile} does not contain the key of the certificate in ${certFile}`
   } catch {
-    return `${keyFile} does not hold a private key in PEM without a pass phrase`
+    return `${keyFile} does not contain a PEM private key without a passphrase`
   }
   try {
     createSecureContext({ cert, key, ca })
@@ -215,5 +215,5 @@ function validate({ cert, key, ca }: TlsCredentials, files: CertificateFiles): s
 function validityProblem({ cert }: TlsCredentials): string | undefined {
   const { validFrom, validTo } = new X509Certificate(cert)
   if (Date.parse(validTo) <= Date.now()) return `the certificate expired at ${validTo}`
-  return Date.parse(validFrom) > Date.now() ? `the certificate is valid only from ${validFrom}` : undefined
+  return Date.parse(validFrom) > Date.now() ? `the certificate is not valid until ${validFrom}` : undefined
 }

@@ -83,7 +83,7 @@ it('a missing directory is an error, not an empty archive', async () => {
   for (const attempt of [() => backend.put('a/b', bytes('c')), () => new Archive(backend, undefined).clusters()])
     await expect(attempt()).rejects.toMatchObject({
       code: 'NO_FOLDER',
-      message: expect.stringContaining('mount its disk'),
+      message: expect.stringContaining('mount its drive'),
     })
 })
 
@@ -124,7 +124,7 @@ describe('the S3 backend', () => {
   it('does not retry a rejected request, and says what to check', async () => {
     const mock = await MockS3.start()
     const wrong = bucket(mock, { keys: { ...KEYS, secretAccessKey: 'wrong' } })
-    await expect(wrong.get('a')).rejects.toThrow(/SignatureDoesNotMatch.*check the keys/)
+    await expect(wrong.get('a')).rejects.toThrow(/SignatureDoesNotMatch.*check the credentials/)
     await expect(bucket(mock, { url: 's3://other' }).put('a', bytes('b'))).rejects.toThrow('NoSuchBucket')
     expect(mock.requests).toBe(2)
   })

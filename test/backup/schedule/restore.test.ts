@@ -102,7 +102,7 @@ it('restores any point in time, including times between entries', async () => {
   expect(Math.abs(reached.atMs - source.model[2].atMs)).toBeLessThan(30)
   await expect(restored(archive, { atMs: source.model[0].atMs - DAY_MS })).rejects.toMatchObject({
     code: 'NO_BACKUP',
-    message: expect.stringContaining('the oldest one is of'),
+    message: expect.stringContaining('the oldest is from'),
   })
 }, 60_000)
 

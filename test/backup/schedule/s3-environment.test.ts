@@ -40,7 +40,7 @@ test('a node starts before the credentials file exists', async () => {
   const { file, open } = await environment()
   const notices = []
   const backend = await open({ onNotice: (text) => notices.push(text) })
-  expect(notices).toEqual([expect.stringContaining('a bucket needs keys')])
+  expect(notices).toEqual([expect.stringContaining('no S3 credentials found')])
   writeFileSync(file, section('default', sessionToken))
   await backend.put('a', CONTENT)
 })
@@ -67,7 +67,7 @@ test('without credentials, the error says where they are expected', async () => 
     message: expect.stringMatching(/AWS_ACCESS_KEY_ID .*credentials, which does not exist/),
   })
   writeFileSync(file, '[default]\naws_access_key_id = only\n')
-  await expect(open()).rejects.toThrow('which has none for the profile default')
+  await expect(open()).rejects.toThrow('which has no credentials for the profile default')
   rmSync(file)
   expect(mock.requests).toBe(0)
 })

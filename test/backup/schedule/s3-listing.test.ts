@@ -43,10 +43,14 @@ test.each([
 })
 
 test.each([
-  ['cut without a token, and not sorted', { isUnsorted: true, hasNoToken: true }, /cut, and the service does not say/],
-  ['the same page for each token', { ignores: ['continuation-token'] }, /same page again and again/],
+  [
+    'cut without a token, and not sorted',
+    { isUnsorted: true, hasNoToken: true },
+    /truncated and has no continuation token/,
+  ],
+  ['the same page for each token', { ignores: ['continuation-token'] }, /keeps returning the same page/],
   ['names of others', { ignores: ['prefix'] }, /lists of others, which is outside/],
-  ['the same page after each name', { hasNoToken: true, ignores: ['start-after'] }, /same page again and again/],
+  ['the same page after each name', { hasNoToken: true, ignores: ['start-after'] }, /keeps returning the same page/],
 ])('rejects an unreliable listing: %s', async (_, listing, message) => {
   const { mock, place: backend } = await filled(listing)
   await expect(all(backend.list(''))).rejects.toMatchObject({
@@ -67,7 +71,7 @@ test('accepts empty pages, but not indefinitely', async () => {
   const pages = [page(1), page(2, '<Contents><Key>a</Key></Contents>'), page(3), last]
   expect([...(await listAllNames('s3://x', async () => pages.shift()))]).toEqual(['a', 'b'])
   let number = 0
-  await expect(listAllNames('s3://x', async () => page(number++))).rejects.toThrow('has no end')
+  await expect(listAllNames('s3://x', async () => page(number++))).rejects.toThrow('keeps returning the same page')
 })
 
 test('decodes names that a service URL-encodes unasked', async () => {

@@ -113,7 +113,7 @@ test.each(['AES256', 'aws:kms'])(
     expect([mock.objects.size, mock.requests]).toEqual([2, requests + 1])
     mock.encryption = 'another kind'
     await expect(backend.put('c', CONTENT)).rejects.toThrow(
-      /PUT was refused \(status 403, AccessDenied.*check the keys/,
+      /PUT was rejected \(status 403, AccessDenied.*check the credentials/,
     )
   },
 )
@@ -126,11 +126,11 @@ test("reports clock skew, including the server's time", async () => {
   await backend.put('a', CONTENT)
   await backend.put('b', CONTENT)
   expect(notices).toHaveLength(1)
-  const theirs = /that of the bucket (\S+Z)/.exec(notices[0])[1]
+  const theirs = /the S3 service reports (\S+Z)/.exec(notices[0])[1]
   expect(Math.abs(Date.parse(theirs) - Date.now() - mock.aheadMs)).toBeLessThan(60_000)
   const refusal = error('RequestTimeTooSkewed', '<ServerTime>2031-05-06T07:08:09Z</ServerTime>')
   mock.faults.shift = () => answer(403, refusal)
-  await expect(backend.get('a')).rejects.toThrow('that of the bucket 2031-05-06T07:08:09Z')
+  await expect(backend.get('a')).rejects.toThrow('the S3 service reports 2031-05-06T07:08:09Z')
 })
 
 test('rereads temporary credentials after they expire', async () => {
@@ -139,7 +139,7 @@ test('rereads temporary credentials after they expire', async () => {
   const backend = bucket(mock.endpoint, { keys: async () => ({ ...KEYS, sessionToken }) })
   await backend.put('a', CONTENT)
   mock.sessionToken = 'second'
-  await expect(backend.get('a')).rejects.toThrow(/ExpiredToken.*the temporary keys have expired/)
+  await expect(backend.get('a')).rejects.toThrow(/ExpiredToken.*the temporary credentials have expired/)
   // The credentials are renewed while a request with the old ones is in flight.
   mock.faults.push(() => void (sessionToken = 'second'))
   expect(await backend.get('a')).toEqual(CONTENT)
@@ -167,5 +167,5 @@ test('reports an unknown CA immediately, with the remedy', async () => {
   await once(server, 'listening')
   onTestFinished(() => void server.close())
   const backend = bucket(`https://127.0.0.1:${server.address().port}`, { pauseMs: 60_000 })
-  await expect(backend.get('a')).rejects.toThrow(/from a CA that this machine does not know .*NODE_EXTRA_CA_CERTS=FILE/)
+  await expect(backend.get('a')).rejects.toThrow(/issued by an unknown CA .*NODE_EXTRA_CA_CERTS=FILE/)
 })

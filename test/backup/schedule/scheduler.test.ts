@@ -57,7 +57,9 @@ it('an emptied directory gets a new base backup immediately, and reports no back
   }
   await source.write({ a: 'second' })
   await timed.pass(MINUTE_MS)
-  expect(timed.warnings.join('\n')).toMatch(/not there any more: .*\n.*is empty now: was its drive unmounted/)
+  expect(timed.warnings.join('\n')).toMatch(
+    /missing or damaged: .*\n.*have disappeared; check whether the drive was unmounted/,
+  )
   expect(await basesOf(archive)).toEqual([2])
   await source.write({ a: 'third' })
   await timed.pass(MINUTE_MS)
@@ -86,7 +88,7 @@ it.each([
   writeFileSync(join(folder, file), '')
   await source.write({ a: 'third' })
   await timed.pass(MINUTE_MS)
-  expect(timed.warnings[0]).toContain('not there any more')
+  expect(timed.warnings[0]).toContain('is missing or damaged')
   expect(timed.warnings.at(-1)).toContain('no backup of this cluster can be continued')
   expect((await basesOf(archive)).at(-1)).toBe(expected)
   expect(await reached(archive)).toBe(3)

@@ -41,8 +41,8 @@ it('kills a hung child process and continues with a new one', async () => {
 it("does not delay the node's shutdown", async () => {
   const { place: backend, closing } = hanging(60_000)
   await backend.folders()
-  const asked = expect(backend.get('a/pipe')).rejects.toThrow('the node ends')
+  const asked = expect(backend.get('a/pipe')).rejects.toThrow('the node is shutting down')
   closing.abort()
   await asked
-  await expect(backend.folders()).rejects.toThrow('the node ends')
+  await expect(backend.folders()).rejects.toThrow('the node is shutting down')
 })

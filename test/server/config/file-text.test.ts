@@ -39,13 +39,13 @@ describe('decoding a file', () => {
 
   it.each(['\n', '\r\n', '\r'])('rejects a legacy encoding with the line number, for any line ending (%j)', (end) => {
     const bytes = Buffer.from(`{${end}"a": "x",${end}"b": "gr\u00fc\u00df"}`, 'latin1')
-    expect(refusal(bytes)).toMatch(/^is not UTF-8 \(line 3 holds the byte 0xfc, .*\); save it as UTF-8$/)
+    expect(refusal(bytes)).toMatch(/^is not UTF-8 \(line 3 contains the byte 0xfc, .*\); save it as UTF-8$/)
   })
 
   it('finds the invalid byte after genuine replacement characters', () => {
     const bytes = Buffer.concat([Buffer.from('\ufeff\ufffd\n\ufffd🙂'), Buffer.from([0xe4, 0x41])])
-    expect(refusal(bytes)).toMatch(/line 2 holds the byte 0xe4/)
-    expect(refusal(Buffer.from([0x61, 0xef, 0xbf]))).toMatch(/line 1 holds the byte 0xef/)
+    expect(refusal(bytes)).toMatch(/line 2 contains the byte 0xe4/)
+    expect(refusal(Buffer.from([0x61, 0xef, 0xbf]))).toMatch(/line 1 contains the byte 0xef/)
   })
 
   it('reads only its own slice of a larger buffer', () => {

@@ -131,7 +131,7 @@ describe('precedence', () => {
 describe('an error names its source and the remedy', () => {
   const cases: readonly (readonly [string, Texts, Texts, RegExp])[] = [
     ['a flag', { listen: 'nonsense' }, {}, /^--listen must be host:port, such as .*, not "nonsense"$/],
-    ['a variable', {}, { QUORATE_LISTEN: ':7700' }, /^QUORATE_LISTEN names no host; write 0\.0\.0\.0:7700/],
+    ['a variable', {}, { QUORATE_LISTEN: ':7700' }, /^QUORATE_LISTEN has no host; use 0\.0\.0\.0:7700/],
     ['a size', { 'cache-size': '64MB' }, {}, /^--cache-size must be a number of bytes or a size .*, not "64MB"$/],
     ['a small size', { 'cache-size': '1KiB' }, {}, /^--cache-size must be at least 1MiB, not "1KiB"$/],
     ['an odd size', { 'log-segment-size': '4194305' }, {}, /^--log-segment-size must be a multiple of 4KiB/],
@@ -143,7 +143,7 @@ describe('an error names its source and the remedy', () => {
     ['an empty folder', { 'data-dir': '' }, {}, /^--data-dir must not be empty/],
     ['a long token', { 'cluster-token': 'x'.repeat(257) }, {}, /^--cluster-token must have at most 256 characters/],
     ['a strange URL', { advertise: 'n1:7700' }, {}, /^--advertise must begin with http:\/\//],
-    ['a port', { 'peer-listen': '127.0.0.1:65536' }, {}, /^--peer-listen has port 65536; the highest is 65535$/],
+    ['a port', { 'peer-listen': '127.0.0.1:65536' }, {}, /^--peer-listen has port 65536; the maximum is 65535$/],
     [
       'a stranger',
       { name: 'n9' },
@@ -160,7 +160,7 @@ describe('an error names its source and the remedy', () => {
       'timing',
       { 'heartbeat-ms': '100' },
       {},
-      /^--election-timeout-ms must be at least 4 times --heartbeat-ms: .* 300 is less than 4 x 100$/,
+      /^--election-timeout-ms must be at least 4 times --heartbeat-ms, .* 300 is less than 4 x 100$/,
     ],
     ['a duplicate name', { 'initial-cluster': 'n1=h:1,n1=h:2' }, {}, /^--initial-cluster names n1 twice$/],
     [
@@ -194,9 +194,9 @@ describe('an error names its source and the remedy', () => {
 
   it('reports all missing required settings at once, with examples', () => {
     expect(problems(() => loadConfig({ flags: {}, env: {} }))).toEqual([
-      '--name is required, as in: --name n1',
-      '--data-dir is required, as in: --data-dir ./data/n1',
-      expect.stringMatching(/^--initial-cluster is required, as in: --initial-cluster n1=10\.0\.0\.1:7701,/),
+      '--name is required, for example: --name n1',
+      '--data-dir is required, for example: --data-dir ./data/n1',
+      expect.stringMatching(/^--initial-cluster is required, for example: --initial-cluster n1=10\.0\.0\.1:7701,/),
     ])
   })
 
@@ -231,7 +231,7 @@ describe('an error names its source and the remedy', () => {
     })
     expect(config.historyAgeMs).toBe(3_600)
     expect(warnings).toEqual([
-      expect.stringMatching(/^"history-age" in .* is 3600 milliseconds: give it a unit, such as "1h"$/),
+      expect.stringMatching(/^"history-age" in .* is 3600 milliseconds; add a unit, such as "1h"$/),
     ])
   })
 
@@ -288,7 +288,7 @@ describe('the peer secret', () => {
       expect.stringMatching(/^--peer-secret-file: .*none cannot be read: ENOENT/),
     ])
     const { warnings } = load(EXPOSED, { QUORATE_PEER_SECRET: 'hunter2' })
-    expect(warnings).toEqual([expect.stringMatching(/^QUORATE_PEER_SECRET: the secret has less than 16 characters/)])
+    expect(warnings).toEqual([expect.stringMatching(/^QUORATE_PEER_SECRET: the secret has fewer than 16 characters/)])
     expect(warnings.join()).not.toContain('hunter2')
   })
 
@@ -307,7 +307,7 @@ describe('the peer secret', () => {
     expect(load({ ...EXPOSED, 'peer-secret-also': path }, env).config).toEqual(config)
     expect(config).toMatchObject({ peerSecret: env.QUORATE_PEER_SECRET, peerSecretAlso: SECRET })
     expect(problems(() => load({ 'peer-secret-also': path }))).toEqual([
-      '--peer-secret-also names a second secret: the first one is missing (--peer-secret-file or QUORATE_PEER_SECRET)',
+      '--peer-secret-also sets a second secret, but the first one is missing (--peer-secret-file or QUORATE_PEER_SECRET)',
     ])
     // The variable mistakenly contains the secret itself.
     expect(problems(() => load({}, { ...env, QUORATE_PEER_SECRET_ALSO: SECRET }))).toEqual([

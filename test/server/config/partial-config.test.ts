@@ -29,6 +29,6 @@ it('keeps the given values', () => {
 it('names missing fields that have no default', () => {
   expect(() => completeConfig({ dataDir: 'data', listen: config.listen })).toThrow(ConfigError)
   expect(() => completeConfig({ ...first, name: undefined, peerListen: undefined })).toThrow(
-    'the configuration of the node lacks name, peerListen; loadConfig makes a complete one',
+    'the node configuration is missing name, peerListen; use loadConfig to create a complete one',
   )
 })

@@ -59,9 +59,7 @@ describe('a path', () => {
     for (const typed of ['~anna/x', '$HOME/x', '${HOME}/x', '$(pwd)/x']) {
       const flags = { 'data-dir': typed, 'other-peer-secret-file': typed }
       const { warnings } = readSettings({ flags, env: {} })
-      expect(warnings).toEqual([
-        `--data-dir is "${typed}", and only a shell would replace its ~ or $: write the whole path`,
-      ])
+      expect(warnings).toEqual([`--data-dir is "${typed}", but only a shell expands ~ and $; use the full path`])
     }
   })
 
@@ -85,5 +83,5 @@ it('surrounding quotes are removed from all other settings except the cluster to
     },
   })
   expect(config).toMatchObject({ name: 'n1', dataDir: 'data', cacheBytes: 64 * 1024 ** 2, clusterToken: '"t"' })
-  expect(warnings).toEqual([expect.stringMatching(/^QUORATE_CLUSTER_TOKEN has white space or quotes around it/)])
+  expect(warnings).toEqual([expect.stringMatching(/^QUORATE_CLUSTER_TOKEN has surrounding whitespace or quotes/)])
 })

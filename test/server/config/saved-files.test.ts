@@ -65,7 +65,9 @@ describe('a config file', () => {
   it('in a legacy encoding is rejected with the line number and the remedy', () => {
     const path = saved('latin1.json', Buffer.from(SETTINGS, 'latin1'))
     expect(problems({ config: path })).toEqual([
-      expect.stringMatching(/^--config: \S+latin1\.json is not UTF-8 \(line 3 holds the byte 0xf6.*save it as UTF-8$/),
+      expect.stringMatching(
+        /^--config: \S+latin1\.json is not UTF-8 \(line 3 contains the byte 0xf6.*save it as UTF-8$/,
+      ),
     ])
   })
 
@@ -96,7 +98,7 @@ describe('variables from a file with Windows line endings', () => {
     const { config, warnings } = load(flags, { ...env, QUORATE_DATA_DIR: 'd\r', QUORATE_CLUSTER_TOKEN: 't\r' })
     expect(config).toMatchObject({ dataDir: 'd', clusterToken: 't\r' })
     expect(warnings).toEqual([
-      'QUORATE_CLUSTER_TOKEN has white space or quotes around it, which belong to the value: "t\\r"',
+      'QUORATE_CLUSTER_TOKEN has surrounding whitespace or quotes, which are kept as part of the value: "t\\r"',
     ])
   })
 })
@@ -109,7 +111,7 @@ describe('a secret file', () => {
     ['clean', Buffer.from(`${SECRET}\n`), undefined],
     ['with a byte-order mark and Windows line ends', Buffer.from(`\ufeff${SECRET}\r\n\r\n`), undefined],
     ['of two lines', Buffer.from(`${SECRET}\n${SECRET}\n`), undefined],
-    ['of two lines from Windows', Buffer.from(`${SECRET}\r\n${SECRET}\r\n`), /several lines with Windows line ends/],
+    ['of two lines from Windows', Buffer.from(`${SECRET}\r\n${SECRET}\r\n`), /several lines with Windows line endings/],
     ['in UTF-16', Buffer.from(`\ufeff${SECRET}\r\n`, 'utf16le'), /the file is UTF-16, which is not decoded/],
     ['in an older encoding', Buffer.from(`größe ${SECRET}`, 'latin1'), /the file is not UTF-8, which weakens/],
   ])('%s yields the same secret as in release 0.1.0', (_what, bytes, hazard) => {

@@ -119,6 +119,6 @@ describe('allowed origins', () => {
 
   it('cannot be a wildcard', () => {
     for (const text of ['*', 'https://a.example,https://*.example'])
-      expect(() => parseOrigins(text)).toThrow('any web page could read and change the store')
+      expect(() => parseOrigins(text)).toThrow('any web page could read and modify the store')
   })
 })

@@ -112,7 +112,7 @@ describe('the audit log', () => {
     const file = new AuditFile(path, logger, 50)
     file.write({ index: 1, op: 'put' })
     await expect.poll(() => errors, { timeout: 10_000 }).toHaveLength(1)
-    expect(errors[0]).toMatch(/^the audit trail grows on: it cannot be renamed \(EISDIR/)
+    expect(errors[0]).toMatch(/^the audit trail cannot be rotated and keeps growing \(EISDIR/)
     rmdirSync(`${path}.1`)
     file.write({ index: 2, op: 'put' })
     await expect.poll(() => linesOf(`${path}.1`), { timeout: 10_000 }).toEqual([1, 2])

@@ -154,7 +154,7 @@ describe.runIf(process.platform === 'linux')('the process log', () => {
       const reader = kind === 'pipe' ? pipe : child.stderr
       let text = ''
       reader.on('data', (part) => (text += part))
-      await expect.poll(() => text, { timeout: 20_000 }).toMatch(/lines of this log are lost/)
+      await expect.poll(() => text, { timeout: 20_000 }).toMatch(/log lines were dropped/)
       const end = new Promise((resolve) => reader.once('end', resolve))
       child.stdin.end('end')
       await end

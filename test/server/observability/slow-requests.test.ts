@@ -46,19 +46,23 @@ describe('a slow request', () => {
         trace: '4bf92f3577b34da6a3ce929d0e0e4736',
         ms: 841,
         stages: { wait: 20, log: 810, quorum: 8, apply: 2, rest: 1 },
-        msg: 'PUT /v1/kv/{key} took 841 ms: 810 ms for the disk of this node to store it',
+        msg: 'PUT /v1/kv/{key} took 841 ms: waited 810 ms for the local disk to store it',
       },
     ])
   })
 
   it.each([
-    [{ wait: 800 }, { isLeading: true }, /^PUT .* 800 ms until this leader could take it/],
+    [{ wait: 800 }, { isLeading: true }, /^PUT .* 800 ms for this leader to accept it/],
     [{ wait: 5, log: 10, quorum: 800 }, { isLeading: true }, /790 ms for other members to store it/],
     [{ wait: 5, log: 5, quorum: 800 }, { isLeading: false }, /795 ms for the leader and a majority/],
-    [{ wait: 800 }, { isLeading: false, code: 'NO_LEADER' }, /^PUT \S+ \(NO_LEADER\) .* for a leader to take it/],
-    [{ confirm: 800 }, { isLeading: false, method: 'GET' }, /for the leader to confirm that it leads/],
+    [{ wait: 800 }, { isLeading: false, code: 'NO_LEADER' }, /^PUT \S+ \(NO_LEADER\) .* for a leader to accept it/],
+    [{ confirm: 800 }, { isLeading: false, method: 'GET' }, /for the leader to confirm its leadership/],
     [{ confirm: 5, apply: 800 }, { isLeading: false }, /for this node to catch up with the leader/],
-    [{}, { isLeading: false, route: '/v1/kv' }, /841 ms for this node \(the process was busy, or read from its disk\)/],
+    [
+      {},
+      { isLeading: false, route: '/v1/kv' },
+      /841 ms for this node \(the process was busy, or was reading from disk\)/,
+    ],
   ])('with the phase end times %j is attributed to the right cause', (stages, rest, message) => {
     const { lines, reports } = openReports()
     reports.report(request(stages, rest))
@@ -74,7 +78,7 @@ describe('a slow request', () => {
     expect(lines).toHaveLength(11)
     expect(lines[10]).toMatchObject({ count: 5 })
     expect(lines[10].msg).toMatch(
-      /^5 more requests of the last second were slow: 4 waited for the disk .*; 1 waited until/,
+      /^5 more requests were slow in the last second: 4 waited for the local disk .*; 1 waited for this leader/,
     )
     reports.report(request({ log: 800 }))
     expect(lines).toHaveLength(12)
@@ -86,7 +90,7 @@ describe('a slow request', () => {
     reports.reportEntry({ index: 12, members: ['n2', 'n3'], startedAtMs: 0, endedAtMs: 501, stages })
     expect(lines[0]).toMatchObject({ entry: 12, members: ['n2', 'n3'] })
     expect(lines[0].msg).toBe(
-      'an entry with writes of n2 and n3 took 501 ms: 500 ms for the disk of this node to store it',
+      'an entry with writes from n2 and n3 took 501 ms: waited 500 ms for the local disk to store it',
     )
   })
 

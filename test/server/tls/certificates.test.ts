@@ -48,7 +48,9 @@ describe('changed files', () => {
     write({ ...first, ca: authority.cert })
     const { certificates, lines, used } = await watched(files)
     write({ cert: second.cert })
-    await eventually(() => lines.at(-1)).toMatch(/^error: .*stay in use: .*key\.pem does not hold the key of/)
+    await eventually(() => lines.at(-1)).toMatch(
+      /^error: .*keeping the previous certificate: .*key\.pem does not contain the key of/,
+    )
     expect(certificates.credentials.cert).toBe(first.cert)
     write({ key: second.key })
     await eventually(() => used).toEqual([second.cert])
@@ -70,7 +72,7 @@ describe('changed files', () => {
       [{ cert: cert.slice(0, 300) }, /cert\.pem is not complete/],
       [{ cert: cert + authority.cert.slice(0, 300), key }, /cert\.pem is not complete/],
       [{ cert: '' }, /cert\.pem is not complete/],
-      [{ cert, key: key.slice(0, 100) }, /key\.pem does not hold a private key/],
+      [{ cert, key: key.slice(0, 100) }, /key\.pem does not contain a PEM private key/],
       [{ cert, key, ca: authority.cert.slice(0, 100) }, /ca\.pem is not complete/],
     ]
     for (const [half, reason] of halves) {
@@ -137,7 +139,7 @@ describe('an expired certificate', () => {
     write(issue('second', past))
     await eventually(() => lines.at(-1)).toMatch(/the certificate expired at/)
     write(issue('third', { from: new Date(Date.now() + DAY_MS) }))
-    await eventually(() => lines.at(-1)).toMatch(/the certificate is valid only from/)
+    await eventually(() => lines.at(-1)).toMatch(/the certificate is not valid until/)
     expect(used).toEqual([])
   })
 
@@ -159,5 +161,5 @@ it('a node does not start with mismatched files', async () => {
   const { files, write } = folder()
   await expect(watched(files)).rejects.toThrow(CertificateError)
   write({ cert: issue('first').cert, key: issue('second').key, ca: authority.cert })
-  await expect(watched(files)).rejects.toThrow('key.pem does not hold the key of the certificate in')
+  await expect(watched(files)).rejects.toThrow('key.pem does not contain the key of the certificate in')
 })

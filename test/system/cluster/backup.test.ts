@@ -55,7 +55,7 @@ it('a backup has everything that was acknowledged before, and a whole cluster be
 
   expect(await outcome(quorate('restore', file, '--data-dir', `${file}.new`, '--name', 'n1'))).toMatchObject({
     code: 1,
-    text: expect.stringContaining('still runs'),
+    text: expect.stringContaining('is still running'),
   })
   const { revision } = await restore(file, '--dead', 'n1,n2,n3')
   expect((await client.get('before')).text()).toBe('the backup')
@@ -120,7 +120,7 @@ it('one of three directories is enough to go on, with everything that this node 
   ])
     expect(await outcome(quorate(...command))).toMatchObject({
       code: 1,
-      text: expect.stringMatching(/still runs: n1 \(.*\), n2 \(.*\) can be reached/),
+      text: expect.stringMatching(/is still running: n1 \(.*\), n2 \(.*\) can be reached/),
     })
   await Promise.all(cluster.nodes.map((node) => node.stop()))
   const [n1, n2] = cluster.nodes
@@ -132,7 +132,7 @@ it('one of three directories is enough to go on, with everything that this node 
   expect(stdout).toMatch(/n1 cannot be used: .*pointer is damaged: its checksum does not match\n/)
   expect(stdout).toMatch(/quorate restore \S+n[23] .*--accept-loss/)
   const fromState = await quorate('restore', n2.dataDir, ...target, '--copy', '--accept-loss')
-  expect(fromState.stderr).toContain('is damaged: what came after entry')
+  expect(fromState.stderr).toContain('is damaged; the entries after')
 
   await rename(`${n2.dataDir}/groups/0/state`, `${n2.dataDir}/groups/0/state-distrusted`)
   const left = JSON.parse((await quorate('recover', n2.dataDir, n3.dataDir, '--json')).stdout)

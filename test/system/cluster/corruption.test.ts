@@ -155,6 +155,6 @@ describe('damage to the files of a stopped member', () => {
     expect(await node!.exit()).toBe(1)
     expect(node!.output).toMatch(/groups\/0\/log.*may be lost.*quorate member replace/)
     node!.start(['--when-lost', 'rejoin'])
-    await until('it joins as a new member', () => /it joins as a new member, and its earlier data/.test(node!.output))
+    await until('it joins as a new member', () => /joining as a new member\. The previous data/.test(node!.output))
   })
 })

@@ -63,10 +63,10 @@ it('http, then both, then https alone: no write is lost, refused or applied twic
   await writeFile(certFile, second.cert.slice(0, 200))
   await logged('cert.pem is not complete')
   await writeFile(certFile, second.cert)
-  await logged('key.pem does not hold the key of the certificate')
+  await logged('key.pem does not contain the key of the certificate')
   expect(await Promise.all(secureUrls.map(shownName))).toEqual(['first', 'first', 'first'])
   await writeFile(keyFile, second.key)
-  await logged('the changed certificate files are in use')
+  await logged('reloaded the certificate files')
   expect(await Promise.all(secureUrls.map(shownName))).toEqual(['second', 'second', 'second'])
 
   await restartWith(...files, '--tls', 'require')

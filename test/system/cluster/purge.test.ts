@@ -156,7 +156,7 @@ it('continues scheduled backups from a new base, from which a cluster without th
   await until('there is a new base', () => bases().length === 2)
   await node.http('PUT', '/v1/kv/later', 'written')
   await backedUp()
-  expect(node.output).not.toMatch(/log was shortened|backup failed/)
+  expect(node.output).not.toMatch(/log was compacted before|backup failed/)
   await node.stop()
 
   const restored = join(temporaryDirectory(), 'restored')
