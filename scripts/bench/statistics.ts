@@ -32,8 +32,8 @@ export function summarize(samples: readonly number[]): Summary {
 }
 
 /**
- * The ratio of each pair of samples, summarized. Measurements of one round share the state of the machine, so these ratios vary less than
- * the ratio of two medians.
+ * The ratio of each pair of samples, summarized. Measurements of one round share the state of the machine, so these
+ * ratios vary less than the ratio of two medians.
  */
 export function pairwiseRatio(first: readonly number[], second: readonly number[]): Summary {
   if (first.length !== second.length) {

@@ -1,4 +1,5 @@
-// Mutation testing (npm run mutate): applies each mutation in test/system/mutation and runs the suites that must catch it.
+// Mutation testing (npm run mutate): applies each mutation in test/system/mutation and runs the suites that must catch
+// it.
 import { availableParallelism } from 'node:os'
 import process, { exit, stdout } from 'node:process'
 import Table from 'cli-table3'

@@ -23,7 +23,7 @@ export interface RemoteOutput {
   readonly path: string
 }
 
-export interface FetchOptions {
+export interface OutputFetchOptions {
   readonly reducer: number
   readonly token: string
   /** Returns false if the worker at this URL has exited, in which case it is not retried. */
@@ -37,7 +37,7 @@ export interface FetchOptions {
  */
 export async function fetchOutputs(
   outputs: readonly RemoteOutput[],
-  options: FetchOptions,
+  options: OutputFetchOptions,
 ): Promise<readonly number[]> {
   const dispatcher = new Agent({
     connect: { timeout: RETRY.connectMs },
@@ -66,7 +66,11 @@ export async function fetchOutputs(
 
 type FetchResult = 'found' | 'gone' | 'silence'
 
-async function fetchWithRetries(output: RemoteOutput, options: FetchOptions, dispatcher: Agent): Promise<FetchResult> {
+async function fetchWithRetries(
+  output: RemoteOutput,
+  options: OutputFetchOptions,
+  dispatcher: Agent,
+): Promise<FetchResult> {
   for (let tries = 1; ; tries++) {
     options.signal.throwIfAborted()
     const result = await fetchOne(output, options, dispatcher)
@@ -77,7 +81,7 @@ async function fetchWithRetries(output: RemoteOutput, options: FetchOptions, dis
 
 async function fetchOne(
   { url, job, name, path }: RemoteOutput,
-  { reducer, token, signal }: FetchOptions,
+  { reducer, token, signal }: OutputFetchOptions,
   dispatcher: Agent,
 ): Promise<FetchResult> {
   const file = await open(path, 'w').catch((error: unknown) => throwWriteError(path, error))

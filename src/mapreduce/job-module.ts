@@ -45,7 +45,7 @@ export async function loadJobModule(path: string): Promise<JobModule> {
   }
   // A CommonJS module has its exports in `default`.
   const { default: whole } = loaded
-  const source = loaded['map'] === undefined && isObject(whole) ? whole : loaded
+  const source = loaded['map'] === undefined && isObject(whole) ? (whole as typeof loaded) : loaded
   for (const [name, isRequired] of Object.entries(FUNCTIONS)) {
     const found = source[name]
     if (typeof found === 'function' || (found === undefined && !isRequired)) continue
@@ -55,7 +55,6 @@ export async function loadJobModule(path: string): Promise<JobModule> {
   return source as unknown as JobModule
 }
 
-const isObject = (value: unknown): value is Readonly<Record<string, unknown>> =>
-  typeof value === 'object' && value !== null
+export const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null
 
 export const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))

@@ -1,6 +1,7 @@
 // Writes a reducer's output file. Each line has a key, a tab and a value.
 import { closeSync, fsyncSync, openSync, writeSync } from 'node:fs'
 import { JobError } from './job-error.ts'
+import { isObject } from './job-module.ts'
 import { jsonOf } from './json.ts'
 
 const WRITE_SIZE = 1_048_576
@@ -52,5 +53,3 @@ export class LineWriter {
     for (let done = 0; done < bytes.length;) done += writeSync(this.#file, bytes, done)
   }
 }
-
-const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null

@@ -3,6 +3,7 @@ import { isAbsolute, join } from 'node:path'
 import { Collector } from './collector.ts'
 import { shownName } from './file-names.ts'
 import { JobError, thrownBy } from './job-error.ts'
+import { isObject } from './job-module.ts'
 import type { JobModule, JobPair } from './job-module.ts'
 import { jsonOf, ValueError } from './json.ts'
 import { lineNumberAt, readPiece } from './read-piece.ts'
@@ -53,8 +54,6 @@ async function eachPair(
 }
 
 const NO_PAIRS = 'map must return [key, value] pairs, in an array or as a generator'
-
-const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null
 
 interface Failing {
   readonly path: string

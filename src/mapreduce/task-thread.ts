@@ -6,7 +6,7 @@ import { isMainThread, parentPort, Worker, workerData } from 'node:worker_thread
 import type { MessagePort } from 'node:worker_threads'
 import { JobError, LostOutputsError } from './job-error.ts'
 import { messageOf } from './job-module.ts'
-import { runTask } from './task.ts'
+import { runTask } from './run-task.ts'
 import type { Task, TaskStats } from './task.ts'
 
 const MARK = 'quorate mapreduce'

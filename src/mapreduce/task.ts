@@ -1,7 +1,4 @@
 // A self-contained description of a task, which can run without access to the store.
-import { loadJobModule } from './job-module.ts'
-import { runMap } from './map-task.ts'
-import { runReduce } from './reduce-task.ts'
 import type { InputPiece } from './splits.ts'
 
 interface TaskBase {
@@ -35,13 +32,4 @@ export type Task = MapTask | ReduceTask
 export interface TaskStats {
   /** Number of pairs emitted by a map task, or of lines written by a reduce task. */
   readonly count: number
-}
-
-/**
- * Reads the input, calls the user's functions, and writes one output file.
- * @throws {JobError} if the input or the module is at fault.
- */
-export async function runTask(task: Task): Promise<TaskStats> {
-  const module = await loadJobModule(task.module)
-  return task.kind === 'map' ? runMap(module, task) : runReduce(module, task)
 }

@@ -112,12 +112,12 @@ class ClusterSearch {
     let warnAtMs = this.#clock.now() + PROBE_EVERY_MS
     for (;;) {
       const responses = await Promise.all([...addresses].map((address) => this.#probe(address)))
-      const bootstrap = responses.filter(
+      const formed = responses.filter(
         (response) => response?.isFormed === true && !this.#isForeign(response, responses),
       )
       // Prefer a definite response: a member that joined later does not know which initial members have already
       // started.
-      const best = bootstrap.find((response) => response?.place !== 'expected') ?? bootstrap[0]
+      const best = formed.find((response) => response?.place !== 'expected') ?? formed[0]
       if (best !== undefined) return this.#decide(best)
       if (this.#founderId !== undefined) return this.#bootstrap()
       if (this.#clock.now() >= warnAtMs) {
@@ -166,37 +166,34 @@ class ClusterSearch {
     }
   }
 
-  #decide(bootstrap: DiscoveryResponse): JoinTarget | undefined {
+  #decide(response: DiscoveryResponse): JoinTarget | undefined {
     const { name, whenLost } = this.#config
-    const { place, isPresent, members } = bootstrap
+    const { place, isPresent, members } = response
     if (place === 'expected') return undefined
     if (place === 'taken' && isPresent)
       throw fatal(
         'NAME_TAKEN',
-        `the cluster of ${bootstrap.name} already has a running member named ${name}. Give this node a different --name`,
+        `the cluster of ${response.name} already has a running member named ${name}. Give this node a different --name`,
       )
-    if (place === 'taken' && whenLost === 'stop') throw lostDirectory(this.#config, bootstrap)
-    this.#logger.info(
-      { clusterId: bootstrap.clusterId, by: bootstrap.name },
-      `joining the cluster of ${bootstrap.name}`,
-    )
+    if (place === 'taken' && whenLost === 'stop') throw lostDirectory(this.#config, response)
+    this.#logger.info({ clusterId: response.clusterId, by: response.name }, `joining the cluster of ${response.name}`)
     // `isRejoining` ignores the current `place`: before this node joins, another member with its name could join and be
     // lost.
     return {
-      clusterId: bootstrap.clusterId,
+      clusterId: response.clusterId,
       members,
       isRejoining: whenLost === 'rejoin',
-      lostClusters: bootstrap.lostClusters ?? [],
+      lostClusters: response.lostClusters ?? [],
     }
   }
 }
 
 const fatal = (code: string, message: string): Error => Object.assign(new Error(message), { code })
 
-const lostDirectory = ({ name, dataDir }: NodeConfig, bootstrap: DiscoveryResponse): Error =>
+const lostDirectory = ({ name, dataDir }: NodeConfig, response: DiscoveryResponse): Error =>
   fatal(
     'LOST_DATA',
-    `${dataDir} is empty, but the cluster of ${bootstrap.name} knows a member named ${name}. If the directory of its last run still exists ` +
+    `${dataDir} is empty, but the cluster of ${response.name} knows a member named ${name}. If the directory of its last run still exists ` +
       '(moved, or on an unmounted disk), start the node with that directory, never with an older copy. If it is lost, run ' +
       `"quorate member replace ${name}" on any machine and start this node again, or start it with --when-lost rejoin`,
   )

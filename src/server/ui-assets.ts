@@ -19,14 +19,14 @@ const compress = promisify(gzip)
 const sha256 = (content: string | Uint8Array): Buffer => createHash('sha256').update(content).digest()
 
 /** If the web UI has not been built, no file is found. */
-export function uiAssets(folder: string = packageFile('dist/ui')): FindUiFile {
+export function uiAssets(directory: string = packageFile('dist/ui')): FindUiFile {
   let opening: Promise<ReadonlySet<string>> | undefined
   const files = new Map<string, Promise<UiFile>>()
   const find = async (name: string): Promise<UiFile | undefined> => {
-    if (!(await (opening ??= namesIn(folder))).has(name)) return undefined
+    if (!(await (opening ??= namesIn(directory))).has(name)) return undefined
     const known = files.get(name)
     if (known !== undefined) return known
-    const reading = name.endsWith('.html') ? readDocument(folder, name, find) : read(folder, name)
+    const reading = name.endsWith('.html') ? readDocument(directory, name, find) : read(directory, name)
     files.set(name, reading)
     // Do not cache a failed read, such as one that ran out of file descriptors.
     reading.catch(() => files.delete(name))
@@ -36,15 +36,15 @@ export function uiAssets(folder: string = packageFile('dist/ui')): FindUiFile {
 }
 
 /** Only names from this listing are ever opened, which rules out path traversal. */
-async function namesIn(folder: string): Promise<ReadonlySet<string>> {
-  const entries = await readdir(folder, { withFileTypes: true }).catch(() => [])
+async function namesIn(directory: string): Promise<ReadonlySet<string>> {
+  const entries = await readdir(directory, { withFileTypes: true }).catch(() => [])
   return new Set(entries.filter((entry) => entry.isFile() && extname(entry.name) in TYPES).map(({ name }) => name))
 }
 
-const read = async (folder: string, name: string): Promise<UiFile> =>
-  pageFile(name, await readFile(join(folder, name)), policyOf(''))
+const read = async (directory: string, name: string): Promise<UiFile> =>
+  uiFile(name, await readFile(join(directory, name)), policyOf(''))
 
-async function pageFile(name: string, bytes: Uint8Array, policy: string): Promise<UiFile> {
+async function uiFile(name: string, bytes: Uint8Array, policy: string): Promise<UiFile> {
   const version = sha256(bytes).toString('base64url').slice(0, 22)
   return { type: TYPES[extname(name)]!, bytes, gzip: await compress(bytes), version, policy }
 }
@@ -52,13 +52,13 @@ async function pageFile(name: string, bytes: Uint8Array, policy: string): Promis
 /**
  * Appends a content version to each asset URL in an HTML document, so that browsers can cache the assets indefinitely.
  */
-async function readDocument(folder: string, name: string, find: FindUiFile): Promise<UiFile> {
-  let html = await readFile(join(folder, name), 'utf8')
+async function readDocument(directory: string, name: string, find: FindUiFile): Promise<UiFile> {
+  let html = await readFile(join(directory, name), 'utf8')
   for (const [address, file = ''] of html.matchAll(/(?<=(?:href|src)=")ui\/([^"]+)(?=")/g)) {
     const found = await find(file)
     if (found !== undefined) html = html.replace(`"${address}"`, `"${address}?v=${found.version}"`)
   }
-  return pageFile(name, Buffer.from(withCompatibleLinks(html)), policyOf(html))
+  return uiFile(name, Buffer.from(withCompatibleLinks(html)), policyOf(html))
 }
 
 /**

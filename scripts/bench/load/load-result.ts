@@ -1,5 +1,5 @@
-// The result of every load generator, printed as one line of JSON. It includes the generator's own CPU time and lateness, which show
-// whether it was the bottleneck.
+// The result of every load generator, printed as one line of JSON. It includes the generator's own CPU time and
+// lateness, which show whether it was the bottleneck.
 
 /** In microseconds. */
 export interface Latencies {

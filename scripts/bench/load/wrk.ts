@@ -1,4 +1,5 @@
-// Closed-loop load over HTTP with wrk. Requests are prepared in a file and chosen uniformly, which keeps the CPU time of the generator low.
+// Closed-loop load over HTTP with wrk. Requests are prepared in a file and chosen uniformly, which keeps the CPU time
+// of the generator low.
 import { execFile } from 'node:child_process'
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

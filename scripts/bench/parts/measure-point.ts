@@ -1,5 +1,5 @@
-// Measures one point of a curve: saturation in a closed loop, and latency in an open loop at half of it. Also makes tables and charts of
-// such points.
+// Measures one point of a curve: saturation in a closed loop, and latency in an open loop at half of it. Also makes
+// tables and charts of such points.
 import type { LoadResult } from '../load/load-result.ts'
 import { summarize } from '../statistics.ts'
 import type { RunningSystem } from '../systems/system.ts'

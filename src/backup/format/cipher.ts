@@ -31,11 +31,11 @@ export class BackupCipher {
 
   /** Throws if the backup was encrypted with a different key. */
   static open(secret: Uint8Array, { salt, check }: CipherParameters): BackupCipher {
-    const seal = new BackupCipher(secret, Buffer.from(salt, 'hex'))
-    const [own, given] = [Buffer.from(seal.parameters.check, 'hex'), Buffer.from(check, 'hex')]
+    const opened = new BackupCipher(secret, Buffer.from(salt, 'hex'))
+    const [own, given] = [Buffer.from(opened.parameters.check, 'hex'), Buffer.from(check, 'hex')]
     if (own.length !== given.length || !timingSafeEqual(own, given))
       throw new BackupError('WRONG_KEY', 'the backup was encrypted with a different key from the one in --key-file')
-    return seal
+    return opened
   }
 
   sealed(number: number, kind: string, plain: Uint8Array): Buffer {

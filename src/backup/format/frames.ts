@@ -90,8 +90,9 @@ async function* partsOf(reader: FrameReader, cipher: BackupCipher | undefined): 
     const expected = reader.digest
     const frame = await reader.next()
     if (frame === undefined) throw new BackupError('INCOMPLETE', 'the backup is incomplete: its end is missing')
-    const { kind, number, isEncrypted: isSealed } = frame
-    if (kind === 'preamble' || isSealed !== (cipher !== undefined)) throw damaged(reader.at, 'a frame is out of place')
+    const { kind, number, isEncrypted } = frame
+    if (kind === 'preamble' || isEncrypted !== (cipher !== undefined))
+      throw damaged(reader.at, 'a frame is out of place')
     const payload = cipher === undefined ? frame.payload : cipher.opened(number, kind, frame.payload)
     if (kind !== 'end') {
       yield { kind, payload }

@@ -64,8 +64,8 @@ export class Archive {
   /** Lists the clusters that have backups here, named as by `clusterName`. */
   async clusters(): Promise<string[]> {
     const found: string[] = []
-    for (const folder of (await this.place.folders()).filter(isClusterName).toSorted())
-      if (await this.#hasBackups(folder)) found.push(folder)
+    for (const directory of (await this.place.folders()).filter(isClusterName).toSorted())
+      if (await this.#hasBackups(directory)) found.push(directory)
     return found
   }
 
@@ -81,7 +81,7 @@ export class Archive {
     const listed = await this.listBases(cluster)
     const found = await Promise.all(
       listed.filter(isComplete).map(({ name }) =>
-        this.facts(name).catch((error: unknown) => {
+        this.manifest(name).catch((error: unknown) => {
           if (!isBackupDamage(error)) throw error
           onDamage(error)
           return undefined
@@ -136,22 +136,22 @@ export class Archive {
     parts: AsyncIterable<BackupPart>,
   ): Promise<BaseBackup> {
     let bytes = 0
-    for await (const piece of inChunks(writeBackup(preamble, parts, this.#key))) {
-      await this.place.put(chunkName(name, pieces.length), piece)
-      pieces.push({ sha256: sha256(piece) })
-      bytes += piece.length
+    for await (const chunk of inChunks(writeBackup(preamble, parts, this.#key))) {
+      await this.place.put(chunkName(name, pieces.length), chunk)
+      pieces.push({ sha256: sha256(chunk) })
+      bytes += chunk.length
     }
     const base: BaseBackup = { name, preamble, bytes, pieces }
     await this.checkBase(base)
     const manifest = JSON.stringify({ layout: 1, preamble, bytes, pieces })
     await this.place.put(`${name}/done`, Buffer.from(`${sha256(manifest)} ${manifest}`))
-    await this.facts(name)
+    await this.manifest(name)
     return base
   }
 
   /** Reads and verifies an entire base backup. */
   async readBase(name: string): Promise<void> {
-    await this.checkBase(await this.facts(name))
+    await this.checkBase(await this.manifest(name))
   }
 
   async checkBase(base: BaseBackup): Promise<void> {
@@ -219,7 +219,7 @@ export class Archive {
   }
 
   /** Reads the manifest of a base backup from its `done` object. */
-  async facts(name: string): Promise<BaseBackup> {
+  async manifest(name: string): Promise<BaseBackup> {
     const [sum, ...rest] = (await this.place.get(`${name}/done`)).toString().split(' ')
     const manifest = rest.join(' ')
     if (sum !== sha256(manifest)) throw new ArchiveError('DAMAGED', `${name}/done in ${this.place.name} is damaged`)
@@ -228,7 +228,7 @@ export class Archive {
   }
 
   async *#contentOf({ name, pieces }: BaseBackup): AsyncGenerator<Buffer> {
-    for (const [number, piece] of pieces.entries()) yield await this.#verified(chunkName(name, number), piece.sha256)
+    for (const [number, chunk] of pieces.entries()) yield await this.#verified(chunkName(name, number), chunk.sha256)
   }
 
   async #verified(name: string, expected: string): Promise<Buffer> {

@@ -49,7 +49,7 @@ export async function findChain(
 export async function verifyChain(archive: Archive, { base, log }: BackupChain, round: number): Promise<void> {
   if (log !== undefined) await archive.verifyLog(log)
   if (base === undefined) return
-  const { bytes, pieces } = await archive.facts(base.name)
+  const { bytes, pieces } = await archive.manifest(base.name)
   if (bytes <= READ_BYTES_MAX) await archive.checkBase(base)
   else await archive.checkChunkExists(chunkName(base.name, round % pieces.length))
 }

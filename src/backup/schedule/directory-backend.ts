@@ -81,9 +81,9 @@ export class DirectoryBackend implements ArchiveBackend {
       await removeIfEmpty(dirname(file))
       throw error
     }
-    for (let folder = dirname(file); folder.length >= this.name.length; folder = dirname(folder)) {
-      await nodeFileSystem.syncDirectory(folder)
-      if (folder === dirname(folder)) break
+    for (let directory = dirname(file); directory.length >= this.name.length; directory = dirname(directory)) {
+      await nodeFileSystem.syncDirectory(directory)
+      if (directory === dirname(directory)) break
     }
   }
 
@@ -102,13 +102,13 @@ export class DirectoryBackend implements ArchiveBackend {
     await this.#mountGuard.check()
   }
 
-  /** @param folder An empty string, or a relative path with a trailing slash. */
-  async *#walk(folder: string, prefix: string, after: string): AsyncGenerator<string, void> {
-    const entries = await fs.readdir(join(this.name, folder), { withFileTypes: true }).catch((error: unknown) => {
+  /** @param directory An empty string, or a relative path with a trailing slash. */
+  async *#walk(directory: string, prefix: string, after: string): AsyncGenerator<string, void> {
+    const entries = await fs.readdir(join(this.name, directory), { withFileTypes: true }).catch((error: unknown) => {
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return []
       throw error
     })
-    const names = entries.map((entry) => folder + entry.name + (entry.isDirectory() ? '/' : ''))
+    const names = entries.map((entry) => directory + entry.name + (entry.isDirectory() ? '/' : ''))
     for (const name of names.sort((a, b) => (a < b ? -1 : 1))) {
       const isDirectory = name.endsWith('/')
       if (isDirectory) {
@@ -120,4 +120,4 @@ export class DirectoryBackend implements ArchiveBackend {
 }
 
 /** Does nothing if the directory is not empty. */
-const removeIfEmpty = (folder: string): Promise<void> => fs.rmdir(folder).catch(() => {})
+const removeIfEmpty = (directory: string): Promise<void> => fs.rmdir(directory).catch(() => {})

@@ -34,7 +34,7 @@ export const clusterName = (clusterId: string, life: string | null): string =>
   life === null ? clusterId : `${clusterId}-${life}`
 
 /** Whether a directory name can belong to a cluster. Other directories belong to other applications. */
-export const isClusterName = (folder: string): boolean => /^[0-9a-f]{16}(-[0-9a-f]+)?$/.test(folder)
+export const isClusterName = (directory: string): boolean => /^[0-9a-f]{16}(-[0-9a-f]+)?$/.test(directory)
 
 export function newBaseName(cluster: string, index: number, takenAtMs: number): string {
   const time = new Date(takenAtMs).toISOString().replaceAll(/[-:]|\.\d+/g, '')

@@ -24,9 +24,9 @@ export const isBucket = (backend: string): boolean => backend.startsWith('s3://'
 
 export async function openArchive(options: OpenArchiveOptions): Promise<Archive> {
   const { to, keyFile, signal, writer = '' } = options
-  const folder = (): ArchiveBackend =>
+  const directory = (): ArchiveBackend =>
     signal === undefined ? new DirectoryBackend(to) : new SubprocessBackend(to, { signal, writer })
-  const backend = isBucket(to) ? await bucketBackend(options) : folder()
+  const backend = isBucket(to) ? await bucketBackend(options) : directory()
   return new Archive(backend, keyFile === undefined ? undefined : await readKeyFile(keyFile))
 }
 

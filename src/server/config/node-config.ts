@@ -14,9 +14,9 @@ import type { Address, InitialMember } from './addresses.ts'
 import { ConfigError } from './config-error.ts'
 import { readAdminToken } from './admin-token.ts'
 import { readPeerSecrets } from './peer-secret.ts'
-import type { SettingName } from './settings.ts'
+import type { ConfigInput, SettingName } from './settings.ts'
 import { readSettings } from './sources.ts'
-import type { ConfigInput, MergedSettings } from './sources.ts'
+import type { MergedSettings } from './sources.ts'
 
 /** The complete configuration of a node. */
 export interface NodeConfig {

@@ -2,8 +2,8 @@
 // users can see a process's arguments.
 import { readFileSync } from 'node:fs'
 import { encodingOf } from './file-text.ts'
-import type { NodeConfig } from './node-config.ts'
-import type { ConfigInput, MergedSettings } from './sources.ts'
+import type { MergedSettings } from './sources.ts'
+import type { ConfigInput } from './settings.ts'
 
 export interface PeerSecret {
   /** The secret, with surrounding whitespace removed. It must never be logged or transmitted. */
@@ -17,8 +17,10 @@ export interface PeerSecret {
 }
 
 /** Returns the accepted secrets, if any. The node authenticates itself with the first. */
-export const peerSecrets = (config: Pick<NodeConfig, 'peerSecret' | 'peerSecretAlso'>): readonly string[] =>
-  [config.peerSecret, config.peerSecretAlso].filter((secret) => secret !== undefined)
+export const peerSecrets = (config: {
+  readonly peerSecret: string | undefined
+  readonly peerSecretAlso?: string | undefined
+}): readonly string[] => [config.peerSecret, config.peerSecretAlso].filter((secret) => secret !== undefined)
 
 /** A shorter secret could be brute-forced from a recorded handshake. */
 const CHARACTERS_ADVISED = 16

@@ -1,8 +1,5 @@
 // Defines all node settings in one JSON Schema, from which flags, environment variables, config file keys, validation
 // and help are derived. The schema is plain data, so that showing help does not load a validator.
-import { ACCESS_SETTINGS } from './access-settings.ts'
-import { BACKUP_SETTINGS } from './backup-settings.ts'
-import { TLS_SETTINGS } from './tls-settings.ts'
 
 const KiB = 1024
 const MiB = 1024 * KiB
@@ -109,7 +106,23 @@ export const SETTINGS_SCHEMA = {
       description: 'base URL at which clients reach this node',
       shownDefault: 'http:// plus --listen, unless that is a wildcard',
     },
-    ...ACCESS_SETTINGS,
+    'admin-token-file': {
+      type: 'string',
+      minLength: 1,
+      kind: 'path',
+      group: 'common',
+      placeholder: 'PATH',
+      description:
+        'file with the initial admin token. In an empty store, permissions are enforced immediately; otherwise requests without a token are still allowed',
+    },
+    'audit-file': {
+      type: 'string',
+      minLength: 1,
+      kind: 'path',
+      group: 'common',
+      placeholder: 'PATH',
+      description: 'write an audit trail of changes and rejected requests to this file',
+    },
     'allowed-origins': {
       type: 'string',
       kind: 'text',
@@ -183,8 +196,127 @@ export const SETTINGS_SCHEMA = {
         'when all members run a newer release: manual waits for `quorate upgrade finish`; auto finishes the upgrade automatically, which prevents a rollback',
       default: 'manual',
     },
-    ...TLS_SETTINGS,
-    ...BACKUP_SETTINGS,
+    'tls-cert': {
+      type: 'string',
+      minLength: 1,
+      kind: 'path',
+      group: 'tls',
+      placeholder: 'FILE',
+      description:
+        "PEM file with this node's certificate, followed by any intermediates. Reloaded within seconds when it changes",
+      shownDefault: 'plain HTTP only',
+    },
+    'tls-key': {
+      type: 'string',
+      minLength: 1,
+      kind: 'path',
+      group: 'tls',
+      placeholder: 'FILE',
+      description: 'PEM file with the private key, without a passphrase',
+    },
+    'tls-client-ca': {
+      type: 'string',
+      minLength: 1,
+      kind: 'path',
+      group: 'tls',
+      placeholder: 'FILE',
+      description: 'require a client certificate from a CA in this file for HTTPS requests, except health checks',
+      shownDefault: 'clients need no certificate',
+    },
+    'tls-client-account': {
+      type: 'string',
+      enum: ['none', 'common-name'],
+      default: 'none',
+      kind: 'text',
+      group: 'tls',
+      placeholder: 'MODE',
+      description: 'common-name: a request without a token uses the account named by its client certificate',
+    },
+    tls: {
+      type: 'string',
+      enum: ['accept', 'require'],
+      kind: 'text',
+      group: 'tls',
+      placeholder: 'MODE',
+      description: 'accept: serve HTTPS and plain HTTP on the same port, for migration. require: serve only HTTPS',
+      default: 'accept',
+    },
+    'backup-to': {
+      type: 'string',
+      minLength: 1,
+      kind: 'path',
+      group: 'backup',
+      placeholder: 'PLACE',
+      description:
+        'write scheduled backups to this directory or to s3://BUCKET/PREFIX. Set it on all nodes; one of them writes at a time',
+      shownDefault: 'no backups',
+    },
+    'backup-every': {
+      type: 'integer',
+      minimum: 60_000,
+      maximum: 8_760 * HOUR_MS,
+      kind: 'duration',
+      group: 'backup',
+      placeholder: 'TIME',
+      description: 'interval between base backups (full copies of the state)',
+      default: 24 * HOUR_MS,
+    },
+    'backup-log-every': {
+      type: 'integer',
+      minimum: 1_000,
+      maximum: HOUR_MS,
+      kind: 'duration',
+      group: 'backup',
+      placeholder: 'TIME',
+      description: 'interval between log backups; if all nodes are lost, the writes of this interval are lost too',
+      default: 10_000,
+    },
+    'backup-keep': {
+      type: 'integer',
+      minimum: 0,
+      maximum: 87_600 * HOUR_MS,
+      kind: 'duration',
+      group: 'backup',
+      placeholder: 'TIME',
+      description: 'how far back a restore can go. The last two base backups are always kept',
+      default: 14 * 24 * HOUR_MS,
+    },
+    'backup-key-file': {
+      type: 'string',
+      minLength: 1,
+      kind: 'path',
+      group: 'backup',
+      placeholder: 'PATH',
+      description: 'encrypt backups with the key in this file, which must be identical on every node',
+    },
+    'backup-region': {
+      type: 'string',
+      minLength: 1,
+      kind: 'text',
+      group: 'backup',
+      placeholder: 'NAME',
+      description: 'region of the bucket',
+      shownDefault: 'AWS_REGION, otherwise us-east-1',
+    },
+    'backup-endpoint': {
+      type: 'string',
+      minLength: 1,
+      kind: 'text',
+      group: 'backup',
+      placeholder: 'URL',
+      description: 'URL of the S3-compatible service',
+      shownDefault: 'AWS_ENDPOINT_URL_S3 or AWS_ENDPOINT_URL, otherwise AWS',
+    },
+    'found-empty': {
+      type: 'string',
+      enum: ['no', 'yes'],
+      kind: 'text',
+      group: 'backup',
+      placeholder: 'ANSWER',
+      description: 'bootstrap an empty cluster even if --backup-to has backups of an earlier one with the same id',
+      default: 'no',
+      preset: 'yes',
+    },
     'heartbeat-ms': {
       type: 'integer',
       minimum: 5,
@@ -329,6 +461,15 @@ export const SETTINGS_SCHEMA = {
   },
 } as const
 
+/**
+ * The input of `loadConfig`. Flags are keyed by name without leading dashes, such as `data-dir`; `config` names the
+ * config file.
+ */
+export interface ConfigInput {
+  readonly flags: Readonly<Record<string, string | undefined>>
+  readonly env: Readonly<Record<string, string | undefined>>
+}
+
 export type SettingName = keyof typeof SETTINGS_SCHEMA.properties
 
 /** The type of a setting's value. Sizes are in bytes and durations in milliseconds. */
@@ -338,7 +479,7 @@ type ValueOf<S> = S extends { readonly enum: readonly (infer Choice)[] }
     ? number
     : string
 
-export type SettingValues = {
+export type NodeSettingValues = {
   readonly [K in keyof typeof SETTINGS_SCHEMA.properties]?: ValueOf<(typeof SETTINGS_SCHEMA.properties)[K]>
 }
 

@@ -4,23 +4,14 @@ import { Ajv } from 'ajv'
 import { unreachable } from '../../lib/assert.ts'
 import { readConfigFile } from './config-file.ts'
 import { SETTINGS_SCHEMA, SETTING_NAMES, settingOf, variableOf } from './settings.ts'
-import type { Setting, SettingName, SettingValues } from './settings.ts'
+import type { ConfigInput, Setting, SettingName, NodeSettingValues } from './settings.ts'
 import { unquoted, pathOf, pathWarning } from './raw-values.ts'
 import { parseDuration, parseMilliseconds, parseNumber, parseSize, showQuantity } from './units.ts'
 import type { ParsedQuantity } from './units.ts'
 
-/**
- * The input of `loadConfig`. Flags are keyed by name without leading dashes, such as `data-dir`; `config` names the
- * config file.
- */
-export interface ConfigInput {
-  readonly flags: Readonly<Record<string, string | undefined>>
-  readonly env: Readonly<Record<string, string | undefined>>
-}
-
 export interface MergedSettings {
   /** The settings that passed validation. */
-  readonly values: SettingValues
+  readonly values: NodeSettingValues
   /** Error messages, one line each. */
   readonly problems: readonly string[]
   /**

@@ -1,9 +1,51 @@
 // Defines every Quorate metric: its name, help text and source. docs/monitoring.md explains the important ones.
 import type { Histogram } from '../../lib/histogram.ts'
 import type { NodeStats } from '../../node/metrics.ts'
-import type { MetricsInput, MetricDefinition, MetricSample } from './metrics.ts'
+import type { RouteCounts } from '../http/responses/request-meter.ts'
 
-const one = <T>(value: T | undefined): readonly MetricSample<T>[] => (value === undefined ? [] : [[value, {}]])
+/**
+ * Progress of scheduled backups. Timestamps are in Unix milliseconds, and undefined until this node knows of a backup.
+ */
+export interface BackupMetrics {
+  /** Time of the last verified base backup. */
+  readonly baseAtMs: number | undefined
+  /** All writes before this time are backed up. */
+  readonly logAtMs: number | undefined
+  /** Interval between base backups. */
+  readonly everyMs: number
+}
+
+export interface CertificateMetrics {
+  /** What the certificate is used for, such as `http`. */
+  readonly use: string
+  /** Unix milliseconds. */
+  readonly expiresAtMs: number
+}
+
+export interface MetricsInput {
+  readonly node: NodeStats
+  readonly requests: readonly RouteCounts[]
+  /** Undefined if scheduled backups are not configured. */
+  readonly backup: BackupMetrics | undefined
+  readonly certificates: readonly CertificateMetrics[]
+  /** The value of `--cache-size`. */
+  readonly cacheBytesMax: number
+}
+
+export type Labels = Readonly<Record<string, string>>
+
+/** A value with its labels. */
+export type LabelledValue<T> = readonly [value: T, labels: Labels]
+
+/** A metric with no samples is omitted from the output, which is not the same as 0. */
+export interface MetricDefinition<T> {
+  readonly name: string
+  readonly help: string
+  readonly labels?: readonly string[]
+  readonly read: (input: MetricsInput) => readonly LabelledValue<T>[]
+}
+
+const one = <T>(value: T | undefined): readonly LabelledValue<T>[] => (value === undefined ? [] : [[value, {}]])
 
 const ofNode = <T>(name: string, help: string, read: (node: NodeStats) => T | undefined): MetricDefinition<T> => ({
   name,
@@ -12,7 +54,7 @@ const ofNode = <T>(name: string, help: string, read: (node: NodeStats) => T | un
 })
 
 /** Returns one sample for each property of `counts`, labelled with its name. */
-const by = (label: string, counts: Readonly<Record<string, number>>): readonly MetricSample<number>[] =>
+const by = (label: string, counts: Readonly<Record<string, number>>): readonly LabelledValue<number>[] =>
   Object.entries(counts).map(([name, count]) => [count, { [label]: name }])
 
 const seconds = (ms: number | undefined): number => (ms ?? 0) / 1_000
@@ -22,7 +64,7 @@ function byMember(
   { cluster }: NodeStats,
   read: (member: NonNullable<NodeStats['cluster']>['members'][number]) => number | null,
   better: (a: number, b: number) => number,
-): readonly MetricSample<number>[] {
+): readonly LabelledValue<number>[] {
   const values = new Map<string, number>()
   for (const member of cluster?.members ?? []) {
     const value = read(member)
@@ -139,7 +181,7 @@ export const COUNTERS: readonly MetricDefinition<number>[] = [
     labels: ['route', 'method', 'code'],
     read: ({ requests }) =>
       requests.flatMap(({ route, method, okCount, errors }) =>
-        [['OK', okCount] as const, ...errors].map(([code, count]): MetricSample<number> => [
+        [['OK', okCount] as const, ...errors].map(([code, count]): LabelledValue<number> => [
           count,
           { route, method, code },
         ]),
@@ -190,7 +232,7 @@ export const HISTOGRAMS: readonly MetricDefinition<Histogram>[] = [
     help: 'Time from receiving a complete request to responding. Excludes requests that wait by design, such as watches.',
     labels: ['route', 'method'],
     read: ({ requests }: MetricsInput) =>
-      requests.map(({ route, method, durations }): MetricSample<Histogram> => [durations, { route, method }]),
+      requests.map(({ route, method, durations }): LabelledValue<Histogram> => [durations, { route, method }]),
   },
   {
     name: 'quorate_write_stage_seconds',

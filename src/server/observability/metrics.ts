@@ -2,52 +2,9 @@
 // are read from the node on each scrape. This module is loaded on the first scrape, to keep startup fast. Labels never
 // contain a key, a token or an address.
 import { collectDefaultMetrics, Counter, Gauge, Histogram as PromHistogram, Registry } from 'prom-client'
-import type { RouteCounts } from '../http/responses/request-meter.ts'
 import type { Histogram } from '../../lib/histogram.ts'
-import type { NodeStats } from '../../node/metrics.ts'
 import { COUNTERS, GAUGES, HISTOGRAMS } from './metric-table.ts'
-
-/**
- * Progress of scheduled backups. Timestamps are in Unix milliseconds, and undefined until this node knows of a backup.
- */
-export interface BackupMetrics {
-  /** Time of the last verified base backup. */
-  readonly baseAtMs: number | undefined
-  /** All writes before this time are backed up. */
-  readonly logAtMs: number | undefined
-  /** Interval between base backups. */
-  readonly everyMs: number
-}
-
-export interface CertificateMetrics {
-  /** What the certificate is used for, such as `http`. */
-  readonly use: string
-  /** Unix milliseconds. */
-  readonly expiresAtMs: number
-}
-
-export interface MetricsInput {
-  readonly node: NodeStats
-  readonly requests: readonly RouteCounts[]
-  /** Undefined if scheduled backups are not configured. */
-  readonly backup: BackupMetrics | undefined
-  readonly certificates: readonly CertificateMetrics[]
-  /** The value of `--cache-size`. */
-  readonly cacheBytesMax: number
-}
-
-type Labels = Readonly<Record<string, string>>
-
-/** A value with its labels. */
-export type MetricSample<T> = readonly [value: T, labels: Labels]
-
-/** A metric with no samples is omitted from the output, which is not the same as 0. */
-export interface MetricDefinition<T> {
-  readonly name: string
-  readonly help: string
-  readonly labels?: readonly string[]
-  readonly read: (input: MetricsInput) => readonly MetricSample<T>[]
-}
+import type { LabelledValue, Labels, MetricDefinition, MetricsInput } from './metric-table.ts'
 
 let processRegistry: Registry | undefined
 
@@ -82,14 +39,14 @@ export class MetricsExporter {
     return { contentType: this.#registry.contentType, text }
   }
 
-  #read<T>({ read }: MetricDefinition<T>): readonly MetricSample<T>[] {
+  #read<T>({ read }: MetricDefinition<T>): readonly LabelledValue<T>[] {
     return this.#input === undefined ? [] : read(this.#input)
   }
 }
 
 const gaugeOf = (
   { name, help, labels = [] }: MetricDefinition<number>,
-  samples: () => readonly MetricSample<number>[],
+  samples: () => readonly LabelledValue<number>[],
 ): Gauge =>
   new Gauge({
     name,
@@ -106,7 +63,7 @@ const gaugeOf = (
 
 const counterOf = (
   { name, help, labels = [] }: MetricDefinition<number>,
-  samples: () => readonly MetricSample<number>[],
+  samples: () => readonly LabelledValue<number>[],
 ): Counter =>
   new Counter({
     name,
@@ -124,9 +81,9 @@ const SECOND_MS = 1_000
 /** Exports a histogram that was recorded elsewhere, converting milliseconds to seconds. */
 class CountedHistogram extends PromHistogram {
   readonly #metric: MetricDefinition<Histogram>
-  readonly #samples: () => readonly MetricSample<Histogram>[]
+  readonly #samples: () => readonly LabelledValue<Histogram>[]
 
-  constructor(metric: MetricDefinition<Histogram>, samples: () => readonly MetricSample<Histogram>[]) {
+  constructor(metric: MetricDefinition<Histogram>, samples: () => readonly LabelledValue<Histogram>[]) {
     super({ name: metric.name, help: metric.help, registers: [] })
     this.#metric = metric
     this.#samples = samples

@@ -8,10 +8,10 @@ import type { RestoreDestination } from './staging-directory.ts'
 
 export async function dryRunRestore(restore: (destination: RestoreDestination) => Promise<unknown>): Promise<void> {
   const { log: logger } = createLogger({ level: 'fatal', pretty: true, color: false, node: 'trial' })
-  const folder = await fs.mkdtemp(`${tmpdir()}/quorate-verify-`)
+  const directory = await fs.mkdtemp(`${tmpdir()}/quorate-verify-`)
   try {
-    await restore({ dataDir: `${folder}/trial`, name: 'trial', peer: '127.0.0.1:7701', clock: systemClock, logger })
+    await restore({ dataDir: `${directory}/trial`, name: 'trial', peer: '127.0.0.1:7701', clock: systemClock, logger })
   } finally {
-    await fs.rm(folder, { recursive: true, force: true })
+    await fs.rm(directory, { recursive: true, force: true })
   }
 }

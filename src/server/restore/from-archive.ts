@@ -85,7 +85,7 @@ async function planLogs(
       const next = await segments.next()
       if (next.done === true) break
       logs.push(next.value.name)
-      last = next.value.piece.preamble
+      last = next.value.segment.preamble
     }
   } catch (error) {
     if (!isBackupDamage(error)) throw error
@@ -171,10 +171,10 @@ class LogReplay {
 
   async run(logs: readonly LogSegmentName[], replay: Replay, store: StateStore): Promise<void> {
     const { atMs = Infinity, revision = Infinity } = this.#target
-    for await (const { piece } of readSegments(this.#archive, logs)) {
-      const { preamble } = piece
-      const rest = piece.entries.filter(({ index }) => index > store.meta.index && index <= this.#lastIndex)
-      const times = timesOf(piece, rest, this.reached.atMs)
+    for await (const { segment } of readSegments(this.#archive, logs)) {
+      const { preamble } = segment
+      const rest = segment.entries.filter(({ index }) => index > store.meta.index && index <= this.#lastIndex)
+      const times = timesOf(segment, rest, this.reached.atMs)
       const end = times.findIndex((timeMs) => timeMs > atMs)
       const wanted = end === -1 ? rest : rest.slice(0, end)
       if (preamble.revision <= revision || this.#lastIndex !== Infinity) await replay.apply(wanted)
@@ -225,17 +225,17 @@ function timesOf({ preamble }: LogSegment, entries: readonly LogEntry[], beforeM
 async function* readSegments(
   archive: Archive,
   names: readonly LogSegmentName[],
-): AsyncGenerator<{ readonly name: LogSegmentName; readonly piece: LogSegment }> {
+): AsyncGenerator<{ readonly name: LogSegmentName; readonly segment: LogSegment }> {
   const reading = new Map<LogSegmentName, Promise<LogSegment>>()
   for (const [at, name] of names.entries()) {
     for (const next of names.slice(at, at + READ_AHEAD)) {
       if (reading.has(next)) continue
-      const piece = archive.readLog(next)
+      const segment = archive.readLog(next)
       // A failure is thrown when this segment is awaited below.
-      piece.catch(() => {})
-      reading.set(next, piece)
+      segment.catch(() => {})
+      reading.set(next, segment)
     }
-    yield { name, piece: await reading.get(name)! }
+    yield { name, segment: await reading.get(name)! }
     reading.delete(name)
   }
 }

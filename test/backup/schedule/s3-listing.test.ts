@@ -18,7 +18,7 @@ async function filled(listing = {}) {
     keys: KEYS,
     pauseMs: 1,
   })
-  return { mock, place: backend }
+  return { mock, backend }
 }
 
 const all = async (listed) => {
@@ -35,7 +35,7 @@ test.each([
   ['without a token', { hasNoToken: true }],
   ['without a token and a delimiter', { hasNoToken: true, ignores: ['delimiter'] }],
 ])('returns all names from a service that lists %s', async (_, listing) => {
-  const { place: backend } = await filled(listing)
+  const { backend } = await filled(listing)
   expect(await all(backend.list(''))).toEqual(NAMES)
   expect(await all(backend.list('a/'))).toEqual(NAMES.slice(0, 5))
   expect(await all(backend.list('a/', 'a/3'))).toEqual(['a/4', 'a/5'])
@@ -52,7 +52,7 @@ test.each([
   ['names of others', { ignores: ['prefix'] }, /lists of others, which is outside/],
   ['the same page after each name', { hasNoToken: true, ignores: ['start-after'] }, /keeps returning the same page/],
 ])('rejects an unreliable listing: %s', async (_, listing, message) => {
-  const { mock, place: backend } = await filled(listing)
+  const { mock, backend } = await filled(listing)
   await expect(all(backend.list(''))).rejects.toMatchObject({
     code: 'PLACE_FAILED',
     message: expect.stringMatching(message),
@@ -75,7 +75,7 @@ test('accepts empty pages, but not indefinitely', async () => {
 })
 
 test('decodes names that a service URL-encodes unasked', async () => {
-  const { mock, place: backend } = await filled()
+  const { mock, backend } = await filled()
   mock.faults.push((_request, response) => {
     response.end(
       '<ListBucketResult><EncodingType>url</EncodingType><Contents><Key>q/a+b%2Fc%C3%A4</Key></Contents></ListBucketResult>',

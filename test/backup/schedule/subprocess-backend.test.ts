@@ -17,11 +17,11 @@ function hanging(timeoutMs) {
   // Opening a FIFO blocks until it has a writer.
   execFileSync('mkfifo', [join(path, 'a/pipe')])
   const closing = new AbortController()
-  return { place: new SubprocessBackend(path, { writer: 'n1', signal: closing.signal, timeoutMs }), closing }
+  return { backend: new SubprocessBackend(path, { writer: 'n1', signal: closing.signal, timeoutMs }), closing }
 }
 
 it('kills a hung child process and continues with a new one', async () => {
-  const { place: backend, closing } = hanging(5_000)
+  const { backend, closing } = hanging(5_000)
   const names = Array.from({ length: 40 }, (_, number) => `b/${100 + number}`)
   for (const name of names) await backend.put(name, Buffer.from(name))
   await expect(backend.get('a/pipe')).rejects.toMatchObject({
@@ -39,7 +39,7 @@ it('kills a hung child process and continues with a new one', async () => {
 })
 
 it("does not delay the node's shutdown", async () => {
-  const { place: backend, closing } = hanging(60_000)
+  const { backend, closing } = hanging(60_000)
   await backend.folders()
   const asked = expect(backend.get('a/pipe')).rejects.toThrow('the node is shutting down')
   closing.abort()
