@@ -49,7 +49,7 @@ test.each([
     /truncated and has no continuation token/,
   ],
   ['the same page for each token', { ignores: ['continuation-token'] }, /keeps returning the same page/],
-  ['names of others', { ignores: ['prefix'] }, /lists of others, which is outside/],
+  ['names of others', { ignores: ['prefix'] }, /listed of others, which is outside/],
   ['the same page after each name', { hasNoToken: true, ignores: ['start-after'] }, /keeps returning the same page/],
 ])('rejects an unreliable listing: %s', async (_, listing, message) => {
   const { mock, backend } = await filled(listing)

@@ -26,7 +26,7 @@ it('kills a hung child process and continues with a new one', async () => {
   for (const name of names) await backend.put(name, Buffer.from(name))
   await expect(backend.get('a/pipe')).rejects.toMatchObject({
     code: 'PLACE_FAILED',
-    message: expect.stringContaining('does not answer: nothing for 5 s'),
+    message: expect.stringContaining('is not responding: timed out after 5 s'),
   })
   expect((await backend.get('b/100')).toString()).toBe('b/100')
   const found = []

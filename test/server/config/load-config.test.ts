@@ -162,7 +162,7 @@ describe('an error names its source and the remedy', () => {
       {},
       /^--election-timeout-ms must be at least 4 times --heartbeat-ms, .* 300 is less than 4 x 100$/,
     ],
-    ['a duplicate name', { 'initial-cluster': 'n1=h:1,n1=h:2' }, {}, /^--initial-cluster names n1 twice$/],
+    ['a duplicate name', { 'initial-cluster': 'n1=h:1,n1=h:2' }, {}, /^--initial-cluster lists n1 twice$/],
     [
       'a duplicate address',
       { 'initial-cluster': 'n1=h:1,n2=H:1' },

@@ -69,11 +69,11 @@ describe('changed files', () => {
     const { certificates, lines, used } = await watched(files)
     const { cert, key } = issue('second')
     const halves: [Partial<TlsCredentials>, RegExp][] = [
-      [{ cert: cert.slice(0, 300) }, /cert\.pem is not complete/],
-      [{ cert: cert + authority.cert.slice(0, 300), key }, /cert\.pem is not complete/],
-      [{ cert: '' }, /cert\.pem is not complete/],
+      [{ cert: cert.slice(0, 300) }, /cert\.pem is incomplete/],
+      [{ cert: cert + authority.cert.slice(0, 300), key }, /cert\.pem is incomplete/],
+      [{ cert: '' }, /cert\.pem is incomplete/],
       [{ cert, key: key.slice(0, 100) }, /key\.pem does not contain a PEM private key/],
-      [{ cert, key, ca: authority.cert.slice(0, 100) }, /ca\.pem is not complete/],
+      [{ cert, key, ca: authority.cert.slice(0, 100) }, /ca\.pem is incomplete/],
     ]
     for (const [half, reason] of halves) {
       const count = lines.length
