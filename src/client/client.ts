@@ -21,7 +21,7 @@ import { allLeases, leaseRequest } from './features/lease-info.ts'
 import type { LeaseInfo, LeaseSummary } from './features/lease-info.ts'
 import { countRequest, listEntries, pageRequest } from './features/listing.ts'
 import type { Page } from './features/listing.ts'
-import { acquire, Lock, lockInfoRequest } from './features/lock.ts'
+import { acquire, Lock, lockInfoRequest, runLocked } from './features/lock.ts'
 import type { LockInfo, LockOptions } from './features/lock.ts'
 import { Mirror } from './features/mirror.ts'
 import { openCore } from './open-core.ts'
@@ -37,6 +37,8 @@ import type {
   DeleteRangeOptions,
   DiffOptions,
   FinishUpgradeOptions,
+  GetJsonOptions,
+  GetManyOptions,
   GetOptions,
   HistoryOptions,
   ListOptions,
@@ -44,6 +46,7 @@ import type {
   PageOptions,
   PutJsonOptions,
   PutOptions,
+  RangeOptions,
   ReplaceMemberOptions,
   RevertOptions,
   ScanOptions,
@@ -61,6 +64,9 @@ import { txnDocumentRequest } from './features/txn-document.ts'
 import { Watcher } from './features/watch.ts'
 import * as writes from './features/writes.ts'
 import type { WatchOptions } from './features/watch.ts'
+import * as reads from './features/reads.ts'
+import { argumentError } from './values/client-error.ts'
+import type { SchemaOutput, StandardSchema } from './values/schema.ts'
 
 /**
  * A client for one cluster. Create one and share it: it pools connections and tracks the leader.
@@ -102,10 +108,27 @@ export class Client {
   /** Reads a key. Resolves with undefined if the key does not exist. */
   async get(key: Key, options: GetOptions = NO_OPTIONS): Promise<GetResult | undefined> {
     checkOptions(options, ALLOWED.get)
-    // The batch endpoint does not support historical reads.
-    if (options.revision !== undefined || options.at !== undefined)
-      return this.#core.run(requests.getRequest(key, options), options)
-    return this.#core.get(key, options)
+    return reads.get(this.#core, key, options)
+  }
+
+  /**
+   * Reads a key, parses its value as JSON and validates it with `schema`. Resolves with undefined if the key does not
+   * exist. Rejects with INVALID_VALUE if the value is not JSON or does not match.
+   */
+  getJson<S extends StandardSchema>(key: Key, options: GetJsonOptions<S>): Promise<SchemaOutput<S> | undefined>
+  /**
+   * Reads a key and parses its value as JSON. Resolves with undefined if the key does not exist, and rejects with
+   * INVALID_VALUE if the value is not JSON. `T` is not checked at run time; pass `schema` for that.
+   */
+  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters
+  getJson<T = unknown>(key: Key, options?: GetOptions): Promise<T | undefined>
+  getJson(key: Key, options: Partial<GetJsonOptions> = {}): Promise<unknown> {
+    return reads.getJson(this.#core, key, options)
+  }
+
+  /** Reads several keys at one store revision. The results are in the order of `keys`, with undefined for missing keys. */
+  getMany(keys: readonly Key[], options: GetManyOptions = {}): Promise<(GetResult | undefined)[]> {
+    return reads.getMany(this.#core, keys, options)
   }
 
   /**
@@ -142,8 +165,14 @@ export class Client {
 
   // Ranges
 
+  /** Iterates over the keys under a prefix. Shorthand for `list({ prefix, ...options })`. */
+  list(prefix: Key, options?: Omit<ListOptions, keyof RangeOptions>): AsyncGenerator<Entry, void, undefined>
   /** Iterates over a range in key byte order. Pages are fetched on demand, all at the same revision. */
-  list(options: ListOptions = {}): AsyncGenerator<Entry, void, undefined> {
+  list(options?: ListOptions): AsyncGenerator<Entry, void, undefined>
+  list(range: Key | ListOptions = {}, others: ListOptions = {}): AsyncGenerator<Entry, void, undefined> {
+    const isPrefix = typeof range === 'string' || range instanceof Uint8Array
+    if (isPrefix) checkOptions(others, ALLOWED.listPrefix)
+    const options = isPrefix ? { ...others, prefix: range } : range
     checkOptions(options, ALLOWED.list)
     return listEntries(this.#core, options)
   }
@@ -285,6 +314,17 @@ export class Client {
   async lock(name: Key, options: LockOptions = {}): Promise<Lock> {
     checkOptions(options, ALLOWED.lock)
     return new Lock(this.#core, name, await acquire(this.#core, { kind: 'lock', name }, options))
+  }
+
+  /**
+   * Acquires a lock, calls `body`, and releases the lock when `body` returns or throws. Resolves with the result of
+   * `body`. Losing the lock does not interrupt `body`: watch `lock.signal`, and pass the lock as `fence` to its writes.
+   * If releasing fails, the process emits a warning and the lock expires after its TTL.
+   */
+  async withLock<T>(name: Key, body: (lock: Lock) => Promise<T> | T, options: LockOptions = {}): Promise<T> {
+    if (typeof body !== 'function')
+      throw argumentError('BAD_PARAMETER', 'the second argument must be a function: withLock(name, fn, options)')
+    return runLocked(await this.lock(name, options), body, options.timeoutMs)
   }
 
   /** Reads the holder and the waiters of a lock. */

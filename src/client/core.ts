@@ -19,7 +19,7 @@ import { isTooLarge, writeInTwoPhases } from './batches/large-results.ts'
 import type { ClientRequest } from './network/requests.ts'
 import type { GetResult } from './values/entry.ts'
 import type { Key } from './values/keys.ts'
-import type { CallOptions, GetOptions } from './values/options.ts'
+import type { CallOptions } from './values/options.ts'
 import type { WriteOutcome } from './batches/pending-write.ts'
 import { preconditionError, rejectionError, unexpectedResultError } from './values/result-errors.ts'
 import { ReadBatcher } from './batches/read-batcher.ts'
@@ -28,6 +28,7 @@ import type { RequestKind } from './network/retry-policy.ts'
 import type { SessionWriter } from './batches/session-writer.ts'
 import { CallQueue } from './batches/call-queue.ts'
 import type { CallQueueLimits } from './batches/call-queue.ts'
+import type { BatchedReadOptions } from './batches/pending-read.ts'
 
 /** The result of a command that the store accepted. */
 export type AcceptedResult = Exclude<CommandResult, { kind: 'refused' | 'precondition-failed' | 'replayed' }>
@@ -115,7 +116,7 @@ export class ClientCore implements CallHost {
   }
 
   /** Reads the current value of a key, batched with the other reads in this turn of the event loop. */
-  get(key: Key, options: GetOptions): Promise<GetResult | undefined> {
+  get(key: Key, options: BatchedReadOptions): Promise<GetResult | undefined> {
     this.#assertOpen()
     if (!this.#queue.mustWait) return this.#reads.read(key, options, this.context.lastRevision())
     const { timeoutMs = this.timeoutMs, signal } = options

@@ -28,7 +28,8 @@ export type { Hold, LineOptions } from './recipes/wait-queue.ts'
 export type { ReadWriteLock } from './recipes/read-write-lock.ts'
 export type { Semaphore } from './recipes/semaphore.ts'
 export type { Settings, SettingsOptions } from './recipes/settings.ts'
-export type { SettingChanges, SettingValues, StandardSchema } from './recipes/setting-values.ts'
+export type { SettingChanges, SettingValues } from './recipes/setting-values.ts'
+export type { SchemaOutput, StandardSchema } from './values/schema.ts'
 export type {
   AddOptions,
   CallOptions,
@@ -39,6 +40,8 @@ export type {
   DiffOptions,
   FenceOption,
   FinishUpgradeOptions,
+  GetJsonOptions,
+  GetManyOptions,
   GetOptions,
   HistoryOptions,
   Lifetime,

@@ -96,3 +96,19 @@ test('settings have the types of their defaults and schemas', () => {
   }>()
   expectTypeOf<Parameters<Opened['onChange']>[0]>().parameter(1).toEqualTypeOf<Opened['values']>()
 })
+
+const readJson = async (client: Client) => ({
+  plain: await client.getJson('a'),
+  asserted: await client.getJson<Limits>('a', { consistency: 'stale' }),
+  validated: await client.getJson('a', { schema: days }),
+  locked: await client.withLock('a', async ({ token }) => token),
+})
+
+test('getJson and withLock infer their results', () => {
+  expectTypeOf<Awaited<ReturnType<typeof readJson>>>().toEqualTypeOf<{
+    plain: unknown
+    asserted: Limits | undefined
+    validated: Date | undefined
+    locked: number
+  }>()
+})

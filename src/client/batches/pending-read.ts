@@ -10,16 +10,22 @@ import type { GetOptions } from '../values/options.ts'
 import { PendingCall } from './pending-call.ts'
 import type { Batcher, PendingOptions } from './pending-call.ts'
 
+export interface BatchedReadOptions extends GetOptions {
+  /** Receives the store revision of the read, even if the key does not exist. */
+  readonly onRevision?: (revision: number) => void
+}
+
 export class PendingRead extends PendingCall<GetResult | undefined> {
   readonly item: BatchRead
   protected readonly kind = 'read'
   protected readonly outcome = 'not-applied'
   readonly #key: Key
+  readonly #onRevision: BatchedReadOptions['onRevision']
   #batcher: Batcher<PendingRead> | undefined
 
   constructor(
     key: Key,
-    options: GetOptions,
+    options: BatchedReadOptions,
     { timeoutMs, calledAtMs }: Pick<PendingOptions, 'timeoutMs' | 'calledAtMs'>,
     context: CallContext,
   ) {
@@ -28,6 +34,7 @@ export class PendingRead extends PendingCall<GetResult | undefined> {
     const isStale = consistency === 'stale' || maxStaleMs !== undefined
     super({ name: 'get', timeoutMs, signal, calledAtMs }, context)
     this.#key = key
+    this.#onRevision = options.onRevision
     this.item = {
       op: 'read',
       key: keyString(key),
@@ -44,6 +51,7 @@ export class PendingRead extends PendingCall<GetResult | undefined> {
   }
 
   found({ revision, stalenessMs, entry, ttlMs }: BatchReadResponse): void {
+    if (!this.isSettled) this.#onRevision?.(revision)
     if (entry === undefined) return this.resolve(undefined)
     const { value, contentType, createRevision, modRevision, version, lease, origin } = entry
     const facts = {

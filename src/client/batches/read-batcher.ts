@@ -20,11 +20,11 @@ import type { GetResult } from '../values/entry.ts'
 import { BatchLimiter } from './batch-limiter.ts'
 import type { Key } from '../values/keys.ts'
 import type { ClientRequest } from '../network/requests.ts'
-import type { GetOptions } from '../values/options.ts'
 import { isWaiting } from './pending-call.ts'
 import type { InFlightBatch, Batcher } from './pending-call.ts'
 import { PendingRead } from './pending-read.ts'
 import { microtask } from '../../lib/microtask.ts'
+import type { BatchedReadOptions } from './pending-read.ts'
 
 /** Maximum requests in flight per queue. */
 const REQUESTS_MAX = 64
@@ -52,7 +52,12 @@ export class ReadBatcher {
    * Adds a read to a batch. `knownRevision` is the highest revision that the client has seen. `calledAtMs` is set if
    * the call was queued first.
    */
-  read(key: Key, options: GetOptions, knownRevision: number, calledAtMs?: number): Promise<GetResult | undefined> {
+  read(
+    key: Key,
+    options: BatchedReadOptions,
+    knownRevision: number,
+    calledAtMs?: number,
+  ): Promise<GetResult | undefined> {
     const { context, timeoutMs } = this.#host
     const pending = new PendingRead(key, options, { timeoutMs: options.timeoutMs ?? timeoutMs, calledAtMs }, context)
     if (pending.isSettled) return pending.promise

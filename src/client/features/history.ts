@@ -9,7 +9,7 @@ import { ClientError, argumentError } from '../values/client-error.ts'
 import type { Entry } from '../values/entry.ts'
 import { entryOfJson, isCount, isObject, isTime, keyOfJson, textOf, valueOfJson } from '../values/json.ts'
 import type { JsonObject } from '../values/json.ts'
-import { boundString, keyString } from '../values/keys.ts'
+import { boundString, keyString, keyText } from '../values/keys.ts'
 import type { Key } from '../values/keys.ts'
 import { momentText } from '../values/moment.ts'
 import type { Moment } from '../values/moment.ts'
@@ -23,6 +23,8 @@ export type PastKeys = Key | RangeOptions | { readonly key: Key }
 /** One change of a key. */
 export interface Change {
   readonly key: Key
+  /** The key as a string. Bytes that are not valid UTF-8 appear as U+FFFD, so pass `key` back to the store. */
+  readonly keyText: string
   readonly type: 'put' | 'delete'
   /** Store revision of the change. */
   readonly revision: number
@@ -340,6 +342,7 @@ function changeOfJson(item: JsonObject): Change | undefined {
   if (key === undefined || !isType(type) || !isCount(revision)) return undefined
   return {
     key,
+    keyText: keyText(key),
     type,
     revision,
     version: countIn(item['version']),

@@ -9,7 +9,7 @@ import { ClientError, argumentError } from '../values/client-error.ts'
 import type { ClientCore } from '../core.ts'
 import { decodeText } from '../values/entry.ts'
 import { isCount, isObject, valueOfJson } from '../values/json.ts'
-import { keyString, nameTarget } from '../values/keys.ts'
+import { keyString, keyText, nameTarget } from '../values/keys.ts'
 import type { Key } from '../values/keys.ts'
 import { heldLease, keepAlive } from './lease.ts'
 import type { GrantedLease, Lease } from './lease.ts'
@@ -20,6 +20,7 @@ import { pause } from '../network/pause.ts'
 import { randomId } from '../values/random-id.ts'
 import { backoffMs } from '../network/retry-policy.ts'
 import type { TransportResponse } from '../network/transport.ts'
+import { warn } from '../values/warning.ts'
 
 export interface LockOptions extends CallOptions {
   /** TTL in milliseconds. The lock is lost if the client cannot renew it within this time. Default: 15,000. */
@@ -74,6 +75,22 @@ export class Lock {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.release()
+  }
+}
+
+/** Calls `body` and then releases the lock, whether `body` returns or throws. */
+export async function runLocked<T>(
+  lock: Lock,
+  body: (lock: Lock) => Promise<T> | T,
+  timeoutMs: number | undefined,
+): Promise<T> {
+  try {
+    return await body(lock)
+  } finally {
+    // Rejecting here would hide the result of `body`, and a retryable error would invite the caller to run it again.
+    await lock.release({ timeoutMs }).catch((error: unknown) => {
+      warn(`the lock ${keyText(lock.name)} was not released and will expire after its TTL`, error)
+    })
   }
 }
 
@@ -247,6 +264,30 @@ export interface Leader {
   readonly owner: string
   /** The value that the leader has published. */
   readonly value: Uint8Array
+  /** Decodes the value as UTF-8. Throws a TypeError if it is not valid UTF-8. */
+  text(): string
+  /** Parses the value as JSON. Throws a SyntaxError if it is not valid JSON. */
+  json(): unknown
+}
+
+class ElectionLeader implements Leader {
+  readonly token: number
+  readonly owner: string
+  readonly value: Uint8Array
+
+  constructor({ token, owner }: LockPlace, value: Uint8Array) {
+    this.token = token
+    this.owner = owner
+    this.value = value
+  }
+
+  text(): string {
+    return decodeText(this.value)
+  }
+
+  json(): unknown {
+    return JSON.parse(this.text()) as unknown
+  }
 }
 
 export const leaderRequest = (name: Key): ClientRequest<Leader | undefined> =>
@@ -265,9 +306,7 @@ function waiterOf(value: unknown): LockPlace | undefined {
 export function leaderOf(value: unknown): Leader | undefined {
   const waiter = waiterOf(value)
   const proclaimed = isObject(value) ? valueOfJson(value) : undefined
-  return waiter === undefined || proclaimed === undefined
-    ? undefined
-    : { token: waiter.token, owner: waiter.owner, value: proclaimed }
+  return waiter === undefined || proclaimed === undefined ? undefined : new ElectionLeader(waiter, proclaimed)
 }
 
 /**

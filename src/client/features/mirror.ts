@@ -1,6 +1,6 @@
 // An in-memory copy of a prefix, updated by a watch. If the watch fails with COMPACTED, the mirror lists the prefix
 // again and reports the differences to its listeners.
-import { boundString, keyString } from '../values/keys.ts'
+import { boundString, keyString, keyText } from '../values/keys.ts'
 import type { Key } from '../values/keys.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { ClientError } from '../values/client-error.ts'
@@ -14,6 +14,8 @@ import { Watcher } from './watch.ts'
 
 export interface MirrorChange {
   readonly key: Key
+  /** The key as a string. Bytes that are not valid UTF-8 appear as U+FFFD, so pass `key` back to the store. */
+  readonly keyText: string
   /** The new entry. Undefined if the key was deleted. */
   readonly entry: Entry | undefined
   /** The entry that the mirror held before. */
@@ -164,7 +166,8 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
     const previous = this.#entries.get(name)
     if (entry === undefined) this.#entries.delete(name)
     else this.#entries.set(name, entry)
-    const change = { key: key ?? previous!.key, entry, previous }
+    const changed = key ?? previous!.key
+    const change = { key: changed, keyText: keyText(changed), entry, previous }
     for (const listener of this.#listeners) listener(change)
   }
 }

@@ -9,7 +9,7 @@ import type { ClientCore } from '../core.ts'
 import type { Entry } from '../values/entry.ts'
 import { entryOfJson, isCount, isObject, keyOfJson } from '../values/json.ts'
 import type { JsonObject } from '../values/json.ts'
-import { keyString } from '../values/keys.ts'
+import { keyString, keyText } from '../values/keys.ts'
 import type { Key } from '../values/keys.ts'
 import { keyParameter, listEntries, rangeQuery } from './listing.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
@@ -44,12 +44,21 @@ export type WatchEvent =
   | {
       readonly kind: 'put'
       readonly key: Key
+      /** The key as a string. Bytes that are not valid UTF-8 appear as U+FFFD, so pass `key` back to the store. */
+      readonly keyText: string
       /** Store revision of the change. All changes in a transaction share one revision. */
       readonly revision: number
       readonly entry: Entry
       readonly previous: Entry | undefined
     }
-  | { readonly kind: 'delete'; readonly key: Key; readonly revision: number; readonly previous: Entry | undefined }
+  | {
+      readonly kind: 'delete'
+      readonly key: Key
+      /** The key as a string. Bytes that are not valid UTF-8 appear as U+FFFD, so pass `key` back to the store. */
+      readonly keyText: string
+      readonly revision: number
+      readonly previous: Entry | undefined
+    }
   /** With `initial`, marks the end of the existing entries as of this revision. All later events are changes. */
   | { readonly kind: 'sync'; readonly revision: number }
 
@@ -172,7 +181,14 @@ export class Watcher implements AsyncIterableIterator<WatchEvent> {
         { ...bounds, timeoutMs, signal },
         (revision) => (listed = revision),
       ))
-        yield { kind: 'put', key: key ?? entry.key, revision: entry.revision, entry, previous: undefined }
+        yield {
+          kind: 'put',
+          key: key ?? entry.key,
+          keyText: entry.keyText,
+          revision: entry.revision,
+          entry,
+          previous: undefined,
+        }
     } catch (error) {
       if (this.#end === undefined) throw error
       return
@@ -247,10 +263,10 @@ function changeOf(
   const key = requestedKey ?? keyOfJson(document)
   const previous = isObject(document['prev']) ? entryOfJson(document['prev'], key) : undefined
   if (key === undefined) throw unreadable('an event without a key')
-  if (event === 'delete') return { kind: 'delete', key, revision, previous }
+  if (event === 'delete') return { kind: 'delete', key, keyText: keyText(key), revision, previous }
   const entry = entryOfJson(document, key)
   if (entry === undefined) throw unreadable('an event without an entry')
-  return { kind: 'put', key, revision, entry, previous }
+  return { kind: 'put', key, keyText: entry.keyText, revision, entry, previous }
 }
 
 function requireRevision(revision: unknown): number {

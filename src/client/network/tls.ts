@@ -5,6 +5,7 @@ import type { SecureContext } from 'node:tls'
 import type { buildConnector } from 'undici'
 import { argumentError } from '../values/client-error.ts'
 import type { TlsClientOptions } from '../values/options.ts'
+import { messageOf } from '../values/warning.ts'
 
 const NAMES = ['ca', 'cert', 'key'] as const
 type Pems = Readonly<Partial<Record<(typeof NAMES)[number], string>>>
@@ -106,5 +107,3 @@ function contextOf(pems: Pems): SecureContext | undefined {
     throw argumentError('BAD_PARAMETER', `the certificates in the option tls cannot be used: ${messageOf(error)}`)
   }
 }
-
-const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))

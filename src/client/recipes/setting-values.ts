@@ -3,33 +3,8 @@ import { argumentError } from '../values/client-error.ts'
 import { jsonText } from '../values/commands.ts'
 import type { Entry } from '../values/entry.ts'
 import { isObject } from '../values/json.ts'
-
-/**
- * The subset of Standard Schema (https://standardschema.dev) that the client uses. Zod, Valibot, ArkType and others
- * implement it.
- */
-export interface StandardSchema {
-  readonly '~standard': {
-    readonly validate: (value: unknown) => SchemaResult | Promise<SchemaResult>
-  }
-}
-
-type SchemaResult =
-  | { readonly value: unknown; readonly issues?: undefined }
-  | { readonly issues: readonly SchemaIssue[] }
-
-interface SchemaIssue {
-  readonly message: string
-  readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined
-}
-
-interface WithOutput<T> {
-  readonly '~standard': { readonly types?: { readonly output: T } | undefined }
-}
-
-interface WithInput<T> {
-  readonly '~standard': { readonly types?: { readonly input: T } | undefined }
-}
+import { isSchema, issuesText } from '../values/schema.ts'
+import type { StandardSchema, WithInput, WithOutput } from '../values/schema.ts'
 
 /**
  * Infers the value types from setting definitions. Literal types are widened, because the store may contain any value
@@ -96,11 +71,6 @@ export function groupOf(
 export const settingsOf = (group: SettingGroup): SettingDefinition[] =>
   [...group.values()].flatMap((member) => (isGroup(member) ? settingsOf(member) : [member]))
 
-const isSchema = (definition: unknown): definition is StandardSchema =>
-  (typeof definition === 'object' || typeof definition === 'function') &&
-  definition !== null &&
-  '~standard' in definition
-
 function isPlainObject(value: unknown): value is object {
   if (!isObject(value)) return false
   const prototype: unknown = Object.getPrototypeOf(value)
@@ -127,15 +97,10 @@ async function validate(schema: StandardSchema, reading: unknown): Promise<Valid
   try {
     const result = await schema['~standard'].validate(reading)
     if (result.issues === undefined) return { value: result.value }
-    return { problem: `is refused: ${result.issues.map(issueText).join('; ')}` }
+    return { problem: `is refused: ${issuesText(result.issues)}` }
   } catch (error) {
     return { problem: `cannot be checked: ${error instanceof Error ? error.message : String(error)}` }
   }
-}
-
-function issueText({ message, path = [] }: SchemaIssue): string {
-  const names = path.map((part) => String(typeof part === 'object' ? part.key : part))
-  return names.length === 0 ? message : `${names.join('.')}: ${message}`
 }
 
 /** Checks that a value has the same shape as the default. An empty array or object accepts any contents. */

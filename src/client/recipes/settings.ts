@@ -23,6 +23,7 @@ import type {
   SettingValues,
   StoredSetting,
 } from './setting-values.ts'
+import { warn } from '../values/warning.ts'
 
 /** Maximum number of consecutive invalid values to skip when searching the history for the last valid one. */
 const LOOK_BACK_MAX = 20
@@ -287,9 +288,6 @@ export class Settings<D extends object> implements AsyncDisposable {
     }
   }
 }
-
-const warn = (problem: unknown): void =>
-  process.emitWarning(problem instanceof Error ? problem.message : String(problem), 'QuorateWarning')
 
 /** Reuses the previous value if it is equal, so that applications can detect changes with `===`. */
 const kept = (found: ParsedSetting, known: ParsedSetting | undefined): ParsedSetting =>

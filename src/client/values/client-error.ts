@@ -10,6 +10,8 @@ const CLIENT_CODES = {
   CONNECTION_LOST: true,
   /** The response came from a proxy, another service or a newer release of Quorate. */
   UNEXPECTED_ANSWER: false,
+  /** `getJson` read a value that is not JSON or does not match the schema. */
+  INVALID_VALUE: false,
   /** The caller's signal was aborted. */
   ABORTED: false,
   /** The client was closed. */

@@ -1,6 +1,6 @@
 // The entries that reads return: a key with its value and metadata.
 import type { KeyEntry } from '../../api/command-results.ts'
-import { keyOfString } from './keys.ts'
+import { keyOfString, keyText } from './keys.ts'
 import type { Key } from './keys.ts'
 
 export interface EntryFacts {
@@ -23,6 +23,8 @@ export class Entry implements EntryFacts {
    * The key as the caller passed it. In listings and events, it is a string if it is valid UTF-8, and bytes otherwise.
    */
   readonly key: Key
+  /** The key as a string. Bytes that are not valid UTF-8 appear as U+FFFD, so pass `key` back to the store. */
+  readonly keyText: string
   readonly value: Uint8Array
   /** The media type set by the write. Default: `application/octet-stream`. */
   readonly contentType: string
@@ -45,6 +47,7 @@ export class Entry implements EntryFacts {
 
   constructor(facts: EntryFacts) {
     this.key = facts.key
+    this.keyText = keyText(facts.key)
     this.value = facts.value
     this.contentType = facts.contentType
     this.revision = facts.revision

@@ -81,3 +81,6 @@ function boundBytes(key: Key, what: string): Buffer {
     throw argumentError('KEY_TOO_LONG', `${what} has ${bytes.length} bytes; the limit is ${WIRE_LIMITS.keyBytesMax}`)
   return bytes
 }
+
+/** Decodes a key as UTF-8, replacing invalid bytes with U+FFFD. */
+export const keyText = (key: Key): string => (typeof key === 'string' ? key : asBuffer(key).toString('utf8'))

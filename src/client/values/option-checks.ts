@@ -4,6 +4,7 @@ import { WIRE_LIMITS } from '../../api/limits.ts'
 import { MEMBER_NAME } from '../../api/json/members.ts'
 import { argumentError } from './client-error.ts'
 import type { Lifetime, ReadOptions, WriteConditions } from './options.ts'
+import { isSchema } from './schema.ts'
 
 const CALL = ['timeoutMs', 'signal'] as const
 const READ = [...CALL, 'consistency', 'maxStaleMs', 'minRevision'] as const
@@ -28,9 +29,12 @@ export const ALLOWED = {
   ]),
   call: new Set<string>(CALL),
   get: new Set<string>([...READ, 'revision', 'at']),
+  getJson: new Set<string>([...READ, 'revision', 'at', 'schema']),
+  getMany: new Set<string>([...READ, 'revision']),
   count: new Set<string>([...READ, ...RANGE, 'revision']),
   page: new Set<string>(PAGE),
   list: new Set<string>([...READ, ...RANGE, 'revision', 'limit', 'pageSize', 'reverse', 'keysOnly']),
+  listPrefix: new Set<string>([...READ, 'revision', 'limit', 'pageSize', 'reverse', 'keysOnly']),
   scan: new Set<string>([...CALL, ...RANGE, 'revision']),
   range: new Set<string>(RANGE),
   oneKey: new Set<string>(['key']),
@@ -142,6 +146,8 @@ function expectationOf(name: string, value: unknown): string | undefined {
       return isMemberName(value) ? undefined : `a name of ${MEMBER_NAME_RULE}`
     case 'lease':
       return leaseIdOf(value) === undefined ? 'a Lease or an id of 16 hexadecimal digits' : undefined
+    case 'schema':
+      return isSchema(value) ? undefined : 'a Standard Schema, such as one from Zod or Valibot'
     case 'onProblem':
       return typeof value === 'function' ? undefined : 'a function'
     case 'fence':

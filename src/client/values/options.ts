@@ -2,6 +2,7 @@
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { Key } from './keys.ts'
 import type { Moment } from './moment.ts'
+import type { StandardSchema } from './schema.ts'
 
 export interface CallOptions {
   /**
@@ -37,6 +38,13 @@ export interface GetOptions extends ReadOptions {
    */
   readonly at?: Moment | undefined
 }
+
+export interface GetJsonOptions<S extends StandardSchema = StandardSchema> extends GetOptions {
+  /** Validates the parsed value with a Standard Schema, such as one from Zod or Valibot. */
+  readonly schema: S
+}
+
+export type GetManyOptions = Omit<GetOptions, 'at'>
 
 /** A key range, given as `prefix` or as `from` and `to`. If all three are omitted, the range covers all keys. */
 export interface RangeOptions {

@@ -1,0 +1,182 @@
+// Tests getJson, getMany, withLock, the prefix form of list, and text access to keys and election values.
+import { once } from 'node:events'
+import { describe, expect, test } from 'vitest'
+import { op } from '../../src/client/index.ts'
+import { testCluster } from '../../src/testing/index.ts'
+
+const start = () => testCluster({ seed: expect.getState().currentTestName })
+
+async function collect(items) {
+  const found = []
+  for await (const item of items) found.push(item)
+  return found
+}
+
+const keysOf = async (listing) => (await collect(listing)).map(({ key }) => key)
+
+const port = {
+  '~standard': {
+    validate: async (value) =>
+      typeof value.port === 'number'
+        ? { value: { host: 'localhost', ...value } }
+        : { issues: [{ message: 'must be a number', path: ['port'] }] },
+  },
+}
+
+describe('getJson', () => {
+  test('parses the value, and distinguishes null from a missing key', async () => {
+    await using cluster = await start()
+    const client = cluster.client()
+    const { revision } = await client.putJson('a', { port: 1 })
+    await client.putJson('a', null)
+    expect(await client.getJson('a')).toBeNull()
+    expect(await client.getJson('a', { revision })).toEqual({ port: 1 })
+    expect(await client.getJson('missing', { schema: port })).toBeUndefined()
+  })
+
+  test('returns the output of the schema, or rejects with its issues', async () => {
+    await using cluster = await start()
+    const client = cluster.client()
+    await client.putJson('a', { port: 1 })
+    expect(await client.getJson('a', { schema: port })).toEqual({ host: 'localhost', port: 1 })
+    const { revision } = await client.putJson('a', { port: '1' })
+    await expect(client.getJson('a', { schema: port })).rejects.toMatchObject({
+      code: 'INVALID_VALUE',
+      message: 'getJson failed: the value of a does not match the schema: port: must be a number',
+      details: { revision, issues: [{ path: ['port'] }] },
+    })
+  })
+
+  test('rejects values that are not JSON, and misplaced schemas', async () => {
+    await using cluster = await start()
+    const client = cluster.client()
+    for (const value of ['{', Uint8Array.of(0xff)]) {
+      await client.put('a', value)
+      await expect(client.getJson('a')).rejects.toMatchObject({ code: 'INVALID_VALUE', retryable: false })
+    }
+    await expect(client.getJson('a', port as never)).rejects.toThrow('getJson(key, { schema })')
+    await expect(client.getJson('a', { schema: {} } as never)).rejects.toThrow('Standard Schema')
+  })
+})
+
+describe('getMany', () => {
+  test('returns entries in the order of the keys', async () => {
+    await using cluster = await start()
+    const client = cluster.client({ name: 'ada' })
+    const { revision } = await client.put('a', '1')
+    await client.put('b', '2')
+    const found = await client.getMany(['b', 'missing', 'a', 'b'])
+    expect(found.map((entry) => entry?.text())).toEqual(['2', undefined, '1', '2'])
+    expect(found[0].modifiedBy).toBe('ada')
+    expect((await client.getMany(['b', 'a'], { revision })).map((entry) => entry?.text())).toEqual([undefined, '1'])
+    expect(await client.getMany([])).toEqual([])
+    await expect(client.getMany(['a', ''])).rejects.toMatchObject({ code: 'KEY_REQUIRED' })
+    await expect(client.getMany('a' as never)).rejects.toMatchObject({ code: 'BAD_PARAMETER' })
+  })
+
+  test.each(['linearizable', 'stale'] as const)('reads one revision across requests (%s)', async (consistency) => {
+    await using cluster = await start()
+    const writer = cluster.client()
+    // Each key is read in a separate request, so that writes can come in between.
+    const reader = cluster.client({ inflightMax: 1, waitingMax: 100, readFrom: 'any' })
+    const keys = ['a', 'b', 'c', 'd', 'e', 'f']
+    await writer.put('constant', 'x')
+    const write = (round) =>
+      writer
+        .txn()
+        .then(...keys.map((key) => (round % 3 === 0 ? op.delete(key) : op.put(key, String(round)))))
+        .commit()
+    await write(1)
+    await cluster.settled()
+    const writing = (async () => {
+      for (let round = 2; round < 60; round++) await write(round)
+    })()
+    let overtaken = 0
+    for (let round = 0; round < 8; round++) {
+      const found = await reader.getMany([...keys, 'constant'], { consistency })
+      const { storeRevision } = found.pop()
+      const expected = await writer.get('a', { revision: storeRevision })
+      expect(found.map((entry) => entry?.text())).toEqual(keys.map(() => expected?.text()))
+      if (reader.lastRevision > storeRevision) overtaken++
+    }
+    await writing
+    expect(overtaken).toBeGreaterThan(0)
+  })
+})
+
+describe('withLock', () => {
+  test('holds the lock during the function, and releases it after a result or an error', async () => {
+    await using cluster = await start()
+    const [client, other] = [cluster.client(), cluster.client()]
+    const result = await client.withLock('job', async (lock) => {
+      await expect(other.withLock('job', () => 0, { waitMs: 0 })).rejects.toMatchObject({ code: 'LOCKED' })
+      return (await client.put('a', '1', { fence: lock })).created
+    })
+    expect(result).toBe(true)
+    await expect(other.withLock('job', () => Promise.reject(new Error('failed')), { waitMs: 0 })).rejects.toThrow(
+      'failed',
+    )
+    await expect(client.withLock('job', {} as never)).rejects.toMatchObject({ code: 'BAD_PARAMETER' })
+    expect((await client.lockInfo('job')).holder).toBeUndefined()
+  })
+
+  test('releases the lock even if the signal was aborted during the function', async () => {
+    await using cluster = await start()
+    const client = cluster.client()
+    const controller = new AbortController()
+    await client.withLock('job', () => controller.abort(), { signal: controller.signal })
+    expect((await client.lockInfo('job')).holder).toBeUndefined()
+  })
+
+  test('returns the result and warns if the lock cannot be released', async () => {
+    await using cluster = await start()
+    const client = cluster.client()
+    const warning = once(process, 'warning')
+    expect(await client.withLock('job', () => client.close().then(() => 'done'))).toBe('done')
+    expect((await warning)[0].message).toContain('the lock job was not released')
+  })
+})
+
+test('list takes a prefix as its first argument', async () => {
+  await using cluster = await start()
+  const client = cluster.client()
+  await Promise.all(['shop/a', 'shop/b', 'shops'].map((key) => client.put(key, '')))
+  expect(await keysOf(client.list('shop/'))).toEqual(['shop/a', 'shop/b'])
+  expect(await keysOf(client.list(Buffer.from('shop/'), { reverse: true, limit: 1 }))).toEqual(['shop/b'])
+  expect(await keysOf(client.list(''))).toHaveLength(3)
+  expect(() => client.list('shop/', { prefix: 'other/' } as never)).toThrow('prefix')
+})
+
+test('entries, events and changes have the key as text', async () => {
+  await using cluster = await start()
+  const client = cluster.client()
+  const [key, keyText] = [Uint8Array.of(0x6b, 0xff), 'k\ufffd']
+  const { revision } = await client.put(key, '1')
+  const mirror = client.mirror('')
+  const mirrored = []
+  mirror.onChange((change) => mirrored.push(change.keyText))
+  await mirror.ready
+  const watch = client.watch({ initial: true })
+  expect((await watch.next()).value).toMatchObject({ kind: 'put', keyText })
+  await watch.next()
+  expect(await client.get(key)).toMatchObject({ key, keyText })
+  await client.put(key, '2')
+  await client.delete(key)
+  expect((await watch.next()).value).toMatchObject({ kind: 'put', keyText })
+  expect((await watch.next()).value).toMatchObject({ kind: 'delete', keyText })
+  await cluster.settled()
+  expect(mirrored).toEqual([keyText, keyText, keyText])
+  expect(await collect(client.history(key, { limit: 1 }))).toMatchObject([{ keyText }])
+  expect((await client.diff({ prefix: '' }, { since: revision })).keys).toMatchObject([{ before: { keyText } }])
+})
+
+test('the value of a leader can be read as text and as JSON', async () => {
+  await using cluster = await start()
+  const election = cluster.client().election('boss')
+  await election.campaign('{"city":"Köln"}')
+  expect((await election.leader()).text()).toBe('{"city":"Köln"}')
+  const observer = election.observe()
+  const { value } = await observer.next()
+  expect(value && value.json()).toEqual({ city: 'Köln' })
+  await observer.return()
+})
