@@ -67,6 +67,8 @@ import type { WatchOptions } from './features/watch.ts'
 import * as reads from './features/reads.ts'
 import { argumentError } from './values/client-error.ts'
 import type { SchemaOutput, StandardSchema } from './values/schema.ts'
+import { ConnectionEvents } from './features/connection-events.ts'
+import type { ClientEvents, ClientListener } from './features/connection-events.ts'
 
 /**
  * A client for one cluster. Create one and share it: it pools connections and tracks the leader.
@@ -81,12 +83,14 @@ import type { SchemaOutput, StandardSchema } from './values/schema.ts'
  */
 export class Client {
   readonly #core: ClientCore
+  readonly #events: ConnectionEvents
   /** Manages accounts, roles and tokens. */
   readonly auth: ClientAuth
 
   constructor(options: ClientOptions, ports: ClientPorts = {}) {
     checkOptions(options, ALLOWED.client)
     this.#core = openCore(options, ports, this)
+    this.#events = new ConnectionEvents(this.#core)
     this.auth = new ClientAuth(this.#core)
   }
 
@@ -101,6 +105,39 @@ export class Client {
   /** The URLs in use: the configured endpoints, plus the addresses discovered under `followAdvertised`. */
   get endpoints(): readonly string[] {
     return this.#core.context.endpoints.all.map(({ url }) => url)
+  }
+
+  // Connection state
+
+  /** True from the first response until every endpoint has failed, and again from the next response. */
+  get isConnected(): boolean {
+    return this.#core.context.endpoints.connection?.isConnected === true
+  }
+
+  /** The name of the leader according to the latest responses, or undefined if none is known. */
+  get leaderName(): string | undefined {
+    return this.#core.context.endpoints.leaderName
+  }
+
+  /**
+   * Adds a listener for `connect`, `disconnect` or `leader`. While it has listeners, an idle client polls a node once a
+   * second. An error in a listener becomes a process warning.
+   */
+  on<E extends keyof ClientEvents>(event: E, listener: ClientListener<E>): this {
+    this.#events.add(event, listener, false)
+    return this
+  }
+
+  /** Like `on`, but removes the listener after its first call. */
+  once<E extends keyof ClientEvents>(event: E, listener: ClientListener<E>): this {
+    this.#events.add(event, listener, true)
+    return this
+  }
+
+  /** Removes a listener that was added with `on` or `once`. */
+  off<E extends keyof ClientEvents>(event: E, listener: ClientListener<E>): this {
+    this.#events.remove(event, listener)
+    return this
   }
 
   // Single keys
@@ -494,6 +531,7 @@ export class Client {
    * locks are not released; they expire after their TTL. Closing twice has no effect.
    */
   async close(): Promise<void> {
+    this.#events.close()
     await this.#core.close()
   }
 

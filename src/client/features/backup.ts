@@ -54,7 +54,7 @@ async function begin(core: ClientCore, options: CallOptions, cancellation: Cance
       return await connected(core, endpoint, cancellation, timeoutMs)
     } catch (error) {
       failure = failureOf(error, undefined)
-      if (isEndpointDown(failure.kind)) endpoints.down(endpoint, clock.now())
+      if (isEndpointDown(failure.kind)) endpoints.down(endpoint, clock.now(), failure.message)
       const decision = decide('read', failure.kind, failure.outcome)
       if (options.signal?.aborted === true || decision === 'fail' || clock.now() >= deadlineMs) throw error
       tried.add(endpoint)

@@ -222,7 +222,7 @@ export class Call<T> implements SlotHolder {
   #updateEndpointHealth(endpoint: Endpoint, failure: AttemptFailure): void {
     if (this.#settings.isProbe === true) return
     const { endpoints, clock } = this.#context
-    if (isEndpointDown(failure.kind)) endpoints.down(endpoint, clock.now())
+    if (isEndpointDown(failure.kind)) endpoints.down(endpoint, clock.now(), failure.message)
     else endpoints.up(endpoint)
   }
 

@@ -39,6 +39,11 @@ const LIMITS = {
   unnamedDownMsMax: 60_000,
 } as const
 
+/** The result of the attempt that last changed the client's connection state. */
+export type ConnectionState =
+  | { readonly isConnected: true; readonly endpoint: string }
+  | { readonly isConnected: false; readonly endpoint: string; readonly reason: string }
+
 export class Endpoints {
   readonly #prng: Prng
   #all: readonly Endpoint[]
@@ -49,6 +54,12 @@ export class Endpoints {
    * endpoint.
    */
   onChange: (() => void) | undefined
+  /** Called when `connection` or `leaderName` changes. */
+  onStateChange: (() => void) | undefined
+  #connection: ConnectionState | undefined
+  /** The endpoints that have failed since the last response. */
+  readonly #failed = new Set<Endpoint>()
+  #responses = 0
 
   constructor(urls: readonly string[], prng: Prng) {
     assert(urls.length > 0, 'a client without endpoints')
@@ -58,6 +69,24 @@ export class Endpoints {
 
   get all(): readonly Endpoint[] {
     return this.#all
+  }
+
+  /** Undefined until a node has responded or every endpoint has failed. */
+  get connection(): ConnectionState | undefined {
+    return this.#connection
+  }
+
+  get leaderName(): string | undefined {
+    return this.#leaderName
+  }
+
+  get term(): number {
+    return this.#term
+  }
+
+  /** Total number of responses from healthy endpoints. */
+  get responses(): number {
+    return this.#responses
   }
 
   get isFull(): boolean {
@@ -116,6 +145,7 @@ export class Endpoints {
       }
       this.#term = headers.term
     }
+    if (this.#leaderName !== formerLeader) this.onStateChange?.()
     if (formerName === undefined || (this.#leaderName !== formerLeader && this.lacksLeader)) this.onChange?.()
   }
 
@@ -123,16 +153,28 @@ export class Endpoints {
   up(endpoint: Endpoint): void {
     endpoint.failuresInRow = 0
     endpoint.downUntilMs = 0
+    this.#responses++
+    if (this.#failed.size > 0) this.#failed.clear()
+    if (this.#connection?.isConnected !== true) this.#setConnection({ isConnected: true, endpoint: endpoint.url })
   }
 
   /** Marks the endpoint as failed. */
-  down(endpoint: Endpoint, nowMs: number): void {
+  down(endpoint: Endpoint, nowMs: number, reason: string): void {
     const max = endpoint.name === undefined ? LIMITS.unnamedDownMsMax : LIMITS.downMsMax
     const ceiling = Math.min(max, LIMITS.downMsMin * 2 ** Math.min(endpoint.failuresInRow, 16))
     endpoint.failuresInRow++
     endpoint.downUntilMs = nowMs + this.#prng.between(ceiling / 2, ceiling)
     if (endpoint.isProvisional) this.remove(endpoint)
     if (endpoint.failuresInRow === 1 || endpoint.isProvisional) this.onChange?.()
+    if (this.#connection?.isConnected === false) return
+    this.#failed.add(endpoint)
+    if (!this.hasUntried(this.#failed, nowMs))
+      this.#setConnection({ isConnected: false, endpoint: endpoint.url, reason })
+  }
+
+  #setConnection(connection: ConnectionState): void {
+    this.#connection = connection
+    this.onStateChange?.()
   }
 
   /** Adds an advertised endpoint. */

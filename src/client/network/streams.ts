@@ -125,7 +125,7 @@ export async function* streamDocuments(caller: StreamHost, request: StreamReques
       failure = ENDED
     } catch (error) {
       failure = failureOf(error, undefined)
-      if (isEndpointDown(failure.kind)) endpoints.down(endpoint, clock.now())
+      if (isEndpointDown(failure.kind)) endpoints.down(endpoint, clock.now(), failure.message)
     }
     if (request.signal.aborted) return
     tried.add(endpoint)
