@@ -1,6 +1,6 @@
 // Tests live settings on in-memory clusters: parsing, writing, invalid values and outages.
 import { once } from 'node:events'
-import { expect, onTestFinished, test } from 'vitest'
+import { describe, expect, onTestFinished, test } from 'vitest'
 import { op } from '../../src/client/index.ts'
 import { testCluster } from '../../src/testing/index.ts'
 
@@ -18,6 +18,9 @@ async function open(definitions, { prefix = 'app/', ...options } = {}) {
   }
   return { cluster, client, write, problems, openAgain, settings: await openAgain() }
 }
+
+/** For tests that store keys which their first settings do not define. */
+const IGNORE_UNKNOWN = { ignoreUnknownKeys: true }
 
 /** A Standard Schema. */
 const schema = (validate) => ({ '~standard': { version: 1, vendor: 'test', validate } })
@@ -102,11 +105,14 @@ test('values are frozen', async () => {
 })
 
 test('an invalid value is reported and ignored, including by processes that start later', async () => {
-  const { cluster, settings, write, problems, openAgain } = await open({
-    timeout: 30,
-    workers: upTo(8, 4),
-    mail: { port: 25, host: 'a' },
-  })
+  const { cluster, settings, write, problems, openAgain } = await open(
+    {
+      timeout: 30,
+      workers: upTo(8, 4),
+      mail: { port: 25, host: 'a' },
+    },
+    IGNORE_UNKNOWN,
+  )
   await write({ 'app/timeout': '45', 'app/mail': '{"port":26,"host":"b"}' })
   await write({ 'app/timeout': 'soon', 'app/workers': '9', 'app/mail': '{"port":' })
   const told = [
@@ -141,7 +147,7 @@ test('without history, an invalid value falls back to the default', async () => 
 })
 
 test('a setting without a default must exist at startup, and survives deletion of its key', async () => {
-  const { client, cluster, problems, openAgain } = await open({})
+  const { client, cluster, problems, openAgain } = await open({}, IGNORE_UNKNOWN)
   const needed = { url: schema((value) => (value === undefined ? { issues: [{ message: 'required' }] } : { value })) }
   const opened = () => client.settings('app/', needed, { onProblem: ({ message }) => problems.push(message) })
   await expect(opened()).rejects.toThrow('the setting app/url is missing and has no default')
@@ -239,7 +245,7 @@ test('settings survive leader failures, full restarts and lost connections', asy
 })
 
 test('the last valid value is found after changes were compacted during an outage', async () => {
-  const { cluster, client, problems } = await open({})
+  const { cluster, client, problems } = await open({}, IGNORE_UNKNOWN)
   const far = cluster.client()
   const settings = await far.settings('app/', { n: 0, m: 0 }, { onProblem: ({ message }) => problems.push(message) })
   await settings.set({ n: 1, m: 1 })
@@ -347,4 +353,93 @@ test('settings close with their client and keep their values', async () => {
   await last.close()
   await ended.close()
   await expect(last.settings('app/', { n: 0 })).rejects.toMatchObject({ code: 'CLOSED' })
+})
+
+describe('unknown keys', () => {
+  const SHOP = { timeout: 30, mail: { retries: 3 }, labels: {} }
+
+  test('are reported once, with the closest setting', async () => {
+    const { cluster, client, write, problems, openAgain, settings } = await open(SHOP)
+    await write({ 'app/timout': '1', 'app/labels': '{"any":1}', 'app/mail': '{"retires":1,"retries":2}' })
+    await write({ 'app/timout': '2', 'app/mail': '{"retires":2,"retries":2}', 'app/colour': 'red' })
+    expect(problems).toEqual([
+      'ignoring an unknown setting: app/timout (did you mean app/timeout?); set ignoreUnknownKeys if this is intended',
+      expect.stringContaining('app/mail/retires (did you mean app/mail/retries?)'),
+      expect.stringContaining(': app/colour; '),
+    ])
+    expect(settings.values).toEqual({ timeout: 30, mail: { retries: 2 }, labels: { any: 1 } })
+
+    await client.delete('app/colour')
+    await write({ 'app/colour': 'blue' })
+    expect(problems).toHaveLength(4)
+    await openAgain()
+    await cluster.settled()
+    expect(problems.slice(4)).toEqual([expect.stringMatching(/^ignoring unknown settings: app\/colour, .*app\/timout/)])
+  })
+
+  test('produce one short report, which is not repeated after compaction', async () => {
+    await using cluster = await testCluster({ seed: 'many unknown keys' })
+    const [writer, reader] = [cluster.client(), cluster.client()]
+    await Promise.all(Array.from({ length: 150 }, (_, at) => writer.put(`app/job/${at}`, '')))
+    const problems = []
+    const settings = await reader.settings('app/', SHOP, { onProblem: ({ message }) => problems.push(message) })
+    await cluster.isolate(reader)
+    await writer.put('app/timeout', '1')
+    await writer.compact((await writer.put('app/timeout', '2')).revision)
+    await cluster.heal()
+    await cluster.advance('10s')
+    expect(settings.values.timeout).toBe(2)
+    expect(problems).toEqual([expect.stringContaining(' and 145 more')])
+  })
+
+  test('are not reported with ignoreUnknownKeys', async () => {
+    const { write, problems } = await open(SHOP, IGNORE_UNKNOWN)
+    await write({ 'app/timout': '1' })
+    expect(problems).toEqual([])
+  })
+})
+
+/** Opens settings with a client that cannot reach the store, in which `app/n` is 1. */
+async function openDuringOutage(definitions, options) {
+  const cluster = await testCluster({ seed: expect.getState().currentTestName })
+  onTestFinished(() => cluster.close())
+  await cluster.client().put('app/n', '1')
+  const client = cluster.client()
+  await cluster.isolate(client)
+  const opening = client.settings('app/', definitions, options).catch((error) => error)
+  await cluster.advance('6s')
+  return { cluster, result: await opening }
+}
+
+describe('fallbackToDefaults', () => {
+  test('starts from the defaults, and loads the stored values when the store returns', async () => {
+    const [problems, seen] = [[], []]
+    const onProblem = ({ message }) => problems.push(message)
+    const { cluster, result: settings } = await openDuringOutage(
+      { n: 0, m: 5 },
+      { fallbackToDefaults: true, onProblem },
+    )
+    settings.onChange((now, before) => seen.push([before.n, now.n]))
+    await cluster.advance('10s')
+    expect([settings.isLoaded, settings.values]).toEqual([false, { n: 0, m: 5 }])
+    await cluster.heal()
+    await cluster.advance('5s')
+    expect([settings.isLoaded, settings.values, seen]).toEqual([true, { n: 1, m: 5 }, [[0, 1]]])
+    expect(problems).toEqual([expect.stringContaining('using the defaults for the settings under app/')])
+  })
+
+  test.each([
+    ['it is not set', { n: 0 }, {}],
+    ['a setting has no default', { n: upTo(9, undefined) }, { fallbackToDefaults: true }],
+  ])('does not apply if %s', async (_, definitions, options) => {
+    expect((await openDuringOutage(definitions, options)).result).toMatchObject({ code: 'UNAVAILABLE' })
+  })
+
+  test('does not hide an authentication error', async () => {
+    await using cluster = await testCluster({ seed: 'fallback without a token' })
+    const { token } = await cluster.client().auth.init()
+    await cluster.client({ token }).auth.change({ mode: 'enforce' })
+    const opening = cluster.client().settings('app/', { n: 0 }, { fallbackToDefaults: true })
+    await expect(opening).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
+  })
 })

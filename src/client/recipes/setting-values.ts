@@ -257,3 +257,17 @@ export async function textFor(setting: SettingDefinition, value: unknown): Promi
   }
   throw argumentError('BAD_PARAMETER', `the value for ${name} ${problem}`)
 }
+
+/** Returns the fields in a group's stored JSON that match no setting, as paths that start with the entry's key. */
+export function unknownFields(group: SettingGroup, entry: Entry): string[] {
+  return fieldsOutside(group, jsonIn(trimEditorArtifacts(textIn(entry) ?? '')), entry.keyText)
+}
+
+function fieldsOutside(group: SettingGroup, json: unknown, path: string): string[] {
+  if (!isObject(json)) return []
+  return Object.entries(json).flatMap(([name, value]) => {
+    const member = group.get(name)
+    if (member === undefined) return [`${path}/${name}`]
+    return isGroup(member) ? fieldsOutside(member, value, `${path}/${name}`) : []
+  })
+}

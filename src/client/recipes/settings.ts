@@ -24,16 +24,24 @@ import type {
   StoredSetting,
 } from './setting-values.ts'
 import { warn } from '../values/warning.ts'
+import { UnknownSettings } from './unknown-settings.ts'
 
 /** Maximum number of consecutive invalid values to skip when searching the history for the last valid one. */
 const LOOK_BACK_MAX = 20
 
 export interface SettingsOptions extends CallOptions {
   /**
-   * Called when a value is invalid, a listener throws, or the settings can no longer be read. Default: emit a process
-   * warning.
+   * Called when a value is invalid, a key matches no setting, a listener throws, or the settings cannot be read.
+   * Default: emit a process warning.
    */
   readonly onProblem?: ((problem: Error) => void) | undefined
+  /** Does not report keys under the prefix that match no setting. Use it if the prefix also holds other data. */
+  readonly ignoreUnknownKeys?: boolean | undefined
+  /**
+   * If the store is unavailable at startup, resolves with the defaults within `timeoutMs` instead of rejecting, and
+   * loads the stored values in the background. Every setting needs a default.
+   */
+  readonly fallbackToDefaults?: boolean | undefined
 }
 
 /**
@@ -60,6 +68,7 @@ export class Settings<D extends object> implements AsyncDisposable {
   readonly #group: SettingGroup
   readonly #settings: readonly SettingDefinition[]
   readonly #keys: ReadonlySet<string>
+  readonly #unknown: UnknownSettings | undefined
   readonly #controller = new AbortController()
   readonly #listeners = new Set<Listener<D>>()
   /** Calls to `set` that are waiting for `values` to reach a revision. */
@@ -88,6 +97,7 @@ export class Settings<D extends object> implements AsyncDisposable {
     this.#group = groupOf(definitions, this.#prefix)
     this.#settings = settingsOf(this.#group)
     this.#keys = new Set(this.#settings.flatMap(({ keys }) => keys))
+    if (options.ignoreUnknownKeys !== true) this.#unknown = new UnknownSettings(this.#group, this.#prefix)
   }
 
   /** @internal */
@@ -113,6 +123,11 @@ export class Settings<D extends object> implements AsyncDisposable {
   /** An immutable snapshot of the current values. Each change replaces the whole object. */
   get values(): SettingValues<D> {
     return this.#values!
+  }
+
+  /** False while `fallbackToDefaults` is in effect and nothing has been read from the store yet. */
+  get isLoaded(): boolean {
+    return this.#revision >= 0
   }
 
   /**
@@ -180,7 +195,14 @@ export class Settings<D extends object> implements AsyncDisposable {
         await this.#follow(onOpen)
       } catch (error) {
         const { code, retryable } = error instanceof ClientError ? error : { code: undefined, retryable: false }
-        if (this.#values === undefined && code !== 'COMPACTED') throw error
+        if (this.#values === undefined && code !== 'COMPACTED') {
+          // A proxy in front of an unavailable store responds with its own error page.
+          const isOutage = retryable || code === 'UNEXPECTED_ANSWER'
+          if (this.#options.fallbackToDefaults !== true || !isOutage || !(await this.#useDefaults())) throw error
+          this.#report(`using the defaults for the settings under ${this.#prefix} until the store is available`, error)
+          this.#isFailureReported = !retryable
+          onOpen()
+        }
         if (signal.aborted || code === 'CLOSED') break
         if (!retryable && code !== 'COMPACTED' && !this.#isFailureReported) {
           this.#isFailureReported = true
@@ -192,14 +214,33 @@ export class Settings<D extends object> implements AsyncDisposable {
     this.#wake(Infinity)
   }
 
+  /** Sets `values` to the defaults. Returns false if a setting has none. */
+  async #useDefaults(): Promise<boolean> {
+    const states = new Map<SettingDefinition, State>()
+    for (const setting of this.#settings) {
+      const found = await firstValid(setting, [undefined])
+      if (!('value' in found)) return false
+      states.set(setting, { ...found, source: undefined })
+    }
+    this.#states = states
+    this.#values = valuesOf(this.#group, states, undefined) as SettingValues<D>
+    return true
+  }
+
   async #follow(onOpen: () => void): Promise<void> {
     const entries = new Map<string, Entry>()
     const { signal } = this.#controller
     const options = { prefix: this.#prefix, initial: true, timeoutMs: this.#options.timeoutMs, signal }
     const watch = new Watcher(this.#core, options, { isBackground: true })
+    this.#unknown?.startListing()
     for await (const event of watch.untilClosed) {
-      if (event.kind === 'delete') entries.delete(String(event.key))
-      else if (event.kind === 'put' && this.#keys.has(String(event.key))) entries.set(String(event.key), event.entry)
+      if (event.kind === 'delete') {
+        entries.delete(event.keyText)
+        this.#unknown?.delete(event.keyText)
+      } else if (event.kind === 'put') {
+        if (this.#keys.has(event.keyText)) entries.set(event.keyText, event.entry)
+        this.#unknown?.put(event.entry)
+      }
       // Apply the initial listing, and all changes in a transaction, as one update.
       if ((watch.revision ?? -1) < event.revision) continue
       await this.#apply(entries, event)
@@ -210,6 +251,9 @@ export class Settings<D extends object> implements AsyncDisposable {
   }
 
   async #apply(entries: ReadonlyMap<string, Entry>, { kind, revision }: WatchEvent): Promise<void> {
+    // Reported first, because a typo may be the reason that a required setting is missing.
+    const unknown = this.#unknown?.takeReport()
+    if (unknown !== undefined) this.#report(unknown)
     const states = new Map<SettingDefinition, State>()
     for (const setting of this.#settings) states.set(setting, await this.#stateOf(setting, entries, kind === 'sync'))
     for (const problem of this.#problems) this.#report(problem)
@@ -266,7 +310,7 @@ export class Settings<D extends object> implements AsyncDisposable {
         throw error
       })
       if (earlier === undefined) break
-      stored = storedSetting(setting, new Map(earlier.flatMap((entry) => (entry ? [[String(entry.key), entry]] : []))))
+      stored = storedSetting(setting, new Map(earlier.flatMap((entry) => (entry ? [[entry.keyText, entry]] : []))))
       const found = await firstValid(setting, stored?.candidates ?? [undefined])
       if ('value' in found) return found
     }

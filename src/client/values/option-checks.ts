@@ -56,7 +56,7 @@ export const ALLOWED = {
   lease: new Set<string>([...CALL, 'ttlMs']),
   watch: new Set<string>([...RANGE, 'key', 'revision', 'initial', 'prev', 'timeoutMs', 'signal']),
   mirror: new Set<string>(['timeoutMs', 'signal']),
-  settings: new Set<string>([...CALL, 'onProblem']),
+  settings: new Set<string>([...CALL, 'onProblem', 'ignoreUnknownKeys', 'fallbackToDefaults']),
   lock: new Set<string>([...CALL, 'ttlMs', 'waitMs', 'owner']),
   line: new Set<string>([...CALL, 'ttlMs']),
   campaign: new Set<string>([...CALL, 'ttlMs', 'waitMs', 'owner']),
@@ -130,6 +130,8 @@ function expectationOf(name: string, value: unknown): string | undefined {
     case 'initial':
     case 'values':
     case 'dryRun':
+    case 'ignoreUnknownKeys':
+    case 'fallbackToDefaults':
       return typeof value === 'boolean' ? undefined : 'true or false'
     case 'consistency':
       return value === 'linearizable' || value === 'stale' ? undefined : "'linearizable' or 'stale'"
