@@ -69,6 +69,7 @@ import { argumentError } from './values/client-error.ts'
 import type { SchemaOutput, StandardSchema } from './values/schema.ts'
 import { ConnectionEvents } from './features/connection-events.ts'
 import type { ClientEvents, ClientListener } from './features/connection-events.ts'
+import { isBranded } from '../lib/brand.ts'
 
 /**
  * A client for one cluster. Create one and share it: it pools connections and tracks the leader.
@@ -82,6 +83,15 @@ import type { ClientEvents, ClientListener } from './features/connection-events.
  * ```
  */
 export class Client {
+  /** Also matches instances created by another copy of the client. */
+  static [Symbol.hasInstance](value: unknown): boolean {
+    return isBranded('quorate.Client', Client, this, value)
+  }
+
+  static {
+    Object.defineProperty(this.prototype, Symbol.for('quorate.Client'), { value: true })
+  }
+
   readonly #core: ClientCore
   readonly #events: ConnectionEvents
   /** Manages accounts, roles and tokens. */

@@ -3,6 +3,7 @@
 import { op } from '../index.ts'
 import type { Client } from '../index.ts'
 import { deletePrefix } from './delete-prefix.ts'
+import { isBranded } from '../../lib/brand.ts'
 
 export interface KeyvStoreOptions {
   /** Prefix for all keys in the store. Default: `keyv/`. */
@@ -17,6 +18,15 @@ const SHARED =
 
 /** A Keyv store: `new Keyv({ store: new KeyvQuorate(client) })`. The caller is responsible for closing the client. */
 export class KeyvQuorate {
+  /** Also matches instances created by another copy of the client. */
+  static [Symbol.hasInstance](value: unknown): boolean {
+    return isBranded('quorate.KeyvQuorate', KeyvQuorate, this, value)
+  }
+
+  static {
+    Object.defineProperty(this.prototype, Symbol.for('quorate.KeyvQuorate'), { value: true })
+  }
+
   /** Keyv enables iteration only for dialects that it knows, and reads both fields. */
   readonly opts = { dialect: 'redis', url: '' }
   #namespace: string | undefined

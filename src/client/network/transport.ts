@@ -8,6 +8,15 @@ import { isBranded } from '../../lib/brand.ts'
  * docs/decisions/client-batches.md).
  */
 export class Cancellation {
+  /** Also matches instances created by another copy of the client. */
+  static [Symbol.hasInstance](value: unknown): boolean {
+    return isBranded('quorate.Cancellation', Cancellation, this, value)
+  }
+
+  static {
+    Object.defineProperty(this.prototype, Symbol.for('quorate.Cancellation'), { value: true })
+  }
+
   #isCancelled = false
   /** Called by `cancel`. Not called if set after the cancellation. */
   onCancel: (() => void) | undefined

@@ -2,6 +2,7 @@
 import type { KeyEntry } from '../../api/command-results.ts'
 import { keyOfString, keyText } from './keys.ts'
 import type { Key } from './keys.ts'
+import { isBranded } from '../../lib/brand.ts'
 
 export interface EntryFacts {
   readonly key: Key
@@ -19,6 +20,15 @@ export interface EntryFacts {
 
 /** A key and its value at the time of the read. */
 export class Entry implements EntryFacts {
+  /** Also matches instances created by another copy of the client. */
+  static [Symbol.hasInstance](value: unknown): boolean {
+    return isBranded('quorate.Entry', Entry, this, value)
+  }
+
+  static {
+    Object.defineProperty(this.prototype, Symbol.for('quorate.Entry'), { value: true })
+  }
+
   /**
    * The key as the caller passed it. In listings and events, it is a string if it is valid UTF-8, and bytes otherwise.
    */
@@ -73,6 +83,15 @@ export class Entry implements EntryFacts {
 
 /** The result of `get`: an entry, plus the store revision at which it was read. */
 export class GetResult extends Entry {
+  /** Also matches instances created by another copy of the client. */
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    return isBranded('quorate.GetResult', GetResult, this, value)
+  }
+
+  static {
+    Object.defineProperty(this.prototype, Symbol.for('quorate.GetResult'), { value: true })
+  }
+
   /** Store revision at which the key was read. */
   readonly storeRevision: number
   /** For stale reads, an upper bound on the node's lag in milliseconds, if known. */
