@@ -166,3 +166,23 @@ test('a redirect is returned, not followed', async () => {
   )
   expect(await put(transport, endpoint)).toMatchObject({ status: 307 })
 })
+
+test('batches do not share connections with other requests', async () => {
+  const transport = open()
+  const methodsBySocket: Set<string>[] = []
+  const endpoint = await listen((socket) => {
+    const methods = new Set<string>()
+    methodsBySocket.push(methods)
+    socket.on('data', (data) => {
+      methods.add(String(data).split(' ', 1)[0])
+      socket.write(ANSWER)
+    })
+  })
+  const send = (method, path) =>
+    transport.send({ endpoint, method, path, headers: {}, body: undefined, cancellation: new Cancellation() })
+  for (let round = 0; round < 5; round++) {
+    await send('POST', '/store/v1/batch?timeout=100ms')
+    await send('GET', '/store/v1/cluster')
+  }
+  expect(new Set(methodsBySocket.map((methods) => [...methods].join()))).toEqual(new Set(['POST', 'GET']))
+})

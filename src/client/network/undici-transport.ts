@@ -13,7 +13,7 @@ import { TransportError } from './transport.ts'
 import type { Cancellation, Transport, TransportRequest, TransportResponse, TransportStream } from './transport.ts'
 
 const LIMITS = {
-  /** Maximum connections per node. Pipelining is off, because one slow response would delay the others. */
+  /** Maximum connections per node in each limited pool. Pipelining is off, because one slow response would delay the others. */
   connectionsMax: 64,
   /**
    * Maximum streams being opened to one node at a time. The node's kernel drops connections beyond its listen backlog.
@@ -42,7 +42,8 @@ export class UndiciTransport implements Transport {
 
   send(request: TransportRequest): Promise<TransportResponse> {
     const pools = this.#pools(request.endpoint)
-    return (request.isApart === true ? pools.apart : pools.calls).send(request)
+    if (request.isApart === true) return pools.apart.send(request)
+    return (isBatch(request) ? pools.batches : pools.calls).send(request)
   }
 
   stream(request: TransportRequest): Promise<TransportStream> {
@@ -64,8 +65,16 @@ export class UndiciTransport implements Transport {
   }
 }
 
+/** The path may have a gateway's prefix and a query. */
+const isBatch = ({ method, path }: TransportRequest): boolean => method === 'POST' && path.includes('/v1/batch')
+
 /** The connection pools for one endpoint. */
 class EndpointPools {
+  /**
+   * Batches have their own connections, because a node takes a connection off its fast path permanently once it has
+   * carried another kind of request.
+   */
+  readonly batches: SocketPool
   readonly calls: SocketPool
   readonly #origin: string
   readonly #tls: ClientTls
@@ -77,10 +86,9 @@ class EndpointPools {
     this.#origin = origin
     this.#tls = tls
     this.#connect = connect
-    this.calls = new SocketPool(origin, tls, connect, {
-      max: LIMITS.connectionsMax,
-      maxResponseSize: LIMITS.responseBytesMax,
-    })
+    const limits = { max: LIMITS.connectionsMax, maxResponseSize: LIMITS.responseBytesMax }
+    this.batches = new SocketPool(origin, tls, connect, limits)
+    this.calls = new SocketPool(origin, tls, connect, limits)
   }
 
   /**
@@ -99,7 +107,7 @@ class EndpointPools {
   }
 
   async close(): Promise<void> {
-    await Promise.all([this.calls.close(), this.#unlimited?.close(), this.#background?.close()])
+    await Promise.all([this.batches.close(), this.calls.close(), this.#unlimited?.close(), this.#background?.close()])
   }
 }
 
