@@ -1,5 +1,5 @@
-// Sends a watch as a stream of events: encodes the events, pauses the watch while the socket is full, and ends with the position from which
-// the client can resume.
+// Sends a watch as an event stream. It encodes the events, pauses the watch while the socket is full, and ends the
+// stream with the position from which the client can resume.
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { QuorateError } from '../../../api/errors.ts'
 import type { KeyEntry } from '../../../api/command-results.ts'
@@ -20,17 +20,17 @@ export class WatchStream implements WatchSink {
   readonly #memory: Reservation
   #watch!: NodeWatchRequest
   #handle: WatchHandle | undefined
-  /** Memory was granted for the next events, so they are sent without asking again. */
+  /** Memory that has already been reserved for the next events, which can therefore be sent without another check. */
   #grantedBytes = 0
   #hasSentInitial = false
-  /** Large events are being written in slices. Whatever ends the stream must come after them. */
+  /** Set while large events are being written in chunks. The end of the stream must wait for it. */
   #writing: Promise<void> | undefined
-  /** Whether the headers are sent. Before that, an error is a problem document. */
+  /** Whether the headers have been sent. Until then, an error is sent as a problem document. */
   #hasBegun = false
   #isOver = false
-  /** The initial entries are being sent. If the stream ends now, the client must start again. */
+  /** True while the initial entries are being sent. If the stream ends now, the client must start over. */
   #isSyncing = false
-  /** All events up to this revision were written. Undefined if that is not known. */
+  /** All events up to this revision have been written. Undefined if unknown. */
   #through: number | undefined
   #leave = (): void => {}
 
@@ -58,7 +58,10 @@ export class WatchStream implements WatchSink {
     if (this.#isOver) this.#handle.cancel()
   }
 
-  /** Events that do not fit into the memory budget are dropped. The watch begins again with them when there is room. */
+  /**
+   * Drops events that do not fit in the memory budget, and reopens the watch at their revision once memory is
+   * available.
+   */
   #reopenWhenRoom(bytes: number, watch: NodeWatchRequest): false {
     // The node may deliver events before it has returned the handle.
     microtask(() => {
@@ -129,7 +132,7 @@ export class WatchStream implements WatchSink {
     else this.#end(this.#text.event('problem', problemOf(error, true).body))
   }
 
-  /** An event with the position from which the client can resume, if there is one. */
+  /** Returns a progress event with the resume position, or an empty string if there is none. */
   #resumeMark(): string {
     return this.#through === undefined || !this.#hasBegun ? '' : this.#text.mark('progress', this.#through)
   }
@@ -137,7 +140,7 @@ export class WatchStream implements WatchSink {
   #write(text: string | EncodedEvents): boolean {
     if (this.#isOver) return false
     this.#begin()
-    // A reopened watch begins with its position, before the events for which the memory was granted.
+    // A reopened watch first reports its position, so keep the reservation until the events arrive.
     if (typeof text !== 'string') this.#releaseGrant()
     const response = this.#reply.raw
     const isLazy = text instanceof LazyEvents
