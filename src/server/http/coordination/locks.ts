@@ -2,9 +2,8 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { LockCommand, LockKind } from '../../../api/commands.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
-import { EMPTY_BYTES, keyToBytes } from '../../../lib/bytes.ts'
+import { EMPTY_BYTES } from '../../../lib/bytes.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
-import type { LockQueueEntry } from '../../../node/facade.ts'
 import {
   afterOptionalBody,
   handleOutcome,
@@ -15,7 +14,7 @@ import {
   withJson,
 } from '../commands.ts'
 import type { RouteHandler, HttpContext } from '../context.ts'
-import { bytesField } from '../responses/entry-json.ts'
+import { contenderDocument, leaderDocument, nameField } from './lock-json.ts'
 import { inspect } from './inspection.ts'
 import type { JsonObjectReader } from '../parsing/json-object.ts'
 import { HTTP_LIMITS } from '../limits.ts'
@@ -103,16 +102,6 @@ export function electionRoutes(context: HttpContext): LockRoutes {
     delete: release(context, 'election'),
   }
 }
-
-/** Converts the elected leader to JSON, or returns null if there is none. */
-export const leaderDocument = (holder: LockQueueEntry | undefined): object | null =>
-  holder === undefined
-    ? null
-    : { token: holder.token, lease: holder.lease, owner: holder.owner, ...bytesField('value', holder.value) }
-
-export const contenderDocument = ({ token, lease, owner }: LockQueueEntry): object => ({ token, lease, owner })
-
-export const nameField = (name: KeyString): object => bytesField('name', keyToBytes(name))
 
 function lockCommand(
   context: HttpContext,

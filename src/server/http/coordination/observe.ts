@@ -8,7 +8,7 @@ import { isQuorateError } from '../responses/responder.ts'
 import { createEventEncoders } from '../responses/event-encoder.ts'
 import type { EventEncoder } from '../responses/event-encoder.ts'
 import { HTTP_LIMITS } from '../limits.ts'
-import { leaderDocument } from './locks.ts'
+import { leaderDocument } from './lock-json.ts'
 import { problemOf } from '../responses/problems.ts'
 import { nameOf } from '../parsing/target.ts'
 

@@ -1,0 +1,15 @@
+// Converts the names, holders and waiters of locks and elections to JSON.
+import { keyToBytes } from '../../../lib/bytes.ts'
+import type { KeyString } from '../../../lib/bytes.ts'
+import type { LockQueueEntry } from '../../../node/facade.ts'
+import { bytesField } from '../responses/entry-json.ts'
+
+/** Converts the elected leader to JSON, or returns null if there is none. */
+export const leaderDocument = (holder: LockQueueEntry | undefined): object | null =>
+  holder === undefined
+    ? null
+    : { token: holder.token, lease: holder.lease, owner: holder.owner, ...bytesField('value', holder.value) }
+
+export const contenderDocument = ({ token, lease, owner }: LockQueueEntry): object => ({ token, lease, owner })
+
+export const nameField = (name: KeyString): object => bytesField('name', keyToBytes(name))
