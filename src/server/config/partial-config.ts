@@ -2,7 +2,7 @@
 // object that may omit fields added after release 0.1.0.
 import { ConfigError } from './config-error.ts'
 import { passThroughFields } from './node-config.ts'
-import type { NodeConfig } from './node-config.ts'
+import type { LoadedConfig, NodeConfig } from './node-config.ts'
 import { SETTING_NAMES, settingOf } from './settings.ts'
 
 /**
@@ -40,14 +40,25 @@ type AddedField = Exclude<RequiredField, OriginalField>
 /** A node configuration in which fields added after release 0.1.0 are optional. */
 export type PartialNodeConfig = Pick<NodeConfig, OriginalField> & Partial<NodeConfig>
 
+/** A type without values, which the compiler nevertheless classifies as containing `void`. */
+type NoValue = void & { readonly tag: 1 } & { readonly tag: 2 }
+
+/**
+ * Properties that may be omitted when an object is written, but do not include `undefined` when they are read. The
+ * compiler adds `undefined` to an optional property of a mapped type only if its type does not already contain `void`.
+ */
+type Omittable<T, Optional = Partial<T>> = { readonly [K in keyof Optional]: T[K & keyof T] | NoValue }
+
 /**
  * The type exported as `NodeConfig`. Applications written for 0.1.0 construct it without the newer fields, while those
- * written for 0.2.0 read these fields and expect them to be defined. An optional property cannot satisfy both, but a
- * template index signature can: the pattern "`join` followed by any uppercase string" also matches `join` itself.
+ * written for 0.2.0 read these fields and expect them to be defined. Both may extend it, so it cannot be a union.
  */
-export type PublicConfig =
-  | NodeConfig
-  | (Omit<NodeConfig, AddedField> & { readonly [K in AddedField as `${K}${Uppercase<string>}`]: NodeConfig[K] })
+export interface PublicConfig extends Omit<NodeConfig, AddedField>, Omittable<Pick<NodeConfig, AddedField>> {}
+
+/** The type exported as `LoadedConfig`. */
+export interface PublicLoadedConfig extends Omit<LoadedConfig, 'config'> {
+  readonly config: PublicConfig
+}
 
 /** Takes the defaults from the settings schema. A new field without a default is a compile error. */
 const defaults = (): Pick<NodeConfig, AddedField> => ({

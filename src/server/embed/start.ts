@@ -4,7 +4,7 @@ import { basename, dirname, join, resolve } from 'node:path'
 import { stderr } from 'node:process'
 import type { Logger as PinoLogger } from 'pino'
 import { ConfigError } from '../config/index.ts'
-import type { PartialNodeConfig, LoadedConfig, NodeConfig } from '../config/index.ts'
+import type { PartialNodeConfig, LoadedConfig, NodeConfig, PublicConfig } from '../config/index.ts'
 import type { Logger } from '../../node/ports.ts'
 import { createLogger } from '../observability/logger.ts'
 import { loadModule } from '../../package-root.ts'
@@ -17,8 +17,11 @@ import { WorkerSupervisor } from './worker-supervisor.ts'
 
 /** Starts a node in this process: `await startNode({ dataDir: 'data' })`. Opens only the ports named in the options. */
 export function startNode(options: EmbedOptions): Promise<EmbeddedNode>
-/** Starts a node with a configuration from `loadConfig`. */
+/** Starts a node with a hand-written configuration. Omitted optional fields get their defaults. */
 export function startNode(config: PartialNodeConfig, logger: PinoLogger): Promise<RunningNode>
+/** Starts a node with a configuration from `loadConfig`. */
+// oxlint-disable-next-line typescript/unified-signatures -- Parameters<typeof startNode> uses the last overload
+export function startNode(config: PublicConfig, logger: PinoLogger): Promise<RunningNode>
 export async function startNode(
   given: EmbedOptions | PartialNodeConfig,
   logger?: PinoLogger,

@@ -82,3 +82,19 @@ test('reading a configuration gives the types of release 0.2.0', () => {
   expectTypeOf<NodeConfig['whenLost']>().toEqualTypeOf<'stop' | 'rejoin'>()
   expectTypeOf<LoadedConfig['config']['join']>().toEqualTypeOf<readonly string[]>()
 })
+
+test('NodeConfig is an object type that applications can extend and map', () => {
+  interface Extended extends NodeConfig {
+    readonly extra: string
+  }
+  expectTypeOf<First & { extra: string }>().toExtend<Extended>()
+  expectTypeOf<Extended['slowMs']>().toExtend<number>()
+  expectTypeOf<OwnConfig>().toExtend<NodeConfig>()
+  expectTypeOf<NodeConfig>().toExtend<Omit<NodeConfig, 'name'>>()
+  expectTypeOf<{ config: NodeConfig; warnings: [] }>().toExtend<LoadedConfig>()
+  expectTypeOf<Parameters<typeof startNode>[0]['slowMs']>().toExtend<number>()
+  expectTypeOf((config: NodeConfig, more: Partial<NodeConfig>) => ({
+    ...config,
+    ...more,
+  })).returns.toExtend<NodeConfig>()
+})
