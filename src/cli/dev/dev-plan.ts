@@ -48,6 +48,9 @@ const GLIBC_MEMORY = {
   GLIBC_TUNABLES: 'glibc.malloc.hugetlb=1',
 }
 
+/** A development cluster holds little data. The defaults of `quorate serve` would preallocate 96 MiB for each node. */
+const SMALL_PREALLOCATION = { QUORATE_LOG_SEGMENT_SIZE: '4MiB', QUORATE_BALLAST_SIZE: '0' }
+
 /** V8 settings: one helper thread, and a 16 MiB semi-space (the default in Node.js 20). */
 const V8_OPTIONS = ['--v8-pool-size=1', '--max-semi-space-size=16']
 
@@ -125,7 +128,7 @@ const tlsFlags = (port: number, certificates: DevCertificates | undefined): read
 export function childEnvironment(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   // The user's options come last, so that they take precedence.
   const nodeOptions = [...V8_OPTIONS, env['NODE_OPTIONS'] ?? ''].join(' ').trim()
-  const copy: NodeJS.ProcessEnv = { ...GLIBC_MEMORY, ...env, NODE_OPTIONS: nodeOptions }
+  const copy: NodeJS.ProcessEnv = { ...GLIBC_MEMORY, ...SMALL_PREALLOCATION, ...env, NODE_OPTIONS: nodeOptions }
   for (const variable of PER_NODE_VARIABLES) delete copy[variable]
   return copy
 }

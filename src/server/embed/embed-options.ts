@@ -43,6 +43,9 @@ const OPTIONS: ReadonlySet<string> = new Set([
 /** The peer address of a standalone node. It is recorded in the data directory, but no port is opened. */
 const STANDALONE_ADDRESS = '127.0.0.1:7701'
 
+/** Embedded nodes usually hold little data. The defaults of `quorate serve` would preallocate 96 MiB for it. */
+const SMALL_PREALLOCATION = { 'log-segment-size': '4MiB', 'ballast-size': '4MiB' }
+
 /** Throws a {@link ConfigError} that lists all problems. */
 export function embeddedConfig(options: EmbedOptions): LoadedConfig {
   const { dataDir, name = 'n1', cluster, join, listen, settings = {} } = options
@@ -62,6 +65,7 @@ export function embeddedConfig(options: EmbedOptions): LoadedConfig {
     ...(ownAddress !== undefined && { 'peer-listen': ownAddress }),
     ...(typeof listen === 'string' && { listen }),
     'log-level': 'warn',
+    ...SMALL_PREALLOCATION,
     ...settings,
   }
   const loaded = loadConfig({ flags, env: {} })
