@@ -228,6 +228,11 @@ export class QuorateNode implements facade.NodeFacade {
     return remainingOf(this.#driver.applier.coordination, lease, this.#services.timeMs)
   }
 
+  /** The leases that expire within `ms` unless they are renewed, up to the limit of one `expire` command. */
+  leasesDueWithin(ms: number): readonly LeaseId[] {
+    return this.#driver.applier.coordination.due(this.#services.timeMs + ms)?.leases ?? []
+  }
+
   watch(request: facade.NodeWatchRequest, sink: facade.WatchSink): facade.WatchHandle {
     return this.#services.watches.watch(request, sink)
   }

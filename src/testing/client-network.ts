@@ -2,10 +2,10 @@
 import { decodeBatchRequest } from '../api/codec/batch-codec.ts'
 import { memoryClusters } from '../client/network/memory-endpoints.ts'
 import type { MemoryPorts } from '../client/network/memory-endpoints.ts'
-import type { ClientClock, TransportRequest } from '../client/network/transport.ts'
+import type { ClientClock, RoutineTimer, TransportRequest } from '../client/network/transport.ts'
 import type { MemoryServer } from '../server/embed/memory-server.ts'
 import { MemoryHttp } from '../server/embed/memory-http.ts'
-import type { ClusterClock } from './cluster-clock.ts'
+import type { VirtualClock, VirtualTimerOptions } from './virtual-clock.ts'
 
 /** The link from clients to one node. */
 export interface NodeLink {
@@ -23,7 +23,7 @@ interface ClientLink {
 export class ClientNetwork {
   /** The domain of this cluster. A node's host name is its name followed by this domain. */
   readonly #host: string
-  readonly #clock: ClusterClock
+  readonly #clock: VirtualClock
   readonly #linkOf: (node: string) => NodeLink | undefined
   readonly #transports = new Set<MemoryHttp>()
   readonly #clientLinks = new WeakMap<object, ClientLink>()
@@ -31,7 +31,7 @@ export class ClientNetwork {
   /** Number of upcoming write responses to drop. */
   #responsesToDrop = 0
 
-  constructor(host: string, clock: ClusterClock, linkOf: (node: string) => NodeLink | undefined) {
+  constructor(host: string, clock: VirtualClock, linkOf: (node: string) => NodeLink | undefined) {
     this.#host = host
     this.#clock = clock
     this.#linkOf = linkOf
@@ -55,7 +55,7 @@ export class ClientNetwork {
     const link: ClientLink = { transport, isIsolated: false }
     this.#transports.add(transport)
     this.#clientLinks.set(client, link)
-    return { transport, clock: clientClock(this.#clock) }
+    return { transport, clock: clientClock(this.#clock, link) }
   }
 
   /** Partitions a client from all nodes. */
@@ -86,12 +86,20 @@ export class ClientNetwork {
 const nodeAt = (endpoint: string): string => new URL(endpoint).hostname.split('.', 1)[0]!
 
 /** Only the timers of calls in progress keep the process alive. */
-const clientClock = (clock: ClusterClock): ClientClock => ({
-  now: clock.now,
-  after: (delayMs, callback) => clock.after(delayMs, callback, { isAwaited: true }),
-  inBackground: (delayMs, callback) => clock.after(delayMs, callback),
-  whileHeld: (delayMs, callback) => clock.after(delayMs, callback),
-})
+function clientClock(clock: VirtualClock, link: ClientLink): ClientClock {
+  const optionsOf = (routine: RoutineTimer | undefined): VirtualTimerOptions =>
+    typeof routine === 'object'
+      ? { renews: () => (link.isIsolated ? undefined : routine.renews) }
+      : { isLivenessCheck: routine === 'liveness-check' }
+  const inBackground: ClientClock['after'] = (delayMs, callback, routine) =>
+    clock.after(delayMs, callback, optionsOf(routine))
+  return {
+    now: clock.now,
+    after: (delayMs, callback, routine) => clock.after(delayMs, callback, { ...optionsOf(routine), isAwaited: true }),
+    inBackground,
+    whileHeld: inBackground,
+  }
+}
 
 const KEY_WRITES: ReadonlySet<string> = new Set(['put', 'delete', 'delete-range', 'add', 'append', 'txn'])
 

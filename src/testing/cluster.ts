@@ -10,7 +10,8 @@ import type { NodeLink } from './client-network.ts'
 import { checkOptions, millisecondsOf } from './cluster-options.ts'
 import type { Duration, TestClusterOptions, Who } from './cluster-options.ts'
 import { fakeTimers } from './fake-timers.ts'
-import { ClusterClock } from './cluster-clock.ts'
+import { VirtualClock } from './virtual-clock.ts'
+import type { LeaseSource } from './virtual-clock.ts'
 import { MemberDisk } from './memory-member.ts'
 import { MemoryNetwork } from './memory-network.ts'
 import type { Delivery } from './memory-network.ts'
@@ -35,7 +36,7 @@ interface TestMember {
 }
 
 export class TestCluster implements AsyncDisposable {
-  readonly #clock = new ClusterClock()
+  readonly #clock = new VirtualClock()
   readonly #members: ReadonlyMap<string, TestMember>
   readonly #network: MemoryNetwork
   readonly #clientNetwork: ClientNetwork
@@ -117,10 +118,19 @@ export class TestCluster implements AsyncDisposable {
   async advance(duration: Duration): Promise<void> {
     this.#assertOpen()
     const ms = millisecondsOf(duration)
-    const beside = fakeTimers(this.#tick)
     // Node timers may fire late during a long advance. This saves CPU time and does not change the outcome.
     const stepMs = ms > 2_000 ? Math.max(20, ms / 100) : 0
-    await this.#clock.advance(ms, { beside, stepMs })
+    await this.#clock.advance(ms, {
+      stepMs,
+      fakeTimers: fakeTimers(this.#tick),
+      healthyLeader: () => this.#healthyLeader(),
+    })
+  }
+
+  /** Returns the leader, unless there is none or a node is slow. */
+  #healthyLeader(): LeaseSource | undefined {
+    if ([...this.#members.values()].some(({ delayMs }) => delayMs > 0)) return undefined
+    return this.#members.get(this.leader ?? '')?.process?.node
   }
 
   /**

@@ -1,6 +1,6 @@
 // Detects a test's fake timers, so that they advance with the cluster. vitest, jest and sinon all use
 // @sinonjs/fake-timers.
-import type { FakeTimers } from './cluster-clock.ts'
+import type { FakeTimers } from './virtual-clock.ts'
 
 /** The clock of @sinonjs/fake-timers, which that library attaches to each function it replaces. */
 interface SinonClock {

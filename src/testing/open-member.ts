@@ -18,7 +18,7 @@ import { openStarts } from '../storage/start-registry.ts'
 import { PARTITION_LIMITS } from '../storage/state-db/history/partition-rule.ts'
 import { openStateDirectory } from '../storage/state-db/state-storage.ts'
 import { VERSION } from '../version.ts'
-import type { ClusterClock } from './cluster-clock.ts'
+import type { VirtualClock } from './virtual-clock.ts'
 import { ProcessClock } from './memory-member.ts'
 import type { MemberDisk } from './memory-member.ts'
 import type { MemoryNetwork } from './memory-network.ts'
@@ -57,7 +57,7 @@ export interface OpenMemberOptions {
   readonly seed: string
   readonly disk: MemberDisk
   readonly network: MemoryNetwork
-  readonly clock: ClusterClock
+  readonly clock: VirtualClock
   readonly logger: Logger
 }
 

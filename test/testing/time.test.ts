@@ -28,6 +28,47 @@ test('a lease stays alive for an hour, and expires when its client is isolated',
   expect(await reader.get('services/a')).toBeUndefined()
 })
 
+test.each(['all nodes run', 'a node is down'])('skips the idle time of a week in which %s', async (state) => {
+  await using cluster = await testCluster({ seed: 1 })
+  const [holder, reader] = [cluster.client(), cluster.client()]
+  const held = [
+    await holder.lock('cron'),
+    await reader.lease({ ttlMs: 1_000 }),
+    await holder.lease({ ttlMs: 3_600_000 }),
+  ]
+  const mirror = reader.mirror('')
+  await mirror.ready
+  if (state === 'a node is down') await cluster.kill('leader')
+  await holder.put('report', 'x', { ttlMs: 7 * 86_400_000 })
+  const before = await reader.status()
+
+  await cluster.advance(7 * 86_400_000 - 1_000)
+  expect(mirror.get('report')).toBeDefined()
+  await cluster.advance('2s')
+  expect(mirror.get('report')).toBeUndefined()
+  expect(held.map(({ signal }) => signal.aborted)).toEqual([false, false, false])
+  const after = await reader.status()
+  expect(after.term).toBe(before.term)
+  // Sending every keep-alive would take about two million log entries.
+  expect(after.commitIndex - before.commitIndex).toBeLessThan(500)
+})
+
+test('a long advance hands over the lock of an isolated client on time', async () => {
+  vi.useFakeTimers()
+  await using cluster = await testCluster({ seed: 1 })
+  const [holder, waiter] = [cluster.client(), cluster.client()]
+  const lost = await holder.lock('cron', { ttlMs: 60_000 })
+  const startMs = Date.now()
+  const acquired = waiter.lock('cron').then((lock) => ({ lock, afterMs: Date.now() - startMs }))
+  await cluster.settled()
+  await cluster.isolate(holder)
+  await cluster.advance('6h')
+  const { lock, afterMs } = await acquired
+  expect(afterMs).toBeGreaterThanOrEqual(59_000)
+  expect(afterMs).toBeLessThan(65_000)
+  expect([lost.signal.aborted, lock.signal.aborted]).toEqual([true, false])
+})
+
 test('advances the fake timers of the test without skipping any', async () => {
   vi.useFakeTimers()
   await using cluster = await testCluster()

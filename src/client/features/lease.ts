@@ -4,7 +4,7 @@ import { WIRE_LIMITS } from '../../api/limits.ts'
 import { ClientError, argumentError } from '../values/client-error.ts'
 import { unexpectedResultError } from '../values/result-errors.ts'
 import type { AcceptedResult, ClientCore } from '../core.ts'
-import type { ClientClock } from '../network/transport.ts'
+import type { ClientClock, RoutineTimer } from '../network/transport.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
 import type { CallOptions } from '../values/options.ts'
 import { randomId } from '../values/random-id.ts'
@@ -48,7 +48,7 @@ export class Lease {
       close: () => this.#end('the client was closed; the lease expires after its time to live'),
     })
     this.#scheduleExpiry()
-    this.#scheduleRenewal(sentAtMs + Math.min(ttlMs / 3, KEEP_ALIVE.everyMsMax))
+    this.#scheduleRenewal(sentAtMs + Math.min(ttlMs / 3, KEEP_ALIVE.everyMsMax), { renews: this.id })
   }
 
   /** Aborted when the lease is revoked, and when it may be lost, before the store can expire it. */
@@ -86,14 +86,19 @@ export class Lease {
     this.#expiry?.cancel()
     const leftMs = this.#expiresMs - clock.now()
     if (leftMs <= 0) return this.#end('no keep-alive of the lease succeeded in time')
-    this.#expiry = whileHeld(clock, Math.min(leftMs, KEEP_ALIVE.everyMsMax), () => this.#scheduleExpiry())
+    this.#expiry = whileHeld(
+      clock,
+      Math.min(leftMs, KEEP_ALIVE.everyMsMax),
+      () => this.#scheduleExpiry(),
+      'liveness-check',
+    )
   }
 
-  #scheduleRenewal(atMs: number): void {
+  #scheduleRenewal(atMs: number, routine?: RoutineTimer): void {
     if (this.signal.aborted) return
     const { clock } = this.#core.context
     this.#renewal?.cancel()
-    this.#renewal = whileHeld(clock, Math.max(0, atMs - clock.now()), () => void this.#renew())
+    this.#renewal = whileHeld(clock, Math.max(0, atMs - clock.now()), () => void this.#renew(), routine)
   }
 
   async #renew(): Promise<void> {
@@ -105,7 +110,7 @@ export class Lease {
       this.#expiresMs = Math.max(this.#expiresMs, sentAtMs + result.ttlMs * 0.9)
       if (this.signal.aborted) return
       this.#scheduleExpiry()
-      this.#scheduleRenewal(sentAtMs + Math.min(result.ttlMs / 3, KEEP_ALIVE.everyMsMax))
+      this.#scheduleRenewal(sentAtMs + Math.min(result.ttlMs / 3, KEEP_ALIVE.everyMsMax), { renews: this.id })
     } catch (error) {
       if (this.signal.aborted) return
       if (!(error instanceof ClientError)) throw error
@@ -127,8 +132,8 @@ export class Lease {
   }
 }
 
-const whileHeld = (clock: ClientClock, delayMs: number, callback: () => void): { cancel(): void } =>
-  clock.whileHeld?.(delayMs, callback) ?? clock.after(delayMs, callback)
+const whileHeld = (clock: ClientClock, ...timer: Parameters<ClientClock['after']>): { cancel(): void } =>
+  clock.whileHeld?.(...timer) ?? clock.after(...timer)
 
 /** Grants a lease. The client chooses the ID, so that the store can recognize a retry. */
 export async function grantLease(core: ClientCore, options: LeaseOptions): Promise<Lease> {

@@ -86,7 +86,7 @@ export class Discovery {
       if (discovery !== undefined) void discovery.#check()
     }
     const delayMs = Math.max(0, atMs - clock.now())
-    const timer = clock.inBackground?.(delayMs, check) ?? clock.after(delayMs, check)
+    const timer = clock.inBackground?.(delayMs, check, 'liveness-check') ?? clock.after(delayMs, check)
     this.#next = { atMs, cancel: () => timer.cancel() }
   }
 

@@ -11,7 +11,7 @@ import type { JsonObject } from '../values/json.ts'
 import { decide, isEndpointDown, backoffMs } from './retry-policy.ts'
 import { pause } from './pause.ts'
 import { Cancellation, inBackground, TransportError } from './transport.ts'
-import type { TransportStream } from './transport.ts'
+import type { RoutineTimer, TransportStream } from './transport.ts'
 
 const STREAM = {
   /** Maximum wait for the response headers. */
@@ -183,7 +183,7 @@ async function* oneConnection(
     const lines = new LineReader()
     for (;;) {
       // The timeout covers only the wait for the node, not the time that the consumer takes.
-      const chunk = await withTimeout(host, cancellation, STREAM.silenceMsMax, () => chunks.next())
+      const chunk = await withTimeout(host, cancellation, STREAM.silenceMsMax, () => chunks.next(), 'liveness-check')
       if (chunk.done !== true) {
         for (const line of lines.push(chunk.value)) yield documentOf(line)
         continue
@@ -234,12 +234,14 @@ export async function withTimeout<T>(
   cancellation: Cancellation,
   ms: number,
   step: () => Promise<T>,
+  routine?: RoutineTimer,
 ): Promise<T> {
   let isTimedOut = false
-  const timer = host.context.clock.after(ms, () => {
+  const onTimeout = (): void => {
     isTimedOut = true
     cancellation.cancel()
-  })
+  }
+  const timer = host.context.clock.after(ms, onTimeout, routine)
   try {
     return await step()
   } catch (error) {

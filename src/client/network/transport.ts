@@ -116,16 +116,22 @@ export interface Transport {
   close(): Promise<void>
 }
 
+/**
+ * Marks a routine timer, so that a simulated clock can skip idle time: the regular keep-alive of a lease, or a check
+ * that a lease, stream or member is still alive. A clock that runs such timers late must run the keep-alives first.
+ */
+export type RoutineTimer = { readonly renews: string } | 'liveness-check'
+
 /** The clock and timers of a client. Simulations replace them. */
 export interface ClientClock {
   /** Monotonic time in milliseconds. */
   now(): number
   /** Calls `callback` once, after the delay. */
-  after(delayMs: number, callback: () => void): { cancel(): void }
+  after(delayMs: number, callback: () => void, routine?: RoutineTimer): { cancel(): void }
   /** Like `after`, but does not keep the process alive. Defaults to `after`. */
-  inBackground?(delayMs: number, callback: () => void): { cancel(): void }
+  inBackground?(delayMs: number, callback: () => void, routine?: RoutineTimer): { cancel(): void }
   /** Like `after`, but for lease keep-alive and expiry timers. Defaults to `after`. */
-  whileHeld?(delayMs: number, callback: () => void): { cancel(): void }
+  whileHeld?(delayMs: number, callback: () => void, routine?: RoutineTimer): { cancel(): void }
 }
 
 export const SYSTEM_CLOCK: ClientClock = {
@@ -143,5 +149,5 @@ export const SYSTEM_CLOCK: ClientClock = {
 /** Wraps a clock so that its timers do not keep the process alive. */
 export const inBackground = (clock: ClientClock): ClientClock => ({
   now: () => clock.now(),
-  after: (delayMs, callback) => clock.inBackground?.(delayMs, callback) ?? clock.after(delayMs, callback),
+  after: (...timer) => clock.inBackground?.(...timer) ?? clock.after(...timer),
 })

@@ -1,15 +1,12 @@
 // The clock of a test cluster. It follows real time until `advance` is called, which jumps from timer to timer without
 // waiting. Fake timers do not affect it, because it captures the real timer functions when this module loads.
-import { hrtime } from 'node:process'
+import { performance } from 'node:perf_hooks'
 import * as nodeTimers from 'node:timers'
 import type { Timer } from '../node/ports.ts'
 
-/** Some test runners install fake timers before they load any module. */
-const isFaked = 'clock' in globalThis.setTimeout
-const { setTimeout, clearTimeout, setImmediate } = isFaked ? nodeTimers : globalThis
-const { performance } = globalThis
-const perfNow = performance.now.bind(performance)
-const realNow = isFaked ? (): number => Number(hrtime.bigint()) / 1e6 : perfNow
+/** Not the globals: test runners may have faked them already, and jsdom replaces them with those of a browser. */
+const { setTimeout, clearTimeout, setImmediate } = nodeTimers
+const realNow = performance.now.bind(performance)
 
 /** Interval at which the clock polls real time, in milliseconds. */
 const POLL_MS = 20
@@ -19,17 +16,31 @@ const POLL_MS = 20
  */
 const POLL_STEP_MS_MAX = 50
 
+/** Idle periods shorter than this are simulated step by step. Milliseconds. */
+const SKIP_MS_MIN = 5_000
+/**
+ * A skip is at most this many times as long as the advance so far, so that a keep-alive that fails unexpectedly, for
+ * example because its token was revoked, is noticed early.
+ */
+const SKIP_GROWTH = 4
+/** A skip ends at most this long after the lease expiry that limits it. Milliseconds. */
+const EXPIRY_PRECISION_MS = 250
+
 /** Waits for one turn of the event loop, by which time all pending microtasks have run. */
 export const turn = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve))
 
-export interface ClusterTimerOptions {
+export interface VirtualTimerOptions {
   /** The timer may fire late during a long advance. Used for the timers of nodes. */
   readonly isCoarse?: boolean
   /** A caller is waiting for the timer. It keeps the process alive, and can be set even after `close`. */
   readonly isAwaited?: boolean
+  /** For a keep-alive timer: returns the lease that it renews, or undefined if its client cannot reach the cluster. */
+  readonly renews?: () => string | undefined
+  /** The timer only checks that something is still alive, so it may be late when idle time is skipped. */
+  readonly isLivenessCheck?: boolean
 }
 
-interface ScheduledTimer extends ClusterTimerOptions {
+interface ScheduledTimer extends VirtualTimerOptions {
   readonly atMs: number
   readonly order: number
   readonly callback: () => void
@@ -41,7 +52,13 @@ export interface AdvanceOptions {
   /** How late coarse timers may fire, in milliseconds. */
   readonly stepMs?: number
   /** The test's fake timers, which advance together with this clock. */
-  readonly beside?: FakeTimers | undefined
+  readonly fakeTimers?: FakeTimers | undefined
+  /** Enables skipping of idle time. Returns the leader, or undefined while keep-alives may fail or be delayed. */
+  readonly healthyLeader?: () => LeaseSource | undefined
+}
+
+export interface LeaseSource {
+  leasesDueWithin(ms: number): readonly string[]
 }
 
 /** Fake timers of a test runner. */
@@ -52,7 +69,7 @@ export interface FakeTimers {
   tick(ms: number): unknown
 }
 
-export class ClusterClock {
+export class VirtualClock {
   #nowMs = 1_000
   readonly #epochMs = Date.now() - this.#nowMs
   #polledAtMs = realNow()
@@ -83,7 +100,7 @@ export class ClusterClock {
     })
   }
 
-  after(delayMs: number, callback: () => void, options: ClusterTimerOptions = {}): Timer {
+  after(delayMs: number, callback: () => void, options: VirtualTimerOptions = {}): Timer {
     const scheduled = { ...options, atMs: this.#nowMs + Math.max(0, delayMs), order: this.#order++, callback }
     if (this.#isClosed && scheduled.isAwaited !== true) return { cancel: () => {} }
     this.#timers.splice(this.#indexOf(scheduled), 0, scheduled)
@@ -138,30 +155,43 @@ export class ClusterClock {
   }
 
   /** Runs the timers that are due. Timers that they create wait for the next call. */
-  #fire(): void {
+  #fire(isSelected: (timer: ScheduledTimer) => boolean = () => true): void {
     const end = this.#order
     for (let at = 0; (this.#timers[at]?.atMs ?? Infinity) <= this.#nowMs;) {
-      if (this.#timers[at]!.order < end) this.#remove(at).callback()
+      if (this.#timers[at]!.order < end && isSelected(this.#timers[at]!)) this.#remove(at).callback()
       else at++
     }
   }
 
   /** Advances time as fast as possible. Returns true if `until` stopped it. */
-  async advance(ms: number, { until = () => false, stepMs = 0, beside }: AdvanceOptions = {}): Promise<boolean> {
+  async advance(ms: number, options: AdvanceOptions = {}): Promise<boolean> {
+    const { until = () => false, stepMs = 0, fakeTimers, healthyLeader } = options
     while (this.#isAdvancing) await turn()
     this.#isAdvancing = true
     const startMs = this.#nowMs
     const endMs = startMs + ms
     // Fake timers accept only whole milliseconds.
     let tickedMs = 0
+    const tickTo = async (atMs: number): Promise<void> => {
+      const newMs = Math.floor(atMs - startMs + 1e-6) - tickedMs
+      if (newMs <= 0) return
+      tickedMs += newMs
+      await fakeTimers?.tick(newMs)
+    }
     try {
       await this.settled()
       while (!until()) {
         if (this.#isClosed || this.#nowMs >= endMs) return false
-        this.#nowMs = Math.min(this.#nextMs(stepMs), this.#nowMs + Math.max(1, beside?.nextMs() ?? Infinity), endMs)
-        const newMs = Math.floor(this.#nowMs - startMs + 1e-6) - tickedMs
-        tickedMs += newMs
-        if (newMs > 0) await beside?.tick(newMs)
+        const limitMs = Math.min(this.#nowMs + Math.max(1, fakeTimers?.nextMs() ?? Infinity), endMs)
+        const skipMsMax = Math.min(limitMs - this.#nowMs, SKIP_GROWTH * Math.max(SKIP_MS_MIN, this.#nowMs - startMs))
+        const idleMs = healthyLeader === undefined ? 0 : this.#idleMs(skipMsMax, healthyLeader)
+        if (idleMs > 0) {
+          this.#nowMs = Math.min(this.#nowMs + idleMs, limitMs)
+          // The faked date moves first, but a fake timer that is due now must find the leases renewed.
+          await tickTo(this.#nowMs - 1)
+          await this.#catchUp()
+        } else this.#nowMs = Math.min(this.#nextMs(stepMs), limitMs)
+        await tickTo(this.#nowMs)
         this.#fire()
         await this.settled()
       }
@@ -171,6 +201,44 @@ export class ClusterClock {
       this.#polledAtMs = realNow()
       this.#schedulePoll()
     }
+  }
+
+  /**
+   * Returns how long nothing is due except node timers, keep-alives and liveness checks, up to `msMax`. Returns 0 if
+   * that is too short to skip.
+   */
+  #idleMs(msMax: number, healthyLeader: () => LeaseSource | undefined): number {
+    if (msMax < SKIP_MS_MIN) return 0
+    const renewed = new Set<string>()
+    let idleMs = msMax
+    for (const { atMs, isCoarse, isLivenessCheck, renews } of this.#timers) {
+      const lease = renews?.()
+      if (lease !== undefined) renewed.add(lease)
+      else if (isCoarse !== true && isLivenessCheck !== true) idleMs = Math.min(idleMs, atMs - this.#nowMs)
+    }
+    const leader = idleMs < SKIP_MS_MIN ? undefined : healthyLeader()
+    if (leader === undefined) return 0
+    const hasExpiry = (ms: number): boolean => leader.leasesDueWithin(ms).some((lease) => !renewed.has(lease))
+    if (!hasExpiry(idleMs)) return idleMs
+    // Binary search for the first expiry of a lease that no client renews.
+    for (let lowMs = 0; idleMs - lowMs > EXPIRY_PRECISION_MS;) {
+      const middleMs = (lowMs + idleMs) / 2
+      if (hasExpiry(middleMs)) idleMs = middleMs
+      else lowMs = middleMs
+    }
+    return idleMs
+  }
+
+  /**
+   * After a skip, runs each overdue periodic timer once instead of once per interval. The order
+   * matters: a lease expires only when a node's tick finds it overdue, so the keep-alives run first. The node timers
+   * then send progress events to watches. The caller runs the clients' liveness checks last.
+   */
+  async #catchUp(): Promise<void> {
+    this.#fire(({ renews }) => renews !== undefined)
+    await this.settled()
+    this.#fire(({ isCoarse }) => isCoarse === true)
+    await this.settled()
   }
 
   /** Returns the time of the next step, allowing coarse timers to be up to `stepMs` late. */
