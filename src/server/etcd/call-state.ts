@@ -15,6 +15,7 @@ export interface CallStateOptions {
   readonly token: string | undefined
   readonly caller: Caller
   readonly localUrl: string
+  readonly authority: string | undefined
   readonly measured: RequestMeasurement
   /** Whether the caller set the `hasleader` metadata. */
   readonly requiresLeader: boolean
@@ -28,19 +29,30 @@ export class CallState {
   readonly measured: RequestMeasurement
   readonly #base: Omit<CallContext, 'deadlineMs' | 'hasToken'>
 
-  constructor({ host, store, memory, watches, token, caller, localUrl, measured, requiresLeader }: CallStateOptions) {
+  constructor({
+    host,
+    store,
+    memory,
+    watches,
+    token,
+    caller,
+    localUrl,
+    authority,
+    measured,
+    requiresLeader,
+  }: CallStateOptions) {
     this.host = host
     this.hasToken = token !== undefined
     this.requiresLeader = requiresLeader
     this.measured = measured
-    this.#base = { store, memory, watches, localUrl, measured, node: store.nodeFor(token, caller) }
+    this.#base = { store, memory, watches, localUrl, authority, measured, node: store.nodeFor(token, caller) }
   }
 
   context(timeoutMs: number = WIRE_LIMITS.timeoutMsDefault): CallContext {
     // This runs for every call, and an object spread is several times slower.
-    const { store, memory, watches, localUrl, measured, node } = this.#base
+    const { store, memory, watches, localUrl, authority, measured, node } = this.#base
     const deadlineMs = store.clock.now() + timeoutMs
-    return { store, memory, watches, localUrl, measured, node, hasToken: this.hasToken, deadlineMs }
+    return { store, memory, watches, localUrl, authority, measured, node, hasToken: this.hasToken, deadlineMs }
   }
 
   /** Throws if the caller requires a leader and this node knows none. Unary calls check this before they start. */

@@ -2,6 +2,7 @@
 // authenticate.
 import type { MemberChange } from '../../api/json/members.ts'
 import type { MemberStatus } from '../../api/json/status.ts'
+import { memberUrl } from '../../api/member-url.ts'
 import { timeLeft } from './context.ts'
 import type { CallContext } from './context.ts'
 import type { AlarmRequest, HashKVRequest, Member, MemberRequest, MoveLeaderRequest } from './messages.ts'
@@ -21,10 +22,11 @@ export async function members(context: CallContext) {
 
 /** If this node has no advertised URL, the URL at which the caller reached it is reported. */
 function describe(
-  { store, localUrl }: CallContext,
+  { store, localUrl, authority }: CallContext,
   { id, name, peer, url, kind }: MemberStatus,
 ): Encodable<Decoded<typeof Member>> {
-  const known = url ?? (id === store.header().member_id ? localUrl : undefined)
+  const known =
+    memberUrl({ url, peer }, { authority, localUrl }) ?? (id === store.header().member_id ? localUrl : undefined)
   return {
     ID: id,
     name,

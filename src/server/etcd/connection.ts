@@ -89,6 +89,7 @@ export class GrpcConnection {
       token: token === undefined ? undefined : String(token),
       caller: this.#socket,
       localUrl: this.#visit.localUrl,
+      authority: headers[':authority'] as string | undefined,
       measured,
       requiresLeader: headers['hasleader'] === 'true',
     })

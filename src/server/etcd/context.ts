@@ -29,6 +29,8 @@ export interface CallContext {
   readonly deadlineMs: number
   /** The URL (scheme, address and port) at which the caller reached this node. */
   readonly localUrl: string
+  /** The host and port that the caller named in its request. */
+  readonly authority: string | undefined
   /** Receives the timing of a write, for metrics and logs. */
   readonly measured: RequestMeasurement
 }

@@ -29,12 +29,23 @@ const HTTP_STATUS: Readonly<Record<number, number>> = {
 }
 
 export function serveExchange(host: ProtocolHost, store: EtcdServer, exchange: GatewayExchange): void {
-  const { authorization, 'grpc-timeout': timeout } = exchange.headers
+  const { authorization, host: authority, 'grpc-timeout': timeout } = exchange.headers
   const { localUrl, caller, measured, memory } = exchange
   const token = authorization?.replace(/^bearer +/i, '')
   const watches = new WatchQuota(WATCHES_MAX)
   const requiresLeader = exchange.headers['grpc-metadata-hasleader'] === 'true'
-  const state = new CallState({ host, store, memory, watches, token, caller, localUrl, measured, requiresLeader })
+  const state = new CallState({
+    host,
+    store,
+    memory,
+    watches,
+    token,
+    caller,
+    localUrl,
+    authority,
+    measured,
+    requiresLeader,
+  })
   const call = new GatewayCall(exchange, state)
   const method = BY_PATH.get(exchange.path)
   if (method === undefined) return call.end(new GrpcError(CODE.notFound, `There is no path /v3/${exchange.path}.`))

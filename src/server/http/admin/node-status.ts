@@ -2,6 +2,8 @@
 // links.
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { BackupStatus, HealthReport } from '../../../api/json/status.ts'
+import { memberUrl } from '../../../api/member-url.ts'
+import { localUrl } from '../connections/local-url.ts'
 import type { RouteHandler } from '../context.ts'
 import type { Responder } from '../responses/responder.ts'
 import { flag, parseQuery } from '../parsing/query.ts'
@@ -77,9 +79,11 @@ export function statusRoutes(
       })
     }),
     cluster: withoutParameters((request, reply) => {
-      responder.whenResolved(request, reply, responder.nodeFor(request).cluster(), (cluster) =>
-        responder.json(reply, 200, cluster),
-      )
+      const address = { authority: request.raw.headers.host, localUrl: localUrl(request.raw.socket) }
+      responder.whenResolved(request, reply, responder.nodeFor(request).cluster(), (cluster) => {
+        const members = cluster.members.map((member) => ({ ...member, url: memberUrl(member, address) }))
+        responder.json(reply, 200, { ...cluster, members })
+      })
     }),
   }
 }

@@ -1,0 +1,32 @@
+// Adapts the client URL of a member to the network of the client that asks for it.
+import type { MemberStatus } from './json/status.ts'
+
+/** How a request reached this node. */
+export interface RequestAddress {
+  /** The `Host` or `:authority` header. */
+  readonly authority: string | undefined
+  /** The scheme, address and port of the socket that accepted the request. */
+  readonly localUrl: string
+}
+
+/**
+ * Returns the URL to report for a member: normally the advertised one.
+ *
+ * A container that publishes its port on the host's loopback interface advertises a loopback URL, which is wrong for
+ * clients in the container network. These clients get the host of the member's peer address instead, with the port on
+ * which they reached this node. They are recognized by a request that neither names nor arrives at a loopback address.
+ */
+export function memberUrl({ url, peer }: Pick<MemberStatus, 'url' | 'peer'>, request: RequestAddress): string | null {
+  const advertised = parse(url ?? '')
+  if (advertised === undefined || !isLoopback(advertised)) return url
+  const local = parse(request.localUrl)
+  const named = parse(`http://${request.authority ?? ''}`)
+  const member = parse(`http://${peer}`)
+  if (local === undefined || named === undefined || member === undefined) return url
+  if ([local, named, member].some(isLoopback)) return url
+  return `${local.protocol}//${member.hostname}${local.port === '' ? '' : `:${local.port}`}`
+}
+
+const parse = (url: string): URL | undefined => (URL.canParse(url) ? new URL(url) : undefined)
+
+const isLoopback = ({ hostname }: URL): boolean => /^(?:127(?:\.\d+){3}|\[::1\]|(?:.+\.)?localhost)$/.test(hostname)
