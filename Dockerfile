@@ -1,8 +1,8 @@
-# The image of one node. Two stages: the first compiles, the second holds Node.js, the production packages and dist/.
+# The image of a node. The first stage builds; the second contains only Node.js, the production dependencies and dist/.
 ARG NODE_IMAGE=node:24-bookworm-slim
 
 FROM ${NODE_IMAGE} AS build
-# A registry other than npm's own, where that one is out of reach: --build-arg NPM_CONFIG_REGISTRY=...
+# To use another npm registry: --build-arg NPM_CONFIG_REGISTRY=...
 ARG NPM_CONFIG_REGISTRY
 WORKDIR /build
 COPY package.json package-lock.json .npmrc ./

@@ -1,13 +1,13 @@
-# https for the nodes of docker-compose.yml, on the ports of plain HTTP. The folder tls has cert.pem, key.pem and ca.pem.
-# One node after another, without an outage:
+# Enables HTTPS on the HTTP ports of docker-compose.yml. The directory tls must contain cert.pem, key.pem and ca.pem.
+# Restart one node at a time to avoid downtime:
 #   for node in n1 n2 n3; do docker compose -f docker-compose.yml -f compose.tls.yml up -d --no-deps --wait $node; done
-# Later the same with QUORATE_TLS=require, for https alone.
+# To disable plain HTTP later, repeat this with QUORATE_TLS=require.
 
 x-environment: &environment
   QUORATE_TLS_CERT: /tls/cert.pem
   QUORATE_TLS_KEY: /tls/key.pem
   QUORATE_TLS: ${QUORATE_TLS:-accept}
-  # For commands in the containers.
+  # For CLI commands that run in the containers.
   QUORATE_ENDPOINTS: https://127.0.0.1:7700
   QUORATE_CA_FILE: /tls/ca.pem
 

@@ -1,24 +1,25 @@
-# Three nodes on this machine:   docker compose up --build -d
-# Five, also with the data of three:   docker compose --profile five up --build -d
-# Back to three:   docker compose exec n1 quorate member remove n4 n5 && docker compose --profile five rm --stop --force n4 n5
-# The HTTP ports on this machine are 127.0.0.1:7700, 7710, 7720 (7730, 7740).
+# Start three nodes:   docker compose up --build -d
+# Start or grow to five:   docker compose --profile five up --build -d
+# Shrink to three:   docker compose exec n1 quorate member remove n4 n5 && docker compose --profile five rm --stop --force n4 n5
 #
-# The default of the peer secret below is public: every node that knows it can join. Set QUORATE_PEER_SECRET to a random text
-# (openssl rand -hex 32) unless this is a trial.
+# Clients on the host use 127.0.0.1:7700, 7710 and 7720 (7730, 7740). Clients in the Compose network use n1:7700, n2:7700
+# and so on, and the nodes report these addresses to them instead of the advertised loopback addresses.
+#
+# The default peer secret is public, and any node that knows it can join. Except for a trial, set QUORATE_PEER_SECRET to a
+# random string (openssl rand -hex 32).
 
 x-node: &node
-  # Without a common image name: newer versions of Compose build all services in parallel, and fail if two of them export the same tag.
+  # The services share no image name, because newer Compose versions build in parallel and fail if two export the same tag.
   build:
     context: .
     args:
-      # Only if it is set: npm takes no registry from an empty variable. A list of names in place of this would give docker-compose 1.29
-      # a registry called None.
+      # npm ignores an empty value. With the list syntax, docker-compose 1.29 would pass "None" if the variable is unset.
       NPM_CONFIG_REGISTRY: ${NPM_CONFIG_REGISTRY-}
   init: true
   restart: unless-stopped
-  # Must exceed the 8 seconds in which a node closes.
+  # Must exceed the node's shutdown timeout of 8 seconds.
   stop_grace_period: 15s
-  # A new cluster forms when all founding nodes are up, so no service may depend on another one being healthy.
+  # A new cluster forms only when all initial members are up, so no service may wait for another to be healthy.
   healthcheck:
     test: ["CMD", "quorate", "status", "--check", "--endpoints", "http://127.0.0.1:7700"]
     interval: 10s
@@ -27,7 +28,7 @@ x-node: &node
     start_period: 60s
 
 x-environment: &environment
-  # The founding nodes. Do not change the list when members join or leave.
+  # The initial members. Do not change this list when members join or leave.
   QUORATE_INITIAL_CLUSTER: ${QUORATE_INITIAL_CLUSTER:-n1=n1:7701,n2=n2:7701,n3=n3:7701}
   QUORATE_CLUSTER_TOKEN: ${QUORATE_CLUSTER_TOKEN:-compose}
   QUORATE_PEER_SECRET: ${QUORATE_PEER_SECRET:-change-me-this-default-is-public}
