@@ -1,5 +1,5 @@
-// The container image, without Docker: follows the Dockerfile with only the files that .dockerignore admits, then starts
-// a node from what the final stage would contain. scripts/try-compose.sh tests the real image.
+// Tests the container image without Docker: executes the Dockerfile with only the files that .dockerignore allows, then
+// starts a node from the contents of the final stage. scripts/try-compose.sh tests the real image.
 import { execFile, spawn } from 'node:child_process'
 import { cp, mkdir, mkdtemp, readFile, rm, stat } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -30,7 +30,9 @@ async function copyContext(context) {
   }
 }
 
-/** The COPY instruction: a directory contributes its contents, and a destination that ends in a slash is a directory. */
+/**
+ * The COPY instruction: a directory contributes its contents, and a destination that ends in a slash is a directory.
+ */
 async function copy(sourceRoot, sources, stage, destination) {
   const target = join(stage.root, posix.resolve(stage.workdir, destination))
   for (const source of sources) {
@@ -73,7 +75,7 @@ async function build(directory, context) {
   return stage
 }
 
-test('the image builds from the files that .dockerignore admits, and its node serves', async () => {
+test('the image builds from the files that .dockerignore allows, and its node serves requests', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'quorate-image-'))
   onTestFinished(() => rm(directory, { recursive: true, force: true }))
   await copyContext(join(directory, 'context'))

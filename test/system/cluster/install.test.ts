@@ -1,13 +1,15 @@
-// What `npm install` gives to a user: the packed project, installed in an empty folder with the packages that package-lock.json
-// names, from npm's cache where they are in there. scripts/release/try-install.sh tries the newest packages and other releases of Node.js.
+// The packages as users install them: from their tarballs and from a git URL, into empty projects. Dependencies have
+// the versions in package-lock.json and come from npm's cache if possible. scripts/release/try-install.sh tests the
+// latest dependencies and other Node.js versions.
 import { execFile, spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { copyFile, mkdtemp, readFile, readdir, rm, writeFile } from 'node:fs/promises'
+import { copyFile, cp, mkdir, mkdtemp, readFile, readdir, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { build } from 'esbuild'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { until } from '../../support/real-cluster.ts'
 import { checkLinks } from '../../conventions/rules/links.ts'
 import { describeViolation } from '../../conventions/rules/source.ts'
@@ -16,7 +18,11 @@ const run = promisify(execFile)
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url))
 const ANY_PORT = '127.0.0.1:0'
 
+let workspace: string
+/** The project that depends on `quorate`. */
 let folder: string
+/** The project that depends on `quorate-client`. */
+let clientProject: string
 const at = (...parts: string[]): string => join(folder, ...parts)
 const installed = (...parts: string[]): string => at('node_modules', 'quorate', ...parts)
 
@@ -26,67 +32,243 @@ async function exampleOf(page: string, language: string): Promise<string> {
   return example!
 }
 
-beforeAll(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'quorate-install-'))
-  await run('npm', ['pack', '--ignore-scripts', '--pack-destination', folder], { cwd: ROOT })
-  const archive = (await readdir(folder)).find((name) => name.endsWith('.tgz'))!
-  await writeFile(at('package.json'), '{ "type": "module" }')
-  // npm keeps to the versions of a lock file that it finds, and removes what nobody needs.
-  await copyFile(join(ROOT, 'package-lock.json'), at('package-lock.json'))
-  const options = ['--engine-strict', '--prefer-offline', '--no-audit', '--no-fund']
-  await run('npm', ['install', ...options, `./${archive}`], { cwd: folder })
-})
-afterAll(() => rm(folder, { recursive: true, force: true }))
+/** Creates a project that depends on one package, and returns its directory. */
+async function install(name: string, specifier: string): Promise<string> {
+  const project = join(workspace, name)
+  await mkdir(project)
+  await writeFile(join(project, 'package.json'), '{ "type": "module" }')
+  // npm uses the versions in an existing lock file, and removes the packages that are not needed.
+  await copyFile(join(ROOT, 'package-lock.json'), join(project, 'package-lock.json'))
+  const env = { ...process.env, NODE_ENV: '', npm_config_prefer_offline: 'true', npm_config_allow_git: 'root' }
+  await run('npm', ['install', '--engine-strict', '--no-audit', '--no-fund', specifier], { cwd: project, env })
+  return project
+}
 
-test('no package is held back by overrides, which do not reach users', async () => {
-  expect(JSON.parse(await readFile(installed('package.json'), 'utf8'))).not.toHaveProperty('overrides')
-})
-
-test('the installed command runs a node, puts, gets, and stops', async () => {
-  const bin = at('node_modules', '.bin', 'quorate')
-  const members = ['--name', 'n1', '--initial-cluster', 'n1=127.0.0.1:7701', '--data-dir', at('data')]
+/** Starts a single node with the CLI that is installed in a project. */
+async function serve(project: string) {
+  const bin = join(project, 'node_modules', '.bin', 'quorate')
+  const dataDir = await mkdtemp(join(project, 'data-'))
+  const members = ['--name', 'n1', '--initial-cluster', 'n1=127.0.0.1:7701', '--data-dir', dataDir]
   const node = spawn(bin, ['serve', ...members, '--listen', ANY_PORT, '--peer-listen', ANY_PORT])
-  onTestFinished(() => void node.kill('SIGKILL'))
   const exitCode = new Promise((resolve) => node.once('exit', resolve))
+  onTestFinished(async () => {
+    node.kill('SIGKILL')
+    await exitCode
+  })
   let log = ''
   node.stderr.on('data', (text: Buffer) => (log += text.toString()))
   const url = await until(
-    () => `the node serves: ${log}`,
-    () => /serves (http:[^, ]+)/.exec(log)?.[1],
+    () => `the node logs its URL: ${log}`,
+    () => /serves (http:[^, "]+)/.exec(log)?.[1],
   )
+  return { bin, url, node, exitCode }
+}
 
+async function expectWorkingCli(project: string): Promise<void> {
+  const { bin, url, node, exitCode } = await serve(project)
   await run(bin, ['put', 'greeting', 'hello', '--endpoints', url, '--timeout', '30s'])
   expect((await run(bin, ['get', 'greeting', '--endpoints', url])).stdout).toBe('hello')
+  expect(await (await fetch(url, { headers: { accept: 'text/html' } })).text()).toContain('<html')
   node.kill('SIGTERM')
   expect(await exitCode).toBe(0)
+}
+
+/** Runs an ES module in a project and returns its output. */
+const evaluate = async (project: string, code: string, env = process.env): Promise<string> =>
+  (await run(process.execPath, ['--input-type=module', '--eval', code], { cwd: project, env })).stdout
+
+/** Bundles code with esbuild's defaults for Node.js, into a directory from which no package can be resolved. */
+async function bundle(project: string, contents: string, format: 'cjs' | 'esm'): Promise<string> {
+  const outfile = join(await mkdtemp(join(workspace, 'bundle-')), format === 'cjs' ? 'app.cjs' : 'app.mjs')
+  const stdin = { contents, resolveDir: project }
+  await build({ stdin, bundle: true, platform: 'node', format, outfile, logLevel: 'silent' })
+  return outfile
+}
+
+/** Returns the messages of the TypeScript compiler. */
+async function compile(project: string, compilerOptions: object, files: string[]): Promise<string> {
+  const options = { strict: true, skipLibCheck: false, target: 'es2022', ...compilerOptions }
+  await writeFile(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions: options, files }))
+  const compiler = join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc')
+  const { stdout } = await run(process.execPath, [compiler, '-p', project]).catch((error: { stdout: string }) => error)
+  return stdout
+}
+
+beforeAll(async () => {
+  workspace = await mkdtemp(join(tmpdir(), 'quorate-install-'))
+  const { stdout } = await run(process.execPath, ['scripts/build/packages.mjs', workspace], { cwd: ROOT })
+  const [server, client] = stdout.trim().split('\n')
+  ;[folder, clientProject] = await Promise.all([install('server', server!), install('client', client!)])
+}, 600_000)
+afterAll(() => rm(workspace, { recursive: true, force: true }))
+
+test('the package has no overrides, because they do not apply to its users', async () => {
+  expect(JSON.parse(await readFile(installed('package.json'), 'utf8'))).not.toHaveProperty('overrides')
 })
 
-test('the installed program names the lines of its sources in stack traces, and has the licences of its packages', async () => {
+test('the CLI from the tarball runs a node, writes and reads a key, and shuts down', () => expectWorkingCli(folder))
+
+test('the CLI from a git URL does the same', async () => {
+  const repository = join(workspace, 'repository')
+  const manifests = [
+    'package.json',
+    'package-lock.json',
+    '.npmrc',
+    '.gitignore',
+    'tsconfig.json',
+    'tsconfig.build.json',
+  ]
+  for (const path of [...manifests, 'src', 'scripts'])
+    await cp(join(ROOT, path), join(repository, path), { recursive: true })
+  // Inside a git hook, GIT_ variables would direct these commands at the checkout.
+  const options = { cwd: repository, env: { PATH: process.env['PATH'] } }
+  await run('git', ['init', '--quiet'], options)
+  await run('git', ['add', '.'], options)
+  await run('git', ['-c', 'user.name=Test', '-c', 'user.email=test@example.com', 'commit', '-qm', 'Test'], options)
+  await expectWorkingCli(await install('git', `git+file://${repository}`))
+}, 900_000)
+
+test('npm lists the dependencies, and a node runs the installed copies', async () => {
+  const names = ['fastify', 'level', 'msgpackr', 'pino']
+  const { stdout } = await run('npm', ['ls', '--omit=dev', '--all', '--parseable'], { cwd: folder })
+  const listed = stdout.split('\n')
+  for (const name of names) expect(listed).toContainEqual(expect.stringMatching(`/node_modules/${name}$`))
+
+  // The inspector reports every script that has been loaded, whatever its module format.
+  const loaded = await evaluate(
+    folder,
+    `import { Session } from 'node:inspector'
+    import { startNode } from 'quorate'
+    await (await startNode({ dataDir: 'data/copies', listen: '${ANY_PORT}' })).close()
+    const session = new Session()
+    session.connect()
+    session.on('Debugger.scriptParsed', ({ params }) => console.log(params.url))
+    session.post('Debugger.enable')`,
+  )
+  for (const name of names) expect(loaded).toContain(`/server/node_modules/${name}/`)
+  for (const directory of ['bundle', 'cli']) {
+    const licences = await readFile(installed('dist', directory, 'licences.txt'), 'utf8')
+    expect(licences.match(/^\S+(?= \d+\.\d+\.\d+$)/gm)).toEqual(['undici'])
+  }
+})
+
+test('require and import return the same classes', async () => {
+  const code = `import { createRequire } from 'node:module'
+    import { Client } from 'quorate'
+    console.log(createRequire(process.cwd() + '/')('quorate/client').Client === Client)`
+  expect(await evaluate(folder, code)).toBe('true\n')
+})
+
+test('the CommonJS build works where ES modules cannot be required', async () => {
+  const code = `const { Client } = require('quorate/client')
+    require('quorate/testing').testCluster({ nodes: 1 }).then(async (cluster) => {
+      console.log((await new Client({ endpoints: cluster.endpoints }).put('a', 'b')).revision > 0, require.resolve('quorate/client'))
+      await cluster.close()
+    })`
+  const args = ['--no-experimental-require-module', '--input-type=commonjs', '--eval', code]
+  expect((await run(process.execPath, args, { cwd: folder })).stdout).toMatch(/^true .*client\.cjs\n$/)
+})
+
+test('a worker starts although the parent has flags that do not apply to it', async () => {
+  const code = `import { startNode } from 'quorate'
+    const node = await startNode({ dataDir: 'data/worker', thread: 'worker' })
+    console.log(await node.client({ timeoutMs: 60_000 }).get('a'))
+    await node.close()`
+  expect(await evaluate(folder, code, { ...process.env, NODE_OPTIONS: '--input-type=module' })).toBe('undefined\n')
+})
+
+const roundTrip = (from: string): string => `import { Client } from '${from}'
+const client = new Client({ endpoints: process.argv[2], timeoutMs: 60_000 })
+void client.put('a', 'hello').then(async () => {
+  console.log((await client.get('a'))?.text())
+  await client.close()
+})
+`
+
+describe.each(['cjs', 'esm'] as const)('in an esbuild bundle with the format %s', (format) => {
+  test('the clients of both packages work', async () => {
+    const { url } = await serve(folder)
+    for (const [project, from] of [
+      [folder, 'quorate/client'],
+      [folder, 'quorate'],
+      [clientProject, 'quorate-client'],
+    ] as const) {
+      const app = await bundle(project, roundTrip(from), format)
+      expect((await run(process.execPath, [app, url])).stdout, from).toBe('hello\n')
+    }
+  })
+
+  test('an embedded node fails with the setting to change', async () => {
+    const code = `import { startNode } from 'quorate'
+      const logger = { debug() {}, info() {}, warn() {}, error() {} }
+      for (const options of [{}, { logger }, { logger, thread: 'worker' }])
+        startNode({ dataDir: 'data' + Object.keys(options).length, ...options }).catch(({ message }) => console.log(message))`
+    const app = await bundle(folder, code, format)
+    const { stdout } = await run(process.execPath, [app], { cwd: join(app, '..') })
+    expect(stdout.match(/--external:quorate/g)).toHaveLength(3)
+  })
+})
+
+describe('quorate-client', () => {
+  test('installs less than 3 MB, without dependencies or native code', async () => {
+    const modules = join(clientProject, 'node_modules')
+    expect((await readdir(modules)).filter((name) => !name.startsWith('.'))).toEqual(['quorate-client'])
+    const files = await readdir(modules, { recursive: true })
+    expect(files.filter((name) => name.endsWith('.node'))).toEqual([])
+    const sizes = await Promise.all(files.map(async (name) => (await stat(join(modules, name))).size))
+    expect(sizes.reduce((sum, size) => sum + size)).toBeLessThan(3_000_000)
+  })
+
+  test('compiles and runs as an ES module and as CommonJS', async () => {
+    const { url } = await serve(folder)
+    const adapters =
+      "export * as keyv from 'quorate-client/keyv'\nexport * as unstorage from 'quorate-client/unstorage'\n"
+    const files = ['app.ts', 'app.cts']
+    const code = roundTrip('quorate-client').replace('argv[2]', 'argv[2]!') + adapters
+    for (const file of files) await writeFile(join(clientProject, file), code)
+    const types = { types: ['node'], typeRoots: [join(ROOT, 'node_modules', '@types')] }
+    expect(await compile(clientProject, { module: 'node16', ...types }, files)).toBe('')
+    for (const args of [['app.js'], ['app.cjs'], ['--no-experimental-require-module', 'app.cjs']])
+      expect((await run(process.execPath, [...args, url], { cwd: clientProject })).stdout).toBe('hello\n')
+  })
+
+  test('works with the test cluster of quorate', async () => {
+    const code = `import { testCluster } from 'quorate/testing'
+      import { createRequire } from 'node:module'
+      const { Client } = createRequire(${JSON.stringify(`${clientProject}/`)})('quorate-client')
+      const cluster = await testCluster()
+      const client = new Client({ endpoints: cluster.endpoints })
+      const lock = await client.lock('cron')
+      await cluster.kill('leader')
+      cluster.loseNextAnswer()
+      await client.counter('visits').add(1)
+      await cluster.advance('1d')
+      console.log((await client.get('visits')).text(), lock.signal.aborted)
+      await cluster.close()`
+    expect(await evaluate(folder, code)).toBe('1 false\n')
+  })
+})
+
+test('stack traces of the installed CLI refer to source lines', async () => {
   const program = `import { main } from ${JSON.stringify(installed('dist', 'cli', 'main.js'))}; await main()`
   const { stderr } = await run(process.execPath, ['--input-type=module', '--eval', program]).catch(
     (error: { stderr: string }) => error,
   )
   expect(stderr).toMatch(/TypeError: .*\n    at .*\n    at main \(src\/cli\/main\.ts:\d+:\d+\)/)
-  const licences = await readFile(installed('dist', 'cli', 'licences.txt'), 'utf8')
-  expect(licences).toMatch(/^undici \d/m)
 })
 
-test('the example of a node in a program runs', async () => {
+test('the embedding example runs', async () => {
   await writeFile(at('program.js'), await exampleOf('embedding.md', 'js'))
   expect((await run(process.execPath, ['program.js'], { cwd: folder })).stdout).toBe('hello\n')
 })
 
-test('a program in TypeScript compiles, and so do all declarations that it reaches', async () => {
+test('a TypeScript application compiles without skipLibCheck', async () => {
   await writeFile(at('client.ts'), await exampleOf('client.md', 'ts'))
   await writeFile(
     at('node.ts'),
     "import { startNode } from 'quorate'\nexport const start: typeof startNode = startNode\n",
   )
-  const compilerOptions = { noEmit: true, strict: true, skipLibCheck: false, target: 'es2022', module: 'nodenext' }
-  await writeFile(at('tsconfig.json'), JSON.stringify({ compilerOptions, files: ['client.ts', 'node.ts'] }))
-  const compiler = join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc')
-  const { stdout } = await run(process.execPath, [compiler, '-p', folder]).catch((error: { stdout: string }) => error)
-  expect(stdout).toBe('')
+  expect(await compile(folder, { noEmit: true, module: 'nodenext' }, ['client.ts', 'node.ts'])).toBe('')
 })
 
 const SERVICE = `
@@ -116,26 +298,22 @@ test.each([
   const name = `service-${resolution}`
   await writeFile(at(`${name}.${type}`), IMPORTS + SERVICE)
   const module = resolution === 'bundler' ? { module: 'esnext', moduleResolution: 'bundler' } : { module: resolution }
-  const compilerOptions = { strict: true, skipLibCheck: false, target: 'es2022', types: ['node'], ...module }
-  await writeFile(at('tsconfig.json'), JSON.stringify({ compilerOptions, files: [`${name}.${type}`] }))
-  const compiler = join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc')
-  const { stdout } = await run(process.execPath, [compiler, '-p', folder]).catch((error: { stdout: string }) => error)
-  expect(stdout).toBe('')
+  expect(await compile(folder, { types: ['node'], ...module }, [`${name}.${type}`])).toBe('')
   if (compiled === undefined) return
   const printed = await run(process.execPath, [`${name}.${compiled}`], { cwd: folder })
   expect(printed).toMatchObject({ stdout: 'hello PRECONDITION_FAILED\n', stderr: '' })
 })
 
-test('the installed pages link only to what is installed', async () => {
+test('the installed pages link only to installed files', async () => {
   const names = ['README.md', 'CHANGELOG.md', ...(await readdir(installed('docs'))).map((name) => `docs/${name}`)]
   expect(names.length).toBeGreaterThan(5)
   const pages = await Promise.all(names.map(async (path) => ({ path, text: await readFile(installed(path), 'utf8') })))
-  // The README sends contributors to a page that it says is in the repository.
+  // The README says that CONTRIBUTING.md is only in the repository.
   const isThere = (path: string): boolean => path === 'CONTRIBUTING.md' || existsSync(installed(path))
   expect(checkLinks(pages, isThere).map(describeViolation)).toEqual([])
 })
 
-test('an older Node.js is told which one is needed', async () => {
+test('the CLI names the required version on an older Node.js', async () => {
   await writeFile(at('older.cjs'), 'delete process.getBuiltinModule')
   const args = ['--require', at('older.cjs'), installed('dist', 'cli', 'quorate.cjs'), '--version']
   await expect(run(process.execPath, args)).rejects.toMatchObject({
