@@ -2,7 +2,9 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 
-/** Returns one text with the licences of all packages that contain `inputs`, which are paths from esbuild's metafile. */
+/**
+ * Returns one text with the licences of all packages that contain `inputs`, which are paths from esbuild's metafile.
+ */
 export function licencesOf(inputs) {
   const directories = inputs.map((path) => /^(.*node_modules\/(?:@[^/]+\/)?[^/]+)\//.exec(path)?.[1])
   const texts = [...new Set(directories)].filter(Boolean).map((directory) => {

@@ -4,11 +4,13 @@
 // Operations are numbered. The effect of each is visible immediately, and durable when the operation completes. After a
 // simulated power failure, the current operation takes effect but is not made durable, and it and all later operations
 // reject.
-import type { Prng } from '../lib/prng.ts'
 import { FileSystemError } from '../storage/errors.ts'
 import { directoryOf } from '../storage/file-system.ts'
 import type { FileHandle, FileSystem, OpenOptions } from '../storage/file-system.ts'
 import { SimulatedFile } from './simulated-file.ts'
+import type { Survival } from './simulated-file.ts'
+
+export type { Survival }
 
 export type FileOperationKind =
   | 'open'
@@ -48,13 +50,6 @@ export interface SimulatedDiskOptions {
   /** Writes beyond this size fail with ENOSPC. */
   readonly capacityBytes?: number
 }
-
-/** Which unsynced data survives a crash: all, none, a random subset, or all except the end of the last write. */
-export type Survival =
-  | { readonly keep: 'all' }
-  | { readonly keep: 'none' }
-  | { readonly keep: 'random'; readonly prng: Prng }
-  | { readonly keep: 'torn'; readonly bytesOfLastWrite: number }
 
 type Inode = SimulatedFile | 'directory'
 interface NameChange {

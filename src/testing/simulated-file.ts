@@ -1,8 +1,15 @@
 // One file on the simulated disk: its visible content, its durable content, and the unsynced writes, any part of which
 // may survive a crash. The only guarantee is that a 512-byte sector is written atomically.
-import type { Survival } from './simulated-file-system.ts'
+import type { Prng } from '../lib/prng.ts'
 
 const SECTOR_BYTES = 512
+
+/** Which unsynced data survives a crash: all, none, a random subset, or all except the end of the last write. */
+export type Survival =
+  | { readonly keep: 'all' }
+  | { readonly keep: 'none' }
+  | { readonly keep: 'random'; readonly prng: Prng }
+  | { readonly keep: 'torn'; readonly bytesOfLastWrite: number }
 
 interface UnsyncedChange {
   readonly number: number

@@ -89,7 +89,7 @@ export class GrpcConnection {
       token: token === undefined ? undefined : String(token),
       caller: this.#socket,
       localUrl: this.#visit.localUrl,
-      authority: headers[':authority'] as string | undefined,
+      authority: headers[':authority'],
       measured,
       requiresLeader: headers['hasleader'] === 'true',
     })

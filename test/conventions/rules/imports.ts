@@ -156,7 +156,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
   testing: {
     inside: ['lib', 'api', 'kv', 'node', 'storage', 'client', 'server/embed', 'version.ts'],
     types: ['raft/index.ts'],
-    outside: ['node:process', 'node:timers'],
+    outside: ['node:process', 'node:perf_hooks', 'node:timers'],
   },
   /** Adapters for other libraries, which use only the public client. */
   'client/adapters': { inside: ['client/index.ts'], outside: ['node:timers/promises'] },

@@ -144,6 +144,7 @@ export class Endpoint {
       token: undefined,
       caller: {},
       localUrl: `http://${this.name}`,
+      authority: undefined,
       measured: this.#server.measure(name, undefined),
       requiresLeader,
     })
