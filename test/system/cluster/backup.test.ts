@@ -1,4 +1,4 @@
-// Backups of a cluster that serves, and the clusters that begin from them: as operators do it, with the command line.
+// Backs up a live cluster and restores new clusters from it, using the CLI as an operator would.
 import { createReadStream } from 'node:fs'
 import { readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { afterEach, expect, it } from 'vitest'
@@ -20,14 +20,14 @@ const outcome = (running) =>
 
 const peerOf = (node) => node.args[node.args.indexOf('--peer-listen') + 1]
 
-/** `at`: a place, or a text in the file. */
+/** `at` is an offset, or a string to find in the file. */
 async function flipBit(file, at) {
   const bytes = await readFile(file)
   bytes[typeof at === 'string' ? bytes.indexOf(at) : at] ^= 1
   await writeFile(file, bytes)
 }
 
-/** Begins a cluster of one with the directory of n1. The other nodes start with empty directories. */
+/** Restores a single-node cluster in the directory of n1. The other nodes start with empty directories. */
 async function restore(source, ...flags) {
   const [n1, ...others] = cluster.nodes
   await Promise.all(cluster.nodes.map((node) => node.stop()))
@@ -42,7 +42,7 @@ async function restore(source, ...flags) {
 
 const digestOf = async (node) => JSON.parse((await node.http('GET', '/v1/digest')).text).digest
 
-it('a backup has everything that was acknowledged before, and a whole cluster begins from it', async () => {
+it('a backup contains all acknowledged writes, and restores a whole cluster', async () => {
   cluster = await RealCluster.start()
   const file = `${cluster.nodes[0].dataDir}.backup`
   const load = new WriteLoad(cluster.urls, 4)
@@ -60,7 +60,7 @@ it('a backup has everything that was acknowledged before, and a whole cluster be
   const { revision } = await restore(file, '--dead', 'n1,n2,n3')
   expect((await client.get('before')).text()).toBe('the backup')
   expect(await client.get('after')).toBeUndefined()
-  // The two empty nodes have joined, and count.
+  // The two empty nodes have joined as voters.
   await until('all three are voters', async () => {
     const { members } = await client.cluster()
     return members.length === 3 && members.every(({ kind }) => kind === 'voter')
@@ -94,7 +94,7 @@ it('caches and locks notice that a cluster was restored', async () => {
   await restore(file, '--dead', 'n1')
   await until('the mirror has what was restored', () => mirror.get('web/a')?.text() === 'old' && !mirror.has('web/c'))
   expect(mirror.get('web/b').text()).toBe('stays')
-  // The session of the lost cluster is gone; the next write opens one.
+  // The lost cluster's session no longer exists, so the next write opens a new one.
   await expect(client.put('work', 'late')).rejects.toMatchObject({ code: 'SESSION_EXPIRED' })
   await expect(client.put('work', 'late', { fence: lock })).rejects.toMatchObject({ code: 'PRECONDITION_FAILED' })
   const next = await client.lock('job')
@@ -104,7 +104,7 @@ it('caches and locks notice that a cluster was restored', async () => {
   await mirror.close()
 })
 
-it('one of three directories is enough to go on, with everything that this node had', async () => {
+it('one of three directories is enough to recover everything that its node had', async () => {
   cluster = await RealCluster.start()
   await using client = new Client({ endpoints: cluster.urls })
   for (let at = 0; at < 50; at++) await client.put(`key/${at}`, String(at))
@@ -145,7 +145,7 @@ it('one of three directories is enough to go on, with everything that this node 
   for (let at = 0; at < 50; at++) expect((await client.get(`key/${at}`)).text()).toBe(String(at))
 })
 
-it('a damaged backup is refused before anything is written', async () => {
+it('a corrupt backup is rejected before anything is written', async () => {
   cluster = await RealCluster.start({ nodes: 1 })
   const [node] = cluster.nodes
   const file = `${node.dataDir}.backup`
@@ -156,7 +156,7 @@ it('a damaged backup is refused before anything is written', async () => {
     expect(await outcome(quorate(...command))).toMatchObject({ code: 1, text: expect.stringContaining('damaged') })
   await expect(readFile(`${file}.new/identity`)).rejects.toMatchObject({ code: 'ENOENT' })
 
-  // Of a state that was damaged itself.
+  // A backup of a state that was itself corrupt.
   await quorate('backup', file, '--endpoints', node.url)
   const { preamble, parts } = await readBackup(createReadStream(file), undefined)
   const wrong = writeBackup({ ...preamble, digest: '0123456789abcdef' }, parts, undefined)

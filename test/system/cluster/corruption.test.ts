@@ -1,5 +1,5 @@
-// Bits that flip on the disk of one member. It repairs its state by itself, or refuses to start and says what to do. It never gives a wrong
-// answer.
+// Flips bits on one member's disk. The member either repairs its state automatically, or fails to start and names the
+// remedy. It never returns wrong data.
 import { closeSync, openSync, readdirSync, readFileSync, rmSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
@@ -15,7 +15,7 @@ const valueOf = (at) => `value ${at} ${'x'.repeat(at % 700)}`
 
 let cluster: RealCluster
 
-/** The files of a stopped node whose path matches, from `groups/0`. */
+/** Lists a stopped node's files under `groups/0` whose path matches. */
 function filesOf(node, pattern) {
   const folder = join(node.dataDir, 'groups', '0')
   const names = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((name) => pattern.test(name))
@@ -23,12 +23,12 @@ function filesOf(node, pattern) {
   return names.map((name) => join(folder, name))
 }
 
-/** Flips bits in each file, where they are: a running node has it open. */
+/** Flips bits in place, because a running node has the files open. */
 function damage(node, pattern, prng) {
   for (const path of filesOf(node, pattern)) {
     const bytes = readFileSync(path)
     const file = openSync(path, 'r+')
-    // The log is longer than what is in it.
+    // A log segment is larger than its content.
     const length = bytes.findLastIndex((byte) => byte !== 0) + 1
     for (let flip = 0; flip < Math.min(FLIPS, length); flip++) {
       const at = prng.below(length)
@@ -38,7 +38,7 @@ function damage(node, pattern, prng) {
   }
 }
 
-/** Reads all keys through this node. Errors are fine while it repairs itself; wrong values never are. */
+/** Reads all keys through this node. Errors are acceptable during a repair, but wrong values never are. */
 async function readAll(node, { mayMiss = false } = {}) {
   let errors = 0
   for (let at = 0; at < KEYS; at++) {
@@ -54,7 +54,7 @@ async function readAll(node, { mayMiss = false } = {}) {
 
 const digestOf = async (node) => JSON.parse((await node.http('GET', '/v1/digest')).text).digest
 
-/** Forgets that a state was given up: a second time within a day stops the node. */
+/** Clears the distrust record, because a second occurrence within a day stops the node. */
 async function forgive(node) {
   const file = new PointerFile(nodeFileSystem, join(node.dataDir, 'groups', '0'))
   const { distrusted, ...pointer } = (await file.read())!
@@ -63,8 +63,8 @@ async function forgive(node) {
 }
 
 /**
- * LevelDB ends the process when it meets some kinds of damage. A supervisor starts the node again; if that does not help, its operator follows
- * docs/corruption.md and removes the state.
+ * Some kinds of corruption make LevelDB abort the process. A supervisor restarts the node, and if that does not help,
+ * the operator removes the state as docs/corruption.md describes.
  */
 function keepRunning(node) {
   if (node.isRunning) return
@@ -72,7 +72,7 @@ function keepRunning(node) {
   node.start()
 }
 
-/** Gives right answers only, until it has all of them again. */
+/** Waits until the node returns all keys again. It must never return a wrong value. */
 async function expectRepaired(node) {
   node.start()
   await until('all answers are right', async () => {
@@ -85,7 +85,7 @@ async function expectRepaired(node) {
   expect(await forgive(node)).toMatch(/damaged|missing/)
 }
 
-/** Stops the member after everything is in its files. */
+/** Stops the member once all its data is in its files. */
 async function stopWhole(node) {
   await node.stop('SIGTERM')
   node.start()
@@ -100,54 +100,57 @@ beforeAll(async () => {
 
 afterAll(() => cluster?.close())
 
-describe('damage to the files of a running member', () => {
-  // LevelDB does not verify the names of keys: a read can miss a key until the scrub has found the damage.
+describe("corruption of a running member's files", () => {
+  // LevelDB does not verify keys, so a read can miss a key until the scrub has detected the corruption.
   it.each([
     ['the tables of the records', /^state\/\d+\/records\/.*\.ldb$/, false],
     ['the tables of the keys', /^state\/\d+\/\d+\.ldb$/, true],
-  ])('flipped bits in %s are found by the next scrub: it receives another state', async (_what, pattern, mayMiss) => {
-    const [node] = await cluster.followers()
-    await stopWhole(node!)
-    node!.start()
-    await node!.ready()
-    damage(node, pattern, new Prng('running'))
-    const logged = node!.output.length
-    await until('the damage is found', async () => {
-      keepRunning(node)
-      await readAll(node, { mayMiss })
-      return node!.output.slice(logged).includes('waiting for a snapshot from the leader')
-    })
-    await until('all answers are right', async () => (await readAll(node)) === 0)
-    await cluster.converged()
-    expect(await digestOf(node)).toBe(await digestOf(await cluster.leader()))
-    await node!.stop('SIGTERM')
-    expect(await forgive(node)).toMatch(/damaged|missing/)
-    node!.start()
-    await node!.ready()
-  })
+  ])(
+    'flipped bits in %s are detected by the next scrub and repaired with a snapshot',
+    async (_what, pattern, mayMiss) => {
+      const [node] = await cluster.followers()
+      await stopWhole(node!)
+      node!.start()
+      await node!.ready()
+      damage(node, pattern, new Prng('running'))
+      const logged = node!.output.length
+      await until('the damage is found', async () => {
+        keepRunning(node)
+        await readAll(node, { mayMiss })
+        return node!.output.slice(logged).includes('waiting for a snapshot from the leader')
+      })
+      await until('all answers are right', async () => (await readAll(node)) === 0)
+      await cluster.converged()
+      expect(await digestOf(node)).toBe(await digestOf(await cluster.leader()))
+      await node!.stop('SIGTERM')
+      expect(await forgive(node)).toMatch(/damaged|missing/)
+      node!.start()
+      await node!.ready()
+    },
+  )
 })
 
-describe('damage to the files of a stopped member', () => {
+describe("corruption of a stopped member's files", () => {
   it.each([
     ['the pointer file', /^pointer$/],
     ['the manifest', /^state\/\d+\/MANIFEST-\d+$/],
     ['the tables of the keys', /^state\/\d+\/\d+\.ldb$/],
     ['the tables of the records', /^state\/\d+\/records\/.*\.ldb$/],
-  ])('flipped bits in %s: it receives another state', async (_what, pattern) => {
+  ])('flipped bits in %s are repaired with a snapshot', async (_what, pattern) => {
     const [node] = await cluster.followers()
     await stopWhole(node!)
     damage(node, pattern, new Prng(String(pattern)))
     await expectRepaired(node)
   })
 
-  it.each(['pointer', 'state'])('a missing %s: it receives another state', async (name) => {
+  it.each(['pointer', 'state'])('a missing %s is repaired with a snapshot', async (name) => {
     const [node] = await cluster.followers()
     await stopWhole(node!)
     rmSync(join(node!.dataDir, 'groups', '0', name), { recursive: true })
     await expectRepaired(node)
   })
 
-  it('a damaged log: it refuses to start, and says how the machine can come back', async () => {
+  it('a corrupt log prevents startup, and the error explains how to rejoin', async () => {
     const [node] = await cluster.followers()
     await node!.stop('SIGTERM')
     damage(node, /^log\/\d+\.log$/, new Prng('log'))

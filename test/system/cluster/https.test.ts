@@ -1,4 +1,4 @@
-// A running cluster changes from http to https, with other certificates on the way, and no request of its clients fails.
+// Migrates a running cluster from HTTP to HTTPS and rotates its certificates. No client request may fail.
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -23,7 +23,7 @@ afterAll(async () => {
   await rm(folder, { recursive: true, force: true })
 })
 
-/** One node after another, each when the one before is ready. */
+/** Performs a rolling restart. */
 async function restartWith(...flags) {
   for (const node of cluster.nodes) {
     expect(await node.stop('SIGTERM')).toBe(0)
@@ -44,7 +44,7 @@ const shownName = (url) =>
 const logged = (text) =>
   until(`all nodes log "${text}"`, () => cluster.nodes.every(({ output }) => output.includes(text)))
 
-it('http, then both, then https alone: no write is lost, refused or applied twice', async () => {
+it('http, then both, then https only: no write is lost, rejected or applied twice', async () => {
   const [certFile, keyFile] = [join(folder, 'cert.pem'), join(folder, 'key.pem')]
   const first = issue('first')
   await writeFile(certFile, first.cert)
