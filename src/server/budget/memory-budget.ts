@@ -37,7 +37,7 @@ const systemTimer: SetTimer = (delayMs, callback) => {
 export const budgetExhausted = (): QuorateError =>
   new QuorateError(
     'OVERLOADED',
-    'The memory of this node is in use by other large requests; retry later or on another node.',
+    'The memory budget of this node is exhausted by other large requests. Retry later or on another node.',
   )
 
 /** Tracks the reserved bytes of one server. Requests access it through a `Reservation`. */

@@ -80,7 +80,7 @@ const NO_LEADER = ETCD.noLeader().message
 export function asStatus({ host, hasToken, requiresLeader, measured }: CallState, error: unknown): GrpcError {
   const known = knownStatus(error)
   if (known === undefined) host.report(error)
-  const status = known ?? new GrpcError(CODE.internal, 'Internal error; the log of this node has the details.')
+  const status = known ?? new GrpcError(CODE.internal, 'Internal error. See the log of this node for details.')
   measured.code = errorCodeOf(status)
   // The Go client treats "no leader" as permanent, so only callers that set `hasleader` receive it. In etcd, other
   // callers time out.

@@ -69,7 +69,7 @@ export async function status({ store, node }: CallContext) {
 
 export function alarm({ store }: CallContext, { action }: Decoded<typeof AlarmRequest>) {
   if (action !== GET)
-    throw unsupported('Alarms cannot be set or cleared: writes go on by themselves when there is space again.')
+    throw unsupported('Alarms cannot be set or cleared: writes resume automatically when disk space is available.')
   const header = store.header()
   const isFull = !['ok', undefined].includes(store.node.readiness().checks['disk'])
   return { header, alarms: isFull ? [{ memberID: header.member_id, alarm: NO_SPACE }] : [] }
@@ -90,7 +90,7 @@ export async function hashKV({ store, node }: CallContext, { revision }: Decoded
   await node.admit()
   const { digest, revision: latest } = node.digest()
   if (revision > 0 && revision !== latest)
-    throw unsupported('Only the latest revision has a hash: leave out the revision.')
+    throw unsupported('HashKV supports only the latest revision. Omit the revision.')
   return { header: store.header(latest), hash: hashOf(digest), hash_revision: latest }
 }
 

@@ -57,7 +57,8 @@ class LockCall<A> implements StreamHandler<Request> {
   }
 
   take(request: Request): void {
-    if (this.#subscription !== undefined) throw new GrpcError(CODE.invalidArgument, 'This method takes one request.')
+    if (this.#subscription !== undefined)
+      throw new GrpcError(CODE.invalidArgument, 'This method takes a single request.')
     const context = this.#writer.context()
     const subscription = context.store.lockQueues.open(prefixOf(request.name), 'waiter')
     this.#subscription = subscription

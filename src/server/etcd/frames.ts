@@ -59,7 +59,7 @@ export class FrameReader {
 }
 
 function lengthOf(head: Buffer, bytesMax: number): number {
-  if (head[0] !== 0) throw unsupported('Compressed messages are not supported: send them as they are.')
+  if (head[0] !== 0) throw unsupported('Compressed messages are not supported. Disable gRPC compression in the client.')
   const length = head.readUInt32BE(1)
   if (length > bytesMax)
     throw new GrpcError(CODE.resourceExhausted, `grpc: received message larger than max (${length} vs. ${bytesMax})`)

@@ -48,7 +48,7 @@ export function serveExchange(host: ProtocolHost, store: EtcdServer, exchange: G
   })
   const call = new GatewayCall(exchange, state)
   const method = BY_PATH.get(exchange.path)
-  if (method === undefined) return call.end(new GrpcError(CODE.notFound, `There is no path /v3/${exchange.path}.`))
+  if (method === undefined) return call.end(new GrpcError(CODE.notFound, `Unknown path /v3/${exchange.path}.`))
   if ('answer' in method) call.serveOne(method, timeoutOf(timeout))
   else call.serveMany(method)
 }

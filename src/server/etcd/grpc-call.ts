@@ -54,7 +54,7 @@ const reset = (stream: ServerHttp2Stream): void => stream.close(constants.NGHTTP
 function rejectNonGrpc(stream: ServerHttp2Stream): void {
   if (isGone(stream)) return
   stream.respond({ ':status': 415, 'content-type': 'text/plain' })
-  stream.end('Over HTTP/2 this port serves only clients of etcd (gRPC). Use HTTP/1.1 for everything else.\n')
+  stream.end('This port supports HTTP/2 only for the etcd API (gRPC). Use HTTP/1.1 for everything else.\n')
   stream.resume()
 }
 
@@ -106,7 +106,7 @@ class GrpcCall implements StreamWriter<object> {
       if (this.#isOver || isGone(stream)) return
       this.#guard(() => {
         if (request === undefined || !this.#frames.isEmpty)
-          throw new GrpcError(CODE.internal, 'The request is cut off.')
+          throw new GrpcError(CODE.internal, 'The request message is missing or truncated.')
         if (method.ignoresHasLeader !== true) this.#state.checkLeader()
         const context = this.#state.context(timeoutMs)
         method.answer(context, decode(method.request, request)).then(

@@ -113,7 +113,7 @@ function read({ fields, empty }: MessageType<object>, document: unknown, locatio
   for (const field of fields) {
     const alias = camelCase(field.name)
     if (alias !== field.name && alias in members && field.name in members)
-      throw new DecodeError(`${field.name} is given twice, also as ${alias}`)
+      throw new DecodeError(`${field.name} is duplicated as ${alias}`)
     const value = members[field.name] ?? members[alias]
     if (value === undefined || value === null) continue
     const valueOf = (one: unknown): unknown =>
@@ -171,12 +171,12 @@ function decodeScalar({ kind, names }: NamedField, value: unknown): unknown {
 }
 
 const EXPECTED: Readonly<Record<NamedField['kind'], string>> = {
-  bytes: 'text in base64',
-  text: 'text',
+  bytes: 'a base64 string',
+  text: 'a string',
   bool: 'true or false',
   int: 'an integer',
   small: 'an integer',
   id: 'an integer',
-  choice: 'one of its names, or its number',
+  choice: 'the name or number of an enum value',
   message: 'an object',
 }

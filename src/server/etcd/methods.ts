@@ -65,8 +65,9 @@ const unimplemented = (path: string, message: string): UnaryMethod =>
     throw unsupported(message)
   })
 
-const JOINING = 'A new node joins by itself: start it with --join and the address of a member.'
-const ACCOUNTS = 'Accounts, roles and tokens are changed with quorate auth; a token is the password of its account.'
+const JOINING = 'MemberAdd is not supported. Start the new node with --join and the address of a member.'
+const ACCOUNTS =
+  'Users and roles are read-only in the etcd API. Change them with quorate auth, and use a token as the password.'
 
 const KV: Readonly<Record<string, RpcMethod>> = {
   Range: unary('kv/range', m.RangeRequest, m.RangeResponse, range),
@@ -100,7 +101,10 @@ const CLUSTER: Readonly<Record<string, RpcMethod>> = {
   MemberRemove: unary('cluster/member/remove', m.MemberRequest, m.MembersResponse, cluster.changeMember('remove')),
   MemberPromote: unary('cluster/member/promote', m.MemberRequest, m.MembersResponse, cluster.changeMember('promote')),
   MemberAdd: unimplemented('cluster/member/add', JOINING),
-  MemberUpdate: unimplemented('cluster/member/update', 'Restart the member with its new --peer-advertise.'),
+  MemberUpdate: unimplemented(
+    'cluster/member/update',
+    'MemberUpdate is not supported. Restart the member with its new --peer-advertise.',
+  ),
 }
 
 const MAINTENANCE: Readonly<Record<string, RpcMethod>> = {
@@ -112,11 +116,11 @@ const MAINTENANCE: Readonly<Record<string, RpcMethod>> = {
   MoveLeader: unary('maintenance/transfer-leadership', m.MoveLeaderRequest, m.HeaderResponse, cluster.moveLeader),
   Snapshot: unimplemented(
     'maintenance/snapshot',
-    'Use quorate backup, which copies the whole state while the cluster runs.',
+    'Snapshot is not supported. Use quorate backup to back up a running cluster.',
   ),
   Downgrade: unimplemented(
     'maintenance/downgrade',
-    'Use quorate upgrade status: until the upgrade is finished, nodes can go back.',
+    'Downgrade is not supported. Nodes can be rolled back until the upgrade is finished; see quorate upgrade status.',
   ),
 }
 

@@ -36,7 +36,7 @@ class Decoder {
 
   message<T extends object>({ empty, byNumber }: MessageType<T>, end: number, depth: number): T {
     if (depth > DEPTH_MAX) throw new DecodeError('the message is nested too deeply')
-    if (++this.#elements > this.#elementsMax) throw new DecodeError('the message has too many parts')
+    if (++this.#elements > this.#elementsMax) throw new DecodeError('the message has too many elements')
     const found = { ...empty } as Record<string, unknown>
     while (this.#at < end) {
       const tag = this.#number(end)
@@ -45,7 +45,7 @@ class Decoder {
       if (field === undefined) this.#skip(wire, end)
       else if (wire === (isDelimited(field) ? DELIMITED : VARINT)) this.#field(found, field, end, depth)
       else if (wire === DELIMITED && field.isRepeated) this.#packed(found, field, end)
-      else throw new DecodeError(`the field ${field.name} has another type`)
+      else throw new DecodeError(`the field ${field.name} has the wrong wire type`)
     }
     return found as T
   }
@@ -57,7 +57,7 @@ class Decoder {
   }
 
   #append(found: Record<string, unknown>, { name }: NamedField, value: unknown): void {
-    if (++this.#elements > this.#elementsMax) throw new DecodeError('the message has too many parts')
+    if (++this.#elements > this.#elementsMax) throw new DecodeError('the message has too many elements')
     const all = found[name] as unknown[]
     if (all.length === 0) found[name] = [value]
     else all.push(value)
@@ -88,7 +88,7 @@ class Decoder {
   /** Reads a length prefix, and returns the offset at which the content ends. */
   #length(end: number): number {
     const length = this.#number(end)
-    if (length < 0 || length > end - this.#at) throw new DecodeError('the message is cut off')
+    if (length < 0 || length > end - this.#at) throw new DecodeError('the message is truncated')
     return this.#at + length
   }
 
@@ -107,7 +107,7 @@ class Decoder {
     let low = 0
     let high = 0
     for (let shift = 0; shift < 70; shift += 7) {
-      if (this.#at >= end) throw new DecodeError('the message is cut off')
+      if (this.#at >= end) throw new DecodeError('the message is truncated')
       const byte = this.#bytes[this.#at++]!
       const bits = byte & 0x7f
       if (shift < 28) low |= bits << shift
@@ -121,15 +121,15 @@ class Decoder {
         return
       }
     }
-    throw new DecodeError('a number is too long')
+    throw new DecodeError('a varint is longer than 10 bytes')
   }
 
   #skip(wire: number, end: number): void {
     if (wire === VARINT) this.#pair(end)
     else if (wire === DELIMITED) this.#at = this.#length(end)
     else if (wire === FIXED64 || wire === FIXED32) this.#at += wire === FIXED64 ? 8 : 4
-    else throw new DecodeError(`unknown type ${wire} of a field`)
-    if (this.#at > end) throw new DecodeError('the message is cut off')
+    else throw new DecodeError(`unknown wire type ${wire}`)
+    if (this.#at > end) throw new DecodeError('the message is truncated')
   }
 }
 

@@ -143,8 +143,11 @@ async function checkRangeSizes(context: CallContext, { wholes }: Plan): Promise<
     const all = { range, limit: 0, reverse: false, countOnly: true, separator: undefined, revision: undefined }
     const { count } = await callNode<NodeListResult>((done) => context.node.list(all, linearizable(context), done))
     if (count > KEYS_MAX) {
-      const advice = 'give a limit, or read the range by itself'
-      throw new GrpcError(CODE.invalidArgument, `A transaction answers at most ${KEYS_MAX} keys of a range: ${advice}.`)
+      const advice = 'Set a limit, or read the range in a separate request'
+      throw new GrpcError(
+        CODE.invalidArgument,
+        `A transaction can return at most ${KEYS_MAX} keys of a range. ${advice}.`,
+      )
     }
   }
 }
@@ -176,7 +179,7 @@ function compile(request: TxnRequest, plan: Plan): Compiled {
       failure: operationsOf(failure),
     },
     answer: (result, revision, before) => {
-      assert(result.kind === 'txn', 'a transaction has the result of one')
+      assert(result.kind === 'txn', 'expected a txn result')
       let at = 0
       // As in etcd, operations before the first change report the previous revision, which is the one that they saw.
       let current = before
@@ -207,12 +210,12 @@ function putStep(request: PutRequest, { isUpgraded }: Plan): Step {
   const isKeeping = request.ignore_value || request.ignore_lease
   if (isKeeping && !isUpgraded)
     throw unsupported(
-      'A transaction keeps the value or the lease of a key only once the upgrade of the cluster is finished: quorate upgrade finish.',
+      'ignore_value and ignore_lease in a transaction need a finished cluster upgrade. Run quorate upgrade finish.',
     )
   return {
     operations: [isKeeping ? keepingPut(request) : putCommand(request)],
     answer: ([result], revision) => {
-      assert(result?.kind === 'put', 'a put has the result of one')
+      assert(result?.kind === 'put', 'expected a put result')
       return { response_put: { header: { revision }, prev_kv: result.previous && keyValue(result.previous) } }
     },
   }
@@ -241,7 +244,7 @@ function findStep(request: RangeRequest, { wholes }: Plan): Step {
   return {
     operations: [finding],
     answer: ([result], revision) => {
-      assert(result?.kind === 'range', 'a read has the result of one')
+      assert(result?.kind === 'range', 'expected a range result')
       const entries = isCut ? result.entries.map((entry) => keyValue(entry)) : allEntriesOf(result)
       return found(revision, entries, isCut && result.isMore, result)
     },
@@ -254,7 +257,9 @@ function rangeStep(request: RangeRequest, plan: Plan): Step {
   const { key, range_end: end, limit, keys_only: keysOnly, count_only: countOnly } = request
   if (key.length === 0) throw ETCD.keyMissing()
   if (request.revision > 0)
-    throw unsupported('A transaction that writes or compares reads the present: read a past revision by itself.')
+    throw unsupported(
+      'A transaction that writes or compares cannot read a past revision. Read it in a separate request.',
+    )
   const keys = rangeOf(key, end)
   const isRange = end.length > 0 && !isEmptyRange(keys)
   if (plan.isUpgraded && isRange && !countOnly && (limit > 0 || !isInOrderOfKeys(request)))
@@ -274,7 +279,7 @@ function rangeStep(request: RangeRequest, plan: Plan): Step {
     return {
       operations: [reading, counting],
       answer: ([result, counted], revision) => {
-        assert(result?.kind === 'range', 'a read has the result of one')
+        assert(result?.kind === 'range', 'expected a range result')
         return found(
           revision,
           result.entries.map((entry) => keyValue(entry)),
@@ -300,18 +305,18 @@ const found = (
   more: boolean,
   counted: TxnOperationResult | undefined,
 ): OperationResponse => {
-  assert(counted?.kind === 'range', 'a read has the result of one')
+  assert(counted?.kind === 'range', 'expected a range result')
   return { response_range: { header: { revision }, kvs, more, count: counted.count } }
 }
 
 /** Returns the entries of a range that `checkRangeSizes` accepted. Throws if it has grown beyond the limit since. */
 function allEntriesOf(result: TxnOperationResult | undefined) {
-  assert(result?.kind === 'range', 'a read has the result of one')
+  assert(result?.kind === 'range', 'expected a range result')
   if (result.isMore)
     throw new GrpcError(
       // Some clients retry on UNKNOWN, but none retries on this code.
       CODE.failedPrecondition,
-      `The transaction was applied, but its answer has more than ${KEYS_MAX} keys: read them.`,
+      `The transaction was applied, but a range in its response exceeds ${KEYS_MAX} keys. Read the range in a separate request.`,
     )
   return result.entries.map((entry) => keyValue(entry))
 }
@@ -328,7 +333,7 @@ function deleteStep({ key, range_end: end, prev_kv: wantsPrevious }: DeleteRange
     revision: number,
     previous: readonly Encodable<KeyValue>[],
   ): OperationResponse => {
-    assert(result?.kind === 'deleted', 'a deletion has the result of one')
+    assert(result?.kind === 'deleted', 'expected a delete result')
     const single = wantsPrevious && result.previous !== undefined ? [keyValue(result.previous)] : previous
     return { response_delete_range: { header: { revision }, deleted: result.count, prev_kvs: single } }
   }
@@ -358,7 +363,7 @@ function comparison(compare: EtcdCompare): Comparison {
   if (compare.key.length === 0) throw ETCD.keyMissing()
   const operator = OPERATORS[compare.result]
   const target = TARGETS[compare.target]
-  if (operator === undefined || target === undefined) throw unsupported('This comparison is not known.')
+  if (operator === undefined || target === undefined) throw unsupported('Unknown comparison operator or target.')
   const range = rangeOf(compare.key, compare.range_end)
   if (target === 'value') return { range, operator, target, operand: compare.value ?? EMPTY_BYTES }
   if (target === 'lease') {

@@ -72,7 +72,8 @@ export class EtcdWatchStream implements StreamHandler<EtcdWatchRequest>, WatchOw
     const context = this.#writer.context()
     const watch = new EtcdWatch(wanted === 0 ? this.#nextId : wanted, request, context, this)
     if (watch.isEmpty) return 'mvcc: watcher range is empty'
-    if (!context.watches.tryAdd()) return 'This connection has too many watches: use fewer, or another one.'
+    if (!context.watches.tryAdd())
+      return 'This connection has too many watches. Cancel some, or open another connection.'
     if (wanted === 0) this.#nextId++
     return watch
   }

@@ -82,7 +82,7 @@ async function revise(context: CallContext, request: PutRequest): Promise<Encoda
 }
 
 export async function compact(context: CallContext, { revision }: { readonly revision: number }) {
-  if (revision < 0) throw unsupported('A revision to compact to must be positive.')
+  if (revision < 0) throw unsupported('The compaction revision must not be negative.')
   // etcd clients compact routinely, so the retained versions of keys stay. They exist from cluster version 5.
   const sparesPasts = context.node.nodeInfo().clusterVersion >= HISTORY_VERSION
   await write(context, { op: 'compact', revision, ...(sparesPasts ? { keepsVersions: sparesPasts } : {}) }, 'compacted')

@@ -151,7 +151,7 @@ it('either decodes or rejects every truncated or corrupted message', () => {
 
 it('rejects small messages that would exhaust the memory or the stack', () => {
   const manyParts = Buffer.alloc(200_000, Buffer.from('0a00', 'hex'))
-  expect(() => decode(m.TxnRequest, manyParts)).toThrow('too many parts')
+  expect(() => decode(m.TxnRequest, manyParts)).toThrow('too many elements')
   const deep = Array.from({ length: 40 }).reduce((inner) => ({ success: [{ request_txn: inner }] }), {})
   expect(() => decode(m.TxnRequest, encode(m.TxnRequest, deep))).toThrow('nested too deeply')
 })
