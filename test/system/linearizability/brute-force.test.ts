@@ -1,4 +1,4 @@
-// The checker against brute force, on thousands of small generated histories with lost and falsified answers.
+// Compares the checker with brute force on thousands of small generated histories with lost and corrupted responses.
 import { describe, expect, test } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
 import { isLinearizableByBruteForce } from './brute-force.ts'
@@ -195,7 +195,7 @@ describe('the checker and brute force agree', () => {
     )
   })
 
-  test('on a store of strings', () => {
+  test('on a string store', () => {
     compare(
       'strings',
       storeHistory,
@@ -214,7 +214,7 @@ describe('the checker and brute force agree', () => {
     )
   })
 
-  test('on one key of Quorate, among writes of others', () => {
+  test('on one Quorate key, with concurrent writes to other keys', () => {
     const model = quorateModel({ isComplete: false })
     compare(
       'one key',
@@ -224,9 +224,10 @@ describe('the checker and brute force agree', () => {
     )
   })
 
-  // The revisions couple the keys, and the checker does not search all keys together: of revisions that nobody was answered it
-  // only counts whether enough writes could have made them. So it may miss a little, but what it refuses is wrong.
-  test('on all keys of Quorate, but for a few that it misses', () => {
+  // The revisions couple the keys, and the checker does not search all keys together: of revisions that nobody was
+  // answered it only counts whether enough writes could have made them. So it may miss a little, but what it refuses is
+  // wrong.
+  test('on all Quorate keys, apart from a few violations that the checker misses', () => {
     let missed = 0
     compare(
       'all keys',

@@ -1,9 +1,12 @@
-// The definition of linearizability, tried out: every order of the completed operations with every choice of those of unknown
-// outcome. For histories of at most nine operations, as a witness that shares nothing with the search.
+// Checks linearizability by its definition: it tries every order of the completed operations with every subset of those
+// with an unknown outcome. It handles at most nine operations, and shares no code with the search.
 import { completedAt } from './history.ts'
 import type { Operation } from './history.ts'
 
-/** States are plain data. Gives all states that an operation may lead to when so answered; without an output, whatever the answer was. */
+/**
+ * States are plain data. Gives all states that an operation may lead to when so answered; without an output, whatever
+ * the answer was.
+ */
 export type Specification<State, Input, Output> = (
   state: State,
   input: Input,

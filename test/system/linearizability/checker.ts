@@ -1,5 +1,5 @@
-// Says whether a history can be explained by operations that took effect one at a time, each between its invocation and its
-// completion (Herlihy and Wing): the definition of linearizable.
+// Decides whether a history is linearizable (Herlihy and Wing): whether its operations could have taken effect one at a
+// time, each between its invocation and its completion.
 import { explainContradiction, explainPart } from './explain.ts'
 import type { Window } from './explain.ts'
 import { completedAt } from './history.ts'
@@ -36,8 +36,8 @@ interface Part<State, Input, Output> {
 }
 
 /**
- * Parts take turns with a share of the budget that doubles, so that a part that is quick to refute is not kept waiting by one
- * that is not, and the check ends at the first that is refuted.
+ * Parts take turns with a share of the budget that doubles, so that a part that is quick to refute is not kept waiting
+ * by one that is not, and the check ends at the first that is refuted.
  */
 export function checkHistory<State, Input, Output>(
   model: Model<State, Input, Output>,

@@ -1,11 +1,12 @@
-// The configurations that a search has been in: which operations it had put in order, and the state after them. Exact, without
-// hashing away: a collision would let the checker call a correct history wrong.
+// The set of configurations that a search has visited, each consisting of the linearized operations and the resulting
+// state. Comparison is exact, because a hash collision could make the checker reject a correct history.
 
 const FULL = -1
 
 /**
- * A hash table of words. A configuration is stored without the leading words of completed operations that are full and the
- * trailing ones that are empty: what is left is about as wide as the concurrency at that point, however long the history is.
+ * A hash table of words. A configuration is stored without the leading words of completed operations that are full and
+ * the trailing ones that are empty: what is left is about as wide as the concurrency at that point, however long the
+ * history is.
  */
 export class ConfigurationSet {
   #slots = new Int32Array(1 << 10)

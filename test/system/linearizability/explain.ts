@@ -1,4 +1,5 @@
-// Why a history is not linearizable, in words: the few operations that cannot all be true, and where every order of them ends.
+// Explains why a history is not linearizable: it lists a few operations that contradict each other, and where every
+// order of them fails.
 import { completedAt, outputOf } from './history.ts'
 import type { Operation } from './history.ts'
 import type { Contradiction, Model } from './model.ts'
@@ -50,7 +51,10 @@ export function explainPart<State, Input, Output>(
   return { part, operations: window, explanation: lines.join('\n') }
 }
 
-/** The longest beginning that has an order, the state it leads to, and what each operation that could come next says to it. */
+/**
+ * The longest beginning that has an order, the state it leads to, and what each operation that could come next says to
+ * it.
+ */
 function deadEnd<State, Input, Output>(
   model: Model<State, Input, Output>,
   operations: readonly Operation<Input, Output>[],

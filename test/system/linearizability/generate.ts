@@ -1,5 +1,5 @@
-// Makes small and large histories from a seed: clients that overlap, answers that get lost, and, when asked, answers that are
-// wrong. The moment at which each operation takes effect is drawn within its interval.
+// Generates histories from a seed, with overlapping clients, lost responses and optionally corrupted ones. Each
+// operation takes effect at a random point within its interval.
 import type { Prng } from '../../../src/lib/prng.ts'
 import type { Operation, Outcome } from './history.ts'
 

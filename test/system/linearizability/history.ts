@@ -1,5 +1,4 @@
-// What clients saw: operations with the moment they were invoked and what became of them. And a recorder for tests that make
-// such histories.
+// The history type (operations with their invocation time and outcome), and a recorder that builds one.
 import { assert } from '../../../src/lib/assert.ts'
 
 /** What became of an operation. */
@@ -24,8 +23,8 @@ export interface Operation<Input, Output> {
 export type OperationId = number
 
 /**
- * Collects a history. Without a clock it numbers the events, which is the sharpest order there is: events that a clock shows
- * as simultaneous count as concurrent, and what is concurrent explains more.
+ * Collects a history. Without a clock it numbers the events, which is the sharpest order there is: events that a clock
+ * shows as simultaneous count as concurrent, and what is concurrent explains more.
  */
 export class HistoryRecorder<Input, Output> {
   readonly #operations: Operation<Input, Output>[] = []

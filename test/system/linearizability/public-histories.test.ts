@@ -1,4 +1,5 @@
-// The checker against histories whose answer others have established: 102 runs of Jepsen against etcd, 6 of a string store.
+// Runs the checker on published histories with known results: 102 Jepsen runs against etcd, and 6 runs of a string
+// store.
 import { describe, expect, test } from 'vitest'
 import { checkHistory } from './checker.ts'
 import { registerModel } from './models/register.ts'
@@ -15,7 +16,7 @@ const WHERE =
   'needs QUORATE_HISTORIES=<folder with etcd/, kv/ and labels.json> (test_data of github.com/anishathalye/porcupine)'
 
 describe('the public histories', () => {
-  test.skipIf(isAbsent)(`are all there; ${WHERE}`, () => {
+  test.skipIf(isAbsent)(`are all present; ${WHERE}`, () => {
     expect(files).toHaveLength(108)
     expect(files.filter(({ isLinearizable }) => isLinearizable)).toHaveLength(26)
   })
@@ -24,7 +25,7 @@ describe('the public histories', () => {
     expect(checkHistory(registerModel, readRegisterHistory(file.path)).verdict).toBe(expected(file))
   })
 
-  test.each(files.filter(({ name }) => name.endsWith('.txt')))('$name: a store of strings, $isLinearizable', (file) => {
+  test.each(files.filter(({ name }) => name.endsWith('.txt')))('$name: a string store, $isLinearizable', (file) => {
     expect(checkHistory(stringStoreModel, readStringStoreHistory(file.path)).verdict).toBe(expected(file))
   })
 })

@@ -1,5 +1,5 @@
-// Quorate in a few lines, whole and unoptimised: all keys under one revision. The generated histories are made with it, and
-// brute force is measured against it; it shares no code with the model.
+// A minimal reference implementation of Quorate, with all keys under one revision. It generates histories and is the
+// specification for brute force. It shares no code with the model.
 import type { Condition } from '../../../src/api/commands.ts'
 import type { Executor } from './generate.ts'
 import type { QuorateEntry, QuorateInput, QuorateOutput } from './models/quorate-types.ts'

@@ -1,4 +1,5 @@
-// The Quorate model: planted anomalies give a counterexample that a person can read; honest histories pass, large ones too.
+// The Quorate model: injected anomalies produce a readable counterexample, and correct histories pass, including large
+// ones.
 import { describe, expect, test } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
 import { checkHistory } from './checker.ts'
@@ -35,7 +36,9 @@ const refused = (currentRevision: number): QuorateOutput => ({
   revision: undefined,
 })
 
-/** An answer as a client sees it that looks at the entry only; `at` is the store's revision, where it looks at that too. */
+/**
+ * An answer as a client sees it that looks at the entry only; `at` is the store's revision, where it looks at that too.
+ */
 const got = (
   value: string,
   modRevision: number,
@@ -73,21 +76,21 @@ const isFine = (history: History, isComplete = true): void => {
   expect(result, 'explanation' in result ? result.explanation : '').toMatchObject({ verdict: 'linearizable' })
 }
 
-describe('a counterexample names', () => {
-  test('a stale read, by what the entry tells', () => {
+describe('a counterexample identifies', () => {
+  test('a stale read, from the returned entry', () => {
     const words = refusal(sequence([put('x'), made(2, true)], [put('y'), made(3)], [get, got('x', 2, 2, 1)]))
     expect(words).toContain('stale read')
     expect(words).toContain('client c2: get "a" -> "x", revision 2')
   })
 
-  test('a stale read, by the revision of the store', () => {
+  test("a stale read, from the store's revision", () => {
     const words = refusal(sequence([put('x'), made(2, true)], [put('y'), made(3)], [get, got('x', 2, 2, 1, 2)]))
     expect(words).toMatch(
       /stale read: revision 3 had been seen before it was invoked, but it was answered from revision 2/i,
     )
   })
 
-  test('a stale read of a key that was deleted or not yet there', () => {
+  test('a stale read of a key that was deleted or not yet created', () => {
     expect(refusal(sequence([put('x'), made(2, true)], [get, absent]))).toContain('stale read')
     const deleted: QuorateOutput = { kind: 'deleted', count: 1, revision: 3 }
     expect(refusal(sequence([put('x'), made(2, true)], [remove, deleted], [get, got('x', 2, 2, 1)]))).toContain(
@@ -95,7 +98,7 @@ describe('a counterexample names', () => {
     )
   })
 
-  test('a lost update, by two writes on one revision', () => {
+  test('a lost update, from two writes based on the same revision', () => {
     const words = refusal(
       sequence([put('x'), made(2, true)], [put('y', atRevision(2)), made(3)], [put('z', atRevision(2)), made(4)]),
     )
@@ -103,40 +106,40 @@ describe('a counterexample names', () => {
     expect(words).toContain('its condition names revision 2')
   })
 
-  test('a lost update, by a version that counts too little', () => {
+  test('a lost update, from a version that is too low', () => {
     const words = refusal(sequence([put('x'), made(2, true)], [put('y'), made(3)], [get, got('y', 3, 2, 1)]))
     expect(words).toContain('lost update')
   })
 
-  test('a double apply, by a version that counts too much', () => {
+  test('a double apply, from a version that is too high', () => {
     const words = refusal(sequence([put('x'), made(2, true)], [put('y'), made(4)], [get, got('y', 4, 2, 3)]), false)
     expect(words).toContain('double apply')
   })
 
-  test('a double apply, by a value that comes back', () => {
+  test('a double apply, from a value that reappears', () => {
     const words = refusal(sequence([put('x'), made(2, true)], [get, got('x', 3, 2, 2)]), false)
     expect(words).toContain('double apply: the value was put at revision 2, and is there again at 3')
   })
 
-  test('a double apply, by a revision that nobody made', () => {
+  test('a double apply, from a revision that no write created', () => {
     const words = refusal(sequence([put('x'), made(2, true)], [put('y'), made(4)]))
     expect(words).toContain('No write accounts for revision 3')
     expect(words).toContain('double apply')
   })
 
-  test('a revision that two writes were given', () => {
+  test('a revision that was assigned to two writes', () => {
     const other: QuorateInput = { op: 'put', key: 'b', value: 'y', contentType: '', condition: none }
     expect(refusal(sequence([put('x'), made(2, true)], [other, made(2, true)]))).toContain('given to two writes')
   })
 
-  test('revisions of two keys that go against real time', () => {
+  test('revisions of two keys that contradict real time', () => {
     const other: QuorateInput = { op: 'put', key: 'b', value: 'y', contentType: '', condition: none }
     expect(refusal(sequence([put('x'), made(3, true)], [other, made(2, true)]))).toContain(
       'seen before the write was invoked',
     )
   })
 
-  test('a stale refusal', () => {
+  test('a stale rejection', () => {
     const words = refusal(
       sequence([put('x'), made(2, true)], [put('y'), made(3)], [put('z', atRevision(9)), refused(2)]),
     )
@@ -144,8 +147,8 @@ describe('a counterexample names', () => {
   })
 })
 
-describe('an anomaly is found among hundreds of honest operations', () => {
-  test('and the window holds only what shows it', () => {
+describe('an anomaly is found among hundreds of correct operations', () => {
+  test('and the window contains only the relevant operations', () => {
     const history = [...honest(500, 3, 4, 0)]
     const last = Math.max(...history.map(({ outcome }) => (outcome.kind === 'completed' ? outcome.at : 0)))
     const read = history.find(
@@ -165,14 +168,14 @@ describe('an anomaly is found among hundreds of honest operations', () => {
 })
 
 describe('an operation', () => {
-  test('of unknown outcome may have taken effect, at once or late, or not at all', () => {
+  test('with an unknown outcome may take effect immediately, later or never', () => {
     isFine(sequence([put('x'), made(2, true)], [put('y'), null], [get, got('x', 2, 2, 1)]))
     isFine(sequence([put('x'), made(2, true)], [put('y'), null], [get, got('y', 3, 2, 2)]))
     isFine(sequence([put('y'), null], [put('x'), made(2, true)], [get, got('x', 2, 2, 1)], [get, got('y', 3, 2, 2)]))
     isFine(sequence([put('x'), made(2, true)], [remove, null], [get, got('x', 2, 2, 1)], [get, absent]))
   })
 
-  test('of unknown outcome takes effect once', () => {
+  test('with an unknown outcome takes effect at most once', () => {
     const history = sequence(
       [put('x'), null],
       [get, got('x', 2, 2, 1)],
@@ -198,14 +201,14 @@ describe('an operation', () => {
     expect(refusal(recorder.operations(), false)).toContain('the key is absent by then')
   })
 
-  test('settled twice is a mistake of the recorder', () => {
+  test('that is settled twice is a recorder error', () => {
     const recorder: Recorder = new HistoryRecorder()
     const id = recorder.invoke('c1', get)
     recorder.complete(id, absent)
     expect(() => recorder.giveUp(id)).toThrow('not open')
   })
 
-  test('completed before it was invoked is a mistake of the history', () => {
+  test('that completes before its invocation is a history error', () => {
     const history: History = [
       { client: 'c', input: get, invokedAt: 2, outcome: { kind: 'completed', at: 1, output: absent } },
     ]
@@ -245,7 +248,7 @@ function withoutStoreRevision(operation: History[number]): History[number] {
   return { client, input, invokedAt, outcome: { kind: 'completed', at, output: { ...output, revision: undefined } } }
 }
 
-describe(`honest histories (QUORATE_SEED='${SEED}')`, () => {
+describe(`correct histories (QUORATE_SEED='${SEED}')`, () => {
   test.each([
     [2_000, 1, 16, 0],
     [2_000, 1, 16, 5],
@@ -254,28 +257,28 @@ describe(`honest histories (QUORATE_SEED='${SEED}')`, () => {
     [2_000, 20, 16, 10],
     [200, 3, 4, 40],
   ])(
-    'of %i operations on %i keys by %i clients, %i in 100 answers lost, are decided',
+    'of %i operations on %i keys by %i clients, with %i in 100 responses lost, are decided',
     (operations, keys, clients, lost) => {
       isFine(honest(operations, keys, clients, lost))
     },
   )
 
-  test('are decided without the revision of the store too', () => {
+  test("are also decided without the store's revision", () => {
     isFine(honest(1_000, 2, 8, 10).map(withoutStoreRevision))
   })
 })
 
-test('a budget that runs out is an honest answer', () => {
+test('are undecided when the step limit is reached', () => {
   const result = checkHistory(quorateModel(), honest(500, 2, 8, 20), { stepsMax: 50 })
   expect(result).toMatchObject({ verdict: 'undecided', steps: 50 })
   expect('reason' in result && result.reason).toContain('After 50 steps')
 })
 
-describe('what a node is asked and answers', () => {
+describe('the commands and results of a node', () => {
   const value = Uint8Array.of(0, 255, 65)
   const entry = { key: 'a', value, contentType: 'text/plain', createRevision: 2, modRevision: 3, version: 2, lease: '' }
 
-  test('becomes operations of the model', () => {
+  test('are converted to operations of the model', () => {
     const command = { op: 'put', key: 'a', value, contentType: '', condition: none, wantsPrevious: true } as const
     expect(inputOfCommand(command)).toEqual({
       op: 'put',
@@ -299,7 +302,7 @@ describe('what a node is asked and answers', () => {
     })
   })
 
-  test('tells long values apart', () => {
+  test('keep long values distinguishable', () => {
     const long = new Uint8Array(100_000)
     const other = Uint8Array.from(long)
     other[77_777] = 1

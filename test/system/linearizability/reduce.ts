@@ -1,5 +1,5 @@
-// Makes a history that is not linearizable small without making it wrong: each reduction only forgets what was observed, so
-// what is left, and found to have no order, proves that the whole had none.
+// Minimizes a non-linearizable history. Each reduction only discards observations, so if the reduced history has no
+// linearization, neither has the original.
 import { completedAt } from './history.ts'
 import type { Operation } from './history.ts'
 import type { Model } from './model.ts'

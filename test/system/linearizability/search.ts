@@ -1,5 +1,5 @@
-// The search for an order of one part's operations that explains all answers: Wing and Gong's, as improved by Lowe, who
-// remembers the configurations that led nowhere. It keeps its own stack and can stop after any number of steps.
+// Searches for a linearization of one partition, using the algorithm of Wing and Gong with Lowe's memoization of failed
+// configurations. It has an explicit stack, so it can be suspended after any number of steps.
 import { present } from '../../../src/lib/assert.ts'
 import { ConfigurationSet } from './configuration-set.ts'
 import { outputOf } from './history.ts'
@@ -20,8 +20,8 @@ export interface Attempt<State> {
 
 /**
  * A candidate for the next place in the order is every operation that is not placed and was invoked before the first
- * completion of one that is not placed. Completed candidates are tried first, those of unknown outcome only where they are not
- * enough. Four reductions, each of which loses no order worth having:
+ * completion of one that is not placed. Completed candidates are tried first, those of unknown outcome only where they
+ * are not enough. Four reductions, each of which loses no order worth having:
  * - a completed observation that agrees with the state is placed at once: wherever else it might go, here does no harm;
  * - one of unknown outcome that would have no effect is not placed: it is free to have none;
  * - of interchangeable ones of unknown outcome, the oldest goes first;

@@ -1,9 +1,12 @@
-// The invocations and completions that are still to be put in order, as a linked list in an array: taking an operation out and
-// putting it back cost a few stores each, which is what the search does most.
+// The invocations and completions that are not yet linearized, as a linked list in an array. Removing and restoring an
+// operation, the most frequent steps of the search, take constant time.
 import { completedAt } from './history.ts'
 import type { Operation } from './history.ts'
 
-/** Node 2i is the invocation of completed operation i, node 2i + 1 its completion; the last node is both ends of the list. */
+/**
+ * Node 2i is the invocation of completed operation i, node 2i + 1 its completion; the last node is both ends of the
+ * list.
+ */
 export class Timeline {
   /** Both ends. */
   readonly end: number

@@ -1,4 +1,4 @@
-// The model's states and steps by number: each step is asked of the model once, and equal states have one number.
+// Memoizes the model: equal states get the same number, and each transition is computed once.
 import { outputOf } from './history.ts'
 import type { Operation } from './history.ts'
 import type { Model } from './model.ts'

@@ -1,5 +1,6 @@
-// The operations of unknown outcome as candidates: of interchangeable ones only the oldest that is not placed, and of those whose
-// position is known only the one whose turn it is. Many answers are lost at once when a node dies, and most of them look alike.
+// Selects candidates among the operations with an unknown outcome: only the oldest of each class of interchangeable
+// ones, and only the next of those with a known position. This matters because a node failure loses many similar
+// responses together.
 
 /** Stands for all operations whose position is known. */
 const RANKED = 0

@@ -1,5 +1,5 @@
-// A proposed order is believed only after it was verified: no order makes a history pass that is not linearizable, and the order of
-// the log makes an honest one pass without a search.
+// A proposed order is always verified: no order makes a non-linearizable history pass, and the log order makes a
+// correct one pass without a search.
 import { expect, test } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
 import { checkHistory } from './checker.ts'
@@ -63,7 +63,10 @@ function recorded(prng: Prng, operations: number, corruptPercent: number): { his
   return { history: history.map((operation) => forgetful(operation, prng)), log: store.log }
 }
 
-/** As the client library sees it: that there is no entry, or that a condition fails, but not at which revision of the store. */
+/**
+ * As the client library sees it: that there is no entry, or that a condition fails, but not at which revision of the
+ * store.
+ */
 function forgetful(
   operation: Operation<QuorateInput, QuorateOutput>,
   prng: Prng,
@@ -75,7 +78,7 @@ function forgetful(
   return isVague ? { ...operation, outcome: { ...outcome, output: { ...output, revision: undefined } } } : operation
 }
 
-test('the order of the log explains an honest history without a search, with a fifth of the answers lost', () => {
+test('the log order explains a correct history without a search, with a fifth of the responses lost', () => {
   for (let number = 0; number < 60; number++) {
     const { history, log } = recorded(new Prng(`${SEED}/${number}`), 300, 0)
     const result = checkHistory(quorateModel(), history, { propose: () => proposeOrder(history, log) })
@@ -87,7 +90,7 @@ test('the order of the log explains an honest history without a search, with a f
   }
 })
 
-test('no order makes a history pass that the search refuses', () => {
+test('no order makes a history pass that the search rejects', () => {
   const verdicts = { linearizable: 0, refused: 0 }
   for (let number = 0; number < 500; number++) {
     const prng = new Prng(`${SEED}/false/${number}`)
@@ -118,7 +121,8 @@ function shuffled(order: readonly number[], prng: Prng): number[] {
   return order.map(() => left.splice(prng.below(left.length), 1)[0]!)
 }
 
-// ------------------------------------------------------------------------------------------------- what is refused, and why
+// ------------------------------------------------------------------------------------------------- what is refused,
+// and why
 
 const put = (value: string): QuorateInput => ({
   op: 'put',
@@ -146,7 +150,7 @@ test.each([
   expect(explains(quorateModel(), twoPuts().operations(), order)).toBe(isRight)
 })
 
-test('what was refused has no place, and what was not answered may have one or none', () => {
+test('an order must omit rejected operations, and may omit those without a response', () => {
   const recorder = twoPuts()
   recorder.refuse(recorder.invoke('c3', put('z')))
   recorder.giveUp(recorder.invoke('c4', put('w')))

@@ -1,5 +1,5 @@
-// A proposed order of a history's operations, verified: a caller that can propose one saves the search. The guess need not be trusted, since
-// an order that keeps real time and that the model steps through to its end is all that linearizable means. One that fails proves nothing.
+// Verifies a proposed order of a history, which avoids the search. An order that respects real time and that the model
+// accepts is a proof of linearizability, so the proposer need not be trusted. An order that fails proves nothing.
 import { completedAt, outputOf } from './history.ts'
 import type { Operation } from './history.ts'
 import type { Model } from './model.ts'
@@ -8,8 +8,8 @@ import type { Model } from './model.ts'
 export type ProposedOrder = readonly number[]
 
 /**
- * True when the order explains the history: nothing that was completed is missing, nothing comes twice, nothing comes before what
- * was completed before its invocation, and every answer is the one that the model gives there.
+ * True when the order explains the history: nothing that was completed is missing, nothing comes twice, nothing comes
+ * before what was completed before its invocation, and every answer is the one that the model gives there.
  */
 export function explains<State, Input, Output>(
   model: Model<State, Input, Output>,

@@ -1,5 +1,5 @@
-// What a process with an empty directory does before it is a node: it asks the addresses that it was given until a running cluster answers.
-// Like with `--when-lost rejoin`, it may take the place of a lost member without an order.
+// Bootstrap of a process with an empty data directory: it contacts its configured addresses until a running cluster
+// responds. As with `--when-lost rejoin`, it may replace a lost member without an operator's request.
 import type { Clock, MemberInfo } from '../../../src/node/ports.ts'
 import { parseDiscoveryResponse } from '../../../src/node/members/discovery.ts'
 import type { SimulatedTransport } from './simulated-transport.ts'

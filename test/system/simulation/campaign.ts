@@ -1,4 +1,4 @@
-// A campaign: child processes run one seed each at a time, and their reports are added up.
+// Runs a campaign: each worker process runs one seed at a time, and the reports are aggregated.
 import { fork } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { fileURLToPath } from 'node:url'

@@ -1,4 +1,4 @@
-// One simulated world: time, network, disks, members and the checks. One seed makes one world.
+// The simulated cluster of one seed: its time, network, disks, members and checkers.
 import type { MemberInfo } from '../../../src/node/ports.ts'
 import type { NodeId } from '../../../src/raft/index.ts'
 import { Prng } from '../../../src/lib/prng.ts'

@@ -1,5 +1,5 @@
-// What clients ask for beside puts, deletes and reads of one key: transactions, ranges, counters, leases, locks, fenced writes,
-// compaction. Where it costs nothing a command carries a word that no other has, so that it can be told from all others in the log.
+// Generates the commands other than single-key puts, deletes and reads: transactions, ranges, counters, leases, locks,
+// fenced writes and compaction. Where possible, a command carries a unique marker that identifies it in the log.
 import type { ClientCommand, Compare, LockKind, PutCommand, TxnOperation } from '../../../src/api/commands.ts'
 import type { CommandResult } from '../../../src/api/command-results.ts'
 import { HISTORY_VERSION } from '../../../src/api/cluster-version.ts'

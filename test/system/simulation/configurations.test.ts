@@ -1,4 +1,5 @@
-// The checks of members that change: whose copies and votes count, who never comes back, and whether operators are told the truth.
+// The checks of membership changes: which members form a quorum, that removed members stay removed, and that operators
+// get correct responses.
 import { describe, expect, it } from 'vitest'
 import { encodeConfiguration } from '../../../src/node/configuration-codec.ts'
 import { Configurations, votersWithout } from './configurations.ts'
@@ -34,7 +35,7 @@ function founded() {
 }
 
 describe('a configuration', () => {
-  it('counts in the logs that have its entry, and there alone', () => {
+  it('takes effect in exactly the logs that contain its entry', () => {
     const { configurations, add } = founded()
     const entries = [add(1, 2, configurationOf([N1, N2], [N1, N2]))]
     const log = new LogMirror()
@@ -50,7 +51,7 @@ describe('a configuration', () => {
     expect(configurations.inForce(log).index).toBe(0)
   })
 
-  it('that is joint needs both majorities until it may have been left or withdrawn', () => {
+  it('needs both majorities while it is joint, until it may have been completed or withdrawn', () => {
     const joint = configurationOf([N1, N2, N3, N4], [N4], [N1, N2, N3])
     const isNew = (id) => id === N4.id
     expect(votersWithout(joint, isNew)).toEqual(ids([N1, N2, N3]))
@@ -72,17 +73,17 @@ describe('a configuration', () => {
   })
 })
 
-describe('the ledger of orders notices', () => {
+describe('the membership ledger detects', () => {
   const smaller = { ...configurationOf([N1, N2], [N1, N2]), index: 5, term: 1, seenMs: 0 }
   const order = { action: 'remove', names: ['n3'] }
 
-  it('a voter that is dropped without an order', () => {
+  it('a voter that is removed without a request', () => {
     const { world, configurations } = founded()
     new MembershipLedger(world, configurations).onSeen(smaller, configurations.current)
     expect(world.violation?.message).toContain('drops the voter n3, which nobody has ordered')
   })
 
-  it('an order that is refused and carried out', () => {
+  it('a request that is rejected but executed', () => {
     const { world, configurations } = founded()
     const ledger = new MembershipLedger(world, configurations)
     const given = ledger.onGiven(order, 0)
@@ -92,7 +93,7 @@ describe('the ledger of orders notices', () => {
     expect(world.violation?.message).toContain('the order to remove n3 is refused (CONFLICT)')
   })
 
-  it('an answer that is not true', () => {
+  it('an incorrect response', () => {
     const { world, configurations, add } = founded()
     const ledger = new MembershipLedger(world, configurations)
     const given = ledger.onGiven(order, 0)

@@ -1,5 +1,5 @@
-// Who counts: the configurations, as the entries of the logs have them. The latest one in a log counts there, committed or not (§4.1). In a joint
-// one, the majority of the old voters decides together with that of the new ones (§4.3).
+// Tracks the cluster configurations in the logs. Each node uses the latest one in its log, committed or not (§4.1). A
+// joint configuration needs a majority of both the old and the new voters (§4.3).
 import { decodeConfiguration } from '../../../src/node/configuration-codec.ts'
 import type { ClusterConfiguration, MemberInfo } from '../../../src/node/ports.ts'
 import type { LogEntry, EntryId, LogIndex, NodeId, Term } from '../../../src/raft/index.ts'

@@ -1,5 +1,5 @@
-// One connection of a simulated process to another one. The caller asks and sends; the callee answers. Each end has its own view of whether it
-// is up, and learns in its own time that it is not; then its open questions fail.
+// A connection between two simulated processes. Each end has its own view of the connection state and detects a break
+// independently, at which point its pending requests fail.
 import type { SimulatedTransport } from './simulated-transport.ts'
 
 export class Connection {

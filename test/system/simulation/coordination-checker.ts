@@ -1,5 +1,6 @@
-// What must hold of leases, locks and time whatever a state machine thinks of it: nothing dies before its time, tokens only grow,
-// a lock has one holder at a time and a holder stays until it leaves or its time is over, fences keep out who does not hold.
+// Checks the invariants of leases, locks and time, independently of the state machine: nothing expires early, fencing
+// tokens only increase, a lock has one holder until it is released or expires, and fenced writes of other clients are
+// rejected.
 import type { Command } from '../../../src/api/commands.ts'
 import type { CommandResult } from '../../../src/api/command-results.ts'
 import type { Model } from '../../kv/model.ts'

@@ -1,5 +1,5 @@
-// Logs that diverge, on purpose: a leader is cut off while writes go on reaching it, so that its log grows
-// a tail that nobody else has; another one is elected meanwhile, and then the two meet again (§3.5, §3.6).
+// Creates divergent logs: a leader is partitioned while it still receives writes, so it accumulates uncommitted
+// entries. Another leader is elected, and the partition then heals (§3.5, §3.6).
 import type { Prng } from '../../../src/lib/prng.ts'
 import type { SimulatedCluster } from './cluster.ts'
 import type { Member } from './member.ts'
@@ -17,9 +17,9 @@ const LOOK_EVERY_MS = 10
 const BURST_MAX = 24
 
 /**
- * Cuts a leader off with writes under way; calls back with its successor, or without one when none came up. In half of the cases the
- * successor commits so much that its log need no longer reach back to where the two part: the old leader will need its state, and
- * that state ends within its tail.
+ * Cuts a leader off with writes under way; calls back with its successor, or without one when none came up. In half of
+ * the cases the successor commits so much that its log need no longer reach back to where the two part: the old leader
+ * will need its state, and that state ends within its tail.
  */
 export function depose(
   cluster: SimulatedCluster,
@@ -48,8 +48,8 @@ export function depose(
 }
 
 /**
- * A leader that is heard but hears nobody, for less than it takes to notice: followers hold much that it does not know of. One of
- * them goes down and comes back, and must not claim more than it is shown (§3.5).
+ * A leader that is heard but hears nobody, for less than it takes to notice: followers hold much that it does not know
+ * of. One of them goes down and comes back, and must not claim more than it is shown (§3.5).
  */
 export function deafen(
   { world, members, situations, links, swarm }: SimulatedCluster,

@@ -1,4 +1,4 @@
-// The same seed twice must be the same world: every event, to the last bit of the trace's hash.
+// Runs a seed twice and requires identical trace hashes.
 import { runSeed } from './run-seed.ts'
 import type { SeedOptions, SeedResult } from './run-seed.ts'
 

@@ -1,4 +1,5 @@
-// A client without the library: it asks one node and takes the first answer, which shows what nodes themselves promise.
+// A client that bypasses the library: it sends each request to one node and never retries, which tests the guarantees
+// of the nodes themselves.
 import type { CommandResult } from '../../../src/api/command-results.ts'
 import { QuorateError } from '../../../src/api/errors.ts'
 import { present } from '../../../src/lib/assert.ts'

@@ -1,5 +1,5 @@
-// A node's disk in the simulated world: the files of the log, and the store under the state. Both take their time by events of the
-// world, fail as the dice say, and keep of what was not synced what a crash leaves.
+// The simulated disk of a node: the log files and the state database. Operations take simulated time and fail at
+// random, and a crash can lose or tear unsynced writes.
 import { createIncarnations } from '../../../src/storage/incarnation-registry.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import { SimulatedFileSystem } from '../../../src/testing/simulated-file-system.ts'
@@ -110,7 +110,9 @@ export class Disk {
     if (!this.isQuiet) this.#doom ??= { writes, strike }
   }
 
-  /** Flips one bit of a frame in the log that is not the last: damage to the last one cannot be told from a torn write. */
+  /**
+   * Flips one bit of a frame in the log that is not the last: damage to the last one cannot be told from a torn write.
+   */
   flipBit(): boolean {
     const frames = this.files
       .paths()

@@ -1,4 +1,4 @@
-// Observers of an election: each must see only leaders that there were, in their order, and in the end the current one.
+// Election observers. Each must see only actual leaders, in order, and eventually the current one.
 import { present } from '../../../src/lib/assert.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
 import type { LockQueueEntry } from '../../../src/node/facade.ts'

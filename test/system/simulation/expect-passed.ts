@@ -1,4 +1,4 @@
-// Turns a failed seed into a failed test that says how to see it again.
+// Turns a failed seed into a test failure that includes the command to reproduce it.
 import type { SeedResult } from './run-seed.ts'
 
 export function expectPassed({ seed, failure, lastEvents }: SeedResult, flags = ''): void {

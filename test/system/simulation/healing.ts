@@ -1,5 +1,5 @@
-// After the faults: which members are healed, and which are cut off for good. The healed ones have a majority of every configuration that may
-// count, and no more as a rule.
+// Chooses which members are healed after the fault phase and which stay partitioned permanently. The healed members
+// form a majority, usually a minimal one, of every configuration that may be in effect.
 import type { Prng } from '../../../src/lib/prng.ts'
 import type { NodeId } from '../../../src/raft/index.ts'
 import type { SimulatedCluster } from './cluster.ts'
@@ -96,7 +96,10 @@ export async function reinforce(cluster: SimulatedCluster, core: readonly Member
   return healed
 }
 
-/** The disk of a lost member was found: the machine that was to join in its place is switched off, unless it is a member already. */
+/**
+ * The disk of a lost member was found: the machine that was to join in its place is switched off, unless it is a member
+ * already.
+ */
 function dismissNamesake({ configurations, world }: SimulatedCluster, found: Member, core: Member[]): void {
   const isMember = (id: NodeId): boolean => configurations.some(({ members }) => members.some((one) => one.id === id))
   const namesake = core.find(({ name, info }) => name === found.name && !isMember(info.id))

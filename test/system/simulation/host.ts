@@ -1,5 +1,5 @@
-// One life of a process in the simulated world: whether it lives, whether it stands still, and its clock. Nothing reaches a dead
-// process, and its timers no longer fire. Input for a process that stands still waits until it goes on.
+// One run of a simulated process: whether it is alive or paused, and its clock. A dead process receives no input and
+// its timers do not fire. Input for a paused process is queued until it resumes.
 import type { Clock, Timer } from '../../../src/node/ports.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
 import type { Planned, World } from './world.ts'

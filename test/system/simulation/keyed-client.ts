@@ -1,5 +1,5 @@
-// A client of plain HTTP that gives each write an idempotency key and repeats what was not answered, at any node; now and then also
-// what was answered, and now and then another request under the same key, which must be refused.
+// A plain HTTP client that gives each write an idempotency key and retries it on any node until it gets a response.
+// Occasionally it also retries a completed write, or reuses a key for a different request, which must be rejected.
 import type { ClientCommand } from '../../../src/api/commands.ts'
 import type { CommandResult } from '../../../src/api/command-results.ts'
 import { Hasher64, hashToHex } from '../../../src/lib/hash.ts'

@@ -1,5 +1,5 @@
-// A program as users write them, over the client library: it watches through the deaths of nodes, and works under locks and under leases
-// that keep themselves alive. What the library tells it is held against the model at every moment.
+// A typical application of the client library: it watches keys across node failures, and works under locks and
+// automatically renewed leases. Everything that the library reports is checked against the model.
 import { ClientError } from '../../../src/client/values/client-error.ts'
 import type { Client } from '../../../src/client/client.ts'
 import type { WatchEvent, Watcher } from '../../../src/client/features/watch.ts'
@@ -191,7 +191,10 @@ export class LibraryApplication {
     await lease.revoke({ timeoutMs: 2_000 })
   }
 
-  /** Reads, adds one and writes, in a transaction that is tried again when somebody was faster: each counts once or, refused, never. */
+  /**
+   * Reads, adds one and writes, in a transaction that is tried again when somebody was faster: each counts once or,
+   * refused, never.
+   */
   async #count(): Promise<void> {
     const { tally } = this.#cluster
     tally.begun++

@@ -1,5 +1,5 @@
-// A client that uses the library of src/client, whole: its choice of endpoints, its retries, its deadline and its outcomes, over a
-// simulated HTTP. What the library tells its caller is what the history takes for the truth.
+// A client that runs the real library of src/client over simulated HTTP, including endpoint selection, retries and
+// deadlines. The history records the outcomes that the library reports.
 import { Client } from '../../../src/client/client.ts'
 import { ClientError } from '../../../src/client/values/client-error.ts'
 import type { Entry } from '../../../src/client/values/entry.ts'

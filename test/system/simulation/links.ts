@@ -1,5 +1,5 @@
-// The wires of the simulated network: how long something takes from one node to another, and whether the way is open at all.
-// Directions are apart: a node may be heard and yet hear nothing.
+// The links of the simulated network: the latency between two nodes, and whether they can reach each other. Each
+// direction is independent, so partitions can be asymmetric.
 import type { Prng } from '../../../src/lib/prng.ts'
 import type { NodeId } from '../../../src/raft/index.ts'
 import type { Swarm } from './swarm.ts'

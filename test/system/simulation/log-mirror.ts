@@ -1,5 +1,5 @@
-// What a node's log on disk is known to hold: kept beside the real one from what was appended and acknowledged, so that claims
-// about durability can be checked without asking the log itself, also across restarts.
+// A model of a node's durable log, built from its acknowledged appends. It lets the checkers verify durability, also
+// across restarts, without trusting the log itself.
 import type { LogWrite, RecoveredLog } from '../../../src/node/ports.ts'
 import type { EntryId, HardState, LogIndex, Term } from '../../../src/raft/index.ts'
 

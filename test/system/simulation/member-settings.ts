@@ -1,4 +1,4 @@
-// How a simulated node is set up: its state, and the options that a seed draws.
+// Sets up a simulated node: its state database, and the options that the seed selects.
 import { recordHash, rowHash } from '../../../src/kv/digest.ts'
 import { initialMeta } from '../../../src/kv/index.ts'
 import type { ClusterConfiguration, Logger, MemberInfo, StateStorage } from '../../../src/node/ports.ts'

@@ -1,5 +1,6 @@
-// One member of the simulated cluster through all its lives: the production node on a simulated disk, started, killed, without
-// power, paused, wiped. What it does passes the observer on its way; why it stopped itself must be explained by a fault.
+// One member of the simulated cluster across restarts: the production node on a simulated disk. It can be started,
+// killed, powered off, paused and wiped. The observer sees all of its actions, and it may stop itself only because of
+// an injected fault.
 import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { MemberInfo, PeerHello } from '../../../src/node/ports.ts'
@@ -47,7 +48,8 @@ export interface MemberParts {
 }
 
 /**
- * `down`: it may be started. `dead`: it will never run again (its data are lost or damaged, or it was removed), and must not.
+ * `down`: it may be started. `dead`: it will never run again (its data are lost or damaged, or it was removed), and
+ * must not.
  */
 export type MemberState = 'down' | 'starting' | 'up' | 'dead'
 
@@ -63,7 +65,9 @@ export class Member {
   restartAtMs = 0
   /** Its data were lost: it must be refused by the others. */
   isWiped = false
-  /** It runs on a copy of the directory of another process, which has started later: it must be refused by the others. */
+  /**
+   * It runs on a copy of the directory of another process, which has started later: it must be refused by the others.
+   */
   isOutdated = false
   /** Its next process is of the older release. */
   hasOldRelease: boolean

@@ -1,4 +1,5 @@
-// Changes of members in bad moments: voters fail just before an order, or between its steps, so that a majority that was counted on is gone.
+// Faults aimed at membership changes: voters fail just before a change or between its steps, so that an expected quorum
+// is lost.
 import type { Prng } from '../../../src/lib/prng.ts'
 import { majority } from '../../../src/raft/quorum.ts'
 import type { SimulatedCluster } from './cluster.ts'
@@ -59,7 +60,10 @@ export class MembershipFaults {
     return this.#prng.between(0, 2 * swarm.node.electionTimeoutMs)
   }
 
-  /** A log has a joint configuration: so many of the new voters fail that they have no majority, and mostly of those that are no old ones. */
+  /**
+   * A log has a joint configuration: so many of the new voters fail that they have no majority, and mostly of those
+   * that are no old ones.
+   */
   onSeen({ confState: { voters, votersOutgoing } }: Configuration): void {
     const { members, leader, swarm, world } = this.#cluster
     if (swarm.members.strikePercent === 0 || votersOutgoing.length === 0 || !this.#isNow) return

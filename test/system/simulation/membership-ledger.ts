@@ -1,5 +1,5 @@
-// What operators have ordered about members, and whether it is what happened: an answer is true, an order that was refused changes nothing, and
-// no voter leaves unless somebody wanted it.
+// Records the membership requests of operators and checks their outcome: responses are correct, a rejected request
+// changes nothing, and no voter is removed without a request.
 import { unreachable } from '../../../src/lib/assert.ts'
 import type { MemberChange, MembersAnswer } from '../../../src/api/json/members.ts'
 import type { LogIndex } from '../../../src/raft/index.ts'

@@ -1,5 +1,5 @@
-// The nemesis injects faults: each kind has a timer of its own, drawn from the seed. It never destroys more members than the cluster
-// can lose, and never the last good copy that a quorum needs.
+// The nemesis injects faults, each kind on its own seeded timer. It never destroys more members than the cluster can
+// tolerate, or the last intact copy that a quorum needs.
 import { present, unreachable } from '../../../src/lib/assert.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
 import type { SimulatedCluster } from './cluster.ts'
@@ -136,7 +136,9 @@ export class Nemesis {
     })
   }
 
-  /** Mostly forward. Nobody goes back who knows that the version is raised, but some do while the raise is under way. */
+  /**
+   * Mostly forward. Nobody goes back who knows that the version is raised, but some do while the raise is under way.
+   */
   #changeRelease(isBack = this.#prng.chance(1, 6)): void {
     const { members, observer } = this.#cluster
     // One that follows a raise may be due after the end: nobody would upgrade that member again.
@@ -172,7 +174,10 @@ export class Nemesis {
       world.after(ms, () => requestVersionRaise(this.#cluster, this.#any(), true))
   }
 
-  /** Sometimes twice, and sometimes the leader does not live to see the end of it, or a member goes back to the older release. */
+  /**
+   * Sometimes twice, and sometimes the leader does not live to see the end of it, or a member goes back to the older
+   * release.
+   */
   #raise(): void {
     const { world } = this.#cluster
     const asks = this.#prng.chance(1, 4) ? 2 : 1
@@ -184,7 +189,10 @@ export class Nemesis {
       world.after(this.#prng.between(0, 40), () => this.#cluster.leader?.crash('kill', this.#restartMs()))
   }
 
-  /** Not the only founder: on an empty disk it would found a new cluster, unless one of the others reaches it before that. */
+  /**
+   * Not the only founder: on an empty disk it would found a new cluster, unless one of the others reaches it before
+   * that.
+   */
   #wipe(): void {
     const member = this.#any()
     if (this.#cluster.swarm.nodes === 1 || !member.isFounder || !this.#isExpendable(member)) return

@@ -1,4 +1,4 @@
-// The simulated wires: what they may do to messages, and what they may not do to requests.
+// The simulated network: which faults it may apply to Raft messages, and which it must not apply to requests.
 import { describe, expect, it } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { ForwardResponse, PeerHandlers } from '../../../src/node/ports.ts'
@@ -79,15 +79,15 @@ const ask = (end: End): ForwardResponse[] => {
 }
 const heartbeat: Message = { type: 'heartbeat', from: A, to: B, term: 1, commitIndex: 0, readRound: 0, lastIndex: 0 }
 
-describe('a forward', () => {
-  it('is answered once', async () => {
+describe('a forwarded write', () => {
+  it('gets one response', async () => {
     const { world, a } = await connected(refuse)
     const responses = ask(a)
     await world.run(1_000)
     expect(responses).toMatchObject([{ kind: 'not-proposed' }])
   })
 
-  it('is unsent only without a connection', async () => {
+  it('is reported as unsent only if there is no connection', async () => {
     const { world, network, a } = await connected(refuse)
     network.breakBetween(A, B)
     await world.run(50, () => a.connections.at(-1) === false)
@@ -96,7 +96,7 @@ describe('a forward', () => {
     expect(responses).toEqual([{ kind: 'unsent' }])
   })
 
-  it('is lost, and may have arrived all the same, when the connection breaks', async () => {
+  it('is reported as lost when the connection breaks, although it may have arrived', async () => {
     let arrivals = 0
     const { world, network, a } = await connected(() => void arrivals++)
     const responses = ask(a)
@@ -107,7 +107,7 @@ describe('a forward', () => {
     expect(arrivals).toBe(1)
   })
 
-  it('waits while the way is cut, and is lost when that lasts', async () => {
+  it('waits during a partition, and is lost if the partition lasts', async () => {
     let arrivals = 0
     const { world, links, network, a } = await connected(() => void arrivals++)
     links.cut(A, B)
@@ -122,7 +122,7 @@ describe('a forward', () => {
 })
 
 describe('a message', () => {
-  it('arrives, and a cut way swallows it', async () => {
+  it('arrives, unless the link is cut', async () => {
     const { world, links, a, b } = await connected(refuse)
     a.transport.send([heartbeat])
     await world.run(100)
@@ -135,7 +135,7 @@ describe('a message', () => {
     expect(b.heard).toHaveLength(1)
   })
 
-  it('does not reach the next life of its addressee', async () => {
+  it('does not reach its recipient after a restart', async () => {
     const { world, network, a, b } = await connected(refuse)
     a.transport.send([heartbeat])
     b.host.kill()
@@ -147,7 +147,7 @@ describe('a message', () => {
 })
 
 describe('a process', () => {
-  it('can send to a member only while it names it', async () => {
+  it('can send only to members in its configuration', async () => {
     const { world, a } = await connected(refuse)
     expect(a.transport.hello(B)).toMatchObject({ name: 'b' })
     a.transport.setMembers([])
@@ -159,7 +159,7 @@ describe('a process', () => {
     expect(a.connections).toEqual([true, false, true])
   })
 
-  it('does not find a member at the address of another one', async () => {
+  it('does not reach a member at the address of another one', async () => {
     const { world, network, a } = await connected(refuse)
     a.transport.setMembers([{ id: B, name: 'b', peer: 'a:1' }])
     network.breakBetween(A, B)
@@ -167,7 +167,7 @@ describe('a process', () => {
     expect(a.transport.hello(B)).toBe(undefined)
   })
 
-  it('asks whoever listens at an address, and nobody elsewhere', async () => {
+  it('sends a discovery request to the process at an address, and to no other', async () => {
     const { world, a } = await connected(refuse)
     const response = a.transport.introduce('b:1', { name: 'a' }, 1_000)
     const rejection = a.transport.introduce('c:1', { name: 'a' }, 1_000)

@@ -1,6 +1,6 @@
-// The simulated network: who runs where, who is connected to whom, how connections come up and break. Each process calls the members that it
-// names, at the addresses that it knows. Each end learns in its own time that a connection has broken, so a message may arrive after its
-// sender has given it up.
+// The simulated network: addresses, and how connections are established and broken. Each process dials the members in
+// its configuration at the addresses that it knows. The two ends detect a break independently, so a message may arrive
+// after its sender considers it lost.
 import type { PeerHello } from '../../../src/node/ports.ts'
 import type { NodeId } from '../../../src/raft/index.ts'
 import type { RaftRules } from './raft-rules.ts'
@@ -146,7 +146,9 @@ export class Network {
     }
   }
 
-  /** A node that has lost a peer dials it at once. If only the peer's process has ended, its machine usually refuses. */
+  /**
+   * A node that has lost a peer dials it at once. If only the peer's process has ended, its machine usually refuses.
+   */
   #callAgain(end: SimulatedTransport, lost: SimulatedTransport): void {
     const { world, links, situations } = this.parts
     world.after(links.delayMs(end.id, lost.id) + links.delayMs(lost.id, end.id), () => {
@@ -165,7 +167,10 @@ export class Network {
     return this.parts.links.isOpen(a, b) && this.parts.links.isOpen(b, a)
   }
 
-  /** Calls a member until it answers, for as long as the caller names it. Where nobody listens, the next process to do so is called. */
+  /**
+   * Calls a member until it answers, for as long as the caller names it. Where nobody listens, the next process to do
+   * so is called.
+   */
   dial(caller: SimulatedTransport, to: NodeId): void {
     const { world, links } = this.parts
     const callee = this.#callee(caller, to)

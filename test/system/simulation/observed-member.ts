@@ -1,4 +1,4 @@
-// What the observer knows of one member.
+// The observer's record of one member.
 import type { KeyChange } from '../../../src/kv/types.ts'
 import type { LogWrite } from '../../../src/node/ports.ts'
 import type { LogIndex, NodeId } from '../../../src/raft/index.ts'

@@ -1,4 +1,4 @@
-// The ports of a simulated node, wrapped: they report each call to the observer and count situations.
+// Wraps the ports of a simulated node, to report each call to the observer and to count situations.
 import type { Logger, RaftStorage, StateStorage, StateStore } from '../../../src/node/ports.ts'
 import type { EntryId } from '../../../src/raft/index.ts'
 import type { Host } from './host.ts'

@@ -1,4 +1,4 @@
-// The observer reports each promise that is broken on purpose.
+// The observer reports each deliberately violated invariant.
 import { describe, expect, it } from 'vitest'
 import type { KvMeta } from '../../../src/kv/types.ts'
 import { initialMeta } from '../../../src/kv/index.ts'
@@ -73,7 +73,7 @@ const rejection = (index: number): Message => ({
   isCommitAwaited: false,
 })
 
-describe('the observer notices', () => {
+describe('the observer detects', () => {
   it('two leaders in one term', () => {
     const { world, observer } = observed()
     observer.onSend(0, heartbeat(IDS[0], IDS[1], 4))
@@ -102,7 +102,7 @@ describe('the observer notices', () => {
     expect(twice.world.violation?.message).toContain('votes twice')
   })
 
-  it('an entry of an earlier term that is committed by counting its copies', () => {
+  it('an entry of an earlier term that is committed by counting its replicas', () => {
     const { world, observer, write } = observed()
     for (const node of [0, 1]) write(node, { entries: [entry(1, 1), entry(2, 2)] })
     observer.onSend(0, append(2, 0))
@@ -113,7 +113,7 @@ describe('the observer notices', () => {
     expect(world.violation?.message).toContain('commits entry 1 of term 1 by counting, in term 3')
   })
 
-  it('an append that is refused although its place is applied', () => {
+  it('an append that is rejected although its index is applied', () => {
     const { world, observer, write } = observed()
     for (const node of [0, 1]) write(node, { entries: [entry(1, 1)] })
     observer.onApplied(0, meta(1, 1))
@@ -123,7 +123,7 @@ describe('the observer notices', () => {
     expect(world.violation?.message).toContain('which it has applied')
   })
 
-  it('a read that sees less than somebody had reached when it began', () => {
+  it('a read that returns an older revision than a node had reached when it began', () => {
     const { world, observer, write } = observed()
     for (const node of [0, 1]) write(node, { entries: [entry(1, 1)] })
     observer.oracle.model.state.revision = 5
@@ -134,14 +134,14 @@ describe('the observer notices', () => {
     expect(world.violation?.message).toContain('answers a read from revision 4')
   })
 
-  it('an entry that is taken for committed without a majority', () => {
+  it('an entry that is considered committed without a majority', () => {
     const { world, observer, write } = observed()
     write(0, { entries: [entry(1, 1)] })
     observer.onApplied(0, meta(1, 1))
     expect(world.violation?.message).toContain('durable only on: n1')
   })
 
-  it('another entry at an applied index, and another state after the same', () => {
+  it('a different entry at an applied index, and a different state after the same entry', () => {
     for (const [other, words] of [
       [meta(1, 2), 'where others have term 1'],
       [meta(1, 1, { revision: 9 }), 'another state'],
@@ -156,14 +156,14 @@ describe('the observer notices', () => {
     }
   })
 
-  it('two entries of one index and term', () => {
+  it('two entries with the same index and term', () => {
     const { world, write } = observed()
     write(0, { entries: [entry(1, 1, 'one')] })
     write(1, { entries: [entry(1, 1, 'another')] })
     expect(world.violation?.message).toContain('another entry 1')
   })
 
-  it('a log that came back without what was durable, but not the loss of what was not', () => {
+  it('a recovered log that lacks durable entries, but allows the loss of unsynced ones', () => {
     const { world, observer, write } = observed()
     write(0, { hardState: vote(3, IDS[1]), entries: [entry(1, 3)] })
     const pending: LogWrite = { hardState: undefined, entries: [entry(2, 3)], snapshot: undefined }
@@ -176,7 +176,7 @@ describe('the observer notices', () => {
     expect(world.violation?.message).toContain('it lost entry 2')
   })
 
-  it('a half of a write that came back without the other', () => {
+  it('a write that is only partly recovered', () => {
     const { world, observer, write } = observed()
     write(0, { hardState: vote(3), entries: [entry(1, 3), entry(2, 3)] })
     const pending: LogWrite = { hardState: vote(4), entries: [entry(2, 4)], snapshot: undefined }
@@ -190,7 +190,7 @@ describe('the observer notices', () => {
     expect(world.violation?.message).toContain('only a part of its last write survived')
   })
 
-  it('a write that is applied although its caller was told that it is not', () => {
+  it('a write that is applied although it was reported as not applied', () => {
     const { world, observer } = observed()
     observer.onRejected('v1', 'NO_LEADER')
     const at = { revision: 2, sub: 0 }

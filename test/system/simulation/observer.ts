@@ -1,6 +1,6 @@
-// Watches all nodes together through their ports and says when a promise is broken: the five of thesis figure 3.2, votes and terms
-// across restarts, what may be said only when it is durable, equal states at equal indexes, and that what was refused is never
-// seen. It runs at each append, message and applied entry, not now and then.
+// Observes all nodes through their ports and reports violated invariants: the five properties in figure 3.2 of the Raft
+// thesis, terms and votes that survive restarts, durability before acknowledgement, equal states at equal indexes, and
+// that rejected writes never become visible. It checks every append, message and applied entry.
 import type { KeyChange, KvMeta } from '../../../src/kv/types.ts'
 import { hashToHex } from '../../../src/lib/hash.ts'
 import type { LogWrite, RecoveredLog } from '../../../src/node/ports.ts'
@@ -278,7 +278,10 @@ export class Observer {
     this.#committedMax = Math.max(this.#committedMax, commitIndex)
   }
 
-  /** A majority of the configuration in force holds it on disk, whatever becomes of what `except` holds. `log`: one that has it. */
+  /**
+   * A majority of the configuration in force holds it on disk, whatever becomes of what `except` holds. `log`: one that
+   * has it.
+   */
   #checkQuorum(id: EntryId, who: string, log: LogMirror, except?: ObservedMember): void {
     const others = this.#members.filter((member) => member !== except)
     const holders = others.filter(({ mirror, lost }) => mirror.covers(id) || lost?.covers(id) === true)

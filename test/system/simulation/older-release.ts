@@ -1,5 +1,5 @@
-// What a member of the older release does differently. It knows cluster version 1 alone: its hello has no versions, and it stops at
-// whatever needs a later one, in its directory, in a received state and in the log.
+// Simulates a member of the older release, which supports only cluster version 1. Its handshake has no versions, and it
+// stops when its directory, a snapshot or the log requires a later version.
 import { decodeClientCommands } from '../../../src/api/codec/command-codec.ts'
 import type { ControlKind, PeerHello } from '../../../src/node/ports.ts'
 import { hasAppend } from '../../kv/model-state.ts'

@@ -1,5 +1,5 @@
-// Operators change the members while everything else goes wrong: they add machines, remove, promote, demote and replace members, lose disks,
-// and move nodes. They repeat orders, give orders that make no sense, and often do not wait for the answer.
+// Simulated operators change the membership during faults: they add machines, remove, promote, demote and replace
+// members, lose disks and move nodes. They retry requests, send invalid ones, and often do not wait for the response.
 import type { MemberChange, MembersAnswer } from '../../../src/api/json/members.ts'
 import { QuorateError } from '../../../src/api/errors.ts'
 import { present } from '../../../src/lib/assert.ts'
@@ -132,7 +132,10 @@ export class Operators {
     this.#ledger.onRejected(given, error.code)
   }
 
-  /** A machine gets the first name that no living member has. One with damage on its disk may still run, and keeps its name. */
+  /**
+   * A machine gets the first name that no living member has. One with damage on its disk may still run, and keeps its
+   * name.
+   */
   #add(): void {
     const { names, members, world } = this.#cluster
     const name = names.find(

@@ -1,5 +1,5 @@
-// The oracle reports an answer that the log does not explain, a change that no command made, a repeat that is executed, and a lease that
-// ends early.
+// The oracle reports a response that the log does not explain, a change that no command made, a retry that is executed
+// again, and a lease that expires early.
 import { describe, expect, it } from 'vitest'
 import { encodeCommand, encodeEntry } from '../../../src/api/codec/command-codec.ts'
 import { NO_CONDITION } from '../../../src/api/commands.ts'
@@ -62,7 +62,7 @@ class Twin {
 const created = (revision: number): CommandResult => ({ kind: 'put', revision, isCreated: true, previous: undefined })
 
 describe('the oracle', () => {
-  it('agrees with answers that the log bears out', () => {
+  it('accepts responses that match the log', () => {
     const { world, oracle, apply } = observed()
     apply([put('a', 'v1')])
     oracle.onResult(put('a', 'v1'), created(2), 0)
@@ -71,7 +71,7 @@ describe('the oracle', () => {
     expect(world.violation).toBe(undefined)
   })
 
-  it('notices an answer of another revision, and one from before the call', () => {
+  it('detects a response with the wrong revision, and one from before the call', () => {
     for (const [revision, after] of [
       [3, 0],
       [2, 1],
@@ -83,7 +83,7 @@ describe('the oracle', () => {
     }
   })
 
-  it('notices a write that its caller was told is not applied, before and after', () => {
+  it('detects an applied write that is reported as not applied, in either order', () => {
     const early = observed()
     early.apply([put('a', 'v1')])
     early.oracle.onRejected(put('a', 'v1'), 'NO_LEADER')
@@ -94,7 +94,7 @@ describe('the oracle', () => {
     expect(late.world.violation?.message).toContain('told that it is not')
   })
 
-  it('notices a write that is applied twice, and knows a repeat', () => {
+  it('detects a write that is applied twice, and recognises a retry', () => {
     const session = '00000000000000aa'
     const once = { kind: 'session', session, sequence: 1, acknowledgedBelow: 1 } as const
     const good = observed()
@@ -110,7 +110,7 @@ describe('the oracle', () => {
     expect(bad.world.violation?.message).toContain('applied before')
   })
 
-  it('notices a node whose revision, tokens or keys are not those of the log', () => {
+  it('detects a node whose revision, tokens or keys differ from the log', () => {
     for (const said of [{ revision: 3 }, { lastToken: 1 }, { liveKeys: 0 }]) {
       const { world, apply } = observed()
       apply([put('a', 'v1')], 0, said)
@@ -118,20 +118,20 @@ describe('the oracle', () => {
     }
   })
 
-  it('notices a read that shows what was not there', () => {
+  it('detects a read of a value that did not exist', () => {
     const { world, oracle, apply } = observed()
     apply([put('a', 'v1')])
     oracle.onRead('n1', 'a', undefined, 2)
     expect(world.violation?.message).toContain('reads a at revision 2 as absent')
   })
 
-  it('notices cluster time that overtakes all clocks', () => {
+  it('detects cluster time that runs ahead of all clocks', () => {
     const { world, apply } = observed()
     apply([put('a', 'v1')], 60_000)
     expect(world.violation?.message).toContain('overtaken')
   })
 
-  it('notices a lock that is told to be held and never was', () => {
+  it('detects a lock that is reported as held but never was', () => {
     const { world, oracle, apply } = observed()
     const lock = {
       op: 'lock',

@@ -1,6 +1,6 @@
-// What the log says must have happened, by a second state machine that is obvious and slow (test/kv/model.ts). Each committed entry
-// goes through it once, when the first node applies it; what that node changed must be the same, and so must every answer that a
-// client gets, every read, and every event of a watch. The log is the order: an answer must be that of an entry of its own time.
+// Computes the expected results with a second, simple state machine (test/kv/model.ts). Each committed entry is applied
+// to it when the first node applies that entry. The node's changes, and every response, read and watch event, must
+// match the model. A response must come from an entry that was applied during its call.
 import { encodeCommand, decodeEntry } from '../../../src/api/codec/command-codec.ts'
 import type { Command } from '../../../src/api/commands.ts'
 import type { CommandResult, KeyEntry } from '../../../src/api/command-results.ts'

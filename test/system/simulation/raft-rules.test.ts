@@ -1,4 +1,4 @@
-// The check of each member against its own messages: it reports a member that claims more than it received, and no other.
+// RaftRules reports a member whose actions are not justified by the messages that it received, and no other member.
 import { describe, expect, it } from 'vitest'
 import type { Message } from '../../../src/raft/index.ts'
 import { RaftRules } from './raft-rules.ts'
@@ -52,7 +52,7 @@ const accepted = (matchIndex: number): Message => ({
 })
 
 describe('a member', () => {
-  it('may not lead without the votes of a majority, however often one of them arrives', () => {
+  it('may not lead without a majority of votes, even if one vote is duplicated', () => {
     const { world, conduct } = watched()
     conduct.onDelivered(0, vote(B), 1)
     conduct.onSend(0, heartbeat, 2, 0)
@@ -64,7 +64,7 @@ describe('a member', () => {
     expect(world.violation?.message).toContain('with 2 of 5 votes')
   })
 
-  it('may not go on leading when nobody answers, but time in which it stood still does not count', () => {
+  it('must step down when no follower responds, not counting the time that it was paused', () => {
     const { world, conduct } = watched()
     conduct.onDelivered(0, vote(B), 1)
     conduct.onSend(0, heartbeat, 2, 0)
@@ -75,7 +75,7 @@ describe('a member', () => {
     expect(world.violation?.message).toContain('still leads in term 4')
   })
 
-  it('may acknowledge what appends of this term and life proved, or what is committed anyway', () => {
+  it('may acknowledge only entries that it received in this term and process, or that are committed', () => {
     const { world, conduct } = watched()
     conduct.onDelivered(1, append(5, 2, 0), 1)
     conduct.onSend(1, accepted(7), 2, 0)
@@ -86,7 +86,7 @@ describe('a member', () => {
     expect(world.violation?.message).toContain('only 6 was proved')
   })
 
-  it('may apply what it was told is committed, as far as it was proved', () => {
+  it("may apply only committed entries that are known to match the leader's log", () => {
     const { world, conduct } = watched()
     conduct.onDelivered(1, append(5, 2, 9), 1)
     conduct.onApplied(1, 7)

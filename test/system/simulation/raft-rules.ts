@@ -1,6 +1,6 @@
-// What each member may do, given what has reached it in this life: leading takes a majority of votes that arrived, and goes on only
-// while a majority answers (§6.2); what a follower acknowledges and commits was proved to it by messages (§3.5). The observer
-// compares members with each other; here each member is compared with the messages that it received.
+// Checks each member against the messages that its current process has received. A leader needs a majority of votes,
+// and must step down unless a majority responds (§6.2). A follower acknowledges and commits only entries that messages
+// have shown to match the leader's log (§3.5). The observer, in contrast, compares members with each other.
 import type { LogIndex, Message, NodeId, Term } from '../../../src/raft/index.ts'
 import { votersWithout } from './configurations.ts'
 import type { Configuration } from './configurations.ts'
@@ -14,7 +14,10 @@ interface Life {
   readonly id: NodeId
   /** Of the latest leader whose appends have arrived. */
   term: Term
-  /** By term: how far the appends reach that have arrived. What a turn acknowledges leaves at its end, maybe in a later term. */
+  /**
+   * By term: how far the appends reach that have arrived. What a turn acknowledges leaves at its end, maybe in a later
+   * term.
+   */
   readonly proven: Map<Term, LogIndex>
   /** How far this life may have learned that entries are committed. */
   mayCommit: LogIndex
@@ -96,7 +99,9 @@ export class RaftRules {
     life.mayCommit = Math.max(life.mayCommit, index)
   }
 
-  /** `committedMax`: what is known to be committed anywhere; it agrees with every later leader (Leader Completeness). */
+  /**
+   * `committedMax`: what is known to be committed anywhere; it agrees with every later leader (Leader Completeness).
+   */
   onSend(node: number, message: Message, ranMs: number, committedMax: LogIndex): void {
     const life = this.#lives[node]!
     const { type, term } = message

@@ -1,5 +1,5 @@
-// Readers of ranges and of the past: pages forwards and backwards from one node after another, compacted and future revisions,
-// linearizable and stale reads. The model knows each answer.
+// Clients that read ranges and past revisions: forward and backward pages from changing nodes, compacted and future
+// revisions, and linearizable and stale reads. Each response is checked against the model.
 import type { KeyRange } from '../../../src/api/commands.ts'
 import type { KeyEntry } from '../../../src/api/command-results.ts'
 import { QuorateError } from '../../../src/api/errors.ts'
@@ -153,7 +153,8 @@ export class RangeReader {
     }
   }
 
-  // -------------------------------------------------------------------------------------------------- what must be true
+  // -------------------------------------------------------------------------------------------------- what must be
+  // true
 
   /** Says whether it was refused; a refusal that names a reason must be right in that. */
   #isRefused(outcome: NodeReadResult | NodeListResult | QuorateError, asked: Asked): outcome is QuorateError {

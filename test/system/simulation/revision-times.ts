@@ -1,4 +1,4 @@
-// When the cluster reached which revision: what a state of a certain age must hold at least.
+// Records when the cluster reached each revision, to check the staleness that reads report.
 
 export class RevisionTimes {
   readonly #moments: number[] = []

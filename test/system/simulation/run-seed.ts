@@ -1,5 +1,6 @@
-// One seed, from beginning to end: the cluster forms, faults rain down on it while clients work (safety), then a random majority is
-// healed while everything else stays broken for good, and must make progress (liveness). In the end the history is checked.
+// Runs one seed. The cluster forms, and faults are injected while clients work (safety). A random majority is then
+// healed and must make progress while the rest stays down (liveness). Finally the history is checked for
+// linearizability.
 import { KV_LIMITS } from '../../../src/kv/limits.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import { checkHistory } from '../linearizability/checker.ts'
@@ -158,7 +159,10 @@ function supervise(cluster: SimulatedCluster): void {
   world.after(SUPERVISE_MS, () => supervise(cluster))
 }
 
-/** Members register with each other before any of them may lose its data. On a rough start all other faults begin at once. */
+/**
+ * Members register with each other before any of them may lose its data. On a rough start all other faults begin at
+ * once.
+ */
 async function form({ world, members, swarm }: SimulatedCluster, workload: Workload, nemesis: Nemesis): Promise<void> {
   if (swarm.isRoughStart) {
     nemesis.start()
@@ -198,7 +202,10 @@ async function converge(cluster: SimulatedCluster, core: readonly Member[]): Pro
     world.violate(`a healed majority did not converge within ${CONVERGE_WITHIN_MS} simulated ms: ${describe(cluster)}`)
 }
 
-/** New members join, learners are promoted, lost members are replaced, all by itself. Resolves with the members that are left. */
+/**
+ * New members join, learners are promoted, lost members are replaced, all by itself. Resolves with the members that are
+ * left.
+ */
 async function settleMembers(cluster: SimulatedCluster, core: readonly Member[]): Promise<readonly Member[]> {
   const { world, observer } = cluster
   const staying = (): readonly Member[] => core.filter(({ info }) => !observer.configurations.isRemoved(info.id))
@@ -247,8 +254,8 @@ async function outlive(cluster: SimulatedCluster, workload: Workload): Promise<v
 }
 
 /**
- * In some seeds the logs of two members contradict each other when the last majority is chosen: a leader that was cut off with
- * writes under way, and its successor. Both go down, and neither has the other's entries.
+ * In some seeds the logs of two members contradict each other when the last majority is chosen: a leader that was cut
+ * off with writes under way, and its successor. Both go down, and neither has the other's entries.
  */
 async function contradict(cluster: SimulatedCluster, workload: Workload, prng: Prng): Promise<readonly Member[]> {
   const { world, swarm, situations, members } = cluster

@@ -1,4 +1,4 @@
-// The child process of a campaign: runs the seeds that it is told, one after another, and reports each.
+// The worker process of a campaign: runs the seeds that it receives, one at a time, and reports each result.
 import type { SeedTask, SeedReport } from './campaign.ts'
 import { runSeedTwice } from './determinism.ts'
 import { runSeed } from './run-seed.ts'

@@ -1,5 +1,6 @@
-// A fixed set of seeds, of which `npm test` has the first, and as many fresh ones as QUORATE_SIM_SEEDS=from-to asks for: every
-// invariant, all the time, and histories that are linearizable. A failure names its seed; `npm run simulate -- --seed N --trace` shows all of it.
+// Runs fixed seeds, of which `npm test` includes the first few, and the range in QUORATE_SIM_SEEDS=from-to. All
+// invariants must hold and every history must be linearizable. A failure reports its seed, which `npm run simulate --
+// --seed N --trace` replays.
 import { env } from 'node:process'
 import { describe, it } from 'vitest'
 import { isWanted } from '../../support/cases.ts'
@@ -17,7 +18,7 @@ function fresh(): readonly number[] {
   return from === undefined ? [] : Array.from({ length: Number(to) - Number(from) + 1 }, (_, at) => Number(from) + at)
 }
 
-describe('a cluster under faults keeps its promises', () => {
+describe('a cluster under faults keeps its guarantees', () => {
   for (const seed of [...FIXED, ...fresh()]) {
     it(`seed ${seed}`, async () => expectPassed(await runSeed(seed)))
   }
@@ -28,7 +29,7 @@ describe('a cluster under faults keeps its promises', () => {
   }
 
   if (isWanted(true))
-    it('also when nothing is broken at all', async () => {
+    it('also without faults', async () => {
       expectPassed(await runSeed(1, { isCalm: true, safetyMs: 10_000 }))
     })
 })

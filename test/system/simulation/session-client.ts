@@ -1,5 +1,5 @@
-// A client without the library: it numbers its writes in a session and repeats unanswered ones at any node. This tests what the nodes
-// themselves promise of a repeat. Its sessions are short, so that some expire in use.
+// A client that bypasses the library: it numbers its writes in a session and retries them on any node, which tests
+// deduplication in the nodes themselves. Its sessions are short, so that some expire while in use.
 import type { ClientCommand } from '../../../src/api/commands.ts'
 import type { CommandResult } from '../../../src/api/command-results.ts'
 import type { Prng } from '../../../src/lib/prng.ts'

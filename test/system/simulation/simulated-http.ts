@@ -1,5 +1,6 @@
-// HTTP between a client and the simulated nodes: requests and answers take their time, connections are refused or break half way.
-// In place of the edge's framework stands a short page that reads targets and makes answers with the edge's own rules.
+// Simulated HTTP between a client and the nodes: requests and responses have latency, and connections are refused or
+// break midway. A minimal router replaces the HTTP framework and calls the production code to parse requests and build
+// responses.
 import { BATCH_MEDIA_TYPE, decodeBatchRequest, encodeBatchResponse } from '../../../src/api/codec/batch-codec.ts'
 import type { BatchItem } from '../../../src/api/codec/batch-codec.ts'
 import type { ClientCommand } from '../../../src/api/commands.ts'

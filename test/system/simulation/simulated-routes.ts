@@ -1,5 +1,6 @@
-// The production routes of locks, listings and watches over a connection of the simulated world: their requests and answers are objects in memory
-// with the parts of Node's objects that the routes use. The rest of the server, its framework and its sockets, has suites of its own.
+// Runs the production routes for locks, listings and watches over a simulated connection. Requests and responses are
+// in-memory objects with the subset of the Node.js API that the routes use. The HTTP framework and the sockets have
+// their own tests.
 import { EventEmitter } from 'node:events'
 import { LOCK_ROUTE } from '../../../src/api/routes.ts'
 import { assert } from '../../../src/lib/assert.ts'

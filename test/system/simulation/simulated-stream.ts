@@ -1,5 +1,5 @@
-// An answer that goes on, over a simulated connection: its pieces take their time and keep their order, little is under way at once, and it
-// breaks with its node, by chance, or when its reader gives it up.
+// A streaming response over a simulated connection. Its chunks arrive in order, with latency and a small window. It
+// ends when its node fails, at random, or when the reader aborts it.
 import { TransportError } from '../../../src/client/network/transport.ts'
 import type { TransportRequest, TransportStream } from '../../../src/client/network/transport.ts'
 import type { Prng } from '../../../src/lib/prng.ts'

@@ -1,5 +1,5 @@
-// The peer port of one simulated process. Raft messages may be lost, doubled and overtaken; requests (forwards, questions, states)
-// arrive once and in full, or their connection breaks.
+// The peer transport of one simulated process. Raft messages may be lost, duplicated and reordered. Requests (forwarded
+// writes, queries, snapshots) either arrive exactly once or their connection breaks.
 import type {
   ControlKind,
   ForwardResponse,

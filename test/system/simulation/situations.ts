@@ -1,4 +1,5 @@
-// Counts how often each situation of interest came about: a campaign that never met one has not tested it. Zeros are shown.
+// Coverage counters for interesting situations. A campaign has not tested a situation that never occurred, so zeros are
+// shown too.
 
 export const SITUATIONS = {
   elections: 'a node led for the first time in a term',

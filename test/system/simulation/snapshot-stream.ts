@@ -1,5 +1,5 @@
-// A state on its way from one node to another: chunk after chunk, each asked for when the one before it has arrived. When the
-// connection breaks, the receiver's stream throws and the sender's promise rejects, each when its own end learns of it.
+// A snapshot transfer between two nodes, one chunk at a time. When the connection breaks, the receiver's stream throws
+// and the sender's promise rejects, each when its own end detects the break.
 import { deferred } from '../../../src/lib/deferred.ts'
 import type { StateSnapshot } from '../../../src/node/ports.ts'
 import type { Term } from '../../../src/raft/index.ts'

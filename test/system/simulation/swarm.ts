@@ -1,5 +1,5 @@
-// What a seed is like: sizes, rates, and which kinds of fault exist at all. Each seed draws its own (swarm testing: a run without
-// partitions reaches states that one full of them does not). All of it is printed with a failure.
+// The parameters of a seed: sizes, rates and the enabled kinds of fault. Each seed draws its own (swarm testing),
+// because a run without partitions reaches states that a run with many does not. A failure prints all of them.
 import { Prng } from '../../../src/lib/prng.ts'
 
 export interface Swarm {
@@ -65,7 +65,9 @@ export interface Swarm {
     readonly batchDelayMs: number
     readonly tableBytesMax: number
     readonly cacheBytesMax: number
-    /** Of a paused watch's events, and of recent ones that are kept for all: beyond that it lags, or reads the history. */
+    /**
+     * Of a paused watch's events, and of recent ones that are kept for all: beyond that it lags, or reads the history.
+     */
     readonly watcherLagBytesMax: number
     readonly watchWindowRevisionsMax: number
   }

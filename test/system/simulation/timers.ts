@@ -1,4 +1,4 @@
-// Repeated acts of the nemesis and of the operators: each about so often, at random times, until they are stopped.
+// Runs the recurring actions of the nemesis and the operators at random intervals until they are stopped.
 import type { Prng } from '../../../src/lib/prng.ts'
 import { NEVER } from './swarm.ts'
 import type { World } from './world.ts'

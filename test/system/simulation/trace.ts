@@ -1,5 +1,5 @@
-// What happened, twice: as one running hash, so that two runs of a seed can be compared event by event, and as the last events in
-// words, for people.
+// Records the events of a run in two forms: a running hash for comparing two runs of a seed, and the most recent events
+// as text.
 
 /** A message for people. It is shown, but is no part of the hash: another wording is no other behaviour. */
 export interface Message {

@@ -1,5 +1,5 @@
-// What operators do to finish an upgrade: they ask any member to raise the cluster version, and leave out the members that cannot be
-// reached when they believe that these are gone for good.
+// Simulated operators finish an upgrade: they ask any member to raise the cluster version, and exclude unreachable
+// members that they believe to be permanently lost.
 import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
 import { NO_CONDITION } from '../../../src/api/commands.ts'
 import { QuorateError } from '../../../src/api/errors.ts'

@@ -1,4 +1,4 @@
-// The witness of the cluster version reports what an upgrade must not do, and nothing else.
+// VersionChecker reports violations of the upgrade rules, and nothing else.
 import { describe, expect, it } from 'vitest'
 import { encodeCommand, encodeEntry } from '../../../src/api/codec/command-codec.ts'
 import { NO_CONDITION } from '../../../src/api/commands.ts'
@@ -25,8 +25,8 @@ function appendAt(index: number): LogEntry {
 
 const after = (index: number, clusterVersion: number): KvMeta => ({ ...initialMeta(), term: 1, index, clusterVersion })
 
-describe('the witness of the cluster version notices', () => {
-  it('an append in front of the raise, and none behind it', () => {
+describe('the version checker detects', () => {
+  it('an append before the version is raised, and allows one afterwards', () => {
     const { world, witness } = witnessed()
     witness.onFirstApplied('n1', after(5, 2))
     witness.onEntry(appendAt(6))
@@ -35,7 +35,7 @@ describe('the witness of the cluster version notices', () => {
     expect(world.violation?.message).toContain('entry 5 of term 1 appends')
   })
 
-  it('a change of members in front of the raise', () => {
+  it('a membership change before the version is raised', () => {
     const { world, witness } = witnessed()
     witness.onFirstApplied('n1', after(5, 3))
     witness.onEntry({ index: 6, term: 1, kind: 'configuration', data: new Uint8Array() })
@@ -44,14 +44,14 @@ describe('the witness of the cluster version notices', () => {
     expect(world.violation?.message).toContain('entry 5 of term 1 changes members')
   })
 
-  it('a version that falls', () => {
+  it('a version that decreases', () => {
     const { world, witness } = witnessed()
     witness.onFirstApplied('n1', after(5, 2))
     witness.onFirstApplied('n2', after(6, 1))
     expect(world.violation?.message).toContain('n2 is at cluster version 1 after entry 6, below 2')
   })
 
-  it('a raise that met a member of the older release unasked', () => {
+  it('a version raise that reaches an older member that was not excluded', () => {
     const { world, witness } = witnessed()
     witness.onWarned('n1')
     witness.onTooNew('n1')

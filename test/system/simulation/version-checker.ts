@@ -1,5 +1,5 @@
-// The cluster version as the log tells it: it never falls, nothing in a log in front of the raise needs it, and no member of the older
-// release meets the raise unless it said before that it supports the version, or an operator left it out.
+// Checks the cluster version in the log: it never decreases, and no entry needs a version before it is raised. A member
+// of the older release receives the raise only if it had announced support for the version, or an operator excluded it.
 import { MEMBERSHIP_VERSION } from '../../../src/api/cluster-version.ts'
 import { decodeEntry } from '../../../src/api/codec/command-codec.ts'
 import type { KvMeta } from '../../../src/kv/types.ts'
@@ -44,7 +44,9 @@ export class VersionChecker {
     return this.#raise !== undefined && index >= this.#raise.index ? this.version : OLD_VERSION
   }
 
-  /** An entry is in a log for the first time. The raise that matters is applied before a leader proposes what needs it. */
+  /**
+   * An entry is in a log for the first time. The raise that matters is applied before a leader proposes what needs it.
+   */
   onEntry({ index, term, kind, data }: LogEntry): void {
     this.#lastTerm = Math.max(this.#lastTerm, term)
     if (kind === 'configuration' && this.at(index - 1) < MEMBERSHIP_VERSION)

@@ -1,6 +1,6 @@
-// Watchers on random nodes: they start now or in the past, are slow at times, and resume on another node after the last revision that they
-// received whole. The oracle checks that they get every event once, in order and in whole revisions, or are told that history is
-// compacted.
+// Watchers on random nodes. They start at the current or a past revision, are sometimes slow, and resume on another
+// node after the last complete revision. The oracle checks that they receive every event once, in order and in whole
+// revisions, or a compaction error.
 import type { KeyRange } from '../../../src/api/commands.ts'
 import type { KeyEntry } from '../../../src/api/command-results.ts'
 import { isInRange } from '../../../src/api/ranges.ts'

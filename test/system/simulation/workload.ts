@@ -1,5 +1,6 @@
-// What clients do: puts, conditional puts, deletes and reads of a few keys, with values that occur once only. Each operation and
-// what became of it goes into the history that the checker reads in the end. Clients give up, die, and lose their connections.
+// The basic workload: puts, conditional puts, deletes and reads of a few keys, with unique values. Each operation and
+// its outcome is recorded in the history for the linearizability checker. Clients time out, crash and lose their
+// connections.
 import type { ClientCommand, Condition, KeyWrite } from '../../../src/api/commands.ts'
 import type { CommandResult, KeyEntry } from '../../../src/api/command-results.ts'
 import { NO_CONDITION } from '../../../src/api/commands.ts'
@@ -94,8 +95,8 @@ export class Workload {
   }
 
   /**
-   * A key is put, and deleted under an idempotency key that is always the same: within its time that would change nothing more. Says
-   * once it is done which revision the deletion made.
+   * A key is put, and deleted under an idempotency key that is always the same: within its time that would change
+   * nothing more. Says once it is done which revision the deletion made.
    */
   deleteUnder(idempotencyKey: string): { readonly revision: number | undefined } {
     const state: { revision: number | undefined } = { revision: undefined }
@@ -114,8 +115,8 @@ export class Workload {
   }
 
   /**
-   * Writes that reach one node straight away, one turn after another, whether or not it leads: most of them never take effect. Each has
-   * a key of its own, so that the checker need not think about them.
+   * Writes that reach one node straight away, one turn after another, whether or not it leads: most of them never take
+   * effect. Each has a key of its own, so that the checker need not think about them.
    */
   burst(member: Member, count: number): void {
     const { world } = this.#cluster
@@ -148,8 +149,9 @@ export class Workload {
   }
 
   /**
-   * What became of a key other than by a write of that key: by a transaction, a range, the end of a lease. In the history it is a
-   * write at the moment when it was first applied: nobody can have seen it before, and everybody must after.
+   * What became of a key other than by a write of that key: by a transaction, a range, the end of a lease. In the
+   * history it is a write at the moment when it was first applied: nobody can have seen it before, and everybody must
+   * after.
    */
   #record(key: string, entry: KeyEntry | undefined, before: KeyEntry | undefined, revision: number): void {
     const condition = NO_CONDITION

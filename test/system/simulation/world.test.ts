@@ -1,4 +1,4 @@
-// The simulated world's own rules: time, order, and the input of a process that is dead or stands still.
+// The rules of the simulated world: time, event order, and input to a dead or paused process.
 import { describe, expect, it } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
 import { Host } from './host.ts'
@@ -8,7 +8,7 @@ const hostOf = (world: World, ratePerMille = 1_000): Host =>
   new Host({ world, prng: new Prng(1), index: 0, ratePerMille, lateMsMax: 0 })
 
 describe('the world', () => {
-  it('lets events happen by their time, and in the order of planning at the same time', async () => {
+  it('runs events in time order, and simultaneous ones in scheduling order', async () => {
     const world = new World()
     const seen: string[] = []
     world.after(5, () => seen.push('later'))
@@ -19,7 +19,7 @@ describe('the world', () => {
     expect(world.nowMs).toBe(10)
   })
 
-  it('lets promise chains end before the next event', async () => {
+  it('settles promise chains before the next event', async () => {
     const world = new World()
     const seen: string[] = []
     const chain = async (): Promise<void> => {
@@ -32,7 +32,7 @@ describe('the world', () => {
     expect(seen).toEqual(['end of the chain', 'next event'])
   })
 
-  it('keeps a heap in order, whatever is planned when', async () => {
+  it('keeps its heap ordered for any scheduling order', async () => {
     const world = new World()
     const prng = new Prng('heap')
     const seen: number[] = []
@@ -42,7 +42,7 @@ describe('the world', () => {
     expect(seen).toEqual([...seen].sort((a, b) => a - b))
   })
 
-  it('stops at the first violation, and takes an exception for one', async () => {
+  it('stops at the first violation, and treats an exception as one', async () => {
     const world = new World()
     const seen: string[] = []
     world.after(1, () => {
@@ -54,7 +54,7 @@ describe('the world', () => {
     expect(seen).toEqual([])
   })
 
-  it('does not run what was cancelled', async () => {
+  it('does not run cancelled events', async () => {
     const world = new World()
     const seen: string[] = []
     world.after(1, () => seen.push('cancelled')).callback = undefined
@@ -64,7 +64,7 @@ describe('the world', () => {
 })
 
 describe('a process', () => {
-  it('gets nothing after its death: no timer, no input', async () => {
+  it('receives no timers or input after it dies', async () => {
     const world = new World()
     const host = hostOf(world)
     const seen: string[] = []
@@ -76,7 +76,7 @@ describe('a process', () => {
     expect(seen).toEqual([])
   })
 
-  it('that stood still finds late timers first, then its input, then what the timers put off', async () => {
+  it('runs overdue timers after a pause, then its input, then what the timers deferred', async () => {
     const world = new World()
     const host = hostOf(world)
     const seen: string[] = []
@@ -93,7 +93,7 @@ describe('a process', () => {
     expect(seen).toEqual(['timer', 'input', 'soon'])
   })
 
-  it('has a clock of its own speed, by which timers are never early', async () => {
+  it('has its own clock rate, and its timers never fire early by that clock', async () => {
     for (const ratePerMille of [950, 1_000, 1_050]) {
       const world = new World()
       const host = hostOf(world, ratePerMille)

@@ -1,5 +1,5 @@
-// The simulated world's time: one queue of events, ordered by when they are due and then by when they were planned. Nothing happens
-// outside it. Between two events all promise chains run dry, so that what one event sets off is over before the next.
+// Simulated time: one event queue, ordered by due time and then by scheduling order. Nothing runs outside it. All
+// promise chains settle between two events, so the effects of one event are complete before the next.
 import { assert } from '../../../src/lib/assert.ts'
 import { Trace } from './trace.ts'
 import type { Detail } from './trace.ts'
@@ -75,8 +75,8 @@ export class World {
         isOver = true
         resolve(verdict)
       }
-      // Between two immediates all promise chains run dry. Many are asked for at once, because each round of the event loop
-      // costs a system call.
+      // Between two immediates all promise chains run dry. Many are asked for at once, because each round of the event
+      // loop costs a system call.
       const round = (): void => {
         if (isOver) return
         for (let at = 0; at < TURNS; at++) setImmediate(turn)

@@ -1,4 +1,4 @@
-// How the Quorate model speaks of operations, states, and answers that cannot be.
+// Describes the operations, states and impossible responses of the Quorate model for counterexamples.
 import type { Condition } from '../../../../src/api/commands.ts'
 import { unreachable } from '../../../../src/lib/assert.ts'
 import { exists, isExact } from './quorate-state.ts'

@@ -1,5 +1,5 @@
-// Proposes an order for a history of Quorate from what the log says: changes in the order of their revisions, answers between them. It
-// may be wrong in any way; `witness.ts` verifies it, and only what is verified counts.
+// Proposes a linearization of a Quorate history from the log: changes in revision order, with reads between them. The
+// proposal is not trusted; `witness.ts` verifies it.
 import { outputOf } from '../history.ts'
 import type { ProposedOrder } from '../witness.ts'
 import type { QuorateOperation } from './quorate.ts'
@@ -14,7 +14,10 @@ export interface LoggedChange {
   readonly value: string | undefined
 }
 
-/** Doubled revisions, as in `quorate-revisions.ts`: change r is at 2r, what was answered from the state at r is at 2r + 1. */
+/**
+ * Doubled revisions, as in `quorate-revisions.ts`: change r is at 2r, what was answered from the state at r is at 2r +
+ * 1.
+ */
 type Place = number
 const NOWHERE: Place = -1
 
@@ -65,7 +68,9 @@ function placeOfAnswer(output: QuorateOutput): Place {
   return output.revision === undefined ? NOWHERE : output.revision * 2 + 1
 }
 
-/** Answers without a revision go to the first place after all that was completed before where the key was as they say. */
+/**
+ * Answers without a revision go to the first place after all that was completed before where the key was as they say.
+ */
 function placeInTime({ operations, timelines, places, floors }: Proposal): void {
   const moments = operations.flatMap(({ invokedAt, outcome }, at) => [
     { at, moment: invokedAt, isEnd: false },
@@ -102,7 +107,9 @@ function firstShowing(timeline: readonly LoggedChange[], wanted: number, floor: 
   return Math.max(floor, start)
 }
 
-/** A deletion in the log does not name its client: unanswered ones are matched with deletions that no answer explains. */
+/**
+ * A deletion in the log does not name its client: unanswered ones are matched with deletions that no answer explains.
+ */
 function placeDeletions({ operations, timelines, places, floors }: Proposal): void {
   const taken = new Set<string>()
   const open = new Map<string, number[]>()

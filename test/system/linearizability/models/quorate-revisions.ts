@@ -1,5 +1,6 @@
-// What the global revision tells across keys, checked on the whole history without a search. Each answer that names a revision
-// gives its operation a place in the one order of all changes. Every rule here only refuses what no order can explain.
+// Cross-key checks based on the global revision, applied to the whole history without a search. A response with a
+// revision fixes the position of its operation in the total order of changes. These rules reject only histories that no
+// order can explain.
 import { completedAt, outputOf } from '../history.ts'
 import type { Operation } from '../history.ts'
 import type { Contradiction } from '../model.ts'
@@ -17,8 +18,8 @@ export interface RevisionOptions {
 }
 
 /**
- * An operation with the places it can have. Places are doubled revisions: change r is at 2r, and what was answered from the
- * state at revision r is at 2r + 1, after that change and before the next.
+ * An operation with the places it can have. Places are doubled revisions: change r is at 2r, and what was answered from
+ * the state at revision r is at 2r + 1, after that change and before the next.
  */
 interface Placed {
   readonly operation: QuorateOperation
@@ -182,8 +183,9 @@ function orderFinding(earlier: Placed, later: Placed): Finding {
 }
 
 /**
- * Each revision up to the newest seen is some write's: one that was answered with it, or one without an answer, invoked before
- * anybody saw a state that includes it. Later gaps may be filled by whatever may fill earlier ones, so counting is enough.
+ * Each revision up to the newest seen is some write's: one that was answered with it, or one without an answer, invoked
+ * before anybody saw a state that includes it. Later gaps may be filled by whatever may fill earlier ones, so counting
+ * is enough.
  */
 function checkGaps(
   placed: readonly Placed[],

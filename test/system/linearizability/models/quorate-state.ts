@@ -1,5 +1,5 @@
-// One key of Quorate as a sequential object. The revision is shared by all keys, so that of a write nobody was answered is not
-// known until somebody sees it: the state keeps the least it can be, and becomes exact when an answer names it.
+// One Quorate key as a sequential object. All keys share the revision counter, so the revision of a write without a
+// response is unknown. The state keeps bounds on it until a response reveals it.
 import type { Condition } from '../../../../src/api/commands.ts'
 import { unreachable } from '../../../../src/lib/assert.ts'
 import type { QuorateEntry, QuorateInput, QuorateOutput, QuorateWrite } from './quorate-types.ts'

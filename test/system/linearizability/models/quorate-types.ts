@@ -1,5 +1,4 @@
-// What clients ask of one key of Quorate and what they are answered, as the Quorate model reads it. And how to make that from
-// the commands and answers of a node.
+// The inputs and outputs of the Quorate model, and their conversion from the commands and results of a node.
 import type { Condition, KeyWrite } from '../../../../src/api/commands.ts'
 import type { CommandResult, KeyEntry } from '../../../../src/api/command-results.ts'
 import { Hasher64, hashToHex } from '../../../../src/lib/hash.ts'
@@ -10,7 +9,10 @@ export type QuorateInput =
   | {
       readonly op: 'put'
       readonly key: string
-      /** Any text that stands for the value; equal for equal values only. Null: a value that nobody saw (set by `prepare`). */
+      /**
+       * Any text that stands for the value; equal for equal values only. Null: a value that nobody saw (set by
+       * `prepare`).
+       */
       readonly value: string | null
       readonly contentType: string
       readonly condition: Condition
@@ -31,8 +33,8 @@ export interface QuorateEntry {
 }
 
 /**
- * `revision` is that of the store where the answer was made (`Quorate-Revision`); of a write that changed something, the
- * revision it made. Undefined when the client did not learn it.
+ * `revision` is that of the store where the answer was made (`Quorate-Revision`); of a write that changed something,
+ * the revision it made. Undefined when the client did not learn it.
  */
 export type QuorateOutput =
   | { readonly kind: 'got'; readonly entry: QuorateEntry | undefined; readonly revision: number | undefined }

@@ -1,5 +1,5 @@
-// The key-value API of Quorate as a model: put, get and delete of one key with conditions, revisions, versions. Keys are checked
-// one by one; what couples them, the global revision, is checked on the whole (`quorate-revisions.ts`).
+// A model of Quorate's key-value API: put, get and delete of one key, with conditions, revisions and versions. Keys are
+// checked independently, and `quorate-revisions.ts` checks the global revision that couples them.
 import { outputOf } from '../history.ts'
 import type { Operation } from '../history.ts'
 import type { Model } from '../model.ts'
@@ -69,9 +69,9 @@ function placeOf(input: QuorateInput, output: QuorateOutput | undefined): number
 }
 
 /**
- * What the answers of others tell of puts whose own answer is missing. If a value was seen and only one put can have written
- * it, that put took effect at the revision seen. If it was never seen, it does not matter which value it was: such puts become
- * equal, and hence interchangeable, which keeps the search small where many are missing.
+ * What the answers of others tell of puts whose own answer is missing. If a value was seen and only one put can have
+ * written it, that put took effect at the revision seen. If it was never seen, it does not matter which value it was:
+ * such puts become equal, and hence interchangeable, which keeps the search small where many are missing.
  */
 export function locateUnanswered(operations: readonly QuorateOperation[]): readonly QuorateOperation[] {
   const writers = new Map<string, number>()

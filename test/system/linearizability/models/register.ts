@@ -1,4 +1,4 @@
-// One register with compare-and-set, absent at first: the object of the public etcd histories.
+// A compare-and-set register that is initially empty: the model for the public etcd histories.
 import { unreachable } from '../../../../src/lib/assert.ts'
 import type { Model } from '../model.ts'
 

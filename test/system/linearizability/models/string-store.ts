@@ -1,4 +1,4 @@
-// A store of strings with get, put and append, empty at first: the object of the public key-value histories.
+// A string store with get, put and append that is initially empty: the model for the public key-value histories.
 import { unreachable } from '../../../../src/lib/assert.ts'
 import type { Model } from '../model.ts'
 

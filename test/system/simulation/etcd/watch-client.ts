@@ -1,6 +1,6 @@
 // A client with several watches on one stream. Like etcd's Go client, it matches confirmations by their order and
-// resumes each watch after the last revision that it was told, on any node. Events must be ordered, unique, complete
-// and atomic; progress must never go backwards; and a copy that lists and then watches must equal the store.
+// resumes each watch, on any node, after the last revision that it received. Events must be ordered, unique, complete
+// and atomic; progress must never go backwards; and a mirror built by listing and then watching must equal the store.
 import type { EtcdEvent, TxnResponse, EtcdWatchRequest, WatchResponse } from '../../../../src/server/etcd/messages.ts'
 import { ETCD } from '../../../../src/server/etcd/status.ts'
 import type { Prng } from '../../../../src/lib/prng.ts'
