@@ -61,7 +61,7 @@ export class CallState {
   }
 
   /** Marks the call as long-lived, which excludes it from the latency metrics. */
-  waits(): void {
+  markLongLived(): void {
     this.measured.isWaiting = true
   }
 

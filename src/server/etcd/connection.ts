@@ -36,7 +36,7 @@ export class GrpcConnection {
   readonly budget: MemoryBudget
   readonly #watches = new WatchQuota(WATCHES_MAX)
   /** If set, every call on this connection is rejected with this error. */
-  readonly refusal: QuorateError | undefined
+  readonly rejection: QuorateError | undefined
   /** Logs an unexpected exception and closes the connection. */
   readonly abort: FaultHandler
   readonly #host: ProtocolHost
@@ -53,7 +53,7 @@ export class GrpcConnection {
     this.budget = host.budget
     this.#socket = socket
     this.#visit = visit
-    this.refusal = visit.refusal
+    this.rejection = visit.refusal
     this.abort = visit.abort
     // Otherwise the session would stay open after the client has closed its side.
     socket.allowHalfOpen = false

@@ -49,7 +49,7 @@ export function serveExchange(host: ProtocolHost, store: EtcdServer, exchange: G
   const call = new GatewayCall(exchange, state)
   const method = BY_PATH.get(exchange.path)
   if (method === undefined) return call.end(new GrpcError(CODE.notFound, `Unknown path /v3/${exchange.path}.`))
-  if ('answer' in method) call.serveOne(method, timeoutOf(timeout))
+  if ('handle' in method) call.serveOne(method, timeoutOf(timeout))
   else call.serveMany(method)
 }
 
@@ -69,14 +69,14 @@ class GatewayCall implements StreamWriter<object> {
   }
 
   serveOne(method: UnaryMethod, timeoutMs: number): void {
-    const answer = async (): Promise<void> => {
+    const respond = async (): Promise<void> => {
       const request = fromJson(method.request, this.#exchange.body)
       if (method.ignoresHasLeader !== true) this.#state.checkLeader()
-      const found = await method.answer(this.#state.context(timeoutMs), request)
+      const found = await method.handle(this.#state.context(timeoutMs), request)
       if (isLarge(method.response, found)) this.#exchange.respondInChunks(jsonPieces(method.response, found))
       else this.#exchange.answer(200, toJson(method.response, found))
     }
-    answer().catch((error: unknown) => this.end(error))
+    respond().catch((error: unknown) => this.end(error))
   }
 
   /** The request body contains all messages of the client. If one is invalid, none is executed. */

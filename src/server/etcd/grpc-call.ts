@@ -39,7 +39,7 @@ export function serveCall(connection: GrpcConnection, stream: ServerHttp2Stream,
   const memory = new Reservation(connection.budget, { connection, disconnect: () => reset(stream) })
   const state = connection.begin(method === undefined ? 'other' : path, headers, memory)
   const call = new GrpcCall(connection, stream, state, memory)
-  if (connection.refusal !== undefined) return call.end(new GrpcError(CODE.unavailable, connection.refusal.message))
+  if (connection.rejection !== undefined) return call.end(new GrpcError(CODE.unavailable, connection.rejection.message))
   if (method === undefined) return call.end(unsupported(`Unknown method ${path.slice(0, 100)}.`))
   call.serve(method, headers)
 }
@@ -84,7 +84,7 @@ class GrpcCall implements StreamWriter<object> {
 
   serve(method: RpcMethod, headers: IncomingHttpHeaders): void {
     this.#method = method
-    if ('answer' in method) this.#serveOne(method, timeoutOf(headers['grpc-timeout']))
+    if ('handle' in method) this.#serveOne(method, timeoutOf(headers['grpc-timeout']))
     else this.#serveMany(method)
   }
 
@@ -109,8 +109,8 @@ class GrpcCall implements StreamWriter<object> {
           throw new GrpcError(CODE.internal, 'The request message is missing or truncated.')
         if (method.ignoresHasLeader !== true) this.#state.checkLeader()
         const context = this.#state.context(timeoutMs)
-        method.answer(context, decode(method.request, request)).then(
-          (answer) => this.#guard(() => this.#answer(method, answer)),
+        method.handle(context, decode(method.request, request)).then(
+          (response) => this.#guard(() => this.#respond(method, response)),
           (error: unknown) => this.end(error),
         )
       })
@@ -118,9 +118,9 @@ class GrpcCall implements StreamWriter<object> {
     stream.on('close', () => this.#closed())
   }
 
-  #answer(method: UnaryMethod, answer: Encodable<object>): void {
+  #respond(method: UnaryMethod, response: Encodable<object>): void {
     if (this.#isOver || isGone(this.#stream)) return
-    const pieces = isLarge(method.response, answer) ? framePieces(method, answer) : undefined
+    const pieces = isLarge(method.response, response) ? framePieces(method, response) : undefined
     this.#begin()
     this.#state.done()
     if (pieces !== undefined) {
@@ -130,7 +130,7 @@ class GrpcCall implements StreamWriter<object> {
       )
       return
     }
-    const bytes = frame(method, answer)
+    const bytes = frame(method, response)
     this.#memory.charge(bytes.length - this.#memory.bytes)
     this.#endResponse(bytes)
   }
@@ -178,7 +178,7 @@ class GrpcCall implements StreamWriter<object> {
   #serveMany(method: StreamMethod): void {
     const stream = this.#stream
     const { store } = this.#connection
-    this.#state.waits()
+    this.#state.markLongLived()
     const handler: StreamHandler<object> = method.open(this)
     this.#handler = handler
     const forget = this.#connection.register(this)

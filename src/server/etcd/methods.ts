@@ -23,7 +23,7 @@ interface Messages {
 }
 
 export interface UnaryMethod extends Messages {
-  readonly answer: (context: CallContext, request: object) => Promise<Encodable<object>>
+  readonly handle: (context: CallContext, request: object) => Promise<Encodable<object>>
   /** The method is served without a leader even if the caller requires one. */
   readonly ignoresHasLeader?: boolean
 }
@@ -47,7 +47,7 @@ const unary = <Q extends object, A extends object>(
   request,
   response,
   paths: paths.split(' ').filter((path) => path !== ''),
-  answer: async (context, message) => handler(context, message as Q),
+  handle: async (context, message) => handler(context, message as Q),
 })
 
 const stream = <Q extends object, A extends object>(

@@ -48,19 +48,19 @@ type OperationResponse = Encodable<ResponseOp>
 interface Step {
   readonly operations: readonly TxnOperation[]
   /** Builds the response from the results of `operations` and the store's revisions after and before this step. */
-  readonly answer: (results: readonly TxnOperationResult[], revision: number, before: number) => OperationResponse
+  readonly toResponse: (results: readonly TxnOperationResult[], revision: number, before: number) => OperationResponse
 }
 
 /** Information collected while a request is translated, before anything is written. */
 interface Plan {
   /** Ranges whose entries must all fit into the response. */
-  readonly wholes: KeyRange[]
+  readonly fullRanges: KeyRange[]
   /** Whether the cluster version supports the `find` and `revise` operations. */
   readonly isUpgraded: boolean
 }
 
 const planFor = ({ store }: CallContext): Plan => ({
-  wholes: [],
+  fullRanges: [],
   isUpgraded: store.node.nodeInfo().clusterVersion >= OPERATIONS.find.since,
 })
 
@@ -71,12 +71,12 @@ export async function txn(context: CallContext, request: TxnRequest): Promise<En
   const reads = isPlain ? success.flatMap((one) => one.request_range ?? []) : []
   if (isPlain && reads.length === success.length) return readOnly(context, reads)
   const plan = planFor(context)
-  const { command, answer } = compile(request, plan)
+  const { command, toResponse } = compile(request, plan)
   await checkRangeSizes(context, plan)
   const result = await write(context, command, 'txn')
   const { revision } = result
   const before = hasChanges(result) ? revision - 1 : revision
-  return { ...answer(result, revision, before), header: context.store.header(revision) }
+  return { ...toResponse(result, revision, before), header: context.store.header(revision) }
 }
 
 export async function deleteRange(
@@ -84,13 +84,13 @@ export async function deleteRange(
   request: DeleteRangeRequest,
 ): Promise<Encodable<DeleteRangeResponse>> {
   const plan = planFor(context)
-  const { operations, answer } = deleteStep(request, plan)
+  const { operations, toResponse } = deleteStep(request, plan)
   await checkRangeSizes(context, plan)
   const alone = operations.length === 1 ? (operations[0] as DeleteCommand | DeleteRangeCommand) : undefined
   const command: TxnCommand = { op: 'txn', compares: [], success: operations, failure: [] }
   const result = await write(context, alone ?? command, 'txn', 'deleted')
-  const answered = answer(result.kind === 'txn' ? result.results : [result], result.revision, result.revision)
-  return { ...answered.response_delete_range, header: context.store.header(result.revision) }
+  const response = toResponse(result.kind === 'txn' ? result.results : [result], result.revision, result.revision)
+  return { ...response.response_delete_range, header: context.store.header(result.revision) }
 }
 
 function checkSize({ compare, success, failure }: TxnRequest): void {
@@ -138,8 +138,8 @@ async function readSnapshot(
  * A response can hold at most 1,000 keys of a range. Rejects a transaction that would exceed this, before it writes
  * anything.
  */
-async function checkRangeSizes(context: CallContext, { wholes }: Plan): Promise<void> {
-  for (const range of wholes) {
+async function checkRangeSizes(context: CallContext, { fullRanges }: Plan): Promise<void> {
+  for (const range of fullRanges) {
     const all = { range, limit: 0, reverse: false, countOnly: true, separator: undefined, revision: undefined }
     const { count } = await callNode<NodeListResult>((done) => context.node.list(all, linearizable(context), done))
     if (count > KEYS_MAX) {
@@ -157,7 +157,7 @@ async function checkRangeSizes(context: CallContext, { wholes }: Plan): Promise<
 
 interface Compiled {
   readonly command: TxnCommand
-  readonly answer: (result: TxnOperationResult, revision: number, before: number) => Encodable<TxnResponse>
+  readonly toResponse: (result: TxnOperationResult, revision: number, before: number) => Encodable<TxnResponse>
 }
 
 function hasChanges(result: TxnOperationResult): boolean {
@@ -178,16 +178,16 @@ function compile(request: TxnRequest, plan: Plan): Compiled {
       success: operationsOf(success),
       failure: operationsOf(failure),
     },
-    answer: (result, revision, before) => {
+    toResponse: (result, revision, before) => {
       assert(result.kind === 'txn', 'expected a txn result')
       let at = 0
       // As in etcd, operations before the first change report the previous revision, which is the one that they saw.
       let current = before
-      const responses = (result.succeeded ? success : failure).map(({ operations, answer }) => {
+      const responses = (result.succeeded ? success : failure).map(({ operations, toResponse }) => {
         const results = result.results.slice(at, (at += operations.length))
         const previous = current
         if (results.some(hasChanges)) current = revision
-        return answer(results, current, previous)
+        return toResponse(results, current, previous)
       })
       return { header: { revision }, succeeded: result.succeeded, responses }
     },
@@ -199,10 +199,10 @@ function stepOf(operation: RequestOp, plan: Plan): Step {
   if (operation.request_range !== undefined) return rangeStep(operation.request_range, plan)
   if (operation.request_delete_range !== undefined) return deleteStep(operation.request_delete_range, plan)
   if (operation.request_txn === undefined) throw ETCD.keyMissing()
-  const { command, answer } = compile(operation.request_txn, plan)
+  const { command, toResponse } = compile(operation.request_txn, plan)
   return {
     operations: [command],
-    answer: ([result], ...revisions) => ({ response_txn: answer(result!, ...revisions) }),
+    toResponse: ([result], ...revisions) => ({ response_txn: toResponse(result!, ...revisions) }),
   }
 }
 
@@ -214,7 +214,7 @@ function putStep(request: PutRequest, { isUpgraded }: Plan): Step {
     )
   return {
     operations: [isKeeping ? keepingPut(request) : putCommand(request)],
-    answer: ([result], revision) => {
+    toResponse: ([result], revision) => {
       assert(result?.kind === 'put', 'expected a put result')
       return { response_put: { header: { revision }, prev_kv: result.previous && keyValue(result.previous) } }
     },
@@ -222,13 +222,13 @@ function putStep(request: PutRequest, { isUpgraded }: Plan): Step {
 }
 
 /** Translates a range into a `find`, which sorts and filters during apply and returns only the requested entries. */
-function findStep(request: RangeRequest, { wholes }: Plan): Step {
+function findStep(request: RangeRequest, { fullRanges }: Plan): Step {
   const { limit } = request
   const range = rangeOf(request.key, request.range_end)
   const order = ORDERS[request.sort_target]
   if (order === undefined) throw ETCD.badSort()
   const isCut = limit > 0 && limit <= KEYS_MAX
-  if (!isCut) wholes.push(range)
+  if (!isCut) fullRanges.push(range)
   const finding: TxnOperation = {
     op: 'find',
     range,
@@ -243,7 +243,7 @@ function findStep(request: RangeRequest, { wholes }: Plan): Step {
   }
   return {
     operations: [finding],
-    answer: ([result], revision) => {
+    toResponse: ([result], revision) => {
       assert(result?.kind === 'range', 'expected a range result')
       const entries = isCut ? result.entries.map((entry) => keyValue(entry)) : allEntriesOf(result)
       return found(revision, entries, isCut && result.isMore, result)
@@ -274,11 +274,12 @@ function rangeStep(request: RangeRequest, plan: Plan): Step {
     keysOnly: keysOnly && isInOrderOfKeys(request),
     countOnly: false,
   }
-  if (countOnly) return { operations: [counting], answer: ([result], revision) => found(revision, [], false, result) }
+  if (countOnly)
+    return { operations: [counting], toResponse: ([result], revision) => found(revision, [], false, result) }
   if (isCut) {
     return {
       operations: [reading, counting],
-      answer: ([result, counted], revision) => {
+      toResponse: ([result, counted], revision) => {
         assert(result?.kind === 'range', 'expected a range result')
         return found(
           revision,
@@ -289,10 +290,10 @@ function rangeStep(request: RangeRequest, plan: Plan): Step {
       },
     }
   }
-  if (isRange) plan.wholes.push(keys)
+  if (isRange) plan.fullRanges.push(keys)
   return {
     operations: [reading],
-    answer: ([result], revision) => {
+    toResponse: ([result], revision) => {
       const { kvs, more } = select(request, allEntriesOf(result))
       return found(revision, kvs, more, result)
     },
@@ -321,14 +322,14 @@ function allEntriesOf(result: TxnOperationResult | undefined) {
   return result.entries.map((entry) => keyValue(entry))
 }
 
-function deleteStep({ key, range_end: end, prev_kv: wantsPrevious }: DeleteRangeRequest, { wholes }: Plan): Step {
+function deleteStep({ key, range_end: end, prev_kv: wantsPrevious }: DeleteRangeRequest, { fullRanges }: Plan): Step {
   if (key.length === 0) throw ETCD.keyMissing()
   const range = rangeOf(key, end)
   const deleting: TxnOperation =
     end.length === 0
       ? { op: 'delete', key: range.from, condition: NO_CONDITION, wantsPrevious }
       : { op: 'delete-range', range }
-  const answer = (
+  const toResponse = (
     result: TxnOperationResult | undefined,
     revision: number,
     previous: readonly Encodable<KeyValue>[],
@@ -338,12 +339,12 @@ function deleteStep({ key, range_end: end, prev_kv: wantsPrevious }: DeleteRange
     return { response_delete_range: { header: { revision }, deleted: result.count, prev_kvs: single } }
   }
   if (end.length === 0 || !wantsPrevious || isEmptyRange(range))
-    return { operations: [deleting], answer: ([result], revision) => answer(result, revision, []) }
-  wholes.push(range)
+    return { operations: [deleting], toResponse: ([result], revision) => toResponse(result, revision, []) }
+  fullRanges.push(range)
   const reading = { op: 'get', range, limit: KEYS_MAX, reverse: false, keysOnly: false, countOnly: false } as const
   return {
     operations: [reading, deleting],
-    answer: ([read, result], revision) => answer(result, revision, allEntriesOf(read)),
+    toResponse: ([read, result], revision) => toResponse(result, revision, allEntriesOf(read)),
   }
 }
 

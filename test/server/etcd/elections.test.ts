@@ -21,7 +21,7 @@ function begin(name, request) {
   let isAnswered = false
   const response = call.next()
   void response.then(() => (isAnswered = true))
-  return { ...call, answer: response, isAnswered: () => isAnswered }
+  return { ...call, response: response, isAnswered: () => isAnswered }
 }
 const lock = (name, lease) => begin('v3lockpb.Lock/Lock', { name: bytes(name), lease })
 const unlock = (key) => etcd.call('v3lockpb.Lock/Unlock', { key })
@@ -29,7 +29,7 @@ const queued = (prefix, count) => expect.poll(async () => (await keys(prefix)).l
 
 it('grants a lock in the order in which the keys were created', async () => {
   const leases = [await grant(), await grant()]
-  const { key } = await lock('job', leases[0]).answer
+  const { key } = await lock('job', leases[0]).response
   expect(String(key)).toBe(`job/${BigInt(`0x${leases[0]}`).toString(16)}`)
   const second = lock('job', leases[1])
   await queued('job/', 2)
@@ -37,15 +37,15 @@ it('grants a lock in the order in which the keys were created', async () => {
   await queued('job/', 3)
   expect([second.isAnswered(), third.isAnswered()]).toEqual([false, false])
   await unlock(key)
-  await second.answer
+  await second.response
   expect(third.isAnswered()).toBe(false)
   await etcd.call('Lease/LeaseRevoke', { ID: leases[1] })
-  await unlock((await third.answer).key)
+  await unlock((await third.response).key)
   expect(await keys('job/')).toEqual([])
 })
 
 it('removes a waiter that disconnects, and rejects one whose lease has expired', async () => {
-  const { key } = await lock('gone').answer
+  const { key } = await lock('gone').response
   const leaving = lock('gone')
   await queued('gone/', 2)
   leaving.stream.close()
@@ -65,7 +65,7 @@ it('waits behind clients that write their own lock key', async () => {
   await queued('shared/', 2)
   expect(waiting.isAnswered()).toBe(false)
   await etcd.call('KV/DeleteRange', { key: bytes('shared/1234') })
-  await waiting.answer
+  await waiting.response
 })
 
 async function ask(path, body) {
@@ -92,7 +92,7 @@ it('elects the oldest candidate, and notifies observers of each leader and each 
   observer.send({ name })
   const nextValue = async () => String((await observer.next()).kv.value)
 
-  const { leader: first } = await campaign('ada').answer
+  const { leader: first } = await campaign('ada').response
   expect(await nextValue()).toBe('ada')
   const second = campaign('bob')
   await queued('boss/', 2)
@@ -103,7 +103,7 @@ it('elects the oldest candidate, and notifies observers of each leader and each 
 
   await call('Resign', { leader: first })
   expect(await nextValue()).toBe('bob')
-  const { leader } = await second.answer
+  const { leader } = await second.response
   await call('Resign', { leader: first })
   await expect(call('Proclaim', { leader: first })).rejects.toMatchObject({ message: 'election: not leader' })
   await expect(call('Resign', {})).rejects.toMatchObject({ code: 2 })
@@ -117,7 +117,7 @@ it('serves a long queue in order of arrival', async () => {
     await expect.poll(async () => (await keys('long/')).length, { interval: 1, timeout: 20_000 }).toBe(count)
   }
   for (const [at, call] of calls.entries()) {
-    const { key } = await call.answer
+    const { key } = await call.response
     expect(calls.filter((other) => other.isAnswered())).toHaveLength(at + 1)
     await unlock(key)
   }
@@ -127,7 +127,7 @@ it('sends observers the large values that the queue does not keep in memory', as
   const name = bytes('large')
   const values = ['a', 'b', 'c'].map((letter) => letter.repeat(5_000))
   const campaign = (value) => begin('v3electionpb.Election/Campaign', { name, value: bytes(value) })
-  const { leader } = await campaign(values[0]).answer
+  const { leader } = await campaign(values[0]).response
   campaign(values[2])
   await queued('large/', 2)
   const observer = etcd.stream('v3electionpb.Election/Observe')

@@ -79,13 +79,13 @@ export class Endpoint {
     done: (outcome: object | GrpcError) => void,
   ): void {
     const method = METHODS.get(`/etcdserverpb.${name}`)
-    assert(method !== undefined && 'answer' in method, `${name} is a unary method`)
+    assert(method !== undefined && 'handle' in method, `${name} is a unary method`)
     const work = this.#work(name, requiresLeader)
     const serve = async (): Promise<void> => {
       let outcome: object
       try {
         work.checkLeader()
-        const response = await method.answer(work.context(timeoutMs), overWire(method.request, request))
+        const response = await method.handle(work.context(timeoutMs), overWire(method.request, request))
         outcome = overWire(method.response, response)
       } catch (error) {
         if (!this.host.isAlive) return
