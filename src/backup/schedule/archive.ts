@@ -52,26 +52,26 @@ export interface ListedBaseBackup {
 }
 
 export class Archive {
-  readonly place: ArchiveBackend
+  readonly backend: ArchiveBackend
   readonly #key: Uint8Array | undefined
 
   /** @param key Contents of the key file, if backups are encrypted. */
   constructor(backend: ArchiveBackend, key: Uint8Array | undefined) {
-    this.place = backend
+    this.backend = backend
     this.#key = key
   }
 
   /** Lists the clusters that have backups here, named as by `clusterName`. */
   async clusters(): Promise<string[]> {
     const found: string[] = []
-    for (const directory of (await this.place.folders()).filter(isClusterName).toSorted())
+    for (const directory of (await this.backend.folders()).filter(isClusterName).toSorted())
       if (await this.#hasBackups(directory)) found.push(directory)
     return found
   }
 
   async #hasBackups(cluster: string): Promise<boolean> {
     for (const kind of ['base-', 'log-'])
-      for await (const name of this.place.list(`${cluster}/${kind}`))
+      for await (const name of this.backend.list(`${cluster}/${kind}`))
         if (parseBaseName(name) !== undefined || parseLogName(name) !== undefined) return true
     return false
   }
@@ -94,7 +94,7 @@ export class Archive {
   /** Lists all base backups, including incomplete ones, oldest first. */
   async listBases(cluster: string): Promise<ListedBaseBackup[]> {
     const bases: (ListedBaseBackup & { readonly parts: string[] })[] = []
-    for await (const name of this.place.list(`${cluster}/base-`)) {
+    for await (const name of this.backend.list(`${cluster}/base-`)) {
       const found = parseBaseName(name)
       if (found === undefined) continue
       const { base, part, index, takenAtMs } = found
@@ -107,7 +107,7 @@ export class Archive {
   /** Lists the log segments that contain entries after `index`. */
   async logs(cluster: string, index = 0): Promise<LogSegmentName[]> {
     const logs: LogSegmentName[] = []
-    for await (const name of this.place.list(`${cluster}/log-`, logsAfter(cluster, index))) {
+    for await (const name of this.backend.list(`${cluster}/log-`, logsAfter(cluster, index))) {
       const log = parseLogName(name)
       if (log !== undefined) logs.push(log)
     }
@@ -124,7 +124,7 @@ export class Archive {
       // Remove the partial backup, which would otherwise keep a full disk full. Whatever cannot be removed now is
       // cleaned up later as a stalled backup.
       const left = Array.from({ length: pieces.length + 1 }, (_, number) => chunkName(name, number))
-      for (const part of [`${name}/done`, ...left]) if (!(await this.place.remove(part).catch(() => false))) break
+      for (const part of [`${name}/done`, ...left]) if (!(await this.backend.remove(part).catch(() => false))) break
       throw error
     }
   }
@@ -137,14 +137,14 @@ export class Archive {
   ): Promise<BaseBackup> {
     let bytes = 0
     for await (const chunk of inChunks(writeBackup(preamble, parts, this.#key))) {
-      await this.place.put(chunkName(name, pieces.length), chunk)
+      await this.backend.put(chunkName(name, pieces.length), chunk)
       pieces.push({ sha256: sha256(chunk) })
       bytes += chunk.length
     }
     const base: BaseBackup = { name, preamble, bytes, pieces }
     await this.checkBase(base)
     const manifest = JSON.stringify({ layout: 1, preamble, bytes, pieces })
-    await this.place.put(`${name}/done`, Buffer.from(`${sha256(manifest)} ${manifest}`))
+    await this.backend.put(`${name}/done`, Buffer.from(`${sha256(manifest)} ${manifest}`))
     await this.manifest(name)
     return base
   }
@@ -161,8 +161,8 @@ export class Archive {
 
   /** Checks that a chunk exists without reading it. */
   async checkChunkExists(name: string): Promise<void> {
-    for await (const found of this.place.list(name)) if (found === name) return
-    throw new ArchiveError('MISSING_OBJECT', `${name} in ${this.place.name} does not exist`)
+    for await (const found of this.backend.list(name)) if (found === name) return
+    throw new ArchiveError('MISSING_OBJECT', `${name} in ${this.backend.name} does not exist`)
   }
 
   /** Reads the first chunk and checks the encryption key. */
@@ -178,7 +178,7 @@ export class Archive {
     const [first, last] = [entries[0]!.index, entries.at(-1)!.index]
     const name = newLogName(clusterName(preamble.clusterId, preamble.life), first, last)
     const content = Buffer.concat(file)
-    await this.place.put(name, content)
+    await this.backend.put(name, content)
     const log = { name, first, last, sha256: sha256(content) }
     await this.verifyLog(log)
     return log
@@ -200,12 +200,12 @@ export class Archive {
   }
 
   async #read<T>(log: LogSegmentName, decode: (content: Buffer) => Promise<T>): Promise<T> {
-    const content = await this.place.get(log.name)
+    const content = await this.backend.get(log.name)
     try {
       return await decode(content)
     } catch (error) {
       if (!isBackupDamage(error)) throw error
-      throw new ArchiveError('DAMAGED', `${log.name} in ${this.place.name} is damaged`, { cause: error })
+      throw new ArchiveError('DAMAGED', `${log.name} in ${this.backend.name} is damaged`, { cause: error })
     }
   }
 
@@ -220,9 +220,9 @@ export class Archive {
 
   /** Reads the manifest of a base backup from its `done` object. */
   async manifest(name: string): Promise<BaseBackup> {
-    const [sum, ...rest] = (await this.place.get(`${name}/done`)).toString().split(' ')
+    const [sum, ...rest] = (await this.backend.get(`${name}/done`)).toString().split(' ')
     const manifest = rest.join(' ')
-    if (sum !== sha256(manifest)) throw new ArchiveError('DAMAGED', `${name}/done in ${this.place.name} is damaged`)
+    if (sum !== sha256(manifest)) throw new ArchiveError('DAMAGED', `${name}/done in ${this.backend.name} is damaged`)
     const { preamble, bytes, pieces } = JSON.parse(manifest) as BaseBackup
     return { name, preamble, bytes, pieces }
   }
@@ -232,9 +232,9 @@ export class Archive {
   }
 
   async #verified(name: string, expected: string): Promise<Buffer> {
-    const content = await this.place.get(name)
+    const content = await this.backend.get(name)
     if (sha256(content) === expected) return content
-    throw new ArchiveError('DAMAGED', `${name} in ${this.place.name} is damaged`)
+    throw new ArchiveError('DAMAGED', `${name} in ${this.backend.name} is damaged`)
   }
 }
 

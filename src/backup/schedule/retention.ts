@@ -59,7 +59,7 @@ export class IncompleteBaseTracker {
   }
 }
 
-async function removeAll({ place: backend }: Archive, names: readonly string[], logger: Logger): Promise<void> {
+async function removeAll({ backend }: Archive, names: readonly string[], logger: Logger): Promise<void> {
   for (const name of names) {
     if (await backend.remove(name)) continue
     logger.info(

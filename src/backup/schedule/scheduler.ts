@@ -168,7 +168,7 @@ export class BackupScheduler {
   #skipPurged(): boolean {
     if (this.#archivedIndex === undefined || this.#archivedIndex >= this.#source.lastPurgeIndex()) return false
     this.#logger.info(
-      { place: this.#archive.place.name },
+      { place: this.#archive.backend.name },
       'a key was purged: backups continue from a new base backup. Earlier backups still contain the purged values',
     )
     this.#archivedIndex = undefined
@@ -177,7 +177,7 @@ export class BackupScheduler {
 
   /** Finds the point from which the archive can be continued. */
   async #loadChain(cluster: string): Promise<void> {
-    const { place: backend } = this.#archive
+    const { backend } = this.#archive
     const known = this.#chain.base
     this.#chain = await findChain(this.#archive, cluster, ({ message }) =>
       this.#logger.warn({ place: backend.name }, `a backup cannot be continued: ${message}`),
@@ -208,7 +208,7 @@ export class BackupScheduler {
       await verifyChain(this.#archive, this.#chain, this.#verifications++)
     } catch (error) {
       if (!isBackupDamage(error)) throw error
-      const { name: backend } = this.#archive.place
+      const { name: backend } = this.#archive.backend
       this.#logger.warn({ place: backend }, `the latest backup is missing or damaged: ${error.message}`)
       await this.#loadChain(cluster)
     }
@@ -303,7 +303,7 @@ export class BackupScheduler {
     this.#hasDuty = false
     const reason = error instanceof Error ? error.message : String(error)
     this.#logger.warn(
-      { place: this.#archive.place.name, baseAgeMs, logAgeMs },
+      { place: this.#archive.backend.name, baseAgeMs, logAgeMs },
       `the scheduled backup failed: ${reason}. Retrying in ${RETRY_DELAY_MS / 1_000} s`,
     )
   }

@@ -47,7 +47,7 @@ export async function list(io: DataIo, archive: Archive, isJson: boolean): Promi
     await writeJson(io, { clusters })
     return
   }
-  if (clusters.length === 0) await write(io.stdout, `${printable(archive.place.name)} has no backups\n`)
+  if (clusters.length === 0) await write(io.stdout, `${printable(archive.backend.name)} has no backups\n`)
   for (const { cluster, bases, end, gap } of clusters) {
     const rows = bases.map(({ takenAt, revision, keys, bytes }) => [takenAt, revision, keys, sizeText(bytes)])
     const coverage =
@@ -126,7 +126,7 @@ async function clustersOf(archive: Archive, idPrefix = ''): Promise<string[]> {
   if (found.length > 0) return found
   throw new ArchiveError(
     'NO_BACKUP',
-    `${archive.place.name} has no backups${idPrefix === '' ? '' : ` of cluster ${idPrefix}`}`,
+    `${archive.backend.name} has no backups${idPrefix === '' ? '' : ` of cluster ${idPrefix}`}`,
   )
 }
 

@@ -64,7 +64,7 @@ export async function planRestore(
     }
     return await planLogs(archive, cluster, base, target)
   }
-  throw new ArchiveError('NO_BACKUP', `${archive.place.name} ${missing(bases)}`)
+  throw new ArchiveError('NO_BACKUP', `${archive.backend.name} ${missing(bases)}`)
 }
 
 /** Verifies the log segments between a base backup and the target. */

@@ -267,7 +267,7 @@ it('finds a revision beyond log segments that do not record their own', async ()
 
 it('removes old base backups and their log, but keeps the retention window restorable', async () => {
   const archive = new Archive(new DirectoryBackend(temporaryDirectory()), undefined)
-  const { place: backend } = archive
+  const { backend } = archive
   const identity = { clusterId: '00000000000000aa', life: 'a1', takenAtMs: 0 }
   const base = (index, daysAgo) =>
     archive.writeBase(preambleOf({ ...identity, index, clusterTimeMs: (20 - daysAgo) * DAY_MS }), Readable.from([]))

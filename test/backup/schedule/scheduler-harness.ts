@@ -79,7 +79,7 @@ export class SchedulerHarness {
 
   /** Counts the backend operations in progress. */
   #watched(archive: Archive): Archive {
-    const { place: backend } = archive
+    const { backend } = archive
     for (const operation of ['put', 'get', 'remove'] as const) {
       const original = backend[operation].bind(backend) as (...args: unknown[]) => Promise<unknown>
       const counted = (...args: unknown[]): Promise<unknown> => {

@@ -170,9 +170,9 @@ it('a failed base backup leaves no files, and an abandoned one is removed', asyn
   const folder = temporaryDirectory()
   const archive = folderArchive(folder)
   const abandoned = `${CLUSTER}/base-0000000000000001-20260228T000000Z-0badcafe/0000`
-  await archive.place.put(abandoned, Buffer.from('x'))
-  const put = archive.place.put.bind(archive.place)
-  archive.place.put = async (name, content) => {
+  await archive.backend.put(abandoned, Buffer.from('x'))
+  const put = archive.backend.put.bind(archive.backend)
+  archive.backend.put = async (name, content) => {
     if (name.endsWith('done')) throw new Error('no space left')
     await put(name, content)
   }
@@ -185,7 +185,7 @@ it('a failed base backup leaves no files, and an abandoned one is removed', asyn
   // While the disk is full, the backup is retried every minute.
   for (let minute = 0; minute < 65; minute++) await timed.pass(MINUTE_MS)
   expect(files()).toEqual([])
-  archive.place.put = put
+  archive.backend.put = put
   await timed.pass(MINUTE_MS)
   expect(await basesOf(archive)).toEqual([1])
 })
