@@ -24,7 +24,7 @@ export const reduce = (_, values) => [...values].length
 
 /** Sets up an attempt runner for the job `j`. */
 async function working() {
-  const { Attempts } = await import(COMPILED)
+  const { AttemptRunner } = await import(COMPILED)
   const folder = directoryWith({ one: 'one', two: 'two' })
   writeFileSync(join(folder, 'job.mjs'), moduleIn(folder))
   mkdirSync(join(folder, 'work'))
@@ -40,7 +40,7 @@ async function working() {
     commit: async () => ({ succeeded: true, results: [] }),
   }
   const mirror = { get: (key: string) => ({ json: () => [[key.split('/').at(-1), 0, 3]] }) }
-  const attempts = new Attempts({ pool: { id: 'pool', folder, client: { txn: () => txn } }, mirror })
+  const attempts = new AttemptRunner({ pool: { id: 'pool', folder, client: { txn: () => txn } }, mirror })
   const job = { id: 'j', record: { module: 'job.mjs', work: 'work', reducers: 1 } }
   const run = (name: string, unwanted: AbortSignal) =>
     attempts.run(

@@ -58,8 +58,8 @@ test('Windows line endings and a byte-order mark are removed', () => {
 })
 
 test.each([
-  ['a text in UTF-16', Buffer.from('\uFEFFone\n', 'utf16le'), 'notes.txt is in UTF-16, not UTF-8: convert it'],
-  ['a text in UTF-16 without a mark', Buffer.from('one\n', 'utf16le'), 'notes.txt is in UTF-16, not UTF-8: convert it'],
+  ['a text in UTF-16', Buffer.from('\uFEFFone\n', 'utf16le'), 'notes.txt is in UTF-16, not UTF-8; convert it'],
+  ['a text in UTF-16 without a mark', Buffer.from('one\n', 'utf16le'), 'notes.txt is in UTF-16, not UTF-8; convert it'],
   ['a compressed file', Buffer.from([0x1f, 0x8b, 8, 0]), 'notes.txt is compressed; decompress it'],
 ])('%s is rejected with the remedy', (_, content, message) => {
   const folder = directoryWith({ file: content })

@@ -58,5 +58,7 @@ test('an output directory created in the meantime is not replaced', async () => 
   await expect(publishResult(folder, JOB, OUTPUTS)).rejects.toThrow('The result is in .result.1/result')
   expect(readdirSync(join(folder, 'result'))).toEqual(['mine'])
   writeFileSync(join(folder, 'file'), '')
-  await expect(publishResult(folder, { ...JOB, out: 'file' }, OUTPUTS)).rejects.toThrow('file exists')
+  await expect(publishResult(folder, { ...JOB, out: 'file' }, OUTPUTS)).rejects.toThrow(
+    'file was created while the job was running',
+  )
 })

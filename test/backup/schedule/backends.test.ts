@@ -108,7 +108,7 @@ describe('the S3 backend', () => {
     mock.faults.push(...Array.from({ length: 6 }, () => status(503)))
     await expect(bucket(mock).get('a')).rejects.toMatchObject({
       code: 'PLACE_FAILED',
-      message: expect.stringMatching(/^s3:\/\/backups.* status 503, SlowDown \(6 attempts\)$/),
+      message: expect.stringMatching(/^a request to s3:\/\/backups.* status 503, SlowDown \(6 attempts\)$/),
     })
   })
 

@@ -86,7 +86,7 @@ test('follows redirects with newly signed requests, and stops at a loop', async 
   other.faults.shift = () => redirectTo(mock)
   await expect(backend.get('a b/ä')).rejects.toThrow(/redirects to http.*check --backup-endpoint/)
   other.faults.shift = () => answer(302, '', { Location: '/login' })
-  await expect(bucket(other.endpoint).get('a')).rejects.toThrow('leads to /login')
+  await expect(bucket(other.endpoint).get('a')).rejects.toThrow('redirects to /login')
 })
 
 test.each([
