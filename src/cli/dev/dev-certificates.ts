@@ -6,13 +6,7 @@ import { join } from 'node:path'
 import { makeDirectories } from '../../storage/make-directories.ts'
 import { CertificateAuthority, DAY_MS } from '../../server/tls/issue.ts'
 import { DevError } from './dev-plan.ts'
-
-export interface DevCertificates {
-  /** The CA certificate that clients must trust. */
-  readonly caFile: string
-  readonly certFile: string
-  readonly keyFile: string
-}
+import type { DevCertificates } from './dev-plan.ts'
 
 /** Reuses an existing certificate that is valid for at least another day, so that clients can keep trusting its CA. */
 export function prepareCertificates(dataDir: string): DevCertificates {

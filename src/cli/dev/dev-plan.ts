@@ -2,13 +2,19 @@
 // node starts.
 import { createServer } from 'node:net'
 import { join } from 'node:path'
-import type { DevCertificates } from './dev-certificates.ts'
 
 export interface DevOptions {
   readonly nodes: number
   readonly dataDir: string
   readonly basePort: number
   readonly logLevel: string
+}
+
+export interface DevCertificates {
+  /** The CA certificate that clients must trust. */
+  readonly caFile: string
+  readonly certFile: string
+  readonly keyFile: string
 }
 
 export interface DevNode {

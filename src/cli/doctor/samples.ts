@@ -1,6 +1,6 @@
 // Parses the subset of the Prometheus text format that the nodes produce.
 
-export interface MetricSample {
+export interface PrometheusSample {
   readonly labels: Readonly<Record<string, string>>
   readonly value: number
 }
@@ -10,7 +10,7 @@ const STARTED = 'process_start_time_seconds'
 const OBSERVATIONS_MIN = 10
 
 export class MetricSamples {
-  readonly #byName = new Map<string, MetricSample[]>()
+  readonly #byName = new Map<string, PrometheusSample[]>()
   readonly #before: MetricSamples | undefined
 
   /**
@@ -29,7 +29,7 @@ export class MetricSamples {
     this.#before = before?.one(STARTED) === this.one(STARTED) ? before : undefined
   }
 
-  all(name: string): readonly MetricSample[] {
+  all(name: string): readonly PrometheusSample[] {
     return this.#byName.get(name) ?? []
   }
 

@@ -7,7 +7,7 @@ import type { KeyMapping } from './desired-key.ts'
 
 const STEP = 1e9
 
-/** At least half a step above `revision`, so that etcd can continue to write. Rounded, so that a rerun changes nothing. */
+/** At least half a step above `revision`, so that etcd can keep writing. Rounded, so that a rerun changes nothing. */
 export const floorAbove = (revision: number): number => (Math.round(revision / STEP) + 1) * STEP
 
 const OBSTACLES: Readonly<Record<string, string>> = {

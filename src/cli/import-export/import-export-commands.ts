@@ -6,6 +6,7 @@ import {
   ifAbsentOption,
   milliseconds,
   noteOption,
+  TRANSFER_TIMEOUT_MS,
   wholeNumber,
   withCommonOptions,
   withRangeOptions,
@@ -14,9 +15,6 @@ import { withEtcdOptions } from '../from-etcd/etcd-options.ts'
 import type { EtcdOptions } from '../from-etcd/etcd-options.ts'
 import type { ExportOptions } from './export.ts'
 import type { ImportOptions } from './import.ts'
-
-/** How long an export or import waits for unavailable nodes by default. */
-export const TRANSFER_TIMEOUT_MS = 30_000
 
 const EXPORT_HELP = `
 Without a range, all keys are exported. Each line is one JSON entry, and the last line is the trailer

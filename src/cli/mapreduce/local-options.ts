@@ -1,15 +1,32 @@
-// Options of `mapreduce` and `worker` for keeping map outputs on the local machine.
+// The option types of `mapreduce` and `worker`, and their flags for keeping map outputs on the local machine.
 import { InvalidArgumentError, Option } from 'commander'
 import type { Command } from 'commander'
 import { AddressError, isWildcard, parseAddress, parseBaseUrl } from '../../server/config/addresses.ts'
 import type { Address } from '../../server/config/addresses.ts'
 import type { LocalOutputOptions } from '../../mapreduce/member.ts'
+import type { CommonOptions } from '../shared/data-options.ts'
 import { CommandFailure, EXIT } from '../shared/output.ts'
 
 export interface LocalCommandOptions {
   readonly localDir?: string
   readonly listen?: Address
   readonly advertise?: string
+}
+
+export interface MapReduceOptions extends CommonOptions, LocalCommandOptions, TaskOptions {
+  readonly out: string
+  readonly reducers: number
+  readonly attempts: number
+  readonly splitSize?: number
+  readonly encoding?: string
+}
+
+export interface WorkerOptions extends CommonOptions, LocalCommandOptions, TaskOptions {}
+
+interface TaskOptions {
+  readonly tasks?: number
+  /** Former name of `tasks`, kept for compatibility. */
+  readonly workers?: number
 }
 
 export const withLocalOptions = (command: Command): Command =>

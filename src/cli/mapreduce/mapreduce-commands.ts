@@ -4,25 +4,8 @@ import type { Command } from 'commander'
 import { processIo } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { bytes, wholeNumber, withCommonOptions } from '../shared/data-options.ts'
-import type { CommonOptions } from '../shared/data-options.ts'
 import { withLocalOptions } from './local-options.ts'
-import type { LocalCommandOptions } from './local-options.ts'
-
-export interface MapReduceOptions extends CommonOptions, LocalCommandOptions, TaskOptions {
-  readonly out: string
-  readonly reducers: number
-  readonly attempts: number
-  readonly splitSize?: number
-  readonly encoding?: string
-}
-
-export interface WorkerOptions extends CommonOptions, LocalCommandOptions, TaskOptions {}
-
-interface TaskOptions {
-  readonly tasks?: number
-  /** Former name of `tasks`, kept for compatibility. */
-  readonly workers?: number
-}
+import type { MapReduceOptions, WorkerOptions } from './local-options.ts'
 
 const MAPREDUCE_HELP = `
 MODULE exports map(name, text), which yields [key, value] pairs, and reduce(key, values), which returns the value for

@@ -16,7 +16,7 @@ import { openClient, runCommand } from '../shared/run-command.ts'
 import type { StopSignal } from '../shared/signals.ts'
 import { findInputs, sharedPath } from './inputs.ts'
 import { localOptionsOf } from './local-options.ts'
-import type { MapReduceOptions } from './mapreduce-commands.ts'
+import type { MapReduceOptions } from './local-options.ts'
 
 /** How often the progress is refreshed when nothing changes. */
 const POLL_MS = 500

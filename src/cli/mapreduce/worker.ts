@@ -9,7 +9,7 @@ import { CommandFailure, EXIT, exitCodeOfStop } from '../shared/output.ts'
 import { openClient, runCommand } from '../shared/run-command.ts'
 import { STOP_SIGNALS } from '../shared/signals.ts'
 import { localOptionsOf } from './local-options.ts'
-import type { WorkerOptions } from './mapreduce-commands.ts'
+import type { WorkerOptions } from './local-options.ts'
 
 export const worker = (io: DataIo, options: WorkerOptions): Promise<void> =>
   runCommand(

@@ -12,6 +12,9 @@ import { unquoted, pathOf } from '../../server/config/raw-values.ts'
 
 const DEFAULT_ENDPOINTS = 'http://127.0.0.1:7700,http://127.0.0.1:7710,http://127.0.0.1:7720'
 
+/** How long an export or import waits for unavailable nodes by default. */
+export const TRANSFER_TIMEOUT_MS = 30_000
+
 export interface CommonOptions {
   readonly endpoints: readonly string[]
   /** `ca`, `cert` and `key` are paths of PEM files for HTTPS. */
