@@ -1,5 +1,5 @@
 # Three nodes on Kubernetes. Set the image and the secret, then: kubectl apply -f kubernetes.yaml
-# docs/containers.md says how to grow, shrink and repair such a cluster.
+# docs/containers.md explains how to grow, shrink and repair the cluster.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -20,7 +20,7 @@ spec:
     - name: http
       port: 7700
 ---
-# Gives each pod a name in the DNS. The nodes must find each other before they are ready.
+# Gives each pod a DNS name. The nodes must resolve each other before they are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -51,9 +51,9 @@ metadata:
 spec:
   replicas: 3
   serviceName: quorate-nodes
-  # A new cluster forms when all founding nodes are up.
+  # A new cluster forms only when all initial members are up.
   podManagementPolicy: Parallel
-  # Nodes that were removed come back with an empty volume, as new members.
+  # A removed node gets an empty volume when it is added again, and joins as a new member.
   persistentVolumeClaimRetentionPolicy:
     whenScaled: Delete
     whenDeleted: Retain
@@ -66,7 +66,7 @@ spec:
         app: quorate
     spec:
       terminationGracePeriodSeconds: 15
-      # Kubernetes would set variables such as QUORATE_PORT, which look like settings.
+      # Otherwise Kubernetes would set variables such as QUORATE_PORT, which look like settings.
       enableServiceLinks: false
       securityContext:
         fsGroup: 1000
@@ -85,17 +85,17 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
-            # The founding nodes. Leave the list as it is when the cluster grows or shrinks.
+            # The initial members. Do not change this list when the cluster grows or shrinks.
             - name: QUORATE_INITIAL_CLUSTER
               value: quorate-0=quorate-0.quorate-nodes:7701,quorate-1=quorate-1.quorate-nodes:7701,quorate-2=quorate-2.quorate-nodes:7701
-            # Where nodes that are added look for the cluster.
+            # The addresses through which new nodes join.
             - name: QUORATE_JOIN
               value: quorate-0.quorate-nodes:7701,quorate-1.quorate-nodes:7701,quorate-2.quorate-nodes:7701
             - name: QUORATE_PEER_ADVERTISE
               value: $(QUORATE_NAME).quorate-nodes:7701
             - name: QUORATE_ADVERTISE
               value: http://$(QUORATE_NAME).quorate-nodes:7700
-            # A node whose volume is lost takes its own place as a new member.
+            # A node that loses its volume rejoins as a new member.
             - name: QUORATE_WHEN_LOST
               value: rejoin
             - name: QUORATE_PEER_SECRET
@@ -106,7 +106,7 @@ spec:
           ports:
             - containerPort: 7700
             - containerPort: 7701
-          # A node that joins opens its HTTP port when it has found the cluster.
+          # A joining node opens its HTTP port only after it has found the cluster.
           startupProbe:
             httpGet:
               path: /livez
