@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# Tries what users install, with the newest packages that the npm registry has today: packs the project, installs the archive in an
-# empty folder on each release of Node.js that is named, puts and gets a key, kills the leader and reads it again. Then installs
-# from a git URL, and compiles a program with the oldest and the newest TypeScript. Needs the npm registry and the ports 17700 to 17721.
-# Run it before a release: a new version of some package may have given up a Node.js that `engines` allows.
+# Tests installation with the latest dependencies from the npm registry. On each given Node.js version, it installs both
+# tarballs into an empty project, writes and reads a key, kills the leader and reads the key again. It then installs from
+# a git URL, and compiles an application with the oldest supported and the latest TypeScript.
+# Run it before a release, because a dependency may have dropped a Node.js version that `engines` allows.
+# Needs the npm registry and the ports 17700 to 17721.
 #
-#   scripts/release/try-install.sh               the oldest supported releases, 24 and 26
-#   scripts/release/try-install.sh 20.19.0 24    these
+#   scripts/release/try-install.sh               the oldest supported versions, 24 and 26
+#   scripts/release/try-install.sh 20.19.0 24    only these versions
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 root=$PWD
@@ -20,7 +21,7 @@ cleanup() {
 trap cleanup EXIT
 fail() { echo "FAILED: $*" >&2; exit 1; }
 quiet() { "$@" >"$work/output" 2>&1 || { cat "$work/output" >&2; fail "$*"; }; }
-# An empty project, as the current folder.
+# Creates an empty project and changes into it.
 project() { mkdir -p "$work/$1" && cd "$work/$1" && echo '{ "type": "module" }' >package.json; }
 npm_install() { quiet npm install --no-audit --no-fund --loglevel=error "$@"; }
 
@@ -33,22 +34,27 @@ run_cluster() {
   leader=$($quorate status --endpoints $endpoints --json | sed -n 's/.*"leader":{"name":"\(n[0-9]\)".*/\1/p' | head -1)
   pid=$(sed -n "s/^$leader| pid \([0-9]*\)\$/\1/p" dev.log)
   kill -KILL "$pid"
-  [[ $($quorate get greeting --endpoints $endpoints --timeout 30s) == hello ]] || fail "a get after the death of the leader"
+  [[ $($quorate get greeting --endpoints $endpoints --timeout 30s) == hello ]] || fail "a get after the leader was killed"
+  [[ $(node --input-type=module --eval "import { Client } from 'quorate-client'
+    const client = new Client({ endpoints: '$endpoints'.split(',') })
+    console.log((await client.get('greeting')).text())
+    await client.close()") == hello ]] || fail "a get with quorate-client"
   kill -TERM $cluster
-  wait $cluster || fail "quorate dev ended with $?"
+  wait $cluster || fail "quorate dev exited with $?"
   cluster=
 }
 
-quiet npm pack --pack-destination "$work"
-archive=$(echo "$work"/quorate-*.tgz)
+quiet npm run pack:all -- "$work"
+archive=$(echo "$work"/quorate-[0-9]*.tgz)
+client_archive=$(echo "$work"/quorate-client-*.tgz)
 path=$PATH
 for version; do
   project "node-$version"
   npm_install --prefix "$work/tools-$version" "node@$version"
   PATH=$work/tools-$version/node_modules/node/bin:$path
-  npm_install --engine-strict "$archive"
+  npm_install --engine-strict "$archive" "$client_archive"
   run_cluster
-  echo "the archive on Node.js $(node --version): installed, put, got, survived its leader"
+  echo "the tarballs on Node.js $(node --version): installation, put, get and failover passed"
 done
 PATH=$path
 
@@ -56,9 +62,9 @@ project git
 quiet git clone --quiet "$root" "$work/clone"
 allow=()
 if (($(npm --version | cut -d. -f1) >= 12)); then allow=(--allow-git=root); fi
-npm_install ${allow[@]+"${allow[@]}"} "git+file://$work/clone"
+npm_install ${allow[@]+"${allow[@]}"} "git+file://$work/clone" "$client_archive"
 run_cluster
-echo "a git URL on Node.js $(node --version): the same"
+echo "a git URL on Node.js $(node --version): passed"
 
 for version in 5.4 latest; do
   project "typescript-$version"
