@@ -23,7 +23,8 @@ const NODES_MAX = 7
 const OPTIONS: ReadonlySet<string> = new Set(['nodes', 'seed', 'tick', 'logger'])
 
 export function checkOptions(options: TestClusterOptions): void {
-  if (typeof options !== 'object' || options === null) throw new TypeError('testCluster takes an object with options')
+  if (typeof options !== 'object' || options === null)
+    throw new TypeError('the argument of testCluster must be an options object')
   const unknown = Object.keys(options).find((name) => !OPTIONS.has(name))
   if (unknown !== undefined)
     throw new TypeError(`testCluster has no option ${unknown}; its options are ${[...OPTIONS].join(', ')}`)

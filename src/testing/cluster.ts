@@ -145,7 +145,7 @@ export class TestCluster implements AsyncDisposable {
   /** Crashes a node, like `kill -9`. Resolves with its name once the remaining majority has a leader. */
   async kill(who: Who): Promise<string> {
     const member = this.#find(who)
-    if (member.process === undefined) throw new Error(`${member.info.name} does not run`)
+    if (member.process === undefined) throw new Error(`${member.info.name} is not running`)
     member.process.kill()
     member.process = undefined
     await this.#waitForLeader()
@@ -269,7 +269,7 @@ export class TestCluster implements AsyncDisposable {
     if (connected.length * 2 <= this.#members.size) return this.#clock.settled()
     const until = (): boolean => this.leader !== undefined && connected.every(isReady)
     if (!(await this.#clock.advance(LEADER_MS_MAX, { until })))
-      throw new Error(`the test cluster has found no leader within ${LEADER_MS_MAX / 1_000} s of its time`)
+      throw new Error(`the test cluster elected no leader within ${LEADER_MS_MAX / 1_000} s of simulated time`)
   }
 }
 

@@ -120,6 +120,6 @@ test('rejects invalid options and unknown nodes', async () => {
   await expect(cluster.kill('n2')).rejects.toThrow('this cluster has n1')
   await expect(cluster.kill('follower')).rejects.toThrow('there is no follower now')
   await cluster.kill('n1')
-  await expect(cluster.kill('n1')).rejects.toThrow('n1 does not run')
+  await expect(cluster.kill('n1')).rejects.toThrow('n1 is not running')
   expect(() => new Client({ endpoints: [...cluster.endpoints, 'http://127.0.0.1:7700'] })).toThrow('different clusters')
 })

@@ -71,28 +71,30 @@ export function embeddedConfig(options: EmbedOptions): LoadedConfig {
   const loaded = loadConfig({ flags, env: {} })
   if (options.thread === 'worker' && loaded.config.tls?.mode === 'require')
     throw new ConfigError([
-      "thread 'worker' and the setting tls 'require' exclude each other, because this process calls the thread over plain HTTP: use tls 'accept'",
+      "thread 'worker' and the setting tls 'require' cannot be combined, because clients reach the worker over plain HTTP; use tls 'accept'",
     ])
   return loaded
 }
 
 function validateOptions(options: EmbedOptions): string[] {
-  if (typeof options !== 'object' || options === null) return ["startNode takes options, such as { dataDir: 'data' }"]
+  if (typeof options !== 'object' || options === null)
+    return ["startNode needs an options object, such as { dataDir: 'data' }"]
   const { dataDir, name, cluster, join, thread = 'main', settings = {} } = options
   const problems = Object.keys(options)
     .filter((option) => !OPTIONS.has(option))
-    .map((option) => `there is no option ${option}; the options are ${[...OPTIONS].join(', ')}`)
+    .map((option) => `there is no option ${option}; valid options are ${[...OPTIONS].join(', ')}`)
   if (typeof dataDir !== 'string' || dataDir === '')
-    problems.push("the option dataDir is missing: it is the folder for the data, such as { dataDir: 'data' }")
+    problems.push("the option dataDir is missing; set it to the data directory, such as { dataDir: 'data' }")
   for (const setting of Object.keys(settings))
     if (!SETTING_NAMES.some((known) => known === setting))
-      problems.push(`there is no setting ${setting}; docs/configuration.md has all of them`)
-  if (!['main', 'worker'].includes(thread)) problems.push("the option thread is 'main' or 'worker'")
+      problems.push(`there is no setting ${setting}; see docs/configuration.md for the valid settings`)
+  if (!['main', 'worker'].includes(thread)) problems.push("the option thread must be 'main' or 'worker'")
   const isMember = cluster !== undefined || join !== undefined
-  if (isMember && name === undefined) problems.push('the option name is missing: it tells this node from the others')
+  if (isMember && name === undefined)
+    problems.push('the option name is missing; it is required with the option cluster or join')
   if (cluster !== undefined && name !== undefined && !Object.hasOwn(cluster, name))
-    problems.push(`the option cluster has ${Object.keys(cluster).join(', ')}, but not this node, ${name}`)
+    problems.push(`the option cluster lists ${Object.keys(cluster).join(', ')}, but not this node, ${name}`)
   if (join !== undefined && cluster === undefined && settings['peer-listen'] === undefined)
-    problems.push("the others need an address of this node: give settings: { 'peer-listen': 'HOST:PORT' }")
+    problems.push("the option join needs a peer address for this node; set settings: { 'peer-listen': 'HOST:PORT' }")
   return problems
 }

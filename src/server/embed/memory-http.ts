@@ -41,7 +41,7 @@ export class MemoryHttp implements Transport {
         onEnd: () =>
           exchange.deliver(() => {
             if (head.status < 400 && this.#network.dropsResponse?.(request) === true)
-              exchange.fail('broken', 'the connection was lost before the answer')
+              exchange.fail('broken', 'the connection was lost before the response')
             else if (exchange.end())
               resolve({ ...head, body: chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks) })
           }),
@@ -124,7 +124,7 @@ class Exchange {
     if (cancellation.isCancelled) return this.abort()
     this.deliver(() => {
       const server = this.#network.serverAt(endpoint)
-      if (server === undefined) this.fail('not-sent', `${endpoint} cannot be reached: nobody listens there`)
+      if (server === undefined) this.fail('not-sent', `${endpoint} cannot be reached: no node is listening`)
       else this.#served = server.serve(this.#request, sink)
     })
   }
@@ -156,7 +156,7 @@ class Exchange {
   }
 
   lost(): void {
-    this.deliver(() => this.fail('broken', 'the connection broke before the answer was complete'))
+    this.deliver(() => this.fail('broken', 'the connection closed before the response was complete'))
   }
 
   /** Aborts the exchange from the client side. */

@@ -29,7 +29,7 @@ export async function startNode(
   if (logger !== undefined)
     return (await loadModule(import('../start-node.ts'))).startNode(given as PartialNodeConfig, logger)
   if (given !== null && typeof given === 'object' && 'peerListen' in given)
-    throw new ConfigError(['startNode needs a logger beside a configuration; createLogger makes one'])
+    throw new ConfigError(['startNode needs a logger when it is given a configuration; create one with createLogger'])
   return acquire(given)
 }
 

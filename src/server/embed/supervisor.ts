@@ -68,7 +68,7 @@ export class InProcessSupervisor {
     this.#server = undefined
     if (this.#closing !== undefined) return
     if ((error as { code?: unknown }).code !== 'START_AGAIN') return this.#failed.resolve(error)
-    this.#log.info({ reason: error.message }, 'the node starts again')
+    this.#log.info({ reason: error.message }, 'restarting the node')
     this.#restarting = started
       .close()
       .then(() => this.start())

@@ -75,7 +75,7 @@ export class WorkerSupervisor {
         if (!supervisor.#isClosing) supervisor.#failed.resolve(error)
       }
       supervisor.#worker.on('error', onEnd)
-      void supervisor.#ended.then(() => onEnd(new Error('the thread of the node has ended')))
+      void supervisor.#ended.then(() => onEnd(new Error('the worker thread of the node exited')))
     })
     return supervisor
   }

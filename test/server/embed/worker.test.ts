@@ -56,5 +56,5 @@ test('reports the same configuration errors as in the main thread', async () => 
   expect(await start({ thread: 'worker' }).catch((error) => error)).toEqual(here)
   const encrypted = { 'tls-cert': 'cert.pem', 'tls-key': 'key.pem', tls: 'require' }
   await expect(start({ thread: 'worker', settings: encrypted })).rejects.toThrow("use tls 'accept'")
-  await expect(start({ thread: 'other' })).rejects.toThrow("the option thread is 'main' or 'worker'")
+  await expect(start({ thread: 'other' })).rejects.toThrow("the option thread must be 'main' or 'worker'")
 })
