@@ -40,7 +40,7 @@ const LIMITS = {
 } as const
 
 /** The result of the attempt that last changed the client's connection state. */
-export type ConnectionState =
+export type EndpointConnectivity =
   | { readonly isConnected: true; readonly endpoint: string }
   | { readonly isConnected: false; readonly endpoint: string; readonly reason: string }
 
@@ -56,7 +56,7 @@ export class Endpoints {
   onChange: (() => void) | undefined
   /** Called when `connection` or `leaderName` changes. */
   onStateChange: (() => void) | undefined
-  #connection: ConnectionState | undefined
+  #connection: EndpointConnectivity | undefined
   /** The endpoints that have failed since the last response. */
   readonly #failed = new Set<Endpoint>()
   #responses = 0
@@ -72,7 +72,7 @@ export class Endpoints {
   }
 
   /** Undefined until a node has responded or every endpoint has failed. */
-  get connection(): ConnectionState | undefined {
+  get connection(): EndpointConnectivity | undefined {
     return this.#connection
   }
 
@@ -172,7 +172,7 @@ export class Endpoints {
       this.#setConnection({ isConnected: false, endpoint: endpoint.url, reason })
   }
 
-  #setConnection(connection: ConnectionState): void {
+  #setConnection(connection: EndpointConnectivity): void {
     this.#connection = connection
     this.onStateChange?.()
   }
