@@ -128,7 +128,7 @@ describe('completeness', () => {
     await close(await open())
     fs.rmSync(file('identity'))
     fs.mkdirSync(file('groups/0/log'))
-    await expect(open()).rejects.toThrow(/holds data \(log in .*\) but no file named identity/)
+    await expect(open()).rejects.toThrow(/contains data \(log in .*\) but no file named identity/)
   })
 
   test('rejects a missing or corrupt incarnations file', async () => {
