@@ -23,6 +23,10 @@ export { default as errors } from 'undici/lib/core/errors.js'
 export { default as Pool } from 'undici/lib/dispatcher/pool.js'
 `
 
+/** Prepended to undici's modules, to shadow the globals that fake timers replace. */
+const REAL_TIMERS = `const { setTimeout, clearTimeout, setImmediate, clearImmediate, queueMicrotask } =
+  require(${JSON.stringify(resolve('src/client/network/real-timers.ts'))});`
+
 /**
  * Keeps every package external, except the client's copy of undici. undici loads built-in modules with `require`, which
  * fails when an application is bundled as an ES module. The bundled copy uses `process.getBuiltinModule` instead, which
@@ -46,6 +50,11 @@ const externalPackages = {
       contents: UNDICI_SUBSET,
       resolveDir: resolve('.'),
     }))
+    bundler.onLoad({ filter: /node_modules[\\/]undici[\\/].*\.js$/, namespace: 'file' }, ({ path }) => {
+      const source = readFileSync(path, 'utf8')
+      if (!/\b(?:setTimeout|setImmediate|queueMicrotask)\b/.test(source)) return undefined
+      return { contents: `'use strict';${REAL_TIMERS}\n${source}` }
+    })
     bundler.onLoad({ filter: /./, namespace: 'builtin' }, ({ path }) => ({
       contents: `module.exports = process.getBuiltinModule(${JSON.stringify(path)})`,
     }))

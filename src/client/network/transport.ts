@@ -2,6 +2,7 @@
 // or a stream. It must not retry, follow redirects or set deadlines; the client does that. undici-transport.ts is the
 // real implementation, and simulations provide their own.
 import { isBranded } from '../../lib/brand.ts'
+import { clearTimeout, now, setTimeout } from './real-timers.ts'
 
 /**
  * Cancels one attempt. It works like an AbortController, but has a single listener and is much cheaper to create (see
@@ -135,7 +136,7 @@ export interface ClientClock {
 }
 
 export const SYSTEM_CLOCK: ClientClock = {
-  now: () => performance.now(),
+  now,
   after(delayMs, callback) {
     const timer = setTimeout(callback, delayMs)
     return { cancel: () => clearTimeout(timer) }

@@ -114,7 +114,10 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
     outside: ['node:crypto', 'node:http2', 'node:net'],
   },
   'server/tls': { inside: [], outside: ['pino', 'node:crypto', 'node:fs/promises', 'node:net', 'node:tls'] },
-  client: { inside: ['lib', 'api'], outside: ['undici', 'node:fs', 'node:os', 'node:tls'] },
+  client: {
+    inside: ['lib', 'api'],
+    outside: ['undici', 'node:fs', 'node:os', 'node:perf_hooks', 'node:timers', 'node:tls'],
+  },
   /** An application that accesses the store only through the public client. */
   mapreduce: {
     inside: ['lib', 'client/index.ts'],

@@ -1,0 +1,10 @@
+// The real timer functions, captured when the client is loaded. A test's fake timers must not stop a client that talks
+// to a real store. The build also substitutes these for the globals in the bundled copy of undici, which is loaded later.
+import { performance } from 'node:perf_hooks'
+import * as timers from 'node:timers'
+
+export { microtask as queueMicrotask } from '../../lib/microtask.ts'
+
+export const { setTimeout, clearTimeout, setImmediate, clearImmediate } = timers
+
+export const now: () => number = performance.now.bind(performance)
