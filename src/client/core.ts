@@ -76,7 +76,7 @@ export class ClientCore implements CallHost {
 
   #assertOpen(): void {
     if (!this.#isClosed) return
-    throw new ClientError('CLOSED', 'the client is closed; create a new one', {
+    throw new ClientError('CLOSED', 'the client is closed; create a new Client', {
       outcome: 'not-applied',
       retryable: false,
     })
@@ -235,7 +235,8 @@ export class ClientCore implements CallHost {
   #endpoint(text: string): Endpoint {
     const url = endpointUrl(text)
     const endpoint = this.context.endpoints.all.find((candidate) => candidate.url === url)
-    if (endpoint === undefined) throw argumentError('BAD_PARAMETER', `${text} is not an endpoint of this client`)
+    if (endpoint === undefined)
+      throw argumentError('BAD_PARAMETER', `${text} is not an endpoint of this client; see client.endpoints`)
     return endpoint
   }
 }

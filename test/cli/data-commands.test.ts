@@ -195,7 +195,7 @@ describe('exit codes', () => {
 
   const wrong: readonly (readonly [string, readonly string[], RegExp])[] = [
     ['a put without a value', ['put', 'k'], /missing required argument 'VALUE'/],
-    ['an empty key', ['get', ''], /a key must have at least one byte/],
+    ['an empty key', ['get', ''], /the key must not be empty/],
     ['a revision in hexadecimal', ['put', 'k', 'v', '--if-revision', '0x10'], /whole number in decimal digits/],
     ['two conditions', ['put', 'k', 'v', '--if-revision', '1', '--if-absent'], /cannot be used with/],
     ['two other conditions', ['put', 'k', 'v', '--if-exists', '--if-absent'], /cannot be used with/],

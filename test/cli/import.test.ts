@@ -309,7 +309,7 @@ describe('an import that stops early', () => {
     const { stderr, exitCode } = await run(args, { stdin })
     expect(exitCode).toBe(6)
     expect(stderr).toMatch(
-      /^error: txn was refused: .* after at least 625 keys\nhint: run the command again to resume; /,
+      /^error: txn was rejected: .* after at least 625 keys\nhint: run the command again to resume; /,
     )
     cluster.node.script = () => undefined
     expect(await run(args, { stdin })).toEqual(ok('4375 keys written, 625 unchanged\n'))

@@ -232,13 +232,13 @@ describe('invalid arguments', () => {
   }
 
   test.each([
-    ['', /give scheme/],
-    ['localhost', /give scheme/],
-    ['localhost:port', /give scheme/],
-    ['localhost:77000', /give scheme/],
-    ['ftp://a', /give scheme/],
-    ['http://a,', /"" is not an endpoint: give scheme/],
-    ['http://u:p@a', /a user or a password/],
+    ['', /expected a URL/],
+    ['localhost', /expected a URL/],
+    ['localhost:port', /expected a URL/],
+    ['localhost:77000', /expected a URL/],
+    ['ftp://a', /expected a URL/],
+    ['http://a,', /"" is not an endpoint: expected a URL/],
+    ['http://u:p@a', /a user name or password/],
     ['http://a?q', /it contains \? or #/],
     ['http://a/store?', /it contains \? or #/],
     ['http://a/store#part', /it contains \? or #/],

@@ -52,7 +52,7 @@ describe('a client with https endpoints', () => {
   })
 
   it.each([
-    ['an unknown CA', {}, {}, 'comes from a CA that this client does not know'],
+    ['an unknown CA', {}, {}, 'is signed by an untrusted CA'],
     [
       'another name',
       { credentials: issue(['n1.example']) },
@@ -81,7 +81,7 @@ describe('a client with https endpoints', () => {
     const plain = await listenApp()
     expect(await failureOf(open(`https://127.0.0.1:${plain.port}`, {}, 300))).toMatchObject({
       code: 'UNAVAILABLE',
-      message: expect.stringContaining('this port speaks no TLS. Use http://') as string,
+      message: expect.stringContaining('this port does not use TLS. Use http://') as string,
     })
     const tls = { mode: 'require' as const, needsClientCertificate: false, credentials: issue() }
     const secure = await listenApp({ tls })
@@ -120,9 +120,9 @@ describe('a client with https endpoints', () => {
     const { cert, key } = issue()
     for (const [tls, reason] of [
       [{ ca: '/nowhere/ca.pem' }, 'tls.ca cannot be read: ENOENT'],
-      [{ ca: key }, 'tls.ca holds no certificate'],
-      [{ cert }, 'tls.cert and tls.key belong together'],
-      [{ cert, key: issue().key }, 'cannot be used'],
+      [{ ca: key }, 'tls.ca does not contain a PEM certificate'],
+      [{ cert }, 'tls.cert and tls.key must be set together'],
+      [{ cert, key: issue().key }, 'are invalid'],
       [{ certificate: cert }, 'the option tls must be'],
     ] as const)
       expect(() => new Client({ endpoints, tls })).toThrow(reason)

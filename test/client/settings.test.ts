@@ -116,9 +116,9 @@ test('an invalid value is reported and ignored, including by processes that star
   await write({ 'app/timeout': '45', 'app/mail': '{"port":26,"host":"b"}' })
   await write({ 'app/timeout': 'soon', 'app/workers': '9', 'app/mail': '{"port":' })
   const told = [
-    'the setting app/timeout is not a number; the last good value holds',
-    'the setting app/workers is refused: must be at most 8; the default holds',
-    'the setting app/mail cannot be read: it must be UTF-8, and a group of settings a JSON object; the last good value holds',
+    'the setting app/timeout is not a number; using the last valid value',
+    'the setting app/workers is invalid: must be at most 8; using the default',
+    'the setting app/mail cannot be parsed: values must be UTF-8, and a group of settings must be a JSON object; using the last valid value',
   ]
   expect(problems.splice(0)).toEqual(told)
   const held = { timeout: 45, workers: 4, mail: { port: 26, host: 'b' } }
@@ -133,7 +133,7 @@ test('an invalid value is reported and ignored, including by processes that star
   expect(settings.values.timeout).toBe(46)
   await cluster.client({ name: 'ada' }).put('app/timeout', 'never')
   await cluster.settled()
-  expect(problems).toEqual(['the setting app/timeout, written by ada, is not a number; the last good value holds'])
+  expect(problems).toEqual(['the setting app/timeout, written by ada, is not a number; using the last valid value'])
 })
 
 test('without history, an invalid value falls back to the default', async () => {
@@ -143,7 +143,7 @@ test('without history, an invalid value falls back to the default', async () => 
   await client.compact(revision)
   problems.length = 0
   expect((await openAgain()).values.timeout).toBe(30)
-  expect(problems).toEqual(['the setting app/timeout is not a number; the default holds'])
+  expect(problems).toEqual(['the setting app/timeout is not a number; using the default'])
 })
 
 test('a setting without a default must exist at startup, and survives deletion of its key', async () => {
@@ -156,7 +156,7 @@ test('a setting without a default must exist at startup, and survives deletion o
   await client.delete('app/url')
   await cluster.settled()
   expect(settings.values.url).toBe('http://a')
-  expect(problems).toEqual(['the setting app/url is missing and has no default; the last good value holds'])
+  expect(problems).toEqual(['the setting app/url is missing and has no default; using the last valid value'])
   expect((await openAgain()).values).toEqual({})
 })
 
@@ -170,7 +170,7 @@ test('a schema may be asynchronous or throw', async () => {
   expect(settings.values.name).toBe('b!')
   await write({ 'app/name': 'bad' })
   expect(settings.values.name).toBe('b!')
-  expect(problems).toEqual(['the setting app/name cannot be checked: no connection; the last good value holds'])
+  expect(problems).toEqual(['the setting app/name could not be validated: no connection; using the last valid value'])
 })
 
 test('set writes readable text that round-trips', async () => {
@@ -204,8 +204,8 @@ test('set rejects invalid values', async () => {
     [{ n: undefined }, 'delete app/n to return to the default'],
     [{ sub: { list: [1] } }, 'the setting sub/list is not JSON like ["a"]'],
     [{ sub: 5 }, 'sub must be an object with some of: list'],
-    [{ m: 5 }, 'there is no setting m; there are n, on, sub, few'],
-    [{ toString: 5 }, 'there is no setting toString'],
+    [{ m: 5 }, 'unknown setting m; valid names are n, on, sub, few'],
+    [{ toString: 5 }, 'unknown setting toString'],
     [{ n: 2, few: 10 }, 'must be at most 9'],
   ]
   for (const [changes, message] of refused) {
@@ -224,8 +224,8 @@ test('definitions without a type are rejected', async () => {
   for (const wrong of [null, undefined, 5n, new Date(), () => 5])
     await expect(client.settings('app/', { wrong })).rejects.toThrow('the setting wrong needs a default')
   await expect(client.settings('app/', { '': 1 })).rejects.toThrow('must have a name')
-  await expect(client.settings('app/', upTo(9))).rejects.toThrow('a default or a schema for each')
-  await expect(client.settings('app/', { a: 1 }, { timeout: 5 })).rejects.toThrow('there is no option timeout')
+  await expect(client.settings('app/', upTo(9))).rejects.toThrow('a default or schema for each')
+  await expect(client.settings('app/', { a: 1 }, { timeout: 5 })).rejects.toThrow('unknown option timeout')
 })
 
 test('settings survive leader failures, full restarts and lost connections', async () => {
@@ -259,7 +259,7 @@ test('the last valid value is found after changes were compacted during an outag
   await cluster.heal()
   await cluster.advance('20s')
   expect(settings.values).toEqual({ n: 2, m: 0 })
-  expect(problems).toEqual(['the setting app/n is not a number; the last good value holds'])
+  expect(problems).toEqual(['the setting app/n is not a number; using the last valid value'])
 })
 
 test('settings keep their values while permission is revoked, and resume when it is restored', async () => {
@@ -278,7 +278,9 @@ test('settings keep their values while permission is revoked, and resume when it
   await admin.put('app/n', '1')
   await cluster.settled()
   expect(settings.values.n).toBe(0)
-  expect(problems).toEqual([expect.stringContaining('the settings below app/ are not updated until this ends: ')])
+  expect(problems).toEqual([
+    expect.stringContaining('the settings under app/ cannot be updated until this error is resolved: '),
+  ])
   await may('read')
   await cluster.advance('5s')
   expect(settings.values.n).toBe(1)
@@ -324,7 +326,7 @@ test('without onProblem, the process emits a warning', async () => {
   await client.put('app/n', 'many')
   const warned = once(process, 'warning')
   await client.settings('app/', { n: 0 })
-  expect((await warned)[0].message).toBe('the setting app/n is not a number; the default holds')
+  expect((await warned)[0].message).toBe('the setting app/n is not a number; using the default')
 })
 
 test('settings close with their client and keep their values', async () => {

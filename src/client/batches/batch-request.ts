@@ -78,7 +78,8 @@ export type BatchReadOutcome = BatchReadResponse | { readonly kind: 'left-out' }
 export function parseCommandOutcomes(response: TransportResponse, count: number): readonly BatchCommandOutcome[] {
   const items = parseBatch(response, count)
   for (const { kind } of items)
-    if (kind !== 'result' && kind !== 'error') throw unexpected(response, `a command was answered with "${kind}"`)
+    if (kind !== 'result' && kind !== 'error')
+      throw unexpected(response, `a command returned an item of kind "${kind}"`)
   return items as readonly BatchCommandOutcome[]
 }
 
@@ -86,14 +87,14 @@ export function parseCommandOutcomes(response: TransportResponse, count: number)
 export function parseReadOutcomes(response: TransportResponse, count: number): readonly BatchReadOutcome[] {
   const items = parseBatch(response, count)
   for (const { kind } of items)
-    if (kind === 'result') throw unexpected(response, 'a read was answered with the result of a command')
+    if (kind === 'result') throw unexpected(response, 'a read returned the result of a command')
   return items as readonly BatchReadOutcome[]
 }
 
 function parseBatch(response: TransportResponse, count: number): readonly BatchItemResponse[] {
   expectStatus(response, 200)
   if (!header(response, 'content-type')?.startsWith(BATCH_MEDIA_TYPE))
-    throw unexpected(response, 'the body is not a batch of answers')
+    throw unexpected(response, 'the body is not a batch response')
   let items: BatchItemResponse[]
   try {
     items = decodeBatchResponse(response.body)
@@ -101,7 +102,7 @@ function parseBatch(response: TransportResponse, count: number): readonly BatchI
     if (!(error instanceof DecodeError)) throw error
     throw unexpected(response, error.message)
   }
-  if (items.length !== count) throw unexpected(response, `${items.length} answers to a batch of ${count}`)
+  if (items.length !== count) throw unexpected(response, `${items.length} results for a batch of ${count}`)
   return items
 }
 

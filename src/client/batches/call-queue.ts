@@ -119,7 +119,7 @@ function endedEarly(code: EndOfWait, { name, timeoutMs, signal }: QueuedCall, in
     const message = `${name} failed: it was queued for ${timeoutMs} ms; this client has reached its limit of ${inflightMax} calls in flight (inflightMax)`
     return new ClientError(code, message, facts)
   }
-  const what = code === 'CLOSED' ? 'the client was closed' : 'its signal fired'
+  const what = code === 'CLOSED' ? 'the client was closed' : 'its signal was aborted'
   const cause: unknown = code === 'ABORTED' ? signal?.reason : undefined
-  return new ClientError(code, `${name} ended early: ${what} while the call was queued`, { ...facts, cause })
+  return new ClientError(code, `${name} was cancelled: ${what} while the call was queued`, { ...facts, cause })
 }

@@ -84,7 +84,7 @@ export class ChangeMetadataSource {
     if (isAborted(signal)) return { annotation: undefined, timeoutMs: Math.max(1, leftMs) }
     if (leftMs < 1) throw failure ?? timeoutError(name, timeoutMs)
     if (this.#isSupported) return { annotation: remark, timeoutMs: leftMs }
-    if (note !== '') throw failure ?? argumentError('UPGRADE_PENDING', `${name} was refused: ${UPGRADE_HINT}`)
+    if (note !== '') throw failure ?? argumentError('UPGRADE_PENDING', `${name} was rejected: ${UPGRADE_HINT}`)
     return { annotation: undefined, timeoutMs: leftMs }
   }
 
@@ -139,10 +139,11 @@ function parseSettledVersion(response: TransportResponse): number {
 
 const isAborted = (signal: AbortSignal | undefined): boolean => signal?.aborted === true
 
-const UPGRADE_HINT = 'notes are kept once the upgrade of the cluster is finished: quorate upgrade finish'
+const UPGRADE_HINT =
+  'notes are not supported until the cluster upgrade is finished; run quorate upgrade finish, or omit the note'
 
 const timeoutError = (name: string, timeoutMs: number): ClientError =>
-  new ClientError('TIMEOUT', `${name} failed: no answer within ${timeoutMs} ms`, {
+  new ClientError('TIMEOUT', `${name} failed: no response within ${timeoutMs} ms`, {
     outcome: 'not-applied',
     retryable: true,
   })

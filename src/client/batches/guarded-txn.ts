@@ -28,7 +28,7 @@ function readingOperation(operation: TxnOperation): TxnOperation {
   if (operation.op === 'get') return operation
   if (operation.op === 'txn') return readPhase(operation)
   const [range, ...others] = rangesOf(operation, ({ reveals: tells }) => tells === 'entries')
-  assert(others.length === 0, `the answer to ${operation.op} has entries of several keys: it cannot be split`)
+  assert(others.length === 0, `${operation.op} returns entries for several keys, so it cannot be split`)
   return range === undefined ? COUNT : { ...COUNT, range, limit: 1, countOnly: false }
 }
 

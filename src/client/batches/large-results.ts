@@ -65,7 +65,7 @@ class TwoPhaseWrite {
     const { name } = this.#options
     const leftMs = Math.floor(this.#untilMs - this.#writer.context.clock.now())
     if (leftMs > 0) return { ...this.#options, timeoutMs: leftMs }
-    const message = `${name} failed: other clients kept changing the values that it returns until its time was over`
+    const message = `${name} failed: timed out because other clients kept changing the values that it returns`
     throw new ClientError('TIMEOUT', message, { outcome: 'not-applied', retryable: true })
   }
 

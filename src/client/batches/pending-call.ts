@@ -26,7 +26,7 @@ export interface InFlightBatch {
 }
 
 const HINT_START = '; it may or may not'
-const UNKNOWN_HINT = `${HINT_START} have been applied, now or later: read before you repeat it`
+const UNKNOWN_HINT = `${HINT_START} have been applied, and may still be; read the current state before retrying`
 
 /**
  * The request itself fails at the caller's deadline, with a more informative error than a timeout. The call waits this
@@ -120,14 +120,14 @@ export abstract class PendingCall<T> {
   onTimeout(): void {
     const last = this.#lastFailure
     const why = last === undefined ? '' : `; last failure: ${last.message}`
-    const message = `${this.name} failed: no answer within ${this.timeoutMs} ms${why}`
+    const message = `${this.name} failed: no response within ${this.timeoutMs} ms${why}`
     this.#rejectWith('TIMEOUT', message, { retryable: true, cause: last?.cause })
   }
 
   interrupt(code: 'ABORTED' | 'CLOSED'): void {
-    const what = code === 'CLOSED' ? 'the client was closed' : 'its signal fired'
+    const what = code === 'CLOSED' ? 'the client was closed' : 'its signal was aborted'
     const cause: unknown = code === 'ABORTED' ? this.#signal?.reason : undefined
-    this.#rejectWith(code, `${this.name} ended early: ${what}`, { retryable: isRetryableClientCode(code), cause })
+    this.#rejectWith(code, `${this.name} was cancelled: ${what}`, { retryable: isRetryableClientCode(code), cause })
   }
 
   protected resolve(value: T): void {

@@ -97,7 +97,7 @@ export class SessionOpener {
         throw new ResponseError({ kind: code as keyof typeof ERRORS, code, message, outcome, retryable, details })
       }
       if (item.result.kind !== 'session' || item.result.session !== id)
-        throw unexpected(response, 'the opening of a session was answered with another result')
+        throw unexpected(response, 'the request to open a session returned a different result')
       return new ClientSession(id, sentAtMs)
     })
   }

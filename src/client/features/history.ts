@@ -115,7 +115,7 @@ export async function* listChanges(
 export async function diff(core: ClientCore, keys: PastKeys, options: DiffOptions): Promise<DiffResult> {
   checkOptions(options, ALLOWED.diff)
   if ((options.since as unknown) === undefined)
-    throw argumentError('BAD_PARAMETER', 'diff needs the option since: what to compare with')
+    throw argumentError('BAD_PARAMETER', 'diff requires the option since, the point in time to compare with')
   const query = [...keysQuery(keys), ...momentsQuery(options)]
   const read = (paging: readonly string[]): Promise<Paged<DiffResult>> =>
     core.run(readRequest('diff', '/v1/diff', parseDiff, { query: [...query, ...paging] }), options)
@@ -139,7 +139,7 @@ export async function revert(core: ClientCore, keys: PastKeys, options: RevertOp
   checkOptions(isObject(options) ? { ...options, to: undefined } : options, ALLOWED.revert)
   const { to, ifRevision, dryRun, batches, except, note, onProgress } = options
   if ((to as unknown) === undefined)
-    throw argumentError('BAD_PARAMETER', 'revert needs the option to: the moment to go back to')
+    throw argumentError('BAD_PARAMETER', 'revert requires the option to, the point in time to roll back to')
   const document = {
     ...keysField(keys),
     to: momentText(to),
@@ -312,13 +312,14 @@ function listed<T>(
   if (!Array.isArray(list)) throw unexpected(response, `the body has no "${name}"`)
   return (list as readonly unknown[]).map((item) => {
     const value = isObject(item) ? read(item) : undefined
-    if (value === undefined) throw unexpected(response, `one of its "${name}" lacks a field`)
+    if (value === undefined) throw unexpected(response, `an item in "${name}" lacks a field`)
     return value
   })
 }
 
 function momentIn(response: TransportResponse, moment: unknown): FoundMoment {
-  if (!isObject(moment) || !isCount(moment['revision'])) throw unexpected(response, 'the body does not say the moment')
+  if (!isObject(moment) || !isCount(moment['revision']))
+    throw unexpected(response, 'the body has no revision for the point in time')
   const { revision, at } = moment
   return { revision, at: isTime(at) ? new Date(at) : undefined }
 }

@@ -68,5 +68,5 @@ function summaryOf(response: TransportResponse, value: unknown): LeaseSummary {
     if (typeof id === 'string' && isCount(ttlMs) && isCount(remainingMs) && isCount(keyCount))
       return { id, ttlMs, remainingMs, keyCount }
   }
-  throw unexpected(response, 'one of its leases lacks a field')
+  throw unexpected(response, 'a lease lacks a field')
 }

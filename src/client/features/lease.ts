@@ -45,7 +45,7 @@ export class Lease {
     this.ttlMs = ttlMs
     this.#expiresMs = sentAtMs + ttlMs * 0.9
     this.#unregister = core.register({
-      close: () => this.#end('the client was closed; the lease expires after its time to live'),
+      close: () => this.#end('the client was closed; the lease will expire after its TTL'),
     })
     this.#scheduleExpiry()
     this.#scheduleRenewal(sentAtMs + Math.min(ttlMs / 3, KEEP_ALIVE.everyMsMax), { renews: this.id })
@@ -85,7 +85,7 @@ export class Lease {
     const { clock } = this.#core.context
     this.#expiry?.cancel()
     const leftMs = this.#expiresMs - clock.now()
-    if (leftMs <= 0) return this.#end('no keep-alive of the lease succeeded in time')
+    if (leftMs <= 0) return this.#end('the lease could not be renewed in time')
     this.#expiry = whileHeld(
       clock,
       Math.min(leftMs, KEEP_ALIVE.everyMsMax),
@@ -114,7 +114,7 @@ export class Lease {
     } catch (error) {
       if (this.signal.aborted) return
       if (!(error instanceof ClientError)) throw error
-      if (error.code === 'LEASE_NOT_FOUND') this.#end('the lease does not exist any more', error)
+      if (error.code === 'LEASE_NOT_FOUND') this.#end('the lease no longer exists', error)
       else
         this.#scheduleRenewal(
           clock.now() + Math.min(KEEP_ALIVE.againMsMax, Math.max(KEEP_ALIVE.againMsMin, this.ttlMs / 20)),
@@ -139,8 +139,7 @@ const whileHeld = (clock: ClientClock, ...timer: Parameters<ClientClock['after']
 export async function grantLease(core: ClientCore, options: LeaseOptions): Promise<Lease> {
   checkOptions(options, ALLOWED.lease)
   const { ttlMs } = options
-  if (ttlMs === undefined)
-    throw argumentError('BAD_PARAMETER', 'the option ttlMs is missing: a lease needs a time to live')
+  if (ttlMs === undefined) throw argumentError('BAD_PARAMETER', 'the option ttlMs is required for a lease')
   const releaseSlot = core.register({ close: () => {} })
   try {
     const { lease, sentAtMs } = await grant(core, { ...options, ttlMs })
@@ -180,7 +179,7 @@ export function heldLease(core: ClientCore, { lease: id, ttlMs, sentAtMs, releas
   releaseSlot()
   const lease = new Lease(core, id, ttlMs, sentAtMs)
   if (!lease.signal.aborted) return lease
-  throw new ClientError('LEASE_NOT_FOUND', 'the lease expired before the answer came', {
+  throw new ClientError('LEASE_NOT_FOUND', 'the lease expired before the response arrived; use a longer ttlMs', {
     outcome: 'unknown',
     retryable: true,
   })

@@ -84,7 +84,7 @@ function parsePage(response: TransportResponse, keysOnly: boolean): Page {
   return {
     entries: (entries as readonly unknown[]).map((entry) => {
       const read = isObject(entry) ? entryOfJson(entry, undefined, { keysOnly }) : undefined
-      if (read === undefined) throw unexpected(response, 'one of its "entries" lacks a field')
+      if (read === undefined) throw unexpected(response, 'an item in "entries" lacks a field')
       return read
     }),
     prefixes: [
@@ -101,7 +101,7 @@ function texts(response: TransportResponse, list: unknown): string[] {
 }
 
 const rejectPrefixes = (response: TransportResponse): never => {
-  throw unexpected(response, 'its "prefixes" are not a list of texts')
+  throw unexpected(response, '"prefixes" is not an array of strings')
 }
 
 /**

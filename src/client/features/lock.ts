@@ -175,7 +175,7 @@ async function held(core: ClientCore, facts: GrantedLease & { readonly token: nu
     } catch (error) {
       if (!(error instanceof ClientError) || error.code !== 'LEASE_NOT_FOUND') throw error
       // The lock expired before it was returned to the caller. This error causes another attempt.
-      throw new ClientError('LEASE_NOT_FOUND', 'the lock expired before the answer came', {
+      throw new ClientError('LEASE_NOT_FOUND', 'the lock expired before the response arrived; use a longer ttlMs', {
         outcome: 'unknown',
         retryable: true,
         cause: error,
@@ -253,7 +253,7 @@ export const lockInfoRequest = (name: Key): ClientRequest<LockInfo> =>
   })
 
 const rejectWaiter = (response: TransportResponse): never => {
-  throw unexpected(response, 'a place in the queue lacks a field')
+  throw unexpected(response, 'a queue entry lacks a field')
 }
 
 /** The leader of an election. */

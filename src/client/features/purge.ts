@@ -44,14 +44,14 @@ async function whileErasing(core: ClientCore, options: CallOptions): Promise<Pur
 /** The command has taken effect, so the error must not say `not-applied`. */
 function progressUnknown(error: unknown): never {
   if (!(error instanceof ClientError)) throw error
-  const message = `the purge was accepted and the members continue to erase, but waiting for them ended: ${error.message}`
+  const message = `the purge was accepted and the members continue to erase, but waiting for them failed: ${error.message}`
   throw new ClientError(error.code, message, { outcome: 'unknown', retryable: error.retryable, cause: error })
 }
 
 function parseStatus(response: TransportResponse): PurgeStatus {
   const { complete, members } = successfulJson(response)
   if (typeof complete !== 'boolean' || !Array.isArray(members) || !members.every(isMemberStatus))
-    throw unexpected(response, 'it is not the status of a purge')
+    throw unexpected(response, 'the body is not a purge status')
   return { complete, members }
 }
 

@@ -148,7 +148,7 @@ export async function runTransaction<T>(
       if (!(error instanceof ClientError) || error.code !== 'COMPACTED') throw error
     }
     if (attempt >= attempts) {
-      const message = `transaction failed: other clients changed the keys that it read in each of ${attempt} runs`
+      const message = `transaction failed: other clients changed the keys that it read in each of ${attempt} attempts; retry, or raise the option attempts`
       throw new ClientError('CONFLICT', message, { outcome: 'not-applied', retryable: true, attempts: attempt })
     }
     await pause(core.context, backoffMs(attempt - 1, 0, core.context.prng), signal)

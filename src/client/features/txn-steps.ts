@@ -154,7 +154,7 @@ export function when(keys: Key | RangeOptions): Comparison {
     lease(operator, operand) {
       const lease = operand === undefined ? '' : leaseIdOf(operand)
       if (lease === undefined)
-        throw argumentError('BAD_PARAMETER', 'a lease must be compared with a Lease, the id of one, or undefined')
+        throw argumentError('BAD_PARAMETER', 'a lease must be compared with a Lease, a lease ID or undefined')
       return { range, operator, target: 'lease', operand: lease }
     },
     exists: { range, operator: '>', target: 'version', operand: 0 },
@@ -164,5 +164,5 @@ export function when(keys: Key | RangeOptions): Comparison {
 
 function natural(operand: number): number {
   if (Number.isSafeInteger(operand) && operand >= 0) return operand
-  throw argumentError('BAD_PARAMETER', 'versions and revisions must be compared with whole numbers from 0')
+  throw argumentError('BAD_PARAMETER', 'versions and revisions must be compared with non-negative integers')
 }

@@ -47,7 +47,7 @@ export class Txn<Then extends Steps = readonly [], Else extends Steps = readonly
     for (const compare of compares as readonly unknown[]) {
       const isMade = typeof compare === 'object' && compare !== null && 'operand' in compare
       if (!isMade)
-        throw argumentError('BAD_REQUEST', 'a comparison must be made by when(key), such as when(key).exists')
+        throw argumentError('BAD_REQUEST', 'a comparison must be created with when(key), such as when(key).exists')
     }
     return new Txn(this.#core, [...this.#compares, ...compares], this.#then, this.#else)
   }
@@ -99,7 +99,7 @@ export class Txn<Then extends Steps = readonly [], Else extends Steps = readonly
   #outcome({ succeeded, revision, results }: TxnResult): TxnOutcome<Then, Else> {
     const steps: Steps = succeeded ? this.#then : this.#else
     if (results.length !== steps.length) {
-      const message = `a transaction of ${steps.length} operations was answered with ${results.length} results`
+      const message = `a transaction of ${steps.length} operations returned ${results.length} results`
       throw new ClientError('UNEXPECTED_ANSWER', message, { outcome: 'unknown', retryable: false })
     }
     const read = steps.map((step, at) => step.read(results[at]!))
@@ -111,7 +111,10 @@ function checkSteps(steps: readonly unknown[]): void {
   for (const step of steps) {
     const isMade = typeof step === 'object' && step !== null && 'operation' in step
     if (!isMade)
-      throw argumentError('BAD_REQUEST', 'an operation must be made by op, such as op.put(key, value), or by nested()')
+      throw argumentError(
+        'BAD_REQUEST',
+        'an operation must be created with op, such as op.put(key, value), or with nested()',
+      )
   }
 }
 

@@ -164,9 +164,9 @@ export class Watcher implements AsyncIterableIterator<WatchEvent> {
     const reason: unknown = this.#options.signal?.reason
     const facts = { outcome: 'not-applied', retryable: false } as const
     if (this.#end === 'aborted')
-      throw new ClientError('ABORTED', 'watch ended early: its signal fired', { ...facts, cause: reason })
+      throw new ClientError('ABORTED', 'watch was cancelled: its signal was aborted', { ...facts, cause: reason })
     if (this.#end === 'client closed' && !this.#isLooped)
-      throw new ClientError('CLOSED', 'watch ended: the client was closed', facts)
+      throw new ClientError('CLOSED', 'watch was cancelled: the client was closed', facts)
   }
 
   /** Lists the range at one revision. Any node can serve the next page, so no entry is delivered twice. */
@@ -285,7 +285,7 @@ function endOf(document: JsonObject): ClientError {
   const { event, code, detail, compactRevision } = document
   if (event === 'compacted') {
     const message =
-      'watch failed: the next changes have been compacted; read the range, then watch from the revision after it'
+      'watch failed: the requested revision has been compacted; list the range again, then watch from the next revision'
     const facts = { outcome: 'not-applied', retryable: false, status: 410 } as const
     return new ClientError('COMPACTED', message, { ...facts, details: { compactRevision } })
   }

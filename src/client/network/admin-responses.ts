@@ -101,7 +101,7 @@ export function parseMembers(response: TransportResponse): MembersAnswer {
 function rejectOldRelease(response: TransportResponse, what: string): void {
   if (response.status !== 404) return
   const failure = problem(response)
-  const message = `the node that answered runs release 0.1.0, which cannot ${what}: upgrade all members first`
+  const message = `the responding node runs release 0.1.0, which cannot ${what}; upgrade all members first`
   if (failure.code === 'NOT_FOUND')
     throw new ResponseError({ ...failure, kind: 'CONFLICT', code: 'CONFLICT', status: 409, message })
 }
@@ -125,7 +125,7 @@ class FieldReader {
   }
 
   wrong(name: string): ResponseError {
-    return unexpected(this.#response, `its "${name}" is missing or of the wrong type`)
+    return unexpected(this.#response, `the field "${name}" is missing or has the wrong type`)
   }
 
   /** Describes a pending membership change. Older releases never send it. */

@@ -229,7 +229,7 @@ export class Call<T> implements SlotHolder {
   #failed({ endpoint, failure }: FailedAttempt): ClientError {
     const hint =
       this.#outcome === 'unknown'
-        ? '; it may or may not have been applied, now or later: read before you repeat it'
+        ? '; it may or may not have been applied, and may still be; read the current state before retrying'
         : ''
     // Transport errors already name the endpoint.
     const where = failure.message.includes(endpoint.url) ? '' : `, last at ${endpoint.url}`
@@ -249,9 +249,9 @@ export class Call<T> implements SlotHolder {
 
   #interrupted(last: AttemptFailure | undefined): ClientError {
     const code = this.#interruption === 'closed' ? 'CLOSED' : 'ABORTED'
-    const what = code === 'CLOSED' ? 'the client was closed' : 'its signal fired'
-    const hint = this.#outcome === 'unknown' ? '; it may or may not have been applied, now or later' : ''
-    return new ClientError(code, `${this.#request.name} ended early: ${what} (${this.#attemptSummary()})${hint}`, {
+    const what = code === 'CLOSED' ? 'the client was closed' : 'its signal was aborted'
+    const hint = this.#outcome === 'unknown' ? '; it may or may not have been applied, and may still be' : ''
+    return new ClientError(code, `${this.#request.name} was cancelled: ${what} (${this.#attemptSummary()})${hint}`, {
       outcome: this.#outcome,
       retryable: isRetryableClientCode(code),
       attempts: this.#attempts,
@@ -300,7 +300,7 @@ export function failureOf(error: unknown, timedOutAfterMs: number | undefined): 
       code: 'TIMEOUT',
       outcome: 'unknown',
       retryable: true,
-      message: `no answer within ${Math.round(timedOutAfterMs)} ms`,
+      message: `no response within ${Math.round(timedOutAfterMs)} ms`,
       cause: error,
     }
   }

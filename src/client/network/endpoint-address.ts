@@ -26,7 +26,7 @@ export function splitEndpoint(url: string): { readonly origin: string; readonly 
   return { origin, basePath: url.slice(origin.length) }
 }
 
-const EXPECTED = 'give scheme, host and port, as in http://127.0.0.1:7700'
+const EXPECTED = 'expected a URL such as http://127.0.0.1:7700'
 /** Matches `host:port` without a scheme. `URL` would parse `localhost:` as the scheme. */
 const HOST_AND_PORT = /^(?:[\w.-]+|\[[\da-f:.]+\]):\d+(?:\/|$)/i
 
@@ -36,7 +36,7 @@ function readEndpoint(text: string): { readonly url: string } | { readonly fault
   if (!URL.canParse(trimmed)) return { fault: EXPECTED }
   const url = new URL(trimmed)
   if (url.protocol !== 'http:' && url.protocol !== 'https:') return { fault: EXPECTED }
-  if (url.username !== '' || url.password !== '') return { fault: `it contains a user or a password; ${EXPECTED}` }
+  if (url.username !== '' || url.password !== '') return { fault: `it contains a user name or password; ${EXPECTED}` }
   // `URL` drops a trailing ? or #, so check the original text.
   if (/[?#]/.test(trimmed)) return { fault: `it contains ? or #; ${EXPECTED}` }
   return { url: url.origin + url.pathname.replace(/\/+$/, '') }

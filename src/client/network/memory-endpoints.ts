@@ -31,9 +31,9 @@ export function memoryPorts(urls: readonly string[], client: object): MemoryPort
   if (names.size > 1 || name === undefined)
     throw argumentError(
       'BAD_PARAMETER',
-      'the endpoints belong to different clusters, at least one of them a test cluster',
+      'the endpoints belong to different clusters; a test cluster cannot be mixed with other endpoints',
     )
   const open = memoryClusters().get(name)
   if (open !== undefined) return open(client)
-  throw argumentError('BAD_PARAMETER', `the test cluster ${name} is closed, or runs in another process`)
+  throw argumentError('BAD_PARAMETER', `the test cluster ${name} is closed or belongs to another process`)
 }

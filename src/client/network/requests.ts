@@ -122,7 +122,8 @@ export const transferRequest = (to: string | undefined): ClientRequest<void> => 
 })
 
 export function raiseVersionRequest(without: unknown = []): ClientRequest<number> {
-  if (!Array.isArray(without)) throw argumentError('BAD_PARAMETER', 'the option without must be a list of names')
+  if (!Array.isArray(without))
+    throw argumentError('BAD_PARAMETER', 'the option without must be an array of member names')
   return {
     name: 'finishUpgrade',
     kind: 'admin',

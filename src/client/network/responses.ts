@@ -53,7 +53,7 @@ export function unexpected(response: TransportResponse, why: string): ResponseEr
     code: 'UNEXPECTED_ANSWER',
     outcome: 'unknown',
     retryable: isRetryableClientCode('UNEXPECTED_ANSWER'),
-    message: `the answer does not come from a Quorate node: ${why} (status ${response.status}, ${type})`,
+    message: `the response did not come from a Quorate node: ${why} (status ${response.status}, ${type})`,
     status: response.status,
   })
 }
@@ -184,7 +184,7 @@ function previousOf(response: TransportResponse, body: JsonObject, key: Key): En
   if (entry === null) return undefined
   if (!isObject(entry)) throw unexpected(response, 'the body has no "prev"')
   const previous = entryOfJson(entry, key)
-  if (previous === undefined) throw unexpected(response, 'its "prev" is not an entry')
+  if (previous === undefined) throw unexpected(response, '"prev" is not a valid entry')
   return previous
 }
 
@@ -194,14 +194,14 @@ function previousOf(response: TransportResponse, body: JsonObject, key: Key): En
 export function problem(response: TransportResponse): AttemptFailure {
   const type = header(response, 'content-type') ?? ''
   const body = /^application\/problem\+json(\s*;|$)/i.test(type) ? parseJson(response.body) : undefined
-  if (!isObject(body)) return unexpected(response, 'an error without problem+json').failure
+  if (!isObject(body)) return unexpected(response, 'the error body is not problem+json').failure
   const { code, outcome, retryable, detail, title } = body
   if (
     typeof code !== 'string' ||
     (outcome !== 'not-applied' && outcome !== 'unknown') ||
     typeof retryable !== 'boolean'
   )
-    return unexpected(response, 'its problem+json has no code, outcome or retryable').failure
+    return unexpected(response, 'the problem+json body lacks code, outcome or retryable').failure
 
   const details = Object.fromEntries(Object.entries(body).filter(([name]) => !COMMON_FIELDS.has(name)))
   const isKnown = isErrorCode(code)

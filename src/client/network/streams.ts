@@ -87,8 +87,8 @@ export class StreamLifetime {
   check(name: string): void {
     if (this.#why === undefined) return
     const facts = { outcome: 'not-applied', retryable: false, cause: this.#callerSignal?.reason as unknown } as const
-    const why = this.#why === 'CLOSED' ? 'the client was closed' : 'its signal fired'
-    throw new ClientError(this.#why, `${name} ended early: ${why}`, facts)
+    const why = this.#why === 'CLOSED' ? 'the client was closed' : 'its signal was aborted'
+    throw new ClientError(this.#why, `${name} was cancelled: ${why}`, facts)
   }
 }
 
@@ -189,7 +189,7 @@ async function* oneConnection(
         continue
       }
       // Behind an HTTP/1.0 proxy, a partial line is the only sign that a listing was truncated.
-      if (lines.isWithinLine) throw new TransportError('broken', 'the stream ended within a line')
+      if (lines.isWithinLine) throw new TransportError('broken', 'the stream ended in the middle of a line')
       return
     }
   } finally {

@@ -1,8 +1,8 @@
 // Explains common TLS failures and how to fix them. This module has no imports, because health checks also load it.
 
 const UNKNOWN_CA =
-  'its certificate comes from a CA that this client does not know. Give the certificate of that CA: the option tls.ca, or --ca of commands'
-const NO_TLS = 'this port speaks no TLS. Use http://, or start the node with --tls-cert'
+  'its certificate is signed by an untrusted CA. Pass the CA certificate with the option tls.ca, or with --ca in the CLI'
+const NO_TLS = 'this port does not use TLS. Use http://, or start the node with --tls-cert'
 
 /** Node.js and OpenSSL error codes for a certificate signed by an untrusted CA. */
 const UNKNOWN_CA_CODES = [
@@ -25,14 +25,14 @@ export const adviceByCode = (unknownCa: string, noTls: string): Readonly<Record<
 
 const ADVICE: Readonly<Record<string, string>> = {
   ...adviceByCode(UNKNOWN_CA, NO_TLS),
-  CERT_HAS_EXPIRED: 'its certificate has expired: renew it, or correct the clock of this machine',
-  CERT_NOT_YET_VALID: 'its certificate is not valid yet: correct the clock of this machine, or wait',
+  CERT_HAS_EXPIRED: "its certificate has expired. Renew it, or check this machine's clock",
+  CERT_NOT_YET_VALID: "its certificate is not valid yet. Check this machine's clock, or wait",
 }
 
 /** Explains why the TLS handshake failed and what to do. Returns undefined for other errors, which may be transient. */
 export function tlsAdvice(error: unknown): string | undefined {
   const { code, reason } = (error ?? {}) as { readonly code?: unknown; readonly reason?: unknown }
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
-    return `its certificate is for other names: ${String(reason)} Use one of them, or a certificate with this one`
+    return `its certificate does not cover this host name${typeof reason === 'string' ? ` (${reason})` : ''}. Connect by a name in the certificate, or reissue it with this name`
   return typeof code === 'string' && Object.hasOwn(ADVICE, code) ? ADVICE[code] : undefined
 }

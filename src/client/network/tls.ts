@@ -98,12 +98,12 @@ const withoutBom = (text: string | Uint8Array): string => Buffer.from(text).toSt
 function contextOf(pems: Pems): SecureContext | undefined {
   if (NAMES.every((name) => pems[name] === undefined)) return undefined
   if ((pems.cert === undefined) !== (pems.key === undefined))
-    throw argumentError('BAD_PARAMETER', 'tls.cert and tls.key belong together: give both')
+    throw argumentError('BAD_PARAMETER', 'tls.cert and tls.key must be set together')
   if (pems.ca?.includes('-----BEGIN CERTIFICATE-----') === false)
-    throw argumentError('BAD_PARAMETER', 'tls.ca holds no certificate in PEM')
+    throw argumentError('BAD_PARAMETER', 'tls.ca does not contain a PEM certificate')
   try {
     return createSecureContext(pems)
   } catch (error) {
-    throw argumentError('BAD_PARAMETER', `the certificates in the option tls cannot be used: ${messageOf(error)}`)
+    throw argumentError('BAD_PARAMETER', `the certificates in the option tls are invalid: ${messageOf(error)}`)
   }
 }

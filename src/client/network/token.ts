@@ -14,7 +14,7 @@ const OPEN_PATH = '/version'
 
 export function withToken(transport: Transport, { token, tokenFile }: ClientOptions): Transport {
   if (token !== undefined && tokenFile !== undefined)
-    throw argumentError('BAD_PARAMETER', 'give the option token or tokenFile, not both')
+    throw argumentError('BAD_PARAMETER', 'set either token or tokenFile, not both')
   if (tokenFile !== undefined) return new AuthorizedTransport(transport, new TokenFile(tokenFile))
   if (token === undefined) return transport
   const own = checked(token, 'the option token')
@@ -107,7 +107,7 @@ class TokenFile implements TokenSource {
     try {
       text = readFileSync(this.#path, 'utf8')
     } catch (error) {
-      throw argumentError('BAD_PARAMETER', `the file of the token cannot be read: ${(error as Error).message}`)
+      throw argumentError('BAD_PARAMETER', `the token file cannot be read: ${(error as Error).message}`)
     }
     return checked(text.replace(/^\ufeff/, '').trim(), `the file ${this.#path}`)
   }
@@ -118,6 +118,6 @@ function checked(token: string, source: string): string {
   if (/^[!-~]+$/.test(token)) return token
   throw argumentError(
     'BAD_PARAMETER',
-    `${source} must have a token: one line of letters, digits and signs, without blanks`,
+    `${source} must contain a token: one line of printable ASCII characters without spaces`,
   )
 }

@@ -213,7 +213,7 @@ class SocketPool {
 }
 
 const neverSent = (endpoint: string): TransportError =>
-  new TransportError('not-sent', `no connection to ${endpoint} became free in time; nothing was sent`)
+  new TransportError('not-sent', `no connection to ${endpoint} became available in time; nothing was sent`)
 
 /** A FIFO semaphore. Its queue is bounded by the client's limit on calls. */
 class Slots {
@@ -352,10 +352,10 @@ function transportError(error: unknown, isCertain: boolean, endpoint: string): T
   const reason = reasonOf(error)
   if (isCertain) return new TransportError('not-sent', `${endpoint} cannot be reached: ${reason}`, error)
   if (isUnreadable(error))
-    return new TransportError('unreadable', `${endpoint} sent an unreadable answer: ${reason}`, error)
+    return new TransportError('unreadable', `${endpoint} sent an unreadable response: ${reason}`, error)
   return new TransportError(
     'broken',
-    `the connection to ${endpoint} ended before the answer was complete: ${reason}`,
+    `the connection to ${endpoint} closed before the response was complete: ${reason}`,
     error,
   )
 }

@@ -13,7 +13,7 @@ export class Semaphore {
 
   constructor(core: ClientCore, name: string, permits: number) {
     if (!Number.isSafeInteger(permits) || permits < 1)
-      throw argumentError('BAD_PARAMETER', 'the number of permits must be a whole number, at least 1')
+      throw argumentError('BAD_PARAMETER', 'the number of permits must be a positive integer')
     this.#core = core
     this.name = name
     this.permits = permits

@@ -83,7 +83,7 @@ function checkOf(definition: unknown, path: readonly string[]): SettingDefinitio
   if (!isValue && !Array.isArray(definition) && !isPlainObject(definition))
     throw argumentError(
       'BAD_PARAMETER',
-      `the setting ${path.join('/')} needs a default (a text, a number, true or false, a list or an object) or a Standard Schema`,
+      `the setting ${path.join('/')} needs a default (a string, number, boolean, array or object) or a Standard Schema`,
     )
   const defaultValue = frozen(structuredClone(definition))
   const defaultText = JSON.stringify(defaultValue)
@@ -97,9 +97,9 @@ async function validate(schema: StandardSchema, reading: unknown): Promise<Valid
   try {
     const result = await schema['~standard'].validate(reading)
     if (result.issues === undefined) return { value: result.value }
-    return { problem: `is refused: ${issuesText(result.issues)}` }
+    return { problem: `is invalid: ${issuesText(result.issues)}` }
   } catch (error) {
-    return { problem: `cannot be checked: ${error instanceof Error ? error.message : String(error)}` }
+    return { problem: `could not be validated: ${error instanceof Error ? error.message : String(error)}` }
   }
 }
 
@@ -115,7 +115,7 @@ function isLike(value: unknown, example: unknown): boolean {
 }
 
 function kindOf(example: unknown): string {
-  if (typeof example === 'string') return 'a text'
+  if (typeof example === 'string') return 'a string'
   if (typeof example === 'boolean') return 'true or false'
   return typeof example === 'number' ? 'a number' : `JSON like ${JSON.stringify(example)}`
 }
@@ -218,7 +218,7 @@ export async function firstValid(
     if ('value' in validation) return { candidate: reading, value: validation.value }
     problem ??= validation.problem
   }
-  return { problem: problem ?? 'cannot be read: it must be UTF-8, and a group of settings a JSON object' }
+  return { problem: problem ?? 'cannot be parsed: values must be UTF-8, and a group of settings must be a JSON object' }
 }
 
 /** Pairs each setting in `changes` with its new value. Throws a ClientError for an unknown setting. */
@@ -236,7 +236,7 @@ export function changesIn(
   return Object.entries(changes).flatMap(([name, value]) => {
     const member = group.get(name)
     if (member === undefined)
-      throw argumentError('BAD_PARAMETER', `there is no setting ${[...path, name].join('/')}; there are ${known}`)
+      throw argumentError('BAD_PARAMETER', `unknown setting ${[...path, name].join('/')}; valid names are ${known}`)
     return isGroup(member) ? changesIn(member, value, [...path, name]) : [[member, value] as const]
   })
 }
@@ -249,7 +249,7 @@ export async function textFor(setting: SettingDefinition, value: unknown): Promi
       'BAD_PARAMETER',
       `${name} cannot be undefined; delete ${setting.keys[0]} to return to the default`,
     )
-  let problem = 'would change when it is written as text'
+  let problem = 'does not survive conversion to text'
   for (const text of typeof value === 'string' ? [value, jsonText(value)] : [jsonText(value)]) {
     const found = await firstValid(setting, candidatesOf(text))
     if ('problem' in found) problem = found.problem

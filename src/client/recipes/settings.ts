@@ -89,7 +89,7 @@ export class Settings<D extends object> implements AsyncDisposable {
     if (typeof definitions !== 'object' || definitions === null || '~standard' in definitions)
       throw argumentError(
         'BAD_PARAMETER',
-        'settings need an object with a default or a schema for each, such as { timeout: 30 }',
+        'settings() requires an object with a default or schema for each setting, such as { timeout: 30 }',
       )
     this.#core = core
     this.#prefix = prefix === '' || prefix.endsWith('/') ? prefix : `${prefix}/`
@@ -206,7 +206,7 @@ export class Settings<D extends object> implements AsyncDisposable {
         if (signal.aborted || code === 'CLOSED') break
         if (!retryable && code !== 'COMPACTED' && !this.#isFailureReported) {
           this.#isFailureReported = true
-          this.#report(`the settings below ${this.#prefix} are not updated until this ends`, error)
+          this.#report(`the settings under ${this.#prefix} cannot be updated until this error is resolved`, error)
         }
         await pause(background, backoffMs(this.#failures++, 0, context.prng), signal)
       }
@@ -272,7 +272,7 @@ export class Settings<D extends object> implements AsyncDisposable {
     try {
       await listener(values, previous)
     } catch (error) {
-      this.#report(`a listener of the settings below ${this.#prefix} failed`, error)
+      this.#report(`a listener for the settings under ${this.#prefix} failed`, error)
     }
   }
 
@@ -290,7 +290,7 @@ export class Settings<D extends object> implements AsyncDisposable {
         ? `the setting ${setting.keys[0]} is missing and has no default`
         : `the setting ${stored.key}${stored.by === undefined ? '' : `, written by ${stored.by},`} ${found.problem}`
     if (valid === undefined) throw argumentError('BAD_PARAMETER', problem)
-    this.#problems.add(`${problem}; ${valid.candidate === undefined ? 'the default' : 'the last good value'} holds`)
+    this.#problems.add(`${problem}; using ${valid.candidate === undefined ? 'the default' : 'the last valid value'}`)
     return { ...kept(valid, known), source }
   }
 

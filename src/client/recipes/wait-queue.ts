@@ -75,7 +75,7 @@ export async function waitInQueue(
     return new Hold(lease)
   } catch (error) {
     // The caller gets no Hold to release, so clean up here. If revoking fails, the lease expires.
-    await lease.revoke({ timeoutMs }).catch(() => lease.abandon('its queue was left'))
+    await lease.revoke({ timeoutMs }).catch(() => lease.abandon('the client left the queue'))
     throw error
   }
 }
@@ -139,8 +139,12 @@ async function watchQueue(
 }
 
 const lostPosition = (cause: unknown): ClientError =>
-  new ClientError('LEASE_NOT_FOUND', 'the place in the queue was lost while waiting', {
-    outcome: 'not-applied',
-    retryable: true,
-    cause,
-  })
+  new ClientError(
+    'LEASE_NOT_FOUND',
+    'the queue position was lost while waiting, because its lease expired or its key was deleted',
+    {
+      outcome: 'not-applied',
+      retryable: true,
+      cause,
+    },
+  )

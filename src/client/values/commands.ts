@@ -62,10 +62,10 @@ export function deleteRangeCommand(options: DeleteRangeOptions): DeleteRangeComm
 
 export function addCommand(key: Key, by: bigint | number, options: AddOptions): AddCommand {
   if (typeof by === 'number' && !Number.isSafeInteger(by))
-    throw argumentError('BAD_PARAMETER', 'the number to add must be whole; use a bigint beyond 2^53')
+    throw argumentError('BAD_PARAMETER', 'the number to add must be a safe integer; use a bigint for larger values')
   const number = BigInt(by)
   if (BigInt.asIntN(64, number) !== number)
-    throw argumentError('BAD_PARAMETER', 'the number to add must fit into 64 bits')
+    throw argumentError('BAD_PARAMETER', 'the number to add must fit in a signed 64-bit integer')
   return { op: 'add', key: keyString(key), by: number, condition: conditionOf(options), ...fenceOf(options.fence) }
 }
 
@@ -85,8 +85,7 @@ export function rangeOf({ prefix, from, to }: RangeOptions): KeyRange {
     return rangeOfPrefix(boundString(prefix))
   }
   // A request cannot express an empty upper bound, because empty means unbounded.
-  if (to?.length === 0)
-    throw argumentError('BAD_PARAMETER', 'the option "to" is empty; omit it for a range without an end')
+  if (to?.length === 0) throw argumentError('BAD_PARAMETER', 'the option "to" is empty; omit it for an unbounded range')
   return { from: boundString(from ?? ''), to: to === undefined ? undefined : boundString(to) }
 }
 
@@ -114,7 +113,7 @@ const FORM = /^application\/x-www-form-urlencoded[ \t]*(?:;|$)/i
 export function jsonText(value: unknown): string {
   const text = JSON.stringify(value) as string | undefined
   if (text === undefined)
-    throw argumentError('BAD_REQUEST', `a value of type ${typeof value} cannot be written as JSON`)
+    throw argumentError('BAD_REQUEST', `a value of type ${typeof value} cannot be serialized as JSON`)
   return text
 }
 

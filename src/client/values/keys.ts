@@ -58,7 +58,7 @@ const percent = (byte: number): string => `%${byte.toString(16).padStart(2, '0')
 
 function keyBytes(key: Key): Buffer {
   const bytes = boundBytes(key, 'the key')
-  if (bytes.length === 0) throw argumentError('KEY_REQUIRED', 'a key must have at least one byte')
+  if (bytes.length === 0) throw argumentError('KEY_REQUIRED', 'the key must not be empty')
   return bytes
 }
 

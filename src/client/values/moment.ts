@@ -12,5 +12,5 @@ export function momentText(moment: Moment): string {
   if (typeof moment === 'string' && moment !== '') return moment
   if (typeof moment === 'number' && Number.isSafeInteger(moment) && moment >= 0) return `r${moment}`
   if (moment instanceof Date && !Number.isNaN(moment.getTime())) return moment.toISOString()
-  throw argumentError('BAD_PARAMETER', 'a moment must be a Date, a revision, or a text such as "2h"')
+  throw argumentError('BAD_PARAMETER', 'a point in time must be a Date, a revision, or a string such as "2h"')
 }

@@ -71,7 +71,7 @@ export function checkOptions(options: object, allowed: ReadonlySet<string>): voi
   if (typeof options !== 'object' || options === null) throw argumentError('BAD_PARAMETER', 'options must be an object')
   for (const [name, value] of Object.entries(options) as [string, unknown][]) {
     if (!allowed.has(name))
-      throw argumentError('BAD_PARAMETER', `there is no option ${name}; the options are ${[...allowed].join(', ')}`)
+      throw argumentError('BAD_PARAMETER', `unknown option ${name}; valid options are ${[...allowed].join(', ')}`)
     if (value === undefined) continue
     const expectation = expectationOf(name, value)
     if (expectation !== undefined) throw argumentError('BAD_PARAMETER', `the option ${name} must be ${expectation}`)
@@ -79,12 +79,12 @@ export function checkOptions(options: object, allowed: ReadonlySet<string>): voi
 }
 
 const isMemberName = (name: unknown): boolean => typeof name === 'string' && MEMBER_NAME.test(name)
-const MEMBER_NAME_RULE = '1 to 64 letters, digits, dots, underscores or dashes'
+const MEMBER_NAME_RULE = '1 to 64 letters, digits, dots, underscores or hyphens'
 
 /** Validates member names, which are inserted into request paths unescaped. */
 export function checkNames(names: readonly string[]): void {
   if (Array.isArray(names) && names.length > 0 && names.every(isMemberName)) return
-  throw argumentError('BAD_PARAMETER', `members are named by a list of names, each with ${MEMBER_NAME_RULE}`)
+  throw argumentError('BAD_PARAMETER', `expected a non-empty array of member names, each with ${MEMBER_NAME_RULE}`)
 }
 
 const STRING_OPTIONS: ReadonlySet<string> = new Set([
@@ -104,23 +104,23 @@ function expectationOf(name: string, value: unknown): string | undefined {
     case 'timeoutMs':
       return durationExpectation(value, 1, WIRE_LIMITS.timeoutMsMax)
     case 'ttlMs':
-      return isIntegerInRange(value, 1, WIRE_LIMITS.ttlMsMax) ? undefined : 'a whole number of milliseconds, at least 1'
+      return isIntegerInRange(value, 1, WIRE_LIMITS.ttlMsMax) ? undefined : 'a positive integer (milliseconds)'
     case 'waitMs':
       return durationExpectation(value, 0, WIRE_LIMITS.waitMsMax)
     case 'pageSize':
       return isIntegerInRange(value, 1, WIRE_LIMITS.pageEntriesMax)
         ? undefined
-        : `a whole number, 1 to ${WIRE_LIMITS.pageEntriesMax}`
+        : `an integer from 1 to ${WIRE_LIMITS.pageEntriesMax}`
     case 'limit':
     case 'attempts':
     case 'inflightMax':
-      return isIntegerInRange(value, 1, Number.MAX_SAFE_INTEGER) ? undefined : 'a whole number, at least 1'
+      return isIntegerInRange(value, 1, Number.MAX_SAFE_INTEGER) ? undefined : 'a positive integer'
     case 'waitingMax':
     case 'maxStaleMs':
     case 'minRevision':
     case 'ifRevision':
     case 'revision':
-      return isIntegerInRange(value, 0, NUMBER_MAX) ? undefined : 'a whole number of at most 15 digits'
+      return isIntegerInRange(value, 0, NUMBER_MAX) ? undefined : 'a non-negative integer of at most 15 digits'
     case 'ifAbsent':
     case 'ifExists':
     case 'prev':
@@ -147,7 +147,7 @@ function expectationOf(name: string, value: unknown): string | undefined {
     case 'by':
       return isMemberName(value) ? undefined : `a name of ${MEMBER_NAME_RULE}`
     case 'lease':
-      return leaseIdOf(value) === undefined ? 'a Lease or an id of 16 hexadecimal digits' : undefined
+      return leaseIdOf(value) === undefined ? 'a Lease or a lease ID of 16 hexadecimal digits' : undefined
     case 'schema':
       return isSchema(value) ? undefined : 'a Standard Schema, such as one from Zod or Valibot'
     case 'onProblem':
@@ -166,7 +166,7 @@ function expectationOf(name: string, value: unknown): string | undefined {
 function objectExpectation(name: 'fence' | 'signal' | 'tls', value: unknown): string | undefined {
   if (name === 'fence') return isFence(value) ? undefined : 'a Lock or { name, token }'
   if (name === 'signal') return value instanceof AbortSignal ? undefined : 'an AbortSignal'
-  return isTls(value) ? undefined : 'an object with ca, cert and key: texts in PEM, or paths of files'
+  return isTls(value) ? undefined : 'an object with ca, cert and key, each PEM text or a file path'
 }
 
 /** The HTTP API accepts numbers of up to 15 digits. */
@@ -178,7 +178,7 @@ const isIntegerInRange = (value: unknown, min: number, max: number): boolean =>
   Number.isSafeInteger(value) && (value as number) >= min && (value as number) <= max
 
 const durationExpectation = (value: unknown, min: number, max: number): string | undefined =>
-  isIntegerInRange(value, min, max) ? undefined : `a whole number of milliseconds, ${min} to ${max}`
+  isIntegerInRange(value, min, max) ? undefined : `an integer from ${min} to ${max} (milliseconds)`
 
 const LEASE_ID = /^[0-7][0-9a-f]{15}$/
 
@@ -206,7 +206,10 @@ function isFence(fence: unknown): boolean {
 
 export function checkFreshness({ consistency, maxStaleMs }: ReadOptions): void {
   if (consistency === 'linearizable' && maxStaleMs !== undefined)
-    throw argumentError('BAD_PARAMETER', 'maxStaleMs is for stale reads; omit it, or omit consistency: linearizable')
+    throw argumentError(
+      'BAD_PARAMETER',
+      "maxStaleMs cannot be combined with consistency: 'linearizable'; omit one of them",
+    )
 }
 
 export function checkLifetime({ ttlMs, lease }: Lifetime): void {
@@ -224,6 +227,6 @@ export function checkConditions(conditions: WriteConditions): void {
 
 export function checkLeaseId(id: string): string {
   const lease = leaseIdOf(id)
-  if (lease === undefined) throw argumentError('BAD_PARAMETER', 'the id of a lease must have 16 hexadecimal digits')
+  if (lease === undefined) throw argumentError('BAD_PARAMETER', 'a lease ID must have 16 hexadecimal digits')
   return lease
 }

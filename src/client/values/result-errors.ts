@@ -9,7 +9,7 @@ import { ClientError } from './client-error.ts'
 export function rejectionError(name: string, reason: RejectionReason, attempts: number): ClientError {
   const { code, detail } = REJECTIONS[reason]
   const outcome: Outcome = ERRORS[code].outcome
-  return new ClientError(code, `${name} was refused: ${asClause(detail)}`, {
+  return new ClientError(code, `${name} was rejected: ${asClause(detail)}`, {
     outcome,
     retryable: ERRORS[code].isRetryable,
     status: ERRORS[code].status,
@@ -23,7 +23,7 @@ const asClause = (sentence: string): string => sentence.charAt(0).toLowerCase() 
 
 export function preconditionError(name: string, currentRevision: number, attempts: number): ClientError {
   const found = currentRevision === 0 ? 'the key does not exist' : `the key is at revision ${currentRevision}`
-  return new ClientError('PRECONDITION_FAILED', `${name} failed: its condition does not hold: ${found}`, {
+  return new ClientError('PRECONDITION_FAILED', `${name} failed: the precondition is not met: ${found}`, {
     outcome: 'not-applied',
     retryable: false,
     status: ERRORS.PRECONDITION_FAILED.status,
@@ -36,7 +36,7 @@ export function preconditionError(name: string, currentRevision: number, attempt
 export const unexpectedResultError = (name: string, result: CommandResult | RangeResult): ClientError =>
   new ClientError(
     'UNEXPECTED_ANSWER',
-    `${name} failed: the node answered with the result of another command (${result.kind})`,
+    `${name} failed: the node returned the result of a different command (${result.kind})`,
     {
       outcome: 'unknown',
       retryable: false,
