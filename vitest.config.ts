@@ -33,6 +33,7 @@ const ISOLATED =
           'testing',
         ].map((folder) => `test/${folder}/**/*.test.ts`),
         // These replace or inspect process-wide state.
+        'test/client/copies.test.ts',
         'test/server/http/over-tls.test.ts',
         'test/server/observability/metrics.test.ts',
         'test/storage/state-db/unmapped-files.test.ts',

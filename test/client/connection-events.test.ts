@@ -1,6 +1,5 @@
 // Tests the connect, disconnect and leader events on in-memory clusters.
-import { once } from 'node:events'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { testCluster } from '../../src/testing/index.ts'
 
 async function start() {
@@ -65,12 +64,13 @@ test('once and off remove listeners, and polling stops without them', async () =
 })
 
 test('a failing listener affects neither the call nor other listeners', async () => {
-  const { client } = await start()
-  const warning = once(process, 'warning')
+  const { cluster, client } = await start()
+  using warn = vi.spyOn(process, 'emitWarning').mockReturnValue()
   client.on('connect', () => Promise.reject(new Error('broken')))
   const events = record(client, 'connect')
   await client.put('a', '1')
-  expect((await warning)[0].message).toBe("a listener for the client's connect event failed: broken")
+  await cluster.settled()
+  expect(warn).toHaveBeenCalledWith("a listener for the client's connect event failed: broken", 'QuorateWarning')
   expect(events).toHaveLength(1)
 })
 

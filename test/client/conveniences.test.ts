@@ -1,6 +1,5 @@
 // Tests getJson, getMany, withLock, the prefix form of list, and text access to keys and election values.
-import { once } from 'node:events'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { op } from '../../src/client/index.ts'
 import { testCluster } from '../../src/testing/index.ts'
 
@@ -131,9 +130,9 @@ describe('withLock', () => {
   test('returns the result and warns if the lock cannot be released', async () => {
     await using cluster = await start()
     const client = cluster.client()
-    const warning = once(process, 'warning')
+    using warn = vi.spyOn(process, 'emitWarning').mockReturnValue()
     expect(await client.withLock('job', () => client.close().then(() => 'done'))).toBe('done')
-    expect((await warning)[0].message).toContain('the lock job was not released')
+    expect(warn).toHaveBeenCalledWith(expect.stringContaining('the lock job was not released'), 'QuorateWarning')
   })
 })
 
