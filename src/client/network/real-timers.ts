@@ -1,5 +1,5 @@
-// The real timer functions, captured when the client is loaded. A test's fake timers must not stop a client that talks
-// to a real store. The build also substitutes these for the globals in the bundled copy of undici, which is loaded later.
+// The real timer functions, captured when the client is loaded, so that a test's fake timers cannot stop a client of a
+// real store. The build substitutes them for the globals in the bundled copy of undici, which is loaded later.
 import { performance } from 'node:perf_hooks'
 import * as timers from 'node:timers'
 
