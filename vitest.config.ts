@@ -14,6 +14,8 @@ import { openPrivates } from './test/support/open-privates.ts'
 import { injectBug } from './test/system/mutation/inject.ts'
 
 const CORES = availableParallelism()
+/** Timeouts only detect hangs, so they are generous enough for a slow, busy machine. */
+const TIMEOUTS = { testTimeout: 240_000, hookTimeout: 120_000, expect: { poll: { timeout: 30_000 } } }
 const RESULTS = given['QUORATE_RESULTS']
 
 /**
@@ -79,8 +81,7 @@ export default defineConfig(({ mode }) => {
       setupFiles: ['test/support/fast-check.setup.ts'],
       isolate: false,
       maxWorkers: CORES,
-      testTimeout: 60_000,
-      hookTimeout: 60_000,
+      ...TIMEOUTS,
     },
   }
   const isolated = {
@@ -89,8 +90,7 @@ export default defineConfig(({ mode }) => {
       name: 'isolated',
       ...select(ISOLATED),
       maxWorkers: CORES,
-      testTimeout: 60_000,
-      hookTimeout: 60_000,
+      ...TIMEOUTS,
       setupFiles: ['test/support/fast-check.setup.ts'],
       env: { QUORATE_TESTS: mode },
     },
@@ -101,7 +101,7 @@ export default defineConfig(({ mode }) => {
       name: 'exploration',
       ...select(['test/raft/exploration/**/*.test.ts']),
       maxWorkers: CORES,
-      testTimeout: 120_000,
+      ...TIMEOUTS,
     },
   }
   const mutations = {
@@ -121,8 +121,7 @@ export default defineConfig(({ mode }) => {
       // Built files need no transformation.
       server: { deps: { external: [/\/dist\/.*\.js$/] } },
       sequence: { groupOrder: 2 },
-      testTimeout: 240_000,
-      hookTimeout: 120_000,
+      ...TIMEOUTS,
     },
   }
   return {

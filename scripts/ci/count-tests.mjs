@@ -1,6 +1,7 @@
-// The end of .ci/run: prints the twenty slowest test files, what failed and why, and, as the last line, `N passed, N failed`. Of a test
-// that ran in both parts, each with some of its cases, it counts one. The exit code is that of the tests; a run without tests is a failure.
-//   node scripts/ci/count-tests.mjs FILE STATUS...    what test-results.ts wrote, and the exit codes of the runs
+// Prints the summary of .ci/run: the twenty slowest files, the failures, and `N passed, N failed` as the last line. A
+// test that ran in both parts counts once. Exits with an error if any test failed or none ran.
+//
+// Usage: node scripts/ci/count-tests.mjs RESULTS_FILE EXIT_CODE...
 import { readFileSync } from 'node:fs'
 import process from 'node:process'
 
@@ -18,7 +19,7 @@ for (const { file: name, ms = 0, ...tests } of lines) {
   ]) {
     const seen = new Map()
     for (const test of names) {
-      // Several tests of a file may have one name.
+      // Several tests in a file can have the same name.
       seen.set(test, (seen.get(test) ?? 0) + 1)
       into.add(`${name}\n${test}\n${seen.get(test)}`)
     }
