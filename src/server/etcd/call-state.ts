@@ -67,7 +67,7 @@ export class CallState {
 
   /** Records the response in the metrics. Only the first call has an effect. */
   done(): void {
-    this.measured.answered()
+    this.measured.responded()
   }
 }
 

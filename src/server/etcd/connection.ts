@@ -53,7 +53,7 @@ export class GrpcConnection {
     this.budget = host.budget
     this.#socket = socket
     this.#visit = visit
-    this.rejection = visit.refusal
+    this.rejection = visit.rejection
     this.abort = visit.abort
     // Otherwise the session would stay open after the client has closed its side.
     socket.allowHalfOpen = false

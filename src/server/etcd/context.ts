@@ -82,9 +82,9 @@ export async function write<K extends CommandResult['kind']>(
   const timeoutMs = timeLeft(context)
   const reserved = returnsEntries(command) ? await reserveFor(context, command) : undefined
   const result = await callNode<CommandResult>((done) =>
-    context.node.write(command, timeoutMs, (outcome, course) => {
+    context.node.write(command, timeoutMs, (outcome, timing) => {
       if (reserved !== undefined) settleResult(context.memory, reserved, outcome)
-      context.measured.course = course
+      context.measured.timing = timing
       done(outcome)
     }),
   )

@@ -74,7 +74,7 @@ class GatewayCall implements StreamWriter<object> {
       if (method.ignoresHasLeader !== true) this.#state.checkLeader()
       const found = await method.handle(this.#state.context(timeoutMs), request)
       if (isLarge(method.response, found)) this.#exchange.respondInChunks(jsonPieces(method.response, found))
-      else this.#exchange.answer(200, toJson(method.response, found))
+      else this.#exchange.respond(200, toJson(method.response, found))
     }
     respond().catch((error: unknown) => this.end(error))
   }
@@ -108,7 +108,7 @@ class GatewayCall implements StreamWriter<object> {
   send(message: Encodable<object>): boolean {
     if (this.#isOver || this.#method === undefined) return false
     if (this.#method.isSingle) {
-      this.#exchange.answer(200, toJson(this.#method.response, message))
+      this.#exchange.respond(200, toJson(this.#method.response, message))
       this.#close()
       return true
     }
@@ -142,7 +142,7 @@ class GatewayCall implements StreamWriter<object> {
       return queue === undefined ? this.#exchange.end() : queue.finish(() => this.#exchange.end())
     const { code, message } = asStatus(this.#state, error)
     const status = HTTP_STATUS[code] ?? 500
-    if (queue === undefined) return this.#exchange.answer(status, JSON.stringify({ error: message, message, code }))
+    if (queue === undefined) return this.#exchange.respond(status, JSON.stringify({ error: message, message, code }))
     const line = `${JSON.stringify({ error: { grpc_code: code, http_code: status, message } })}\n`
     queue.finish(() => this.#exchange.end(line))
   }

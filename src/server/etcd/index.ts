@@ -48,7 +48,7 @@ export function openEtcd(host: ProtocolHost, clock: Clock): ProtocolHandler {
       begin().catch(visit.abort)
       return connection
     },
-    answer(exchange: GatewayExchange): void {
+    respond(exchange: GatewayExchange): void {
       const begin = async (): Promise<void> => {
         const { serveExchange, store } = await (loading ??= load())
         serveExchange(host, store, exchange)

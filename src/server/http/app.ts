@@ -171,7 +171,7 @@ const connect = (
   acceptor: TlsAcceptor | undefined,
 ): ConnectionState =>
   protocolHandler.connect(socket, {
-    refusal: acceptor?.rejectionOf(socket),
+    rejection: acceptor?.rejectionOf(socket),
     localUrl: localUrl(socket),
     used: () => connections.used(socket),
     abort: (error) => connections.abort(socket, error),

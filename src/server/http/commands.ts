@@ -37,7 +37,7 @@ export function propose(
   onResult: ResultHandler,
 ): void {
   writeWithinBudget(responder, reply, command, timeoutMs, (outcome, timing) => {
-    if (request.record !== undefined) request.record.course = timing
+    if (request.record !== undefined) request.record.timing = timing
     handleOutcome(responder, request, reply, outcome, onResult)
   })
 }

@@ -62,7 +62,7 @@ export interface RouteHandlerOptions {
   /** If absent, /metrics responds with 404. */
   readonly metrics?: MetricsSource
   /** Serves etcd's JSON gateway. */
-  readonly gateway?: Pick<ProtocolHandler, 'answer'> | undefined
+  readonly gateway?: Pick<ProtocolHandler, 'respond'> | undefined
   /** Provides the files of the web UI. If absent, browsers receive the same JSON as other clients. */
   readonly findUiFile?: FindUiFile
 }

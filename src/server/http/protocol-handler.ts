@@ -10,7 +10,7 @@ import type { RequestRecord } from './responses/request-meter.ts'
 import type { ConnectionState } from './connections/connections.ts'
 
 /** The measurements that a protocol handler records for one call. */
-export type RequestMeasurement = Pick<RequestRecord, 'isWaiting' | 'code' | 'course' | 'answered'>
+export type RequestMeasurement = Pick<RequestRecord, 'isWaiting' | 'code' | 'timing' | 'responded'>
 
 /** The services that the server provides to a protocol handler. */
 export interface ProtocolHost {
@@ -29,7 +29,7 @@ export interface ProtocolHost {
 
 export interface ProtocolConnection {
   /** Set if all calls on this connection must be rejected because it lacks TLS or a client certificate. */
-  readonly refusal: QuorateError | undefined
+  readonly rejection: QuorateError | undefined
   /** The local URL to which the client connected. */
   readonly localUrl: string
   /** Marks the connection as recently used. Call it for every request. */
@@ -57,7 +57,7 @@ export interface GatewayExchange {
   readonly measured: RequestMeasurement
   /** Closed when the response is sent or the client has disconnected. */
   readonly memory: Reservation
-  answer(status: number, json: string): void
+  respond(status: number, json: string): void
   /** Sends a successful response whose text is generated as the client reads it. */
   respondInChunks(json: ResponsePieces): void
   /**
@@ -76,7 +76,7 @@ export interface ProtocolHandler {
   /** Takes over an HTTP/2 connection permanently. The socket is paused, and none of its data has been consumed. */
   connect(socket: Socket, visit: ProtocolConnection): ConnectionState
   /** Handles a gateway request. */
-  answer(exchange: GatewayExchange): void
+  respond(exchange: GatewayExchange): void
 }
 
 export type ProtocolHandlerFactory = (host: ProtocolHost) => ProtocolHandler

@@ -46,7 +46,7 @@ async function send(
     headers.push('Content-Disposition', `attachment; filename="${member}-${revision}.backup"`)
     if (sink.reply.request.method === 'HEAD') return responder.finish(sink.reply, 200, headers, undefined)
     sink.reply.hijack()
-    sink.reply.request.record?.answered()
+    sink.reply.request.record?.responded()
     if (!sink.isGone) sink.reply.raw.writeHead(200, headers)
     for await (const frame of writeBackup(preamble, compressed('state', copy.chunks()), undefined)) {
       if (sink.isGone) return

@@ -14,11 +14,14 @@ import type { GatewayExchange, GatewayStreamEvents, ProtocolHandler, RequestMeas
 import { HTTP_LIMITS } from '../limits.ts'
 import { gatewayPathOf } from '../parsing/target.ts'
 
-export function gatewayRoute(context: HttpContext, gateway: Pick<ProtocolHandler, 'answer'> | undefined): RouteHandler {
+export function gatewayRoute(
+  context: HttpContext,
+  gateway: Pick<ProtocolHandler, 'respond'> | undefined,
+): RouteHandler {
   return (request, reply) => {
     if (gateway === undefined) throw new QuorateError('NOT_FOUND', 'This node does not serve the etcd API.')
     afterBody(context, request, reply, HTTP_LIMITS.gatewayBytesMax, (body) =>
-      gateway.answer(new HttpExchange(context, request, reply, asBuffer(body).toString())),
+      gateway.respond(new HttpExchange(context, request, reply, asBuffer(body).toString())),
     )
   }
 }
@@ -50,10 +53,10 @@ class HttpExchange implements GatewayExchange {
   }
 
   get measured(): RequestMeasurement {
-    return this.#request.record ?? { isWaiting: false, code: 'OK', course: undefined, answered: () => {} }
+    return this.#request.record ?? { isWaiting: false, code: 'OK', timing: undefined, responded: () => {} }
   }
 
-  answer(status: number, json: string): void {
+  respond(status: number, json: string): void {
     this.#registration?.leave()
     this.#context.responder.jsonText(this.#reply, status, json)
   }
@@ -75,7 +78,7 @@ class HttpExchange implements GatewayExchange {
   end(lastLine?: string): void {
     this.#registration?.leave()
     if (this.#hasBegun) this.#context.responder.end(this.#reply, lastLine)
-    else this.answer(200, '{}')
+    else this.respond(200, '{}')
   }
 
   abort(error: unknown): void {

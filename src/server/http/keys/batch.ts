@@ -63,7 +63,7 @@ function executeBody(
   const memory = responder.memory.of(reply)
   const done: BatchCallback = (results, revision, timing) => {
     if (request.record !== undefined) {
-      request.record.course = timing
+      request.record.timing = timing
       const failure = results.find(({ kind }) => kind === 'error')
       if (failure?.kind === 'error') request.record.code = failure.code
     }

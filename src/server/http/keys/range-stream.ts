@@ -66,7 +66,7 @@ async function send(
     let lines = await nextLines(timeoutMs)
     reply.hijack()
     // Do not flush the headers early: headers followed by a closed connection would look like an empty listing.
-    request.record?.answered()
+    request.record?.responded()
     if (memory.isClosed) return
     response.writeHead(200, headers)
     let held = ''

@@ -97,7 +97,7 @@ export class RequestRecord {
   isWaiting = false
   code: ResponseCode = 'OK'
   /** The timing of the request's phases, if the node reported it. */
-  course: RequestTiming | undefined
+  timing: RequestTiming | undefined
 
   constructor(meter: RequestMeter) {
     this.#meter = meter
@@ -110,7 +110,7 @@ export class RequestRecord {
     this.#startedAtMs = performance.now()
     this.isWaiting = false
     this.code = 'OK'
-    this.course = undefined
+    this.timing = undefined
   }
 
   /** Restarts the timer once the body is complete, so that upload time is not measured. */
@@ -119,7 +119,7 @@ export class RequestRecord {
   }
 
   /** Records that the response, or the headers of a stream, have been sent. Only the first call counts. */
-  answered(): void {
+  responded(): void {
     const counts = this.#counts
     if (counts === undefined) return
     this.#counts = undefined
@@ -134,7 +134,7 @@ export class RequestRecord {
   }
 
   #describe({ route, method }: RouteCounts, endedAtMs: number): CompletedRequest {
-    const { code, course: timing } = this
+    const { code, timing } = this
     const key = route === PUBLIC_PATHS[KEY_ROUTE] ? keyIn(this.#target) : undefined
     const slash = key?.indexOf('/') ?? -1
     return {

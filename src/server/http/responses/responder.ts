@@ -168,7 +168,7 @@ export class Responder {
   finish(reply: ResponseLike, status: number, headers: FlatHeaders, body: string | Uint8Array | undefined): void {
     reply.hijack()
     const response = reply.raw
-    reply.request.record?.answered()
+    reply.request.record?.responded()
     if (response.headersSent) return
     // A pipelined response has no socket yet. It is not streamed: buffering the whole body makes Node stop reading
     // further requests.
@@ -190,7 +190,7 @@ export class Responder {
     const memory = this.memory.of(reply)
     const response = reply.raw as ResponseLike['raw'] & ResponseOutput
     reply.hijack()
-    reply.request.record?.answered()
+    reply.request.record?.responded()
     if (response.destroyed) return memory.close()
     response.writeHead(status, headers)
     const send = async (): Promise<void> => {
@@ -210,7 +210,7 @@ export class Responder {
   read<T>(reply: ResponseLike, read: BudgetedRead<T>, respond: (result: T) => void): void {
     const { request } = reply
     const done = (outcome: T | QuorateError, timing?: RequestTiming): void => {
-      if (request.record !== undefined) request.record.course = timing
+      if (request.record !== undefined) request.record.timing = timing
       if (outcome instanceof QuorateError) this.fail(request, reply, outcome)
       else this.guarded(request, reply, () => respond(outcome))
     }
@@ -240,7 +240,7 @@ export class Responder {
     const headers = this.head(undefined)
     headers.push('Content-Type', type, 'Cache-Control', 'no-store', 'X-Content-Type-Options', 'nosniff')
     reply.hijack()
-    reply.request.record?.answered()
+    reply.request.record?.responded()
     reply.raw.writeHead(200, headers)
     reply.raw.flushHeaders()
   }
