@@ -11,13 +11,13 @@ import {
   WatchResponse,
 } from '../../server/etcd/messages.ts'
 import { decode, encode } from '../../server/etcd/protobuf.ts'
-import type { Encodable, MessageType } from '../../server/etcd/schema.ts'
+import type { Encodable, ProtoMessage } from '../../server/etcd/schema.ts'
 import { CODE, GrpcError } from '../../server/etcd/status.ts'
 
 export interface GrpcMethod<Q extends object, A extends object> {
   readonly path: string
-  readonly request: MessageType<Q>
-  readonly response: MessageType<A>
+  readonly request: ProtoMessage<Q>
+  readonly response: ProtoMessage<A>
 }
 
 export const RANGE = { path: '/etcdserverpb.KV/Range', request: RangeRequest, response: RangeResponse }
@@ -75,7 +75,7 @@ const headersOf = (path: string, metadata: GrpcMetadata): GrpcMetadata => ({
   ...metadata,
 })
 
-function frame<T extends object>(message: MessageType<T>, value: Encodable<T>): Buffer {
+function frame<T extends object>(message: ProtoMessage<T>, value: Encodable<T>): Buffer {
   const bytes = encode(message, value, FRAME_HEADER_BYTES)
   bytes.writeUInt32BE(bytes.length - FRAME_HEADER_BYTES, 1)
   return bytes

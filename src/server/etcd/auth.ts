@@ -6,13 +6,13 @@ import { rangeOfKey, rangeOfPrefix } from '../../api/ranges.ts'
 import { EMPTY_BYTES, keyToBytes } from '../../lib/bytes.ts'
 import type { AuthReport } from '../../node/facade.ts'
 import { callNode, linearizable } from './context.ts'
-import type { CallContext } from './context.ts'
+import type { RpcContext } from './context.ts'
 import type { AuthenticateRequest, RoleGetRequest, UserGetRequest } from './messages.ts'
 import type { Decoded } from './schema.ts'
 import { ETCD } from './status.ts'
 
 /** Returns the password as the auth token, which is therefore valid on all nodes and never needs to be renewed. */
-export async function authenticate(context: CallContext, { name, password }: Decoded<typeof AuthenticateRequest>) {
+export async function authenticate(context: RpcContext, { name, password }: Decoded<typeof AuthenticateRequest>) {
   const { store } = context
   let { account, mode } = await store.nodeFor(password).self()
   if (account === '') {
@@ -26,33 +26,33 @@ export async function authenticate(context: CallContext, { name, password }: Dec
   return { header: store.header(), token: password }
 }
 
-export async function authStatus({ store, node }: CallContext) {
+export async function authStatus({ store, node }: RpcContext) {
   const { mode } = await node.self()
   return { header: store.header(), enabled: mode === 'enforce' }
 }
 
-async function permissions({ node }: CallContext): Promise<AuthReport> {
+async function permissions({ node }: RpcContext): Promise<AuthReport> {
   await node.admit('admin')
   return node.permissions()
 }
 
-export async function users(context: CallContext) {
+export async function users(context: RpcContext) {
   const { accounts } = await permissions(context)
   return { header: context.store.header(), users: accounts.map(({ name }) => name) }
 }
 
-export async function roles(context: CallContext) {
+export async function roles(context: RpcContext) {
   const found = await permissions(context)
   return { header: context.store.header(), roles: found.roles.map(({ name }) => name) }
 }
 
-export async function user(context: CallContext, { name }: Decoded<typeof UserGetRequest>) {
+export async function user(context: RpcContext, { name }: Decoded<typeof UserGetRequest>) {
   const account = (await permissions(context)).accounts.find((one) => one.name === name)
   if (account === undefined) throw ETCD.userNotFound()
   return { header: context.store.header(), roles: account.roles }
 }
 
-export async function role(context: CallContext, { role: name }: Decoded<typeof RoleGetRequest>) {
+export async function role(context: RpcContext, { role: name }: Decoded<typeof RoleGetRequest>) {
   const found = (await permissions(context)).roles.find((one) => one.name === name)
   if (found === undefined) throw ETCD.roleNotFound()
   return { header: context.store.header(), perm: found.grants.flatMap(permissionOf) }

@@ -3,7 +3,7 @@ import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { Reservation } from '../budget/memory-budget.ts'
 import type { ProtocolHost, RequestMeasurement } from '../http/protocol-handler.ts'
 import type { Caller } from '../../node/facade.ts'
-import type { CallContext } from './context.ts'
+import type { RpcContext } from './context.ts'
 import { CODE, errorCodeOf, ETCD, knownStatus, GrpcError } from './status.ts'
 import type { WatchQuota, EtcdServer } from './server.ts'
 
@@ -27,7 +27,7 @@ export class CallState {
   readonly hasToken: boolean
   readonly requiresLeader: boolean
   readonly measured: RequestMeasurement
-  readonly #base: Omit<CallContext, 'deadlineMs' | 'hasToken'>
+  readonly #base: Omit<RpcContext, 'deadlineMs' | 'hasToken'>
 
   constructor({
     host,
@@ -48,7 +48,7 @@ export class CallState {
     this.#base = { store, memory, watches, localUrl, authority, measured, node: store.nodeFor(token, caller) }
   }
 
-  context(timeoutMs: number = WIRE_LIMITS.timeoutMsDefault): CallContext {
+  context(timeoutMs: number = WIRE_LIMITS.timeoutMsDefault): RpcContext {
     // This runs for every call, and an object spread is several times slower.
     const { store, memory, watches, localUrl, authority, measured, node } = this.#base
     const deadlineMs = store.clock.now() + timeoutMs

@@ -4,7 +4,7 @@ import type { MemberChange } from '../../api/json/members.ts'
 import type { MemberStatus } from '../../api/json/status.ts'
 import { memberUrl } from '../../api/member-url.ts'
 import { timeLeft } from './context.ts'
-import type { CallContext } from './context.ts'
+import type { RpcContext } from './context.ts'
 import type { AlarmRequest, HashKVRequest, Member, MemberRequest, MoveLeaderRequest } from './messages.ts'
 import type { Encodable, Decoded } from './schema.ts'
 import { ZERO_ID } from './schema.ts'
@@ -14,7 +14,7 @@ import { ETCD_VERSION } from './version.ts'
 const NO_SPACE = 1
 const GET = 0
 
-export async function members(context: CallContext) {
+export async function members(context: RpcContext) {
   const { members: all } = await context.store.node.cluster()
   // etcd's response has no revision either.
   return { header: { ...context.store.header(), revision: 0 }, members: all.map((member) => describe(context, member)) }
@@ -22,7 +22,7 @@ export async function members(context: CallContext) {
 
 /** If this node has no advertised URL, the URL at which the caller reached it is reported. */
 function describe(
-  { store, localUrl, authority }: CallContext,
+  { store, localUrl, authority }: RpcContext,
   { id, name, peer, url, kind }: MemberStatus,
 ): Encodable<Decoded<typeof Member>> {
   const known =
@@ -36,7 +36,7 @@ function describe(
   }
 }
 
-async function nameOf({ store }: CallContext, id: string): Promise<string> {
+async function nameOf({ store }: RpcContext, id: string): Promise<string> {
   const found = (await store.node.cluster()).members.find((member) => member.id === id)
   if (found === undefined) throw ETCD.memberNotFound()
   return found.name
@@ -44,14 +44,14 @@ async function nameOf({ store }: CallContext, id: string): Promise<string> {
 
 export const changeMember =
   (action: Exclude<MemberChange['action'], 'replace'>) =>
-  async (context: CallContext, { ID: id }: Decoded<typeof MemberRequest>) => {
+  async (context: RpcContext, { ID: id }: Decoded<typeof MemberRequest>) => {
     const names = [await nameOf(context, id)]
     await context.node.changeMembers({ action, names }, timeLeft(context))
     return members(context)
   }
 
 /** Responds without a token, because clients probe with it, but then omits sizes and indexes. */
-export async function status({ store, node }: CallContext) {
+export async function status({ store, node }: RpcContext) {
   const { mode, account } = await node.self()
   const { leader, dbBytes, commitIndex, appliedIndex, term, role } = store.node.status()
   const { members: all } = await store.node.cluster()
@@ -67,7 +67,7 @@ export async function status({ store, node }: CallContext) {
   }
 }
 
-export function alarm({ store }: CallContext, { action }: Decoded<typeof AlarmRequest>) {
+export function alarm({ store }: RpcContext, { action }: Decoded<typeof AlarmRequest>) {
   if (action !== GET)
     throw unsupported('Alarms cannot be set or cleared: writes resume automatically when disk space is available.')
   const header = store.header()
@@ -76,17 +76,17 @@ export function alarm({ store }: CallContext, { action }: Decoded<typeof AlarmRe
 }
 
 /** A no-op: the space of compacted history is reclaimed automatically. */
-export const defragment = ({ store }: CallContext) => ({ header: store.header() })
+export const defragment = ({ store }: RpcContext) => ({ header: store.header() })
 
 /** Truncates a digest to a non-zero 32-bit hash. */
 const hashOf = (digest: string): number => parseInt(digest.slice(0, 8), 16) || 1
 
-export async function hash({ store, node }: CallContext) {
+export async function hash({ store, node }: RpcContext) {
   await node.admit()
   return { header: store.header(), hash: hashOf(node.digest().digest) }
 }
 
-export async function hashKV({ store, node }: CallContext, { revision }: Decoded<typeof HashKVRequest>) {
+export async function hashKV({ store, node }: RpcContext, { revision }: Decoded<typeof HashKVRequest>) {
   await node.admit()
   const { digest, revision: latest } = node.digest()
   if (revision > 0 && revision !== latest)
@@ -94,7 +94,7 @@ export async function hashKV({ store, node }: CallContext, { revision }: Decoded
   return { header: store.header(latest), hash: hashOf(digest), hash_revision: latest }
 }
 
-export async function moveLeader(context: CallContext, { targetID: id }: Decoded<typeof MoveLeaderRequest>) {
+export async function moveLeader(context: RpcContext, { targetID: id }: Decoded<typeof MoveLeaderRequest>) {
   await context.node.transferLeadership(await nameOf(context, id))
   return { header: context.store.header() }
 }

@@ -16,7 +16,7 @@ import { ZERO_ID } from './schema.ts'
 import { rejectionError } from './status.ts'
 import type { WatchQuota, EtcdServer } from './server.ts'
 
-export interface CallContext {
+export interface RpcContext {
   /** The node, restricted to the permissions of the caller. */
   readonly node: NodeFacade
   readonly hasToken: boolean
@@ -36,10 +36,10 @@ export interface CallContext {
 }
 
 /** Milliseconds until the deadline, at least 1. */
-export const timeLeft = ({ deadlineMs, store }: CallContext): number =>
+export const timeLeft = ({ deadlineMs, store }: RpcContext): number =>
   Math.max(1, Math.ceil(deadlineMs - store.clock.now()))
 
-export const linearizable = (context: CallContext): NodeReadOptions => ({
+export const linearizable = (context: RpcContext): NodeReadOptions => ({
   consistency: 'linearizable',
   maxStaleMs: undefined,
   minRevision: undefined,
@@ -59,7 +59,7 @@ export const callNode = <T extends object>(start: (done: (outcome: T | QuorateEr
 export const MEMORY_WAIT_MS = WIRE_LIMITS.timeoutMsMax
 
 /** Reserves memory for the entries that the result of a command may contain. */
-const reserveFor = ({ memory, store }: CallContext, command: ClientCommand): Promise<number> =>
+const reserveFor = ({ memory, store }: RpcContext, command: ClientCommand): Promise<number> =>
   new Promise((resolve, reject) => {
     reserveResults(memory, { node: store.node, commands: [command], timeoutMs: MEMORY_WAIT_MS }, (outcome) =>
       typeof outcome === 'number' ? resolve(outcome) : reject(outcome),
@@ -73,7 +73,7 @@ type Result<K> = Extract<CommandResult, { readonly kind: K }>
 
 /** Executes a write and returns its result, which must be of one of these kinds. Throws otherwise. */
 export async function write<K extends CommandResult['kind']>(
-  context: CallContext,
+  context: RpcContext,
   command: ClientCommand,
   ...kinds: readonly K[]
 ): Promise<Result<K>> {
@@ -112,7 +112,7 @@ export function rangeOf(key: Uint8Array, rangeEnd: Uint8Array): { from: string; 
 /** The sending side of a streaming call. */
 export interface StreamWriter<T> {
   /** Creates a context for one operation. The stream itself has no deadline. */
-  context(): CallContext
+  context(): RpcContext
   /** Returns false if the client is reading too slowly. `StreamHandler.drained` is called when it has caught up. */
   send(message: Encodable<T>): boolean
   /** Ends the stream, with status OK if there is no error. */

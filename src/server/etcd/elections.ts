@@ -9,7 +9,7 @@ import { EMPTY_BYTES, keyFromBytes, keyToBytes } from '../../lib/bytes.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import type { Freshness } from '../../node/facade.ts'
 import { callNode, keyValue, linearizable, write } from './context.ts'
-import type { CallContext, StreamHandler, StreamWriter } from './context.ts'
+import type { RpcContext, StreamHandler, StreamWriter } from './context.ts'
 import { grant } from './leases.ts'
 import type { QueueSubscription } from './lock-queues.ts'
 import { PutRequest, RangeRequest, SORT_ORDER, SORT_TARGET } from './messages.ts'
@@ -70,7 +70,7 @@ class LockCall<A> implements StreamHandler<Request> {
   }
 
   /** Writes the caller's key, and returns the revision of that write. */
-  async #enqueue(context: CallContext, { name, lease: given, value = EMPTY_BYTES }: Request): Promise<number> {
+  async #enqueue(context: RpcContext, { name, lease: given, value = EMPTY_BYTES }: Request): Promise<number> {
     const lease = given === ZERO_ID ? (await grant(context, { TTL, ID: ZERO_ID })).ID : given
     const key = `${prefixOf(name)}${BigInt(`0x${lease}`).toString(16)}`
     const command = putCommand({ ...PutRequest.empty, key: keyToBytes(key), value, lease, prev_kv: true })
@@ -129,7 +129,7 @@ class LockCall<A> implements StreamHandler<Request> {
 export const lock = (writer: StreamWriter<LockResponse>): StreamHandler<Request> =>
   new LockCall(writer, ({ key }) => ({ key: keyToBytes(key) }))
 
-export async function unlock(context: CallContext, { key }: UnlockRequest) {
+export async function unlock(context: RpcContext, { key }: UnlockRequest) {
   if (key.length === 0) throw ETCD.keyMissing()
   const command = { op: 'delete', key: keyFromBytes(key), condition: NO_CONDITION, wantsPrevious: false } as const
   const { revision } = await write(context, command, 'deleted')
@@ -142,7 +142,7 @@ export const campaign = (writer: StreamWriter<CampaignResponse>): StreamHandler<
   }))
 
 /** Executes the operation only if the leader's key still has the same create revision. */
-async function asLeader(context: CallContext, { key, rev }: LeaderKey, operation: TxnOperation) {
+async function asLeader(context: RpcContext, { key, rev }: LeaderKey, operation: TxnOperation) {
   const same = { range: rangeOfKey(keyFromBytes(key)), operator: '=', target: 'createRevision', operand: rev } as const
   const { succeeded, revision } = await write(
     context,
@@ -152,7 +152,7 @@ async function asLeader(context: CallContext, { key, rev }: LeaderKey, operation
   return { succeeded, header: context.store.header(revision) }
 }
 
-export async function proclaim(context: CallContext, { leader, value }: ProclaimRequest) {
+export async function proclaim(context: RpcContext, { leader, value }: ProclaimRequest) {
   if (leader === undefined) throw ETCD.leaderMissing()
   const { key, lease } = leader
   const { succeeded, header } = await asLeader(context, leader, putCommand({ ...PutRequest.empty, key, value, lease }))
@@ -161,7 +161,7 @@ export async function proclaim(context: CallContext, { leader, value }: Proclaim
 }
 
 /** Succeeds without a change if the caller is no longer the leader. */
-export async function resign(context: CallContext, { leader }: ResignRequest) {
+export async function resign(context: RpcContext, { leader }: ResignRequest) {
   if (leader === undefined) throw ETCD.leaderMissing()
   const key = keyFromBytes(leader.key)
   const { header } = await asLeader(context, leader, {
@@ -173,7 +173,7 @@ export async function resign(context: CallContext, { leader }: ResignRequest) {
   return { header }
 }
 
-export async function leader(context: CallContext, { name }: LeaderRequest): Promise<Encodable<LeaderResponse>> {
+export async function leader(context: RpcContext, { name }: LeaderRequest): Promise<Encodable<LeaderResponse>> {
   const prefix = prefixOf(name)
   const { header, kvs } = await range(context, {
     ...RangeRequest.empty,

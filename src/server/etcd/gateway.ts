@@ -1,6 +1,6 @@
 // The JSON gateway: etcd's API over HTTP/1.1 under /v3/. A streaming call responds with one line per message.
 import type { GatewayExchange, ProtocolHost } from '../http/protocol-handler.ts'
-import type { CallContext, StreamHandler, StreamWriter } from './context.ts'
+import type { RpcContext, StreamHandler, StreamWriter } from './context.ts'
 import { fromJson, sequenceFromJson, toJson } from './json.ts'
 import { enclosed, isLarge, jsonPieces } from './large-messages.ts'
 import { METHODS } from './methods.ts'
@@ -101,7 +101,7 @@ class GatewayCall implements StreamWriter<object> {
     }
   }
 
-  context(): CallContext {
+  context(): RpcContext {
     return this.#state.context()
   }
 

@@ -2,19 +2,19 @@
 import { constants } from 'node:http2'
 import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2'
 import { SLICE_BYTES } from '../budget/limits.ts'
-import { Reservation } from '../budget/memory-budget.ts'
+import { type MemoryBudget, Reservation } from '../budget/memory-budget.ts'
 import { writePieces } from '../budget/output.ts'
 import type { ResponsePieces } from '../budget/output.ts'
 import { decode, encode, encodedLength } from './protobuf.ts'
-import type { GrpcConnection } from './connection.ts'
 import { MEMORY_WAIT_MS } from './context.ts'
-import type { CallContext, StreamHandler, StreamWriter } from './context.ts'
+import type { RpcContext, StreamHandler, StreamWriter } from './context.ts'
 import { FrameReader, FRAME_HEADER_BYTES } from './frames.ts'
 import { enclosed, isLarge, protobufPieces } from './large-messages.ts'
 import { METHODS } from './methods.ts'
 import type { RpcMethod, StreamMethod, UnaryMethod } from './methods.ts'
 import type { Encodable } from './schema.ts'
 import { SendQueue } from './send-queue.ts'
+import type { EtcdServer } from './server.ts'
 import { CODE, ETCD, GrpcError, unsupported } from './status.ts'
 import { asStatus, monitorLeader, timeoutOf } from './call-state.ts'
 import type { CallState } from './call-state.ts'
@@ -30,7 +30,17 @@ const REQUEST_COPIES = 2
 /** The largest message that protobuf allows. */
 const RESPONSE_BYTES_MAX = 2 ** 31 - 1
 
-export function serveCall(connection: GrpcConnection, stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
+/** The connection that a call belongs to. */
+export interface CallOwner {
+  readonly store: EtcdServer
+  readonly budget: MemoryBudget
+  readonly rejection: Error | undefined
+  readonly abort: (error: unknown) => void
+  begin(name: string, headers: IncomingHttpHeaders, memory: Reservation): CallState
+  register(stream: StreamWriter<object>): () => void
+}
+
+export function serveCall(connection: CallOwner, stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
   // Without a listener, a stream reset by the client would raise an unhandled error. A `close` event follows.
   stream.on('error', () => {})
   const path = headers[':path'] ?? ''
@@ -59,7 +69,7 @@ function rejectNonGrpc(stream: ServerHttp2Stream): void {
 }
 
 class GrpcCall implements StreamWriter<object> {
-  readonly #connection: GrpcConnection
+  readonly #connection: CallOwner
   readonly #stream: ServerHttp2Stream
   readonly #state: CallState
   readonly #memory: Reservation
@@ -75,7 +85,7 @@ class GrpcCall implements StreamWriter<object> {
   #bytesSinceProgress = 0
   #result: Readonly<Record<string, string>> = OK
 
-  constructor(connection: GrpcConnection, stream: ServerHttp2Stream, state: CallState, memory: Reservation) {
+  constructor(connection: CallOwner, stream: ServerHttp2Stream, state: CallState, memory: Reservation) {
     this.#connection = connection
     this.#stream = stream
     this.#state = state
@@ -211,7 +221,7 @@ class GrpcCall implements StreamWriter<object> {
     return this.#isWaitingForMemory || this.#queue?.isBusy === true || this.#handler?.isFull === true
   }
 
-  context(): CallContext {
+  context(): RpcContext {
     return this.#state.context()
   }
 

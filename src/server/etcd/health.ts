@@ -1,5 +1,5 @@
 // The standard gRPC health service, grpc.health.v1. It needs no token, and reports the readiness of the node.
-import type { CallContext, StreamHandler, StreamWriter } from './context.ts'
+import type { RpcContext, StreamHandler, StreamWriter } from './context.ts'
 import { enumeration, message, text } from './schema.ts'
 import type { Decoded } from './schema.ts'
 import { CODE, GrpcError } from './status.ts'
@@ -13,12 +13,12 @@ const [SERVING, NOT_SERVING, SERVICE_UNKNOWN] = [1, 2, 3]
 const POLL_MS = 500
 
 /** As in etcd, only the server as a whole has a status: the service with the empty name. */
-function statusOf({ store }: CallContext, service: string): number {
+function statusOf({ store }: RpcContext, service: string): number {
   if (service !== '') return SERVICE_UNKNOWN
   return store.node.readiness().ok ? SERVING : NOT_SERVING
 }
 
-export function check(context: CallContext, { service }: Decoded<typeof HealthRequest>) {
+export function check(context: RpcContext, { service }: Decoded<typeof HealthRequest>) {
   const status = statusOf(context, service)
   if (status === SERVICE_UNKNOWN) throw new GrpcError(CODE.notFound, 'unknown service')
   return { status }

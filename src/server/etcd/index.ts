@@ -1,13 +1,13 @@
 // Serves etcd's v3 API on the HTTP port. The implementation is loaded on the first etcd request, so a node without etcd
 // clients loads only this file.
 import type { Socket } from 'node:net'
-import type { ConnectionState } from '../http/connections/connections.ts'
+import type { TrackedConnection } from '../http/connections/connections.ts'
 import type { GatewayExchange, ProtocolHandler, ProtocolHost, ProtocolConnection } from '../http/protocol-handler.ts'
 import type { Clock } from '../../node/ports.ts'
 import type { GrpcConnection } from './connection.ts'
 
 /** Stands in for a gRPC connection while the implementation is loading, and delegates to it afterwards. */
-class LazyConnection implements ConnectionState {
+class LazyConnection implements TrackedConnection {
   lastUse = 0
   readonly isAwaited = false
   #connection: GrpcConnection | undefined
@@ -39,7 +39,7 @@ export function openEtcd(host: ProtocolHost, clock: Clock): ProtocolHandler {
   }
   let loading: ReturnType<typeof load> | undefined
   return {
-    connect(socket: Socket, visit: ProtocolConnection): ConnectionState {
+    connect(socket: Socket, visit: ProtocolConnection): TrackedConnection {
       const connection = new LazyConnection()
       const begin = async (): Promise<void> => {
         const { Connection, store } = await (loading ??= load())

@@ -1,7 +1,7 @@
 // Encodes and decodes messages as JSON, as etcd's gateway does: bytes are base64, 64-bit integers are strings, and
 // fields with their default value are omitted.
 import { DecodeError } from '../../lib/bytes.ts'
-import type { Encodable, MessageType, NamedField } from './schema.ts'
+import type { Encodable, ProtoMessage, NamedField } from './schema.ts'
 import { ZERO_ID } from './schema.ts'
 
 const DEPTH_MAX = 32
@@ -12,11 +12,11 @@ const NOT_SPACE = /[^ \t\r\n]/g
 // -------------------------------------------------------------------------------------------------------------
 // encoding
 
-export const toJson = <T extends object>(message: MessageType<T>, value: Encodable<T>): string =>
+export const toJson = <T extends object>(message: ProtoMessage<T>, value: Encodable<T>): string =>
   JSON.stringify(documentOf(message, value))
 
 function documentOf(
-  { fields }: MessageType<object>,
+  { fields }: ProtoMessage<object>,
   value: Readonly<Record<string, unknown>>,
 ): Record<string, unknown> {
   const document: Record<string, unknown> = {}
@@ -62,7 +62,7 @@ const LONG_NUMBERS = /"[^"\\]*(?:\\.[^"\\]*)*"|(?<=:\s{0,64})-?\d{16,}(?![\d.eE]
  * Accepts what etcd's gateway accepts: integers as numbers or strings, field names in snake_case or camelCase, and
  * unknown fields. Throws a DecodeError otherwise.
  */
-export function fromJson<T extends object>(message: MessageType<T>, text: string): T {
+export function fromJson<T extends object>(message: ProtoMessage<T>, text: string): T {
   if (text.trim() === '') return message.empty
   const exact = text.replaceAll(LONG_NUMBERS, (found) => (found.startsWith('"') ? found : `{"${DIGITS}":"${found}"}`))
   let document: unknown
@@ -75,7 +75,7 @@ export function fromJson<T extends object>(message: MessageType<T>, text: string
 }
 
 /** Decodes the body of a stream, which is a sequence of JSON objects. Throws a DecodeError if it is invalid. */
-export function sequenceFromJson<T extends object>(message: MessageType<T>, text: string): T[] {
+export function sequenceFromJson<T extends object>(message: ProtoMessage<T>, text: string): T[] {
   const messages: T[] = []
   let start = 0
   do {
@@ -104,7 +104,7 @@ function endOfObject(text: string, start: number): number {
 
 const camelCase = (name: string): string => name.replaceAll(/_([a-z])/g, (_, letter: string) => letter.toUpperCase())
 
-function read({ fields, empty }: MessageType<object>, document: unknown, location: string, depth: number): object {
+function read({ fields, empty }: ProtoMessage<object>, document: unknown, location: string, depth: number): object {
   if (depth > DEPTH_MAX) throw new DecodeError('the body is nested too deeply')
   if (typeof document !== 'object' || document === null || Array.isArray(document) || DIGITS in document)
     throw new DecodeError(`${location} must be an object`)

@@ -4,7 +4,7 @@
 import type { LeaseId } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { write } from './context.ts'
-import type { CallContext, StreamHandler, StreamWriter } from './context.ts'
+import type { RpcContext, StreamHandler, StreamWriter } from './context.ts'
 import { canExist, seconds } from './leases.ts'
 import type { ResponseHeader, LeaseKeepAliveResponse, LeaseRequest } from './messages.ts'
 import type { RenewalSource } from './renewal-scheduler.ts'
@@ -114,7 +114,7 @@ export class KeepAliveStream implements StreamHandler<LeaseRequest>, RenewalSour
 }
 
 /** Returns the time to live in seconds, or 0 if the lease does not exist. */
-async function renew(context: CallContext, lease: LeaseId): Promise<number> {
+async function renew(context: RpcContext, lease: LeaseId): Promise<number> {
   if (!canExist(lease)) return 0
   try {
     return seconds((await write(context, { op: 'lease-keep-alive', lease }, 'lease')).ttlMs)

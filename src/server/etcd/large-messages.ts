@@ -6,7 +6,7 @@ import { asBuffer } from '../../lib/bytes.ts'
 import { toJson } from './json.ts'
 import { delimitedPrefix, encode, encodedLength, fieldLength } from './protobuf.ts'
 import { DeferredField } from './schema.ts'
-import type { MessageType, NamedField } from './schema.ts'
+import type { ProtoMessage, NamedField } from './schema.ts'
 
 type Fields = Readonly<Record<string, unknown>>
 
@@ -36,7 +36,7 @@ async function* runsOf(field: NamedField, given: unknown): AsyncGenerator<Run> {
 const hasDeferred = (field: NamedField, element: unknown): boolean =>
   field.message !== undefined && containsDeferred(field.message(), element as Fields)
 
-function containsDeferred({ fields }: MessageType<object>, value: Fields): boolean {
+function containsDeferred({ fields }: ProtoMessage<object>, value: Fields): boolean {
   return fields.some((field) => {
     const given = value[field.name]
     if (given === undefined || field.message === undefined) return false
@@ -46,7 +46,7 @@ function containsDeferred({ fields }: MessageType<object>, value: Fields): boole
 }
 
 /** Whether a message must be encoded in pieces. */
-export const isLarge = (message: MessageType<object>, value: object): boolean =>
+export const isLarge = (message: ProtoMessage<object>, value: object): boolean =>
   encodedLength(message, value) > SLICE_BYTES || containsDeferred(message, value as Fields)
 
 const only = (field: NamedField, elements: readonly unknown[]): Fields => ({
@@ -54,7 +54,7 @@ const only = (field: NamedField, elements: readonly unknown[]): Fields => ({
 })
 
 /** Yields the same bytes as `encode(message, value)`. */
-export async function* protobufPieces(message: MessageType<object>, value: object): AsyncGenerator<ResponsePiece> {
+export async function* protobufPieces(message: ProtoMessage<object>, value: object): AsyncGenerator<ResponsePiece> {
   for (const field of message.fields) {
     const given = (value as Fields)[field.name]
     if (given === undefined) continue
@@ -72,7 +72,7 @@ export async function* protobufPieces(message: MessageType<object>, value: objec
 }
 
 /** Yields the same text as `toJson(message, value)`. */
-export async function* jsonPieces(message: MessageType<object>, value: object): AsyncGenerator<ResponsePiece> {
+export async function* jsonPieces(message: ProtoMessage<object>, value: object): AsyncGenerator<ResponsePiece> {
   let beforeField = '{'
   for (const field of message.fields) {
     const given = (value as Fields)[field.name]

@@ -5,7 +5,7 @@ import { WIRE_LIMITS } from '../../api/limits.ts'
 import { keyToBytes } from '../../lib/bytes.ts'
 import type { CoordinationView, Freshness, NodeLeaseSummary } from '../../node/facade.ts'
 import { callNode, linearizable, write } from './context.ts'
-import type { CallContext } from './context.ts'
+import type { RpcContext } from './context.ts'
 import type { LeaseGrantRequest, LeaseRequest, LeaseTimeToLiveRequest } from './messages.ts'
 import type { Decoded } from './schema.ts'
 import { ZERO_ID } from './schema.ts'
@@ -31,7 +31,7 @@ function newLeaseId(): LeaseId {
   return id === ZERO_ID ? newLeaseId() : id
 }
 
-export async function grant(context: CallContext, { TTL: ttl, ID: id }: Decoded<typeof LeaseGrantRequest>) {
+export async function grant(context: RpcContext, { TTL: ttl, ID: id }: Decoded<typeof LeaseGrantRequest>) {
   if (ttl > TTL_MAX) throw ETCD.ttlTooLarge()
   const ttlMs = Math.min(Math.max(TTL_MIN, ttl) * 1_000, WIRE_LIMITS.ttlMsMax)
   for (;;) {
@@ -46,17 +46,17 @@ export async function grant(context: CallContext, { TTL: ttl, ID: id }: Decoded<
   }
 }
 
-export async function revoke(context: CallContext, { ID: lease }: LeaseRequest) {
+export async function revoke(context: RpcContext, { ID: lease }: LeaseRequest) {
   if (!canExist(lease)) throw ETCD.leaseNotFound()
   const { revision } = await write(context, { op: 'lease-revoke', lease }, 'lease-revoked')
   return { header: context.store.header(revision) }
 }
 
-const inspect = <T>(context: CallContext, look: (facts: CoordinationView) => T): Promise<Freshness & { found: T }> =>
+const inspect = <T>(context: RpcContext, look: (facts: CoordinationView) => T): Promise<Freshness & { found: T }> =>
   callNode((done) => context.node.inspect(linearizable(context), look, done))
 
 /** For a lease that does not exist, the response has a TTL of -1 and is not an error. */
-export async function timeToLive(context: CallContext, { ID: id, keys }: Decoded<typeof LeaseTimeToLiveRequest>) {
+export async function timeToLive(context: RpcContext, { ID: id, keys }: Decoded<typeof LeaseTimeToLiveRequest>) {
   const { found, revision } = await inspect(context, (facts) => facts.lease(id))
   const header = context.store.header(revision)
   if (found === undefined) return { header, ID: id, TTL: -1 }
@@ -70,7 +70,7 @@ export async function timeToLive(context: CallContext, { ID: id, keys }: Decoded
 }
 
 /** Lists the leases in order of expiry. */
-export async function leases(context: CallContext) {
+export async function leases(context: RpcContext) {
   const { found, revision } = await inspect(context, allLeases)
   const ordered = found.sort((a, b) => a.remainingMs - b.remainingMs)
   return { header: context.store.header(revision), leases: ordered.map(({ lease }) => ({ ID: lease })) }

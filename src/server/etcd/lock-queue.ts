@@ -1,5 +1,6 @@
-// LockQueue mirrors the keys under the name of an etcd lock or election, in order of creation. The oldest key holds the
-// lock. All waiters and observers of a name share one mirror and one watch, and a release wakes only the next waiter.
+// EtcdLockQueue mirrors the keys under the name of an etcd lock or election, in order of creation. The oldest key holds
+// the lock. All waiters and observers of a name share one mirror and one watch, and a release wakes only the next
+// waiter.
 import type { KeyEntry } from '../../api/command-results.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
@@ -44,7 +45,7 @@ interface Delivery {
   isPaused: boolean
 }
 
-export class LockQueue implements WatchSink {
+export class EtcdLockQueue implements WatchSink {
   readonly #node: NodeFacade
   readonly #prefix: KeyString
   readonly #onUnused: () => void

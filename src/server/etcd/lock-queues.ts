@@ -3,7 +3,7 @@ import { reading } from '../../api/required-permissions.ts'
 import { rangeOfPrefix } from '../../api/ranges.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import type { NodeFacade } from '../../node/facade.ts'
-import { LockQueue } from './lock-queue.ts'
+import { EtcdLockQueue } from './lock-queue.ts'
 import type { QueueObserver, QueueWaiter } from './lock-queue.ts'
 import { ETCD } from './status.ts'
 
@@ -30,7 +30,7 @@ export interface QueueSubscription {
 
 export class LockQueues {
   readonly #node: NodeFacade
-  readonly #queues = new Map<KeyString, LockQueue>()
+  readonly #queues = new Map<KeyString, EtcdLockQueue>()
   readonly #counts = { waiter: 0, observer: 0 }
 
   /** `node` does not check permissions. */
@@ -45,7 +45,7 @@ export class LockQueues {
     this.#counts[role]++
     let isClosed = false
     let started:
-      | { queue: LockQueue; listener: QueueWaiter | QueueObserver; unguard: (() => void) | undefined }
+      | { queue: EtcdLockQueue; listener: QueueWaiter | QueueObserver; unguard: (() => void) | undefined }
       | undefined
     return {
       start: (caller, listener) => {
@@ -67,10 +67,10 @@ export class LockQueues {
     }
   }
 
-  #queueOf(prefix: KeyString): LockQueue {
+  #queueOf(prefix: KeyString): EtcdLockQueue {
     let queue = this.#queues.get(prefix)
     if (queue === undefined) {
-      queue = new LockQueue(this.#node, prefix, () => this.#queues.delete(prefix))
+      queue = new EtcdLockQueue(this.#node, prefix, () => this.#queues.delete(prefix))
       this.#queues.set(prefix, queue)
     }
     return queue

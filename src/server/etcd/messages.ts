@@ -13,7 +13,7 @@ import {
   uint32,
   text,
 } from './schema.ts'
-import type { MessageType, Decoded } from './schema.ts'
+import type { ProtoMessage, Decoded } from './schema.ts'
 
 export const ResponseHeader = message({ cluster_id: id(1), member_id: id(2), revision: int(3), raft_term: int(4) })
 export type ResponseHeader = Decoded<typeof ResponseHeader>
@@ -102,12 +102,12 @@ export interface RequestOp {
   readonly request_delete_range: DeleteRangeRequest | undefined
   readonly request_txn: TxnRequest | undefined
 }
-export const TxnRequest: MessageType<TxnRequest> = message({
+export const TxnRequest: ProtoMessage<TxnRequest> = message({
   compare: repeatedNested(1, () => EtcdCompare),
   success: repeatedNested(2, () => RequestOp),
   failure: repeatedNested(3, () => RequestOp),
 })
-export const RequestOp: MessageType<RequestOp> = message({
+export const RequestOp: ProtoMessage<RequestOp> = message({
   request_range: nested(1, () => RangeRequest),
   request_put: nested(2, () => PutRequest),
   request_delete_range: nested(3, () => DeleteRangeRequest),
@@ -125,12 +125,12 @@ export interface ResponseOp {
   readonly response_delete_range: DeleteRangeResponse | undefined
   readonly response_txn: TxnResponse | undefined
 }
-export const TxnResponse: MessageType<TxnResponse> = message({
+export const TxnResponse: ProtoMessage<TxnResponse> = message({
   header,
   succeeded: bool(2),
   responses: repeatedNested(3, () => ResponseOp),
 })
-export const ResponseOp: MessageType<ResponseOp> = message({
+export const ResponseOp: ProtoMessage<ResponseOp> = message({
   response_range: nested(1, () => RangeResponse),
   response_put: nested(2, () => PutResponse),
   response_delete_range: nested(3, () => DeleteRangeResponse),

@@ -1,7 +1,7 @@
 // The table of etcd's RPC methods, with their message types, handlers and gateway paths.
 import * as auth from './auth.ts'
 import * as cluster from './cluster.ts'
-import type { CallContext, StreamHandler, StreamWriter } from './context.ts'
+import type { RpcContext, StreamHandler, StreamWriter } from './context.ts'
 import * as elections from './elections.ts'
 import * as health from './health.ts'
 import { KeepAliveStream } from './keep-alive.ts'
@@ -9,21 +9,21 @@ import * as leases from './leases.ts'
 import * as m from './messages.ts'
 import { range } from './range.ts'
 import { rangeStream } from './range-stream.ts'
-import type { Encodable, MessageType } from './schema.ts'
+import type { Encodable, ProtoMessage } from './schema.ts'
 import { unsupported } from './status.ts'
 import { deleteRange, txn } from './txn.ts'
 import { EtcdWatchStream } from './watch-stream.ts'
 import { compact, put } from './writes.ts'
 
 interface Messages {
-  readonly request: MessageType<object>
-  readonly response: MessageType<object>
+  readonly request: ProtoMessage<object>
+  readonly response: ProtoMessage<object>
   /** The gateway paths of the method, relative to `/v3/`. */
   readonly paths: readonly string[]
 }
 
 export interface UnaryMethod extends Messages {
-  readonly handle: (context: CallContext, request: object) => Promise<Encodable<object>>
+  readonly handle: (context: RpcContext, request: object) => Promise<Encodable<object>>
   /** The method is served without a leader even if the caller requires one. */
   readonly ignoresHasLeader?: boolean
 }
@@ -36,12 +36,12 @@ export interface StreamMethod extends Messages {
 
 export type RpcMethod = UnaryMethod | StreamMethod
 
-type Handler<Q, A> = (context: CallContext, request: Q) => Encodable<A> | Promise<Encodable<A>>
+type Handler<Q, A> = (context: RpcContext, request: Q) => Encodable<A> | Promise<Encodable<A>>
 
 const unary = <Q extends object, A extends object>(
   paths: string,
-  request: MessageType<Q>,
-  response: MessageType<A>,
+  request: ProtoMessage<Q>,
+  response: ProtoMessage<A>,
   handler: Handler<Q, A>,
 ): UnaryMethod => ({
   request,
@@ -52,8 +52,8 @@ const unary = <Q extends object, A extends object>(
 
 const stream = <Q extends object, A extends object>(
   path: string,
-  request: MessageType<Q>,
-  response: MessageType<A>,
+  request: ProtoMessage<Q>,
+  response: ProtoMessage<A>,
   open: (writer: StreamWriter<A>) => StreamHandler<Q>,
 ): StreamMethod => ({ request, response, paths: [path], open, isSingle: false })
 

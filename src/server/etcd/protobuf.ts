@@ -1,7 +1,7 @@
 // Encodes and decodes protobuf messages. Decoding is bounded: malformed input throws a DecodeError, and memory use
 // stays proportional to the input size.
 import { asBuffer, ByteWriter, DecodeError } from '../../lib/bytes.ts'
-import type { Encodable, MessageType, NamedField } from './schema.ts'
+import type { Encodable, ProtoMessage, NamedField } from './schema.ts'
 import { DeferredField, ZERO_ID } from './schema.ts'
 
 /** Wire types. */
@@ -34,7 +34,7 @@ class Decoder {
     this.#elementsMax = elementsMax
   }
 
-  message<T extends object>({ empty, byNumber }: MessageType<T>, end: number, depth: number): T {
+  message<T extends object>({ empty, byNumber }: ProtoMessage<T>, end: number, depth: number): T {
     if (depth > DEPTH_MAX) throw new DecodeError('the message is nested too deeply')
     if (++this.#elements > this.#elementsMax) throw new DecodeError('the message has too many elements')
     const found = { ...empty } as Record<string, unknown>
@@ -136,7 +136,7 @@ class Decoder {
 const hex = (word: number): string => word.toString(16).padStart(8, '0')
 
 /** Throws a DecodeError if the input is malformed. Decoded byte fields are views of `bytes`, not copies. */
-export const decode = <T extends object>(message: MessageType<T>, bytes: Uint8Array, elementsMax = ELEMENTS_MAX): T =>
+export const decode = <T extends object>(message: ProtoMessage<T>, bytes: Uint8Array, elementsMax = ELEMENTS_MAX): T =>
   new Decoder(bytes, elementsMax).message(message, bytes.length, 0)
 
 // -------------------------------------------------------------------------------------------------------------
@@ -154,7 +154,7 @@ class Encoder {
   #at = START_BYTES
 
   /** Returns the encoded message, preceded by `headBytes` zero bytes. */
-  whole(message: MessageType<object>, value: Readonly<Record<string, unknown>>, headBytes: number): Buffer {
+  whole(message: ProtoMessage<object>, value: Readonly<Record<string, unknown>>, headBytes: number): Buffer {
     this.#at = this.#bytes.length
     this.#message(message, value)
     const result = Buffer.allocUnsafe(headBytes + this.#bytes.length - this.#at).fill(0, 0, headBytes)
@@ -163,7 +163,7 @@ class Encoder {
     return result
   }
 
-  #message({ fields }: MessageType<object>, value: Readonly<Record<string, unknown>>): void {
+  #message({ fields }: ProtoMessage<object>, value: Readonly<Record<string, unknown>>): void {
     for (let nth = fields.length - 1; nth >= 0; nth--) {
       const field = fields[nth]!
       const given = value[field.name]
@@ -241,14 +241,14 @@ class Encoder {
 const encoder = new Encoder()
 
 /** Encodes a message, preceded by `headBytes` zero bytes for a frame header. */
-export const encode = <T extends object>(message: MessageType<T>, value: Encodable<T>, headBytes = 0): Buffer =>
+export const encode = <T extends object>(message: ProtoMessage<T>, value: Encodable<T>, headBytes = 0): Buffer =>
   encoder.whole(message, value, headBytes)
 
 // ------------------------------------------------------------------------------------------------------------
 // measuring
 
 /** The length of `encode(message, value)`, without encoding it. */
-export function encodedLength({ fields }: MessageType<object>, value: object): number {
+export function encodedLength({ fields }: ProtoMessage<object>, value: object): number {
   let length = 0
   for (const field of fields) {
     const given = (value as Readonly<Record<string, unknown>>)[field.name]

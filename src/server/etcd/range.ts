@@ -17,7 +17,7 @@ import type {
   NodeReadOptions,
 } from '../../node/facade.ts'
 import { callNode, keyValue, MEMORY_WAIT_MS, rangeOf, linearizable, timeLeft } from './context.ts'
-import type { CallContext } from './context.ts'
+import type { RpcContext } from './context.ts'
 import { RangeResponse, SORT_ORDER, SORT_TARGET } from './messages.ts'
 import type { KeyValue, RangeRequest } from './messages.ts'
 import { encodedLength } from './protobuf.ts'
@@ -35,7 +35,7 @@ const KEPT_BYTES_MAX = 8 * MiB
 const SORTED_BYTES_MAX = 128 * MiB
 
 /** The `kvs` of the result may be a `DeferredField`, unless the request sorts by something other than the key. */
-export async function range(context: CallContext, request: RangeRequest): Promise<RangeResult> {
+export async function range(context: RpcContext, request: RangeRequest): Promise<RangeResult> {
   const reservedBytes = context.memory.bytes
   do {
     try {
@@ -63,7 +63,7 @@ async function withCatchUp<T>(request: RangeRequest, attempt: (request: RangeReq
   }
 }
 
-const optionsOf = (context: CallContext, request: RangeRequest): NodeReadOptions => ({
+const optionsOf = (context: RpcContext, request: RangeRequest): NodeReadOptions => ({
   ...linearizable(context),
   consistency: request.serializable ? 'stale' : 'linearizable',
 })
@@ -77,7 +77,7 @@ const listingOf = (request: RangeRequest): ListRequest => ({
   revision: request.revision > 0 ? request.revision : undefined,
 })
 
-async function read(context: CallContext, request: RangeRequest): Promise<RangeResult> {
+async function read(context: RpcContext, request: RangeRequest): Promise<RangeResult> {
   const options = optionsOf(context, request)
   const canKeep = context.memory.bytes < KEPT_BYTES_MAX
   if (request.range_end.length === 0 && canKeep)
@@ -96,7 +96,7 @@ async function read(context: CallContext, request: RangeRequest): Promise<RangeR
 }
 
 async function oneKey(
-  context: CallContext,
+  context: RpcContext,
   request: RangeRequest,
   options: NodeReadOptions,
   revision: number | undefined,
@@ -115,12 +115,12 @@ async function oneKey(
   return { header, count: 1, ...(request.count_only ? {} : { kvs }) }
 }
 
-const count = ({ node }: CallContext, all: ListRequest, options: NodeReadOptions): Promise<NodeListResult> =>
+const count = ({ node }: RpcContext, all: ListRequest, options: NodeReadOptions): Promise<NodeListResult> =>
   callNode((done) => node.list({ ...all, countOnly: true }, options, done))
 
 /** Reads at most `limit` entries. Returns undefined if they do not fit into one page. */
 async function onePage(
-  context: CallContext,
+  context: RpcContext,
   request: RangeRequest,
   all: ListRequest,
   options: NodeReadOptions,
@@ -148,7 +148,7 @@ const sizeOf = (kvs: KeyValues): number =>
 
 /** Reads the entries of a range in key order at one revision, applying the filters and the limit of a request. */
 class Scan {
-  readonly #context: CallContext
+  readonly #context: RpcContext
   readonly #request: RangeRequest
   readonly #stream: EntryStream
   readonly #rewind: () => void
@@ -158,12 +158,12 @@ class Scan {
   #matched = 0
 
   /** The revision stays pinned until `close`, or until the call ends. */
-  static async open(context: CallContext, request: RangeRequest): Promise<Scan> {
+  static async open(context: RpcContext, request: RangeRequest): Promise<Scan> {
     const options = optionsOf(context, request)
     return new Scan(context, request, await callNode((done) => context.node.stream(listingOf(request), options, done)))
   }
 
-  private constructor(context: CallContext, request: RangeRequest, stream: EntryStream) {
+  private constructor(context: RpcContext, request: RangeRequest, stream: EntryStream) {
     this.#context = context
     this.#request = request
     this.#stream = stream
@@ -238,7 +238,7 @@ class Scan {
  * Keeps the entries in memory if they are small and the budget has room. Otherwise it only computes their encoded
  * length.
  */
-async function scannedRange(context: CallContext, request: RangeRequest): Promise<RangeResult> {
+async function scannedRange(context: RpcContext, request: RangeRequest): Promise<RangeResult> {
   const { memory } = context
   const scan = await Scan.open(context, request)
   let kept: Encodable<KeyValue>[] | undefined = []
@@ -272,7 +272,7 @@ async function scannedRange(context: CallContext, request: RangeRequest): Promis
 }
 
 /** With a limit, only the entries that currently sort first are kept in memory. */
-async function sortedRange(context: CallContext, request: RangeRequest): Promise<RangeResult> {
+async function sortedRange(context: RpcContext, request: RangeRequest): Promise<RangeResult> {
   const { memory } = context
   const keys_only = request.keys_only && request.sort_target !== SORT_TARGET.value
   const scan = await Scan.open(context, { ...request, limit: 0, keys_only })
@@ -308,7 +308,7 @@ const tooLargeToSort = (): GrpcError =>
   )
 
 /** Yields the response in parts, for a request in key order. The last part has all fields other than the entries. */
-export async function* rangeInPages(context: CallContext, request: RangeRequest): AsyncGenerator<RangeResult> {
+export async function* rangeInPages(context: RpcContext, request: RangeRequest): AsyncGenerator<RangeResult> {
   if (request.count_only) {
     yield await range(context, request)
     return

@@ -15,7 +15,7 @@ export interface ProtoField<T> {
   readonly isOptional: boolean
   /** The names of an enum's values, indexed by number. */
   readonly names: readonly string[]
-  readonly message?: () => MessageType<object>
+  readonly message?: () => ProtoMessage<object>
   /** A phantom field that carries the type. It is never set. */
   readonly type?: T
 }
@@ -24,7 +24,7 @@ export interface NamedField extends ProtoField<unknown> {
   readonly name: string
 }
 
-export interface MessageType<T extends object> {
+export interface ProtoMessage<T extends object> {
   readonly fields: readonly NamedField[]
   readonly byNumber: readonly (NamedField | undefined)[]
   /** The message with every field at its default. */
@@ -35,7 +35,7 @@ type Shape = Readonly<Record<string, ProtoField<unknown>>>
 type Fields<S extends Shape> = { readonly [K in keyof S]: S[K] extends ProtoField<infer T> ? T : never }
 
 /** The type of a decoded message, in which absent fields have their default. */
-export type Decoded<M> = M extends MessageType<infer T> ? T : never
+export type Decoded<M> = M extends ProtoMessage<infer T> ? T : never
 
 /** The type of a message to encode, in which every field is optional. */
 export type Encodable<T> = { readonly [K in keyof T]?: EncodableValue<T[K]> | undefined }
@@ -82,14 +82,17 @@ export const optional = <T>(field: ProtoField<T>): ProtoField<T | undefined> => 
 export const repeated = <T>(field: ProtoField<T>): ProtoField<readonly T[]> =>
   ({ ...field, isRepeated: true }) as ProtoField<readonly T[]>
 
-export const nested = <T extends object>(number: number, message: () => MessageType<T>): ProtoField<T | undefined> => ({
+export const nested = <T extends object>(
+  number: number,
+  message: () => ProtoMessage<T>,
+): ProtoField<T | undefined> => ({
   ...single<T | undefined>(number, 'message'),
   isOptional: true,
   message,
 })
 export const repeatedNested = <T extends object>(
   number: number,
-  message: () => MessageType<T>,
+  message: () => ProtoMessage<T>,
 ): ProtoField<readonly T[]> => ({
   ...single<readonly T[]>(number, 'message'),
   isRepeated: true,
@@ -113,7 +116,7 @@ function defaultOf({ isRepeated, isOptional, kind }: ProtoField<unknown>): unkno
   return isOptional ? undefined : DEFAULTS[kind]
 }
 
-export function message<S extends Shape>(shape: S): MessageType<Fields<S>> {
+export function message<S extends Shape>(shape: S): ProtoMessage<Fields<S>> {
   const fields = Object.entries(shape).map(([name, field]): NamedField => Object.assign(field, { name }))
   const byNumber: (NamedField | undefined)[] = []
   for (const field of fields) byNumber[field.number] = field

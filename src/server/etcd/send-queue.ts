@@ -5,12 +5,12 @@ import type { Reservation } from '../budget/memory-budget.ts'
 import { drained, writePieces } from '../budget/output.ts'
 import type { ResponseOutput, ResponsePieces } from '../budget/output.ts'
 import { isLarge } from './large-messages.ts'
-import type { MessageType } from './schema.ts'
+import type { ProtoMessage } from './schema.ts'
 
 export interface SendQueueOptions {
   readonly memory: Reservation
   readonly output: ResponseOutput
-  readonly type: MessageType<object>
+  readonly type: ProtoMessage<object>
   readonly encodeWhole: (message: object) => Uint8Array
   readonly encodePieces: (message: object) => ResponsePieces
   /** Called when the queue is empty and the output has drained. */

@@ -18,7 +18,7 @@ import { assert } from '../../lib/assert.ts'
 import { EMPTY_BYTES } from '../../lib/bytes.ts'
 import type { NodeListResult } from '../../node/facade.ts'
 import { callNode, keyValue, rangeOf, linearizable, timeLeft, write } from './context.ts'
-import type { CallContext } from './context.ts'
+import type { RpcContext } from './context.ts'
 import { SORT_ORDER } from './messages.ts'
 import type {
   EtcdCompare,
@@ -59,12 +59,12 @@ interface Plan {
   readonly isUpgraded: boolean
 }
 
-const planFor = ({ store }: CallContext): Plan => ({
+const planFor = ({ store }: RpcContext): Plan => ({
   fullRanges: [],
   isUpgraded: store.node.nodeInfo().clusterVersion >= OPERATIONS.find.since,
 })
 
-export async function txn(context: CallContext, request: TxnRequest): Promise<Encodable<TxnResponse>> {
+export async function txn(context: RpcContext, request: TxnRequest): Promise<Encodable<TxnResponse>> {
   checkSize(request)
   const { compare, success, failure } = request
   const isPlain = compare.length === 0 && failure.length === 0 && success.length > 0
@@ -80,7 +80,7 @@ export async function txn(context: CallContext, request: TxnRequest): Promise<En
 }
 
 export async function deleteRange(
-  context: CallContext,
+  context: RpcContext,
   request: DeleteRangeRequest,
 ): Promise<Encodable<DeleteRangeResponse>> {
   const plan = planFor(context)
@@ -101,7 +101,7 @@ function checkSize({ compare, success, failure }: TxnRequest): void {
  * A transaction that only reads needs no log entry. As in etcd, it is serializable only if all of its reads are.
  * An attempt is retried if the revision that it started with cannot serve all reads.
  */
-async function readOnly(context: CallContext, reads: readonly RangeRequest[]): Promise<Encodable<TxnResponse>> {
+async function readOnly(context: RpcContext, reads: readonly RangeRequest[]): Promise<Encodable<TxnResponse>> {
   const serializable = reads.every((read) => read.serializable)
   do {
     const response = await readSnapshot(context, reads, serializable)
@@ -112,7 +112,7 @@ async function readOnly(context: CallContext, reads: readonly RangeRequest[]): P
 
 /** The first read determines the revision, and the others read at that revision. Returns undefined if they cannot. */
 async function readSnapshot(
-  context: CallContext,
+  context: RpcContext,
   [first, ...others]: readonly RangeRequest[],
   serializable: boolean,
 ): Promise<Encodable<TxnResponse> | undefined> {
@@ -138,7 +138,7 @@ async function readSnapshot(
  * A response can hold at most 1,000 keys of a range. Rejects a transaction that would exceed this, before it writes
  * anything.
  */
-async function checkRangeSizes(context: CallContext, { fullRanges }: Plan): Promise<void> {
+async function checkRangeSizes(context: RpcContext, { fullRanges }: Plan): Promise<void> {
   for (const range of fullRanges) {
     const all = { range, limit: 0, reverse: false, countOnly: true, separator: undefined, revision: undefined }
     const { count } = await callNode<NodeListResult>((done) => context.node.list(all, linearizable(context), done))

@@ -6,7 +6,7 @@ import { keyToBytes } from '../../lib/bytes.ts'
 import type { NodeWatchEvent, WatchHandle, WatchSink } from '../../node/facade.ts'
 import type { Timer } from '../../node/ports.ts'
 import { keyValue, rangeOf } from './context.ts'
-import type { CallContext } from './context.ts'
+import type { RpcContext } from './context.ts'
 import { EVENT_TYPE, FILTER } from './messages.ts'
 import type { EtcdEvent, WatchCreateRequest, WatchResponse } from './messages.ts'
 import type { Encodable } from './schema.ts'
@@ -56,7 +56,7 @@ export class EtcdWatch implements WatchSink {
   /** A client would resume the watch after this revision, so no progress response may report an earlier one. */
   position: number
   readonly #request: WatchCreateRequest
-  readonly #context: Pick<CallContext, 'node' | 'store' | 'hasToken'>
+  readonly #context: Pick<RpcContext, 'node' | 'store' | 'hasToken'>
   readonly #stream: WatchOwner
   readonly #range: ReturnType<typeof rangeOf>
   readonly #only: 'put' | 'delete' | undefined
@@ -71,7 +71,7 @@ export class EtcdWatch implements WatchSink {
   #outcome: Encodable<WatchResponse> | undefined
   #rejection: string | undefined
 
-  constructor(id: number, request: WatchCreateRequest, context: CallContext, stream: WatchOwner) {
+  constructor(id: number, request: WatchCreateRequest, context: RpcContext, stream: WatchOwner) {
     this.id = id
     this.position = request.start_revision - 1
     this.#request = request

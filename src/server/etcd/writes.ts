@@ -8,7 +8,7 @@ import { readBytes } from '../budget/sizes.ts'
 import { keyFromBytes } from '../../lib/bytes.ts'
 import type { NodeReadResult } from '../../node/facade.ts'
 import { keyValue, linearizable, timeLeft, write } from './context.ts'
-import type { CallContext } from './context.ts'
+import type { RpcContext } from './context.ts'
 import type { PutRequest, PutResponse } from './messages.ts'
 import type { Encodable } from './schema.ts'
 import { ZERO_ID } from './schema.ts'
@@ -41,7 +41,7 @@ function checkKept({ ignore_value: keepsValue, ignore_lease: keepsLease, value, 
   if (keepsLease && lease !== ZERO_ID) throw ETCD.leaseGiven()
 }
 
-export async function put(context: CallContext, request: PutRequest): Promise<Encodable<PutResponse>> {
+export async function put(context: RpcContext, request: PutRequest): Promise<Encodable<PutResponse>> {
   if (request.ignore_value || request.ignore_lease) return revise(context, request)
   const { revision, previous } = await write(context, putCommand(request), 'put')
   return { header: context.store.header(revision), prev_kv: previous && keyValue(previous) }
@@ -51,7 +51,7 @@ export async function put(context: CallContext, request: PutRequest): Promise<En
  * Executes a put with `ignore_value` or `ignore_lease` as a read followed by a compare-and-swap, and retries on a
  * conflict.
  */
-async function revise(context: CallContext, request: PutRequest): Promise<Encodable<PutResponse>> {
+async function revise(context: RpcContext, request: PutRequest): Promise<Encodable<PutResponse>> {
   const { ignore_value: keepsValue, ignore_lease: keepsLease } = request
   const command = putCommand(request)
   checkKept(request)
@@ -81,7 +81,7 @@ async function revise(context: CallContext, request: PutRequest): Promise<Encoda
   throw ETCD.timedOut()
 }
 
-export async function compact(context: CallContext, { revision }: { readonly revision: number }) {
+export async function compact(context: RpcContext, { revision }: { readonly revision: number }) {
   if (revision < 0) throw unsupported('The compaction revision must not be negative.')
   // etcd clients compact routinely, so the retained versions of keys stay. They exist from cluster version 5.
   const sparesPasts = context.node.nodeInfo().clusterVersion >= HISTORY_VERSION

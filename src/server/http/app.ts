@@ -19,7 +19,7 @@ import type { HttpContext } from './context.ts'
 import { handlersOf, randomLeaseId } from './handlers.ts'
 import type { RouteHandlerOptions, RouteHandlers, MethodHandlers } from './handlers.ts'
 import { ClientConnections } from './connections/connections.ts'
-import type { ConnectionState } from './connections/connections.ts'
+import type { TrackedConnection } from './connections/connections.ts'
 import { Responder } from './responses/responder.ts'
 import type { NodeFor } from './responses/responder.ts'
 import { serveOnFastPath } from './ingress/fast-path.ts'
@@ -169,7 +169,7 @@ const connect = (
   socket: Socket,
   connections: ClientConnections,
   acceptor: TlsAcceptor | undefined,
-): ConnectionState =>
+): TrackedConnection =>
   protocolHandler.connect(socket, {
     rejection: acceptor?.rejectionOf(socket),
     localUrl: localUrl(socket),

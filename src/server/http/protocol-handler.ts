@@ -7,7 +7,7 @@ import type { MemoryBudget, Reservation } from '../budget/memory-budget.ts'
 import type { ResponseOutput, ResponsePieces } from '../budget/output.ts'
 import type { Caller, TokenCredentials, NodeFacade } from '../../node/facade.ts'
 import type { RequestRecord } from './responses/request-meter.ts'
-import type { ConnectionState } from './connections/connections.ts'
+import type { TrackedConnection } from './connections/connections.ts'
 
 /** The measurements that a protocol handler records for one call. */
 export type RequestMeasurement = Pick<RequestRecord, 'isWaiting' | 'code' | 'timing' | 'responded'>
@@ -74,7 +74,7 @@ export interface GatewayExchange {
 
 export interface ProtocolHandler {
   /** Takes over an HTTP/2 connection permanently. The socket is paused, and none of its data has been consumed. */
-  connect(socket: Socket, visit: ProtocolConnection): ConnectionState
+  connect(socket: Socket, visit: ProtocolConnection): TrackedConnection
   /** Handles a gateway request. */
   respond(exchange: GatewayExchange): void
 }

@@ -11,7 +11,7 @@ import type { AbortConnection } from './faults.ts'
 import { peekBytes, isHttp2Preface } from './protocol-detection.ts'
 
 /** The state of a connection, as reported by the fast path, Node's server or the protocol handler. */
-export interface ConnectionState {
+export interface TrackedConnection {
   /** The server-wide sequence number of the connection's last request. */
   lastUse: number
   /** No request is in progress. */
@@ -34,7 +34,7 @@ export interface ClientConnectionsOptions {
   /** Inspects each new connection for TLS. Undefined if the server accepts only plain HTTP. */
   readonly acceptor?: ConnectionAcceptor | undefined
   /** Serves an HTTP/2 connection. If undefined, Node's server rejects it. */
-  readonly serveHttp2?: ((socket: Socket) => ConnectionState) | undefined
+  readonly serveHttp2?: ((socket: Socket) => TrackedConnection) | undefined
   /** Rejects a connection that sent no request before the timeout. */
   readonly onRequestTimeout: (socket: Socket) => void
   /** Receives every exception thrown by an event listener of a connection. */
@@ -61,7 +61,7 @@ export function responseOf(socket: Socket): ServerResponse | undefined {
 /** An error needs no handling, because it destroys the socket and `close` follows. */
 const ignore = (): void => {}
 
-class NodeHttpConnection implements ConnectionState {
+class NodeHttpConnection implements TrackedConnection {
   lastUse: number
   readonly #socket: Socket
 
@@ -81,7 +81,7 @@ class NodeHttpConnection implements ConnectionState {
 }
 
 /** A connection that has not yet sent its first byte or completed its TLS handshake. */
-class PendingConnection implements ConnectionState {
+class PendingConnection implements TrackedConnection {
   lastUse: number
   readonly isIdle = true
   readonly isAwaited = false
@@ -94,9 +94,9 @@ class PendingConnection implements ConnectionState {
 export class ClientConnections {
   readonly server: Server
   readonly #options: ClientConnectionsOptions
-  readonly #states = new Map<Socket, ConnectionState>()
+  readonly #states = new Map<Socket, TrackedConnection>()
   readonly #toNode: (socket: Socket) => void
-  #serve = (socket: Socket): ConnectionState => this.#serveUnknown(socket)
+  #serve = (socket: Socket): TrackedConnection => this.#serveUnknown(socket)
   #uses = 0
   #acceptedCount = 0
   #allowed: number
@@ -147,12 +147,12 @@ export class ClientConnections {
   }
 
   /** Sets the handler for new connections. The default is Node's server. */
-  serveWith(serve: (socket: Socket) => ConnectionState): void {
+  serveWith(serve: (socket: Socket) => TrackedConnection): void {
     this.#serve = serve
   }
 
   /** Hands the connection over to Node's server permanently. */
-  serveByNode(socket: Socket): ConnectionState {
+  serveByNode(socket: Socket): TrackedConnection {
     const states = new NodeHttpConnection(socket, this.nextUse())
     if (this.#states.has(socket)) this.#states.set(socket, states)
     this.#toNode(socket)
@@ -175,7 +175,7 @@ export class ClientConnections {
   }
 
   /** Detects the protocol of a connection that does not start on the fast path. */
-  #serveUnknown(socket: Socket): ConnectionState {
+  #serveUnknown(socket: Socket): TrackedConnection {
     const { serveHttp2, onRequestTimeout } = this.#options
     if (serveHttp2 === undefined) return this.serveByNode(socket)
     peekBytes(socket, {
@@ -264,12 +264,12 @@ export class ClientConnections {
     containEvents(socket, (error) => this.abort(socket, error))
   }
 
-  #admit(socket: Socket, serve: (socket: Socket) => ConnectionState): void {
+  #admit(socket: Socket, serve: (socket: Socket) => TrackedConnection): void {
     this.#track(socket, serve(socket))
     if (this.#isClosing) socket.setTimeout(HTTP_LIMITS.closingIdleMs)
   }
 
-  #track(socket: Socket, states: ConnectionState): void {
+  #track(socket: Socket, states: TrackedConnection): void {
     if (!this.#states.has(socket)) socket.on('close', () => this.#ended(socket))
     this.#states.set(socket, states)
   }

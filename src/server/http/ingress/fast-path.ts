@@ -12,7 +12,7 @@ import { KEY_ROUTE } from '../../../api/routes.ts'
 import type { Reservation } from '../../budget/memory-budget.ts'
 import { contained } from '../../../lib/contain.ts'
 import { executePlainBatch } from '../keys/batch.ts'
-import type { ClientConnections, ConnectionState } from '../connections/connections.ts'
+import type { ClientConnections, TrackedConnection } from '../connections/connections.ts'
 import type { ResponseLike, RequestLike, Responder, FlatHeaders } from '../responses/responder.ts'
 import type { ProtocolErrors } from '../responses/protocol-errors.ts'
 import type { HostPolicy } from './guard.ts'
@@ -134,7 +134,7 @@ const KEEP_ALIVE = `Connection: keep-alive\r\nKeep-Alive: timeout=${HTTP_LIMITS.
  * A connection that serves one request at a time. To avoid allocations, it also acts as the request and response
  * objects.
  */
-class FastPathConnection implements RequestLike, ResponseLike, ConnectionState {
+class FastPathConnection implements RequestLike, ResponseLike, TrackedConnection {
   readonly #fastPath: FastPath
   readonly #socket: Socket
   readonly record: RequestRecord

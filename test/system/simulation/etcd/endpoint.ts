@@ -4,7 +4,7 @@ import { MemoryBudget, Reservation } from '../../../../src/server/budget/memory-
 import type { StreamHandler } from '../../../../src/server/etcd/context.ts'
 import { METHODS } from '../../../../src/server/etcd/methods.ts'
 import { decode, encode } from '../../../../src/server/etcd/protobuf.ts'
-import type { Encodable, MessageType } from '../../../../src/server/etcd/schema.ts'
+import type { Encodable, ProtoMessage } from '../../../../src/server/etcd/schema.ts'
 import { ETCD } from '../../../../src/server/etcd/status.ts'
 import type { GrpcError } from '../../../../src/server/etcd/status.ts'
 import { WatchQuota, EtcdServer, WATCHES_MAX } from '../../../../src/server/etcd/server.ts'
@@ -40,7 +40,7 @@ export function anyEndpoint({ members, world }: SimulatedCluster, prng: Prng): E
   return ENDPOINTS.get(host)
 }
 
-const overWire = (message: MessageType<object>, value: Encodable<object>): object =>
+const overWire = (message: ProtoMessage<object>, value: Encodable<object>): object =>
   decode(message, encode(message, value))
 
 /** Scales the node's default limit on previous values to the values of the simulation. etcd's watches set their own. */

@@ -1,5 +1,5 @@
-// What etcd returns for a request on a given state: a second, simple implementation that shares no logic with src/server/etcd.
-// Results are strings, so that they are easy to compare and to print.
+// What etcd returns for a request on a given state: a second, simple implementation that shares no logic with
+// src/server/etcd. Results are strings, so that they are easy to compare and to print.
 import type { KeyEntry } from '../../../../src/api/command-results.ts'
 import type {
   EtcdCompare,
