@@ -101,12 +101,12 @@ describe('identifies the cause', () => {
       ['problem: n3 knows no leader, but other nodes do'],
     ],
     [
-      'a member that is away',
+      'an unreachable member',
       { cluster: { tolerance: 0, members: away }, node: { n3: gone } },
       ['problem: n3 is unreachable'],
     ],
     [
-      'a member that is away, once, if the user calls this machine by its name',
+      'an unreachable member, reported once if the endpoint says localhost',
       {
         cluster: {
           tolerance: 0,
@@ -117,7 +117,7 @@ describe('identifies the cause', () => {
       ['problem: n3 is unreachable'],
     ],
     [
-      'a member that is away and wrote the backups',
+      'an unreachable member that wrote the backups',
       {
         cluster: { tolerance: 0, members: away },
         node: { n3: { ...gone, samples: undefined } },
@@ -127,7 +127,7 @@ describe('identifies the cause', () => {
     ],
     ['a port that is closed', { node: { n2: gone } }, ['problem: http://10.0.0.2:7700 does not respond']],
     [
-      'a node that wants a token',
+      'a node that requires a token',
       { node: { n2: { status: undefined, failure: 'a valid token is needed', refusal: 'UNAUTHENTICATED' } } },
       ['problem: http://10.0.0.2:7700 responds, but did not return its status'],
     ],
@@ -153,7 +153,7 @@ describe('identifies the cause', () => {
     ],
     ['an even number of voters', { cluster: { members: four } }, ['note: there are 4 voters']],
     [
-      'a member that is away during an upgrade',
+      'an unreachable member during an upgrade',
       { cluster: { clusterVersion: 3, members: [...away.slice(0, 2), { ...away[2], version: null, supports: null }] } },
       ['problem: n3 is unreachable'],
     ],

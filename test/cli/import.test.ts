@@ -187,7 +187,7 @@ describe('an incomplete file', () => {
     ],
     ['one of etcd with --keys-only', '{"header":{},"kvs":[{"key":"YQ=="}],"count":1}', /has no values/, ['a']],
     [
-      'one of Consul that was cut',
+      'a truncated Consul export',
       '[{"key":"a","flags":0,"value":""},',
       /ends in the middle of the JSON document/,
       ['a'],

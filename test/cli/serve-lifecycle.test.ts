@@ -176,8 +176,8 @@ it('a node that stops itself exits with 1 and logs the reason', async () => {
 })
 
 it.each([
-  ['begins anew where others may have a place for it', 3, [], ['start', 'close']],
-  ['stops where it would found a cluster of its own again', 1, [7], ['start']],
+  ['restarts if it can rejoin other members', 3, [], ['start', 'close']],
+  ['exits if it would bootstrap a single-node cluster again', 1, [7], ['start']],
 ])('with --when-lost rejoin, a node that lost its data %s', async (_, founders, exits, calls) => {
   const initialCluster = Array.from({ length: founders }, (__, at) => ({ name: `n${at}`, peer: `n${at}:7701` }))
   const it = scene('none', { whenLost: 'rejoin', initialCluster })
