@@ -2,7 +2,6 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
 import type { Client, WatchEvent } from '../../src/client/index.ts'
-import { LineReader } from '../../src/client/network/streams.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { ModelCluster } from './model-cluster.ts'
 import { SEED } from '../support/seed.ts'
@@ -213,13 +212,4 @@ test('a mirror survives an outage while it is listing again', async () => {
   cluster.fate = fate
   await client.put('a/2', 'new')
   await expect.poll(() => mirror.has('a/2'), { timeout: 30_000 }).toBe(true)
-})
-
-test('lines are split correctly at any chunk boundary', () => {
-  const text = Buffer.from('one\ntwo\n\nthree\n')
-  for (let cut = 0; cut <= text.length; cut++) {
-    const reader = new LineReader()
-    const lines = [...reader.push(text.subarray(0, cut)), ...reader.push(text.subarray(cut))]
-    expect(lines.map(String)).toEqual(['one', 'two', '', 'three'])
-  }
 })

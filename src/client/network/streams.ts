@@ -1,5 +1,6 @@
 // Reads newline-delimited JSON streams for watches, observers and scans. Reconnects to another node when a stream ends,
 // breaks or goes silent. Callers interpret the lines and use `query` to set where the next connection resumes.
+import { LineSplitter } from '../../lib/lines.ts'
 import { problem, ResponseError, header, parseJson, unexpected } from './responses.ts'
 import type { AttemptFailure } from './responses.ts'
 import { failureOf, recordResponseHeaders } from './call.ts'
@@ -180,16 +181,17 @@ async function* oneConnection(
     context.endpoints.up(endpoint)
     yield NEW_CONNECTION
     const chunks = stream.body[Symbol.asyncIterator]()
-    const lines = new LineReader()
+    const lines = new LineSplitter()
     for (;;) {
       // The timeout covers only the wait for the node, not the time that the consumer takes.
       const chunk = await withTimeout(host, cancellation, STREAM.silenceMsMax, () => chunks.next(), 'liveness-check')
       if (chunk.done !== true) {
         for (const line of lines.push(chunk.value)) yield documentOf(line)
+        if (lines.pendingBytes > STREAM.lineBytesMax) throw lineTooLong()
         continue
       }
       // Behind an HTTP/1.0 proxy, a partial line is the only sign that a listing was truncated.
-      if (lines.isWithinLine) throw new TransportError('broken', 'the stream ended in the middle of a line')
+      if (lines.pendingBytes > 0) throw new TransportError('broken', 'the stream ended in the middle of a line')
       return
     }
   } finally {
@@ -284,40 +286,12 @@ function documentOf(line: Uint8Array): JsonObject {
   })
 }
 
-/** Splits a stream of bytes into lines. */
-export class LineReader {
-  #parts: Uint8Array[] = []
-  #length = 0
-
-  /** True if an unterminated line is buffered. */
-  get isWithinLine(): boolean {
-    return this.#length > 0
-  }
-
-  /** Returns the lines that this chunk completes, without their newlines. */
-  push(chunk: Uint8Array): Uint8Array[] {
-    const lines: Uint8Array[] = []
-    let start = 0
-    for (let end = chunk.indexOf(NEWLINE); end !== -1; end = chunk.indexOf(NEWLINE, start)) {
-      lines.push(Buffer.concat([...this.#parts, chunk.subarray(start, end)]))
-      this.#parts = []
-      this.#length = 0
-      start = end + 1
-    }
-    if (start < chunk.length) {
-      this.#parts.push(chunk.subarray(start))
-      this.#length += chunk.length - start
-      if (this.#length > STREAM.lineBytesMax)
-        throw new ResponseError({
-          kind: 'unreadable',
-          code: 'UNEXPECTED_ANSWER',
-          outcome: 'not-applied',
-          retryable: false,
-          message: `a line of the stream has more than ${STREAM.lineBytesMax} bytes`,
-        })
-    }
-    return lines
-  }
+function lineTooLong(): ResponseError {
+  return new ResponseError({
+    kind: 'unreadable',
+    code: 'UNEXPECTED_ANSWER',
+    outcome: 'not-applied',
+    retryable: false,
+    message: `a line of the stream has more than ${STREAM.lineBytesMax} bytes`,
+  })
 }
-
-const NEWLINE = 0x0a
