@@ -123,7 +123,9 @@ describe('a Quorate export', () => {
     const file = lines({ key: 'a/1', value: 'x' }, { key: 'a/2', value: 'y' }, { key: 'b', value: 'z' }, end(3))
     await client.put('c/1', 'mine')
     const args = ['--from-prefix', 'a/', '--to-prefix', 'c/', '--if-absent']
-    expect((await imported(file, ...args, '--dry-run')).stdout.toString()).toMatch(/^1 key would be written, 0 equal/)
+    expect((await imported(file, ...args, '--dry-run')).stdout.toString()).toMatch(
+      /^1 key would be written, 0 unchanged/,
+    )
     expect(await content()).toEqual({ 'c/1': 'mine' })
     expect(await imported(file, ...args)).toEqual(
       ok(

@@ -59,7 +59,7 @@ function summary(version: number, next: number | undefined, isReady: boolean): s
   const features = Object.entries(CLUSTER_VERSION_FEATURES).flatMap(([at, brings]) =>
     Number(at) > version ? [brings] : [],
   )
-  const versions = `cluster version ${version}; version ${next}${features.length === 0 ? ' is available' : ` adds ${features.join(', and ')}`}`
+  const versions = `cluster version ${version}; version ${next}${features.length === 0 ? ' is available' : ` adds ${features.join('; ')}`}`
   if (!isReady)
     return `${versions}\nSome members do not support version ${next} yet. All members can still be rolled back to the previous release.`
   return (
