@@ -46,9 +46,9 @@ function statusBytes(pid: number, field: string): number {
 }
 
 /**
- * Bytes written to the block device that holds a folder, by any process: measure on a quiet disk. /proc/<pid>/io cannot
- * be used, because it counts whole folios for each small O_DSYNC write. Undefined if the folder is not on a block
- * device (tmpfs, some overlays).
+ * Bytes written by any process to the block device that holds a directory, so measure on an otherwise idle disk.
+ * /proc/<pid>/io cannot be used, because it counts whole folios for each small O_DSYNC write. Undefined if the
+ * directory is not on a block device (tmpfs, some overlays).
  */
 export function deviceBytesWritten(folder: string): number | undefined {
   const { dev } = statSync(folder)

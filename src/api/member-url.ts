@@ -14,7 +14,8 @@ export interface RequestAddress {
  *
  * A container that publishes its port on the host's loopback interface advertises a loopback URL, which is wrong for
  * clients in the container network. These clients get the host of the member's peer address instead, with the port on
- * which they reached this node. They are recognized by a request that neither names nor arrives at a loopback address.
+ * which they reached this node. A client counts as being in the container network if neither its `Host` header nor the
+ * local address of its connection is a loopback address.
  */
 export function memberUrl({ url, peer }: Pick<MemberStatus, 'url' | 'peer'>, request: RequestAddress): string | null {
   const advertised = parse(url ?? '')

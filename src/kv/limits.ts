@@ -6,7 +6,7 @@ export const KV_LIMITS = {
   valueBytesMax: 1_572_864,
   /** The value limit below cluster version 6. */
   valueBytesMaxV5: 1_048_576,
-  /** Keys that one command may change, or read in one range. */
+  /** Maximum number of keys that one command may change, and that one range of a command may read. */
   commandKeysMax: 50_000,
   /** Total number of keys that the ranges of one transaction may read. */
   txnKeysMax: 100_000,

@@ -24,8 +24,8 @@ const TRIES_MAX = 30
 /** An attempt is a straggler if it runs `factor` times as long as the median task, and at least `leastMs`. */
 const SLOW = { factor: 2, leastMs: 5_000 }
 /**
- * A task that has lost this many workers runs on two at once. Where machines fail often, a single attempt might never
- * finish.
+ * A task that has lost this many workers runs on two workers concurrently. If machines fail often, a single attempt
+ * might never finish.
  */
 const LOST_WORKERS_MAX = 2
 
@@ -138,7 +138,8 @@ class WorkerSlots {
 
   /**
    * Takes a slot on the worker with the most free slots, avoiding workers on which the task has failed. Ties are broken
-   * by id, which is random. Otherwise the oldest worker, probably the master, would receive every lone task.
+   * by id, which is random. Otherwise, when tasks arrive one at a time, all would go to the oldest worker, which is
+   * probably the master.
    */
   take(task: TaskState): string | undefined {
     const failedAt = new Set([...task.failures.values()].map(({ worker }) => worker))

@@ -291,7 +291,10 @@ export interface IncarnationRegistry {
   record(member: NodeId, incarnation: string): Promise<void>
 }
 
-/** The start numbers of all members. They detect a data directory that was replaced by an older copy. */
+/**
+ * Records the latest start number of each member. A new process that reuses an earlier number is running from an older
+ * copy of its data directory.
+ */
 export interface StartRegistry {
   /** This node's start, which is durable before any peer receives it. */
   readonly own: ProcessStart

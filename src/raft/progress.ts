@@ -167,7 +167,7 @@ export class PeerProgress {
     return this.#statelessTicks > 0
   }
 
-  /** The peer requested a snapshot. It repeats the request once per election timeout until it has one. */
+  /** The peer requested a snapshot. It resends the request once per election timeout until it has one. */
   lacksState(): void {
     this.#statelessTicks = 2 * this.#limits.electionTimeoutTicks
   }

@@ -10,7 +10,7 @@ export interface TransportEnvironment {
   readonly limits: TransportLimits
   readonly clock: Clock
   readonly logger: Logger
-  /** For messages that may repeat. */
+  /** A rate-limited logger for messages that may recur. */
   readonly log: RateLimitedLog
   readonly counters: Counters
   readonly handlers: PeerHandlers

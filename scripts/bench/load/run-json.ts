@@ -4,7 +4,7 @@ import { killAtExit } from '../cleanup.ts'
 
 const COMPLAINT_KEPT = 2_000
 
-/** `signal` ends the program. */
+/** Aborting `signal` kills the program. */
 export async function runJson<T>(command: string, args: readonly string[], signal?: AbortSignal): Promise<T> {
   return JSON.parse(await runText(command, args, undefined, signal)) as T
 }

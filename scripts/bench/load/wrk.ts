@@ -25,7 +25,7 @@ export async function isWrkInstalled(): Promise<boolean> {
 }
 
 export interface WrkOptions {
-  /** Folder for the prepared requests, which are written at the first use. */
+  /** Directory for the prepared requests, which are written on first use. */
   readonly folder: string
   readonly url: string
   readonly dialect: Dialect

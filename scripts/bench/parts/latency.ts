@@ -1,5 +1,5 @@
-// Measures latency in an open loop: at half and four fifths of each store's saturation, at equal rates, and during a
-// long run with faults and maintenance.
+// Measures open-loop latency at 50% and 80% of each store's maximum throughput, at the same rate for all stores, and
+// during a long run with faults and maintenance.
 import { temporaryFolder } from '../cleanup.ts'
 import type { LoadResult } from '../load/load-result.ts'
 import { median, summarize } from '../statistics.ts'

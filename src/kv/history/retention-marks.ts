@@ -92,7 +92,8 @@ export class RetentionMarksBuilder {
       ...this.#marks,
       forgottenBelow: revision,
       deletionsFrom: Math.max(deletionsFrom, revision),
-      // 0 is reserved for "never discarded". 1 excludes no key, because no change has revision 1.
+      // Use at least 1, because 0 means that no version was ever discarded. This does not exclude any key from the
+      // total weight, because no change has revision 1.
       weighedFrom: now ?? Math.max(weighedFrom, 1),
     }
   }

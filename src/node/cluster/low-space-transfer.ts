@@ -11,7 +11,10 @@ import type { SpaceLevel } from '../writes/space-guard.ts'
  * them have reported the shortage.
  */
 const SETTLED_MS = 1_000
-/** Writes are still accepted for this long while a target is sought. Half of the reserve is available for them. */
+/**
+ * How long the leader keeps accepting writes while it looks for a transfer target. These writes may use half of the
+ * space reserve.
+ */
 const GRACE_MS = 3_000
 /** Time between attempts. Each attempt can block all writes for an election timeout. */
 const RETRY_MS = 10_000

@@ -48,8 +48,8 @@ export class LivenessProbe {
     for (const { id, ackedRound } of raft.status().peers) if (ackedRound >= round.number) responded.add(id)
     const isAwaited = (id: NodeId): boolean => !responded.has(id) && (health.isAlive(id) || health.isNewLeader)
     if (memberIds(raft.confState).some(isAwaited)) return undefined
-    // Repeat an old round. Either it waited for a member that has failed, so the other responses are outdated, or it is
-    // left over from an abandoned request.
+    // If the round is old, start a new one. Either it waited for a member that has failed, so the other responses are
+    // outdated, or it is left over from an abandoned request.
     const ageMs = clock.now() - round.askedMs
     if (ageMs > limits.electionTimeoutMs) return this.#ask(ROUNDS_MAX)
     if (ageMs > limits.electionTimeoutMs / 2 && round.roundsLeft > 0) return this.#ask(round.roundsLeft)

@@ -247,7 +247,7 @@ export class MembershipManager {
   }
 
   /**
-   * Fails tasks that are past their deadline. A change can stall, because members with hung disks still answer
+   * Fails tasks that are past their deadline. A change can stall, because members with hung disks still respond to
    * heartbeats.
    */
   #expireTasks(): void {

@@ -183,7 +183,7 @@ export class Reads {
     }
   }
 
-  /** Starts a round without readers, to learn how fresh the state is. */
+  /** Starts a ReadIndex round even if no read is waiting, to measure how stale the local state is. */
   probe(): void {
     this.#isProbeDue = true
     this.#requestRound()

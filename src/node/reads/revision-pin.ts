@@ -41,7 +41,7 @@ export class RevisionPin {
     return this.#revision
   }
 
-  /** Runs `callback`, and repeats it if the state was replaced meanwhile. A failed read stops the node. */
+  /** Runs `callback`, and retries it if the state was replaced in the meantime. A failed read stops the node. */
   async use<T>(callback: (view: StateView) => Promise<T>): Promise<T> {
     for (;;) {
       const { store, view } = this.#pinned()

@@ -71,7 +71,7 @@ export class Writes {
   #nextNumber = 1
   readonly #outstanding = new TransientSet<QueuedWrite>()
   #outstandingBytes = 0
-  /** Appends that are queued or proposed, and those that wait for one of them to complete, in arrival order. */
+  /** Active appends are queued or proposed. Deferred appends wait, in arrival order, for an active one to complete. */
   readonly #activeAppends = new Set<QueuedWrite>()
   readonly #deferredAppends = new Set<QueuedWrite>()
   readonly #submissions = new TransientMap<Submission>()
@@ -292,8 +292,8 @@ export class Writes {
   }
 
   /**
-   * Repeats admission for the queued writes: against the leader's release and, if this node is now the leader, its disk
-   * space.
+   * Rechecks whether the queued writes are admissible, given the leader's release and, if this node is now the leader,
+   * its free disk space.
    */
   #admitAgain(): void {
     this.#isAdmissionDue = false

@@ -122,7 +122,8 @@ export class StartupScan {
   #compare(): void {
     const { stored, views, where, compactRevision } = this.#options
     const { meta } = stored
-    // Compaction has hidden part of the state as of opening. The next start repeats the comparison.
+    // Part of the state that existed at startup is no longer readable after a compaction, so the comparison is skipped
+    // until the next start.
     if (views.shadowed.isFull && meta.revision < compactRevision()) return
     if (this.#keys === meta.liveKeys && equalHash(this.#live.value, meta.digest.live)) return
     throw new StateCorruptionError(

@@ -108,8 +108,8 @@ export class PinnedState {
 
   /**
    * Locates the record of each key that was current at `revision`, or undefined if the key did not exist. With
-   * `keysOnly`, a record that its pointer describes sufficiently is replaced by a stub without value and change
-   * metadata.
+   * `keysOnly`, a key's latest record is not read if it has no content type or lease. A stub without a value or change
+   * metadata is built from its pointer instead.
    */
   async locationsAt(
     keys: readonly ScannedKey[],
