@@ -173,7 +173,9 @@ export class Client {
     return reads.getJson(this.#core, key, options)
   }
 
-  /** Reads several keys at one store revision. The results are in the order of `keys`, with undefined for missing keys. */
+  /**
+   * Reads several keys at one store revision. The results are in the order of `keys`, with undefined for missing keys.
+   */
   getMany(keys: readonly Key[], options: GetManyOptions = {}): Promise<(GetResult | undefined)[]> {
     return reads.getMany(this.#core, keys, options)
   }

@@ -1,6 +1,7 @@
 // Defines and loads the job module, which contains the user's functions.
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { isObjectOrArray } from '../lib/objects.ts'
 import { JobError } from './job-error.ts'
 
 /** Any JSON value. */
@@ -45,7 +46,7 @@ export async function loadJobModule(path: string): Promise<JobModule> {
   }
   // A CommonJS module has its exports in `default`.
   const { default: whole } = loaded
-  const source = loaded['map'] === undefined && isObject(whole) ? (whole as typeof loaded) : loaded
+  const source = loaded['map'] === undefined && isObjectOrArray(whole) ? (whole as typeof loaded) : loaded
   for (const [name, isRequired] of Object.entries(FUNCTIONS)) {
     const found = source[name]
     if (typeof found === 'function' || (found === undefined && !isRequired)) continue
@@ -54,7 +55,5 @@ export async function loadJobModule(path: string): Promise<JobModule> {
   }
   return source as unknown as JobModule
 }
-
-export const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null
 
 export const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))

@@ -1,7 +1,7 @@
 // Writes a reducer's output file. Each line has a key, a tab and a value.
 import { closeSync, fsyncSync, openSync, writeSync } from 'node:fs'
+import { isObjectOrArray } from '../lib/objects.ts'
 import { JobError } from './job-error.ts'
-import { isObject } from './job-module.ts'
 import { jsonOf } from './json.ts'
 
 const WRITE_SIZE = 1_048_576
@@ -17,7 +17,7 @@ export class LineWriter {
 
   /** Writes the return value of `reduce`: a value, a promise or a generator. */
   async addAll(key: string, result: unknown): Promise<void> {
-    if (!isObject(result)) return this.#add(key, result)
+    if (!isObjectOrArray(result)) return this.#add(key, result)
     if ('then' in result) return this.addAll(key, await Promise.resolve(result))
     if (!('next' in result)) return this.#add(key, result)
     if (Symbol.iterator in result) for (const value of result as Iterable<unknown>) this.#add(key, value)

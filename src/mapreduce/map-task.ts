@@ -1,9 +1,9 @@
 // Runs a map task. If the user's function fails, finds the input line that caused the failure.
 import { isAbsolute, join } from 'node:path'
+import { isObjectOrArray } from '../lib/objects.ts'
 import { Collector } from './collector.ts'
 import { shownName } from './file-names.ts'
 import { JobError, thrownBy } from './job-error.ts'
-import { isObject } from './job-module.ts'
 import type { JobModule, JobPair } from './job-module.ts'
 import { jsonOf, ValueError } from './json.ts'
 import { lineNumberAt, readPiece } from './read-piece.ts'
@@ -46,7 +46,7 @@ async function eachPair(
     if (!Array.isArray(pair) || pair.length !== 2) throw new JobError(NO_PAIRS)
     take(pair[0], pair[1])
   }
-  if (!isObject(pairs)) throw new JobError(NO_PAIRS)
+  if (!isObjectOrArray(pairs)) throw new JobError(NO_PAIRS)
   // Avoid `for await` on synchronous iterables: a promise for each pair would cost more than processing the pair.
   if (Symbol.iterator in pairs) for (const pair of pairs as Iterable<JobPair>) takePair(pair)
   else if (Symbol.asyncIterator in pairs) for await (const pair of pairs as AsyncIterable<JobPair>) takePair(pair)

@@ -152,8 +152,7 @@ describe('rejections between two nodes', () => {
   })
 })
 
-// ---------------------------------------------------------------------------------------------------------- raw
-// clients
+// --------------------------------------------------------------------------------------------------------- raw clients
 
 /** A raw TCP caller that collects the responses by frame type. */
 class Stranger {

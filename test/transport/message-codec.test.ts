@@ -164,8 +164,7 @@ describe('round trips', () => {
   })
 })
 
-// ---------------------------------------------------------------------------------------------------- malformed
-// headers
+// --------------------------------------------------------------------------------------------------- malformed headers
 
 /** Valid fields for each type, by position. */
 const GOOD: Readonly<Record<string, readonly [number, readonly unknown[]]>> = {

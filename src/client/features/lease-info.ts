@@ -1,7 +1,8 @@
 // Reads the remaining TTL and the keys of leases.
+import { isObject } from '../../lib/objects.ts'
 import { successfulJson, unexpected } from '../network/responses.ts'
 import type { ClientCore } from '../core.ts'
-import { isCount, isObject, isStringArray, keyOfJson } from '../values/json.ts'
+import { isCount, isStringArray, keyOfJson } from '../values/json.ts'
 import type { Key } from '../values/keys.ts'
 import { readRequest } from '../network/requests.ts'
 import type { ClientRequest } from '../network/requests.ts'

@@ -1,11 +1,12 @@
 // Range reads: single pages, full listings and counts.
+import { isObject } from '../../lib/objects.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { requiredNumber, successfulJson, unexpected } from '../network/responses.ts'
 import { rangeOf } from '../values/commands.ts'
 import { argumentError } from '../values/client-error.ts'
 import type { ClientCore } from '../core.ts'
 import type { Entry } from '../values/entry.ts'
-import { entryOfJson, isCount, isObject, isStringArray, keyOfJson } from '../values/json.ts'
+import { entryOfJson, isCount, isStringArray, keyOfJson } from '../values/json.ts'
 import { boundString } from '../values/keys.ts'
 import type { Key } from '../values/keys.ts'
 import { freshness, readRequest } from '../network/requests.ts'

@@ -1,6 +1,7 @@
 // Acquires locks and election leadership. A queue position is tied to the request's connection, and the node removes it
 // when that connection closes. If the node fails, the position may be orphaned; the client then finds it by its unique
 // owner name and releases it.
+import { isObject } from '../../lib/objects.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { LockKind } from '../../api/commands.ts'
 import { asBuffer } from '../../lib/bytes.ts'
@@ -8,7 +9,7 @@ import { successfulJson, unexpected } from '../network/responses.ts'
 import { ClientError, argumentError } from '../values/client-error.ts'
 import type { ClientCore } from '../core.ts'
 import { decodeText } from '../values/entry.ts'
-import { isCount, isObject, valueOfJson } from '../values/json.ts'
+import { isCount, valueOfJson } from '../values/json.ts'
 import { keyString, keyText, nameTarget } from '../values/keys.ts'
 import type { Key } from '../values/keys.ts'
 import { heldLease, keepAlive } from './lease.ts'

@@ -1,4 +1,5 @@
 // Purges the earlier values of a key, and waits until the members have erased them from their files.
+import { isObject } from '../../lib/objects.ts'
 import { isErasing, PURGE_STATES } from '../../api/json/purge.ts'
 import type { MemberPurgeStatus, PurgeStatus } from '../../api/json/purge.ts'
 import type { ClientCore } from '../core.ts'
@@ -8,7 +9,6 @@ import { readRequest } from '../network/requests.ts'
 import type { TransportResponse } from '../network/transport.ts'
 import { ClientError } from '../values/client-error.ts'
 import { keyString } from '../values/keys.ts'
-import { isObject } from '../values/json.ts'
 import type { Key } from '../values/keys.ts'
 import type { CallOptions } from '../values/options.ts'
 import { unexpectedResultError } from '../values/result-errors.ts'

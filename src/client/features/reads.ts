@@ -73,8 +73,8 @@ export async function getMany(
 
 /**
  * Reads the keys in batches, which may see different revisions. The lowest one becomes the snapshot's revision, and it
- * satisfies the requested consistency because every read does. A key that was read later is read again at that revision,
- * unless its entry shows that it has not changed since.
+ * satisfies the requested consistency because every read does. A key that was read later is read again at that
+ * revision, unless its entry shows that it has not changed since.
  */
 async function readSnapshot(
   core: ClientCore,

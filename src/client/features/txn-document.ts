@@ -1,6 +1,6 @@
 // Sends transactions written in the JSON format of the HTTP API, as the CLI accepts them.
+import type { JsonObject } from '../../lib/objects.ts'
 import { successfulJson } from '../network/responses.ts'
-import type { JsonObject } from '../values/json.ts'
 import type { ClientRequest } from '../network/requests.ts'
 
 export const txnDocumentRequest = (document: object): ClientRequest<JsonObject> => ({

@@ -1,14 +1,15 @@
 // Delivers every change to a range exactly once and in order, across node failures. A new connection resumes at the
 // first revision that was not fully delivered, and skips the events already delivered from it. This works because all
 // nodes send the events of a revision in the same order.
+import { isObject } from '../../lib/objects.ts'
+import type { JsonObject } from '../../lib/objects.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
 import { keyToBytes } from '../../lib/bytes.ts'
 import { ClientError, isRetryableClientCode, argumentError } from '../values/client-error.ts'
 import { rangeOf } from '../values/commands.ts'
 import type { ClientCore } from '../core.ts'
 import type { Entry } from '../values/entry.ts'
-import { entryOfJson, isCount, isObject, keyOfJson } from '../values/json.ts'
-import type { JsonObject } from '../values/json.ts'
+import { entryOfJson, isCount, keyOfJson } from '../values/json.ts'
 import { keyString, keyText } from '../values/keys.ts'
 import type { Key } from '../values/keys.ts'
 import { keyParameter, listEntries, rangeQuery } from './listing.ts'

@@ -1,9 +1,10 @@
 // Parses and validates the responses of the status and administration routes.
+import { isObject } from '../../lib/objects.ts'
+import type { JsonObject } from '../../lib/objects.ts'
 import type { MembersAnswer } from '../../api/json/members.ts'
 import type { ClusterStatus, MemberStatus, NodeRole, NodeStatus } from '../../api/json/status.ts'
 import { ResponseError, problem, successfulJson, unexpected } from './responses.ts'
-import { isCount, isObject } from '../values/json.ts'
-import type { JsonObject } from '../values/json.ts'
+import { isCount } from '../values/json.ts'
 import type { TransportResponse } from './transport.ts'
 
 export interface VersionInfo {

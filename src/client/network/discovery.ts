@@ -3,6 +3,7 @@
 //
 // An advertised address is used only while the expected node responds there. It may not resolve outside a container
 // network, and the address of a lost machine may have been reassigned to another cluster.
+import { isObject } from '../../lib/objects.ts'
 import type { ClusterStatus, MemberStatus } from '../../api/json/status.ts'
 import { parseJson } from './responses.ts'
 import { Call } from './call.ts'
@@ -10,7 +11,6 @@ import type { CallContext } from './call.ts'
 import { endpointUrl } from './endpoint-address.ts'
 import { newEndpoint } from './endpoints.ts'
 import type { Endpoint } from './endpoints.ts'
-import { isObject } from '../values/json.ts'
 import { clusterRequest, readRequest } from './requests.ts'
 import type { ClientRequest } from './requests.ts'
 import type { TransportResponse } from './transport.ts'

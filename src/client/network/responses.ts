@@ -1,5 +1,7 @@
 // Parses HTTP responses strictly. A response that no node would send, such as a proxy's error page or a login form, is
 // treated as a failure and never as a value. Unknown fields are ignored.
+import { isObject } from '../../lib/objects.ts'
+import type { JsonObject } from '../../lib/objects.ts'
 import { ERRORS } from '../../api/errors.ts'
 import type { Outcome } from '../../api/errors.ts'
 import type { ClientErrorCode } from '../values/client-error.ts'
@@ -7,8 +9,7 @@ import { isRetryableClientCode } from '../values/client-error.ts'
 import type { NodeHeaders } from './endpoints.ts'
 import { decodeText, GetResult, OCTET_STREAM } from '../values/entry.ts'
 import type { Entry, EntryFacts } from '../values/entry.ts'
-import { entryOfJson, isCount, isObject, isTime } from '../values/json.ts'
-import type { JsonObject } from '../values/json.ts'
+import { entryOfJson, isCount, isTime } from '../values/json.ts'
 import type { Key } from '../values/keys.ts'
 import { isErrorCode } from './retry-policy.ts'
 import type { FailureKind } from './retry-policy.ts'

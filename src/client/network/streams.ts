@@ -1,14 +1,14 @@
 // Reads newline-delimited JSON streams for watches, observers and scans. Reconnects to another node when a stream ends,
 // breaks or goes silent. Callers interpret the lines and use `query` to set where the next connection resumes.
 import { LineSplitter } from '../../lib/lines.ts'
+import { isObject } from '../../lib/objects.ts'
+import type { JsonObject } from '../../lib/objects.ts'
 import { problem, ResponseError, header, parseJson, unexpected } from './responses.ts'
 import type { AttemptFailure } from './responses.ts'
 import { failureOf, recordResponseHeaders } from './call.ts'
 import { ClientError, isRetryableClientCode } from '../values/client-error.ts'
 import type { CallHost } from './call-host.ts'
 import type { Endpoint } from './endpoints.ts'
-import { isObject } from '../values/json.ts'
-import type { JsonObject } from '../values/json.ts'
 import { decide, isEndpointDown, backoffMs } from './retry-policy.ts'
 import { pause } from './pause.ts'
 import { Cancellation, inBackground, TransportError } from './transport.ts'

@@ -13,7 +13,10 @@ import { TransportError } from './transport.ts'
 import type { Cancellation, Transport, TransportRequest, TransportResponse, TransportStream } from './transport.ts'
 
 const LIMITS = {
-  /** Maximum connections per node in each limited pool. Pipelining is off, because one slow response would delay the others. */
+  /**
+   * Maximum connections per node in each limited pool. Pipelining is off, because one slow response would delay the
+   * others.
+   */
   connectionsMax: 64,
   /**
    * Maximum streams being opened to one node at a time. The node's kernel drops connections beyond its listen backlog.

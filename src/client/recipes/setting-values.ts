@@ -1,8 +1,8 @@
 // Setting definitions, and conversion between setting values and the text stored for them.
+import { isObject } from '../../lib/objects.ts'
 import { argumentError } from '../values/client-error.ts'
 import { jsonText } from '../values/commands.ts'
 import type { Entry } from '../values/entry.ts'
-import { isObject } from '../values/json.ts'
 import { isSchema, issuesText } from '../values/schema.ts'
 import type { StandardSchema, WithInput, WithOutput } from '../values/schema.ts'
 

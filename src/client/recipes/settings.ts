@@ -1,5 +1,6 @@
 // Typed application settings stored under a prefix and kept up to date by a watch. Invalid values are reported and
 // ignored.
+import type { JsonObject } from '../../lib/objects.ts'
 import type { ClientCore } from '../core.ts'
 import { Txn } from '../features/txn.ts'
 import { op } from '../features/txn-steps.ts'
@@ -11,7 +12,6 @@ import { backoffMs } from '../network/retry-policy.ts'
 import { inBackground } from '../network/transport.ts'
 import { ClientError, argumentError } from '../values/client-error.ts'
 import type { Entry } from '../values/entry.ts'
-import type { JsonObject } from '../values/json.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
 import type { CallOptions, NotedOptions } from '../values/options.ts'
 import { changesIn, firstValid, groupOf, isGroup, settingsOf, textFor, storedSetting } from './setting-values.ts'

@@ -1,14 +1,10 @@
 // Parses entries, keys and values from JSON, where they appear as text if they are valid UTF-8 and as base64url
 // otherwise. The parsers return undefined for invalid input.
+import type { JsonObject } from '../../lib/objects.ts'
 import { fromBase64url } from '../../lib/bytes.ts'
 import { Entry, OCTET_STREAM } from './entry.ts'
 import type { EntryFacts } from './entry.ts'
 import type { Key } from './keys.ts'
-
-export type JsonObject = Readonly<Record<string, unknown>>
-
-export const isObject = (value: unknown): value is JsonObject =>
-  typeof value === 'object' && value !== null && !Array.isArray(value)
 
 /** True for a non-negative integer. */
 export const isCount = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0

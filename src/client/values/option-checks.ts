@@ -87,6 +87,20 @@ export function checkNames(names: readonly string[]): void {
   throw argumentError('BAD_PARAMETER', `expected a non-empty array of member names, each with ${MEMBER_NAME_RULE}`)
 }
 
+const BOOLEAN_OPTIONS: ReadonlySet<string> = new Set([
+  'ifAbsent',
+  'ifExists',
+  'prev',
+  'sessions',
+  'reverse',
+  'keysOnly',
+  'initial',
+  'values',
+  'dryRun',
+  'ignoreUnknownKeys',
+  'fallbackToDefaults',
+])
+
 const STRING_OPTIONS: ReadonlySet<string> = new Set([
   'cursor',
   'separator',
@@ -100,6 +114,7 @@ const STRING_OPTIONS: ReadonlySet<string> = new Set([
 /** Returns a description of the valid values if `value` is invalid, and undefined otherwise. */
 function expectationOf(name: string, value: unknown): string | undefined {
   if (STRING_OPTIONS.has(name)) return typeof value === 'string' ? undefined : 'a string'
+  if (BOOLEAN_OPTIONS.has(name)) return typeof value === 'boolean' ? undefined : 'true or false'
   switch (name) {
     case 'timeoutMs':
       return durationExpectation(value, 1, WIRE_LIMITS.timeoutMsMax)
@@ -121,18 +136,6 @@ function expectationOf(name: string, value: unknown): string | undefined {
     case 'ifRevision':
     case 'revision':
       return isIntegerInRange(value, 0, NUMBER_MAX) ? undefined : 'a non-negative integer of at most 15 digits'
-    case 'ifAbsent':
-    case 'ifExists':
-    case 'prev':
-    case 'sessions':
-    case 'reverse':
-    case 'keysOnly':
-    case 'initial':
-    case 'values':
-    case 'dryRun':
-    case 'ignoreUnknownKeys':
-    case 'fallbackToDefaults':
-      return typeof value === 'boolean' ? undefined : 'true or false'
     case 'consistency':
       return value === 'linearizable' || value === 'stale' ? undefined : "'linearizable' or 'stale'"
     case 'followAdvertised':

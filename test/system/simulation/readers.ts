@@ -153,8 +153,7 @@ export class RangeReader {
     }
   }
 
-  // -------------------------------------------------------------------------------------------------- what must be
-  // true
+  // ------------------------------------------------------------------------------------------------- what must be true
 
   /** Says whether it was refused; a refusal that names a reason must be right in that. */
   #isRefused(outcome: NodeReadResult | NodeListResult | QuorateError, asked: Asked): outcome is QuorateError {

@@ -1,6 +1,8 @@
 // Restores the precedence of overlapping keys. A nested setting can be stored in its own key, `shop/mail/retries`, and
 // in the JSON object of a parent key, `shop/mail`. The key with the higher revision wins, and within one revision the
 // child does. A revert therefore has to restore the order of such keys as well as their values.
+import { isObject } from '../../../lib/objects.ts'
+import type { JsonObject } from '../../../lib/objects.ts'
 import type { KeyRange } from '../../../api/commands.ts'
 import type { KeyEntry } from '../../../api/command-results.ts'
 import { isInRange, rangeOfPrefix } from '../../../api/ranges.ts'
@@ -13,8 +15,6 @@ import type { KeyComparison, KeyVersionAt } from './compare.ts'
 /** Maximum total text size of the cached parent objects. Each key is charged an additional `ENTRY_BYTES`. */
 const CACHE_BYTES = 2 * 1_048_576
 const ENTRY_BYTES = 256
-
-type JsonObject = Readonly<Record<string, unknown>>
 
 /** One key in a group of overlapping keys, without its values. */
 export interface OverlapMember {
@@ -127,9 +127,6 @@ export const isEntry = (version: KeyVersionAt): version is KeyEntry => version !
 function* parentsOf(key: KeyString): Generator<KeyString> {
   for (let at = key.indexOf('/', 1); at !== -1; at = key.indexOf('/', at + 1)) yield key.slice(0, at)
 }
-
-const isObject = (value: unknown): value is JsonObject =>
-  typeof value === 'object' && value !== null && !Array.isArray(value)
 
 function parseObject(bytes: Uint8Array): JsonObject | undefined {
   // trim() also removes a byte-order mark, which settings ignore.

@@ -1,4 +1,5 @@
 // Serializes a large JSON document in chunks, so that the complete text is never held in memory.
+import { isObjectOrArray } from '../../../lib/objects.ts'
 import { SLICE_BYTES } from '../../budget/limits.ts'
 
 /** An array whose elements are created lazily, during serialization. */
@@ -33,8 +34,7 @@ export function* jsonChunks(document: unknown): Generator<string> {
 }
 
 const isLongText = (value: unknown): value is string => typeof value === 'string' && value.length > SLICE_BYTES
-const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null
-const mayBeLong = (value: unknown): boolean => isObject(value) || isLongText(value)
+const mayBeLong = (value: unknown): boolean => isObjectOrArray(value) || isLongText(value)
 
 function* tokens(value: unknown): Generator<string> {
   if (isLongText(value)) yield* textTokens(value)
@@ -46,7 +46,7 @@ function* tokens(value: unknown): Generator<string> {
       separator = ','
     }
     yield separator === '[' ? '[]' : ']'
-  } else if (isObject(value) && Object.values(value).some(mayBeLong)) {
+  } else if (isObjectOrArray(value) && Object.values(value).some(mayBeLong)) {
     let separator = '{'
     for (const [name, member] of Object.entries(value)) {
       if (member === undefined) continue

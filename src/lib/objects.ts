@@ -1,0 +1,7 @@
+// Type guards for values of unknown shape, such as parsed JSON.
+
+export type JsonObject = Readonly<Record<string, unknown>>
+
+export const isObjectOrArray = (value: unknown): value is object => typeof value === 'object' && value !== null
+
+export const isObject = (value: unknown): value is JsonObject => isObjectOrArray(value) && !Array.isArray(value)
