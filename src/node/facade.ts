@@ -25,8 +25,8 @@ export interface NodeReadOptions {
   /** Wait until this node has applied this revision. */
   readonly minRevision: number | undefined
   /**
-   * Use etcd's semantics: revisions below the floor of `advance-revision` count as compacted, and retained versions are
-   * not read.
+   * Use etcd's semantics: revisions below the floor that `advance-revision` has set count as compacted, and retained
+   * versions are not read.
    */
   readonly honorsFloor?: boolean
   readonly timeoutMs: number
@@ -145,7 +145,10 @@ export interface NodeWatchEvent {
   readonly entry: KeyEntry
   /** Set only if requested. Undefined if there was no previous entry, or if it has been compacted. */
   readonly previous: KeyEntry | undefined
-  /** The previous entry was omitted because the previous values of this revision exceed `previousBytesMax` in total. */
+  /**
+   * True if the previous entry was omitted because the previous values of this revision exceed `previousBytesMax` in
+   * total.
+   */
   readonly isPreviousOmitted?: true
 }
 
@@ -163,14 +166,15 @@ export interface NodeWatchRequest {
    * End the watch as compacted if `fromRevision` is below the floor, even if `advance-revision` sets the floor later.
    */
   readonly honorsFloor?: boolean
-  /** The watch belongs to a lock waiter, so it may use the capacity that is reserved for those. */
+  /** True if the watch belongs to a lock waiter. It may then use the capacity that is reserved for lock waiters. */
   readonly isForLock?: boolean
   readonly timeoutMs: number
 }
 
 /**
  * Receives the events of a watch, in order. The first four methods can return false to pause delivery until the
- * handle's `resume` is called. The last three end the watch. Nothing is delivered after them or after `cancel`.
+ * handle's `resume` is called. The last three methods end the watch. Nothing is delivered after one of those three, or
+ * after `cancel`.
  */
 export interface WatchSink {
   onInitial(items: readonly KeyEntry[]): boolean
@@ -303,7 +307,8 @@ export interface LogCopy {
   /** At least one entry. All of them have been applied on this node and are therefore committed. */
   readonly entries: readonly LogEntry[]
   /**
-   * The state after the last applied entry. That is the last of `entries`, unless they did not all fit into one part.
+   * The state after the last applied entry. That entry is the last element of `entries`, unless the size limit cut the
+   * list short.
    */
   readonly state: StateSummary
   /** The current cluster time, which is also the time base of the entries. */
@@ -326,7 +331,7 @@ export interface MissingPermission {
   /** Empty for clients without a valid token. */
   readonly account: string
   readonly needs: RequiredPermission['kind'] | 'token'
-  /** The key or lock prefix, or the cluster permission. Null if the token is what was missing. */
+  /** The key or lock prefix, or the cluster permission. Null if the request had no valid token. */
   readonly on: string | null
   /** The number of requests. */
   readonly count: number
@@ -382,7 +387,10 @@ export interface NodeFacade {
   /** The estimated time until the lease expires, or undefined if it does not exist. */
   leaseTtlMs(lease: LeaseId): number | undefined
   watch(request: NodeWatchRequest, sink: WatchSink): WatchHandle
-  /** Queues for a lock and waits until it is held. After `waitMs`, it leaves the queue and the result is `locked`. */
+  /**
+   * Queues for a lock and waits until it is acquired. If `waitMs` elapses first, the request leaves the queue and the
+   * result is `locked`.
+   */
   acquire(command: LockCommand, timeoutMs: number, done: Done<CommandResult>): { abandon(): void }
   /**
    * Reports the current holder asynchronously, and again whenever the holder or its value changes. The holder is
@@ -426,9 +434,9 @@ export interface NodeFacade {
   /** Lists accounts, roles and tokens, without secrets. */
   permissions(): AuthReport
   /**
-   * Rejects unless the caller has this cluster permission or, if none is given, any account. Use it for resources
-   * outside this interface, such as metrics. Also call it before the synchronous methods, which know only the tokens
-   * that this node has already applied.
+   * Rejects unless the caller has this cluster permission. Without an argument, any valid account is allowed. Use it to
+   * protect resources outside this interface, such as metrics. Also call it before the synchronous methods, because
+   * they recognize only the tokens that this node has already applied.
    */
   admit(right?: ClusterRight): Promise<void>
   /** Rejects unless the caller may write all keys of these ranges. Writes nothing. */
@@ -440,9 +448,9 @@ export interface NodeFacade {
    */
   refused?(error: QuorateError): void
   /**
-   * Checks permissions for data that the protocol adapter shares between clients. Throws if this node's state denies
-   * one of them. Otherwise calls `onDenied` when one is revoked, until the returned function is called. Absent on a
-   * node that does not check permissions.
+   * Checks permissions for data that the protocol adapter shares between clients. Throws if the client lacks one of
+   * them in this node's state. Otherwise calls `onDenied` if one is revoked later, and returns a function that ends the
+   * monitoring. The method is absent on a node that does not check permissions.
    */
   guard?(required: readonly RequiredPermission[], onDenied: (error: QuorateError) => void): () => void
   liveness(): HealthReport
@@ -451,6 +459,6 @@ export interface NodeFacade {
 
 export interface PurgeStatusRequest {
   readonly timeoutMs: number
-  /** Waits up to `timeoutMs` while a member is erasing. */
+  /** If true, wait up to `timeoutMs` for members that are still erasing. */
   readonly waits: boolean
 }

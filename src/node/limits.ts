@@ -8,13 +8,13 @@ export const LIMITS = {
   /** Size of the commands in one entry. A larger command gets an entry of its own. */
   batchBytesMax: 1 * MiB,
   /**
-   * Values that the commands of one entry may read. They all stay in memory until the entry is applied. Range scans and
-   * lease removals count as several reads (see `applyCostOf`).
+   * The number of values that the commands of one entry may read. They all stay in memory until the entry is applied.
+   * Range scans and lease removals count as several reads (see `applyCostOf`).
    */
   batchValueReadsMax: 64,
   /**
-   * Appends that a node has proposed and not yet applied; further ones wait. Each rewrites a whole value, so a long
-   * backlog in the log would delay every read and write behind it.
+   * The number of `append` commands that a node may have proposed but not yet applied. Further appends wait. Each one
+   * rewrites a whole value, so a long backlog in the log would delay every read and write behind it.
    */
   activeAppendsMax: 128,
   /** Size of one encoded command. With its overhead, it must fit into `peerFrameBytesMax`. */
@@ -23,7 +23,7 @@ export const LIMITS = {
   inflightCommandsMax: 20_000,
   /** Total size of those commands. It also limits a leader's uncommitted entries. */
   inflightBytesMax: 64 * MiB,
-  /** Coordination commands may exceed these two limits by this much, so that other writes cannot block them. */
+  /** Coordination commands may exceed the two limits above by these amounts, so that other writes cannot block them. */
   reservedCommands: 1_000,
   reservedCommandBytes: 4 * MiB,
   /** Requests that are queued while there is no leader. */
@@ -58,13 +58,17 @@ export const LIMITS = {
   watchWindowBytesMax: 4 * MiB,
   watchWindowRevisionsMax: 4_096,
   /**
-   * The size of a history page read for a watch that is behind that window, and the number of concurrent page reads.
+   * Limits for watches that have fallen behind the event window: the size of each history page, and the number of
+   * concurrent page reads.
    */
   watchPageRecordsMin: 32,
   watchPageRecordsMax: 1_000,
   watchPageBytesMax: 1 * MiB,
   watchPagesMax: 16,
-  /** Total size of the previous values in one revision's events. Without it, a range deletion would be unbounded. */
+  /**
+   * Total size of the previous values in one revision's events. Without this limit, the events of a range deletion
+   * could be arbitrarily large.
+   */
   watchPreviousBytesMax: 16 * MiB,
 
   /** Lock waiters. Further waiters fail with OVERLOADED. */
@@ -97,6 +101,8 @@ export const LIMITS = {
   /** Raft messages queued for one peer's socket. Further messages are dropped and counted. */
   peerQueueBytesMax: 32 * MiB,
 
-  /** How long a request waits for a leader before it fails with NO_LEADER. At most half of its timeout is used. */
+  /**
+   * How long a request waits for a leader before it fails with NO_LEADER. It never waits longer than half its timeout.
+   */
   leaderWaitMsMax: 2_000,
 } as const

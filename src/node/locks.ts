@@ -169,7 +169,10 @@ export class Locks {
     for (const waiter of this.#waiters) if (waiter.stage === 'waiting') this.#leave(waiter, shuttingDown())
   }
 
-  /** The first caller of a lock may use the reserve, so that contention for some locks does not block the others. */
+  /**
+   * The first waiter for a lock may use the reserved capacity, so that contention for some locks does not block the
+   * others.
+   */
   #isFull({ kind, name }: LockCommand): boolean {
     const reserve = this.#waiterCounts.has(idOf(kind, name)) ? 0 : LIMITS.reservedWaitingLocks
     return this.#waiters.size >= LIMITS.waitingLocksMax + reserve
@@ -227,7 +230,8 @@ export class Locks {
     const done = (outcome: Outcome): void => {
       if (!(outcome instanceof QuorateError)) {
         if (outcome.kind === 'refused' && outcome.reason === 'held') {
-          // The caller disconnected during the release, and the request cannot be retried, so release the lock too.
+          // The caller disconnected during the release and cannot retry the request, so release the acquired lock as
+          // well.
           if (waiter.isAbandoned && dedup === undefined) return this.#release(waiter, shuttingDown())
           return this.#resolveHeld(waiter)
         }
@@ -336,7 +340,7 @@ function withHeld(result: CommandResult, revision: number): CommandResult {
   return result.kind === 'lock' ? { ...result, revision, isHeld: true } : result
 }
 
-/** The result for a retry whose queue entry has been released or has expired, so that waiting would be pointless. */
+/** Builds the `locked` result for a retry whose queue entry has been released or has expired. */
 function asLocked(result: CommandResult, revision: number): CommandResult {
   const rejected: CommandResult = { kind: 'refused', revision, reason: 'locked' }
   return result.kind === 'replayed' ? { ...result, result: rejected } : rejected

@@ -10,7 +10,7 @@ import type { SharedGuardState, UnguardedNode } from './guarded-node.ts'
 import { MissingPermissions } from './missing-permissions.ts'
 import { OpenRequests } from './open-requests.ts'
 
-/** Sweeps between two reviews of open requests, which detect expired tokens. */
+/** Open requests are authorized again after this many sweeps, in order to detect expired tokens. */
 const REVIEW_SWEEPS = 20
 
 export class AccessControl {

@@ -42,13 +42,13 @@ export class FirstAdministrator {
   }
 
   /**
-   * True while a new store must reject requests because the account does not exist yet. The store is never open to
-   * everyone, even briefly.
+   * True while a new store must reject requests because its first administrator does not exist yet. This ensures that
+   * the store is never open to everyone, even briefly.
    */
   get isAwaited(): boolean {
     if (this.#store.auth.accounts.size > 0 || !this.#isUnused) return false
     const { mode, foundedVersion = 1 } = this.#upgrade ?? {}
-    // In any other case an operator must finish the upgrade first, so the store stays open.
+    // If the account cannot be created until an operator finishes the upgrade, the store stays open.
     return this.#canBeCreated || mode === 'auto' || foundedVersion >= SECURITY_VERSION
   }
 

@@ -10,8 +10,8 @@ import type { AuditSink, Clock } from '../ports.ts'
 import { describePermission, describeRange } from './describe-permission.ts'
 
 /**
- * Denied requests that are logged per second. Without a limit, anyone could flood the file and rotate earlier lines
- * out.
+ * The maximum number of denied requests that are logged per second. Without a limit, anyone could flood the log until
+ * rotation deletes the earlier lines.
  */
 const DENIED_MAX = 100
 const SECOND_MS = 1_000

@@ -1,5 +1,6 @@
-// Shares one of the node's concurrency limits fairly between accounts. An account may use the whole limit until that
-// causes other accounts to be rejected. For a while after that, each account is limited to half.
+// Shares one of the node's concurrency limits fairly between accounts. Normally, one account may use the whole limit.
+// When the node rejects a request from an account that uses less than half, every account is limited to half for a
+// while.
 import { QuorateError } from '../../api/errors.ts'
 import type { Clock } from '../ports.ts'
 import { overloaded } from '../errors.ts'
@@ -36,7 +37,10 @@ export class FairShare {
     return undefined
   }
 
-  /** `outcome` is the request's result or error, which reveals contention. */
+  /**
+   * Releases the slot that `take` acquired. `outcome` is the request's result or error. OVERLOADED indicates
+   * contention.
+   */
   give(account: string, outcome?: object): void {
     const count = this.#inUse.get(account) ?? 0
     if (count <= 1) this.#inUse.delete(account)

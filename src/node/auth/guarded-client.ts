@@ -69,8 +69,8 @@ export class GuardedClient implements WriteAuthor {
   }
 
   /**
-   * Returns an author that keeps its account after the token expires, so that its lock queue entry can still be
-   * released.
+   * Returns a write author that keeps the current account even after the token expires, so that the client's lock queue
+   * entry can still be released.
    */
   lasting(): WriteAuthor {
     return { account: this.account, rejection: (command) => this.rejectionOf(requiredPermissions(command)) }
@@ -133,7 +133,7 @@ export class GuardedClient implements WriteAuthor {
     audit.onDenied({ account, token: this.#tokenId, address: this.#caller?.remoteAddress }, on, outcome)
   }
 
-  /** Returns an error for the first missing permission. If none is required, any valid account passes. */
+  /** Returns an error for the first missing permission. If `required` is empty, any valid account is allowed. */
   rejectionOf(required: readonly RequiredPermission[]): QuorateError | undefined {
     const auth = this.#context.auth
     if (auth.mode === 'off' && this.#context.awaitsAdministrator) return awaitingAdministrator()

@@ -1,4 +1,5 @@
-// Filters leases and locks for one client. It sees its own leases, unowned leases, and the locks that it may use.
+// Filters leases and locks for one client. The client sees its own leases, unowned leases, and the locks that it may
+// use.
 import { locking, reading } from '../../api/required-permissions.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
 import type { KeyString } from '../../lib/bytes.ts'

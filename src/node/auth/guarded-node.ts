@@ -82,7 +82,7 @@ export class GuardedNode implements facade.NodeFacade {
     this.#client.audit([message], code)
   }
 
-  /** Needs no check, because it is only reported along with a key that the client may read. */
+  /** No permission is checked, because the TTL is only reported along with a key that the client may read. */
   leaseTtlMs(lease: LeaseId): number | undefined {
     return this.#node.leaseTtlMs(lease)
   }
@@ -91,7 +91,8 @@ export class GuardedNode implements facade.NodeFacade {
 
   write(command: ClientCommand, timeoutMs: number, done: Done<CommandResult>): void {
     if (this.#client.isFree && command.op !== 'auth') return this.#node.write(command, timeoutMs, done, this.#client)
-    // A client that retries after a lost response has no token. Return the error that explains how to recover.
+    // If the response that created the first administrator was lost, the client retries without a token. Return the
+    // error that explains how to recover.
     if (command.op === 'auth' && command.isFirst && this.#client.hasAccounts) {
       this.#client.audit(['become the first administrator'], 'auth-exists')
       return done({ kind: 'refused', revision: this.#node.nodeInfo().revision, reason: 'auth-exists' })
@@ -250,14 +251,14 @@ export class GuardedNode implements facade.NodeFacade {
     const begin = (rejection: QuorateError | undefined): void => {
       if (isOver) return
       if (rejection !== undefined) return end(rejection)
-      // Register for reviews only now. While the watch waited for a current state, this node may not have known its
-      // token.
+      // Register for reauthorization only now, because this node may not have known the client's token until it caught
+      // up.
       forget = this.#open.add({ rejection: () => this.#client.decide(required), end })
       handle = this.#node.watch(request, sinkWithCleanup(leave, sink))
     }
     this.#admit(required, request.timeoutMs, (rejection) => {
-      // A watch from the current revision waits for a read index anyway. One from an earlier revision starts from the
-      // local state, so the age of that state must be checked.
+      // A watch that starts at the current revision waits for a read index anyway. A watch from a given revision starts
+      // from the local state, so check that this state is not too stale.
       const isStale = rejection === undefined && request.fromRevision !== undefined && this.#client.isEnforced
       if (isStale) this.#confirm('stale', required, request.timeoutMs, begin)
       else begin(rejection)
@@ -356,7 +357,8 @@ export class GuardedNode implements facade.NodeFacade {
   }
 
   /**
-   * The token may be newer than this node's state, so catch up first. Without a leader, report what is known locally.
+   * Catches up with the leader first if the token is unknown, because it may be newer than this node's state. Without a
+   * leader, reports what is known locally.
    */
   async self(): Promise<facade.SelfReport> {
     if (this.#client.isUnknown) await this.#authorizeLinearizable([]).catch(() => {})
@@ -404,7 +406,10 @@ export class GuardedNode implements facade.NodeFacade {
     else this.#admit(required, timeoutMs, (rejection) => then(rejection ?? this.#staleness(freshness)))
   }
 
-  /** Authorizes once the local state is current or, with `stale`, if it is recent enough. */
+  /**
+   * Authorizes a request after a read barrier. With `linearizable`, it waits until the local state is current. With
+   * `stale`, it only checks that the state is recent enough.
+   */
   #confirm(
     consistency: facade.NodeReadOptions['consistency'],
     required: readonly RequiredPermission[],

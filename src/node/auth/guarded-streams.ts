@@ -2,7 +2,7 @@
 import type { QuorateError } from '../../api/errors.ts'
 import type { EntryStream, StateCopy, WatchHandle, WatchSink } from '../facade.ts'
 
-/** Checks against the current permissions. */
+/** Returns an error if the client's current permissions no longer allow the read. */
 type PermissionCheck = () => QuorateError | undefined
 
 export const checkedEntries = (stream: EntryStream, checkPermission: PermissionCheck): EntryStream => ({

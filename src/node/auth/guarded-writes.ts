@@ -1,4 +1,4 @@
-// Scopes a client's writes to its account, and hides the parts of their results that it may not see.
+// Scopes a client's writes to its account, and hides the parts of the results that the client may not see.
 import type { ClientCommand, DedupId } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { QuorateError } from '../../api/errors.ts'

@@ -91,7 +91,10 @@ function prefixOf(range: KeyRange): KeyString {
   return from.slice(0, length)
 }
 
-/** The name up to its last slash, which related names usually share. A name without a slash is returned unchanged. */
+/**
+ * Truncates a name after its last slash, because related names usually share that prefix. A name without a slash is
+ * returned unchanged.
+ */
 const parentPrefixOf = (name: KeyString): KeyString => name.slice(0, name.lastIndexOf('/') + 1) || name
 
 const textOf = (name: KeyString): string => Buffer.from(name, 'latin1').toString('utf8')

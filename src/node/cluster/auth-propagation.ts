@@ -11,7 +11,7 @@ import type { Clock, PeerTransport } from '../ports.ts'
 const TIMEOUT_MS = 2_000
 const RETRY_MS = 10
 
-/** Never rejects. */
+/** Resolves when every connected member has applied `index`, or after the timeout. Never rejects. */
 export async function awaitPropagation(
   index: LogIndex,
   others: readonly NodeId[],

@@ -4,7 +4,7 @@
 import type { Clock, MemberInfo } from '../ports.ts'
 import type { NodeId } from '../../raft/index.ts'
 
-/** A member loses the assignment if it does not poll for this long. It spans several polling intervals. */
+/** A member loses the assignment if it does not poll for this long, which is several polling intervals. */
 const ASSIGNMENT_TTL_MS = 30_000
 
 export class BackupAssignment {
@@ -21,7 +21,7 @@ export class BackupAssignment {
     this.#others = others
   }
 
-  /** Called on the leader, including for the leader's own requests. */
+  /** Returns whether `member` may write the backups. Called on the leader, including for the leader's own requests. */
   grant(member: NodeId): boolean {
     const nowMs = this.#clock.now()
     const isSelf = member === this.#self.id

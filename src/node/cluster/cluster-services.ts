@@ -152,7 +152,7 @@ export class ClusterServices {
     if (this.#joining?.isDone === false) return `this node has not joined the cluster yet: ${this.#joining.reason}`
     const { confState, membership } = roster.configuration
     const { id, name } = roster.self
-    // A joint configuration still needs the old majority, which may already have lost a member.
+    // A joint configuration also needs a majority of the old voters, and one of those may already be lost.
     if (confState.votersOutgoing.length > 0 && confState.voters.includes(id) && !confState.votersOutgoing.includes(id))
       return 'this node is about to become a voter'
     const isSuccessor = membership?.successions.some(({ member, successor }) => member !== id && successor === name)
@@ -164,7 +164,7 @@ export class ClusterServices {
   /** Opens the peer port and connects to the other members. */
   connect(): Promise<void> {
     const { transport } = this.#ports
-    // The state may contain members that the previous run did not get to persist in the member list.
+    // The state may contain members that were not yet saved in the member list when the previous run ended.
     transport.setMembers(this.#parts.roster.contacts)
     return transport.start(this.#handlers())
   }
@@ -258,8 +258,8 @@ export class ClusterServices {
   }
 
   /**
-   * Stops the node immediately, because clients could otherwise write to two clusters. An unregistered node that has
-   * only started to bootstrap the lost cluster again has no data and may continue.
+   * Stops the node immediately, because clients could otherwise write to two clusters. An unregistered node may keep
+   * running: it is only trying to bootstrap a cluster with the same id and has no data.
    */
   #declaredLost(reason: string): void {
     const { driver, roster } = this.#parts

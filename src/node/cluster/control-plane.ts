@@ -295,7 +295,7 @@ export class ControlPlane {
     if (!isControlResponse(response)) throw new QuorateError('INTERNAL', 'The leader sent an invalid response.')
     if ('ok' in response) return response.ok
     const code = Object.hasOwn(ERRORS, response.code) ? (response.code as ErrorCode) : 'INTERNAL'
-    // Preserve an unknown outcome: that member may have forwarded the request to a newer leader.
+    // Preserve an unknown outcome, because the former leader may have forwarded the request to a newer one.
     throw new QuorateError(code, response.detail, response.outcome === 'unknown' ? { outcome: 'unknown' } : {})
   }
 

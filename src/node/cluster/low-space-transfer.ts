@@ -1,6 +1,6 @@
 // A leader that is low on disk space transfers leadership to a member that has enough, because the leader's free space
-// determines whether writes are accepted. The target must have reported enough space in the current term. If no member
-// has, the leader stays.
+// determines whether writes are accepted. The target must have reported enough space in the current term. If there is
+// no such member, leadership is not transferred.
 import type { NodeId, RaftNode, Term } from '../../raft/index.ts'
 import { bySuccession } from '../../raft/transfer.ts'
 import type { Clock } from '../ports.ts'
@@ -73,8 +73,9 @@ export class LowSpaceTransfer {
 }
 
 /**
- * Picks the voter with the longest log among those that have enough space, a state and all committed entries. One
- * exists whenever a majority has enough space. `last` is chosen only if there is no alternative.
+ * Picks the voter with the longest log among those that have enough space, a usable state and all committed entries.
+ * Such a voter exists whenever a majority has enough space. `last`, the previous target, is chosen only if there is no
+ * alternative.
  */
 export function memberWithSpace(raft: Pick<RaftNode, 'status' | 'confState'>, last?: NodeId): NodeId | undefined {
   const { peers, commitIndex } = raft.status()

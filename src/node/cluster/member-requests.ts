@@ -18,7 +18,7 @@ const JOIN_TIMEOUT_MS = 5_000
  * The fraction of a forwarded request's timeout that the leader gets, so that its response arrives before the deadline.
  */
 const LEADER_SHARE = 0.9
-/** Attempts that a leader makes to transfer leadership before its own removal or demotion. */
+/** The maximum number of times that a leader tries to transfer leadership before its own removal or demotion. */
 const ATTEMPTS_MAX = 3
 
 export interface MemberRequestParts {

@@ -1,6 +1,6 @@
-// The incarnation rule: a member becomes active only after a majority of the *other* members has durably recorded the
-// random incarnation of its data directory. A member that has lost its data has a new incarnation and is rejected. It
-// can therefore neither vote twice in a term nor forget what it has acknowledged.
+// Implements the incarnation rule: a member becomes active only after a majority of the *other* members has durably
+// recorded its incarnation, the random id of its data directory. A member that has lost its data has a new incarnation
+// and is rejected. This prevents it from voting twice in a term or forgetting what it has acknowledged.
 import type { NodeId } from '../../raft/index.ts'
 import type { IncarnationRegistry, Logger, PeerTransport } from '../ports.ts'
 

@@ -1,6 +1,6 @@
-// The start rule: a member whose data directory was replaced by an older copy is rejected, because the copy lacks
-// writes and votes that the member has acknowledged. Peers detect this by remembering its latest start number
-// (docs/decisions/older-copies.md).
+// Implements the start rule: a member whose data directory was replaced by an older copy is rejected, because the copy
+// lacks writes and votes that the member has acknowledged. Peers detect an older copy by remembering each member's
+// latest start number (docs/decisions/older-copies.md).
 import type { NodeId } from '../../raft/index.ts'
 import type {
   Admission,
@@ -22,7 +22,7 @@ const ANNOUNCE_TIMEOUT_MS = 5_000
 const ANNOUNCE_RETRY_MS = 1_000
 
 export interface StartGuardParts {
-  /** Undefined if no peer could detect an older copy. */
+  /** The registry of start numbers. It is undefined if no peer could detect an older copy. */
   readonly starts: StartRegistry | undefined
   readonly incarnation: string
   /** Whether this node is an initial member whose incarnation a majority of the others has registered. */
@@ -48,7 +48,7 @@ export class StartGuard {
     this.#parts = parts
   }
 
-  /** Checks the start number in a peer's hello. Releases that send none are admitted. */
+  /** Checks the start number in a peer's hello. Peers on older releases send no start number and are admitted. */
   admit(peer: Pick<PeerHello, 'id' | 'name' | 'start'>): Admission | Promise<Admission> {
     const { starts, logger } = this.#parts
     if (starts === undefined || peer.start === undefined) return undefined
@@ -68,8 +68,8 @@ export class StartGuard {
   /** Called when a peer has accepted this node. */
   onAdmitted(peer: NodeId): void {
     const { starts, logger, isRegisteredInitialMember } = this.#parts
-    // The peer may have joined later. It must know this incarnation, so that it can reject this member after a data
-    // loss.
+    // The peer may have joined after this node registered. Send it this node's incarnation, so that it can detect a
+    // later data loss.
     if (isRegisteredInitialMember()) this.#announceWithRetry(peer)
     if (this.#isAdmitted || starts === undefined) return
     this.#isAdmitted = true
@@ -83,8 +83,8 @@ export class StartGuard {
   }
 
   /**
-   * Called when a peer knows a later start of this member. Marks the directory as outdated, so that other peers cannot
-   * admit it after a restart, and resolves with the fatal error.
+   * Called when a peer has seen a higher start number from this member. Marks the data directory as outdated, so that
+   * other peers cannot admit this node after a restart. Resolves with the fatal error.
    */
   async onOutdated(detail: string): Promise<Error> {
     const { starts, logger } = this.#parts
@@ -119,7 +119,9 @@ export class StartGuard {
     })
   }
 
-  /** Skips the renewal if there was no progress, because an older copy would then lack nothing. */
+  /**
+   * Skips the renewal if there was no progress since the last one, because a copy made in that time would be complete.
+   */
   async #renew(starts: StartRegistry): Promise<void> {
     const { others, logger, progress } = this.#parts
     const now = progress()

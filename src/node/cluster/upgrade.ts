@@ -12,12 +12,12 @@ import type { Clock, ForwardResponse, Logger, PeerHello, PeerTransport, StateSto
 import type { UpgradeOptions } from '../node-options.ts'
 import { noLeader } from '../errors.ts'
 
-/** After this time, the caller is told that the outcome of the raise is unknown. */
+/** If the version has not been raised after this time, the caller is told that the outcome is unknown. */
 const RAISE_TIMEOUT_MS = 5_000
 
 /**
- * How long a new cluster with a leader waits for its version to be raised. The raise needs every initial member, and a
- * cluster that has a quorum must not stay unavailable because one of them is missing.
+ * How long a new cluster waits for its version to be raised, once it has a leader. Raising the version requires every
+ * initial member, but a cluster that has a quorum must not stay unavailable because one of them is missing.
  */
 const BOOTSTRAP_WAIT_MS = 5_000
 
@@ -48,8 +48,8 @@ export class Upgrade {
   /** The latest version that this node has proposed, and the term of that proposal. */
   #proposal = { version: 0, term: 0 }
   /**
-   * Members whose data directory was created by this release and so cannot be rolled back. They are remembered because
-   * one may fail before the version is raised.
+   * Members whose data directory was created by this release, so that they cannot be downgraded. The leader remembers
+   * them because they may become unreachable before the version is raised.
    */
   readonly #newMembers = new Set<NodeId>()
   #waiters: Waiter[] = []
@@ -74,8 +74,9 @@ export class Upgrade {
   }
 
   /**
-   * Rejects peers that would stop at the entry that raises the version. Also rejects peers that would ignore a
-   * membership change, because a configuration takes effect before it is applied.
+   * Rejects peers that do not support the current or proposed cluster version, because they could not apply the entry
+   * that raises it. Once the log contains a membership change, also rejects peers that do not support such changes,
+   * because a configuration takes effect before it is applied.
    */
   admits(peer: PeerHello): boolean {
     const { raft } = this.#parts
@@ -109,8 +110,9 @@ export class Upgrade {
   }
 
   /**
-   * Whether this is a new cluster that has yet to raise its version. Until it has, a write would lose its author and
-   * time, so writes wait and the node is not ready. This is false in a cluster that an earlier release has created.
+   * Whether this is a new cluster that has not raised its version yet. During that time a write would be stored without
+   * its author and timestamp, so writes wait and the node is not ready. This is false in a cluster that an earlier
+   * release created.
    */
   get isBootstrapping(): boolean {
     const { options, clock } = this.#parts

@@ -51,8 +51,8 @@ const SLICE_MS = 8
  */
 const COMPACT_AFTER = 1_024
 /**
- * A disk read also prefetches for later entries, up to this many keys and this many entries, because a call costs much
- * more than an additional key.
+ * A disk read also prefetches the keys of later entries, because one more read costs much more than one more key. This
+ * limits both the number of those keys and the number of entries.
  */
 const PREFETCH_KEYS_MAX = 256
 
@@ -222,8 +222,8 @@ export class Applier {
   }
 
   /**
-   * The keys of queued entries, which are prefetched together with those of the current one. After a restart, reading
-   * them one entry at a time would dominate the replay time.
+   * Returns the keys of queued entries, which are prefetched together with the keys of the current entry. After a
+   * restart, reading them one entry at a time would dominate the replay time.
    */
   readonly #keysAhead = (): readonly KeyString[] => {
     const keys: KeyString[] = []
@@ -231,7 +231,7 @@ export class Applier {
       if (keys.length >= PREFETCH_KEYS_MAX || this.#decodedAhead.length >= PREFETCH_KEYS_MAX) break
       const batch = decoded(this.#queue[at]!)
       this.#decodedAhead.push(batch)
-      if (batch !== undefined) for (const key of keysWrittenBy(batch)) keys.push(key) // A spread overflows at 100,000 keys.
+      if (batch !== undefined) for (const key of keysWrittenBy(batch)) keys.push(key) // push(...keys) would overflow the stack.
     }
     return keys
   }

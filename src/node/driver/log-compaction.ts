@@ -1,5 +1,6 @@
-// Decides how far the log can be compacted, by size and by entry count. It never passes the durable state, or entries
-// that a peer needs after a snapshot. It tracks the log with marks (entry id and cumulative size), about one per MiB.
+// Decides how far the log can be compacted, by size and by entry count. Entries are kept if the durable state does not
+// include them yet, or if a peer needs them after a snapshot. The log size is tracked with marks (entry id and
+// cumulative size), about one per MiB.
 import type { EntryId, LogIndex } from '../../raft/index.ts'
 
 interface Mark {

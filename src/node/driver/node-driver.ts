@@ -38,7 +38,7 @@ import { TurnScheduler } from './turn-scheduler.ts'
 /** The interval between Raft ticks. */
 export const TICK_MS = 10
 /**
- * A tick that is later than this indicates that the process has stalled. Sockets are read before such a tick is
+ * A tick that fires more than this late indicates that the process has stalled. Sockets are read before such a tick is
  * processed, so that pending messages from the leader prevent an election.
  */
 const LATE_MS = 2 * TICK_MS
@@ -178,7 +178,10 @@ export class NodeDriver {
     })
   }
 
-  /** Reports the peer as unreachable in either case, because messages may have been lost with the old connection. */
+  /**
+   * Reports the peer as unreachable on both connect and disconnect, because messages may have been lost with the old
+   * connection.
+   */
   onConnection(peer: NodeId, isUp: boolean): void {
     if (!isUp) this.#lostConnectionAtMs = this.#deps.clock.now()
     this.measures.forgetHeartbeats()
@@ -197,7 +200,7 @@ export class NodeDriver {
     return this.#snapshots.receive(from, term, chunks)
   }
 
-  /** There are no events before `activate`. */
+  /** The listener. It must not be used before `activate`. */
   get #events(): DriverListener {
     return present(this.#listener, 'the listener of an active driver')
   }
@@ -300,7 +303,7 @@ export class NodeDriver {
     if (this.isActive) this.#scheduleTick()
   }
 
-  /** Clears the amnesia flag once the log has caught up, so that this node may also vote after a restart. */
+  /** Clears the amnesia flag once the log has caught up, so that this node can still vote after the next restart. */
   #clearAmnesia(): void {
     const { amnesia } = this.#deps
     if (!amnesia.isSet || this.#isClearingAmnesia || this.raft.standing === 'amnesiac') return

@@ -1,5 +1,5 @@
-// Reconciles the log with the state after a restart, and decides in which standing the node starts. The last applied
-// entry was committed, so a log that lacks it has lost acknowledged entries.
+// Reconciles the log with the state after a restart, and decides whether the node starts as a full, amnesiac or
+// stateless member. The last applied entry was committed, so a log that lacks it has lost acknowledged entries.
 import type { EntryId, HardState, LogIndex, RaftInit, SnapshotMeta, Standing, Term } from '../../raft/index.ts'
 import type { Logger, RaftStorage, StateStorage } from '../ports.ts'
 
@@ -7,7 +7,9 @@ export interface Recovery {
   readonly init: RaftInit
   /** Set if the state is ahead of the log. The log must restart from this marker before the node becomes active. */
   readonly marker: SnapshotMeta | undefined
-  /** The pointer file records a pending marker. Clear it once the log contains the marker. */
+  /**
+   * True if the pointer file records a pending snapshot marker. The caller clears it once the log contains the marker.
+   */
   readonly isMarkerPending: boolean
 }
 

@@ -23,7 +23,7 @@ export interface SnapshotPort {
   onSwapped(index: LogIndex): void
 }
 
-/** A peer that has installed a snapshot from this node and still needs the entries after it. */
+/** A peer that has installed a snapshot from this node and still needs the entries that follow the snapshot. */
 interface CatchUp {
   /** The last index that the peer is known to have. */
   index: LogIndex
@@ -59,9 +59,9 @@ export class SnapshotCoordinator {
   }
 
   /**
-   * The index after which the log must be kept for peers that are receiving a snapshot or have just installed one.
-   * Otherwise the entries written during a long transfer would be compacted before the peer requests them, and it would
-   * need one snapshot after another.
+   * Returns the index after which the log must be kept for peers that are receiving a snapshot or have just installed
+   * one. Otherwise the entries written during a long transfer would be compacted before the peer requests them, and the
+   * peer would need another snapshot.
    */
   neededFrom(): LogIndex {
     let index = Math.min(...this.#sending.values(), Infinity)

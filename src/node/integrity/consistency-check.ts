@@ -10,7 +10,10 @@ import { compareDigests } from './verdict.ts'
 import type { DigestReport, Verdict } from './verdict.ts'
 
 const COMPARE_EVERY_MS = 10_000
-/** The delay after a mismatch without a majority. A member that did not respond in time may break the tie. */
+/**
+ * The delay before the next check after a mismatch without a majority. It is short, because a member that did not
+ * respond in time may break the tie.
+ */
 const RECHECK_MS = 1_000
 const ASK_TIMEOUT_MS = 2_000
 
@@ -43,7 +46,10 @@ export class ConsistencyCheck {
   #report: ConsistencyReport | undefined
   #nextMs: number
   #isRunning = false
-  /** Members whose snapshot has since matched the states of all voters. Their digests count as independent again. */
+  /**
+   * Members that installed a snapshot and whose state has since matched that of all voters, with the snapshot index.
+   * Their digests count as independent again.
+   */
   readonly #confirmed = new Map<NodeId, LogIndex>()
 
   constructor(parts: ConsistencyCheckParts) {

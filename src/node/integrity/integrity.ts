@@ -10,7 +10,10 @@ import type { RepairParts } from './repair.ts'
 import { ScrubScheduler } from './scrub-scheduler.ts'
 import type { Verdict } from './verdict.ts'
 
-/** Two checks, because a member that missed the first one may break the tie in the second. */
+/**
+ * The number of consecutive undecided checks after which writes are blocked. A member that missed the first check may
+ * break the tie in the second.
+ */
 const UNDECIDED_CHECKS_MAX = 2
 
 export interface IntegrityParts extends NodePorts, Pick<RepairParts, 'transferLeadership' | 'fail'> {

@@ -29,7 +29,7 @@ export function stateDigests({ current, receivedIndex }: StateStorage, raft: Pic
     version: DIGEST_VERSION,
     isWaiting,
     receivedIndex,
-    // Checkpoints from before the snapshot were computed by its sender.
+    // Omit checkpoints from before the snapshot, because the snapshot's sender computed them.
     states: states
       .filter(({ index }) => index >= receivedIndex)
       .map(({ index, digest }) => [index, `${hashToHex(digest.live)}${hashToHex(digest.history)}`]),

@@ -1,13 +1,14 @@
 // Decides which members have a corrupt state. A digest covers the whole state after one entry, so members that have
-// applied the same entries must have equal digests. The majority of voters is considered correct, even against the
-// leader.
+// applied the same entries must have equal digests. The majority of voters is considered correct, even if the leader
+// disagrees.
 import type { LogIndex, NodeId } from '../../raft/index.ts'
 
 /** The digests that one member reported. */
 export interface DigestReport {
   readonly member: NodeId
   /**
-   * False if the state came from a snapshot and has not matched all voters since. It may then share its sender's error.
+   * False if the state came from a snapshot and has not matched all voters since. Such a state may have inherited
+   * corruption from the snapshot's sender.
    */
   readonly isIndependent: boolean
   /** Digests by log index. */

@@ -8,7 +8,7 @@ import type { Liveness } from './liveness-probe.ts'
 const MEMBERS_MAX = 32
 
 export interface JoinRequest extends MemberInfo {
-  /** It may replace a lost member of the same name without an operator's request. */
+  /** If true, the node may replace a lost member of the same name without an operator's request. */
   readonly isRejoining: boolean
 }
 

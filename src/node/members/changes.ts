@@ -44,9 +44,9 @@ export function withReplacement(
 }
 
 /**
- * Members that were marked for replacement but are responding again. Their mark must be cleared, or a later restart
- * would get them replaced. If a replacement with the same name has already joined, the mark stays, because one of the
- * two must leave.
+ * Returns the members that were marked for replacement but are responding again. Their mark must be cleared, or they
+ * could be replaced during a later restart. A member is omitted if its replacement has the same name and has already
+ * joined, because one of the two must leave.
  */
 export function recoveredMembers(
   { members, membership }: ManagedConfiguration,

@@ -1,6 +1,6 @@
 // Probes which members are responsive right now. A member normally counts as alive for one election timeout after its
-// last response. A membership change cannot rely on that, because a voter that has just crashed could cost the new
-// configuration its quorum. Every change therefore starts with a probe of all members.
+// last response. That is too imprecise for a membership change: if a voter has just crashed, the new configuration
+// might have no quorum. Every change therefore starts with a probe of all members.
 import { memberIds } from '../../raft/quorum.ts'
 import type { LogIndex, NodeId, RaftNode, Term } from '../../raft/index.ts'
 import type { Clock } from '../ports.ts'

@@ -61,7 +61,8 @@ interface Task {
   /** The index of the entry that makes the change. */
   placedAt: LogIndex | undefined
   /**
-   * The error to return once that entry is committed. A withdrawal sets it for the change and clears it for `cancel`.
+   * The error to return once that entry is committed. When a change is withdrawn, this is set on the task that made the
+   * change and cleared on the task that cancelled it.
    */
   failure: QuorateError | undefined
 }
@@ -105,8 +106,8 @@ export class MembershipManager {
   }
 
   /**
-   * Withdraws an uncommitted voter change. Resolves once the withdrawal is certain, or if there is no such change. Call
-   * it only on the leader.
+   * Withdraws an uncommitted voter change. Resolves once the withdrawal is committed, or if there is no such change.
+   * Call it only on the leader.
    */
   cancel(timeoutMs: number): Promise<MembersAnswer> {
     const { raft } = this.#parts
@@ -257,7 +258,8 @@ export class MembershipManager {
   }
 
   /**
-   * Withdraws a pending change that was cancelled, or that the new voters do not persist, since it blocks all writes.
+   * Withdraws a pending change if an operator has cancelled it or if the new voters do not persist it in time. Such a
+   * change blocks all writes.
    */
   #watchPending(): void {
     const { raft, clock, limits, logger, roster } = this.#parts
