@@ -53,7 +53,7 @@ export function buildProgram(): Command {
   return program
 }
 
-/** Ignores arguments after `--`, which belong to another program. */
+/** Whether --json was given. Arguments after `--` are ignored, because they belong to another program. */
 function wantsJson(argv: readonly string[]): boolean {
   const end = argv.indexOf('--')
   return argv.slice(0, end < 0 ? argv.length : end).includes('--json')

@@ -10,8 +10,8 @@ if (!Reflect.has(process, 'getBuiltinModule')) {
 }
 
 // To save memory, V8 collects garbage when the heap reaches three times the live size instead of four. Pretenuring is
-// disabled because slow disks make short-lived objects survive, after which V8 would allocate their successors in the
-// old generation (docs/decisions/v8-settings.md).
+// disabled because a slow disk keeps short-lived objects alive, and V8 would then allocate all objects from the same
+// allocation site in the old generation (docs/decisions/v8-settings.md).
 const v8 = process.getBuiltinModule('node:v8')
 v8.setFlagsFromString('--heap-growing-percent=200')
 v8.setFlagsFromString('--no-allocation-site-pretenuring')

@@ -37,7 +37,9 @@ export interface AccountOptions extends CommonOptions {
   readonly remove?: true
 }
 
-/** Ignores --token-file, because it may name the output file, which the shell has just truncated. */
+/**
+ * Runs `quorate auth init`. It ignores --token-file, which may name the output file that the shell has just truncated.
+ */
 export const init = (io: DataIo, options: TokenOptions): Promise<void> =>
   runCommand(io, { ...options, tokenFile: undefined }, async ({ client, signal }) => {
     const { file } = io.stdout

@@ -131,7 +131,7 @@ export async function openBackup(
 export const readKey = (file: string | undefined): Promise<Buffer | undefined> =>
   file === undefined ? Promise.resolve(undefined) : readKeyFile(file)
 
-/** Reports an error and exits. For commands that work on files and have no client. */
+/** Reports an error and exits. It is used by the commands that work on files and have no client. */
 export async function reportFileError(io: DataIo, error: unknown, isJson: boolean): Promise<void> {
   const failure = toCommandFailure(error)
   if (!(failure instanceof CommandFailure)) throw failure

@@ -1,5 +1,5 @@
-// Warnings for a restore from scheduled backups: they may end before the requested point, contain a gap, or have been
-// written with a wrong clock.
+// Warnings for a restore from scheduled backups. The backups may end before the requested point, contain a gap, or have
+// been written with a wrong clock.
 import type { Archive } from '../../backup/schedule/archive.ts'
 import type { Preamble } from '../../backup/format/preamble.ts'
 import type { RecoveryTarget, RestorePlan } from '../../server/restore/from-archive.ts'
@@ -30,8 +30,8 @@ export async function restoreWarnings(
 const CLOCK_SKEW_MS_MAX = 60_000
 
 /**
- * Detects a wrong clock. Cluster time never runs faster than real time, so wall-clock time must advance at least as
- * much between two backups.
+ * Detects a wrong clock. Cluster time never runs faster than real time, so between two backups the wall clock must
+ * advance at least as much as cluster time.
  */
 function clockWarnings(preambles: readonly Preamble[]): string[] {
   let before: { readonly takenAtMs: number; readonly clusterTimeMs: number } | undefined

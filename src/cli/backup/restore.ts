@@ -17,7 +17,7 @@ import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { CommandFailure, EXIT, printable, writeJson } from '../shared/output.ts'
 
-/** `reached` is the point that a restore from scheduled backups arrived at. */
+/** `reached` is the recovery point. It is set only for a restore from scheduled backups. */
 type RestoreSummary = RestoreResult & { readonly reached?: RecoveryPoint }
 
 export interface RestoreOptions extends RestoreTargetOptions {

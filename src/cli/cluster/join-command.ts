@@ -12,7 +12,7 @@ export interface NewMember {
   readonly name: string
   /** The address of the new member's machine. */
   readonly host: string | undefined
-  /** The member that it replaces. */
+  /** The lost member that the new member replaces, if any. */
   readonly lost: MemberStatus | undefined
 }
 
@@ -86,6 +86,6 @@ function localAddresses(others: readonly MemberStatus[], lost: MemberStatus | un
 const peerOf = ({ peer }: MemberStatus): Address => parseAddress(peer, { allowsPortZero: false })
 const peerPort = (member: MemberStatus): number => peerOf(member).port
 
-/** Empty if the member is unreachable or advertises a URL without a port. */
+/** Returns the member's HTTP port as a list, which is empty if the member's URL is unknown or has no port. */
 const httpPorts = ({ url }: MemberStatus): readonly number[] =>
   url !== null && URL.canParse(url) && new URL(url).port !== '' ? [Number(new URL(url).port)] : []

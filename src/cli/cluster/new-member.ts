@@ -132,7 +132,7 @@ async function pollCluster(client: Client, signal: AbortSignal): Promise<Cluster
 const find = ({ members }: ClusterStatus, { name, lostId }: ExpectedMember): MemberStatus | undefined =>
   members.find((member) => member.name === name && member.id !== lostId)
 
-/** Requires the leader's view, which is indicated by a non-null tolerance. */
+/** Whether the member has finished joining. Only the leader's view, which has a non-null tolerance, is trusted. */
 const isSettled = (
   { members, tolerance }: ClusterStatus,
   { lostId }: ExpectedMember,

@@ -16,7 +16,7 @@ const HALF_SECOND_MS = 500
 
 interface Readiness {
   readonly isReady: boolean
-  /** `ready`, or the reason why the node is not. */
+  /** Either `ready` or the reason why the node is not ready. */
   readonly text: string
   readonly report: unknown
   /** How far the node's clock is ahead of the local clock, accurate to about a second. */

@@ -49,7 +49,8 @@ export const status = (io: DataIo, options: CommonOptions): Promise<void> =>
   })
 
 /**
- * Succeeds if any node returned its status. A rejection, such as a missing token, takes precedence over "unavailable".
+ * Returns 0 if any node returned its status. Otherwise, the exit code of a rejection, such as for a missing token,
+ * takes precedence over "unavailable".
  */
 function exitCodeOfAll(statuses: readonly EndpointStatus[]): number {
   const codes = statuses.map(({ result }) => (result instanceof ClientError ? exitCodeOf(result) : EXIT.ok))

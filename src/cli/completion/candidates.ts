@@ -32,7 +32,7 @@ function rejoinWords(words: readonly string[]): string[] {
 }
 
 interface CursorContext {
-  /** Undefined after `--`, where the arguments belong to another program. */
+  /** The current subcommand. It is undefined after `--`, where the arguments belong to another program. */
   readonly command: Command | undefined
   /** The number of positional arguments so far. */
   readonly operands: number

@@ -1,7 +1,7 @@
 // The completion script for each shell. The typed words are passed to `quorate complete` as arguments and never
 // evaluated, because pressing Tab must not execute anything on the line.
 
-/** Requires bash 3.2. After a redirection operator, it leaves file name completion to the shell. */
+/** The script works with bash 3.2 and later. After a redirection operator, it lets the shell complete file names. */
 const BASH = `# bash completion for quorate
 _quorate() {
   COMPREPLY=()
@@ -15,7 +15,7 @@ _quorate() {
 complete -o default -F _quorate quorate
 `
 
-/** Can be installed in fpath or sourced. */
+/** The script can be installed in fpath or sourced. */
 const ZSH = `#compdef quorate
 # zsh completion for quorate
 _quorate() {

@@ -13,8 +13,8 @@ import { boundsOf, openClient } from '../shared/run-command.ts'
 import type { CommandContext } from '../shared/run-command.ts'
 
 /**
- * One fifth of the limit per command, which shortens the delay for other writes and leaves room for concurrently added
- * keys.
+ * The number of keys per batch. It is one fifth of the limit per command, which delays other writes less and leaves
+ * room for keys that are added concurrently.
  */
 const BATCH_KEYS = 10_000
 const PAGE_KEYS = 1_000

@@ -40,7 +40,10 @@ export const purge = (io: DataIo, key: string | undefined, options: PurgeCommand
     return status.complete ? EXIT.ok : EXIT.unavailable
   })
 
-/** A key without a version is purged too, because the files may still hold values from its compacted history. */
+/**
+ * Purges the key even if it has no retained version, because the files may still hold values from its compacted
+ * history.
+ */
 async function purgeKey({ client, signal }: CommandContext, key: Key): Promise<PurgeReport> {
   const result = await client.purge(key, { signal })
   const warnings = Buffer.from(key).toString('latin1').endsWith('/') ? [NOT_A_PREFIX] : []

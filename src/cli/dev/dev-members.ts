@@ -62,7 +62,8 @@ async function remove(
   nodes: readonly DevNode[],
 ): Promise<string> {
   const names = nodes.map(({ name }) => name)
-  // Repeat while any of them is running, because it may have been in the process of joining.
+  // Repeat the removal while any of these nodes is running, because a node may have been joining during the previous
+  // attempt.
   while (names.some((name) => supervisor.isActive(name))) {
     await members.order('DELETE', `/v1/members?names=${names.join(',')}`)
     await sleep(RETRY_MS, undefined, { signal })
@@ -75,7 +76,8 @@ const list = (items: readonly string[]): string =>
   items.length === 1 ? items[0]! : `${items.slice(0, -1).join(', ')} and ${items.at(-1)}`
 
 /**
- * If authentication is enabled, an admin token is required. It is read from the same variables as for other commands.
+ * Returns the Authorization header, if a token is set. The token comes from the same environment variables as for other
+ * commands, and must be an admin token if authentication is enabled.
  */
 function authorization(): Readonly<Record<string, string>> {
   const { QUORATE_TOKEN_FILE: file = '', QUORATE_TOKEN: own = '' } = process.env

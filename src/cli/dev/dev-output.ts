@@ -72,8 +72,8 @@ export function bannerText({ nodes, upCount, leader, dataDir, command, changes: 
 }
 
 /**
- * Resolves with the leader's name as reported by this node, or undefined if it knows none or does not respond. Needs no
- * token.
+ * Resolves with the leader's name as reported by this node, or with undefined if the node knows no leader or does not
+ * respond. The request needs no token.
  */
 export function fetchLeader(url: string): Promise<string | undefined> {
   return new Promise((resolve) => {

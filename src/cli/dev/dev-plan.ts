@@ -44,8 +44,8 @@ const HOST = '127.0.0.1'
 const PORT_STEP = 10
 
 /**
- * glibc settings: four malloc arenas that retain the memory of written LevelDB batches, backed by huge pages if
- * available.
+ * Settings for glibc malloc. It uses four arenas, keeps the memory freed by LevelDB write batches for reuse, and uses
+ * huge pages if they are available.
  */
 const GLIBC_MEMORY = {
   MALLOC_ARENA_MAX: '4',

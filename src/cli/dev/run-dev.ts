@@ -123,6 +123,7 @@ function ownScript(): string {
 }
 
 /**
- * Node.js options are passed on to the nodes, except for inspector options, because only one process can bind the port.
+ * Returns the Node.js options to pass on to the nodes. Inspector options are omitted, because only one process can bind
+ * the inspector port.
  */
 const ownNodeOptions = (): string[] => process.execArgv.filter((option) => !option.startsWith('--inspect'))

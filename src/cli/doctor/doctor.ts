@@ -31,8 +31,8 @@ export const hasAnyStatus = (reports: readonly NodeReport[]): boolean =>
   reports.some(({ status }) => status !== undefined)
 
 /**
- * Queries the nodes twice. Means in the second round cover only the interval, because lifetime means may reflect
- * problems that ended long ago.
+ * Queries the nodes twice. The averages in the second round cover only the interval between the rounds, because
+ * lifetime averages may reflect problems that ended long ago.
  */
 export async function gatherTwice(
   client: Client,

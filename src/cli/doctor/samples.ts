@@ -6,7 +6,7 @@ export interface PrometheusSample {
 }
 
 const STARTED = 'process_start_time_seconds'
-/** A mean of fewer observations is not meaningful. */
+/** The minimum number of observations for which a mean is reported. */
 const OBSERVATIONS_MIN = 10
 
 export class MetricSamples {

@@ -61,8 +61,8 @@ class LocalKeyCursor {
   }
 
   /**
-   * Advances to `name`, which must be greater than the previous one, and returns its local state. Undefined consumes
-   * all remaining keys.
+   * Advances to the key `name` and returns its local state. Names must be passed in ascending order. Passing undefined
+   * consumes all remaining keys.
    */
   async take(name: KeyString | undefined): Promise<LocalKey | undefined> {
     for (;;) {

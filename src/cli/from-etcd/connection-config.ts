@@ -84,8 +84,8 @@ const ADVICE: Readonly<Record<string, string>> = {
 }
 
 /**
- * Returns the rest of a sentence that starts with the endpoint. If etcd has responded before, the address is known to
- * be correct.
+ * Describes a connection error. The text continues a sentence that starts with the endpoint. If etcd has responded
+ * before, the text does not suggest that the address is wrong.
  */
 export function describeConnectionError(error: unknown, url: string, hasResponded: boolean): string {
   const [first] = error instanceof AggregateError ? (error.errors as readonly unknown[]) : [error]

@@ -24,7 +24,7 @@ export class EtcdUnavailableError extends Error {
 export class EtcdConnection {
   readonly #config: EtcdConnectionConfig
   readonly #signal: AbortSignal
-  /** The member in use. */
+  /** The index of the endpoint in use. */
   #endpointIndex = 0
   #session: Promise<ClientHttp2Session> | undefined
   #token: GrpcMetadata = {}
@@ -38,8 +38,9 @@ export class EtcdConnection {
   }
 
   /**
-   * Sends an idempotent request, with retries. Throws a Status if etcd rejects it. Throws EtcdUnavailableError if no
-   * member responds within `timeoutMs`, or after one round of attempts if none has ever responded.
+   * Sends an idempotent request, with retries. Throws a GrpcError if etcd rejects it. Throws an EtcdUnavailableError if
+   * no member responds within `patienceMs`. If etcd has never responded, each endpoint is tried only once, unless
+   * `waitsForFirstContact` is set.
    */
   async request<Q extends object, A extends object>(
     method: GrpcMethod<Q, A>,
@@ -62,7 +63,7 @@ export class EtcdConnection {
     }
   }
 
-  /** Yields the responses of a stream in batches. Throws a Status or an EtcdUnavailableError. */
+  /** Yields the responses of a stream in batches. Throws a GrpcError or an EtcdUnavailableError. */
   async *receive<Q extends object, A extends object>(
     method: GrpcMethod<Q, A>,
     given: Encodable<Q>,
@@ -99,8 +100,8 @@ export class EtcdConnection {
   }
 
   /**
-   * Classifies a failure and returns the error to throw. Unless etcd rejected the request, it fails over from member
-   * `at` to the next.
+   * Classifies a failure and returns the error to throw. Unless etcd rejected the request, the connection fails over
+   * from `endpointIndex` to the next endpoint.
    */
   #failure(error: unknown, endpointIndex: number): GrpcError | EtcdUnavailableError {
     if (error instanceof GrpcError) {

@@ -18,7 +18,7 @@ export type SkipReason = 'lease' | 'refused' | 'changed'
 export interface DesiredKey {
   /** The key in this store. */
   readonly name: KeyString
-  /** Undefined if the key must not exist. */
+  /** The desired value, or undefined if the key must not exist. */
   readonly value: Uint8Array | undefined
   readonly hasLease: boolean
   /** The etcd revision that produced this state. */

@@ -1,6 +1,6 @@
 // Writes etcd's keys to this store. Each write is a transaction that succeeds only if no other client has changed its
-// keys, and that can also update the checkpoint. Imported keys are identified by their note; other keys are overwritten
-// only with --replace or if their value is identical.
+// keys. The same transaction can update the checkpoint. Imported keys are identified by their note; other keys are
+// overwritten only with --replace or if their value is identical.
 import type { Compare } from '../../api/commands.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { afterPrefix } from '../../api/ranges.ts'
@@ -39,7 +39,7 @@ export interface LocalKey {
   readonly revision: number
   readonly isImported: boolean
   readonly lease: string | undefined
-  /** Undefined for a key that the import has just written. */
+  /** The value is undefined for a key that the import has just written. */
   readonly value: Uint8Array | undefined
 }
 
@@ -52,7 +52,7 @@ const CHECKPOINT_INTERVAL_MS = 60_000
 /** Maximum number of keys whose revision is cached to avoid a read before the next write. */
 const SEEN_MAX = 100_000
 
-/** `kept` leaves another client's change in place. */
+/** What the import does with a key. `kept` means that another client's change is left in place. */
 type Action = 'put' | 'delete' | 'equal' | 'kept' | 'absent'
 interface PlannedKey {
   readonly desired: DesiredKey
@@ -149,8 +149,8 @@ export class ImportDestination {
   }
 
   /**
-   * Brings the keys to their desired state in one transaction. `position`, if given, is the checkpoint that this
-   * transaction completes.
+   * Brings the keys to their desired state in one transaction. If `position` is given, the transaction also saves it as
+   * the checkpoint.
    */
   async apply(keys: readonly DesiredKey[], position?: EtcdPosition): Promise<void> {
     const isLeased = keys.some(({ hasLease }) => hasLease)
@@ -243,7 +243,8 @@ export class ImportDestination {
   #recordResults(planned: readonly PlannedKey[], lease: string | undefined, revision: number): void {
     for (const { desired: keys, action: verdict } of planned) {
       const { name, hasLease } = keys
-      // Cache only keys that the import has written. A concurrent change to those is detected by the next transaction.
+      // Cache only keys that the import has written. If another client changes such a key, the next transaction on it
+      // detects the change.
       this.#seen.delete(name)
       if (verdict === 'equal') this.equal++
       if (verdict === 'put') {
@@ -279,7 +280,10 @@ export class ImportDestination {
     return seen
   }
 
-  /** Reads one page, starting at the first name. Resolves with the names beyond that page. */
+  /**
+   * Reads one page of entries into `seen`, starting at the first name. Resolves with the names that the page does not
+   * cover.
+   */
   async #read(
     names: readonly KeyString[],
     limit: number,
@@ -306,7 +310,10 @@ export class ImportDestination {
     return true
   }
 
-  /** Returns the lease that all leased keys share. It is renewed while the import runs, and expires one TTL later. */
+  /**
+   * Returns the lease that all leased keys share. It is renewed while the import runs, and expires one TTL after the
+   * import exits.
+   */
   async #sharedLease(): Promise<string> {
     this.#lease ??= await this.#client.lease({ ttlMs: this.#options.leaseTtlMs!, ...this.#callOptions() })
     if (this.hasLostKeys) throw new ResyncRequiredError(LEASE_EXPIRED)

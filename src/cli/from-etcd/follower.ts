@@ -1,5 +1,5 @@
-// Replicates etcd's changes as they happen, and monitors the lag. Each etcd transaction is applied atomically if it
-// fits, possibly together with later ones.
+// Replicates etcd's changes as they happen, and monitors the lag. Each etcd transaction is applied atomically unless it
+// exceeds this store's transaction limits. Consecutive transactions may be combined.
 import { setTimeout as pause } from 'node:timers/promises'
 import { ImportBatch } from './write-batch.ts'
 import type { ImportDestination } from './destination.ts'
@@ -13,8 +13,8 @@ import type { KeyMapping, DesiredKey } from './desired-key.ts'
 const TIMES = {
   look: 1_000,
   /**
-   * A user who cannot see all keys cannot tell from revisions whether the copy is current. After this long without
-   * changes, a full comparison decides.
+   * If the etcd user cannot read all keys, revisions do not show whether the copy is current. A full comparison is then
+   * run after this long without changes.
    */
   quiet: 5_000,
 } as const
@@ -125,8 +125,8 @@ export class EtcdFollower {
   }
 
   /**
-   * The checkpoint stays before the revision until all parts are written, so an interrupted revision is replayed in
-   * full.
+   * Writes an oversized revision in several transactions. The checkpoint does not advance until all of them are
+   * written, so an interrupted revision is replayed in full.
    */
   async #applyInParts(keys: readonly DesiredKey[]): Promise<void> {
     const batch = new ImportBatch()

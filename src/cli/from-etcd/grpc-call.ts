@@ -54,7 +54,7 @@ export async function unaryCall<Q extends object, A extends object>(
   return decode(response, payload, Infinity)
 }
 
-/** Yields the responses that have arrived, in batches. Throws a Status if the stream ends with an error. */
+/** Yields the responses that have arrived, in batches. Throws a GrpcError if the stream ends with an error status. */
 export async function* streamingCall<Q extends object, A extends object>(
   session: ClientHttp2Session,
   { path, request, response }: GrpcMethod<Q, A>,

@@ -239,7 +239,10 @@ class EtcdImport {
     return course.behind === 0 && isWhole ? exitCodeOfStop(signal) : EXIT.notApplied
   }
 
-  /** The last known revision of etcd may be stale, so success requires a fresh response and all changes up to it. */
+  /**
+   * Confirms that the copy is current. The last known etcd revision may be stale, so this fetches it again and copies
+   * all changes up to it.
+   */
   async #finalCheck(follower: EtcdFollower): Promise<{ status: ReplicationStatus; failure?: string }> {
     const { destination, mapping: naming, connect } = this.#context
     const deadline = AbortSignal.timeout(TIMES.finalCheck)
@@ -267,10 +270,13 @@ class EtcdImport {
 const HOW_TO_SWITCH =
   'to cut over, stop the applications that write to etcd, wait for "0 behind", press Ctrl-C, and restart them against this store'
 
-/** Limits the comparisons for a user who cannot see all keys to about 5% of the time. */
+/** Limits the time spent on full comparisons to about 5% if the etcd user cannot read all keys. */
 const QUIET_FACTOR = 20
 
-/** Whether a full comparison is needed. This includes a comparison that outlasted this store's history retention. */
+/**
+ * Whether the error requires a full comparison. COMPACTED means that the previous comparison took longer than this
+ * store retains its history.
+ */
 const isOutdated = (error: unknown): boolean =>
   error instanceof ResyncRequiredError || (error instanceof ClientError && error.code === 'COMPACTED')
 

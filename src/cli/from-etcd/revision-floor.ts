@@ -1,13 +1,16 @@
-// Moves the revisions of this store far above those of etcd before keys are copied. A client that resumes from a
-// revision of etcd is then told "compacted" and lists again. Replaying the copied keys to it would not be enough: it
-// would miss the keys that etcd deleted after its revision.
+// Advances this store's revision far beyond etcd's before keys are copied. A client that resumes a watch from an etcd
+// revision then receives a "compacted" error and lists the keys again. Replaying the copied keys would not be enough,
+// because the client would miss the keys that etcd deleted after its revision.
 import { ClientError } from '../../client/index.ts'
 import type { CallOptions, Client } from '../../client/index.ts'
 import type { KeyMapping } from './desired-key.ts'
 
 const STEP = 1e9
 
-/** At least half a step above `revision`, so that etcd can keep writing. Rounded, so that a rerun changes nothing. */
+/**
+ * Returns a floor at least half a step above `revision`, so that etcd can keep writing without reaching it. The floor
+ * is a multiple of STEP, so that a rerun normally computes the same value.
+ */
 export const floorAbove = (revision: number): number => (Math.round(revision / STEP) + 1) * STEP
 
 const OBSTACLES: Readonly<Record<string, string>> = {
@@ -21,7 +24,7 @@ export class RevisionFloor {
   readonly #client: Client
   readonly #naming: KeyMapping
   readonly #options: CallOptions
-  /** The last floor that was requested. Infinity after a warning. */
+  /** The last floor that was requested. It is set to Infinity after a warning, which prevents further attempts. */
   #floor = 0
 
   constructor(client: Client, naming: KeyMapping, options: CallOptions) {
@@ -30,7 +33,10 @@ export class RevisionFloor {
     this.#options = options
   }
 
-  /** Keeps this store above a revision of etcd. If that is impossible, resolves with a warning, once. */
+  /**
+   * Keeps this store's revision above the given etcd revision. Resolves with a warning the first time that this is
+   * impossible.
+   */
   async keepAbove(revision: number): Promise<string | undefined> {
     const floor = floorAbove(revision)
     if (floor <= this.#floor) return undefined

@@ -41,8 +41,8 @@ export class RevisionReader {
     for (const event of events) this.#add(event)
     if (fragment) return
     this.#close()
-    // A response without events is a progress notification. Other headers carry etcd's latest revision, whose events
-    // may not have arrived yet.
+    // A response without events is a progress notification. The header of any other response carries etcd's latest
+    // revision, whose events may not have arrived yet.
     if (events.length === 0 && !created && header !== undefined)
       this.#through = Math.max(this.#through, header.revision)
   }

@@ -17,7 +17,7 @@ export interface EtcdPosition {
   readonly term: number
 }
 
-/** Only a full comparison can determine what has changed. The message is empty for a routine comparison. */
+/** Thrown when only a full comparison can determine what has changed. The message is empty for a routine comparison. */
 export class ResyncRequiredError extends Error {
   override readonly name = 'Outdated'
 }

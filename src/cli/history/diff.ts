@@ -37,7 +37,10 @@ export const diff = (io: DataIo, name: string | undefined, options: DiffCommandO
     return exitCodeOf(unknown)
   })
 
-/** Fails if any earlier value is unknown, so that scripts do not mistake an incomplete diff for an empty one. */
+/**
+ * The command fails if any earlier value is unknown, so that scripts do not mistake an incomplete diff for an empty
+ * one.
+ */
 const exitCodeOf = (unknown: readonly unknown[]): number => (unknown.length === 0 ? EXIT.ok : EXIT.notApplied)
 
 export const momentJson = ({ revision, at }: FoundMoment): object => ({ revision, at: at?.toISOString() })

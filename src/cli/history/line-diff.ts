@@ -1,7 +1,9 @@
 // Computes a line diff of two texts.
 import { diffArrays } from 'diff'
 
-/** ` `: in both texts, `-`: only in the first, `+`: only in the second. */
+/**
+ * A line of the diff. The sign is a space if the line is in both texts, `-` if it was removed, and `+` if it was added.
+ */
 export interface DiffLine {
   readonly sign: ' ' | '-' | '+'
   readonly text: string
@@ -10,7 +12,8 @@ export interface DiffLine {
 /** Number of context lines around each change. */
 const CONTEXT = 3
 /**
- * Texts with more differing lines are shown as fully replaced, because the running time is quadratic in this number.
+ * The maximum number of differing lines. Beyond it, the text is shown as fully replaced, because the running time is
+ * quadratic in this number.
  */
 const EDITS_MAX = 4_000
 

@@ -39,8 +39,8 @@ export function parsePointInTime(input: string, now: Date): PointInTimeArgument 
   const agoMs = text === 'now' ? 0 : parseDurationMs(text.replace(/ ago$/, ''))
   if (agoMs !== undefined) return { moment: `${agoMs}ms`, text: localTime(new Date(now.getTime() - agoMs)) }
   const time = parseLocalTimestamp(input.trim()) ?? parseDayAndTime(text, now)
-  // A time with milliseconds was copied from output and comes from the leader's clock, which may be ahead of the local
-  // one.
+  // A time with milliseconds was probably copied from a command's output. It is accepted even if it is in the future,
+  // because the leader's clock may be ahead of the local clock.
   const isPrinted = /:\d\d\.\d{3}/.test(text)
   return time === undefined || (time > now && !isPrinted) ? undefined : { moment: time, text: localTime(time) }
 }
@@ -123,8 +123,8 @@ const daysBefore = (day: Date, days: number): Date =>
 const twoDigits = (number: number): string => String(number).padStart(2, '0')
 
 /**
- * Formats a local time such as `2026-12-18 10:30:00.123`. The text parses back to exactly the same time, so it selects
- * a change made at that time.
+ * Formats a local time such as `2026-12-18 10:30:00.123`. The text parses back to exactly the same time, so users can
+ * paste it to select a change.
  */
 export function localTime(date: Date): string {
   const day = `${date.getFullYear()}-${twoDigits(date.getMonth() + 1)}-${twoDigits(date.getDate())}`

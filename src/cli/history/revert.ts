@@ -63,7 +63,8 @@ async function run(context: CommandContext, name: string | undefined, options: R
       EXIT.notApplied,
       'nothing was written; use --yes to revert without confirmation',
     )
-  // Only what was shown is written: the target is fixed, and a later change of an affected key rejects the revert.
+  // Write only what the preview showed. The target revision is fixed, and the revert fails if an affected key has
+  // changed since the preview.
   const request = { to: preview.to.revision, ifRevision: preview.revision, except, note, batches, signal }
   const progress = new ProgressLine(io.stderr, { verb: 'reverted', unit: 'keys', total: preview.keys.length })
   let result: RevertResult
@@ -77,7 +78,9 @@ async function run(context: CommandContext, name: string | undefined, options: R
   return EXIT.ok
 }
 
-/** Whether an entry of --except, which is a key or a prefix that ends with a slash, covers any of the keys. */
+/**
+ * Whether an --except entry covers any of the keys to revert. An entry is a key, or a prefix that ends with a slash.
+ */
 function canMatch(entry: string, keys: HistoryCommandTarget): boolean {
   const excluded = Buffer.from(entry).toString('latin1')
   const reverted = Buffer.from('key' in keys ? keys.key : keys.prefix).toString('latin1')

@@ -83,7 +83,8 @@ async function exportTo(
   try {
     for await (const entry of scan) {
       const { lease, ttlMs } = entry
-      // An import needs the TTL, which entries lack at past revisions and after a reconnect.
+      // An import needs the TTL, but entries do not include it when they are read at a past revision or after a
+      // reconnect.
       const isTimed = lease === undefined || ttlMs !== undefined
       const line = isTimed ? entryJson(entry) : { ...entryJson(entry), ttlMs: await leases.remainingMs(lease) }
       text += `${JSON.stringify(line)}\n`

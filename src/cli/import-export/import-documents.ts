@@ -52,7 +52,7 @@ export class EtcdReader implements EntryReader {
     this.#entries.push({
       key: bytesOf(entry, 'key', this.#entryCount),
       value: entry['value'] === undefined ? new Uint8Array(0) : bytesOf(entry, 'value', this.#entryCount),
-      // The id may exceed the precision of a number, but only its presence matters.
+      // The lease id may not fit in a JavaScript number, but only its presence matters.
       hasLease: lease !== undefined && Number(lease) !== 0,
     })
   }

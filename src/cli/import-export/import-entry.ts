@@ -8,7 +8,7 @@ export interface ImportedEntry {
   readonly ttlMs?: number | undefined
   /** Whether the key had a lease. If `ttlMs` is undefined, the input does not include its TTL. */
   readonly hasLease: boolean
-  /** Set if the exporting tool has corrupted the entry; describes how. */
+  /** Describes the corruption if the exporting tool has corrupted the entry. */
   readonly damage?: string | undefined
 }
 

@@ -7,14 +7,14 @@ import { FlatReader } from './import-flat.ts'
 import { membersOf } from './import-json.ts'
 import { ENTRY_MEMBERS, JsonLinesReader } from './import-lines.ts'
 
-/** Enough to distinguish the formats, even with whitespace added by an editor. */
+/** The number of bytes inspected to detect the format. It allows for whitespace added by an editor. */
 const SNIFF_BYTES_MAX = 4_096
 const GZIP = Buffer.of(0x1f, 0x8b)
 
 export class InputReader implements EntryReader {
   #head = Buffer.alloc(0)
   #reader: EntryReader | undefined
-  /** Set for UTF-16, which Windows PowerShell produces when redirecting output. */
+  /** The decoder is set only for UTF-16 input, which Windows PowerShell produces when redirecting output. */
   #decoder: InstanceType<typeof TextDecoder> | undefined
 
   push(chunk: Buffer): readonly ImportedEntry[] {
@@ -68,7 +68,8 @@ const ENTRY_CORE = /^"(?:key|value)(?:64)?"$/
 const ETCD_MARK = /^(?:"header"\{|"kvs"\[)$/
 
 /**
- * Chooses the reader, or returns undefined if more input is needed. `mustDecide` means that no more will be inspected.
+ * Chooses the reader, or returns undefined if more input is needed. If `mustDecide` is set, the choice is based on
+ * `head` alone.
  */
 function readerOf(head: string, mustDecide: boolean): EntryReader | undefined {
   const first = head.trimStart()[0]
@@ -94,6 +95,9 @@ function readerOf(head: string, mustDecide: boolean): EntryReader | undefined {
 
 const TRAILER_MEMBER = /^(?:"end"true|"count"\d+|"revision"\d+)$/
 
-/** An empty export consists of its trailer. A flat object may share some member names with it, but not all three. */
+/**
+ * Whether the members form a trailer, which is the only line of an empty export. A flat object is unlikely to have
+ * exactly these three members.
+ */
 const isTrailer = (members: readonly string[]): boolean =>
   members.length === 3 && members.every((member) => TRAILER_MEMBER.test(member))

@@ -20,7 +20,10 @@ export class JsonChunks {
   #line = 1
   /** Offset of the start of the current line. */
   #lineStart = 0
-  /** The member names of each open object. The parser would silently keep the last of two members with one name. */
+  /**
+   * The member names of each open object, tracked to detect duplicates. The parser would silently keep only the last
+   * duplicate.
+   */
   readonly #names: Set<string>[] = []
   /** The previous token, if it is a string. */
   #lastString: string | undefined
@@ -140,7 +143,7 @@ const NAME_END = /(?<!\\)"\s*:/g
 
 /** Returns the first duplicate member name in `text`, a valid JSON object with `distinct` different names. */
 export function findDuplicateMember(text: string, distinct: number): string | undefined {
-  // Counting is much faster than tokenizing, and settles almost every line of an export.
+  // Counting the names is much faster than tokenizing, and rules out duplicates for almost every line of an export.
   if (text.match(NAME_END)?.length === distinct) return undefined
   const names = new Set<string>()
   for (const [quoted] of membersOf(text)) {

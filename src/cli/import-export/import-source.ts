@@ -10,7 +10,7 @@ import { InputReader } from './import-input.ts'
 import { CommandFailure, EXIT } from '../shared/output.ts'
 import { ProgressLine } from '../shared/progress.ts'
 
-/** With larger chunks, entries live so long that garbage collection takes half of the running time. */
+/** With larger chunks, parsed entries stay in memory so long that garbage collection takes half of the running time. */
 const CHUNK_BYTES = 65_536
 
 type Source = AsyncIterable<Uint8Array> & { destroy(): unknown }

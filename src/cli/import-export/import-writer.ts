@@ -25,7 +25,7 @@ const BATCH = {
 export interface WriteRules {
   readonly ifAbsent: boolean
   readonly isDryRun: boolean
-  /** Entries outside the prefix `from` are skipped. In the others, `to` replaces it. */
+  /** Entries outside the prefix `from` are skipped. In all other keys, `from` is replaced with `to`. */
   readonly prefix: { readonly from: KeyString; readonly to: KeyString } | undefined
   /** The TTL for leased keys whose TTL is not in the input. */
   readonly leaseTtlMs: number | undefined
@@ -40,7 +40,10 @@ export type ImportSkipReason = 'outside-prefix' | 'existing' | 'lease-without-ti
 export class ImportWriter {
   /** The number of keys written, or that would be written in a dry run. */
   written = 0
-  /** The number of keys that already had the same value and content type, and likewise had or lacked a TTL. */
+  /**
+   * The number of keys that needed no write, because the value, the content type and the presence of a TTL already
+   * matched.
+   */
   equal = 0
   readonly leftOut = new Map<ImportSkipReason, number>()
   /** The first few rejected keys, with the reasons. */
@@ -104,10 +107,14 @@ export class ImportWriter {
     if (this.#failure !== undefined) throw this.#failure
   }
 
-  /** Never rejects. The client combines the reads of one event loop turn into one request, and likewise the writes. */
+  /**
+   * Compares and writes one batch, and never rejects. The client combines the reads of one event loop turn into one
+   * request, and does the same for the writes.
+   */
   async #run(batch: readonly Item[]): Promise<void> {
     let wanted = batch
-    // A failed attempt yields undefined and skips the comparison, which would otherwise wait for the timeout again.
+    // If this check fails, it returns undefined and the comparison is skipped, so that the import does not wait for a
+    // second timeout.
     if ((await this.#attempt(() => this.#areNew(batch))) === false) {
       const compared = await Promise.all(batch.map((item) => this.#attempt(() => this.#compare(item))))
       wanted = compared.filter((item) => item !== undefined)

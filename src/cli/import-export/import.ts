@@ -1,5 +1,5 @@
-// `quorate import`: writes the entries of a file to the store. A file is validated before the first write; a pipe
-// cannot be. Identical keys are skipped, so rerunning the command resumes an interrupted import.
+// `quorate import`: writes the entries of a file to the store. A file is validated before the first write, which is not
+// possible for a pipe. Identical keys are skipped, so rerunning the command resumes an interrupted import.
 import { ClientError } from '../../client/index.ts'
 import { boundString } from '../../client/values/keys.ts'
 import { write } from '../shared/data-io.ts'
@@ -76,7 +76,7 @@ async function copy(
 
 /** Adds the number of keys already written to the error of a failed import. */
 export function importFailure(error: unknown, written: number, signal: AbortSignal): unknown {
-  // "At least", because the outcome of in-flight writes is unknown.
+  // The message says "at least" because the outcome of in-flight writes is unknown.
   const part = written === 0 ? '' : ` after at least ${written} keys`
   if (signal.aborted)
     return new CommandFailure(

@@ -22,8 +22,8 @@ import { STOP_SIGNALS } from '../shared/signals.ts'
 import type { StopSignal } from '../shared/signals.ts'
 
 /**
- * Timeout for releasing the lock after a signal. Together with the command's grace period, it stays under the ten
- * seconds that container engines allow.
+ * Timeout for releasing the lock after a signal. Together with the command's grace period, it is less than the ten
+ * seconds after which container engines send SIGKILL.
  */
 const RELEASE_TIMEOUT_MS = 1_500
 

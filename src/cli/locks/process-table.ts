@@ -1,5 +1,5 @@
-// Lists local processes and their parents. It uses /proc where available, because minimal Linux images have no `ps`,
-// and `ps` elsewhere, as on macOS.
+// Lists local processes and their parents. It reads /proc where available, because minimal Linux images have no `ps`.
+// On other systems, such as macOS, it runs `ps`.
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 

@@ -7,12 +7,12 @@ export const MARKER_VARIABLE = 'QUORATE_HOLDER'
 
 /**
  * The watchdog is a shell that reads two lines from a pipe: the process or group to signal, and a notice that the
- * command has exited. EOF before the second line means that `quorate` has died, so the shell terminates the command.
- * After EOF before the first line, the command may have just started, and the shell finds it by its marker. On a
+ * command has exited. EOF before the second line means that `quorate` has died, so the shell terminates the command. If
+ * EOF comes before the first line, the command may have just started, and the shell finds it by its marker. On a
  * terminal the command shares the process group of `quorate`, and the marker also identifies its descendants.
  *
- * Markers are read from /proc. Without it, as on macOS, only the given target is signaled. Without a shell, as in a
- * minimal container image, the command keeps running.
+ * Markers are read from /proc. On systems without /proc, such as macOS, only the given target is signaled. If there is
+ * no shell, as in a minimal container image, the command keeps running.
  */
 const SCRIPT = `
 grace=$0 mark=$1

@@ -64,7 +64,10 @@ async function pathsOf(directory: string, input: string): Promise<readonly strin
   return found === undefined ? matching(directory, input) : matching(full, '**')
 }
 
-/** Searches from the literal prefix of the pattern, which may be outside the directory. */
+/**
+ * Returns the files that match a glob pattern. The search starts at the pattern's literal prefix, which may be outside
+ * `directory`.
+ */
 async function matching(directory: string, pattern: string): Promise<readonly string[]> {
   const first = pattern.search(/(?<!\\)[*?[{(]|^!/)
   const cut = pattern.lastIndexOf('/', first === -1 ? undefined : first) + 1

@@ -28,13 +28,16 @@ export interface Supervision {
   readonly start: () => Promise<StoppableNode>
 }
 
-/** Less than the ten seconds after which container engines send SIGKILL. */
+/** The time limit for a shutdown. It is less than the ten seconds after which container engines send SIGKILL. */
 export const CLOSE_DEADLINE_MS = 8_000
 
 const PARENT_GONE = 'the parent process has exited'
 const SIGNALS = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const
 
-/** Restarting with the same command and directory would fail again, so service managers should not retry. */
+/**
+ * The exit code for a failure that would recur with the same command and directory. Service managers should not restart
+ * the node.
+ */
 export const EXIT_PERMANENT_FAILURE = 7
 /** Failures that already existed in release 0.1.0 are not listed, so that they keep exit code 1. */
 const PERMANENT_FAILURES: ReadonlySet<string> = new Set([

@@ -22,7 +22,7 @@ export interface CommonOptions {
   readonly cert?: string
   readonly key?: string
   readonly tokenFile?: string | undefined
-  /** In milliseconds. Undefined unless it was given explicitly; see `openClient`. */
+  /** The timeout in milliseconds. It is undefined unless it was given explicitly; see `openClient`. */
   readonly timeout?: number
   readonly json?: true
 }
@@ -106,8 +106,8 @@ export interface StatusCommandOptions extends CommonOptions {
 const TIMEOUT = 'time limit for the whole command, including retries, such as 500ms or 10s'
 
 /**
- * Adds the options common to all data commands. `timeoutOf` is the help text of --timeout. `timeoutMs` is only the
- * default shown in the help; a command that overrides it must also pass it to its calls.
+ * Adds the options common to all data commands. `timeoutOf` is the help text of --timeout. `timeoutMs` only sets the
+ * default shown in the help, so a command that overrides it must also pass that timeout to its client calls.
  */
 export const withCommonOptions = (
   command: Command,
@@ -179,7 +179,7 @@ export const fenceOption = (): Option =>
 export const splitNames = (words: readonly string[]): readonly string[] =>
   words.flatMap((names) => names.split(',')).filter((name) => name !== '')
 
-/** Whether the command targets one key or a range. Undefined if it has neither or both. */
+/** Returns whether the command targets one key or a range, or undefined if neither or both were given. */
 export function keysOf(
   key: string | undefined,
   { prefix, from, to }: RangeCommandOptions,

@@ -1,5 +1,5 @@
-// A transport that fails immediately if no endpoint accepts connections. Applications should retry until their timeout,
-// because nodes restart; for an interactive command, it is more likely that no node is running.
+// A transport that fails immediately if no endpoint accepts connections. Applications retry until their timeout,
+// because the nodes may be restarting. For an interactive command, the more likely cause is that no node is running.
 import { ResponseError } from '../../client/network/responses.ts'
 import { TransportError } from '../../client/network/transport.ts'
 import type { Transport, TransportRequest, TransportResponse, TransportStream } from '../../client/network/transport.ts'

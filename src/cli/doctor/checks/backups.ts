@@ -10,7 +10,10 @@ const isAnyUnreachable = (nodes: readonly NodeReport[], cluster: ClusterStatus |
   nodes.some(({ status }) => status === undefined) ||
   cluster?.members.some(({ reachable }) => reachable === false) === true
 
-/** An unreachable node may have written the latest backup, and another node needs a minute to take over. */
+/**
+ * Downgrades a problem to a note while a node is unreachable. That node may have written the latest backup, and another
+ * node needs a minute to take over.
+ */
 const downgradeToNote = (finding: Finding): Finding =>
   finding.level === 'note'
     ? finding
@@ -24,7 +27,10 @@ const LOG_LATE_SECONDS = 4_500
 const startOf = (nodes: readonly NodeReport[]): number =>
   Math.min(...nodes.map(({ samples }) => samples?.one('process_start_time_seconds') ?? Infinity))
 
-/** A node that takes over the backups must first look up the latest one, so none may be known for a while. */
+/**
+ * Reports that no node knows of a backup. This can be temporary, because a node that takes over the backups must first
+ * look up the latest one.
+ */
 function unknownBackup(nodes: readonly NodeReport[], nowMs: number): Finding {
   const startedAt = startOf(nodes)
   return nowMs / 1_000 - startedAt < FIRST_BACKUP_SECONDS

@@ -6,6 +6,6 @@ export const readiness: DoctorCheck = ({ answering }) => answering.flatMap(unrea
 
 const unready = (node: NodeReport): Finding[] =>
   Object.entries(node.unready ?? {})
-    // Other checks report these.
+    // The `leadership` and `disks` checks report these two failures.
     .filter(([check]) => check !== 'leader' && check !== 'disk')
     .map(([check, reason]) => problem(`${nameOf(node)} is not ready: ${check}`, reason, 'check the log of this node'))
