@@ -7,7 +7,8 @@ import { createZeroFilled } from './file-system.ts'
 import type { FileSystem } from './file-system.ts'
 
 /**
- * At startup, the disk counts as full below this much free space, which the next log segment and a few SSTables need.
+ * At startup, the disk counts as full if it has less free space than this. The next log segment and a few SSTables need
+ * about this much.
  */
 const FULL_BELOW_BYTES = 32 * 1024 * 1024
 
@@ -42,7 +43,7 @@ export class BallastFile implements Ballast, DiskSpace {
     return `${this.#directory}/ballast`
   }
 
-  /** Also recreates the ballast if enough space is free. */
+  /** Returns the free disk space, and recreates the ballast if there is enough. */
   async freeBytes(): Promise<number> {
     const free = await this.#fileSystem.freeBytes(this.#directory)
     if (this.#hasSpace(free)) void this.ensure()

@@ -54,7 +54,9 @@ export interface DataDirectory {
   readonly ballast: Ballast
   /** Stores new addresses. Resolves when they are durable. */
   readonly updateMembers: (members: readonly MemberInfo[]) => Promise<void>
-  /** Durably records that this node must not run again. Without a `reason`, an operator removed it from the cluster. */
+  /**
+   * Durably records that this node must not run again. Omit `reason` if an operator removed the node from the cluster.
+   */
   readonly markRemoved: (reason?: string) => Promise<void>
   close(): Promise<void>
 }

@@ -16,8 +16,9 @@ export const LOCK_FILES = /^(?:CURRENT|LOCK|LOG|LOG\.old|MANIFEST-\d+|\d+\.(?:lo
 const ownLocks = new Set<string>()
 
 /**
- * Returns the name of a file that Quorate did not create, in a directory without `identity`. `isKnown` accepts names in
- * addition to the lock files. The lock database is never written to, so a non-empty one belongs to another application.
+ * Searches a directory without an `identity` file, and returns the name of the first file that Quorate did not create.
+ * The lock files and the names that `isKnown` accepts are ignored. Quorate never writes to the lock database, so a
+ * non-empty database belongs to another application.
  */
 export async function findForeignFile(
   fileSystem: FileSystem,
@@ -37,8 +38,8 @@ export interface DirectoryLock {
 }
 
 /**
- * Takes the lock. If the lock is free but the database cannot be opened, as on a full disk, calls `freeSpace`, which
- * returns whether to retry.
+ * Takes the lock. If the lock is free but the database cannot be opened, for example on a full disk, this calls
+ * `freeSpace` and retries if it returns true.
  */
 export async function lockDirectory(
   fileSystem: FileSystem,

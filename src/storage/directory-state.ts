@@ -8,9 +8,12 @@ import { finishRetirement, retireContent } from './retirement.ts'
 import { readSmallFile } from './small-file.ts'
 
 export type DirectoryState =
-  /** No node has used it. */
+  /** No node has used the directory. */
   | { readonly kind: 'new' }
-  /** Belongs to an initial member that never took part, because too few peers registered it. */
+  /**
+   * The directory belongs to an initial member that never participated in the cluster, because too few peers registered
+   * it.
+   */
   | { readonly kind: 'unused'; readonly founders: Founders; readonly incarnation: string | undefined }
   | { readonly kind: 'used'; readonly founders: Founders }
   /** `reason` is undefined if an operator removed the member. */

@@ -7,7 +7,9 @@ import { removeFolder } from './state-db/disk/leveldb-engine.ts'
 import { PointerFile } from './state-db/disk/pointer-file.ts'
 import { StateCorruptionError, StateDirectoryError } from './state-db/format/errors.ts'
 
-/** Keeps only contents that completed the purge at entry `index` before they were retired. */
+/**
+ * Removes all retired directories, except those in which the purge at entry `index` completed before they were retired.
+ */
 export async function eraseRetired(dataDir: string, index: LogIndex, logger: Logger): Promise<void> {
   for (const name of await nodeFileSystem.readDirectory(dataDir)) {
     const folder = `${dataDir}/${name}`

@@ -1,4 +1,4 @@
-// Errors of the disk and the data directory. None is retried: the server exits.
+// Errors related to the disk and the data directory. None of them is retried: the server exits.
 
 /** The remedy appended to errors about lost or corrupt data that a member needs. Restoring an older copy is unsafe. */
 export const DAMAGE_ADVICE =

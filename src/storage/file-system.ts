@@ -31,9 +31,9 @@ export interface FileSystem {
   stat(path: string): Promise<{ readonly isDirectory: boolean; readonly sizeBytes: number } | undefined>
   /** The names in a directory, sorted. */
   readDirectory(path: string): Promise<readonly string[]>
-  /** Not recursive. Does nothing if the directory exists. */
+  /** Creates a directory, but not its parents. Does nothing if the directory exists. */
   makeDirectory(path: string): Promise<void>
-  /** Atomic; replaces the target. Durable after `syncDirectory`. */
+  /** Renames a file atomically, replacing the target. The rename is durable after `syncDirectory`. */
   rename(from: string, to: string): Promise<void>
   remove(path: string): Promise<void>
   syncDirectory(path: string): Promise<void>
@@ -56,8 +56,8 @@ export async function readWholeFile(fileSystem: FileSystem, path: string): Promi
 }
 
 /**
- * The page cache keeps the bytes of one write call as a unit, and later writes into a larger unit are slower
- * (docs/decisions/own-log-file.md).
+ * Zeros are written in small chunks. The page cache stores the data of each write call as one unit, and later writes
+ * are slower if that unit is large (docs/decisions/own-log-file.md).
  */
 const ZERO_CHUNK_BYTES = 64 * 1024
 

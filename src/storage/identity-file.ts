@@ -27,7 +27,7 @@ export interface DirectoryIdentity {
   readonly removedAtMs?: number
   /** Set if the node must not run again because its cluster was declared lost. Release 0.2.0 ignores this field. */
   readonly removedBecause?: string
-  /** The lost clusters that this cluster succeeds, oldest first. Release 0.2.0 preserves but ignores this field. */
+  /** The lost clusters that this cluster replaces, oldest first. Release 0.2.0 preserves but ignores this field. */
   readonly lostClusters?: readonly LostCluster[]
 }
 

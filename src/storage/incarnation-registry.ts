@@ -1,6 +1,6 @@
-// The `incarnations` file stores the incarnation of each initial member that this node has registered. A member that
-// lost its data returns with a different incarnation and is rejected. The file is kept outside the state, because
-// snapshots replace the state.
+// The `incarnations` file stores the incarnation of each initial member that this node has registered. An incarnation
+// is a random id that is generated when a data directory is created, so a member that lost its data returns with a
+// different one and is rejected. The file is kept outside the state, because snapshots replace the state.
 import type { IncarnationRegistry } from '../node/ports.ts'
 import type { NodeId } from '../raft/index.ts'
 import { DAMAGE_ADVICE, DataDirectoryError } from './errors.ts'

@@ -4,8 +4,8 @@ import { mkdirSync, statSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 
 /**
- * Returns the directories that it created, outermost first. System errors are passed on. Synchronous, for use at
- * startup.
+ * Returns the directories that it created, outermost first, and propagates system errors. It is synchronous because it
+ * runs at startup.
  */
 export function makeDirectories(path: string, mode: number): readonly string[] {
   const missing: string[] = []

@@ -6,7 +6,7 @@ import { readSmallFile, replaceSmallFile } from './small-file.ts'
 /** Matches directories of retired contents and the files of an unfinished move. */
 export const RETIRED = /^retir(?:ed-\d+|ing(?:\.tmp)?)$/
 
-/** Moved in this order. `identity` goes first, because a directory without it counts as new. */
+/** The contents are moved in this order. `identity` goes first, because a directory without it counts as new. */
 const CONTENT = ['identity', 'groups', 'incarnations', 'starts'] as const
 
 /** Returns the path of the subdirectory that received the contents. The caller must hold the directory lock. */

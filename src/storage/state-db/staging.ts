@@ -21,8 +21,9 @@ import type { EntryChanges, WriteBehindTable } from './table/table.ts'
 /** Buffers up to this size are reused for the next entry. */
 const KEPT_BYTES_MAX = 2 * 1024 * 1024
 /**
- * Changes are encoded as they are staged, which spreads the work over the steps of a long entry, until their values
- * exceed this size. The write-behind table encodes the rest directly, which avoids a second copy of large values.
+ * Changes are encoded as they are staged, which spreads the work over the steps of a long entry. This stops once the
+ * entry's values exceed this size. The write-behind table then encodes the remaining changes directly, which avoids a
+ * second copy of large values.
  */
 const ENCODED_VALUE_BYTES_MAX = 2 * 1024 * 1024
 /** A range scan yields to the event loop after this many keys. */
@@ -127,7 +128,8 @@ export class Staging implements EntryChanges {
     const { table, keys, onReadEnded } = this.#options
     const mark = table.mark()
     try {
-      // Started together, so that one engine call fetches all missing pointers and a second one the records.
+      // The lookups start together, so that one engine call fetches all missing pointers and a second one fetches the
+      // records.
       const [known, whole] = await Promise.all([keys.lookUp(pointers), keys.whole(records), keys.lookUp(ahead)])
       for (const [index, key] of pointers.entries()) this.#pin(mark, key, known[index]!)
       for (const [index, key] of records.entries()) this.#pin(mark, key, whole[index]!)
@@ -203,7 +205,10 @@ export class Staging implements EntryChanges {
     if (held === undefined || !isFullyLoaded(held)) this.#known.set(key, this.#options.table.find(key, mark) ?? known)
   }
 
-  /** Prefers the staged or held state, because nothing newer can have been committed since. */
+  /**
+   * Looks up a key in memory. A staged or held key takes precedence, because nothing newer can have been committed
+   * since it was stored.
+   */
   #inMemory(key: KeyString): KnownKey | undefined {
     return this.#known.get(key) ?? this.#options.keys.known(key, false)
   }

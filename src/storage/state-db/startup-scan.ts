@@ -122,8 +122,7 @@ export class StartupScan {
   #compare(): void {
     const { stored, views, where, compactRevision } = this.#options
     const { meta } = stored
-    // Part of the state that existed at startup is no longer readable after a compaction, so the comparison is skipped
-    // until the next start.
+    // A compaction has made part of the startup state unreadable, so the comparison is skipped until the next start.
     if (views.shadowed.isFull && meta.revision < compactRevision()) return
     if (this.#keys === meta.liveKeys && equalHash(this.#live.value, meta.digest.live)) return
     throw new StateCorruptionError(

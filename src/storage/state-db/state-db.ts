@@ -98,7 +98,7 @@ export class StateDb implements StateStore {
   #checkpoints: readonly DigestCheckpoint[]
   readonly #staging: Staging
   readonly #changes: ChangeReader
-  /** Set until `takeRows` is called. */
+  /** The rows loaded from disk. Undefined after `takeRows` has been called. */
   #rows: ReadonlyMap<RowKey, Uint8Array> | undefined
   #failure: StateFailedError | undefined
   #closing: Promise<void> | undefined
@@ -336,8 +336,8 @@ export class StateDb implements StateStore {
     commit: (fail: (error: unknown) => void) => Promise<void>,
   ): Promise<void> {
     const { engine, limiter, clock } = this.#options
-    // Only these purges are durable before the copy starts. Values erased by a later purge may still be current on
-    // disk, and replaying entries after a crash would need them.
+    // Erase only the purges committed so far, which are durable before the copy starts. Values erased by a later purge
+    // may still be current on disk, and replaying entries after a crash would need them.
     const purges = this.purges.copy()
     const foreground = new ForegroundActivity(clock, this.#operationCount)
     const step = async <T>(copy: () => Promise<T>): Promise<T> => {
@@ -352,7 +352,8 @@ export class StateDb implements StateStore {
     this.#calls.begin()
     try {
       await step(() => Promise.resolve())
-      // Drain twice: the table may hold purged values both in changes and in records that the second batch copies.
+      // Drain twice. The first batch writes the table's pending changes, and the second writes the records that history
+      // removal copies. Both may contain purged values.
       await this.drain()
       await this.drain()
       await engine.rewrite(await open(), {
@@ -430,7 +431,7 @@ export class StateDb implements StateStore {
     return await this.#run(() => this.#options.limiter.run(call))
   }
 
-  /** Runs a call that may access the disk. Any error fails the store permanently. */
+  /** Runs a call that may access the disk. Any error marks the store as permanently failed. */
   async #run<T>(call: () => Promise<T>): Promise<T> {
     const rejection = this.#rejection
     if (rejection !== undefined) throw rejection

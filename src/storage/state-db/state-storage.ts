@@ -36,7 +36,10 @@ import { StateDb } from './state-db.ts'
 import type { StateDbLimits } from './limits.ts'
 import { decode, initialiseState, openStoredState } from './disk/stored-state.ts'
 
-/** Allows one snapshot from the leader and one from a deposed leader that has not noticed yet. */
+/**
+ * The maximum number of concurrent snapshot transfers: one from the leader, and one from a former leader that does not
+ * yet know that it has been replaced.
+ */
 const RECEIVERS_MAX = 2
 
 export interface StateStorageOptions {
@@ -122,8 +125,8 @@ async function markDistrusted(
 }
 
 /**
- * Replaces a distrusted state with an empty one. A release that does not know `isWaiting` rebuilds it from the log or
- * requests a snapshot.
+ * Replaces a distrusted state with an empty one. An older release that ignores `isWaiting` rebuilds the empty state
+ * from the log or requests a snapshot.
  */
 async function replace({ options, pointerFile }: OpenContext, given: StatePointer): Promise<StatePointer> {
   const state = given.state + 1
@@ -171,7 +174,10 @@ async function keepForAnalysis({ store, logger }: StateStorageOptions, number: n
     logger.info({ folder }, 'kept the distrusted state for analysis: delete it when it is no longer needed')
 }
 
-/** Without a pointer file, only the leftovers of an interrupted first start may be removed. */
+/**
+ * Called if there is no pointer file. Removes the leftovers of an interrupted first start, and throws if any other
+ * state exists.
+ */
 async function checkUnused({ store, initial }: StateStorageOptions, path: string): Promise<void> {
   for (const number of await store.list()) {
     if (number !== 1 || !(await isUnused(store, initial.meta.index))) {

@@ -18,7 +18,7 @@ export const FRAME_FORMAT = { plain: 1, reconfiguring: 2 } as const
 const FORMAT_MAX = 2
 const SEALED_BIT = 0x80
 
-/** The first frame of each segment repeats the data that recovery needs; all others are writes. */
+/** A `segment` frame starts each segment and repeats the data that recovery needs. Every other frame is a `write`. */
 export type FrameKind = 'segment' | 'write'
 const KIND_CODES = { segment: 1, write: 2 } as const
 
@@ -31,7 +31,10 @@ export type Epoch = string
 export interface FrameHeader {
   readonly kind: FrameKind
   readonly epoch: Epoch
-  /** Numbers appends from 1. A segment's first frame has the number of the write that follows it. */
+  /**
+   * The sequence number of the append, starting at 1. A segment's first frame has the number of the write that follows
+   * it.
+   */
   readonly writeNumber: number
   readonly bodyBytes: number
   readonly bodyChecksum: number
@@ -44,7 +47,7 @@ export const paddedFrameBytes = (bodyBytes: number): number =>
 export const chainedChecksum = (body: Uint8Array, previous: number): number => crc32(body, previous)
 
 /**
- * Writes the header before a body that is already in place, and zeros up to the end of the last sector. Returns the
+ * Writes the header in front of a body that is already in `target`, and pads the last sector with zeros. Returns the
  * body checksum.
  */
 export function sealFrame(
@@ -80,9 +83,9 @@ export function sealFrame(
 
 export type HeaderReading =
   | { readonly kind: 'valid'; readonly header: FrameHeader }
-  /** Not a header: zeros, part of a body, or corrupt bytes. */
+  /** The bytes are not a header. They may be zeros, part of a body, or corrupt. */
   | { readonly kind: 'none' }
-  /** Intact, but in a layout that this version does not know. */
+  /** The header is intact, but its format is unknown to this release. */
   | { readonly kind: 'unknown-format'; readonly format: number; readonly epoch: Epoch }
 
 /** Reads the header at offset `at`. Its position field must match the offset, which detects misdirected writes. */

@@ -17,15 +17,15 @@ export interface Extent {
   readonly first: LogIndex
   readonly last: LogIndex
   /**
-   * Undefined for entries that a segment start mentions but recovery did not find. They are lost unless a later
-   * compaction covers them.
+   * Undefined if a segment's start frame refers to these entries but recovery did not find them. They are lost unless a
+   * later compaction covers them.
    */
   readonly frame: FrameLocation | undefined
 }
 
 /**
- * The position before the first entry of a new cluster's log. Duplicated because storage may import only types from the
- * Raft core.
+ * The position before the first entry of a new cluster's log. The constant is duplicated here because storage may
+ * import only types from the Raft core.
  */
 export const ORIGIN: EntryId = { term: 0, index: 0 }
 
@@ -35,8 +35,8 @@ export class LogPositions {
   #marker: SnapshotMeta | undefined
   #extents: Extent[] = []
   /**
-   * In ascending order. Each run extends to the start of the next, and the first starts at or immediately after the
-   * marker.
+   * The runs of entries with equal terms, in ascending order. Each run extends to the start of the next. The first run
+   * covers the first entry after the marker.
    */
   #terms: { readonly index: LogIndex; readonly term: Term }[] = []
   #last: EntryId = ORIGIN
@@ -121,7 +121,7 @@ export class LogPositions {
     this.#last = { term: marker.term, index: marker.index }
   }
 
-  /** Returns the first needed entries that were not found, or undefined if the log is complete. */
+  /** Returns the first extent whose entries are needed but were not found, or undefined if the log is complete. */
   missing(): Extent | undefined {
     return this.#extents.find((extent) => extent.frame === undefined)
   }

@@ -22,7 +22,7 @@ export interface RaftLogOptions {
   readonly keepFrom: LogIndex | 'uncommitted'
   /** `recovered.tail` also includes older entries, up to this total size. */
   readonly memoryBytesMax: number
-  /** Default: 16 MiB. A larger write gets a larger segment of its own. */
+  /** The size of a segment file, 16 MiB by default. A write that exceeds it gets a larger segment of its own. */
   readonly segmentBytes?: number
   readonly logger: Logger
   /** Random bytes for the epochs of segments. */
@@ -90,7 +90,10 @@ async function assemble(
   return log
 }
 
-/** Takes the later term and vote of the two copies, and the log's commit index capped at its last entry. */
+/**
+ * Builds the hard state. Term and vote come from the more recent of the two copies. The commit index comes from the log
+ * and is capped at its last entry.
+ */
 function reconcile(files: RecoveredFiles, voteFile: VoteFile, options: RaftLogOptions): HardState {
   const { directory, votePath, logger } = options
   const inLog = files.hardState

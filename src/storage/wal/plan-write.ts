@@ -12,8 +12,9 @@ interface LogView {
 }
 
 /**
- * Returns the records of a write in the order in which they take effect. A snapshot precedes entries that continue it,
- * but follows entries that start at or below its index, because it is compared with them.
+ * Returns the records of a write in the order in which they take effect. If the entries start after the snapshot, the
+ * snapshot comes first. If they start at or below its index, they come first, because they determine whether the log
+ * suffix is kept.
  */
 export function planWrite(log: LogView, write: LogWrite, compaction: SnapshotMeta | undefined): LogRecord[] {
   const { hardState, entries, snapshot } = write

@@ -15,12 +15,12 @@ import type { LogRecord } from './records.ts'
 import type { ReadyFile, Segment, SegmentFiles } from './segment-files.ts'
 import type { VoteFile } from './vote-file.ts'
 
-/** Larger buffers are released after the append. */
+/** The largest write buffer that is reused. Larger buffers are released after the append. */
 const KEPT_BUFFER_BYTES_MAX = 4 * 1024 * 1024
 
 export interface RaftLogParts {
   readonly positions: LogPositions
-  /** Empty in a new log. Otherwise the next frame goes to the last segment. */
+  /** The segments in order, or none for a new log. The next frame goes to the last segment. */
   readonly segments: Segment[]
   readonly files: SegmentFiles
   readonly voteFile: VoteFile
@@ -222,7 +222,8 @@ export class DiskRaftLog implements RaftStorage {
     let bodyBytesMax = 0
     for (const record of records) bodyBytesMax += recordBytesMax(record)
     const frameBytes = paddedFrameBytes(bodyBytesMax)
-    // Avoid an await if the segment has space: the write must start before this turn's messages are sent.
+    // Avoid an await if the segment has space, so that the write starts before this iteration of the Ready loop sends
+    // its messages.
     const { segment, isNew, position } = this.#currentSegment(frameBytes) ?? (await this.#nextSegment(frameBytes))
 
     const target = this.#bufferOf(frameBytes + (isNew ? this.#startBytesMax() : 0))
@@ -267,7 +268,7 @@ export class DiskRaftLog implements RaftStorage {
           break
         case 'restart':
           this.#positions.restart(record.marker, record.keepsSuffix)
-          this.#compaction = undefined // A pending compaction applied to the old log.
+          this.#compaction = undefined // Any pending compaction referred to the old log.
           break
       }
     }
@@ -295,7 +296,10 @@ export class DiskRaftLog implements RaftStorage {
     return paddedFrameBytes(segmentStartBytesMax(this.#positions.marker))
   }
 
-  /** Encodes a segment's start frame and returns its length on disk. It has the number of the write that follows it. */
+  /**
+   * Encodes a segment's start frame and returns its length on disk. The frame has the number of the write that follows
+   * it.
+   */
   #encodeStart(target: Buffer, segment: Segment): number {
     const writer = new RecordWriter(target, FRAME_HEADER_BYTES)
     writer.segmentStart({
@@ -322,7 +326,8 @@ export class DiskRaftLog implements RaftStorage {
   }
 
   /**
-   * Recycles the oldest segments that have no needed entries and no readers. A later segment holds the durable marker.
+   * Recycles the oldest segments that have no needed entries and no readers. This is safe because a later segment holds
+   * the durable marker.
    */
   #recycle(): void {
     const needed = this.#positions.extents[0]?.frame?.segment ?? this.#segments.at(-1)

@@ -25,7 +25,7 @@ export interface SegmentStart {
   readonly chain: number
   readonly hardState: HardState
   readonly marker: SnapshotMeta | undefined
-  /** The last entry of the log. Without entries it is the marker, or term 0 and index 0 in a new log. */
+  /** The last entry of the log. If the log has no entries, this is the marker, or term 0 and index 0 for a new log. */
   readonly last: EntryId
 }
 
@@ -124,7 +124,10 @@ export class RecordWriter {
 
 const HARD_STATE_BYTES_MAX = 8 + 1 + 8 + 8
 
-/** Returns an upper bound on the bytes that {@link RecordWriter.record} writes. The bound is exact per entry. */
+/**
+ * Returns an upper bound on the bytes that {@link RecordWriter.record} writes. The size of each entry is computed
+ * exactly.
+ */
 export function recordBytesMax(record: LogRecord): number {
   switch (record.kind) {
     case 'hard-state':

@@ -61,7 +61,10 @@ interface Candidate {
 
 export const INITIAL_HARD_STATE: HardState = { term: 0, votedFor: undefined, commitIndex: 0 }
 
-/** Enough for the largest configuration. A start frame usually fits into one sector. */
+/**
+ * The maximum size of a start frame, which is enough for the largest configuration. A start frame usually fits into one
+ * sector.
+ */
 const START_BYTES_MAX = 64 * 1024
 
 /** The page size of the page cache. A failed write of the last frame may have corrupted the whole page on disk. */

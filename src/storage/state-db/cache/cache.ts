@@ -41,7 +41,9 @@ const ALIGNMENT_BYTES = ENTRY_ALIGNMENT
 const POINTER_BYTES_MIN = 24
 /** Maximum number of second chances per insertion, which bounds its cost. */
 const CHANCES_MAX = 8
-/** A full cache keeps only one in this many records loaded from disk. Frequently read records are soon sampled. */
+/**
+ * A full cache admits only one in this many records loaded from disk. A frequently read record is still admitted soon.
+ */
 const RECORD_SAMPLING_INTERVAL = 16
 
 // The header holds the entry size, with flags in its low bits, followed by the key length and the pointer length (two
@@ -51,7 +53,7 @@ const LENGTH_BYTES = 4
 const FLAGS = ALIGNMENT_BYTES - 1
 const IS_USED = 1
 const HAS_RECORD = 2
-/** The record was read, not only the pointer. */
+/** Set if the entry's record has been read, rather than only its pointer. */
 const IS_READ = 4
 
 /** The bytes to cache for a key: the pointer payload and optionally the stored record. */
@@ -72,8 +74,8 @@ export class Cache implements IndexedEntries {
   readonly #filter: KeyFilter
   readonly #index: KeyIndex
   /**
-   * Allocated at full size. Untouched pages use no physical memory, whereas growing would block the event loop for the
-   * copy.
+   * The ring is allocated at its full size, because growing it would block the event loop during the copy. Untouched
+   * pages use no physical memory.
    */
   readonly #ring: Buffer
   /** Typed views of the ring: aligned words for headers, unaligned words for hashing keys. */
@@ -95,7 +97,7 @@ export class Cache implements IndexedEntries {
     this.#view = new DataView(this.#ring.buffer)
   }
 
-  /** Until the cache is full, only the ring up to its head counts. */
+  /** Returns the memory in use. Until the cache is full, the unused part of the ring is not counted. */
   get sizeBytes(): number {
     return (this.#isFull ? this.#ring.length : this.#head) + this.#index.sizeBytes
   }
@@ -151,8 +153,8 @@ export class Cache implements IndexedEntries {
   }
 
   /**
-   * Adds a stored record to its cached pointer. A full cache samples these calls, because reads of many different keys
-   * would otherwise evict pointers in favour of records that are never read again.
+   * Adds a stored record to the entry that caches its pointer. A full cache admits only a sample of these records,
+   * because reads of many different keys would otherwise evict pointers in favour of records that are never read again.
    */
   attach(key: KeyString, change: RevisionId, record: Buffer): void {
     if (record.length > RECORD_BYTES_MAX) return
@@ -163,7 +165,7 @@ export class Cache implements IndexedEntries {
     const [pointerAt, pointerEnd] = [this.#pointerAt(at), this.#pointerEnd(at)]
     if (pointerEnd === pointerAt || this.#has(at, HAS_RECORD)) return
     if (!isSameChange(readPointerTarget(new ByteReader(this.#ring, pointerAt, pointerEnd)), change)) return
-    // Copied, because reserving space may move entries within the ring.
+    // The bytes are copied, because reserving space may move entries within the ring.
     const bytes = Buffer.concat([this.#ring.subarray(pointerAt, pointerEnd), record])
     const recordAt = pointerEnd - pointerAt
     this.#store(key, hash, at, { bytes, pointerAt: 0, pointerEnd: recordAt, recordAt, recordEnd: bytes.length }, true)
@@ -265,8 +267,8 @@ export class Cache implements IndexedEntries {
   }
 
   /**
-   * Returns how many bytes of the tail entry survive: all if its record was read, all but the record if it has a record
-   * or was used, and otherwise none.
+   * Returns how many bytes of the tail entry to keep. If its record was read, the whole entry is kept. Otherwise, if it
+   * has a record or was used, only the key and pointer are kept. Any other entry is evicted.
    */
   #bytesToKeep(at: number): number {
     if (this.#has(at, IS_READ)) return this.#sizeAt(at)

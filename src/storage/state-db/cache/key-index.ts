@@ -11,8 +11,8 @@ export interface IndexedEntries {
 
 export const ENTRY_ALIGNMENT = 8
 /**
- * A slot holds the entry's offset plus the alignment, so that 0 means free. Its low bits hold the probe distance from
- * the home slot, saturating at this value.
+ * The largest probe distance that a slot can store. A slot holds the entry's offset plus the alignment, so that 0 means
+ * free. Its low bits hold the distance from the home slot, capped at this value.
  */
 const FAR = ENTRY_ALIGNMENT - 1
 
@@ -70,7 +70,7 @@ export class KeyIndex {
     this.#entries = entries
   }
 
-  /** The final size, even before the index has grown. */
+  /** Returns the final size of the index, even before it has grown. */
   get sizeBytes(): number {
     return this.#slotsMax * Int32Array.BYTES_PER_ELEMENT
   }

@@ -24,7 +24,10 @@ import { beginValue, openValue, sealValue } from '../format/stored-value.ts'
 export const BATCH_MARKERS_KEPT = 4_096
 const ROWS_PER_CALL = 2_048
 const RECORDS_PER_CALL = 64
-/** Twice the maximum size of LevelDB's logs for records. */
+/**
+ * Opening a state checks the batches that wrote the most recent records, up to this many bytes. This is twice the
+ * maximum size of a record database's LevelDB logs.
+ */
 const RECORD_BYTES_CHECKED = 32 * 1024 * 1024
 
 export interface BatchMarkers {
@@ -53,7 +56,7 @@ interface BatchMarker {
   readonly recordBytes: number
 }
 
-/** Adds a marker to the batch and deletes up to two old ones. Returns the counters as of after the batch. */
+/** Adds a marker to the batch and deletes up to two old ones. Returns the updated counters. */
 export function addBatchMarker(
   batch: EngineBatch,
   writer: ByteWriter,

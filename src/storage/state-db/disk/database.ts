@@ -18,7 +18,7 @@ interface Mirror {
   failure?: { readonly error: unknown }
 }
 
-/** Reference-counted: `close` waits until every `hold` has been released. */
+/** A database is reference-counted: `close` waits until every `hold` has been released. */
 export class Database implements Omit<Engine, 'close'> {
   #engine: Engine
   #mirror: Mirror | undefined
@@ -68,7 +68,7 @@ export class Database implements Omit<Engine, 'close'> {
     this.#users.end()
   }
 
-  /** The caller must not start new calls. */
+  /** Closes the database. The caller must not start new calls afterwards. */
   async close(): Promise<void> {
     await this.#users.over()
     await this.#engine.close()

@@ -21,11 +21,13 @@ export const distrusted = (state: number, reason: string, earlier: DistrustRecor
   earlierAtMs: earlier?.atMs,
 })
 
-/** True for the second occurrence within a day. */
+/** Returns true if the previous state was distrusted less than a day before this one. */
 export const isRepeated = ({ atMs, earlierAtMs }: DistrustRecord): boolean =>
   earlierAtMs !== undefined && atMs - earlierAtMs < DAY_MS
 
-/** Throws for one day after a repeated occurrence. */
+/**
+ * Throws if two states were distrusted within a day of each other, and the second occurrence is less than a day old.
+ */
 export function checkNotRepeated(found: DistrustRecord): void {
   if (isRepeated(found) && Date.now() - found.atMs < DAY_MS) throw repeatedCorruptionError(found)
 }

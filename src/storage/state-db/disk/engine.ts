@@ -35,13 +35,14 @@ export interface EngineRange {
  */
 export interface Engine {
   /**
-   * Returns the values in the order of `keys`, with undefined for missing keys. Records are mutually consistent, and so
-   * are values from the main database. The caller owns the returned buffers.
+   * Returns the values in the order of `keys`, with undefined for missing keys. All values from the same database
+   * reflect the same point in time. The caller owns the returned buffers.
    */
   getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]>
   batch(): EngineBatch
   /**
-   * Returns the first rows of a range: at most `rowsMax`, fewer if they are large, and none only if the range is empty.
+   * Returns the first rows of a range, up to `rowsMax`. It may return fewer if the rows are large. The result is empty
+   * only if the range is empty.
    */
   rows(range: EngineRange, rowsMax: number): Promise<readonly EngineRow[]>
   /** A cheap estimate of the bytes on disk. */
@@ -54,10 +55,13 @@ export interface Engine {
 
 /** Identifies a partition, which holds the records from revision `from` up to the start of the next partition. */
 export interface PartitionName {
-  /** Numbered from 0. The only possible gap follows the first partition, where old partitions have been dropped. */
+  /**
+   * Partitions are numbered from 0. The numbers are contiguous, except for a gap after the first partition if old
+   * partitions have been dropped.
+   */
   readonly number: number
   readonly from: Revision
-  /** If false, its records are stored in the first partition's database. */
+  /** If false, the partition's records are stored in the first partition's database. */
   readonly hasOwnDatabase: boolean
 }
 
@@ -66,14 +70,16 @@ export interface PartitionName {
  * unreferenced records but never a dangling reference.
  */
 export interface StateBatch extends EngineBatch {
-  /** Writes a record to the first partition's database, where it is found after its own partition has been dropped. */
+  /**
+   * Writes a record to the first partition's database, so that it remains readable after its own partition is dropped.
+   */
   keep(key: Uint8Array, value: Uint8Array): void
 }
 
 /** All databases of one state. Records are partitioned by revision, so that old history can be dropped in bulk. */
 export interface StateEngine extends Engine {
   batch(): StateBatch
-  /** In ascending order. The first one starts at 0 and is never dropped. */
+  /** The partitions in ascending order. The first one starts at revision 0 and is never dropped. */
   readonly partitions: readonly PartitionName[]
   /** Starts a new partition at a revision that has no records yet. Call it between writes. */
   beginPartition(from: Revision, hasOwnDatabase: boolean): Promise<void>

@@ -51,9 +51,9 @@ const GOLDEN_RATIO = (1 + Math.sqrt(5)) / 2
 
 /**
  * Gives each replica a different memtable size. Replicas receive the same changes at the same time, so with equal sizes
- * their LevelDB compactions would coincide and slow down the majority. Simple ratios such as 5:4:3 would still coincide
- * regularly; multiples of the golden ratio avoid that (docs/decisions/staggered-merges.md). `memberIndex` is the node's
- * zero-based position among the members.
+ * their LevelDB compactions would coincide and slow down the majority. With simple size ratios such as 5:4:3,
+ * compactions would still coincide regularly, so the sizes are derived from the golden ratio
+ * (docs/decisions/staggered-merges.md). `memberIndex` is the node's zero-based position among the members.
  */
 export const staggeredBufferSize = (memberIndex: number): Pick<LevelDbOptions, 'mainBufferSize'> => ({
   mainBufferSize: Math.round(
@@ -184,7 +184,7 @@ class LevelDbPartitions implements PartitionStore {
     this.#options = { ...options, writeBufferSize: options.recordsBufferSize, compression: false }
   }
 
-  /** Also removes directories left by a crash. */
+  /** Lists the partitions, and removes any temporary directories left by a crash. */
   async list(): Promise<readonly PartitionName[]> {
     const partitions: PartitionName[] = []
     for (const folder of await this.#fileSystem.readDirectory(this.#folder)) {
@@ -317,7 +317,7 @@ export class LevelDbStore implements EngineStore {
     const kept = this.#setAsidePath
     await removeFolder(kept)
     const size = await sizeOf(this.describe(number))
-    // The replacement state needs about as much space again.
+    // Keep the old state only if there is enough space for its replacement, which will be about as large.
     if ((await this.#fileSystem.freeBytes(this.#directory)) < 2 * size + FREE_BYTES_MIN) {
       await this.remove(number)
       return undefined

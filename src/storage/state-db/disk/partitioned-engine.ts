@@ -21,11 +21,11 @@ export interface PartitionStore {
   readonly where: string
   /** All partitions, in any order. */
   list(): Promise<readonly PartitionName[]>
-  /** Atomic and durable. */
+  /** Creates a partition atomically and durably. */
   make(name: PartitionName): Promise<void>
   /** Opens the database of the first partition, or of a partition that has its own. */
   open(name: PartitionName): Promise<Engine>
-  /** Atomic. The database must be closed. */
+  /** Removes a partition atomically. Its database must already be closed. */
   remove(name: PartitionName): Promise<void>
 }
 
@@ -54,7 +54,7 @@ async function using<T>(databases: Iterable<Database>, work: () => Promise<T>): 
 /** An immutable list of a state's databases that routes each key to its database. */
 class Layout {
   readonly main: Database
-  /** In ascending order. */
+  /** The partitions in ascending order. */
   readonly partitions: readonly Partition[]
   readonly #last: Partition
 
@@ -64,7 +64,7 @@ class Layout {
     this.#last = partitions.at(-1)!
   }
 
-  /** The databases in write order: the first partition's first, the main database last. */
+  /** The databases in write order, starting with the first partition and ending with the main database. */
   get databases(): ReadonlySet<Database> {
     return new Set([...this.partitions.map(({ database }) => database), this.main])
   }
@@ -217,7 +217,7 @@ export class PartitionedEngine implements StateEngine {
     return await using(involved, async () => {
       if (involved.size === 1) return await databases[0]!.getMany(keys)
       const values = Array.from<Buffer | undefined>({ length: keys.length })
-      // Sequential, so that one call occupies only one pool thread.
+      // The databases are read sequentially, so that one call occupies only one pool thread.
       for (const database of involved) {
         const indexes = [...databases.keys()].filter((nth) => databases[nth] === database)
         const found = await database.getMany(indexes.map((nth) => keys[nth]!))
@@ -331,7 +331,7 @@ export class PartitionedEngine implements StateEngine {
   }
 }
 
-/** Sorts the partitions and checks for gaps. Only the oldest ones after the first may be missing. */
+/** Sorts the partitions and checks that none is missing. A gap is allowed only directly after the first partition. */
 function inOrder(where: string, names: readonly PartitionName[]): readonly PartitionName[] {
   const [first, ...others] = names.toSorted((a, b) => a.number - b.number)
   const isContiguous = others.every(({ number }, nth) => number === others[0]!.number + nth)

@@ -28,7 +28,10 @@ export class PointReader {
     this.#limiter = limiter
   }
 
-  /** Calls back once, asynchronously. A promise per read would cost as much as the lookup. */
+  /**
+   * Reads one key and calls `done` once, asynchronously. It takes a callback because a promise would cost as much as
+   * the lookup itself.
+   */
   get(key: Buffer, done: (outcome: Buffer | Error | undefined) => void): void {
     this.#enqueue({ keys: [key], done: (outcome, from) => done(outcome instanceof Error ? outcome : outcome[from]) })
   }

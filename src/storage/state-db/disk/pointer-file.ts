@@ -1,6 +1,6 @@
-// The pointer file names the current state and any snapshot marker that the log still lacks. It has one line of JSON
-// and one line with its checksum. It is replaced atomically: write a temporary file, sync it, rename it, sync the
-// directory.
+// The pointer file names the current state and any snapshot marker that has not been written to the log yet. It has one
+// line of JSON and one line with its checksum. It is replaced atomically: write a temporary file, sync it, rename it,
+// sync the directory.
 import { crc32 } from '../../../lib/checksum.ts'
 import type { ConfState, LogIndex, SnapshotMeta } from '../../../raft/types.ts'
 import { readWholeFile } from '../../file-system.ts'
@@ -48,7 +48,7 @@ export class PointerFile {
     return parse(this.path, bytes.toString('utf8'))
   }
 
-  /** Resolves when the file is durable. An earlier crash leaves either the old or the new content. */
+  /** Resolves when the file is durable. A crash during the call leaves either the old or the new content. */
   async write(pointer: StatePointer): Promise<void> {
     const temporary = `${this.path}.new`
     if ((await this.#fileSystem.stat(temporary)) !== undefined) await this.#fileSystem.remove(temporary)

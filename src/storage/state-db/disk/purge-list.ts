@@ -16,8 +16,8 @@ const CHANGES_PER_LIST = 128
 export interface PurgeItem {
   readonly at: RevisionId
   /**
-   * The record that the change replaced. Undefined if there was none, if it became a retained version, or if it was a
-   * tombstone, which its own item removes.
+   * The record that the change replaced. It is undefined if there was no such record or if the record became a retained
+   * version. It is also undefined for a replaced tombstone, which is removed through its own item.
    */
   readonly replaced: RevisionId | undefined
   /** The retained versions that this change evicted, if any. */

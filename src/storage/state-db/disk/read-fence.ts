@@ -12,7 +12,7 @@ import { InFlightCalls } from './in-flight-calls.ts'
 export class ReadFence {
   /** Reads that started before the last write ended. */
   #older = new InFlightCalls()
-  /** Reads that started later. */
+  /** Reads that started after the last write ended. */
   #recent = new InFlightCalls()
   #writing: Promise<void> = Promise.resolve()
 

@@ -17,7 +17,7 @@ const ROW_BYTES = 160
 
 export interface RowChange {
   readonly row: StateRow
-  /** Undefined removes the row. */
+  /** The new value, or undefined to remove the row. */
   readonly value: Uint8Array | undefined
   /** True if the row did not exist before the change. */
   readonly isNew: boolean
@@ -29,7 +29,7 @@ export interface RowChange {
  * of its change, because a Map would keep removed rows alive (docs/decisions/short-lived-collections.md).
  */
 export class RowChanges {
-  /** In order. An element is undefined if a later change to the same row superseded it. */
+  /** The changes in order. An element is undefined if a later change to the same row superseded it. */
   readonly #changes: (RowChange | undefined)[] = []
   #sizeBytes = 0
 

@@ -53,7 +53,7 @@ export interface StoredState extends TrustedMeta {
   readonly rowsDigest: Hash64
 }
 
-/** Initialises empty databases. Durable when it resolves. */
+/** Initialises the empty databases of a new state. Resolves when they are durable. */
 export async function initialiseState(
   engine: StateEngine,
   initial: { readonly configuration: ClusterConfiguration; readonly meta: KvMeta },

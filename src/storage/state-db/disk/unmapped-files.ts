@@ -15,7 +15,10 @@ import { FileSystemError } from '../../errors.ts'
 
 /** The number of SSTables that LevelDB maps (`MaxMmaps` in its util/env_posix.cc). */
 const MAPS = 1000
-/** Twice as many, because LevelDB distributes open files over sixteen cache shards, which fill unevenly. */
+/**
+ * The open file limit is twice the number of mappings, because LevelDB distributes open files over sixteen cache
+ * shards, which fill unevenly.
+ */
 const OPEN_FILES = 2 * MAPS
 const MANIFEST = 'MANIFEST-000001'
 const TABLE_NUMBER_FIRST = 2

@@ -32,7 +32,7 @@ export class SnapshotStreamError extends Error {
   readonly code = 'SNAPSHOT_STREAM'
 }
 
-/** The store has failed. Its data cannot be trusted. */
+/** The store has failed, and its data cannot be trusted. */
 export class StateFailedError extends Error {
   override readonly name = 'StateFailedError'
   readonly code = 'STATE_FAILED'

@@ -98,7 +98,7 @@ const revisionIn = (bytes: Uint8Array, keyAt: number): Revision =>
 const wordAt = (key: Uint8Array, at: number): number =>
   ((key[at]! << 24) | (key[at + 1]! << 16) | (key[at + 2]! << 8) | key[at + 3]!) >>> 0
 
-/** Decodes the revision and sub of the record key at offset `keyAt`. */
+/** Decodes the revision and sub-revision of the record key at offset `keyAt`. */
 export function revisionAt(bytes: Buffer, keyAt: number): RevisionId {
   const revision = revisionIn(bytes, keyAt)
   if (!Number.isSafeInteger(revision)) throw new DecodeError('a revision is above 2^53 - 1')

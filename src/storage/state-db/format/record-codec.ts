@@ -61,7 +61,10 @@ export function readPointer(reader: ByteReader): KeyPointer {
   return { at, createRevision, version, changes, isTombstone, isPlain, skips, digest, sinceS, weight, past }
 }
 
-/** Writes the retained versions, which end a pointer. `revision` is that of the pointer's change. */
+/**
+ * Writes the retained versions, which are the last field of a pointer. `revision` is the revision that the pointer
+ * refers to.
+ */
 function writeRetainedVersions(
   writer: ByteWriter,
   { count, weight, from, end, bytes }: RetainedVersions,
@@ -80,11 +83,11 @@ function readRetainedVersions(reader: ByteReader, revision: Revision): RetainedV
   const end = revision - sinceEnd
   const from = end - reader.varint()
   if (count === 0 || from < 0) throw new DecodeError('retained versions are empty or start before the first revision')
-  // Copied, because the pointer may outlive the buffer that it is read from.
+  // The bytes are copied, because the pointer may outlive the buffer that it is read from.
   return { count, weight, from, end, bytes: Buffer.from(reader.bytes(reader.remaining)) }
 }
 
-/** Reads only the revision and sub that a pointer refers to. */
+/** Reads only the revision and sub-revision that a pointer refers to. */
 export function readPointerTarget(reader: ByteReader): RevisionId {
   reader.skip(1)
   return revisionId(reader)

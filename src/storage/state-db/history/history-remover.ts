@@ -26,11 +26,11 @@ const PAUSE_FACTOR = 4
 /** Under write load, pauses shrink so that the walk visits at least this many changes per new change. */
 const VISITS_PER_CHANGE = 5
 /**
- * Individual deletion starts when the removable revisions reach this fraction of the retained ones, which bounds the
- * extra disk space.
+ * Records are deleted individually once the number of removable revisions reaches this fraction of the retained
+ * revisions. This bounds the extra disk space.
  */
 const PORTION_SHARE = 1 / 4
-/** Smaller portions are removed after this time. */
+/** A smaller backlog of removable revisions is deleted after this delay. */
 const SMALL_PORTION_DELAY_MS = 60_000
 
 export interface HistoryRemoverOptions extends WalkOptions, SweepOptions {
@@ -53,7 +53,7 @@ export class HistoryRemover {
   #isSweeping = false
   #target: Revision = 0
   #running: Promise<void> | undefined
-  /** Fires when a small portion has waited long enough. */
+  /** Fires when a small backlog of removable revisions is due for deletion. */
   #smallPortionTimer: Timer | undefined
   #isOverdue = false
   readonly #throttle: BackgroundThrottle
@@ -151,8 +151,8 @@ export class HistoryRemover {
   }
 
   /**
-   * Sweeps and walks exclude each other until their results are durable, because a walk copies records out of the
-   * partition that it drops, and could restore a record that a sweep deletes.
+   * A sweep and a walk never overlap: each waits until the other's results are durable. A walk copies records out of
+   * the partition that it drops, so it could otherwise restore a record that a sweep has deleted.
    */
   get #isSweepDue(): boolean {
     return !this.#isSweeping && this.#dropped === this.#progress && this.#sweep.isDue
@@ -172,7 +172,10 @@ export class HistoryRemover {
     return isTime ? { from, end, isDropped: false } : undefined
   }
 
-  /** Any portion is large enough if the retained history is short. */
+  /**
+   * Returns whether enough revisions are removable to start deleting them. If the retained history is short, any number
+   * is enough.
+   */
   #isLargePortion(revisions: number): boolean {
     const { persistedRevision, limits } = this.#options
     const kept = persistedRevision() - this.#target

@@ -22,10 +22,13 @@ import { isSameChange } from '../format/known-key.ts'
 import { decode } from '../disk/stored-state.ts'
 import type { HistoryRemoval, WriteBehindTable } from '../table/table.ts'
 
-/** Each list has up to 128 changes, usually of one batch. */
+/** The number of purge lists read per slice. Each list covers up to 128 changes, usually from one batch. */
 const LISTS_PER_SLICE = 4
 const RECORDS_PER_SLICE = 128
-/** Removals are passed to the write-behind table in portions of this many records or copied bytes, and at the end. */
+/**
+ * Removals are passed to the write-behind table whenever this many records or copied bytes have accumulated, and at the
+ * end of the walk.
+ */
 const RECORDS_PER_PORTION = 4_096
 const COPIED_BYTES_PER_PORTION = 512 * 1024
 
@@ -43,7 +46,7 @@ export interface WalkOptions {
 
 export interface WalkBounds {
   readonly from: Revision
-  /** Exclusive. */
+  /** The end of the range (exclusive). */
   readonly end: Revision
   /**
    * True if the range is an entire partition with its own database, which will be dropped. Otherwise records are

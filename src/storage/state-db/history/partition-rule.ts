@@ -14,14 +14,14 @@ export interface PartitionLimits {
   readonly historyMin: number
 }
 
-/** A quarter of the default retention. */
+/** By default, a partition holds up to a quarter of the default history retention. */
 export const PARTITION_LIMITS: PartitionLimits = { bytesMax: 128 * MiB, revisionsMax: 250_000, historyMin: 100_000 }
 
 /** Minimum number of changes per key in a partition. */
 const CHANGES_PER_KEY = 4
 /** Once partitioning has started, it continues down to this fraction of the thresholds, to avoid flapping. */
 const HYSTERESIS = 1 / 2
-/** How often per partition the rule is evaluated. */
+/** The number of times that the rule is evaluated while one partition fills up. */
 const CHECKS_PER_PARTITION = 16
 
 export interface PartitionUse {

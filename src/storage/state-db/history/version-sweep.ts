@@ -19,7 +19,10 @@ import { removePointers } from './history-walk.ts'
 import type { WalkOptions } from './history-walk.ts'
 
 const RECORDS_PER_SLICE = 128
-/** Removals are passed to the write-behind table in portions of this many records, and at the end. */
+/**
+ * Removals are passed to the write-behind table whenever this many records have accumulated, and at the end of the
+ * sweep.
+ */
 const RECORDS_PER_PORTION = 4_096
 
 export interface SweepOptions extends Pick<WalkOptions, 'table' | 'keys'> {

@@ -43,7 +43,7 @@ export class ChangeReader {
     const { revision, compactRevision } = meta()
     if (from < compactRevision) return undefined
     const page = new PageBuilder(bounds)
-    // Taken before the disk read, because these changes may leave the table during it.
+    // Capture the recent changes before the disk read, because they may leave the table while it runs.
     const recent = table.recordsFrom(from)
     const recentFrom = firstOf(recent)?.revision ?? revision + 1
     if (from < recentFrom) await this.#fromDisk(from, recentFrom, page)
@@ -133,7 +133,7 @@ class PageBuilder {
     return true
   }
 
-  /** A page that is not full extends through revision `latest`. */
+  /** Returns the page. If the page is not full, it covers all revisions up to and including `latest`. */
   finish(latest: Revision): HistoryPage {
     return { records: this.#records, through: this.#isFull ? this.#records.at(-1)!.at.revision : latest }
   }

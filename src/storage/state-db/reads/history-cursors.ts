@@ -24,7 +24,7 @@ interface Cursor {
 type Query = Pick<ChangesQuery, 'range' | 'since' | 'below'>
 
 export class HistoryCursors {
-  /** Oldest first. */
+  /** The saved cursors, oldest first. */
   readonly #cursors = new Map<string, Cursor>()
   /** Ranges with too many keys to scan, each with the `below` revision of the page that detected it. */
   readonly #tooLarge = new Map<string, number>()
@@ -49,7 +49,10 @@ export class HistoryCursors {
     }
   }
 
-  /** True if a newer page found too many keys in this range. A first page always counts again. */
+  /**
+   * Returns true if an earlier page of this listing found too many keys in the range. The first page of a listing
+   * always counts the keys again.
+   */
   isTooLarge({ range, below }: Query): boolean {
     const name = JSON.stringify(range)
     if (below.revision < (this.#tooLarge.get(name) ?? 0)) return true

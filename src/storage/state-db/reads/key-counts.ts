@@ -12,7 +12,9 @@ const GROUP_KEYS = 256
 const BYTES_MAX = 4 * 1024 * 1024
 /** Memory overhead of a group, excluding its first key. */
 const GROUP_BYTES = 48
-/** A scan stops recording sizes once this many keys ahead of it have been created or deleted. */
+/**
+ * A scan stops recording group sizes once this many keys have been created or deleted ahead of its current position.
+ */
 const AHEAD_MAX = 4_096
 
 /** The part of a range count that is known without a scan. */
@@ -37,7 +39,7 @@ export class KeyCounts {
     return this.#version
   }
 
-  /** Updates the counts for a committed change. On the hot path of every write. */
+  /** Updates the counts for a committed change. This runs on the hot path of every write. */
   note({ key, version }: KeyRecord): void {
     if (version > 1) return
     const by = version === 1 ? 1 : -1

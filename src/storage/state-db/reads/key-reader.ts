@@ -1,5 +1,6 @@
-// Reads keys from the cache, then the write-behind table, then the disk. A disk read takes a mark in the table when it
-// starts. Its result is used and cached only if no later commit wrote the same key.
+// Reads keys from the cache, then the write-behind table, then the disk. A disk read first marks the current position
+// in the table (see `WriteBehindTable.mark`). Its result is used and cached only if no commit has written the same key
+// since the mark.
 import type { KeyString } from '../../../lib/bytes.ts'
 import type { KeyPointer, KeyRecord } from '../../../kv/types.ts'
 import { asError } from '../../errors.ts'
@@ -31,8 +32,8 @@ export class KeyReader {
   }
 
   /**
-   * Returns the last committed state of a key if it is in memory. Given a `mark`, it also finds commits since the mark
-   * that are already on disk.
+   * Returns the last committed state of a key if it is in memory. If `mark` is given, the search includes changes that
+   * have been written to disk since the mark was taken.
    */
   known(key: KeyString, wantsRecord: boolean, mark?: number): KnownKey | undefined {
     const { table, cache } = this.#options
@@ -48,7 +49,10 @@ export class KeyReader {
     return known !== undefined && isFullyLoaded(known)
   }
 
-  /** Returns at least the pointers, as of some point between the call and its result. */
+  /**
+   * Looks up the keys' pointers, as of some point during the call. If `wantsRecords` is set, records that are in memory
+   * are included.
+   */
   async lookUp(keys: readonly KeyString[], wantsRecords = false): Promise<readonly KnownKey[]> {
     const known = keys.map((key) => this.known(key, wantsRecords))
     const missing = keys.filter((_key, index) => known[index] === undefined)

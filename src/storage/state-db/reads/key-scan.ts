@@ -20,7 +20,7 @@ const ROWS_AFTER_SEEK = 32
 
 export interface ScanSource {
   readonly engine: Engine
-  /** Newest first. */
+  /** The frozen layers of the table, newest first. */
   readonly layers: readonly Overlay[]
   /** The location of the state, for use in messages. */
   readonly where: string
@@ -30,7 +30,9 @@ export interface ScanSource {
   readonly pause: () => Promise<void>
 }
 
-/** A key with its latest change as of freezing the table, or a later one. The change may be a tombstone. */
+/**
+ * A key with its latest change. The change may be a tombstone, and may have been committed after the table was frozen.
+ */
 export interface ScannedKey {
   readonly key: KeyString
   readonly known: KnownKey
@@ -49,7 +51,7 @@ export class KeyScan {
   readonly #source: ScanSource
   readonly #isReverse: boolean
   readonly #disk: DiskCursor
-  /** Newest first; the disk cursor is last. */
+  /** The cursors to merge, newest layer first. The disk cursor is last. */
   readonly #cursors: readonly Cursor[]
   /** Keys pushed back by `unread`, in order. */
   #unread: ScannedKey[] = []
@@ -64,7 +66,9 @@ export class KeyScan {
     this.#cursors = [...layers.map((layer) => new LayerCursor(layer, range, isReverse)), this.#disk]
   }
 
-  /** Returns at most `keysMax` keys, and none only at the end of the range. Always yields to the event loop. */
+  /**
+   * Returns up to `keysMax` keys. The result is empty only at the end of the range. Always yields to the event loop.
+   */
   async next(keysMax: number): Promise<readonly ScannedKey[]> {
     const found = this.#unread.splice(0, keysMax)
     const rowsWanted = this.#isLong ? ROWS_MAX : keysMax
@@ -108,7 +112,7 @@ export class KeyScan {
     return { found, count, last }
   }
 
-  /** Skips all remaining keys below `bound`; in a reverse scan, those at or above it. */
+  /** Skips all remaining keys below `bound`. A reverse scan skips the keys at or above `bound` instead. */
   seek(bound: KeyString): void {
     for (const cursor of this.#cursors) cursor.seek(bound)
   }

@@ -1,7 +1,7 @@
 // An immutable state that can be read while writes continue. It consists of frozen layers of the write-behind table and
-// the live database. The database may contain later changes of a key, but their predecessors lead back to the requested
-// revision, because history is removed only up to the oldest open view. Where compaction has broken that chain,
-// shadowed-histories.ts supplies the missing link.
+// the live database. The database may contain later changes of a key, in which case the reader follows their
+// predecessor links back to the requested revision. Those records still exist, because history is removed only up to
+// the oldest open view. If a compaction has broken the chain, shadowed-histories.ts supplies the missing link.
 import type { KeyRange } from '../../../api/commands.ts'
 import { assert } from '../../../lib/assert.ts'
 import { EMPTY_BYTES } from '../../../lib/bytes.ts'
@@ -56,7 +56,7 @@ export interface LatestChange {
 
 export class PinnedState {
   readonly #source: PinnedSource
-  /** Newest first. */
+  /** The frozen layers of the table, newest first. */
   readonly #layers: readonly Overlay[]
   readonly #changes: FrozenTable['changes']
   #recordsPerCall = RECORDS_FIRST
@@ -107,9 +107,9 @@ export class PinnedState {
   }
 
   /**
-   * Locates the record of each key that was current at `revision`, or undefined if the key did not exist. With
-   * `keysOnly`, a key's latest record is not read if it has no content type or lease. A stub without a value or change
-   * metadata is built from its pointer instead.
+   * Locates the record of each key that was current at `revision`. The result is undefined for a key that did not
+   * exist. With `keysOnly`, a key's latest record is not read if it has no content type or lease. Instead, a stub
+   * without a value or change metadata is built from the pointer.
    */
   async locationsAt(
     keys: readonly ScannedKey[],

@@ -84,11 +84,11 @@ async function readPage(
  * front.
  */
 class HeadQueue {
-  /** Newest last. */
+  /** The resolved heads, newest last. */
   readonly heads: Head[]
   readonly #source: RangeHistorySource
   readonly #query: ChangesQuery
-  /** Newest last. */
+  /** The saved positions that have not been resolved yet, newest last. */
   readonly #unresolved: KeyPosition[]
 
   constructor(source: RangeHistorySource, query: ChangesQuery, heads: Head[], unresolved: KeyPosition[]) {
@@ -155,8 +155,8 @@ async function headsOf(
 }
 
 /**
- * Returns a key's first change for this page. `change` is its latest change up to `below` or the compact revision,
- * whichever is higher.
+ * Returns the change of a key at which this page starts. `change` is the key's latest change up to `below` or the
+ * compact revision, whichever is higher.
  */
 function startOf(
   change: LatestChange | undefined,
@@ -174,8 +174,8 @@ function startOf(
 }
 
 /**
- * Returns the change that precedes a record if it is still readable: it is in the history, was current at the compact
- * revision, or is a retained version.
+ * Returns the most recent readable change before a record. A change is readable if it is in the history, was current at
+ * the compact revision, or is a retained version.
  */
 function before(
   { at, predecessor }: KeyRecord,

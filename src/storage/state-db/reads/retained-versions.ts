@@ -14,8 +14,8 @@ export interface RetentionBounds {
 }
 
 /**
- * Returns the record that was current at a revision below the compact revision. Undefined means unknown: the key may
- * have had another value, or none.
+ * Returns the record that was current at a revision below the compact revision. Returns undefined if that is unknown,
+ * in which case the key may or may not have existed.
  */
 export async function retainedRecord(
   state: PinnedState,

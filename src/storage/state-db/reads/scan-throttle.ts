@@ -1,17 +1,20 @@
-// Throttles long scans. Listings of many keys share the event loop with all other requests, so together they pause for
-// about as long as they work. Their steps are short, but without pauses every request would wait for several of them.
-// Short scans are not throttled, and neither are scans of an otherwise idle store.
+// Throttles long scans. Large listings share the event loop with all other requests, so their combined pause time
+// roughly equals their combined working time. Each step is short, but without pauses every request would wait for
+// several steps. Short scans are not throttled, and neither are scans of an otherwise idle store.
 import type { Clock } from '../../../node/ports.ts'
 import { ForegroundActivity } from '../disk/foreground-activity.ts'
 
-/** A scan counts as long after working for this time, which covers several pages of a thousand keys. */
+/** A scan counts as long once it has run for this time, which is enough for several pages of a thousand keys. */
 const SHORT_SCAN_MS = 30
-/** Maximum time charged per step. Longer steps are waiting for the disk and do not block the event loop. */
+/**
+ * The maximum time counted for one step. A step that takes longer is waiting for the disk and does not block the event
+ * loop.
+ */
 const TURN_MS_MAX = 0.5
 /** The minimum pause, which is the timer resolution. */
 const PAUSE_MS = 1
 
-/** Shared by all scans of one state. */
+/** All scans of one state share one throttle. */
 export class ScanThrottle {
   readonly #clock: Clock
   readonly #operationCount: () => number
@@ -33,7 +36,7 @@ export class ScanThrottle {
     return this.#clock.now()
   }
 
-  /** Pending while long scans must pause. */
+  /** The current pause, which long scans must wait for, or undefined if there is none. */
   get rest(): Promise<void> | undefined {
     return this.#pause
   }

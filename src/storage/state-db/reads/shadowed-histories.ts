@@ -4,11 +4,11 @@
 // open.
 import type { KeyPointer, Revision, RevisionId } from '../../../kv/types.ts'
 
-/** Each pointer takes about 200 bytes. */
+/** The maximum number of pointers kept. Each takes about 200 bytes. */
 export const SHADOWED_MAX = 50_000
 
 export class ShadowedHistories {
-  /** Keyed by the change that replaced the pointer. */
+  /** The overwritten pointers, keyed by the change that replaced them. */
   readonly #pointers = new Map<string, KeyPointer>()
   #isFull = false
 

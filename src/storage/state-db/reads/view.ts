@@ -141,7 +141,7 @@ export class PinnedView implements StateView {
     return this.#call(this.revision, () => changedKeys(this.#state, query, this.#throttledScan))
   }
 
-  /** Waits for in-flight calls, then releases the history that the view holds. */
+  /** Waits for in-flight calls, then allows the history that this view needed to be removed. */
   close(): Promise<void> {
     this.#closing ??= this.#close()
     return this.#closing
@@ -174,7 +174,8 @@ export class PinnedView implements StateView {
         rolledUp = prefix
         if (slots.length > itemsMax) return slots
       }
-      // Seek past a rolled-up prefix if it covers at least half of this step's keys. A shorter run ends soon anyway.
+      // Seek past a common prefix if it covers at least half of this step's keys. A prefix with fewer keys is likely to
+      // end soon anyway.
       if (rolledUp === undefined || !isHalfBelow(keys, rolledUp)) continue
       const bound = reverse ? rolledUp : afterPrefix(rolledUp)
       if (bound === undefined) break
@@ -248,7 +249,10 @@ export class PinnedView implements StateView {
     }
   }
 
-  /** Counts unchanged keys from their pointers, without allocating per key. */
+  /**
+   * Counts the keys that existed at `revision`. Keys that have not changed since are counted from their pointers,
+   * without allocating memory per key.
+   */
   async #countAt(keys: readonly ScannedKey[], revision: Revision): Promise<number> {
     this.#assertOpen()
     let count = 0

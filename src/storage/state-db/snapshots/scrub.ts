@@ -22,7 +22,10 @@ export class Scrub {
     this.#throttle = new BackgroundThrottle(source.clock, PAUSE_FACTOR)
   }
 
-  /** Resolves when the whole state has been read, or after `stop`. Corruption fails the store, as it does in a read. */
+  /**
+   * Resolves when the whole state has been read, or after `stop`. If the scrub finds corruption, the store is marked as
+   * failed, as it is after a failed read.
+   */
   run(): Promise<void> {
     this.#running ??= this.#runToEnd().finally(() => (this.#running = undefined))
     return this.#running

@@ -24,7 +24,7 @@ export type SnapshotFrameKind = (typeof FRAME_KIND)[keyof typeof FRAME_KIND]
 
 /** Frames are filled up to about this size. */
 export const FRAME_BYTES = 256 * 1024
-/** Allows for one row with the largest record in addition to a nearly full frame. */
+/** The maximum frame size, which is enough for a nearly full frame plus a row with the largest possible record. */
 export const FRAME_BYTES_MAX = 4 * 1024 * 1024
 
 const MAGIC = 'QRTSTATE'

@@ -35,7 +35,10 @@ import type { BatchRecords } from '../disk/batch-markers.ts'
 
 const NO_KEY: Buffer = Buffer.alloc(0)
 
-/** Each batch is synced, because a later sync would not cover it. */
+/**
+ * The size of each write batch. Every batch is synced, because syncing a later batch does not make earlier ones
+ * durable.
+ */
 const BATCH_BYTES = 4 * 1024 * 1024
 
 export interface ReceiverOptions {

@@ -35,7 +35,10 @@ import { LiveSum } from './state-check.ts'
 import { readStoredMeta } from '../disk/stored-state.ts'
 import type { StoredMeta } from '../disk/stored-state.ts'
 
-/** Doubling this saves calls but uses 70 MiB more memory. It also sets the size of the receiver's chunks. */
+/**
+ * The number of rows per engine call, which also determines the size of the receiver's chunks. Doubling it would save
+ * calls but use 70 MiB more memory.
+ */
 const ROWS_PER_CALL = 512
 const PAUSE_FACTOR = 2
 /** Caps the pause, which after a stalled disk read could otherwise exceed the transfer timeout. */
@@ -187,7 +190,7 @@ class StreamedSnapshot implements StateSnapshot {
     return reading
   }
 
-  /** Corruption fails the store. */
+  /** Verifies the rows and adds them to the digest. If a row is corrupt, the store is marked as failed. */
   async #verify(rows: readonly EngineRow[], live: LiveSum): Promise<void> {
     for (const [key, stored] of rows) {
       try {

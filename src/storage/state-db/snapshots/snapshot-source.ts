@@ -15,9 +15,12 @@ export interface CopiedState {
 export interface SnapshotSource extends DigestShares {
   /** The location of the state, for use in messages. */
   readonly where: string
-  /** Copies the state as of the last batch. An error does not fail the store, because the disk may just be full. */
+  /**
+   * Copies the state as of the last batch. An error does not mark the store as failed, because the disk may just be
+   * full.
+   */
   readonly copy: () => Promise<CopiedState>
-  /** Runs an engine call. Any error fails the store. */
+  /** Runs an engine call. Any error marks the store as failed. */
   readonly run: <T>(call: () => Promise<T>) => Promise<T>
   /** Counts foreground operations; see disk/foreground-activity.ts. */
   readonly operationCount: () => number

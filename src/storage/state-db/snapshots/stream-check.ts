@@ -6,7 +6,7 @@ import type { Hash64 } from '../../../lib/hash.ts'
 import type { KeyPointer, KeyRecord, RevisionId } from '../../../kv/types.ts'
 
 const SLOTS_MIN = 1 << 12
-/** 32 MiB, enough for six million keys. */
+/** The maximum number of slots. They take 32 MiB and are enough for six million keys. */
 const SLOTS_MAX = 1 << 23
 const FILL_MAX = 0.75
 
@@ -50,7 +50,7 @@ const hasherOf = ({ revision, sub }: RevisionId, { hi, lo }: Hash64): Hasher64 =
 
 /**
  * A set of 32-bit fingerprints of revision ids, with open addressing. Collisions are rare, and do not occur among 2^32
- * consecutive revisions with the same sub.
+ * consecutive revisions with the same sub-revision.
  */
 class RevisionIdSet {
   readonly #slotsMax: number

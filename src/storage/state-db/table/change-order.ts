@@ -27,7 +27,7 @@ export class ChangeOrder {
     return this.#count * SLOT_BYTES
   }
 
-  /** Changes are numbered from 0. */
+  /** Appends a change. Changes are numbered from 0. */
   add({ revision, sub }: RevisionId): void {
     const nth = this.#reserve(1)
     this.#revisions[nth] = revision

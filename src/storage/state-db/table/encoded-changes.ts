@@ -14,7 +14,7 @@ import type { BatchRecords } from '../disk/batch-markers.ts'
 /** Each change has four offsets: record key, stored record, pointer key and stored pointer. */
 const OFFSETS = 4
 const OFFSETS_BYTES = OFFSETS * Uint32Array.BYTES_PER_ELEMENT
-/** Extra capacity relative to a similar list, so that a slightly larger one need not grow. */
+/** A new list gets this multiple of the space that a similar list used, so that it rarely has to grow. */
 const EXPECTED_GROWTH = 1.25
 const EXPECTED_BYTES_MIN = 4_096
 const EXPECTED_BYTES_MAX = 8 * 1024 * 1024
@@ -57,7 +57,7 @@ export class EncodedChanges {
     return this.#pairs.length + this.count * OFFSETS_BYTES + this.#order.sizeBytes
   }
 
-  /** Changes are numbered from 0. */
+  /** Encodes and appends a change. Changes are numbered from 0. */
   add({ pointer, record }: KeyChange): void {
     const pairs = this.#pairs
     const start = pairs.length
@@ -88,7 +88,10 @@ export class EncodedChanges {
     this.#recordBytes += others.#recordBytes
   }
 
-  /** Removes all changes and invalidates their views. Keeps the buffers unless they exceed `keptBytesMax`. */
+  /**
+   * Removes all changes, which invalidates all views of their bytes. Keeps the buffers unless they exceed
+   * `keptBytesMax`.
+   */
   clear(keptBytesMax: number): void {
     if (this.#pairs.bytes.length <= keptBytesMax) this.#pairs.clear()
     else {

@@ -4,7 +4,7 @@ import type { KeyString } from '../../../lib/bytes.ts'
 import type { KnownKey } from '../format/known-key.ts'
 
 export interface Overlay {
-  /** Ascending. */
+  /** The keys in ascending order. */
   readonly keys: readonly KeyString[]
   /** The state of each key. Every key has a pointer, and a tombstone hides the key in older layers. */
   readonly known: readonly KnownKey[]

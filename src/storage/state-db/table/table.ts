@@ -63,7 +63,7 @@ export class Generation {
    */
   readonly #latest = new Map<KeyString, number>()
   #foundCount = 0
-  /** Contains the first `#frozenCount` changes. */
+  /** A sorted layer with the first `#frozenCount` changes. */
   #overlay: Overlay = EMPTY_OVERLAY
   #frozenCount = 0
 
@@ -92,7 +92,8 @@ export class Generation {
 
   /** Returns the keys whose pointers this batch deletes. */
   removedKeys(): readonly KeyString[] {
-    // Only tombstones on disk are removed, so a change of the key in this generation is newer than its removal.
+    // Only tombstones that are already on disk are removed. If this generation changes the key, that change is newer
+    // than the tombstone, so the pointer must stay.
     return [...this.#removed].filter((key) => this.#latestOf(key) === undefined)
   }
 
@@ -163,7 +164,7 @@ const nothingRemoved = (): PendingRemoval => ({
 
 /** An immutable copy of the table. */
 export interface FrozenTable {
-  /** Newest first. */
+  /** The sorted layers, newest first. */
   readonly layers: readonly Overlay[]
   /** The changes not known to be on disk, newest generation first. Later changes may be appended to them. */
   readonly changes: readonly EncodedChanges[]
@@ -171,11 +172,11 @@ export interface FrozenTable {
 
 /** The changes of one entry. */
 export interface EntryChanges {
-  /** In order. */
+  /** The key changes, in order. */
   readonly changes: readonly KeyChange[]
   /** The encoding of a prefix of `changes`, usually all of them. */
   readonly encoded: EncodedChanges
-  /** In order. */
+  /** The row changes, in order. */
   readonly rows: readonly RowChange[]
 }
 
@@ -189,7 +190,7 @@ export interface HistoryRemoval {
   readonly records?: readonly RevisionId[]
   /** Keys whose pointers are deleted. */
   readonly keys?: readonly KeyString[]
-  /** Each list is identified by its last change. */
+  /** The purge lists to delete, each identified by its last change. */
   readonly purgedLists?: readonly RevisionId[]
   /** History below this revision has been removed. */
   readonly progress?: Revision
@@ -204,7 +205,10 @@ export class WriteBehindTable {
   #spare: EncodedChanges | undefined
   /** Written generations that in-flight reads may still need, oldest first. */
   #retained: Generation[] = []
-  /** Counts in-flight reads by the oldest generation that was not on disk when they started. */
+  /**
+   * The number of in-flight reads for each mark. A mark is the number of the oldest generation that was not on disk
+   * when the read started.
+   */
   readonly #marks = new Map<number, number>()
 
   get active(): Generation {
@@ -227,8 +231,8 @@ export class WriteBehindTable {
   }
 
   /**
-   * Finds a key among the changes not known to be on disk. Given a mark in `since`, it also searches changes written
-   * after the mark was taken, because they are newer than the result of that read.
+   * Finds a key among the changes not known to be on disk. If `since` is the mark of a disk read, it also searches the
+   * changes written after the mark was taken, because they may be newer than the result of that read.
    */
   find(key: KeyString, since = Infinity): KnownKey | undefined {
     const live = this.#active.find(key) ?? this.#writing?.find(key)
