@@ -67,7 +67,7 @@ export class RunningDigest {
     this.#history.add(share)
   }
 
-  /** `rows` is the amount by which the entry's row changes alter `live`. */
+  /** Returns the new digest. `rows` is the net change to `live` from the entry's row changes. */
   finish(rows: Hash64): Digest {
     this.#live.add(rows)
     return { live: this.#live.value, history: this.#history.value }

@@ -86,8 +86,8 @@ export class NodeView {
   }
 
   /**
-   * The cluster time, counted up to now. Using the time of the last tick would make a lease that is granted after a
-   * stall expire too early.
+   * The cluster time, which a leader first advances to the present. If the time of the last tick were used, a lease
+   * granted after a stall would expire too early.
    */
   get clusterTimeMs(): number {
     if (this.isLeader) this.countTime()
@@ -111,16 +111,19 @@ export class NodeView {
     return this.clusterVersion < HISTORY_VERSION ? undefined : this.wallClock.stamp()
   }
 
-  /** Call only while this node is the leader, or when it receives a message from the leader. */
+  /**
+   * Advances the cluster clock. Call it only while this node is the leader, or when it receives a message from the
+   * leader.
+   */
   countTime(): void {
     this.clusterClock.count(this.#driver.raft.term, this.#ports.clock.now())
   }
 
   /**
-   * The maximum age of a state that was current at `freshAtMs`. It is 0 on a leader whose leadership was confirmed
-   * within the last election timeout, because no other leader can have been elected (Raft dissertation, §4.2.3 and
-   * §6.4.1). That does not hold during a leadership transfer or after a lost connection, when peers may elect a new
-   * leader early.
+   * Returns the maximum staleness of a state that was current at `freshAtMs`. The result is 0 on a leader whose
+   * leadership was confirmed within the last election timeout, because no other leader can have been elected (Raft
+   * dissertation, §4.2.3 and §6.4.1). This shortcut is not used during a leadership transfer or after a lost
+   * connection, when peers may elect a new leader early.
    */
   stalenessMs(freshAtMs: number | undefined): number | undefined {
     if (freshAtMs === undefined) return undefined

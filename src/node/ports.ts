@@ -78,7 +78,8 @@ export interface RecoveredLog {
   /** The latest snapshot marker, or undefined in a log that was never compacted. */
   readonly marker: SnapshotMeta | undefined
   /**
-   * `prev` and the entries to keep in memory. They include at least all entries above the index requested at opening.
+   * The entries to keep in memory, and the id of the entry before them (`prev`). They include at least all entries
+   * above the index that was requested when the log was opened.
    */
   readonly tail: LogSlice
 }
@@ -101,8 +102,8 @@ export interface RaftStorage {
    */
   compactTo(marker: SnapshotMeta): void
   /**
-   * Continues the log in a new file, and marks all earlier files for removal. Resolves with the last entry that they
-   * can contain. Appends may continue during an erasure.
+   * Continues the log in a new file, and marks all earlier files for removal. Resolves with the highest index that
+   * those files can contain. Appends may continue during an erasure.
    */
   beginErasure(): Promise<LogIndex>
   /**
@@ -205,7 +206,8 @@ export type ControlKind =
 export interface PeerHandlers {
   /**
    * Decides whether to accept a peer. Called in every handshake, in both directions, after the secret and membership
-   * have been checked. Returns a promise if something about the peer must be persisted first. It never rejects.
+   * have been checked. Returns a promise if information about the peer must be persisted first. That promise never
+   * rejects.
    */
   admit(peer: PeerHello): Admission | Promise<Admission>
   /**
@@ -216,8 +218,8 @@ export interface PeerHandlers {
   onRejected(peer: NodeId, rejection: PeerRejection, detail: string): void
   onMessage(message: Message): void
   /**
-   * `commands` is the body of one command group (api/FORMAT.md). Respond exactly once. The group may be proposed only
-   * in `term`, which older releases do not send.
+   * Handles a forwarded command group, whose encoded body is `commands` (api/FORMAT.md). Call `respond` exactly once.
+   * If `term` is given, the group may be proposed only in that term. Older releases do not send it.
    */
   onForward(
     from: PeerHello,
@@ -255,9 +257,12 @@ export interface PeerTransport {
   introduce(address: string, body: unknown, timeoutMs: number): Promise<unknown>
   /** Fences a member of a lost cluster: makes it connect to this node, which then rejects it permanently. */
   fence(clusterId: string, member: MemberInfo, timeoutMs: number): void
-  /** Best effort. Messages to one peer are delivered in order for as long as the connection lasts. */
+  /**
+   * Sends Raft messages on a best-effort basis. Messages to one peer are delivered in order for as long as the
+   * connection lasts.
+   */
   send(messages: readonly Message[]): void
-  /** See `onForward` for `term`. Older releases reject a request that includes it. */
+  /** Forwards a command group to the leader. See `onForward` for `term`, which older releases reject. */
   forward(
     to: NodeId,
     number: number,
@@ -279,7 +284,8 @@ export interface PeerTransport {
 // --------------------------------------------------------------------------------------------------- small local files
 
 /**
- * The incarnation of each member that this node has registered. A record is durable before the member gets a response.
+ * Stores the incarnation of each member that this node has registered. A record is durable before the member gets a
+ * response.
  */
 export interface IncarnationRegistry {
   readonly own: string
@@ -296,11 +302,14 @@ export interface IncarnationRegistry {
  * copy of its data directory.
  */
 export interface StartRegistry {
-  /** This node's start, which is durable before any peer receives it. */
+  /** The start number and token of this process. They are durable before any peer receives them. */
   readonly own: ProcessStart
-  /** Returns false if a later start of that member is known. For a new start, resolves once it is recorded durably. */
+  /**
+   * Returns false if a later start of that member is already known. For a new start, returns a promise that resolves
+   * once the start is recorded durably.
+   */
   admit(member: NodeId, start: ProcessStart): boolean | Promise<boolean>
-  /** Call when a peer has accepted this start. Until then, a restart counts as the same start. */
+  /** Call when a peer has accepted this start. Until then, a restart reuses the same start number. */
   markAdmitted(): Promise<void>
   /**
    * Increments this node's start number, which makes existing copies of the directory outdated. Resolves when durable.

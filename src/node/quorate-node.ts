@@ -96,7 +96,7 @@ export class QuorateNode implements facade.NodeFacade {
         onRoleChange: (change) => this.#onRoleChange(change),
         onConfiguration: (configuration) => this.#cluster.onConfiguration(configuration),
         onReconfigured: () => transport.review(),
-        // Deferred, because the state may fail while this constructor is still running.
+        // Defer the call, because the state may fail while this constructor is still running.
         onFailure: (error) => queueMicrotask(() => void this.#fail(error)),
       },
     )

@@ -1,9 +1,9 @@
 // Types that break down the latency of a request into phases.
 
 /**
- * A phase of a request. It starts where the previous one ends. A write has `wait` (until the leader accepts it), `log`
- * (this node's disk), `quorum` (replication to a majority) and `apply`. A read has `confirm` (obtaining a read index)
- * and `apply` (catching up with that index).
+ * A phase of a request. It starts where the previous phase ends. The phases of a write are `wait` (until the leader
+ * accepts it), `log` (this node's disk), `quorum` (replication to a majority) and `apply`. The phases of a read are
+ * `confirm` (obtaining a read index) and `apply` (catching up with that index).
  */
 export interface RequestPhase {
   readonly name: 'wait' | 'log' | 'quorum' | 'apply' | 'confirm'

@@ -32,9 +32,9 @@ import { SlowEntryReporter } from './writes/slow-entry-reporter.ts'
 import { Writes } from './writes/writes.ts'
 import type { RequestShares } from './auth/fair-share.ts'
 
-/** Sweeps between two freshness probes, which stale reads depend on. */
+/** The number of sweeps between freshness probes. Stale reads use the probes to bound their staleness. */
 const PROBE_SWEEPS = 5
-/** Sweeps between two checks, on the leader, of whether the history is due for compaction. */
+/** The number of sweeps between the leader's checks for whether the history needs compaction. */
 const RETENTION_SWEEPS = 20
 
 type Inspected<T> = (outcome: QuorateError | (Freshness & { readonly found: T })) => void

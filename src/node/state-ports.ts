@@ -30,7 +30,10 @@ export interface StateStore extends KvState {
   readonly meta: KvMeta
   /** The purges as of the last committed entry. Check every historical record against them after reading it. */
   readonly purges: Purges
-  /** The rows of leases, sessions and locks as they were at opening. Call it once; the caller takes ownership. */
+  /**
+   * Returns the rows of leases, sessions and locks as they were when the store was opened. Call it once; the caller
+   * takes ownership.
+   */
   takeRows(): ReadonlyMap<RowKey, Uint8Array>
   /**
    * Loads the records that the next commands of an entry will read. Returns undefined if they are all in memory. They
@@ -39,13 +42,11 @@ export interface StateStore extends KvState {
    */
   prefetch(wanted: ReadSet, ahead?: () => readonly KeyString[]): Promise<void> | undefined
   put(change: KeyChange): void
-  /**
-   * Completes an entry, which owns all changes since the previous call. `configuration` is set for a configuration
-   * entry.
-   */
+  /** Commits all changes since the previous call as one entry. `configuration` is set for a configuration entry. */
   commitEntry(meta: KvMeta, configuration?: ClusterConfiguration): void
   /**
-   * Returns undefined if the in-memory table has room for another entry, otherwise a promise that resolves when it has.
+   * Returns undefined if the in-memory table has room for another entry. Otherwise returns a promise that resolves when
+   * there is room.
    */
   room(): Promise<void> | undefined
   /**
@@ -111,7 +112,7 @@ export interface HistoryPage {
   readonly through: Revision
 }
 
-/** A `prefix` item stands for all keys that start with that prefix. */
+/** An item of a listing. A `prefix` item represents all keys that start with that prefix. */
 export type ListItem =
   | { readonly kind: 'record'; readonly record: KeyRecord }
   | { readonly kind: 'prefix'; readonly prefix: KeyString }
@@ -164,7 +165,7 @@ export interface ChangedKeysQuery {
 
 export interface ChangedKey {
   readonly key: KeyString
-  /** False if the range has no key, existing or deleted, that starts with this key and a slash. */
+  /** False if no existing or deleted key in the range starts with this key followed by a slash. */
   readonly mayHaveChildren: boolean
 }
 
@@ -192,26 +193,27 @@ export interface StateView {
   readonly revision: Revision
   readonly compactRevision: Revision
   /**
-   * True if the view has lost track of keys that were deleted, compacted and recreated while it was open. Its results
-   * are then invalid once the store is compacted beyond the requested revision.
+   * True if the view may be missing keys that were deleted, compacted and recreated while it was open. In that case, a
+   * result is invalid if the store has been compacted beyond the requested revision.
    */
   readonly missesRecreatedKeys: boolean
   /** The record that was current at that revision. Undefined if the key did not exist. */
   get(key: KeyString, revision: Revision): Promise<KeyRecord | undefined>
   /**
-   * The retained version that was current at a revision below the compact revision. Undefined means unknown: the key
-   * may have had another value, or none.
+   * Returns the retained version that was current at `revision`, which is below the compact revision. Undefined means
+   * that the version is unknown: the key may have had another value, or may not have existed.
    */
   kept(key: KeyString, revision: Revision): Promise<KeyRecord | undefined>
   list(query: ListQuery): Promise<ListPage>
   count(range: KeyRange, revision: Revision): Promise<number>
   /**
-   * Returns changes from the view's revision back to the one that was current at its compact revision, followed by the
-   * retained versions. Returns undefined if the range has too many keys.
+   * Returns changes newest first: those from the view's revision back to its compact revision, and then the retained
+   * versions. Returns undefined if the range has too many keys.
    */
   changes(query: ChangesQuery): Promise<ChangesPage | undefined>
   /**
-   * Includes deleted keys whose deletion is still known. May include keys that were changed after the view's revision.
+   * Lists the changed keys, including deleted keys whose deletion is still known. The list may include keys that were
+   * changed after the view's revision.
    */
   changedKeys(query: ChangedKeysQuery): Promise<ChangedKeysPage>
   close(): Promise<void>
@@ -253,8 +255,9 @@ export interface StateStorage {
   /** The current state has been marked as corrupt, and nothing may be served from it. */
   readonly isDistrusted: boolean
   /**
-   * Marks the current state as corrupt, so that the next start discards it. Resolves when durable. Rejects if this is
-   * the second time within a day. The node must then stop, and the error says what to do.
+   * Marks the current state as corrupt, so that the next start discards it. Resolves when the mark is durable. Rejects
+   * if a state was already discarded within the last day. The node must then stop, and the error tells the operator
+   * what to do.
    */
   distrust(reason: string): Promise<void>
   receive(): Promise<SnapshotSink>

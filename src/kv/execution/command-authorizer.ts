@@ -36,7 +36,10 @@ export class CommandAuthorizer {
     return true
   }
 
-  /** Whether the account may attach keys to the lease. Attaching to an unowned lease is harmless, so it is allowed. */
+  /**
+   * Whether the account may attach keys to the lease. Any account may attach keys to an unowned lease, because that is
+   * harmless.
+   */
   mayAttach({ account }: LeaseRecord): boolean {
     return this.#mayUseAll || account === '' || account === this.account
   }

@@ -109,7 +109,8 @@ export class CoordinationCommands {
     const { locks } = this.#tables
     const place = locks.find(kind, name, token)
     if (place === undefined) return this.#commands.rejected('token-not-found')
-    // The lock permission is not required here, because losing it is one of the reasons for releasing a queue entry.
+    // The lock permission is not required here, because a queue entry must also be released when its account loses that
+    // permission.
     const { keys } = place.lease
     if (!this.#authorizer.mayUse(place.lease) || !this.#authorizer.mayRevoke({ keys, place: undefined }))
       return this.#commands.rejected('foreign-lease')
@@ -160,7 +161,10 @@ export class CoordinationCommands {
 
   // ----------------------------------------------------------------------------------------------------------- restore
 
-  /** Releases every lock as `unlock` would: its lease is removed along with any attached keys. */
+  /**
+   * Resets the coordination state after a restore. Every lock is released as by `unlock`: its lease is removed along
+   * with any attached keys. Other leases restart their TTL, and all sessions and idempotency keys are dropped.
+   */
   *beginLife({ revision, token }: BeginLifeCommand): Steps<CommandResult> {
     const { leaseTable, sessions, idempotency } = this.#tables
     for (const lease of leaseTable.page('', Infinity)) {
@@ -220,7 +224,8 @@ export class CoordinationCommands {
 
   /**
    * Deletes the lease's keys in one revision, then removes the lease. Keys are deleted in byte order, because the
-   * iteration order of a Set differs after a restart. The lease keeps all of its keys until the last one is deleted.
+   * iteration order of a Set differs after a restart. The keys stay attached to the lease in memory until all of them
+   * have been deleted.
    */
   *#removeLease(lease: LeaseRecord): Steps<number> {
     const { keys } = this.#commands

@@ -38,7 +38,10 @@ export class Deduplicator {
     return dedup.kind === 'session' ? this.#ofSession(dedup, command) : this.#ofKey(dedup, command)
   }
 
-  /** Stores the result of an executed command. Rejections are stored too, because their retries must not succeed. */
+  /**
+   * Stores the result of an executed command. Rejections are stored too, so that a retry of a rejected command cannot
+   * succeed.
+   */
   remember(dedup: DedupId, commandResult: CommandResult): void {
     const { sessions, idempotency } = this.#tables
     const { index, clusterTimeMs } = this.#context
@@ -92,7 +95,7 @@ export class Deduplicator {
     return this.#isOver(this.#tables.resultBytes, KV_LIMITS.resultsBytesMax, KV_LIMITS.reservedResultBytes, command)
   }
 
-  /** From cluster version 6, coordination commands may exceed a limit by its reserve. */
+  /** Whether a limit is reached. From cluster version 6, coordination commands may exceed the limit by `reserve`. */
   #isOver(used: number, limit: number, reserve: number, command: Command): boolean {
     if (used < limit) return false
     return used >= limit + reserve || this.#context.clusterVersion < LIMITS_VERSION || !isCoordination(command)

@@ -244,7 +244,8 @@ export class EntryExecution implements Execution {
 
   /** Checks the cluster version and the fence, before the command accesses its keys. */
   #rejectionOf(command: Command): CommandResult | undefined {
-    // A leader should never propose such a command. This guards against one that was wrong about the version.
+    // A leader should never propose a command that the cluster version does not support. This check guards against a
+    // leader that was wrong about the version.
     if (this.#clusterVersion < CLUSTER_VERSION_MAX && versionNeededBy(command) > this.#clusterVersion)
       return this.#commands.rejected('upgrade-pending')
     const isFenced = 'fence' in command && command.fence !== undefined && !this.#isHeld(command.fence)
@@ -252,8 +253,8 @@ export class EntryExecution implements Execution {
   }
 
   /**
-   * Rejects a command, without effect, if its result is too large to store. Only results with entries can be that
-   * large.
+   * Executes a deduplicated command, and rolls it back if its result is too large to store. Only results that contain
+   * key-value entries can be that large.
    */
   #performBounded(command: SharedCommand): CommandResult {
     const rejected = this.#rejectionOf(command)
@@ -315,7 +316,7 @@ export class EntryExecution implements Execution {
     }
   }
 
-  /** Needs no rollback, because a rejection always precedes the first deletion. */
+  /** Deletes a range. No rollback is needed, because the command can be rejected only before its first deletion. */
   *#deleteRange(range: KeyRange): Steps<CommandResult> {
     const read = rangeToDelete(range)
     yield { pointers: read === undefined ? [range.from] : [], records: [], ranges: read === undefined ? [] : [read] }
@@ -370,8 +371,8 @@ export class EntryExecution implements Execution {
   }
 
   /**
-   * The version never decreases. A member that does not support it must stop, because it cannot interpret later
-   * entries.
+   * Raises the cluster version, which never decreases. A member that does not support the new version must stop,
+   * because it cannot interpret later entries.
    */
   #raiseVersion(version: number): CommandResult {
     if (version > CLUSTER_VERSION_MAX)

@@ -1,5 +1,5 @@
-// A voter change that this leader has proposed but not committed. Until it commits, every write needs a majority of
-// both the old and the new voters. If too few of the new voters persist it, the leader withdraws the change and
+// Tracks a voter change that this leader has proposed but not committed. Until it commits, every write needs a majority
+// of both the old and the new voters. If too few of the new voters persist it, the leader withdraws the change and
 // continues with the old voters.
 import { majority } from '../../raft/quorum.ts'
 import type { LogIndex, NodeId } from '../../raft/index.ts'
@@ -21,7 +21,8 @@ export interface PendingChange {
 }
 
 /**
- * Learners that the change removes along with voters. They may already know, so they stay removed after a withdrawal.
+ * Returns the learners that the change removes along with voters. They may already have learned of their removal, so a
+ * withdrawal does not restore them.
  */
 export function removedWith({ before, joint }: PendingChange): readonly NodeId[] {
   return before.confState.learners.filter((id) => joint.membership.removed.some((member) => member.id === id))

@@ -74,7 +74,7 @@ function planReplacement(
   return isKnown ? configuration : withReplacement(configuration, lost.id, by)
 }
 
-/** The lost members that these members replace. */
+/** Returns the lost members that the members in `ids` replace. */
 const predecessors = ({ members, membership }: ManagedConfiguration, ids: readonly NodeId[]): readonly NodeId[] =>
   membership.successions
     .filter(({ member, successor }) =>
@@ -82,7 +82,7 @@ const predecessors = ({ members, membership }: ManagedConfiguration, ids: readon
     )
     .map(({ member }) => member)
 
-/** Returns a list, because two members can have the same name during a replacement. */
+/** Finds the members with this name. There can be two during a replacement. */
 function named({ members }: ClusterConfiguration, name: string, isRequired: boolean): readonly MemberInfo[] {
   const found = members.filter((member) => member.name === name)
   if (found.length === 0 && isRequired) throw new QuorateError('MEMBER_NOT_FOUND', `There is no member named ${name}.`)

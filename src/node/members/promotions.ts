@@ -8,8 +8,8 @@ import type { ManagedConfiguration, VoterChange } from './changes.ts'
 export const AUTOMATIC_VOTERS_MAX = 5
 
 /**
- * `isReady` says whether a learner is reliably responsive and has caught up. `isAlive` says whether a voter responds,
- * in which case it is not replaced.
+ * Returns the automatic voter change that is due, if any. `isReady` says whether a learner is reliably responsive and
+ * has caught up. `isAlive` says whether a member responds. A responsive member is not replaced.
  */
 export function duePromotion(
   configuration: ManagedConfiguration,
@@ -71,7 +71,7 @@ export function promotionStatusOf(
     return pending(isSuccessor ? 'it has just joined, and will replace a lost member' : 'it has just joined')
   if (liveness.isDue) return pending('it is about to become a voter')
   const { length } = confState.voters
-  // Another learner is promoted first.
+  // With an even number of voters, another learner is promoted first.
   if (length % 2 === 0) return pending('it is about to become a voter')
   return standby(
     length >= AUTOMATIC_VOTERS_MAX

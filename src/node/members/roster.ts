@@ -1,9 +1,9 @@
-// Tracks the members and their addresses. Names and roles come from the applied configuration. The addresses in it are
-// only hints: a member's latest handshake takes precedence.
+// Tracks the members and their addresses. Names and roles come from the applied configuration. Its addresses are only
+// hints: the address in a member's latest handshake takes precedence.
 import type { NodeId } from '../../raft/index.ts'
 import type { ClusterConfiguration, MemberInfo, PeerHello } from '../ports.ts'
 
-/** How long an admitted peer that is not a member is dialed without success before it is forgotten. */
+/** An admitted peer that is not a member is forgotten after it has been unreachable for this long. */
 const PROVISIONAL_TTL_MS = 60_000
 
 interface ProvisionalPeer {

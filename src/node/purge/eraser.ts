@@ -1,5 +1,6 @@
 // Removes purged values from this node's files. The state records which purges have been applied, and the pointer file
-// records up to which purge the files are clean. Every step is idempotent, so after a crash the work simply restarts.
+// records the last purge whose values have been erased. Every step is idempotent, so after a crash the work simply
+// restarts.
 import type { LogIndex, RaftNode, SnapshotMeta } from '../../raft/index.ts'
 import type { Clock, DiskSpace, Logger, RaftStorage, StateStorage } from '../ports.ts'
 
@@ -83,7 +84,7 @@ export class Eraser {
   async #eraseLog(): Promise<void> {
     const { log, states, raft, clock } = this.#parts
     const last = await log.beginErasure()
-    // Uncommitted entries may be truncated instead of applied.
+    // The log may end before `last` by now, because uncommitted entries can be truncated.
     const isApplied = (): boolean => states.current.meta.index >= Math.min(last, raft.lastIndex)
     await this.#until(() => isApplied() && states.pendingMarker === undefined)
     const store = states.current

@@ -23,7 +23,7 @@ export interface PurgeStatusParts {
   readonly isActive: () => boolean
 }
 
-/** Covers all purges that were acknowledged before the call. */
+/** Reports each member's progress in erasing the values of all purges that were acknowledged before the call. */
 export async function purgeStatus(parts: PurgeStatusParts, request: PurgeStatusRequest): Promise<PurgeStatus> {
   const { clock, states, roster, reads, isActive } = parts
   const { timeoutMs, waits } = request

@@ -9,11 +9,14 @@ import { LIMITS } from '../limits.ts'
 import type { ChangesPage, StateStore, StateView } from '../ports.ts'
 import { compacted } from './revision-pin.ts'
 
-/** Records scanned for one page of a range with very many keys. The page may then be short, or even empty. */
+/**
+ * The maximum number of records scanned for one page of a range with very many keys. If the limit is reached, the page
+ * may be short or even empty.
+ */
 const SCANNED_MAX = 50_000
 /** A range with at most this many keys is always read by key. */
 const FEW_KEYS = 512
-/** Records scanned to find out whether a larger range has enough recent changes to fill a page. */
+/** The number of records scanned to find out whether a larger range has enough recent changes to fill a page. */
 const PROBED_MAX = 4_096
 /** The number of revisions per read. It starts small, because values may be large, and then grows. */
 const WINDOW = { first: 4, max: 1_024, growth: 4 }
@@ -25,9 +28,9 @@ export interface HistoryPart {
 }
 
 /**
- * A page can be read by key or by revision. Reading by key first scans the range, unless the store has a saved cursor
- * for this page. Reading by revision also scans the changes of all other keys. Both are tried with a small budget
- * before either is run to completion.
+ * Reads one page of history, using one of two strategies. Reading by key must first scan the range, unless the store
+ * has a saved cursor for this page. Reading by revision must also scan the changes of all other keys. Each strategy is
+ * tried with a small budget before either is run to completion.
  */
 export async function historyPage(view: StateView, store: StateStore, request: HistoryRequest): Promise<HistoryPart> {
   const { range, limit, since } = request
@@ -55,11 +58,12 @@ async function probe(store: StateStore, request: HistoryRequest, below: Revision
   const budget = { records: PROBED_MAX }
   try {
     const part = await byRevision(store, request, below, budget)
-    // A revision is always read in full. If it exceeds the budget, each of its pages would read all of it again.
+    // A revision is always read in full. Give up if one exceeds the budget, because every page of it would read the
+    // whole revision again.
     const isComplete = part.rest === undefined || part.changes.length === request.limit
     return isComplete && budget.records >= 0 ? part : undefined
   } catch (error) {
-    // The revisions were compacted during the read. The view still has them.
+    // The revisions were compacted during the read. The caller's pinned view still has them.
     if (error instanceof QuorateError && error.code === 'COMPACTED') return undefined
     throw error
   }
@@ -93,7 +97,7 @@ async function byRevision(
     }
     changes.push(...latest.changes.reverse())
     if (latest.isCut) return { changes, rest: changes.at(-1)!.at }
-    // Retained versions may exist before the start of the history, so continue there on the next page.
+    // There may be retained versions below the compact revision. The next page continues with those.
     if (from === first)
       return { changes, rest: first > Math.max(request.since, 1) ? { revision: first, sub: 0 } : undefined }
     bytesLeft -= latest.bytes
@@ -147,7 +151,8 @@ function changeOf(record: KeyRecord, { wantsValues }: HistoryRequest, { purges }
 const ONE = { recordsMax: 1, bytesMax: 1 }
 
 /**
- * Finds the last revision written at or before `atMs` (Unix milliseconds). Throws if no history reaches back that far.
+ * Finds the last revision written at or before `atMs` (Unix milliseconds). Throws if the history does not reach back
+ * that far.
  */
 export async function revisionAt(store: StateStore, atMs: number): Promise<RevisionAtTime> {
   const { revision, compactRevision, past, advance } = store.meta

@@ -42,7 +42,10 @@ interface Pending {
 /** Reads the result of a listing from the pinned state. */
 type ListingReader<T> = (state: RevisionPin, freshness: Freshness) => Promise<T>
 
-/** Concurrent page reads. The size of a page is unknown until it is read, so each one may have the maximum size. */
+/**
+ * The maximum number of concurrent page reads. The size of a page is unknown until it is read, so this limit assumes
+ * the maximum size.
+ */
 const PAGE_READS_MAX = 8
 
 export class Listings {
@@ -115,7 +118,7 @@ export class Listings {
   changedKeys(query: ChangedKeysQuery, options: NodeReadOptions, done: Done<ChangedKeysResult>): void {
     this.#begin(undefined, options, done, async (state, freshness) => {
       const page = await state.use((view) => view.changedKeys(query))
-      // Read after the scan, because a compaction during it may have removed deletions.
+      // Read the metadata after the scan, because a compaction during the scan may have removed tombstones.
       const { meta } = this.#port.store
       const deletionsFrom = deletionsKnownFrom(meta, query.range)
       return { ...freshness, ...page, compactRevision: meta.compactRevision, deletionsFrom }
@@ -262,7 +265,8 @@ class Stream implements EntryStream {
   async close(): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true
-    // Wait for a pending read. Closing its view would make it fail, which stops the node. `next` reports its error.
+    // Wait for a pending read, because closing its view would make it fail, and a failed read stops the node. Errors
+    // are ignored here because `next` reports them.
     if (this.#reading !== undefined) await Promise.allSettled([this.#reading])
     await this.#state.end()
     this.#onClosed()
@@ -324,7 +328,10 @@ async function pageOf(
 const countIn = (view: StateView, range: KeyRange, revision: Revision): Promise<number> =>
   isEmptyRange(range) ? Promise.resolve(0) : view.count(range, revision)
 
-/** A snapshot installed meanwhile may have a later revision. */
+/**
+ * Adds the listed revision to a response. The current revision is raised if a snapshot with a later revision was
+ * installed during the read.
+ */
 const listedAt = (state: RevisionPin, freshness: Freshness): Freshness & { readonly listedRevision: Revision } => ({
   ...freshness,
   revision: Math.max(freshness.revision, state.revision),

@@ -6,7 +6,7 @@ import type { KeyRecord, Revision } from '../../kv/types.ts'
 import { EMPTY_BYTES } from '../../lib/bytes.ts'
 import type { ListItem, ListPage } from '../ports.ts'
 
-/** For a reader that has hit this erased record, the first revision from which the key can be read and watched. */
+/** Given a purged record, returns the first revision from which its key can be read and watched. */
 export const readableFrom = ({ before }: Purge, { at }: KeyRecord): Revision =>
   Math.max(before.revision, at.revision + 1)
 

@@ -86,16 +86,17 @@ class ReadTiming implements RequestTiming {
 
 /** A read index request or its response may be lost, so the request is retried after this time. */
 const ROUND_RETRY_MS = 500
-/** While apply is behind, up to this many confirmed rounds without readers are kept as freshness probes. */
+/** While apply is behind, up to this many confirmed rounds with no waiting reads are kept as freshness probes. */
 const IDLE_ROUNDS_MAX = 64
 
 /**
- * Concurrent value reads from disk. The size of a value is unknown until it is read, so each may have the maximum size.
+ * The maximum number of concurrent value reads from disk. The size of a value is unknown until it is read, so this
+ * limit assumes the maximum size.
  */
 const VALUE_READS_MAX = 32
 /**
- * While values are large, only about this many bytes are read from disk concurrently. The threads that read have their
- * own malloc arenas, each of which stays as large as the largest batch that it has held.
+ * When values are large, concurrent disk reads are limited to about this many bytes. Each reading thread has its own
+ * malloc arena, which never shrinks below its peak size.
  */
 const VALUE_READ_BYTES = 4 * 1_048_576
 
@@ -260,7 +261,10 @@ export class Reads {
     this.retry()
   }
 
-  /** Rounds are still confirmed while apply is blocked, so those without waiting readers must not accumulate. */
+  /**
+   * Drops excess rounds that have no waiting reads. They would otherwise accumulate, because rounds are still confirmed
+   * while apply is blocked.
+   */
   #forgetIdleRounds(): void {
     let idle = 0
     this.#confirmed = this.#confirmed.filter(({ reads }) => reads.some(isReaderWaiting) || ++idle <= IDLE_ROUNDS_MAX)

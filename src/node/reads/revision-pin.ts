@@ -21,8 +21,8 @@ export class RevisionPin {
   readonly #port: PinPort
   #revision: Revision
   /**
-   * True for a pin on the latest revision until something has been read. Such a pin may move to a later revision if a
-   * new state lacks the original one.
+   * True if the pin was created at the latest revision and nothing has been read yet. Such a pin may move to a later
+   * revision if a snapshot replaces the state and the original revision is compacted there.
    */
   #isFloating: boolean
   #pin: Pin | undefined

@@ -9,7 +9,7 @@ import type { MemberInfo, RaftStorage, StateStorage } from '../ports.ts'
 import { overloaded } from '../errors.ts'
 import type { Reads } from './reads.ts'
 
-/** Each open copy prevents disk space from being reclaimed. */
+/** The maximum number of open copies. Each one prevents disk space from being reclaimed. */
 const COPIES_MAX = 2
 const LOG_BYTES = 4 * 1024 * 1024
 

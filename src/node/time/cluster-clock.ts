@@ -1,11 +1,11 @@
 // Cluster time counts the milliseconds during which the cluster has had a leader, as in LogCabin. The leader stamps
 // each entry with it, and apply uses the highest stamp. Followers keep counting while they hear from the leader, so the
-// next leader continues from the last contact, whether or not that time is in the log. However often the leader
-// changes, expiry is delayed only by the time without a leader.
+// next leader continues from the time of its last contact, even if that time is not in the log. Leader changes
+// therefore delay expiry only by the time without a leader.
 //
 // Expiry is never early, because of one invariant: two stamps in a log never differ by more than the real time that
-// passed between them. `received` preserves this for a node that may become the next leader. An entry arrives after it
-// was stamped, so the time counted since its arrival is less than the time since the stamp.
+// passed between them. `received` preserves this invariant on a node that may become the next leader. An entry arrives
+// after it was stamped, so the time counted since its arrival is less than the real time since the stamp.
 import type { Term } from '../../raft/index.ts'
 
 export class ClusterClock {
@@ -25,7 +25,9 @@ export class ClusterClock {
     return Math.floor(this.#timeMs)
   }
 
-  /** Also includes the time since the last count. Never used for stamps. */
+  /**
+   * Returns the cluster time plus the time since the last call to `count`. The result is never used to stamp entries.
+   */
   estimate(nowMs: number): number {
     return Math.floor(this.#timeMs + (this.#term === 0 ? 0 : this.#stepMs(nowMs)))
   }
@@ -41,9 +43,9 @@ export class ClusterClock {
   }
 
   /**
-   * Adopts the time of an entry or snapshot from the leader, even if it is earlier than the local count. The leader may
-   * have stalled, or this node may have kept counting as a partitioned leader. Otherwise leases granted in that entry
-   * would expire early.
+   * Adopts the time of an entry or snapshot from the leader, even if the local clock is ahead. That can happen if the
+   * leader has stalled, or if this node kept counting as a partitioned leader. Keeping the later local time would make
+   * leases granted in that entry expire early.
    */
   received(timeMs: number, nowMs: number): void {
     this.#timeMs = timeMs

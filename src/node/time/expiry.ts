@@ -30,7 +30,7 @@ const FIRST_STAMP_MS = 100
 export class Expiry {
   readonly #port: ExpiryPort
   readonly #proposer: Pick<Proposer, 'addOwn' | 'stamp'>
-  /** The single pending proposal: `asked` until it is appended, then its log index. */
+  /** The state of the one pending proposal: `asked` until it is appended, and its log index after that. */
   #proposed: 'asked' | LogIndex | undefined
   /** True until the first check in this term. */
   #isTermNew = false
@@ -64,7 +64,7 @@ export class Expiry {
     }
   }
 
-  /** Forgets the pending proposal, which may be lost with the term. */
+  /** Forgets the pending proposal, because a leader change may have discarded it. */
   onRoleChange(): void {
     this.#proposed = undefined
     this.#isTermNew = true

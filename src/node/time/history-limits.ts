@@ -6,7 +6,7 @@ import { addWritten, countWritten, writtenAtOrBefore } from '../../kv/history/re
 import type { KeyChange, KvMeta, Revision } from '../../kv/types.ts'
 import type { StateStore } from '../ports.ts'
 
-/** The number of samples read after a start. A compaction is late by at most the history divided by this number. */
+/** The number of samples read at startup. Sampling delays a compaction by at most 1/SAMPLES of the history. */
 const SAMPLES = 256
 /** Bounds that read a single revision. */
 const BOUNDS = { recordsMax: 1, bytesMax: 1 }
@@ -38,7 +38,7 @@ export class HistoryLimits {
 
   #begin(store: StateStore): Retention {
     const retention = new Retention(this.#limits, store.meta)
-    // Errors are ignored here. A store that fails reports that itself, and one that closes has been replaced.
+    // Errors are ignored here. A failed store reports its own error, and a closed store has been replaced.
     sampleHistory(store, this.#wallMs()).then(
       (past) => retention.recall(past),
       () => {},
@@ -48,8 +48,8 @@ export class HistoryLimits {
 }
 
 /**
- * A sampled revision. `bytes` is the amount written until the next sample. `atMs` is the wall-clock time at which it
- * was superseded.
+ * A sampled revision. `bytes` is the amount written between this sample and the next. `atMs` is the wall-clock time at
+ * which the following revision was written.
  */
 interface Reading {
   readonly revision: Revision
@@ -94,9 +94,12 @@ export async function sampleHistory(
 }
 
 /**
- * The age of each sample relative to `endMs`, or undefined if its time is unknown; the caller then uses the age of the
- * next sample. A wrong clock must not make the history look old, because it would then be compacted. So no sample is
- * older than an earlier sample or than the cluster, and a time after `endMs` counts as unknown.
+ * Returns the age of each sample relative to `endMs`. If the time of a sample is unknown, its age is undefined, and the
+ * caller uses the age of the next sample.
+ *
+ * A wrong clock must not make the history look old, because the history would then be compacted too early. Each age is
+ * therefore capped at the age of the previous sample and at the age of the cluster. A time after `endMs` counts as
+ * unknown.
  */
 function knownAges(
   readings: readonly Reading[],

@@ -13,8 +13,8 @@ export class WallClock {
   }
 
   /**
-   * Never returns less than the last stamp, so that times increase with revisions as long as the leaders' clocks
-   * roughly agree.
+   * Returns the stamp for the next entry. It does not go below the last stamp unless the difference exceeds
+   * SKEW_MS_MAX, so times increase with revisions as long as the leaders' clocks roughly agree.
    */
   stamp(): number {
     const nowMs = Math.max(0, Math.floor(this.#now()))

@@ -1,6 +1,6 @@
-// Decides whether a watch has missed events in compacted history. It has not if every key in its range was last changed
-// before that history, and none was deleted during it. The state records the last change only for existing keys, so
-// this file keeps the most recent deletions since the node started. When in doubt, events count as missed.
+// Decides whether a watch has missed events in compacted history. No event was missed if every key in the watch's range
+// was last changed before the compacted revisions, and no key was deleted in them. The state records the last change
+// only for existing keys, so the most recent deletions are kept here in memory. When in doubt, events count as missed.
 import type { KeyRange } from '../../api/commands.ts'
 import { isInRange } from '../../api/ranges.ts'
 import type { KeyString } from '../../lib/bytes.ts'

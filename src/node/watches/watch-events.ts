@@ -31,8 +31,8 @@ export class RevisionEvents {
   }
 
   /**
-   * Returns the events that match `wants`, with their previous values. A compacted previous value is left out. Previous
-   * values beyond `bytesMax` are marked as omitted.
+   * Returns the events that match `wants`, with their previous values. An event whose previous value has been compacted
+   * has none. Once the previous values exceed `bytesMax` in total, the remaining ones are marked as omitted.
    */
   async withPrevious(
     wants: (event: NodeWatchEvent) => boolean,

@@ -95,8 +95,8 @@ export class WatchHub {
   }
 
   /**
-   * Called after a snapshot was installed. The snapshot contains the history of the skipped entries, unless that has
-   * been compacted.
+   * Called after a snapshot was installed. Watches catch up from the history in the snapshot, unless the revisions that
+   * they missed have been compacted.
    */
   onInstalled(): void {
     const { meta } = this.#port.store
@@ -117,7 +117,7 @@ export class WatchHub {
     for (const watcher of this.#watchers) watcher.remind(this.#nowMs - PROGRESS_MS)
   }
 
-  /** Ends all watches when the node stops, after sending each its position. */
+  /** Ends all watches when the node stops. Each live watch first receives the revision to resume from. */
   close(): void {
     this.#isClosed = true
     for (const watcher of this.#watchers) watcher.shutDown(shuttingDown())
@@ -130,13 +130,19 @@ export class WatchHub {
     return hasReserve && this.#isForLock(request) ? undefined : overloaded('open watches')
   }
 
-  /** etcd's client libraries wait for a lock by watching the key of their predecessor, which has a granted lease. */
+  /**
+   * Whether the watch belongs to a lock waiter. etcd's client libraries wait for a lock by watching the previous
+   * waiter's key, so a watch on a single key with a client-granted lease counts as one.
+   */
   #isForLock({ isForLock = false, range }: NodeWatchRequest): boolean {
     const key = singleKeyOf(range)
     return isForLock || (key !== undefined && this.#port.coordination.hasGrantedLease(key))
   }
 
-  /** Must run before any event above the floor is delivered. */
+  /**
+   * Ends the watches that started below a new revision floor. It must run before any event above the floor is
+   * delivered.
+   */
   #raiseFloor({ advance }: KvMeta): void {
     if (advance === undefined || advance.floor === this.#floor) return
     this.#floor = advance.floor

@@ -54,16 +54,16 @@ export class NodeWatcher implements WatchHandle, GroupMember {
   readonly #source: WatchSource
   #stage: Stage = 'starting'
   /**
-   * Everything up to this revision has been delivered. It may lag while the watch is live, or paused without missed
-   * events: see `#reached`.
+   * Everything up to this revision has been delivered. The value may be outdated while the watch is live, or paused
+   * with no missed events. `#reached` returns the exact position.
    */
   #position: Revision = 0
   /** True if there are undelivered events while the watch is paused. */
   #isBehind = false
   #waitingBytes = 0
   /**
-   * True if the reader has requested its position, or if the history was compacted beyond the last position it
-   * received.
+   * True if a progress notification is due: the reader has requested one, or the history was compacted beyond the last
+   * position that the reader received.
    */
   #owesProgress = false
   #isCatchingUp = false
@@ -150,9 +150,9 @@ export class NodeWatcher implements WatchHandle, GroupMember {
   }
 
   /**
-   * Called when history below this revision is being removed. A live watch receives its position, so that it can resume
-   * there after a disconnect. A paused watch whose missed events are removed cannot continue. A watch that is catching
-   * up notices when it reads them.
+   * Called when history below this revision is being removed. A live watch receives a progress notification, so that it
+   * can resume from that revision after a disconnect. A paused watch ends if its missed events are being removed. A
+   * watch that is catching up detects the compaction when it reads the history.
    */
   onCompacted(compactRevision: Revision): void {
     if (this.#stage === 'live' && this.#position < compactRevision) return this.#progress()
@@ -162,7 +162,7 @@ export class NodeWatcher implements WatchHandle, GroupMember {
     if (isStranded && !this.#source.window.covers(this.#position)) this.#endCompacted(compactRevision)
   }
 
-  /** Ends a watch that may have been resumed from a revision of another store. */
+  /** Ends a watch that started below the floor, because its start revision may come from another store. */
   onFloor(floor: Revision): void {
     const { honorsFloor = false, fromRevision = Infinity } = this.#request
     if (honorsFloor && fromRevision < floor)

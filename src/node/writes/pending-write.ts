@@ -40,8 +40,8 @@ export interface Submission {
   /** The entry that contains the group, known once the leader has responded. */
   id: EntryId | undefined
   /**
-   * The only term whose entries can contain the group. Undefined if that is unknown, or if this node may skip entries
-   * of that term because of a snapshot.
+   * The term in which the group was or can be proposed. Undefined if the term is unknown, or if a snapshot may have
+   * made this node skip entries of that term.
    */
   term: Term | undefined
   /** When the leader's response arrived, on the monotonic clock. */
@@ -55,11 +55,14 @@ export interface Submission {
   giveUpAtMs: number
 }
 
-/** After losing leadership, a node waits this long for its log to reveal the outcome of its writes. */
+/**
+ * After losing leadership, a node waits this long for the new leader's entries, which show whether its pending writes
+ * were committed.
+ */
 export const LOST_GRACE_MS = 1_000
 /**
- * The grace period after losing the connection to the leader. It is longer if the term is known, because the next
- * leader's first entry then settles the outcome.
+ * How long to wait for a write's outcome after the connection to the leader is lost. The wait is longer if the term is
+ * known, because the next leader's first entry then determines the outcome.
  */
 export const graceMs = ({ term }: Submission): number => (term === undefined ? LOST_GRACE_MS : LIMITS.leaderWaitMsMax)
 

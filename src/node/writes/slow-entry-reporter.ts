@@ -1,5 +1,5 @@
-// Reports the leader's slow entries that contain writes from other members. Those members know only that they waited
-// for the leader. The log index links their slow-request reports to this one.
+// Reports the leader's slow entries that contain writes from other members. Those members can report only that they
+// waited for the leader. The log index links their slow-request reports to the leader's report.
 import type { EntryBatch } from '../../api/log-entries.ts'
 import type { LogIndex, NodeId } from '../../raft/index.ts'
 import type { EntryTimes } from '../driver/driver-metrics.ts'

@@ -41,19 +41,21 @@ export function rejectedWrites(code: string, writes: readonly QueuedWrite[]): re
   if (code === 'VALUE_TOO_LARGE')
     return writes.filter(({ command }) => largestValueOf(command) > WIRE_LIMITS.valueBytesMaxV5)
   if (code === 'UPGRADE_PENDING') {
-    // Only the newest operations are certain to be unavailable. The others are forwarded again.
+    // Only the commands that need the highest cluster version are certain to be unsupported. The others are forwarded
+    // again.
     const newest = writes.reduce((max, { command }) => Math.max(max, versionNeededBy(command)), 2)
     return writes.filter(({ command }) => versionNeededBy(command) === newest)
   }
   if (code !== 'NO_SPACE') return []
   const ofGrowth = (growth: Growth) => writes.filter(({ command }) => growthOf(command) === growth)
   const adding = ofGrowth('adds')
-  // If no write adds data, there is too little space even for deletes.
+  // If no write adds data, the deletes must have caused the rejection.
   return adding.length > 0 ? adding : ofGrowth('removes')
 }
 
 /**
- * Drops the client name, which older releases cannot decode. A command with a note is left unchanged, and is rejected.
+ * Drops the client name, which older releases cannot decode. A command with a note is left unchanged, because it is
+ * rejected anyway.
  */
 export function withoutClient(command: ClientCommand): ClientCommand {
   const annotation = 'annotation' in command ? command.annotation : undefined

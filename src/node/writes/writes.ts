@@ -56,8 +56,8 @@ export class Writes {
   /** Writes that have not been sent yet, in arrival order except for requeued ones. */
   #queue: QueuedWrite[] = []
   /**
-   * Set by a new write or a new leader. Requeued writes alone do not trigger a flush, because they would bounce between
-   * nodes.
+   * Set when a write arrives or a leader becomes known. Requeuing alone does not trigger a flush, because the writes
+   * would be sent to the same node and rejected again immediately.
    */
   #isFlushDue = false
   /**
@@ -128,7 +128,7 @@ export class Writes {
     const hasSlot = this.#activeAppends.size < LIMITS.activeAppendsMax
     if (hasSlot) this.#activeAppends.add(write)
     else {
-      // It waits for a slot, not for a leader, so only its deadline applies.
+      // The append waits for a slot, not for a leader, so only its deadline applies.
       write.heldUntilMs = Infinity
       this.#deferredAppends.add(write)
     }
@@ -202,8 +202,9 @@ export class Writes {
   }
 
   /**
-   * Called when this node is not the leader. The next leader's entries will soon reveal the outcome of this node's own
-   * proposals. If they do not, this node is partitioned, and its callers should try another one.
+   * Called when this node is not the leader. The next leader's entries should soon show whether this node's own
+   * proposals were committed. If no entries arrive, this node is probably partitioned, so the writes fail and their
+   * callers can try another node.
    */
   onFollowing(): void {
     const giveUpAtMs = this.#clock.now() + LOST_GRACE_MS
@@ -346,7 +347,10 @@ export class Writes {
     else if (leader !== undefined) this.#port.forward(leader, number, group.body, respond, term)
   }
 
-  /** Handles the leader's response. It can only prove `not-applied`; success is known only from this node's own log. */
+  /**
+   * Handles the leader's response. A response can prove that the writes were not applied, but success is known only
+   * when this node applies them.
+   */
   #onResponse(submission: Submission, response: ForwardResponse): void {
     if (!this.#submissions.has(submission.number)) return
     switch (response.kind) {
