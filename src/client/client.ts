@@ -119,7 +119,10 @@ export class Client {
 
   // Connection state
 
-  /** True from the first response until every endpoint has failed, and again from the next response. */
+  /**
+   * Whether the client can reach the cluster. It becomes true when a node responds, and false when every endpoint has
+   * failed.
+   */
   get isConnected(): boolean {
     return this.#core.context.endpoints.connection?.isConnected === true
   }
@@ -504,9 +507,10 @@ export class Client {
   }
 
   /**
-   * Erases all earlier values of a key from the files of every member. The current value stays, and existing backups
-   * keep the earlier ones. Resolves when no reachable member is still erasing: check `complete` in the result.
-   * `timeoutMs` limits each request; use `signal` to limit the whole wait.
+   * Erases all earlier values of a key from the files of every member. The current value is kept, and existing backups
+   * still contain the earlier values. Resolves when no reachable member is still erasing; check `complete` in the
+   * result to see whether all members have finished. `timeoutMs` limits each request, and `signal` can limit the whole
+   * wait.
    */
   async purge(key: Key, options: CallOptions = {}): Promise<PurgeResult> {
     checkOptions(options, ALLOWED.call)

@@ -50,7 +50,7 @@ export class ClientCore implements CallHost {
   #running = 0
   readonly #resources = new Set<Closable>()
   readonly #reads: ReadBatcher
-  /** Set once, immediately after construction, because both depend on the core. */
+  /** These two fields are set once, immediately after construction, because both objects depend on the core. */
   discovery: Discovery | undefined
   sessions: SessionWriter | undefined
   readonly metadata: ChangeMetadataSource
@@ -175,8 +175,9 @@ export class ClientCore implements CallHost {
   }
 
   /**
-   * Other clients may have used up the store's sessions. A lock holder must still be able to write, so the command is
-   * then sent without a session: it is applied at most once, and its outcome is `unknown` if the response is lost.
+   * Executes a coordination command. A lock holder must be able to write even if other clients have used up the store's
+   * sessions, so the command is then sent without a session. In that case it is applied at most once, and its outcome
+   * is `unknown` if the response is lost.
    */
   async #writeCoordination(command: ClientCommand, options: WriteCallOptions): Promise<WriteOutcome> {
     const { clock } = this.context

@@ -12,7 +12,7 @@ import { InputError } from './import-entry.ts'
 import type { EntryReader, ImportedEntry, InputEnd } from './import-entry.ts'
 import { findDuplicateMember, duplicateText, syntaxErrorOffset, membersOf } from './import-json.ts'
 
-/** Fits the largest key and value with every byte escaped as \u0000, plus the other fields. */
+/** The limit allows for the largest key and value with every byte escaped as \u0000, plus the other fields. */
 const LINE_BYTES_MAX = 8 * WIRE_LIMITS.valueBytesMax
 
 export const ENTRY_MEMBERS: ReadonlySet<string> = new Set([

@@ -21,7 +21,7 @@ export const EXIT = {
 /** 128 plus the signal number, as in shells: 130 after Ctrl-C. */
 export const exitCodeOfSignal = (signal: NodeJS.Signals): number => 128 + constants.signals[signal]
 
-/** The exit code of a command that runs until it is signaled: 0 after Ctrl-C. */
+/** Returns the exit code of a command that runs until it is signaled. The code is 0 after Ctrl-C. */
 export const exitCodeOfStop = ({ aborted, reason }: AbortSignal): number =>
   aborted && reason !== 'SIGINT' ? exitCodeOfSignal(reason as StopSignal) : EXIT.ok
 
@@ -125,7 +125,8 @@ export function errorJson(error: ClientError | CommandFailure): Readonly<Record<
 /** Formats an entry as the HTTP API does: bytes are text if they are valid UTF-8, and base64url otherwise. */
 export function entryJson(entry: Entry): Readonly<Record<string, unknown>> {
   const { contentType, createRevision, revision, version, lease, ttlMs } = entry
-  // Avoid a literal with spreads: in Node.js 20, each property after a spread creates a new hidden class per object.
+  // Avoid an object literal with spreads. In Node.js 20, each property after a spread would create a new hidden class
+  // for every object.
   const document: Record<string, unknown> = keyJson(entry.key)
   Object.assign(document, bytesJson('value', entry.value))
   if (contentType !== 'application/octet-stream') document['contentType'] = contentType

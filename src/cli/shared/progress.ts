@@ -17,7 +17,7 @@ export interface ProgressLineOptions {
 }
 
 export class ProgressLine {
-  /** Can be set later, once it is known. */
+  /** The total amount of work. It can be set later, once it is known. */
   total: number | undefined
   readonly #output: OutputStream
   readonly #verb: string
@@ -100,7 +100,9 @@ const ignore = (): void => {}
 interface Unit {
   readonly show: (amount: number) => string
   readonly name: string
-  /** Suffix of the rate. Without one, no rate is shown, which suits units that take seconds each. */
+  /**
+   * The suffix of the rate. If it is omitted, no rate is shown, which is appropriate for items that take seconds each.
+   */
   readonly rate?: string
   /** The window over which the rate is averaged. It is longer for units that advance in large steps. */
   readonly rateWindowMs: number

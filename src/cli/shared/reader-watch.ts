@@ -4,8 +4,8 @@ import { spawn } from 'node:child_process'
 import { fstatSync } from 'node:fs'
 
 /**
- * Works only for pipes and with GNU `tail`; otherwise the next write detects the closed pipe. Returns a function that
- * stops watching.
+ * Calls `onGone` when the reader of `fd` exits, and returns a function that stops watching. This works only for pipes
+ * and only with GNU `tail`. In other cases, the next write detects the closed pipe.
  */
 export function watchReader(fd: number, onGone: () => void): () => void {
   if (!fstatSync(fd).isFIFO()) return () => {}

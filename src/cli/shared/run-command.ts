@@ -66,9 +66,11 @@ export async function runCommand(
 }
 
 /**
- * Commands with a single write use no session, because opening and closing it would take two more writes. With an
- * explicit timeout, the client waits for a cluster that is starting; without one, it fails immediately if no endpoint
- * accepts connections.
+ * Creates the client for a command. Commands with a single write use no session, because opening and closing one would
+ * take two more writes.
+ *
+ * With an explicit timeout, the client waits for a cluster that is starting. Otherwise it fails immediately if no
+ * endpoint accepts connections.
  */
 export function openClient(options: CommonOptions, { sessions }: { sessions: boolean }): Client {
   const { endpoints, timeout: timeoutMs, ca, cert, key, tokenFile } = options
@@ -78,8 +80,8 @@ export function openClient(options: CommonOptions, { sessions }: { sessions: boo
 }
 
 /**
- * Returns the token, or else a client name for the history. A token file takes precedence over QUORATE_TOKEN. No flag
- * takes the token itself, because arguments are visible to other users.
+ * Returns the token option or, if there is no token, a client name to record in the history. A token file takes
+ * precedence over QUORATE_TOKEN. No flag takes the token itself, because arguments are visible to other users.
  */
 function identityOf(tokenFile: string | undefined): Pick<ClientOptions, 'name' | 'token' | 'tokenFile'> {
   const token = process.env['QUORATE_TOKEN']?.trim() ?? ''
@@ -87,7 +89,7 @@ function identityOf(tokenFile: string | undefined): Pick<ClientOptions, 'name' |
   return token === '' ? { name: userName() } : { token }
 }
 
-/** For example `ada@laptop`. */
+/** Returns the user and host name, such as `ada@laptop`. */
 function userName(): string {
   const all = `${userOf()}@${hostname()}`.replaceAll(/\p{Cc}/gu, '')
   return Array.from(all).slice(0, ANNOTATION_LIMITS.client).join('')

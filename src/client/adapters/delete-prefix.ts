@@ -4,7 +4,7 @@ import type { Client, Key } from '../index.ts'
 
 const KEYS_PER_PART = 10_000
 
-/** Atomic if the keys fit into one revision; otherwise they are deleted in parts. */
+/** The deletion is atomic if the keys fit into one revision. Otherwise they are deleted in batches. */
 export async function deletePrefix(client: Client, prefix: string): Promise<void> {
   for (;;) {
     try {

@@ -25,7 +25,7 @@ export class KeyChanges {
     this.#onError = onError
   }
 
-  /** All changes after this resolves are reported. */
+  /** Starts watching. Every change made after the promise resolves is reported. */
   async start(): Promise<void> {
     const { keys, next } = await this.#list()
     this.#known = keys

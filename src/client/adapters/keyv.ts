@@ -10,7 +10,10 @@ export interface KeyvStoreOptions {
   readonly prefix?: string
 }
 
-/** Marks entries whose key Keyv passed without its namespace, so that the iterator returns it in the same form. */
+/**
+ * This content type marks entries whose key Keyv passed without a namespace. The iterator returns those keys without
+ * the namespace too.
+ */
 const UNPREFIXED = 'text/plain; charset=utf-8; keyv-prefix=none'
 const SHARED =
   'This KeyvQuorate is shared by several namespaces, and Keyv does not say which one clear() or iterator() is for. ' +
@@ -56,7 +59,10 @@ export class KeyvQuorate {
     this.#namespace = namespace
   }
 
-  /** Each Keyv subscribes once, which reveals whether the store is shared. Errors are rejections, never events. */
+  /**
+   * Counts the Keyv instances that use this store, each of which subscribes once. The store emits no events; it reports
+   * errors by rejecting promises.
+   */
   on(_event: string, _listener: (...args: never[]) => void): this {
     this.#keyvCount++
     return this
@@ -116,8 +122,8 @@ export class KeyvQuorate {
   }
 
   /**
-   * The key in the store. With `useKeyPrefix: false`, Keyv omits the namespace and it is added here; `legacy` is then
-   * where release 0.3.0 stored the key.
+   * Returns the name under which a key is stored. With `useKeyPrefix: false`, Keyv omits the namespace, so it is added
+   * here. In that case `legacy` is the name that release 0.3.0 used.
    */
   #namesOf(key: string): readonly [name: string] | readonly [name: string, legacy: string] {
     const name = this.#prefix + key

@@ -12,7 +12,9 @@ interface CommonOptions {
   readonly base?: string
   /** Default TTL of items, in seconds. */
   readonly ttl?: number
-  /** Receives errors from watches, which are retried, and from their callbacks. Default: emit a process warning. */
+  /**
+   * Receives errors from watches and from their callbacks. Failed watches are retried. Default: emit a process warning.
+   */
   readonly onError?: (error: unknown) => void
   /** The name of this module, which Nitro passes along with the options. */
   readonly driver?: string
@@ -22,7 +24,7 @@ export interface StorageDriverOptions extends CommonOptions {
   readonly client: Client
 }
 
-/** For configuration files such as Nitro's: the driver creates its own client, and `dispose` closes it. */
+/** Options for configuration files, such as Nitro's. The driver creates its own client, and `dispose` closes it. */
 export type StorageDriverSettings = CommonOptions & ClientOptions
 
 export interface SetItemOptions {

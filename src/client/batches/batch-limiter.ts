@@ -6,7 +6,7 @@
 import type { ClientClock } from '../network/transport.ts'
 
 const IN_FLIGHT_NORMAL = 2
-/** Several round trips in a healthy cluster. */
+/** This delay equals several round trips in a healthy cluster. */
 const STALL_MS = 20
 
 export class BatchLimiter {

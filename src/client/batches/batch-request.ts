@@ -23,9 +23,9 @@ const HEADERS = { 'content-type': BATCH_MEDIA_TYPE, accept: BATCH_MEDIA_TYPE, [O
 const NO_QUERY: readonly string[] = []
 
 /**
- * Builds a batch request. A busy client creates thousands per second, so every field is listed explicitly: objects from
- * literals with a spread or a getter, and everything they reference, survive until V8's next full collection (see
- * docs/decisions/client-batches.md).
+ * Builds a batch request. Every field is listed explicitly, because a busy client creates thousands of requests per
+ * second. An object from a literal with a spread or a getter survives until V8's next full garbage collection, together
+ * with everything it references (see docs/decisions/client-batches.md).
  */
 export const batchRequest = <T>({
   name,

@@ -24,7 +24,7 @@ export class CallQueue {
   readonly #context: Pick<CallContext, 'clock' | 'abortListeners'>
   readonly #limits: CallQueueLimits
   readonly #inflight: () => number
-  /** In arrival order. */
+  /** The queued calls, in arrival order. */
   readonly #waiting = new Set<Waiter>()
   readonly #deadlines: Deadlines<Waiter>
 

@@ -29,7 +29,7 @@ export interface ResolvedMetadata {
 export class ChangeMetadataSource {
   readonly #host: CallHost
   readonly #client: string
-  /** True once all members support metadata. This never reverts. */
+  /** True once all members support metadata. It never becomes false again. */
   #isSupported = false
   #nextProbeAtMs = -Infinity
   #pauseMs: number = REPROBE.msMin

@@ -106,7 +106,7 @@ class TwoPhaseWrite {
     return result && { result, attempts: written.attempts }
   }
 
-  /** Results are not subject to the session's size limit here. */
+  /** Executes a command without a session, so that the session's limit on result size does not apply. */
   #withoutSession(command: ClientCommand, kind: 'read' | 'write'): Promise<WriteOutcome> {
     return this.#writer.writeWithoutSession(command, { ...this.options(), kind })
   }

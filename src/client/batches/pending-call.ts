@@ -29,8 +29,8 @@ const HINT_START = '; it may or may not'
 const UNKNOWN_HINT = `${HINT_START} have been applied, and may still be; read the current state before retrying`
 
 /**
- * The request itself fails at the caller's deadline, with a more informative error than a timeout. The call waits this
- * much longer to receive that error.
+ * How long a call waits beyond the caller's deadline. The request itself fails at that deadline, and its error is more
+ * informative than a plain timeout.
  */
 const GRACE_MS = 10
 

@@ -76,5 +76,5 @@ export class PendingRead extends PendingCall<GetResult | undefined> {
   }
 }
 
-/** Larger values are views into the response, whose size is bounded. */
+/** Smaller values are copied. Larger values are views into the response buffer, whose size is bounded. */
 const COPIED_BYTES_MAX = 65_536

@@ -100,7 +100,7 @@ export class ReadBatcher {
 /** A queue of reads that can share a request. */
 class ReadQueue implements Batcher<PendingRead> {
   readonly #host: CallHost
-  /** Shared by all queues. */
+  /** The unsettled reads of all queues. */
   readonly #all: Deadlines<PendingRead>
   readonly #limiter: BatchLimiter
   #queue: PendingRead[] = []

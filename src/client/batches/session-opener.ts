@@ -82,7 +82,7 @@ export class SessionOpener {
     let id = ''
     let sentAtMs = 0
     const command = (): ClientCommand => {
-      // Use a new ID for each attempt. A session whose response was lost is never used, and expires.
+      // Use a new ID for each attempt. If a response is lost, that session is never used and eventually expires.
       id = randomId(prng)
       sentAtMs = context.clock.now()
       return { op: 'session-open', session: id, ttlMs: SESSION.ttlMs }

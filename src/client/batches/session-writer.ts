@@ -132,7 +132,10 @@ export class SessionWriter implements Batcher<PendingWrite> {
     this.#schedule()
   }
 
-  /** Coordination writes do not wait for a free session. ClientCore sends them without one. */
+  /**
+   * Called when the store has reached its session limit. Queued coordination writes receive the rejection immediately,
+   * so that ClientCore can send them without a session.
+   */
   #onFull(rejection: CommandResult): void {
     for (const pending of this.#queue) if (pending.isCoordination) pending.succeed(rejection)
   }

@@ -21,10 +21,13 @@ export interface MissingRight {
   /** Empty for requests without a valid token. */
   readonly account: string
   readonly needs: string
-  /** The key or lock prefix, or the cluster permission. Null if the token was missing. Undefined from 0.2.0 nodes. */
+  /**
+   * The key prefix, lock prefix or cluster permission that the request needed. It is null if the token was missing, and
+   * undefined if the node runs release 0.2.0.
+   */
   readonly on?: string | null
   readonly count: number
-  /** Milliseconds since the most recent such request. Undefined from 0.2.0 nodes. */
+  /** Milliseconds since the most recent such request. It is undefined if the node runs release 0.2.0. */
   readonly agoMs?: number
 }
 

@@ -14,7 +14,10 @@ export interface ClientEvents {
   readonly connect: { readonly endpoint: string }
   /** Every endpoint has failed since the last response. `endpoint` and `reason` describe the last failure. */
   readonly disconnect: { readonly endpoint: string; readonly reason: string }
-  /** The leader changed. `name` is undefined if there is no leader, and `previous` if there was no known leader. */
+  /**
+   * The leader changed. `name` is undefined if there is no leader now. `previous` is undefined if no leader was known
+   * before.
+   */
   readonly leader: { readonly name: string | undefined; readonly previous: string | undefined; readonly term: number }
 }
 
@@ -33,7 +36,7 @@ interface Subscription {
 export class ConnectionEvents {
   readonly #host: CallHost
   #subscriptions: readonly Subscription[] = []
-  /** The state that the listeners know. */
+  /** The state that was last reported to the listeners. */
   #reported: { readonly isConnected: boolean | undefined; readonly leaderName: string | undefined }
   /** Set from the moment that a poll is scheduled until it has finished. */
   #poll: { cancel(): void } | undefined
@@ -43,7 +46,7 @@ export class ConnectionEvents {
     const { endpoints } = host.context
     this.#host = host
     this.#reported = { isConnected: endpoints.connection?.isConnected, leaderName: endpoints.leaderName }
-    // Deferred, so that listeners never run in the middle of an attempt.
+    // Reporting is deferred, so that listeners never run in the middle of an attempt.
     endpoints.onStateChange = () => microtask(() => this.#report())
   }
 

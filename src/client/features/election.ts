@@ -30,8 +30,8 @@ export class Leadership {
   }
 
   /**
-   * Aborted after `resign`, and when leadership may be lost, before another candidate can take over. Stop acting as the
-   * leader when this happens.
+   * This signal is aborted after `resign`, or when leadership may have been lost. It is aborted before another
+   * candidate can take over. Stop acting as the leader when this happens.
    */
   get signal(): AbortSignal {
     return this.#held.lease.signal

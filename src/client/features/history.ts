@@ -24,7 +24,7 @@ export type PastKeys = Key | RangeOptions | { readonly key: Key }
 /** One change of a key. */
 export interface Change {
   readonly key: Key
-  /** The key as a string. Bytes that are not valid UTF-8 appear as U+FFFD, so pass `key` back to the store. */
+  /** The key as a string. Invalid UTF-8 appears as U+FFFD, so use `key` instead in further calls. */
   readonly keyText: string
   readonly type: 'put' | 'delete'
   /** Store revision of the change. */
@@ -84,7 +84,7 @@ export interface RevertResult {
   readonly skipped: readonly Key[]
   /** Changed keys that `except` excluded. */
   readonly excluded: readonly Key[]
-  /** A response names at most 1,000 skipped and 1,000 excluded keys. These are the full numbers. */
+  /** The total numbers of skipped and excluded keys. Each response lists at most 1,000 of each. */
   readonly skippedCount: number
   readonly excludedCount: number
   /** The number of transactions used, or that would be used with `dryRun`. */
@@ -296,7 +296,7 @@ function parseRevert(response: TransportResponse): Paged<RevertResult> {
     }),
     skipped: listed(response, 'skipped', skipped, keyOfJson),
     excluded: listed(response, 'excluded', excluded, keyOfJson),
-    // Nodes of release 0.3.0 send none of these.
+    // Nodes of release 0.3.0 do not send the following fields.
     skippedCount: countIn(rest['skippedCount']) ?? (skipped as unknown[]).length,
     excludedCount: countIn(rest['excludedCount']) ?? 0,
     transactions: countIn(rest['transactions']) ?? Math.min(1, (keys as unknown[]).length),

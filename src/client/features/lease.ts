@@ -51,7 +51,10 @@ export class Lease {
     this.#scheduleRenewal(sentAtMs + Math.min(ttlMs / 3, KEEP_ALIVE.everyMsMax), { renews: this.id })
   }
 
-  /** Aborted when the lease is revoked, and when it may be lost, before the store can expire it. */
+  /**
+   * This signal is aborted when the lease is revoked or may have been lost. It is aborted before the store can expire
+   * the lease.
+   */
   get signal(): AbortSignal {
     return this.#controller.signal
   }

@@ -62,8 +62,8 @@ export class Lock {
   }
 
   /**
-   * Aborted after `release`, and when the lock may be lost, before another client can acquire it. Stop the protected
-   * work when this happens.
+   * This signal is aborted after `release`, or when the lock may have been lost. It is aborted before another client
+   * can acquire the lock. Stop the protected work when this happens.
    */
   get signal(): AbortSignal {
     return this.#lease.signal

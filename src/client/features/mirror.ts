@@ -14,7 +14,7 @@ import { Watcher } from './watch.ts'
 
 export interface MirrorChange {
   readonly key: Key
-  /** The key as a string. Bytes that are not valid UTF-8 appear as U+FFFD, so pass `key` back to the store. */
+  /** The key as a string. Invalid UTF-8 appears as U+FFFD, so use `key` instead in further calls. */
   readonly keyText: string
   /** The new entry. Undefined if the key was deleted. */
   readonly entry: Entry | undefined
@@ -141,8 +141,8 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
     const { signal } = this.#controller
     const options = { prefix: this.#prefix, initial: true, timeoutMs: this.#timeoutMs, signal }
     /**
-     * The keys seen in the current listing. When the listing ends, all other keys are removed and this becomes
-     * undefined.
+     * The keys seen in the current listing. When the listing ends, all other keys are removed from the mirror and
+     * `seen` becomes undefined.
      */
     let seen: Set<KeyString> | undefined = new Set()
     for await (const event of new Watcher(this.#core, options).untilClosed) {

@@ -59,7 +59,7 @@ export async function getMany(
   const { clock } = core.context
   const deadlineMs = clock.now() + (options.timeoutMs ?? core.timeoutMs)
   const remainingMs = (): number => Math.max(1, Math.floor(deadlineMs - clock.now()))
-  // Copied, because the keys are used again after the first reads return.
+  // Copy the array, because the caller could modify it before the second round of reads.
   const wanted = [...keys]
   for (let timeoutMs = options.timeoutMs; ; timeoutMs = remainingMs()) {
     try {
@@ -72,9 +72,9 @@ export async function getMany(
 }
 
 /**
- * Reads the keys in batches, which may see different revisions. The lowest one becomes the snapshot's revision, and it
- * satisfies the requested consistency because every read does. A key that was read later is read again at that
- * revision, unless its entry shows that it has not changed since.
+ * Reads the keys at one revision. The first round is batched, and different batches may see different revisions. The
+ * lowest of them becomes the snapshot's revision; like all the others, it satisfies the requested consistency. A key
+ * that was read at a higher revision is read again, unless its entry shows that it has not changed since the snapshot.
  */
 async function readSnapshot(
   core: ClientCore,

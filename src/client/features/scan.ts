@@ -72,8 +72,8 @@ export class Scan implements AsyncIterable<Entry> {
   }
 
   /**
-   * After a disconnect, the scan resumes at the last key itself, because its successor could exceed the key length
-   * limit.
+   * Returns the query for the next connection. After a disconnect, the scan resumes at the last key rather than after
+   * it, because the successor of that key could exceed the key length limit.
    */
   #query(): readonly string[] {
     const { revision } = this.#options

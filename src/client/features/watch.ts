@@ -45,7 +45,7 @@ export type WatchEvent =
   | {
       readonly kind: 'put'
       readonly key: Key
-      /** The key as a string. Bytes that are not valid UTF-8 appear as U+FFFD, so pass `key` back to the store. */
+      /** The key as a string. Invalid UTF-8 appears as U+FFFD, so use `key` instead in further calls. */
       readonly keyText: string
       /** Store revision of the change. All changes in a transaction share one revision. */
       readonly revision: number
@@ -55,7 +55,7 @@ export type WatchEvent =
   | {
       readonly kind: 'delete'
       readonly key: Key
-      /** The key as a string. Bytes that are not valid UTF-8 appear as U+FFFD, so pass `key` back to the store. */
+      /** The key as a string. Invalid UTF-8 appears as U+FFFD, so use `key` instead in further calls. */
       readonly keyText: string
       readonly revision: number
       readonly previous: Entry | undefined
@@ -125,7 +125,7 @@ export class Watcher implements AsyncIterableIterator<WatchEvent> {
     return this
   }
 
-  /** The same events, but the loop throws CLOSED when the client is closed. */
+  /** Yields the same events as the watcher itself, but throws CLOSED when the client is closed. */
   get untilClosed(): AsyncIterable<WatchEvent> {
     return { [Symbol.asyncIterator]: () => this }
   }

@@ -55,8 +55,8 @@ const ATTEMPT = {
    */
   leftMsMin: 50,
   /**
-   * The node's timeout is shorter than the attempt's by up to this margin, so that its response, which has the exact
-   * outcome, arrives in time.
+   * The timeout sent to the node is shorter than the attempt's timeout by up to this margin. The node's response, which
+   * states the exact outcome, then arrives before the client gives up.
    */
   marginMsMax: 250,
 } as const

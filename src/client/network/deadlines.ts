@@ -28,7 +28,9 @@ export class Deadlines<T extends DeadlineEntry> {
     if (waiting.deadlineMs < this.#timerAtMs) this.#schedule(waiting.deadlineMs)
   }
 
-  /** Leaves the timer running while other entries remain. If it then fires early, it reschedules itself. */
+  /**
+   * Removes an entry. The timer keeps running while other entries remain, and reschedules itself if it fires too early.
+   */
   delete(waiting: T): void {
     this.#waiting.delete(waiting)
     if (this.#waiting.size > 0) return

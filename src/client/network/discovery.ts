@@ -21,8 +21,8 @@ const LIMITS = {
   /** Interval between checks while the cluster is healthy. */
   everyMs: 60_000,
   /**
-   * Minimum interval between checks. It also delays the first check, so that short-lived processes exit without making
-   * one.
+   * Minimum interval between checks. It also delays the first check, so that short-lived processes exit without running
+   * a check.
    */
   spacingMs: 1_000,
   /** Maximum interval between checks while no endpoint is reachable. */
@@ -207,7 +207,10 @@ export class Discovery {
     if (!endpoints.all.includes(candidate)) candidate.failuresInRow++
   }
 
-  /** Returns undefined on failure. Nothing awaits a check, so no error may propagate, even from a custom transport. */
+  /**
+   * Sends a request, and resolves with undefined on failure. Checks run in the background, so no error may propagate,
+   * even from a custom transport.
+   */
   async #request<T>(request: ClientRequest<T>, only?: Endpoint): Promise<T | undefined> {
     if (this.#isClosed) return undefined
     const settings = { timeoutMs: LIMITS.timeoutMs, signal: undefined, only, isProbe: true }

@@ -10,7 +10,10 @@ export interface Endpoint {
   readonly origin: string
   /** Prepended to each request path. Empty, or a gateway path such as /store. */
   readonly basePath: string
-  /** True for an advertised address, which is dropped when it fails until it is verified again. See discovery.ts. */
+  /**
+   * True for an advertised address. After a failure, such an endpoint is not used until it has been verified again. See
+   * discovery.ts.
+   */
   readonly isProvisional: boolean
   /** The node's name. Undefined before its first response, and after the node has moved or been removed. */
   name: string | undefined
@@ -33,8 +36,8 @@ const LIMITS = {
   downMsMin: 100,
   downMsMax: 5_000,
   /**
-   * The upper bound for an endpoint with no known member. The machine may be permanently gone, and each attempt may
-   * cost a full timeout.
+   * The upper bound for an endpoint that is not associated with a member. Its machine may be permanently gone, and each
+   * attempt may cost a full timeout.
    */
   unnamedDownMsMax: 60_000,
 } as const

@@ -26,12 +26,15 @@ export type FailureKind = TransportFailure | 'timeout' | 'unknown-code' | ErrorC
  */
 export type RetryDecision = 'elsewhere' | 'later' | 'fail'
 
-/** The first column also applies to reads. */
+/** The decision for each kind of request. Reads use the `repeatable` column. */
 type Row = readonly [repeatable: RetryDecision, write: RetryDecision, admin: RetryDecision]
 
 const FAIL: Row = ['fail', 'fail', 'fail']
 
-/** Applies to retryable requests, and to other writes whose outcome is `not-applied`. `decide` handles the rest. */
+/**
+ * The table covers reads, repeatable writes, and other writes whose outcome is `not-applied`. `decide` never retries
+ * the remaining writes.
+ */
 const RETRY_TABLE: Readonly<Record<FailureKind, Row>> = {
   // Transport failures and timeouts. A write may have been applied unless nothing was sent.
   'not-sent': ['elsewhere', 'elsewhere', 'elsewhere'],
@@ -94,7 +97,7 @@ const RETRY_TABLE: Readonly<Record<FailureKind, Row>> = {
 const COLUMN: Readonly<Record<RequestKind, 0 | 1 | 2>> = { read: 0, repeatable: 0, write: 1, admin: 2 }
 
 export function decide(kind: RequestKind, failure: FailureKind, outcome: Outcome): RetryDecision {
-  // Checked before the table, because SHUTTING_DOWN, TIMEOUT and LEADERSHIP_LOST can have either outcome.
+  // The outcome is checked first, because SHUTTING_DOWN, TIMEOUT and LEADERSHIP_LOST can have either outcome.
   if (outcome === 'unknown' && (kind === 'write' || kind === 'admin')) return 'fail'
   return RETRY_TABLE[failure][COLUMN[kind]]
 }

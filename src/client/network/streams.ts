@@ -17,9 +17,9 @@ import type { RoutineTimer, TransportStream } from './transport.ts'
 const STREAM = {
   /** Maximum wait for the response headers. */
   connectMsMax: 5_000,
-  /** Nodes send a line at least every five seconds. The connection is considered dead after three missed lines. */
+  /** Nodes send a line at least every five seconds. The connection is considered dead after three missed intervals. */
   silenceMsMax: 16_000,
-  /** The largest event has two 1.5 MiB values, and JSON escaping expands a byte to as many as six. */
+  /** The largest event has two 1.5 MiB values, and JSON escaping can turn one byte into six. */
   lineBytesMax: 24 * 1_048_576,
   /** Maximum number of bytes read from an error body. */
   problemBytesMax: 65_536,
@@ -36,8 +36,8 @@ export interface StreamRequest {
   /** Timeout for the first connection. Reconnection has no timeout unless `isFinite` is set. */
   readonly timeoutMs: number
   /**
-   * The stream is not reopened after it ends normally. After a disconnect, the new connection starts by repeating the
-   * last document, and `timeoutMs` limits the wait for the next new one.
+   * If set, the stream is not reopened after it ends normally. After a disconnect, the new connection first repeats the
+   * last document, and `timeoutMs` limits the wait for the document after it.
    */
   readonly isFinite?: boolean
   /** The stream's connections and timers do not keep the process alive. */

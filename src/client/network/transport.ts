@@ -19,7 +19,7 @@ export class Cancellation {
   }
 
   #isCancelled = false
-  /** Called by `cancel`. Not called if set after the cancellation. */
+  /** `cancel` calls this listener. A listener that is set after the cancellation is never called. */
   onCancel: (() => void) | undefined
 
   get isCancelled(): boolean {
@@ -49,7 +49,7 @@ export interface TransportRequest {
    * other calls, and a delayed keep-alive could lose the lease.
    */
   readonly isApart?: boolean | undefined
-  /** For streams: the connection must not keep the process alive. */
+  /** If set for a stream, its connection must not keep the process alive. */
   readonly isBackground?: boolean | undefined
 }
 
@@ -118,8 +118,8 @@ export interface Transport {
 }
 
 /**
- * Marks a routine timer, so that a simulated clock can skip idle time: the regular keep-alive of a lease, or a check
- * that a lease, stream or member is still alive. A clock that runs such timers late must run the keep-alives first.
+ * Marks a timer as routine, so that a simulated clock can skip idle time. A routine timer either renews a lease, or
+ * checks that a lease, stream or member is still alive. A clock that runs such timers late must run the renewals first.
  */
 export type RoutineTimer = { readonly renews: string } | 'liveness-check'
 

@@ -25,7 +25,7 @@ const LIMITS = {
   /** The connect timeout is short, because nothing has been sent yet and another node can be tried. */
   connectMsMax: 2_000,
   /**
-   * The largest response is a JSON listing page with 4 MiB of keys and values. Escaping expands a byte to as many as
+   * The largest response is a JSON listing page with 4 MiB of keys and values. JSON escaping can turn one byte into
    * six.
    */
   responseBytesMax: 32 * 1024 * 1024,
@@ -74,8 +74,8 @@ const isBatch = ({ method, path }: TransportRequest): boolean => method === 'POS
 /** The connection pools for one endpoint. */
 class EndpointPools {
   /**
-   * Batches have their own connections, because a node takes a connection off its fast path permanently once it has
-   * carried another kind of request.
+   * Batches have their own connections, because a node permanently disables its fast path for a connection that has
+   * carried any other kind of request.
    */
   readonly batches: SocketPool
   readonly calls: SocketPool
@@ -95,8 +95,8 @@ class EndpointPools {
   }
 
   /**
-   * This pool is unlimited. The client already limits watches, leases and lock waits, and a stream can be of any
-   * length.
+   * This pool limits neither connections nor response size. The client already limits the number of watches, leases and
+   * lock waits, and a stream can be of any length.
    */
   get apart(): SocketPool {
     this.#unlimited ??= new SocketPool(this.#origin, this.#tls, this.#connect, { max: Infinity })
@@ -202,7 +202,7 @@ class SocketPool {
     return this.#pool.destroy()
   }
 
-  /** TLS handshake errors cannot be told from later errors by their code, so ClientTls records them. */
+  /** TLS handshake errors cannot be distinguished from later errors by their code, so ClientTls records them. */
   #isConnectFailure(error: unknown): boolean {
     return this.#tls.hasFailedToConnect(error) || isConnectFailure(error)
   }

@@ -258,7 +258,10 @@ export async function textFor(setting: SettingDefinition, value: unknown): Promi
   throw argumentError('BAD_PARAMETER', `the value for ${name} ${problem}`)
 }
 
-/** Returns the fields in a group's stored JSON that match no setting, as paths that start with the entry's key. */
+/**
+ * Returns the fields in a group's stored JSON that match no setting. Each is returned as a path that starts with the
+ * entry's key.
+ */
 export function unknownFields(group: SettingGroup, entry: Entry): string[] {
   return fieldsOutside(group, jsonIn(trimEditorArtifacts(textIn(entry) ?? '')), entry.keyText)
 }

@@ -35,11 +35,13 @@ export interface SettingsOptions extends CallOptions {
    * Default: emit a process warning.
    */
   readonly onProblem?: ((problem: Error) => void) | undefined
-  /** Does not report keys under the prefix that match no setting. Use it if the prefix also holds other data. */
+  /**
+   * If true, keys under the prefix that match no setting are not reported. Use it if the prefix also holds other data.
+   */
   readonly ignoreUnknownKeys?: boolean | undefined
   /**
-   * If the store is unavailable at startup, resolves with the defaults within `timeoutMs` instead of rejecting, and
-   * loads the stored values in the background. Every setting needs a default.
+   * If true and the store is unavailable at startup, `settings` resolves with the defaults within `timeoutMs` instead
+   * of rejecting. The stored values are then loaded in the background. Every setting needs a default.
    */
   readonly fallbackToDefaults?: boolean | undefined
 }
@@ -79,7 +81,10 @@ export class Settings<D extends object> implements AsyncDisposable {
   /** Number of consecutive failures. */
   #failures = 0
   #isFailureReported = false
-  /** Problems that have not been reported yet. A set, because one stored value can be invalid for several settings. */
+  /**
+   * Problems that have not been reported yet. A set removes duplicates, because one stored value can be invalid for
+   * several settings.
+   */
   readonly #problems = new Set<string>()
   #ended: Promise<void> = Promise.resolve()
 
@@ -251,7 +256,7 @@ export class Settings<D extends object> implements AsyncDisposable {
   }
 
   async #apply(entries: ReadonlyMap<string, Entry>, { kind, revision }: WatchEvent): Promise<void> {
-    // Reported first, because a typo may be the reason that a required setting is missing.
+    // Unknown keys are reported first, because a typo may be the reason that a required setting is missing.
     const unknown = this.#unknown?.takeReport()
     if (unknown !== undefined) this.#report(unknown)
     const states = new Map<SettingDefinition, State>()

@@ -10,9 +10,9 @@ const NAMES_MAX = 5
 const DISTANCE_MAX = 2
 
 export class UnknownSettings {
-  /** The key of every setting and group, with the group if it is one. */
+  /** Contains the key of every setting and group. The value is the group, or undefined for a setting. */
   readonly #known = new Map<string, SettingGroup | undefined>()
-  /** The unknown names by the key that contains them, so that each is reported once while it exists. */
+  /** Maps each key to the unknown names that it contains. A name is reported only once for as long as it exists. */
   #seen = new Map<string, readonly string[]>()
   /** The value of `#seen` before the current listing. */
   #seenEarlier = new Map<string, readonly string[]>()
@@ -29,7 +29,7 @@ export class UnknownSettings {
     }
   }
 
-  /** Starts a full listing. Keys that it does not contain are forgotten at the next report. */
+  /** Starts a full listing. Keys that are missing from the listing are forgotten at the next report. */
   startListing(): void {
     this.#seenEarlier = new Map([...this.#seenEarlier, ...this.#seen])
     this.#seen = new Map()

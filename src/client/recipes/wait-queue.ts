@@ -32,8 +32,8 @@ export class Hold {
   }
 
   /**
-   * Aborted after `release`, and when the hold may be lost, before another client can acquire it. Stop the protected
-   * work when this happens.
+   * This signal is aborted after `release`, or when the permit or lock may have been lost. It is aborted before another
+   * client can take over. Stop the protected work when this happens.
    */
   get signal(): AbortSignal {
     return this.#lease.signal
@@ -69,7 +69,8 @@ export async function waitInQueue(
   const lease = await grantLease(core, { ttlMs, timeoutMs, signal })
   try {
     const key = `${waiter.prefix}${waiter.kind}/${lease.id}`
-    // A retry keeps the key's position and cannot outlive the lease, so the write needs no session.
+    // The write needs no session, because a retry does not change the key's position and the key cannot outlive the
+    // lease.
     await core.write(putCommand(key, '', { lease: lease.id }), { name: 'put', isRepeatable: true, timeoutMs, signal })
     await waitForTurn(core, { ...waiter, key, lease }, options)
     return new Hold(lease)

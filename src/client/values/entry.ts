@@ -33,7 +33,7 @@ export class Entry implements EntryFacts {
    * The key as the caller passed it. In listings and events, it is a string if it is valid UTF-8, and bytes otherwise.
    */
   readonly key: Key
-  /** The key as a string. Bytes that are not valid UTF-8 appear as U+FFFD, so pass `key` back to the store. */
+  /** The key as a string. Invalid UTF-8 appears as U+FFFD, so use `key` instead in further calls. */
   readonly keyText: string
   readonly value: Uint8Array
   /** The media type set by the write. Default: `application/octet-stream`. */
@@ -50,9 +50,12 @@ export class Entry implements EntryFacts {
   readonly ttlMs: number | undefined
   /** Time of the last change, if the store recorded it. Available from `get`, listings, watches and diffs. */
   readonly modifiedAt: Date | undefined
-  /** Author of the last change: the account, or the `name` of a client without one. Set only with `modifiedAt`. */
+  /**
+   * The author of the last change: the account, or the client's `name` if the request had no account. It is set only if
+   * `modifiedAt` is set.
+   */
   readonly modifiedBy: string | undefined
-  /** The note attached to the last change, if any. Set only with `modifiedAt`. */
+  /** The note attached to the last change, if any. It is set only if `modifiedAt` is set. */
   readonly note: string | undefined
 
   constructor(facts: EntryFacts) {

@@ -65,7 +65,8 @@ export interface PageOptions extends CountOptions {
   /** Maximum number of entries and prefixes on the page. Default 100, at most 1,000. */
   readonly limit?: number | undefined
   /**
-   * The `cursor` from the previous page. Pass the same other options again. All pages use the revision of the first.
+   * The `cursor` from the previous page. All other options must stay the same. Every page is read at the revision of
+   * the first page.
    */
   readonly cursor?: string | undefined
   /** Returns keys in descending order. */
