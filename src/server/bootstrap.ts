@@ -20,7 +20,7 @@ export interface JoinTarget {
   readonly clusterId: string
   readonly members: readonly MemberInfo[]
   readonly isRejoining: boolean
-  /** The lost clusters that it was restored from. */
+  /** The lost clusters from which this cluster was restored. */
   readonly lostClusters: readonly LostCluster[]
 }
 
@@ -81,13 +81,18 @@ class ClusterSearch {
   readonly #clock: Clock
   readonly #caller: UnregisteredNode
   readonly #founderId: string | undefined
-  /** Undefined if any cluster token is acceptable. The command printed by "quorate member add" has no token. */
+  /**
+   * The fingerprint of the cluster token, or undefined if any token is acceptable. The command that "quorate member
+   * add" prints has no token.
+   */
   readonly #tokenMark: string | undefined
   readonly #incarnation: string | undefined
-  /** For each address, why it offered no cluster to join. */
+  /** The reason, for each address, why its last probe found no cluster to join. */
   readonly #reasons = new Map<string, string>()
 
-  /** @param incarnation That of an initialized but unused directory. Some peers may already have registered it. */
+  /**
+   * @param incarnation The incarnation of an initialized but unused directory. Peers may already have registered it.
+   */
   constructor(
     config: NodeConfig,
     logger: PinoLogger,
@@ -177,8 +182,8 @@ class ClusterSearch {
       )
     if (place === 'taken' && whenLost === 'stop') throw lostDirectory(this.#config, response)
     this.#logger.info({ clusterId: response.clusterId, by: response.name }, `joining the cluster of ${response.name}`)
-    // `isRejoining` ignores the current `place`: before this node joins, another member with its name could join and be
-    // lost.
+    // `isRejoining` ignores the current `place`, because another member with the same name could join and be lost
+    // before this node joins.
     return {
       clusterId: response.clusterId,
       members,

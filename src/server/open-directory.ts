@@ -28,7 +28,10 @@ export async function openDirectory(
   return directory
 }
 
-/** --initial-cluster keeps listing the initial members, so only entries that differ from those are address changes. */
+/**
+ * Applies address changes from --initial-cluster. That flag normally keeps its original value, so only entries that
+ * differ from the initial members count as changes.
+ */
 async function updateAddresses({ initialCluster }: NodeConfig, directory: DataDirectory, logger: PinoLogger) {
   const { members, founders, joined } = directory.identity
   const isInitial = ({ name, peer }: InitialMember): boolean =>

@@ -4,7 +4,7 @@ import { openSync, readSync } from 'node:fs'
 
 /** Reserved for everything else: the log, peer connections and the event loop. An idle node uses about 50. */
 const OWN_FILES = 128
-/** The most that the databases can make use of. */
+/** The maximum number of open files that the databases can use. */
 const DATA_FILES_MAX = 8_000
 /** A lower limit causes a warning at startup. */
 const SMALL_LIMIT = 4_096
@@ -46,7 +46,7 @@ export function openFilesLimit(): number {
   try {
     limitsDescriptor ??= openSync('/proc/self/limits', 'r')
   } catch {
-    // In a container without /proc, use the limit from the first call.
+    // A container may have no /proc. Fall back to the limit in the process report, which is read only once.
     return reportedLimit()
   }
   const bytes = Buffer.alloc(4_096)
@@ -60,7 +60,10 @@ interface Report {
 
 let reported: number | undefined
 
-/** Cached, because generating a report takes several milliseconds. Windows has no such limit. */
+/**
+ * Reads the limit from the process report, and caches it because generating a report takes several milliseconds.
+ * Windows has no such limit.
+ */
 function reportedLimit(): number {
   reported ??= numberOf((process.report.getReport() as Report).userLimits?.open_files?.soft)
   return reported

@@ -62,9 +62,9 @@ async function readDocument(directory: string, name: string, find: FindUiFile): 
 }
 
 /**
- * Scripts written for release 0.2.0 request every double-quoted URL verbatim. Relative URLs, which only a browser
- * resolves, are therefore single-quoted, and the icon also gets an absolute URL. That one is inside <noscript> so that
- * browsers ignore it: behind a gateway, it may belong to another service.
+ * Rewrites links for scripts written for release 0.2.0, which request every double-quoted URL verbatim. Relative URLs
+ * work only in a browser, so they are put in single quotes. The icon also gets a link with an absolute URL. That link
+ * is inside <noscript> so that browsers ignore it, because behind a gateway its URL may belong to another service.
  */
 const withCompatibleLinks = (html: string): string =>
   html

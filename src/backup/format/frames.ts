@@ -37,7 +37,7 @@ const LENGTH_BYTES = 4
 const HEADER_BYTES = LENGTH_BYTES + 6
 const CRC_BYTES = 4
 const OVERHEAD_BYTES = HEADER_BYTES - LENGTH_BYTES + CRC_BYTES
-/** Leaves ample room for a log entry, which can be 16 MiB. */
+/** Maximum size of a frame. It leaves ample room for a log entry, which can be 16 MiB. */
 const FRAME_BYTES_MAX = 64 * 1024 * 1024
 
 /** @param key Contents of the key file, or undefined for an unencrypted backup. */

@@ -32,7 +32,7 @@ export interface Preamble {
   readonly keys: number
   /** The members and their peer addresses. */
   readonly members: readonly { readonly name: string; readonly peer: string }[]
-  /** The lost clusters that this one was restored from. Absent in backups of release 0.2.0. */
+  /** The lost clusters from which this cluster was restored. Absent in backups of release 0.2.0. */
   readonly lostClusters?: readonly Pick<Preamble, 'clusterId' | 'members'>[]
   /** Present only in log segments. */
   readonly log?: LogSegmentInfo

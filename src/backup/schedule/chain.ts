@@ -43,8 +43,8 @@ export async function findChain(
 }
 
 /**
- * Rejects if part of the chain is missing or has changed. For a large base backup, each call checks only that one chunk
- * exists, selected by `round`.
+ * Rejects if part of the chain is missing or has changed. A large base backup is not reread; each call only checks the
+ * existence of one of its chunks, which `round` selects.
  */
 export async function verifyChain(archive: Archive, { base, log }: BackupChain, round: number): Promise<void> {
   if (log !== undefined) await archive.verifyLog(log)

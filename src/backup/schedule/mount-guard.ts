@@ -44,8 +44,8 @@ export class MountGuard {
   }
 
   /**
-   * Writes a marker file next to the mount point, so that the drive is still expected after a restart or a loss of the
-   * node's data. Without permission to write there, only /etc/fstab provides that information.
+   * Writes a marker file next to the mount point, so that a missing drive is still detected after the node restarts or
+   * loses its data. If the marker cannot be written, a restarted node can rely only on /etc/fstab.
    */
   async #writeMarker(writeMarker: string): Promise<void> {
     if (this.#isMarkerWritten) return

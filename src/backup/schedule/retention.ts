@@ -21,7 +21,7 @@ export async function removeOutdated(archive: Archive, cluster: string, keepMs: 
   )
   const nowMs = times.at(-1) ?? Infinity
   if (nowMs === Infinity) return
-  // The start of the retention window needs the base backup that precedes it.
+  // Restoring to the start of the retention window requires the last base backup before that time.
   const needed = times.findLastIndex((timeMs) => timeMs <= nowMs - keepMs)
   const outdated = complete.slice(0, Math.max(0, Math.min(needed, complete.length - KEPT_MIN)))
   const oldest = complete[outdated.length]
@@ -31,8 +31,8 @@ export async function removeOutdated(archive: Archive, cluster: string, keepMs: 
 }
 
 /**
- * Returns an upper bound for the cluster time of each base backup. Older releases did not record the time, and a
- * restart of all nodes can set it back, but a base backup is always older than its successor.
+ * Returns an upper bound for the cluster time of each base backup. Older releases did not record that time, and
+ * restarting all nodes can set it back. However, a base backup is always older than the next one.
  */
 function latestTimes(bases: readonly ListedBaseBackup[], recorded: ReadonlyMap<string, number | undefined>): number[] {
   let latest = Infinity

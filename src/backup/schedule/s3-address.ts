@@ -24,8 +24,8 @@ export function parseBucketUrl(url: string): { readonly bucket: string; readonly
 }
 
 /**
- * @param endpoint URL of the service, or of the bucket itself, which is what many providers display. Undefined means
- * AWS.
+ * @param endpoint The URL of the service, or undefined for AWS. The URL of the bucket itself is also accepted, because
+ * many providers display that one.
  */
 export function bucketAddress(bucket: string, region: string, endpoint: string | undefined): BucketAddress {
   if (endpoint === undefined) {

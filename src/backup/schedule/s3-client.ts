@@ -18,7 +18,7 @@ export interface BucketOptions {
   readonly region: string
   /** Undefined means AWS. */
   readonly endpoint: string | undefined
-  /** A function is called for each request, because temporary credentials change. */
+  /** The credentials, or a function that is called for each request, because temporary credentials can change. */
   readonly keys: S3Credentials | (() => Promise<S3Credentials>)
   /** Aborts requests and retry delays. */
   readonly signal?: AbortSignal | undefined

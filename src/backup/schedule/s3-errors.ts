@@ -1,5 +1,5 @@
-// Classifies S3 responses as successful, transient failures or permanent failures, and suggests a remedy for the
-// latter.
+// Classifies S3 responses as successes, transient failures or permanent failures, and suggests a remedy for permanent
+// failures.
 import { ArchiveError } from './backend.ts'
 import { codeOf, isWebPage, reasonOf, regionOf, serverTimeOf } from './s3-response.ts'
 import type { S3Response } from './s3-response.ts'
@@ -54,8 +54,8 @@ function isTransient(response: S3Response): boolean {
 }
 
 /**
- * Web servers and proxies may respond to anything with status 200. A backup object never starts like a web page or an
- * error.
+ * Whether the response is a real success. The status is not enough, because web servers and proxies may respond to any
+ * request with 200. A backup object never starts like a web page or an S3 error document.
  */
 function isSuccess({ key }: S3Request, response: S3Response): boolean {
   if (response.status >= 300 || codeOf(response) !== undefined || isWebPage(response)) return false

@@ -1,4 +1,5 @@
-// Writes scheduled backups while this node has the backup duty: periodic base backups, and every entry of the log.
+// Writes scheduled backups: periodic base backups, and every entry of the log. Only one node writes them at a time;
+// that node is said to have the backup duty.
 import type { BackupStatus } from '../../api/json/status.ts'
 import type { Preamble } from '../format/preamble.ts'
 import { preambleOf } from '../format/preamble.ts'
@@ -63,18 +64,21 @@ export class BackupScheduler {
   #hasDuty = false
   /** The base backup and log segment that the next segment continues. */
   #chain = EMPTY_CHAIN
-  /** Index of the last archived entry. Undefined if log segments are useless until the next base backup. */
+  /** Index of the last archived entry. Undefined if the log cannot be archived until a new base backup has started. */
   #archivedIndex: number | undefined
   // These timestamps come from the monotonic clock.
   #baseAtMs: number | undefined
   #logAtMs: number | undefined
-  /** The latest `#logAtMs` that had a base backup. Unlike `#logAtMs`, it is not reset when the duty is regained. */
+  /**
+   * The last value of `#logAtMs` at which a base backup also existed. Unlike `#logAtMs`, it is not reset when this node
+   * regains the duty.
+   */
   #completeAtMs: number | undefined
   #failedAtMs = -Infinity
   #verifications = 0
   /**
-   * A cluster has no life id until its version is raised. A new cluster waits for all initial members, and an older one
-   * for its upgrade to finish.
+   * Number of ticks in which the cluster had no life id. The id is assigned when the cluster version is raised: in a
+   * new cluster once all initial members have started, and in an older one when its upgrade is finished.
    */
   #ticksWithoutLife = 0
 
@@ -95,7 +99,10 @@ export class BackupScheduler {
     this.#closing = closing
   }
 
-  /** Undefined while another node writes the backups. Log segments count only once there is a base backup. */
+  /**
+   * The ages of the latest backups, or undefined while another node writes them. The age of the log is reported only
+   * once there is a base backup.
+   */
   get status(): BackupStatus | undefined {
     if (!this.#hasDuty) return undefined
     const hasBase = this.#chain.base !== undefined
@@ -129,7 +136,8 @@ export class BackupScheduler {
       if (this.#clock.now() >= this.#failedAtMs + RETRY_DELAY_MS)
         await this.#tick().catch((error: unknown) => this.#fail(error))
       const { logEveryMs } = this.#schedule
-      // Start early, because the log retains entries for the backup only after the first copy.
+      // Use a short delay until the first log copy, because only then does the node start retaining entries for
+      // backups.
       const delayMs = Math.min(this.#logAtMs === undefined ? FIRST_COPY_MS : RENEW_DUTY_MS, logEveryMs)
       await pause(delayMs, signal, this.#clock)
     }
@@ -224,7 +232,7 @@ export class BackupScheduler {
         preamble,
         compressed('state', abortable(this.#closing.signal, copy.chunks())),
       )
-      // The backend may have been emptied in the meantime, which resets the index.
+      // The backend may have been emptied in the meantime, which resets `#archivedIndex`.
       this.#archivedIndex ??= copy.index
       const { log } = this.#chain
       // Forget a segment that precedes this base backup, because retention may remove it.

@@ -30,7 +30,7 @@ export const SLICE_BYTES = 64 * KiB
 /** Memory overhead of a decoded entry, excluding its key and value. */
 export const ENTRY_BYTES = 256
 
-/** Time is counted in sweeps, so that a pause of this process does not make its clients look stalled. */
+/** Time limits, counted in sweeps so that a pause of this process does not make its clients look stalled. */
 export const SWEEPS = {
   /** Stalled clients are disconnected when a request has waited this long. */
   waiting: 2,

@@ -10,7 +10,7 @@ interface Timer {
 /** Schedules a callback to run once after the delay. */
 export type SetTimer = (delayMs: number, callback: () => void) => Timer
 
-/** Called without an error if the bytes were reserved. */
+/** The callback of a request for memory. It is called without an error if the bytes were reserved. */
 export type Granted = (error?: QuorateError) => void
 
 /** The client that sent a request. */
@@ -44,7 +44,7 @@ export const budgetExhausted = (): QuorateError =>
 export class MemoryBudget {
   readonly setTimer: SetTimer
   readonly #limits: BudgetLimits
-  /** Excludes the bytes of `#exempt`. */
+  /** The total of all reservations except `#exempt`. */
   #usedBytes = 0
   /** The one reservation that may exceed the budget, to resolve a deadlock. */
   #exempt: Reservation | undefined
@@ -53,7 +53,8 @@ export class MemoryBudget {
   readonly #largeWaiters = new Set<Waiter>()
   #waitingUploads = 0
   /**
-   * Reservations that are waiting for their client to send or read, each with the sweep of the client's last progress.
+   * Reservations that are waiting for their client to send or read. Each maps to the number of the sweep in which its
+   * client last made progress.
    */
   readonly #transfers = new Map<Reservation, number>()
   readonly #connectionProgress = new WeakMap<object, number>()
@@ -85,7 +86,9 @@ export class MemoryBudget {
 
   // The remaining public methods are called only by Reservation.
 
-  /** `isInTurn` means that the reservation has already waited, so it may bypass the queue. */
+  /**
+   * Whether the reservation may grow by `bytes`. `isInTurn` means that it has already waited and may bypass the queue.
+   */
   hasRoom(reservation: Reservation, bytes: number, isInTurn: boolean): boolean {
     const total = reservation.bytes + bytes
     if (total <= TINY_BYTES || reservation === this.#exempt) return true
@@ -131,7 +134,7 @@ export class MemoryBudget {
     return abort
   }
 
-  /** Returns false, and counts nothing, if the maximum number of uploads is waiting. */
+  /** Updates the number of waiting uploads. Returns false, and changes nothing, if that would exceed the maximum. */
   countWaitingUpload(change: 1 | -1): boolean {
     if (this.#waitingUploads + change > this.#limits.waitingUploadsMax) return false
     this.#waitingUploads += change

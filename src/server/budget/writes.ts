@@ -67,7 +67,10 @@ function largestResult(ranges: readonly KeyRange[]): number {
   return Math.min(valueBytes, VALUE_BYTES_MAX) + entries * ENTRY_BYTES
 }
 
-/** A range that cannot be read, for example because the node is overloaded, counts with its worst-case size. */
+/**
+ * Returns the current size of the ranges. If a range cannot be read, for example because the node is overloaded, the
+ * worst-case size is assumed.
+ */
 async function currentSize(
   node: SizeSource,
   commands: readonly KeyRange[][],

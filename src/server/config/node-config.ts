@@ -25,7 +25,8 @@ export interface NodeConfig {
   readonly listen: Address
   readonly peerListen: Address
   /**
-   * The initial members, sorted by name. Includes this node, unless it only joins, in which case the list may be empty.
+   * The initial members, sorted by name. The list includes this node unless it joins a running cluster, in which case
+   * the list may be empty.
    */
   readonly initialCluster: readonly InitialMember[]
   /** Peer addresses (host:port) of members of a running cluster. */
@@ -36,7 +37,7 @@ export interface NodeConfig {
    * wildcard host.
    */
   readonly advertise: string | undefined
-  /** Origins, other than the node's own, that browsers may use the HTTP port from. */
+  /** The origins, other than the node's own, from which browsers may send requests to the HTTP port. */
   readonly allowedOrigins?: readonly string[] | undefined
   /** This node's peer address (host:port), as listed in `initialCluster`. */
   readonly peerAdvertise: string
@@ -172,7 +173,7 @@ const PASS_THROUGH = {
 
 type PassThroughFields = Pick<NodeConfig, keyof typeof PASS_THROUGH>
 
-/** The schema has a default for each of these settings. */
+/** Copies the fields in PASS_THROUGH. None is undefined, because the schema has a default for each of them. */
 export const passThroughFields = (values: MergedSettings['values']): PassThroughFields =>
   Object.fromEntries(
     Object.entries(PASS_THROUGH).map(([member, setting]) => [member, values[setting]]),
@@ -260,7 +261,7 @@ class Checks {
     return this.parsed(name, (text) => parseAddress(text, { allowsPortZero: true }))
   }
 
-  /** One lost heartbeat must not cause an election. */
+  /** Checks that the election timeout is long enough that one lost heartbeat does not cause an election. */
   timing(): void {
     const { 'heartbeat-ms': heartbeatMs, 'election-timeout-ms': electionTimeoutMs } = this.#settings.values
     if (heartbeatMs === undefined || electionTimeoutMs === undefined || electionTimeoutMs >= 4 * heartbeatMs) return

@@ -40,12 +40,13 @@ type AddedField = Exclude<RequiredField, OriginalField>
 /** A node configuration in which fields added after release 0.1.0 are optional. */
 export type PartialNodeConfig = Pick<NodeConfig, OriginalField> & Partial<NodeConfig>
 
-/** A type without values, which the compiler nevertheless classifies as containing `void`. */
+/** A type that has no values, but that the compiler treats as containing `void`. See `Omittable`. */
 type NoValue = void & { readonly tag: 1 } & { readonly tag: 2 }
 
 /**
- * Properties that may be omitted when an object is written, but do not include `undefined` when they are read. The
- * compiler adds `undefined` to an optional property of a mapped type only if its type does not already contain `void`.
+ * Makes properties optional in an object literal without adding `undefined` to their type when they are read. This
+ * works because the compiler adds `undefined` to an optional property of a mapped type only if the property's type does
+ * not already contain `void`.
  */
 type Omittable<T, Optional = Partial<T>> = { readonly [K in keyof Optional]: T[K & keyof T] | NoValue }
 

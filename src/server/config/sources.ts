@@ -177,14 +177,17 @@ function explain(setting: Setting, keyword: string, params: Readonly<Record<stri
   }
 }
 
-/** Scripts with Windows line endings leave a carriage return after each value, and env files may keep quotes. */
+/**
+ * Warns about whitespace or quotes around the cluster token. Scripts with Windows line endings leave a carriage return
+ * after each value, and env files may keep quotes.
+ */
 function verbatimWarnings(given: ReadonlyMap<SettingName, SourcedValue>): string[] {
   const { value, source } = given.get(VERBATIM) ?? {}
   if (typeof value !== 'string' || value === unquoted(value)) return []
   return [`${source} has surrounding whitespace or quotes, which are kept as part of the value: ${show(value)}`]
 }
 
-/** Skips secret files, because their variables may contain the secret itself by mistake. */
+/** Warns about unusual paths. Secret files are skipped, because their variables may contain the secret by mistake. */
 function pathWarnings(given: ReadonlyMap<SettingName, SourcedValue>): string[] {
   return [...given].flatMap(([name, { value, source }]) => {
     const isShown = settingOf(name).kind === 'path' && !name.endsWith('peer-secret-file')

@@ -20,7 +20,9 @@ export interface EmbedOptions {
   readonly listen?: string | false
   /** Receives the log records of all levels. By default, warnings and errors go to stderr. */
   readonly logger?: Logger
-  /** Shares the node that this process already runs on `dataDir`, if any. For frameworks that reload modules. */
+  /**
+   * Shares the node that this process already runs on `dataDir`, if any. Use it with frameworks that reload modules.
+   */
   readonly reuse?: boolean
   /** `worker` runs the node in a worker thread, so that a blocked event loop does not delay it. Default: main. */
   readonly thread?: 'main' | 'worker'
@@ -43,7 +45,10 @@ const OPTIONS: ReadonlySet<string> = new Set([
 /** The peer address of a standalone node. It is recorded in the data directory, but no port is opened. */
 const STANDALONE_ADDRESS = '127.0.0.1:7701'
 
-/** Embedded nodes usually hold little data. The defaults of `quorate serve` would preallocate 96 MiB for it. */
+/**
+ * Smaller file sizes for embedded nodes, which usually hold little data. The defaults of `quorate serve` would
+ * preallocate 96 MiB.
+ */
 const SMALL_PREALLOCATION = { 'log-segment-size': '4MiB', 'ballast-size': '4MiB' }
 
 /** Throws a {@link ConfigError} that lists all problems. */

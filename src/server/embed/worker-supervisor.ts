@@ -44,8 +44,9 @@ export class WorkerSupervisor {
   private constructor(options: EmbedOptions) {
     const { logger: _logger, reuse: _reuse, thread: _thread, ...rest } = options
     this.#isListening = typeof options.listen === 'string' || options.settings?.['listen'] !== undefined
-    // The application's flags must not affect the worker. `execArgv` drops those of the command line. Of those in
-    // NODE_OPTIONS, --input-type would reject a file as the entry point, so the file is imported from a string.
+    // The application's Node.js flags must not affect the worker. An empty `execArgv` drops the command-line flags, but
+    // NODE_OPTIONS still applies. If it contains --input-type, a file is rejected as the entry point, so the worker
+    // evaluates a string that imports the file.
     this.#worker = new Worker(`import(${JSON.stringify(pathToFileURL(packageFile(PROGRAM)).href)})`, {
       eval: true,
       execArgv: [],

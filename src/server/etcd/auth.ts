@@ -1,6 +1,6 @@
 // The Auth service. An etcd user is an account, and its password is one of the account's tokens. Users and roles are
-// read-only here and are changed with `quorate auth`: tokens are looked up by their hash alone, so a user-chosen
-// password would be a guessable token.
+// read-only here and are changed with `quorate auth`. Tokens are looked up by their hash alone, so a password chosen by
+// a user would be a guessable token.
 import type { Grant } from '../../api/auth.ts'
 import { rangeOfKey, rangeOfPrefix } from '../../api/ranges.ts'
 import { EMPTY_BYTES, keyToBytes } from '../../lib/bytes.ts'

@@ -6,12 +6,12 @@ import type { ServerHttp2Session } from 'node:http2'
 export const RESET_LIMITS = { streamResetBurst: 1_000_000, streamResetRate: 1_000_000 }
 
 const CAN_LIFT_LIMIT = Number.parseInt(process.versions.node, 10) >= 22
-/** Below the limits of nghttp2, because a stream emits `close` some time after its reset. */
+/** These values are below nghttp2's limits, because a stream emits `close` only some time after its reset. */
 const [BURST, PER_MS] = [700, 0.03]
 
 /**
- * Where the limit cannot be lifted, shuts the session down gracefully before it is reached: calls in progress
- * continue, and the client opens another connection for new ones.
+ * If the reset limit cannot be lifted, shuts the session down gracefully before the limit is reached. Calls in progress
+ * continue, and the client opens another connection for new calls.
  */
 export function retireBeforeResetLimit(session: ServerHttp2Session): void {
   if (CAN_LIFT_LIMIT) return

@@ -16,7 +16,7 @@ const GET = 0
 
 export async function members(context: RpcContext) {
   const { members: all } = await context.store.node.cluster()
-  // etcd's response has no revision either.
+  // As in etcd, this response carries no revision.
   return { header: { ...context.store.header(), revision: 0 }, members: all.map((member) => describe(context, member)) }
 }
 
@@ -50,7 +50,10 @@ export const changeMember =
     return members(context)
   }
 
-/** Responds without a token, because clients probe with it, but then omits sizes and indexes. */
+/**
+ * Returns the node's status. No token is required, because clients use this call as a probe. If permissions are
+ * enforced, unauthenticated callers receive no sizes or indexes.
+ */
 export async function status({ store, node }: RpcContext) {
   const { mode, account } = await node.self()
   const { leader, dbBytes, commitIndex, appliedIndex, term, role } = store.node.status()

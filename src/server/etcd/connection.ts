@@ -25,7 +25,7 @@ const STREAM_WINDOW_BYTES = 65_535
 const CONNECTION_WINDOW_BYTES = 4 * 1_048_576
 const SETTINGS = {
   ...RESET_LIMITS,
-  // In megabytes. Node.js rejects new streams above this limit, but the memory budget is exhausted first.
+  // The unit is megabytes. Node.js rejects new streams above this limit, but the memory budget runs out first.
   maxSessionMemory: 256,
   maxHeaderListPairs: 64,
   settings: { initialWindowSize: STREAM_WINDOW_BYTES, maxConcurrentStreams: 1_000, maxHeaderListSize: 16_384 },

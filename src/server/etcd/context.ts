@@ -66,7 +66,10 @@ const reserveFor = ({ memory, store }: RpcContext, command: ClientCommand): Prom
     )
   })
 
-/** etcd allows 128 operations in each of the two branches, and some of them translate to two operations. */
+/**
+ * Maximum number of native operations in a transaction. etcd allows 128 operations in each of the two branches, and
+ * some of them translate to two native operations.
+ */
 const OPERATIONS_MAX = 512
 
 type Result<K> = Extract<CommandResult, { readonly kind: K }>

@@ -88,7 +88,7 @@ class LockCall<A> implements StreamHandler<Request> {
       createRevision: queueKey.createRevision,
       minRevision,
       onAcquired: (revision) => {
-        // End first: sending may close the call, which would otherwise delete the key.
+        // Mark the wait as over first, because sending may close the call, and closing a waiting call deletes its key.
         this.#end()
         this.#writer.send({ header: store.header(revision), ...this.#responseFor(queueKey, name) })
         this.#writer.end()

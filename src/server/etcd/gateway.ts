@@ -79,7 +79,7 @@ class GatewayCall implements StreamWriter<object> {
     respond().catch((error: unknown) => this.end(error))
   }
 
-  /** The request body contains all messages of the client. If one is invalid, none is executed. */
+  /** Serves a streaming call. The body contains all of the client's messages. If one is invalid, none is executed. */
   serveMany(method: StreamMethod): void {
     this.#method = method
     try {
@@ -125,7 +125,7 @@ class GatewayCall implements StreamWriter<object> {
     return this.#queue.send(message)
   }
 
-  /** Never throws: it is the last handler of every promise and timer of the call. */
+  /** Ends the call. It must never throw, because it is the final error handler for the call's promises and timers. */
   end(error?: unknown): void {
     if (this.#isOver) return
     try {

@@ -21,7 +21,10 @@ import type { CallState } from './call-state.ts'
 
 const OK = { 'grpc-status': '0' }
 const GRPC = 'application/grpc'
-/** A unary call is closed when its client has neither sent nor read for this long. It exceeds the maximum deadline. */
+/**
+ * A unary call is closed when its client has neither sent nor read for this long. The value exceeds the longest
+ * deadline that a call can have.
+ */
 const STALLED_MS = 90_000
 /** After the status is sent, the client has this long to close its side of the stream. */
 const LINGER_MS = 5_000
@@ -57,7 +60,10 @@ export function serveCall(connection: CallOwner, stream: ServerHttp2Stream, head
 /** After RST_STREAM(NO_ERROR) a stream is closed but not yet destroyed, and it still emits `end`. */
 const isGone = (stream: ServerHttp2Stream): boolean => stream.closed || stream.destroyed
 
-/** Not REFUSED_STREAM, which tells clients that a write was not applied. Watches resume on a new stream. */
+/**
+ * Resets a stream with INTERNAL_ERROR. REFUSED_STREAM would wrongly tell the client that its write was not applied.
+ * Clients resume their watches on a new stream.
+ */
 const reset = (stream: ServerHttp2Stream): void => stream.close(constants.NGHTTP2_INTERNAL_ERROR)
 
 /** HTTP/2 is supported only for gRPC; the native API uses HTTP/1.1. */
@@ -244,7 +250,7 @@ class GrpcCall implements StreamWriter<object> {
     return this.#queue.send(message)
   }
 
-  /** Never throws: it is the last handler of every promise and timer of the call. */
+  /** Ends the call. It must never throw, because it is the final error handler for the call's promises and timers. */
   end(error?: unknown): void {
     if (this.#isOver) return
     this.#isOver = true
@@ -275,7 +281,10 @@ class GrpcCall implements StreamWriter<object> {
     this.#closeWhenIdle()
   }
 
-  /** The status follows the last message, so a slow reader gets more time, unless the connection is shutting down. */
+  /**
+   * Closes the stream after an idle timeout. The status is sent after the last message, so a client that is still
+   * reading gets a longer timeout, unless the connection is shutting down.
+   */
   #closeWhenIdle(): void {
     const stream = this.#stream
     let hasSentStatus = !this.#hasBegun

@@ -9,8 +9,7 @@ const DEPTH_MAX = 32
 const SEQUENCE_MAX = 10_000
 const NOT_SPACE = /[^ \t\r\n]/g
 
-// -------------------------------------------------------------------------------------------------------------
-// encoding
+// ------------------------------------------------------------------------------------------------------------ encoding
 
 export const toJson = <T extends object>(message: ProtoMessage<T>, value: Encodable<T>): string =>
   JSON.stringify(documentOf(message, value))
@@ -46,12 +45,11 @@ function jsonOf({ kind, names, message }: NamedField, value: unknown): unknown {
   return kind === 'choice' ? (names[value as number] ?? value) : value
 }
 
-// -------------------------------------------------------------------------------------------------------------
-// decoding
+// ------------------------------------------------------------------------------------------------------------ decoding
 
 /**
- * A long integer is wrapped in an object with this key before parsing. A plain string would also be accepted for text
- * and base64 fields.
+ * A long integer is wrapped in an object with this key before parsing. It is not converted to a plain string, because
+ * text and base64 fields would then accept it.
  */
 const DIGITS = '#digits'
 

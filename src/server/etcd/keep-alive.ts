@@ -1,6 +1,6 @@
-// Lease.LeaseKeepAlive. Renewals of a stream are proposed in batches, which share log entries. Requests for a lease
-// whose renewal is not proposed yet share that renewal: the Go client resends every due lease twice a second until it
-// gets a response. Each request gets its own response, in request order.
+// Lease.LeaseKeepAlive. The renewals of a stream are proposed in batches, which share log entries. Requests for the
+// same lease are merged until their renewal is proposed, because the Go client resends every due lease twice a second
+// until it gets a response. Each request gets its own response, in request order.
 import type { LeaseId } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { write } from './context.ts'
@@ -10,7 +10,7 @@ import type { ResponseHeader, LeaseKeepAliveResponse, LeaseRequest } from './mes
 import type { RenewalSource } from './renewal-scheduler.ts'
 import { CODE, knownStatus } from './status.ts'
 
-/** The stream is not read while this many requests have no response. */
+/** Reading from the stream pauses while this many requests are waiting for a response. */
 export const PENDING_RENEWALS_MAX = 10_000
 /** Delay before renewals that an overloaded node has rejected are proposed again. Milliseconds. */
 const RETRY_MS = 50
@@ -25,7 +25,10 @@ export class KeepAliveStream implements StreamHandler<LeaseRequest>, RenewalSour
   readonly #writer: StreamWriter<LeaseKeepAliveResponse>
   /** One element for each request without a response, in request order. Merged requests share a Renewal. */
   readonly #requests: Renewal[] = []
-  /** Renewals that later requests may be merged into. A proposed renewal predates the request, so it cannot be used. */
+  /**
+   * Renewals into which later requests may be merged. A renewal that is already proposed does not qualify, because it
+   * started before the request arrived.
+   */
   readonly #unproposed = new Map<LeaseId, Renewal>()
   /** Renewals that an overloaded node has rejected. They go first in the next batch. */
   readonly #rejected: Renewal[] = []

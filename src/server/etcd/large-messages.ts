@@ -10,7 +10,7 @@ import type { ProtoMessage, NamedField } from './schema.ts'
 
 type Fields = Readonly<Record<string, unknown>>
 
-/** Consecutive small elements of a field, or a single large one. */
+/** Either several consecutive small elements of a field, or a single large element. */
 type Run = { readonly small: readonly unknown[] } | { readonly large: unknown }
 
 async function* runsOf(field: NamedField, given: unknown): AsyncGenerator<Run> {

@@ -17,14 +17,14 @@ const timeoutMs = WIRE_LIMITS.timeoutMsDefault
 interface Listener {
   /** The listener is not notified before the mirror has reached this revision. */
   readonly minRevision: number
-  /** The listener must unsubscribe, and must not throw. */
+  /** Called when the wait has failed. The listener must then unsubscribe, and must not throw. */
   onFailure(error: unknown): void
 }
 
 export interface QueueWaiter extends Listener {
   readonly key: KeyString
   readonly createRevision: number
-  /** The waiter's key is the oldest. The waiter must unsubscribe. */
+  /** Called when the waiter's key has become the oldest. The waiter must then unsubscribe. */
   onAcquired(revision: number): void
 }
 
@@ -49,13 +49,13 @@ export class EtcdLockQueue implements WatchSink {
   readonly #node: NodeFacade
   readonly #prefix: KeyString
   readonly #onUnused: () => void
-  /** In order of creation, once the initial entries are complete. */
+  /** The keys of the queue. Once the initial entries have all arrived, the map is in order of creation. */
   #keys = new Map<KeyString, Mirrored>()
   /** The revision of `#keys`; 0 while the initial entries are arriving. */
   #revision = 0
   /** Listeners whose `minRevision` the mirror has not reached yet. */
   readonly #pending = new Set<QueueWaiter | QueueObserver>()
-  /** By key. Several calls wait for one key if they use the same lease. */
+  /** The waiters for each key. Several calls wait for the same key if they use the same lease. */
   readonly #waiters = new Map<KeyString, Set<QueueWaiter>>()
   readonly #observers = new Map<QueueObserver, Delivery>()
   #watch: WatchHandle | undefined
@@ -72,7 +72,7 @@ export class EtcdLockQueue implements WatchSink {
     if (listener.minRevision <= this.#revision) return this.#activate(listener)
     this.#pending.add(listener)
     if (this.#watch === undefined) this.#start()
-    // The revision may belong to a key outside the prefix, for which no event arrives.
+    // Request a progress report, because that revision may have changed a key outside the prefix and yield no event.
     else this.#watch.report()
   }
 
@@ -221,7 +221,7 @@ export class EtcdLockQueue implements WatchSink {
     this.#node.read(leader.entry.key, options, (outcome) => {
       leader.isLoading = false
       if (outcome instanceof QuorateError) for (const observer of this.#observers.keys()) observer.onFailure(outcome)
-      // If the key has changed meanwhile, its event announces the new state.
+      // If the key has changed in the meantime, the watch event for that change notifies the observers.
       else if (leader === this.#first && isSameVersion(outcome.entry, leader.entry))
         this.#announce(this.#observers, outcome.entry)
     })

@@ -10,16 +10,16 @@ import { ETCD } from './status.ts'
 /** Maximum number of waiters on one node. The same limit applies separately to observers. */
 export const LISTENERS_MAX = 10_000
 /**
- * Additional waiters for locks that have no queue on this node, so that contention for some locks does not block
- * others.
+ * Additional waiter slots, reserved for locks that have no queue on this node yet. They keep contention for a few locks
+ * from blocking all others.
  */
 const RESERVED_WAITERS = 1_000
 
 /** The subscription of one call to a queue. */
 export interface QueueSubscription {
   /**
-   * Call it at most once, and only when this node's state is current: it checks that `caller` may read the queue, and
-   * throws if not. The listener fails if the caller loses that permission.
+   * Subscribes the listener, or throws if `caller` may not read the queue. The listener fails if the caller later loses
+   * that permission. Call this at most once, and only when this node's state is up to date.
    */
   start(caller: NodeFacade, listener: QueueWaiter | QueueObserver): void
   /** Resumes a paused observer. */

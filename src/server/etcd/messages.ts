@@ -22,8 +22,7 @@ const header = nested(1, () => ResponseHeader)
 /** A response that has only a header. */
 export const HeaderResponse = message({ header })
 
-// -------------------------------------------------------------------------------------------------------------------
-// KV
+// ------------------------------------------------------------------------------------------------------------------ KV
 
 export const KeyValue = message({
   key: bytes(1),
@@ -139,8 +138,7 @@ export const ResponseOp: ProtoMessage<ResponseOp> = message({
 
 export const CompactionRequest = message({ revision: int(1), physical: bool(2) })
 
-// ----------------------------------------------------------------------------------------------------------------
-// watch
+// --------------------------------------------------------------------------------------------------------------- watch
 
 export const EVENT_TYPE = { put: 0, delete: 1 } as const
 export const FILTER = { noPut: 0, noDelete: 1 } as const
@@ -183,8 +181,7 @@ export const WatchResponse = message({
 })
 export type WatchResponse = Decoded<typeof WatchResponse>
 
-// ---------------------------------------------------------------------------------------------------------------
-// leases
+// -------------------------------------------------------------------------------------------------------------- leases
 
 export const LeaseGrantRequest = message({ TTL: int(1), ID: id(2) })
 export const LeaseGrantResponse = message({ header, ID: id(2), TTL: int(3), error: text(4) })
@@ -203,8 +200,7 @@ export const LeaseTimeToLiveResponse = message({
 export const LeaseLeasesRequest = message({})
 export const LeaseLeasesResponse = message({ header, leases: repeatedNested(2, () => LeaseRequest) })
 
-// -------------------------------------------------------------------------------------------------- locks and
-// elections
+// ------------------------------------------------------------------------------------------------- locks and elections
 
 export const LockRequest = message({ name: bytes(1), lease: id(2) })
 export const LockResponse = message({ header, key: bytes(2) })
@@ -265,8 +261,7 @@ export const HashKVResponse = message({ header, hash: uint32(2), compact_revisio
 export const HashResponse = message({ header, hash: uint32(2) })
 export const MoveLeaderRequest = message({ targetID: id(1) })
 
-// ----------------------------------------------------------------------------------------------------------------
-// users
+// --------------------------------------------------------------------------------------------------------------- users
 
 export const AuthenticateRequest = message({ name: text(1), password: text(2) })
 export const AuthenticateResponse = message({ header, token: text(2) })

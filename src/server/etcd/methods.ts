@@ -125,9 +125,9 @@ const MAINTENANCE: Readonly<Record<string, RpcMethod>> = {
 }
 
 const AUTH: Readonly<Record<string, RpcMethod>> = {
-  // The Go client authenticates with the metadata of the watch stream that it reopens, and "no leader" closes all of
-  // its watches. Unlike etcd, a restarted node accepts connections before it knows the leader. The stream itself waits
-  // for one.
+  // When the Go client reopens a watch stream, it authenticates with that stream's `hasleader` metadata, and a "no
+  // leader" error would close all of its watches. Unlike etcd, a restarted node accepts connections before it knows the
+  // leader, so this method ignores `hasleader`. The watch stream itself waits for a leader.
   Authenticate: {
     ...unary('auth/authenticate', m.AuthenticateRequest, m.AuthenticateResponse, auth.authenticate),
     ignoresHasLeader: true,

@@ -12,14 +12,13 @@ const FIXED32 = 5
 
 /** Each level of a nested transaction takes two levels of messages, and transactions nest up to eight deep. */
 const DEPTH_MAX = 32
-/** Maximum number of nested messages and repeated elements in one message. It admits a page of 10,000 keys. */
+/** Maximum number of nested messages and repeated elements in one message. It is enough for a page of 10,000 keys. */
 const ELEMENTS_MAX = 20_000
 const TWO_32 = 2 ** 32
 
 const isDelimited = ({ kind }: NamedField): boolean => kind === 'bytes' || kind === 'text' || kind === 'message'
 
-// -------------------------------------------------------------------------------------------------------------
-// decoding
+// ------------------------------------------------------------------------------------------------------------ decoding
 
 class Decoder {
   readonly #bytes: Buffer
@@ -139,8 +138,7 @@ const hex = (word: number): string => word.toString(16).padStart(8, '0')
 export const decode = <T extends object>(message: ProtoMessage<T>, bytes: Uint8Array, elementsMax = ELEMENTS_MAX): T =>
   new Decoder(bytes, elementsMax).message(message, bytes.length, 0)
 
-// -------------------------------------------------------------------------------------------------------------
-// encoding
+// ------------------------------------------------------------------------------------------------------------ encoding
 
 const START_BYTES = 16_384
 const KEPT_BYTES_MAX = 1_048_576
@@ -180,7 +178,7 @@ class Encoder {
   #field(field: NamedField, value: unknown, isNeeded: boolean): void {
     if (isDelimited(field)) {
       if (!isNeeded && (value as string | Uint8Array).length === 0) return
-      // Measured from the end, because offsets change when the buffer grows.
+      // The position is measured from the end of the buffer, because offsets change when the buffer grows.
       const behind = this.#bytes.length - this.#at
       this.#content(field, value)
       this.#number(this.#bytes.length - this.#at - behind)
@@ -244,8 +242,7 @@ const encoder = new Encoder()
 export const encode = <T extends object>(message: ProtoMessage<T>, value: Encodable<T>, headBytes = 0): Buffer =>
   encoder.whole(message, value, headBytes)
 
-// ------------------------------------------------------------------------------------------------------------
-// measuring
+// ----------------------------------------------------------------------------------------------------------- measuring
 
 /** The length of `encode(message, value)`, without encoding it. */
 export function encodedLength({ fields }: ProtoMessage<object>, value: object): number {

@@ -185,7 +185,7 @@ class Scan {
     return items && this.#accept(keyValues(items, this.#request.keys_only))
   }
 
-  /** Each page is reserved until the next one is requested. */
+  /** Yields the remaining pages. The memory for each page stays reserved until the next one is requested. */
   async *reservedPages(): AsyncGenerator<KeyValues> {
     const { memory } = this.#context
     const convert = (items: readonly ListedItem[]): Encodable<KeyValue>[] => keyValues(items, this.#request.keys_only)
@@ -235,8 +235,8 @@ class Scan {
 }
 
 /**
- * Keeps the entries in memory if they are small and the budget has room. Otherwise it only computes their encoded
- * length.
+ * Scans a range. The entries are kept in memory if they are small and the budget has room. Otherwise only their encoded
+ * length is computed, and they are read again while the response is sent.
  */
 async function scannedRange(context: RpcContext, request: RangeRequest): Promise<RangeResult> {
   const { memory } = context
@@ -271,7 +271,7 @@ async function scannedRange(context: RpcContext, request: RangeRequest): Promise
   }
 }
 
-/** With a limit, only the entries that currently sort first are kept in memory. */
+/** Reads and sorts a range. With a limit, entries that can no longer be part of the result are dropped on the way. */
 async function sortedRange(context: RpcContext, request: RangeRequest): Promise<RangeResult> {
   const { memory } = context
   const keys_only = request.keys_only && request.sort_target !== SORT_TARGET.value
@@ -322,8 +322,7 @@ export async function* rangeInPages(context: RpcContext, request: RangeRequest):
   }
 }
 
-// ------------------------------------------------------------------------------------------------- order, filters,
-// limit
+// ----------------------------------------------------------------------------------------------- order, filters, limit
 
 export const hasFilter = (request: RangeRequest): boolean =>
   request.min_mod_revision > 0 ||

@@ -13,7 +13,7 @@ export interface RenewalSource {
 
 export class RenewalScheduler {
   readonly #clock: Pick<Clock, 'soon'>
-  /** In FIFO order. */
+  /** The sources that are waiting to propose a batch, in FIFO order. */
   readonly #waiting = new Set<RenewalSource>()
   #inFlight = 0
   #isScheduled = false

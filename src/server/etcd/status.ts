@@ -110,7 +110,7 @@ const BY_CODE: Partial<Record<ErrorCode, () => GrpcError>> = {
 
 /** Status codes of errors that keep their own message. Unlisted errors become INVALID_ARGUMENT. */
 const CODES_WITH_OWN_MESSAGE: Partial<Record<ErrorCode, number>> = {
-  // Not RESOURCE_EXHAUSTED, which clients retry: the same request would fail again.
+  // Clients would retry RESOURCE_EXHAUSTED, but the same request would fail again.
   LEASE_FULL: CODE.failedPrecondition,
   UPGRADE_PENDING: CODE.unimplemented,
   FORBIDDEN: CODE.permissionDenied,

@@ -98,8 +98,8 @@ function checkSize({ compare, success, failure }: TxnRequest): void {
 }
 
 /**
- * A transaction that only reads needs no log entry. As in etcd, it is serializable only if all of its reads are.
- * An attempt is retried if the revision that it started with cannot serve all reads.
+ * Executes a read-only transaction, which needs no log entry. As in etcd, it is served locally (`serializable`) only if
+ * all of its reads allow that. It is retried if the revision of the first read cannot serve the other reads.
  */
 async function readOnly(context: RpcContext, reads: readonly RangeRequest[]): Promise<Encodable<TxnResponse>> {
   const serializable = reads.every((read) => read.serializable)
@@ -152,8 +152,7 @@ async function checkRangeSizes(context: RpcContext, { fullRanges }: Plan): Promi
   }
 }
 
-// -----------------------------------------------------------------------------------------------------------
-// operations
+// ---------------------------------------------------------------------------------------------------------- operations
 
 interface Compiled {
   readonly command: TxnCommand
@@ -348,8 +347,7 @@ function deleteStep({ key, range_end: end, prev_kv: wantsPrevious }: DeleteRange
   }
 }
 
-// ----------------------------------------------------------------------------------------------------------
-// comparisons
+// --------------------------------------------------------------------------------------------------------- comparisons
 
 const OPERATORS = ['=', '>', '<', '!='] as const
 const TARGETS = ['version', 'createRevision', 'modRevision', 'value', 'lease'] as const

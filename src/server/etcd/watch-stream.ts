@@ -10,7 +10,7 @@ import type { EtcdServer } from './server.ts'
 import { EtcdWatch } from './watch.ts'
 import type { WatchOwner } from './watch.ts'
 
-/** The watch id of rejections, and of progress responses that apply to all watches. */
+/** The watch id that is sent in rejections, and in progress responses that apply to all watches. */
 const NO_WATCH = -1
 /** Maximum number of create requests without a response, including rejected ones that are still queued. */
 const UNCONFIRMED_MAX = 2 * WATCHES_MAX
@@ -32,7 +32,7 @@ export class EtcdWatchStream implements StreamHandler<EtcdWatchRequest>, WatchOw
   #unreadBytes = 0
   readonly #memory: Reservation
   #isWaitingForMemory = false
-  /** Reserved for events that were dropped because the memory budget had no room. */
+  /** Bytes reserved for events that were dropped because the memory budget had no room, and that will be read again. */
   #grantedBytes = 0
 
   constructor(writer: StreamWriter<WatchResponse>) {
@@ -79,14 +79,14 @@ export class EtcdWatchStream implements StreamHandler<EtcdWatchRequest>, WatchOw
   }
 
   /**
-   * Clients resume every watch after the revision of a progress response. So all watches must have sent everything up
-   * to that revision, and none may have sent anything later.
+   * Responds to a pending progress request if possible. Clients resume every watch after the revision in that response,
+   * so each watch must have sent all events up to that revision and none after it.
    */
   #checkProgress(): void {
     if (this.#awaited === undefined || this.#unconfirmed.length > 0) return
     const watches = [...this.#watches.values()]
     const revision = watches.reduce((latest, { position }) => Math.max(latest, position), this.#awaited)
-    // As in etcd, there is no progress while a watch starts in the future.
+    // As in etcd, no progress is reported while any watch has a start revision in the future.
     if (revision > this.#store.node.nodeInfo().revision) return
     for (const watch of watches) if (watch.through < revision) watch.report()
     if (watches.some(({ through }) => through < revision)) return
@@ -94,8 +94,7 @@ export class EtcdWatchStream implements StreamHandler<EtcdWatchRequest>, WatchOw
     this.send({ watch_id: NO_WATCH }, revision)
   }
 
-  // ----------------------------------------------------------------------------------------------------------
-  // WatchOwner
+  // -------------------------------------------------------------------------------------------------------- WatchOwner
 
   send(response: Encodable<WatchResponse>, revision?: number): boolean {
     const hasRoom = this.#writer.send({ header: this.#store.header(revision), ...response })
@@ -111,8 +110,8 @@ export class EtcdWatchStream implements StreamHandler<EtcdWatchRequest>, WatchOw
   }
 
   /**
-   * Checks the budget without reserving; events are charged when they are sent. If they do not fit, the watches are
-   * resumed when they do.
+   * Checks whether events of this size fit in the budget, without reserving the memory: events are charged when they
+   * are sent. If they do not fit, the watches are resumed once memory is available.
    */
   #fitsBudget(bytes: number): boolean {
     const granted = this.#grantedBytes
@@ -159,7 +158,7 @@ export class EtcdWatchStream implements StreamHandler<EtcdWatchRequest>, WatchOw
     this.moved()
   }
 
-  /** The check is deferred, because the node may be in the middle of delivering a revision to its watches. */
+  /** Schedules a progress check. It is deferred because the node may be in the middle of delivering a revision. */
   moved(): void {
     if (this.#awaited === undefined || this.#isCheckScheduled) return
     this.#isCheckScheduled = true
@@ -179,8 +178,7 @@ export class EtcdWatchStream implements StreamHandler<EtcdWatchRequest>, WatchOw
     this.#writer.end(error)
   }
 
-  // -------------------------------------------------------------------------------------------------------
-  // StreamHandler
+  // ----------------------------------------------------------------------------------------------------- StreamHandler
 
   /** Watches continue after a half-close, as in etcd. */
   ended(): void {}

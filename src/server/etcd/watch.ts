@@ -35,7 +35,7 @@ export interface WatchOwner {
    * slowly.
    */
   send(response: Encodable<WatchResponse>, revision?: number): boolean
-  /** Checks that events of this size fit in memory. If they do not, the watch's `resume` is called when they do. */
+  /** Returns whether events of this size fit in memory. If not, the watch's `resume` is called once there is room. */
   reserve(bytes: number): boolean
   /** Sends the response that rejects a create request. */
   reject(reason: string): void
@@ -65,7 +65,7 @@ export class EtcdWatch implements WatchSink {
   #handle: WatchHandle | undefined
   #retry: Timer | undefined
   #isConfirmed = false
-  /** The node's next progress report was requested by this class, and is not a periodic notification. */
+  /** True if this class requested the node's next progress report, which is therefore not a periodic notification. */
   #expectsProgress = false
   /** The final response of the watch. It is sent after the confirmation. */
   #outcome: Encodable<WatchResponse> | undefined
@@ -118,8 +118,8 @@ export class EtcdWatch implements WatchSink {
   }
 
   /**
-   * Responds to the create request. For a watch without a start revision, the header has the revision after which it
-   * starts.
+   * Responds to the create request. If the request has no start revision, the header carries the revision after which
+   * the watch starts.
    */
   confirm(): void {
     this.#isConfirmed = true
@@ -172,8 +172,7 @@ export class EtcdWatch implements WatchSink {
     this.#stream.left(this)
   }
 
-  // -----------------------------------------------------------------------------------------------------------
-  // WatchSink
+  // --------------------------------------------------------------------------------------------------------- WatchSink
 
   onInitial(): boolean {
     return true
@@ -213,7 +212,7 @@ export class EtcdWatch implements WatchSink {
       this.through = revision
       if (this.position < 0) this.position = revision
       this.#stream.ready()
-      // Pauses until the earlier create requests of the stream have their responses.
+      // Pause until the earlier create requests of the stream have been responded to.
       return this.#isConfirmed
     }
     // A watch that starts in the future is ahead of the node, and has no progress to report yet.
@@ -237,7 +236,7 @@ export class EtcdWatch implements WatchSink {
     this.#end({ compact_revision: compactRevision, cancel_reason: ETCD.compacted().message })
   }
 
-  /** Only a paused watch can lag, so `resume` will be called and restart it. */
+  /** Only a paused watch can lag, so a later call to `resume` will restart it. */
   onLagging(revision: number): void {
     this.through = revision - 1
     this.#handle = undefined
@@ -245,7 +244,7 @@ export class EtcdWatch implements WatchSink {
 
   onFailure(error: QuorateError): void {
     this.#handle = undefined
-    // All watches of a stream share its token, so they all end when that is revoked.
+    // All watches of a stream share its token, so they all end when the token is revoked.
     const isRevoked = error.code === 'UNAUTHENTICATED' && this.#isConfirmed
     if (isRevoked || FATAL.has(error.code)) return this.#stream.fail(error)
     const reason = this.#reasonFor(error)
@@ -265,7 +264,8 @@ export class EtcdWatch implements WatchSink {
   }
 
   /**
-   * Without a leader, a watch with no start revision starts at this node's revision, as every such watch does in etcd.
+   * Schedules a restart of the watch. If there is no leader, a watch without a start revision starts at this node's
+   * revision, which is what etcd always does.
    */
   #retryAfter({ code }: QuorateError): void {
     const isLeaderless = code === 'NO_LEADER' || code === 'TIMEOUT'

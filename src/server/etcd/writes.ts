@@ -83,7 +83,8 @@ async function revise(context: RpcContext, request: PutRequest): Promise<Encodab
 
 export async function compact(context: RpcContext, { revision }: { readonly revision: number }) {
   if (revision < 0) throw unsupported('The compaction revision must not be negative.')
-  // etcd clients compact routinely, so the retained versions of keys stay. They exist from cluster version 5.
+  // etcd clients compact routinely, so their compactions keep the retained versions of each key. Retained versions
+  // exist since cluster version 5.
   const sparesPasts = context.node.nodeInfo().clusterVersion >= HISTORY_VERSION
   await write(context, { op: 'compact', revision, ...(sparesPasts ? { keepsVersions: sparesPasts } : {}) }, 'compacted')
   return { header: context.store.header() }

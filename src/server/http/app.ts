@@ -199,9 +199,10 @@ function createServer(protocolErrors: ProtocolErrors): FastifyInstance {
   const server: FastifyInstance = Fastify({
     // With a logger, Fastify creates a child logger and listeners for every request. The responder logs errors instead.
     logger: false,
-    // Replace the target with an internal path, because the router must not interpret keys.
+    // Replace the request target with an internal path, so that the router never interprets a key.
     rewriteUrl: (request) => {
-      // Node's parser also admits PRI and RTSP methods, which the router does not know. No route allows TRACE either.
+      // Node's parser also accepts PRI and the RTSP methods, which the router does not know. Treat them as TRACE, which
+      // no route allows.
       if (!ROUTER_METHODS.has(request.method)) request.method = 'TRACE'
       const target = request.url ?? ''
       const authority = authorityOf(target)
@@ -226,7 +227,7 @@ function createServer(protocolErrors: ProtocolErrors): FastifyInstance {
     schemaController: { compilersFactory: { buildValidator: noSchemas, buildSerializer: noSchemas } },
     clientErrorHandler: (error, socket) => protocolErrors.onClientError(error, socket),
   })
-  // Allow one more than the limit, so that the guard can detect an excess.
+  // Allow one header more than the limit, so that the guard can detect a request that has too many.
   server.server.maxHeadersCount = HTTP_LIMITS.headersMax + 1
   return server
 }

@@ -9,7 +9,7 @@ export const HTTP_LIMITS = {
   headersTimeoutMs: 10_000,
   /** Time allowed for a client to send an entire request. */
   requestTimeoutMs: 30_000,
-  /** Longer than the 60 s that common load balancers use, so that they close idle connections first. */
+  /** Idle timeout between requests. It exceeds the 60 s of common load balancers, so that they close first. */
   keepAliveTimeoutMs: 72_000,
   /** How often the timeouts above are checked. */
   connectionsCheckingIntervalMs: 2_000,
@@ -40,7 +40,7 @@ export const HTTP_LIMITS = {
   batchBytesMax: 3 * 1_048_576,
   /** A blocking request may leave its connection idle for this much longer than its `wait` time. */
   waitGraceMs: 30_000,
-  /** HTTP/1.1 sends responses in order, so a second stream on a connection could never send anything. */
+  /** Only one stream is allowed, because HTTP/1.1 sends responses in order and a second one would never start. */
   streamsPerConnectionMax: 1,
   /** Interval between progress events on an otherwise idle stream. */
   streamIdleMs: 5_000,
@@ -49,7 +49,9 @@ export const HTTP_LIMITS = {
    * is left for the upload.
    */
   uploadWaitMs: 20_000,
-  /** How long a rejected connection is drained before it is closed, so that the client can read the response. */
+  /**
+   * How long input from a rejected connection is discarded before closing it, so that the client can read the error.
+   */
   lingerMs: 1_000,
   /** Values up to this size are sent in the same write as the headers. */
   inlineValueBytesMax: 16_384,

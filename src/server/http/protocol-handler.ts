@@ -14,7 +14,7 @@ export type RequestMeasurement = Pick<RequestRecord, 'isWaiting' | 'code' | 'tim
 
 /** The services that the server provides to a protocol handler. */
 export interface ProtocolHost {
-  /** Unauthenticated access. Use it only for information that requires no permission. */
+  /** The node without permission checks. Use it only for information that every client may see. */
   readonly node: NodeFacade
   readonly budget: MemoryBudget
   /** Applies a client's permissions to the node. If `caller` is a socket, an exception in a node callback closes it. */

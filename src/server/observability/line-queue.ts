@@ -14,7 +14,7 @@ const CLOSE_MS = 1_000
 
 export interface LineQueueOptions {
   readonly bytesMax: number
-  /** Called with the number of dropped lines once there is room again. Lines that it writes appear in their place. */
+  /** Called with the number of dropped lines once there is room again. It may write lines that describe the gap. */
   readonly onRoom: (lost: number) => void
   /** Called on the first error after a successful write. A stalled reader is not an error. */
   readonly onFailing?: (error: Error) => void
@@ -169,7 +169,10 @@ export class LineQueue {
     this.#reportLost()
   }
 
-  /** Waits until the buffer is half empty, so that the output does not alternate between lines and gaps. */
+  /**
+   * Reports dropped lines, but only once the buffer is half empty, so that the output does not alternate between lines
+   * and gaps.
+   */
   #reportLost(): void {
     const lost = this.#lost
     if (lost === 0 || this.#bytes > this.#options.bytesMax / 2) return

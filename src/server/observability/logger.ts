@@ -30,7 +30,7 @@ const CONTROLS = /[\p{Cc}\u2028\u2029]/gu
 /** Control characters that JSON does not escape in field values. */
 const UNESCAPED_CONTROLS = /[\u0080-\u009f\u2028\u2029]/g
 
-/** Fixed paths, because wildcards halve the speed of logging. */
+/** The paths of fields to redact. They contain no wildcards, which would halve the speed of logging. */
 const REDACTED = [
   'peerSecret',
   'config.peerSecret',
@@ -42,7 +42,8 @@ const REDACTED = [
 ]
 
 export function createLogger(settings: LoggerSettings): NodeLog {
-  // A static import would crash at load time in an application's ES module bundle, without naming the remedy.
+  // pino is loaded here because a static import would crash an application's ES module bundle at load time, with an
+  // error that does not say how to fix it.
   const { pino } = requireDependency('pino') as typeof import('pino')
   const options: LoggerOptions = {
     level: settings.level,

@@ -37,7 +37,7 @@ export type Labels = Readonly<Record<string, string>>
 /** A value with its labels. */
 export type LabelledValue<T> = readonly [value: T, labels: Labels]
 
-/** A metric with no samples is omitted from the output, which is not the same as 0. */
+/** The definition of a metric. If `read` returns no samples, the metric is omitted rather than reported as 0. */
 export interface MetricDefinition<T> {
   readonly name: string
   readonly help: string

@@ -15,14 +15,18 @@ type EntryContent = Pick<LogEntry, 'kind' | 'data'>
 
 /** An upper bound on the revisions or fencing tokens that a cluster issues per millisecond. */
 const PER_MS = 100
-/** Added when the clock is of no use. It exceeds what a cluster can issue between a backup and the restore. */
+/**
+ * Added if the backup's numbers are ahead of the clock. It exceeds the number of revisions that a cluster can issue
+ * between a backup and its restore.
+ */
 const LEAP = 1e11
 const LEAP_FROM_MS = Date.UTC(2026)
 
 /**
- * Returns the first revision and fencing token of the restored cluster. It must exceed those of the lost cluster and of
- * every earlier restore. It is derived from the clock, which advances faster than any cluster counts. If the backup's
- * numbers are already ahead of the clock (because some clock was wrong), it leaps ahead of them instead.
+ * Returns the first revision and fencing token of the restored cluster. The number must exceed all that were issued by
+ * the lost cluster or after an earlier restore. It is derived from the clock, which advances faster than any cluster
+ * issues numbers. If the backup's numbers are already ahead of the clock (because some clock was wrong), a large offset
+ * is added to them instead.
  */
 export function firstNumber({ revision, lastToken }: Pick<KvMeta, 'revision' | 'lastToken'>, nowMs: number): number {
   const highest = Math.max(revision, lastToken)

@@ -80,7 +80,7 @@ async function planLogs(
   let last = base.preamble
   const segments = readSegments(archive, chainFrom(index, await archive.logs(cluster, index)))
   try {
-    // In a segment without a digest, the revision belongs to a later entry and cannot end the search.
+    // If a segment has no digest, its revision belongs to an entry after the segment, so it must not end the search.
     while (last.takenAtMs < atMs && (last.digest === '' || last.revision < revision)) {
       const next = await segments.next()
       if (next.done === true) break

@@ -54,7 +54,7 @@ async function readLocked(path: string, survivor: SurvivorIdentity, logger: Pino
   }
 }
 
-/** Raft's up-to-date rule: the higher term wins, then the longer log. */
+/** Compares logs as Raft does: the one with the higher last term is more up to date, or else the longer one. */
 const isLater = (a: EntryId, b: EntryId): boolean => a.term > b.term || (a.term === b.term && a.index > b.index)
 
 export const mostUpToDate = (all: readonly SurvivorState[]): SurvivorState | undefined =>

@@ -54,7 +54,7 @@ export class Certificates {
   readonly #options: CertificateOptions
   #credentials: TlsCredentials
   #leaf: X509Certificate
-  /** Fingerprints of the last read, and of the last files that were accepted or rejected. */
+  /** The fingerprint of the files as last read, and that of the files that were last accepted or rejected. */
   #read: string
   #handled: string
   #timer: NodeJS.Timeout | undefined

@@ -32,7 +32,7 @@ const TAG = {
   generalizedTime: 0x18,
   sequence: 0x30,
   set: 0x31,
-  /** Context-specific tags `[n]`: constructed, and primitive. */
+  /** The base values of context-specific tags `[n]`, in constructed and in primitive form. */
   context: 0xa0,
   contextText: 0x80,
 } as const
@@ -103,7 +103,7 @@ function build({ name, hosts, from, to }: CertificateSubject, issuer: Issuer | u
   const keyId = createHash('sha1').update(keyInfo).digest()
   const signer = issuer ?? { name, key: privateKey, keyId }
   const serial = randomBytes(16)
-  // DER integers must be positive here, and have no leading zero byte.
+  // The serial number must be positive, and DER forbids a leading zero byte.
   serial[0] = (serial[0]! & 0x3f) | 0x40
   const isAuthority = issuer === undefined
   const usage = der(TAG.sequence, ...[OID.serverAuth, OID.clientAuth].map(oid))

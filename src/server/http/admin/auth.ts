@@ -45,7 +45,7 @@ export function authRoutes(context: HttpContext): AuthRoutes {
       proposeAuthUpdate(context, request, reply, (document) => ({ changes: changesIn(document), response: {} }))
     },
 
-    /** Requests without a token are still allowed afterwards. Enforcing permissions is a separate step. */
+    /** Creates the first administrator. Requests without a token remain allowed until permissions are enforced. */
     init(request, reply) {
       proposeAuthUpdate(context, request, reply, (document) => {
         const { change, response } = tokenFor(FIRST_ACCOUNT, document)

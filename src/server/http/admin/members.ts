@@ -70,7 +70,7 @@ function nameIn(text: string): string {
   )
 }
 
-/** `read` validates the target before the body is read, and returns the parser for the body. */
+/** Builds a route handler. `read` validates the URL before the body is read, and returns the parser for the body. */
 function route(
   context: HttpContext,
   parameters: readonly string[],

@@ -214,8 +214,8 @@ export class ClientConnections {
   }
 
   /**
-   * Handles an idle timeout. The timeout is short during shutdown, so a connection that is waiting for the node is
-   * exempt then.
+   * Handles an idle timeout. During shutdown the timeout is short, so it is then ignored for a connection that is
+   * waiting for the node to respond.
    */
   expired(socket: Socket): void {
     if (!this.#isClosing || this.#states.get(socket)?.isAwaited !== true) abortResponse(responseOf(socket) ?? socket)
@@ -285,8 +285,8 @@ export class ClientConnections {
   #checkLimit(): void {
     this.#allowed = this.#readLimit()
     if (this.size > this.#allowed) this.#evictIdle(this.size - this.#allowed)
-    // This happens only if the limit was lowered. Connections whose streams end here become idle and are closed at the
-    // next check.
+    // Idle connections are not enough only if the limit was lowered. The connections whose streams end here become idle
+    // and are closed at the next check.
     if (this.size > this.#allowed) this.#options.endStreams(this.size - this.#allowed)
   }
 

@@ -7,7 +7,7 @@ import { containEvents } from '../../../lib/contain.ts'
 /** Reports the error and closes the connection. */
 export type AbortConnection = (socket: Socket, error: unknown) => void
 
-/** Covers the events that a server emits for a connection. Its other events, such as `listening`, still throw. */
+/** Catches exceptions in the server's connection events. Exceptions in other events, such as `listening`, propagate. */
 export function containServer(server: Server, abort: AbortConnection): void {
   containEvents(server, (error, args) => {
     const [first] = args

@@ -23,7 +23,7 @@ export interface HttpsOptions {
 /** The first byte of a TLS handshake record. No HTTP method starts with it. */
 const HANDSHAKE = 0x16
 
-/** Always served, because orchestrators and load balancers often probe them without TLS. */
+/** These paths are always served, because orchestrators and load balancers often probe them without TLS. */
 const PROBES = new Set(['/livez', '/readyz', '/health'])
 const PROBE = /^\S+ \/(?:livez|readyz|health)\b/
 const PROBE_BYTES = 16
@@ -63,7 +63,7 @@ export class TlsAcceptor {
       requestCert: options.needsClientCertificate,
       rejectUnauthorized: false,
       handshakeTimeout: HTTP_LIMITS.headersTimeoutMs,
-      // In order of preference. Browsers offer all of these and get HTTP/1.1; gRPC clients offer only h2.
+      // The protocols in order of preference. Browsers offer HTTP/1.1 and therefore get it; gRPC clients offer only h2.
       ALPNProtocols: ['http/1.1', 'http/1.0', 'h2'],
     })
     containServer(this.#tls, abort)
@@ -74,7 +74,7 @@ export class TlsAcceptor {
     })
   }
 
-  /** Applies to new connections. Existing connections keep their certificate. */
+  /** Sets the credentials for new connections. Existing connections keep their certificate. */
   useCredentials(credentials: SecureContextOptions): void {
     this.#tls.setSecureContext(credentials)
   }
@@ -131,8 +131,7 @@ export class TlsAcceptor {
   }
 
   /**
-   * Logs a failed handshake. A client that does not trust the certificate reports that here, and its own log may go
-   * unread.
+   * Logs a failed handshake. This reveals clients that do not trust the certificate, even if nobody reads their logs.
    */
   #report(error: Error): void {
     const now = performance.now()

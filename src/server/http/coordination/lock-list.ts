@@ -9,7 +9,10 @@ import { limitOf, parseQuery } from '../parsing/query.ts'
 import { READ_PARAMETERS } from '../parsing/read-options.ts'
 import { queryOf } from '../parsing/target.ts'
 
-/** The cursor is the token of the last holder listed. Each page reflects the state at the time it is read. */
+/**
+ * Lists the held locks. The cursor is the fencing token of the last holder listed. Each page reflects the state at the
+ * time it is read.
+ */
 export const lockList = (context: HttpContext): RouteHandler =>
   inspect(
     context,

@@ -1,5 +1,5 @@
-// Compares a range at two revisions, key by key in key order. Only a few values are in memory at a time. Below the
-// compact revision an entry is either exact or reported as unknown.
+// Compares a range at two revisions, in key order. Only a few values are in memory at a time. For a revision that has
+// been compacted, each entry is either reported exactly or marked as unknown.
 import { QuorateError } from '../../../api/errors.ts'
 import type { KeyRange } from '../../../api/commands.ts'
 import type { KeyEntry } from '../../../api/command-results.ts'

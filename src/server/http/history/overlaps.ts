@@ -1,6 +1,7 @@
-// Restores the precedence of overlapping keys. A nested setting can be stored in its own key, `shop/mail/retries`, and
-// in the JSON object of a parent key, `shop/mail`. The key with the higher revision wins, and within one revision the
-// child does. A revert therefore has to restore the order of such keys as well as their values.
+// Restores the precedence of overlapping keys. A nested setting can be stored both in its own key, `shop/mail/retries`,
+// and in the JSON object of a parent key, `shop/mail`. The key with the higher revision takes precedence; if the
+// revisions are equal, the child does. A revert therefore has to restore the order of such keys as well as their
+// values.
 import { isObject } from '../../../lib/objects.ts'
 import type { JsonObject } from '../../../lib/objects.ts'
 import type { KeyRange } from '../../../api/commands.ts'
@@ -19,7 +20,7 @@ const ENTRY_BYTES = 256
 /** One key in a group of overlapping keys, without its values. */
 export interface OverlapMember {
   readonly key: KeyString
-  /** The key's modRevision at the revert target. */
+  /** The key's modRevision at the revision that is being restored. */
   readonly target: number
   /** The key's current modRevision, or 0 if it has been deleted. */
   readonly now: number

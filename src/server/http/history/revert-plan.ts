@@ -98,7 +98,10 @@ export class RevertPlanner {
     return { writes: writes.sort((a, b) => (a.key < b.key ? -1 : 1)), leased, excluded, next }
   }
 
-  /** Throws if a key changed after revision `seen` and the revert writes it now, or would have written it at `seen`. */
+  /**
+   * Throws if a key has changed since revision `seen` and the revert either writes it now or would have written it at
+   * `seen`.
+   */
   async checkUnchangedSince(seen: number): Promise<void> {
     const { range, from, to } = this.#scope
     if (seen >= to) return
@@ -123,7 +126,10 @@ export class RevertPlanner {
     return names
   }
 
-  /** All writes of a group are planned at its first changed key, on whichever page that key appears. */
+  /**
+   * Returns the writes for a changed key. All writes for a group of overlapping keys are returned with the group's
+   * first changed key, regardless of the page on which that key appears.
+   */
   async #writesFor(comparison: KeyComparison, groups: Map<KeyString, Group>): Promise<readonly PlannedWrite[]> {
     const { key, before, after, mayHaveChildren } = comparison
     const root = isEntry(before) ? await this.#overlaps.rootOf(key) : key

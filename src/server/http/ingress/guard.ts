@@ -72,12 +72,12 @@ export class HostPolicy {
   }
 
   /**
-   * Over HTTPS, only the node's own `https:` origin is accepted, because a page loaded over plain HTTP can be modified
-   * in transit.
+   * Whether the origin is the node's own. Over HTTPS, only the `https:` origin is accepted, because a page loaded over
+   * plain HTTP can be modified in transit.
    *
    * Over plain HTTP, an `https:` origin with the node's own name is also accepted. Browsers block plain HTTP requests
-   * from `https:` pages, so such a request must have passed through a TLS-terminating proxy. This does not hold for IP
-   * addresses and localhost, to which browsers do allow such requests; there the page may come from another server.
+   * from `https:` pages, so such a request must have passed through a TLS-terminating proxy. IP addresses and localhost
+   * are excluded: browsers do allow such requests to them, so the page may come from another server.
    */
   #isOwnOrigin(origin: string, host: string, isOverTls: boolean): boolean {
     const name = HOST.exec(host)?.[1]

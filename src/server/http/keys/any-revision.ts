@@ -10,7 +10,7 @@ import type { ResponseLike, RequestLike, Responder } from '../responses/responde
 import { DEFAULT_READ } from '../parsing/read-options.ts'
 import { describeKeyRevision } from '../responses/rejections.ts'
 
-/** The read and the write each get half of the timeout. */
+/** Reads the key and then proposes the conditional write. Each step gets half of the timeout. */
 export function proposeToAnyRevision(
   responder: Responder,
   request: RequestLike,

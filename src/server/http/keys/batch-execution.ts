@@ -13,7 +13,8 @@ import { isQuorateError } from '../responses/responder.ts'
 import { problemOf } from '../responses/problems.ts'
 
 /**
- * `revision` is the highest revision among the results and the node. `timing` belongs to the item that finished last.
+ * Receives the results of a batch. `revision` is the maximum of the node's revision and those of the results. `timing`
+ * belongs to the item that finished last.
  */
 export type BatchCallback = (
   results: readonly BatchItemResponse[],
@@ -33,8 +34,8 @@ export function executeBatch(
 ): void {
   const batch = new PendingBatch(node, items.length, done)
   let isWaiting = false
-  // A value that does not fit in the memory budget is omitted. If the batch has no value yet, one read waits for memory
-  // instead.
+  // A value that does not fit in the memory budget is omitted from the response. To guarantee progress, one read waits
+  // for memory instead if the batch has no value yet.
   const readItem = (item: BatchRead, at: number): void => {
     read(node, item, timeoutMs, (outcome, timing) => {
       const bytes = isQuorateError(outcome) || !batch.hasRoomFor(outcome) ? 0 : readBytes(outcome)

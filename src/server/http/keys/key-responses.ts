@@ -62,7 +62,7 @@ export function readKey(
   )
 }
 
-/** `isNow` is true for a current entry, for which the lease's remaining TTL is included. */
+/** Sends the result of a read. If `isNow` is true, the entry is current and its lease's remaining TTL is included. */
 export function sendReadResult(
   responder: Responder,
   request: RequestLike,

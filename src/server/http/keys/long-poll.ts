@@ -52,8 +52,8 @@ class LongPoll {
   }
 
   /**
-   * An existing entry is known to be unchanged up to the revision of the read, but a missing key may have been deleted
-   * after `after`.
+   * Starts watching the key. If the key exists, it is known to be unchanged up to the revision of the read. If it is
+   * missing, it may have been deleted after revision `after`, so the watch starts there.
    */
   start(key: KeyString, after: number, { entry, revision, stalenessMs }: NodeReadResult): void {
     const { responder, streams, after: afterDelay } = this.#context

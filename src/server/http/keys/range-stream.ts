@@ -1,7 +1,7 @@
 // Streams an entire range as NDJSON at a single revision. Pages are read as the client consumes them, so memory use
-// does not depend on the size of the range. A failed listing stops in the middle of a line and aborts the connection,
-// because over HTTP/1.0, which nginx may use upstream, a closed connection is otherwise indistinguishable from a
-// complete response.
+// does not depend on the size of the range. A failed listing stops in the middle of a line and aborts the connection.
+// Otherwise it would look complete over HTTP/1.0, which nginx may use upstream and in which closing the connection
+// marks the end of the response.
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { writePieces } from '../../budget/output.ts'
 import { nextPageWithin } from '../../budget/reads.ts'
@@ -48,7 +48,10 @@ export function streamRange(
 
 type Encode = (items: readonly ListedItem[]) => Buffer
 
-/** Never rejects: errors end the response. `timeoutMs` limits the wait for memory before the response begins. */
+/**
+ * Sends the listing. It never rejects, because an error ends the response instead. `timeoutMs` limits the wait for
+ * memory before the response begins.
+ */
 async function send(
   responder: Responder,
   reply: FastifyReply,

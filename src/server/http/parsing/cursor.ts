@@ -23,7 +23,7 @@ export interface ListingCursor {
 
 const VERSION = 1
 
-/** The successor of a maximum-length key is one byte longer. */
+/** Maximum length of a range bound. The successor of a maximum-length key is one byte longer than the key. */
 const BOUND_BYTES_MAX = WIRE_LIMITS.keyBytesMax + 1
 
 export const invalidCursor = (): QuorateError =>

@@ -154,8 +154,8 @@ function decodeBase64url(text: string): KeyString {
 }
 
 /**
- * Node's parser rejects raw bytes above 0x7f. If one got through, it would already be a single code unit, as the result
- * requires.
+ * Decodes percent escapes into a string with one code unit per byte. Node's parser rejects raw bytes above 0x7f, but
+ * such a byte would already be a single code unit and needs no conversion.
  */
 function decodePercent(text: string): KeyString {
   let isPlain = true

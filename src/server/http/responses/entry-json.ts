@@ -8,7 +8,7 @@ import { isoTime } from '../../../lib/iso-time.ts'
 import type { ListedItem } from '../../../node/facade.ts'
 import type { UnauthenticatedNode } from './responder.ts'
 
-/** Preserves a byte-order mark, because it is part of the value. */
+/** Decodes UTF-8, or returns undefined if it is invalid. A byte-order mark is kept, because it is part of the value. */
 const textOf = (bytes: Uint8Array): string | undefined => (isUtf8(bytes) ? asBuffer(bytes).toString('utf8') : undefined)
 
 /** Returns `{name: text}` or `{name64: base64url}`. */

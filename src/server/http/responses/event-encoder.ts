@@ -13,7 +13,7 @@ export type EventStreamType = typeof EVENT_STREAM | typeof NDJSON
 
 type Kind = 'put' | 'delete' | 'sync' | 'progress' | 'compacted' | 'lagging' | 'leader' | 'problem'
 
-/** Events with more bytes of values than this are encoded while they are sent. */
+/** If the values of a group of events exceed this many bytes, the events are encoded while they are sent. */
 const EAGER_VALUE_BYTES_MAX = 256 * 1_024
 
 /** Events that are not encoded yet. */

@@ -119,8 +119,9 @@ export class ProtocolErrors {
 }
 
 /**
- * True if an earlier request on this connection is still awaiting its response. The client would mistake the error for
- * a later, malformed request for that response, and wrongly conclude that its write was not applied.
+ * True if an earlier request on this connection is still awaiting its response. An error for a later, malformed request
+ * must not be sent then: the client would take it for that response and wrongly conclude that its write was not
+ * applied.
  */
 function hasPendingResponse(socket: Socket): boolean {
   const response = responseOf(socket)

@@ -15,7 +15,7 @@ export interface RouteCounts {
   readonly method: string
   okCount: number
   readonly errors: Map<ErrorCode, number>
-  /** Excludes requests that block by design, such as watches. */
+  /** The latency histogram. It excludes requests that block by design, such as watches. */
   readonly durations: Histogram
 }
 

@@ -1,11 +1,11 @@
 // Ties reservations of the memory budget to HTTP/1.1 requests. A reservation is opened when a request first needs one,
-// and closed when the socket has taken the response or the connection has closed.
+// and closed when the response has been flushed or the connection has closed.
 import { Reservation } from '../../budget/memory-budget.ts'
 import type { MemoryBudget } from '../../budget/memory-budget.ts'
 import { abortResponse } from '../connections/connections.ts'
 import type { AbortableResponse } from '../connections/connections.ts'
 
-/** The parts of a socket that are used here. Connections in memory lack the optional ones. */
+/** The parts of a socket that this module uses. In-memory connections lack the optional members. */
 export interface SocketLike {
   readonly remoteAddress?: string | undefined
   readonly destroyed?: boolean
@@ -24,7 +24,7 @@ export interface MeteredResponse {
 
 export class ResponseMemory {
   readonly budget: MemoryBudget
-  /** One listener for each socket, however many requests are pipelined on it. */
+  /** The open reservations of each socket. They share one `close` listener, however many requests are pipelined. */
   readonly #bySocket = new WeakMap<SocketLike, Set<Reservation>>()
 
   constructor(budget: MemoryBudget) {
@@ -44,14 +44,17 @@ export class ResponseMemory {
     return memory
   }
 
-  /** Takes the reservation from its request: the fast path uses one request object for a whole connection. */
+  /** Detaches the reservation from its request, because the fast path reuses one request object for a connection. */
   detach({ request }: MeteredResponse): Reservation | undefined {
     const { memory } = request
     if (memory !== undefined) request.memory = undefined
     return memory
   }
 
-  /** The response has ended. `memory` was detached before that. Whatever the socket has not taken yet stays charged. */
+  /**
+   * Called when a response has ended, with its detached reservation. Bytes that the socket has not flushed yet stay
+   * charged until it does.
+   */
   ended(exchange: MeteredResponse, memory: Reservation | undefined): void {
     const { raw, request } = exchange
     const { socket } = request.raw
