@@ -1,6 +1,7 @@
-// An authorization stamp precedes a group of commands. It names the account behind each command and the auth revision
-// at which the commands were authorized. Apply rejects them if permissions have been revoked since. Therefore no write
-// takes effect after a revocation has been acknowledged, whichever node authorized it.
+// An authorization stamp precedes a group of commands. It names the account that issued each command and the auth
+// revision at which the commands were authorized. Apply rejects the commands if permissions have been revoked since
+// that revision. A write therefore cannot take effect with a permission whose revocation has been acknowledged,
+// whichever node authorized the write.
 import { DecodeError } from '../lib/bytes.ts'
 import type { ByteReader, ByteWriter } from '../lib/bytes.ts'
 import { decodeList, decodeText, encodeList, encodeText, natural } from './codec/primitives.ts'

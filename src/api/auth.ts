@@ -55,7 +55,7 @@ export interface TokenRecord extends TokenFields {
   readonly expiresAtMs: number
 }
 
-/** A `null` role, account or token removes it. */
+/** A change to the auth mode, a role, an account or a token. A `null` value removes the role, account or token. */
 export type AuthChange =
   | { readonly kind: 'mode'; readonly mode: AuthMode }
   | { readonly kind: 'role'; readonly name: string; readonly role: Role | null }

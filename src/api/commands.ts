@@ -21,13 +21,14 @@ export type Condition =
   | { readonly kind: 'none' }
   | { readonly kind: 'revision'; readonly revision: number }
   | { readonly kind: 'exists' }
-  /** Stands for a well-formed entity tag that is not a revision. This condition always fails. */
+  /** Represents an entity tag that is well-formed but is not a revision. This condition always fails. */
   | { readonly kind: 'never' }
 
 export const NO_CONDITION: Condition = { kind: 'none' }
 
 /**
- * The write is rejected unless the token holds the lock or, from cluster version 6, leads the election of that name.
+ * A fence makes a write conditional on a fencing token. The write is rejected unless the token holds the named lock.
+ * From cluster version 6, the token may instead be the leader of the election with that name.
  */
 export interface Fence {
   readonly lock: KeyString
@@ -214,7 +215,10 @@ export interface LockCommand extends Retryable {
   readonly lease: LeaseId
   /** The TTL of the lease once the lock is held. */
   readonly ttlMs: number
-  /** How long to stay in the queue while another client holds the lock. 0 means do not queue. */
+  /**
+   * How long to stay in the queue while another client holds the lock. With 0, the command is rejected instead of
+   * queuing.
+   */
   readonly waitMs: number
   readonly owner: string
   /** The value that an elected leader proclaims. Empty for a lock. */
@@ -274,8 +278,9 @@ export interface PurgeCommand extends Retryable {
 }
 
 /**
- * Raises the store's revision to `revision` unless it is already higher, and reserves all lower revisions for another
- * store: the etcd API reports them as compacted. Keys, history and native watches are unaffected. Idempotent.
+ * Raises the store's revision to `revision` unless it is already higher. Lower revisions may have been issued by
+ * another store, so the etcd API reports them as compacted from then on. Keys, history and native watches are
+ * unaffected. The command is idempotent.
  */
 export interface AdvanceRevisionCommand extends Retryable {
   readonly op: 'advance-revision'

@@ -52,7 +52,7 @@ export const ERRORS = {
   COMPACTED: permanent(410, 'The revision has been compacted'),
   // An earlier attempt of the write may have been applied.
   SESSION_EXPIRED: { status: 410, outcome: 'unknown', isRetryable: false, title: 'The session has expired' },
-  // An earlier attempt was executed, but the response that says whether it changed anything has been erased.
+  // An earlier attempt was executed, but its stored response has been erased, so its effect is unknown.
   RESPONSE_PURGED: { status: 410, outcome: 'unknown', isRetryable: false, title: 'The stored response was purged' },
   PRECONDITION_FAILED: permanent(412, 'The condition is not met'),
   VALUE_TOO_LARGE: permanent(413, 'The value or body is too large'),

@@ -4,7 +4,7 @@
 export const WIRE_LIMITS = {
   /** A percent-encoded key must fit into a 16 KiB request line. */
   keyBytesMax: 4_096,
-  /** An entry is sent as one message, so a larger value would delay heartbeats on a slow link. */
+  /** A log entry is sent as one message, so a larger value would delay heartbeats on a slow link. */
   valueBytesMax: 1_572_864,
   /** The value limit below cluster version 6. */
   valueBytesMaxV5: 1_048_576,
@@ -18,14 +18,18 @@ export const WIRE_LIMITS = {
    * comparisons.
    */
   txnOperationsMax: 128,
-  /** The limit across all protocols. etcd allows 128 operations per branch, and some of them translate into two. */
+  /**
+   * The limit on operations in a transaction for all protocols. It is higher than `txnOperationsMax` because etcd
+   * allows 128 operations per branch, and some of those translate into two operations here.
+   */
   anyTxnOperationsMax: 512,
   /** Nesting depth of transactions, including the outermost one. Apply recurses once per level. */
   txnDepthMax: 8,
   /** Commands and reads in one batch. */
   batchCommandsMax: 1_000,
   /**
-   * Values that commands without a session may return in one batch. All results are buffered until the last is ready.
+   * The number of values that commands without a session may return in one batch. It is limited because all results are
+   * buffered until the last one is ready.
    */
   batchValuesMax: 64,
   /** Total size of the values read by one batch. Further reads are omitted, but the first is always returned. */
@@ -33,11 +37,11 @@ export const WIRE_LIMITS = {
   /** Entries in one page of a listing, or in one read inside a transaction. */
   pageEntriesMax: 1_000,
   pageEntriesDefault: 100,
-  /** Ten years, for leases and keys. Adding it to any cluster time still yields a safe integer. */
+  /** The maximum TTL of a lease or key: ten years. Adding it to any cluster time still yields a safe integer. */
   ttlMsMax: 315_360_000_000,
-  /** One day. An idle session keeps its results in memory for this long. */
+  /** The maximum TTL of a session: one day. An idle session keeps its results in memory until it expires. */
   sessionTtlMsMax: 86_400_000,
-  /** One day. Limits how long a request may wait for a lock or for a key to change. */
+  /** The longest that a request may wait for a lock or for a key to change: one day. */
   waitMsMax: 86_400_000,
   /** Length of the `Idempotency-Key` header. */
   idempotencyKeyBytesMax: 128,

@@ -123,7 +123,10 @@ export const REJECTIONS = {
   ),
   /** `revise` requires an existing key. */
   'key-missing': row(30, 'NOT_FOUND', 'The key does not exist, so there is no value or lease to keep.'),
-  /** Replaces a stored result that contained a purged value. Unlike the other reasons, the command was executed. */
+  /**
+   * Replaces a stored result that contained a purged value. This is the only reason for which the command was actually
+   * executed.
+   */
   'result-purged': row(
     31,
     'RESPONSE_PURGED',

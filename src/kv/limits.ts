@@ -20,8 +20,8 @@ export const KV_LIMITS = {
   attachedBytesMax: 128 * 1_048_576,
   leasesMax: 100_000,
   /**
-   * From cluster version 6, each lease class (tables/lease-quota.ts) may have this many leases and this many keys, even
-   * when other classes have exhausted the shared limits.
+   * From cluster version 6, each lease class (tables/lease-quota.ts) is guaranteed this many leases and this many keys,
+   * even when other classes have exhausted the shared limits.
    */
   reservedLeases: 10_000,
   /** Total size of the key names in one class's reserve. */
@@ -43,7 +43,7 @@ export const KV_LIMITS = {
   reservedIdempotencyKeys: 10_000,
   /** How long an idempotency key is stored, in cluster time. */
   idempotencyMs: 10 * 60 * 1_000,
-  /** Applies separately to accounts, roles and tokens. */
+  /** The maximum number of accounts. The same limit applies separately to roles and to tokens. */
   accountsMax: 10_000,
   /** Leases and sessions that one `expire` command may list. */
   expireMax: 100,
@@ -51,7 +51,7 @@ export const KV_LIMITS = {
   retainedVersionsMax: 32,
   /** Total size of the retained versions of all keys. */
   retainedBytesMax: 512 * 1_048_576,
-  /** The part of that total that deleted keys may use. */
+  /** The part of `retainedBytesMax` that deleted keys may use. */
   deletionsBytesMax: 64 * 1_048_576,
   /** Added to the size of each retained version. */
   versionOverheadBytes: 512,
@@ -60,8 +60,8 @@ export const KV_LIMITS = {
   /** Short-lived values are retained only while the total size of all retained versions is below this. */
   shortLivedBytesMax: 4 * 1_048_576,
   /**
-   * A key with more changes than this is busy. Its short-lived values are not retained, and each one evicts an older
-   * version.
+   * A key with more changes than this counts as busy. When a short-lived value of a busy key is replaced, the value is
+   * not retained, and the key's oldest retained version is evicted.
    */
   busyKeyChanges: 1_000,
 } as const

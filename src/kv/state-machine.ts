@@ -49,8 +49,8 @@ export class KvStateMachine {
   }
 
   /**
-   * Starts applying a `normal` entry. Rejections are results. An exception means a broken invariant, and the node must
-   * stop.
+   * Starts applying a `normal` entry. A rejected command produces a result, not an exception. An exception means that
+   * an invariant is broken, and the node must stop.
    */
   begin(batch: EntryBatch, id: AppliedId, state: KvState): Execution {
     const before = this.#metaAt(id, batch.clusterTimeMs)

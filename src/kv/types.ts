@@ -28,8 +28,8 @@ export interface KeyPointer {
   readonly changes: number
   readonly isTombstone: boolean
   /**
-   * The record has no content type and no lease, so a keys-only listing need not read it. Always false before cluster
-   * version 5.
+   * True if the record has no content type and no lease, so that a keys-only listing need not read it. Always false
+   * before cluster version 5.
    */
   readonly isPlain: boolean
   /** The skip list targets of this change v, newest first, starting with `v & (v - 1)`. See history/skip-list.ts. */
@@ -43,8 +43,8 @@ export interface KeyPointer {
   /** The weight of the value as a retained version. Undefined for a tombstone and before cluster version 5. */
   readonly weight: number | undefined
   /**
-   * The key's retained versions, if any. A tombstone has them only if the deletion is retained, in which case
-   * compaction does not remove it.
+   * The key's retained versions, if any. A tombstone has them only if the deletion is retained. Compaction does not
+   * remove such a tombstone.
    */
   readonly past: RetainedVersions | undefined
 }
@@ -130,7 +130,10 @@ export interface RevisionAdvance {
   readonly gaps: readonly { readonly after: Revision; readonly through: Revision }[]
 }
 
-/** Records what is still known about revisions below the compact revision. Before cluster version 5, nothing is. */
+/**
+ * Records what is still known about revisions below the compact revision. Before cluster version 5, compaction discards
+ * everything about them.
+ */
 export interface RetentionMarks {
   /** Versions that were replaced up to this revision have been discarded. */
   readonly forgottenBelow: Revision
@@ -141,8 +144,8 @@ export interface RetentionMarks {
   /** Total weight of the retained versions of all keys changed after `weighedFrom`. */
   readonly weight: number
   /**
-   * The store's revision when an explicit compaction last discarded all retained versions. 0 if none was ever
-   * discarded.
+   * The store's revision when an explicit compaction last discarded all retained versions. It is 0 if no version has
+   * ever been discarded.
    */
   readonly weighedFrom: Revision
   /** From cluster version 6, deletions are recorded here and `lastDeletion` no longer changes. Undefined if empty. */
@@ -165,7 +168,10 @@ export interface DeletionGroup {
  */
 export type RowKey = string
 
-/** Identifies a row to the state store. A short-lived row must always be passed as the same object. */
+/**
+ * Identifies a row to the state store. Pass the same object for every write of a row, so that the store can skip the
+ * disk for rows that are removed soon.
+ */
 export interface StateRow {
   readonly key: RowKey
   /** Private to the state store: the position of the row's last change. Initially -1. */
@@ -194,8 +200,9 @@ export interface KvState {
   keysOf(read: RangeRead): readonly KeyString[]
   put(change: KeyChange): void
   /**
-   * Writes a row, or removes it if `value` is undefined. `isNew` means that the row was not stored before, so it need
-   * not reach the disk if it is removed soon. The caller must not modify `value` afterwards.
+   * Writes a row, or removes it if `value` is undefined. `isNew` means that the row was not stored before. If such a
+   * row is removed before the next flush, it never has to be written to disk. The caller must not modify `value`
+   * afterwards.
    */
   putRow(row: StateRow, value: Uint8Array | undefined, isNew: boolean): void
 }
@@ -300,7 +307,10 @@ export interface CoordinationState {
   ): { readonly holder: QueueEntryState | undefined; readonly queue: readonly QueueEntryState[] }
   /** Up to `max` locks and elections whose holder has a token above `after`, ordered by that token. */
   heldLocks(after: number, max: number): readonly HeldLockState[]
-  /** Whether the key is attached to a granted lease, as opposed to the private lease of a TTL. */
+  /**
+   * Whether the key is attached to a lease that a client was granted, as opposed to the private lease that implements a
+   * key's TTL.
+   */
   hasGrantedLease(key: KeyString): boolean
   session(id: SessionId): { readonly expiresAtMs: number } | undefined
   readonly leaseCount: number
@@ -309,8 +319,8 @@ export interface CoordinationState {
   /** The earliest expiry of a lease or session, in cluster time. */
   readonly nextExpiryMs: number | undefined
   /**
-   * Builds an `expire` command for what has expired by this cluster time, within the limits of one command. Undefined
-   * if nothing has expired.
+   * Builds an `expire` command for the leases and sessions that have expired by this cluster time, up to the limits of
+   * one command. Returns undefined if nothing has expired.
    */
   due(clusterTimeMs: number): ExpireCommand | undefined
 }

@@ -36,7 +36,7 @@ export type BatchItemResponse =
       readonly detail: string
     }
 
-/** `bytesExpected` sizes the buffer in advance, because growing it creates garbage. */
+/** `bytesExpected` sets the initial buffer size, which avoids reallocations. */
 export function encodeBatchRequest(items: readonly BatchItem[], bytesExpected = 1024): Buffer {
   const writer = new ByteWriter(bytesExpected)
   writer.uint8(BATCH_FORMAT_VERSION)

@@ -36,7 +36,7 @@ export function check(claim: boolean, message: string): asserts claim {
 
 export const isNatural = (value: number): boolean => Number.isSafeInteger(value) && value >= 0
 
-// Runs for every put, so the message is built only on failure.
+// This function runs for every put, so it builds the message only on failure.
 export function checkLength(what: string, length: number, max: number): void {
   if (length > max) throw new DecodeError(`${what} has ${length} bytes; the limit is ${max}`)
 }

@@ -6,7 +6,7 @@ import type { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 export interface LayoutField<T> {
   /** The flag bits of this field. */
   readonly flags: number
-  /** The field applies to a transaction as a whole, so only the outermost command may have it. */
+  /** True if the field applies to a transaction as a whole, so that only the outermost command may have it. */
   readonly isOuter: boolean
   /** `required`: always encoded. `optional`: encoded if its flag is set. `claim`: only a flag, with no payload. */
   readonly form: 'required' | 'optional' | 'claim'
@@ -19,8 +19,8 @@ export interface LayoutField<T> {
 }
 
 /**
- * One field for each property, except for the tag (such as `op`) and the annotation, which is encoded before the
- * command.
+ * Maps each property of `T` to its field. The tag (such as `op`) has no field, and neither has the annotation, which is
+ * encoded before the command.
  */
 export type Fields<T, Tag extends keyof T> = {
   readonly [K in Exclude<keyof T, Tag | 'annotation'>]-?: LayoutField<T[K]>
@@ -36,8 +36,8 @@ export interface Codec<T> {
 }
 
 /**
- * `start` holds the tag, such as `{ op: 'add' }`, and the defaults for absent fields. `rule` validates constraints that
- * involve several fields.
+ * Builds a codec from a list of fields. `start` holds the tag, such as `{ op: 'add' }`, and the defaults for absent
+ * fields. `rule` validates constraints that involve several fields.
  */
 export function layout<T extends object, Tag extends keyof T>(
   start: Readonly<Pick<T, Tag> & Partial<T>>,
@@ -83,7 +83,10 @@ export function decodeFlags(reader: ByteReader, known: number): number {
   return flags
 }
 
-/** Deeper than command validation allows, but far from overflowing the call stack. */
+/**
+ * The maximum nesting depth when decoding. It is higher than command validation allows, but low enough to prevent a
+ * stack overflow.
+ */
 const DEPTH_MAX = 64
 
 export function checkDepth(depth: number, what: string): void {

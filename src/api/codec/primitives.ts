@@ -41,7 +41,7 @@ export function decodeCondition(reader: ByteReader, flags: number): Condition {
 
 /** Asserts that a varint can represent the number. Any other number would be corrupted silently. */
 export function natural(value: number, what: string): number {
-  // Runs for every number of every write, so the message is built only on failure.
+  // This function runs for every number of every write, so it builds the message only on failure.
   if (!Number.isSafeInteger(value) || value < 0) assert(false, `not ${what}: ${value}`)
   return value
 }

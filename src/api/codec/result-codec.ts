@@ -16,7 +16,8 @@ export function encodeResult(result: CommandResult): Buffer {
 
 /**
  * Whether the encoding of a result is longer than `bytesMax`. A transaction can return the same values many times, so
- * the encoding may be thousands of times larger than the result in memory. It is built only if its entries fit.
+ * the encoding may be thousands of times larger than the result in memory. The result is therefore encoded only if its
+ * keys and values fit into `bytesMax`.
  */
 export const isResultLongerThan = (result: CommandResult, bytesMax: number): boolean =>
   entryBytesOf(result) > bytesMax || encodeResult(result).length > bytesMax

@@ -44,7 +44,7 @@ export interface MemberStatus {
   readonly lagEntries: number | null
   readonly reachable: boolean | null
   readonly version: string | null
-  /** The highest cluster version that its release supports, or null if unknown. */
+  /** The highest cluster version that the member's release supports, or null if unknown. */
   readonly supports: number | null
   /**
    * Explains why a learner is not a voter, or names the replacement of a lost voter. Null for other members, and when
@@ -73,7 +73,9 @@ export interface ClusterStatus {
   readonly difference: string | null
   /** Present during a voter change. Describes the old and new voters, and which members are delaying the change. */
   readonly change?: string
-  /** Present, and true, only while a new cluster has yet to raise its `clusterVersion`. Writes wait until it has. */
+  /**
+   * Present, and true, only while a new cluster has not raised its `clusterVersion` yet. Writes wait during that time.
+   */
   readonly bootstrapping?: boolean
   readonly members: readonly MemberStatus[]
 }

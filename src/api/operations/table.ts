@@ -34,8 +34,8 @@ const COORDINATION: ReadonlySet<Command['op']> = new Set([
 ])
 
 /**
- * Whether the command acquires, renews, uses or releases a lock, a leadership or a lease. Shared limits reserve
- * capacity for these commands, so that other traffic cannot starve them.
+ * Whether the command acquires, renews or releases a lock, an election or a lease, or has a fence. Shared limits
+ * reserve capacity for these commands, so that other traffic cannot starve them.
  */
 export const isCoordination = (command: Command): boolean =>
   ('fence' in command && command.fence !== undefined) || COORDINATION.has(command.op)

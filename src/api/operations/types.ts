@@ -4,9 +4,9 @@ import type { KeyRange } from '../commands.ts'
 import type { Codec } from '../codec/layout.ts'
 
 /**
- * Reserved numbers that appear in the position of an operation number but are not operations: a read in a batch
- * (../codec/batch-reads.ts), the authorization stamp of a group (auth-stamp.ts), and the annotation of the next command
- * (change-metadata.ts).
+ * Reserved numbers that appear in place of an operation number. They introduce a read in a batch
+ * (../codec/batch-reads.ts), the authorization stamp of a group (../auth-stamp.ts), and the annotation of the next
+ * command (../change-metadata.ts).
  */
 export const READ_NUMBER = 18
 export const AUTH_STAMP_NUMBER = 23
@@ -33,11 +33,14 @@ export type Growth = 'adds' | 'removes' | 'keeps'
 export interface Operation<C> {
   /** The first byte of the encoded command. Numbers are never reused, and the reserved ones above are not available. */
   readonly number: number
-  /** The lowest cluster version in which it may be proposed. */
+  /** The lowest cluster version in which the operation may be proposed. */
   readonly since: number
   /**
-   * `alone`: only as a top-level command. `inside`: only in a transaction. `anywhere`: both. `leader`: top-level, and
-   * only the leader may issue it.
+   * Where the operation is allowed.
+   * - `alone`: only as a top-level command.
+   * - `inside`: only in a transaction.
+   * - `anywhere`: in both positions.
+   * - `leader`: only as a top-level command that the leader issues itself.
    */
   readonly place: 'anywhere' | 'alone' | 'inside' | 'leader'
   readonly codec: Codec<C>
@@ -57,5 +60,5 @@ export interface Operation<C> {
 /** The apply cost of scanning a range. One entry has room for four scans. */
 export const SCAN = 16
 
-/** For commands that access no keys. */
+/** The `touches` function of commands that access no keys. */
 export const noKeys = (): void => undefined

@@ -48,7 +48,10 @@ function passes(find: FindOperation, { createRevision, at }: KeyPointer): boolea
 const isWithin = (revision: number, from: number, to: number): boolean =>
   revision >= from && (to === 0 || revision <= to)
 
-/** `keys` are the existing keys of the range, in ascending order. The count in the result includes all of them. */
+/**
+ * Executes a `find`. `keys` are the existing keys of the range, in ascending order. The count in the result includes
+ * all of them, even those that the filters exclude.
+ */
 export function* executeFind(
   find: FindOperation,
   keys: readonly KeyString[],

@@ -102,7 +102,10 @@ export class KeyCommands {
     return { kind: 'deleted', revision: this.keys.revision, count: current === undefined ? 0 : 1, previous }
   }
 
-  /** `read` is the prefetched range, or undefined for a single key. A rejection always precedes the first deletion. */
+  /**
+   * Deletes the keys of a range. `read` is the prefetched range, or undefined for a single key. If the command is
+   * rejected, no key has been deleted.
+   */
   *deleteRange(range: KeyRange, read: RangeRead | undefined): Steps<DeletedResult | RejectedResult> {
     const found = this.keysIn(range, read)
     if (found.length > KV_LIMITS.commandKeysMax) return this.rejected('range-too-large')

@@ -1,6 +1,6 @@
 // Reads and writes keys while an entry is applied. Changes either go directly to the state or are buffered. A
-// transaction buffers its changes, where its later operations can see them, until `commit` writes them all in one
-// revision or `rollback` discards them.
+// transaction buffers its changes, and its later operations see them. `commit` then writes them all in one revision, or
+// `rollback` discards them.
 import type { KeyEntry } from '../../api/command-results.ts'
 import type { ChangeMetadata } from '../../api/change-metadata.ts'
 import { isInRange } from '../../api/ranges.ts'
@@ -124,8 +124,8 @@ export class KeyWriter {
   }
 
   /**
-   * Called when the cluster version enables retained versions. Earlier deletions were not tracked, so this assumes that
-   * the latest one happened at the current revision.
+   * Called when the cluster version enables retained versions. Earlier deletions were not tracked, so the latest
+   * deletion is assumed to have happened at the current revision.
    */
   beginRetainingVersions(): void {
     if (this.#retainsVersions) return
@@ -164,9 +164,9 @@ export class KeyWriter {
   // ----------------------------------------------------------------------------------------------------------- reading
 
   /**
-   * The pointer to a key's latest change. A tombstone below `compactRevision` counts as absent whether or not this node
-   * has removed it yet, because otherwise the key's next record would differ between nodes. A retained tombstone
-   * remains until an explicit compaction passes it.
+   * Returns the pointer to a key's latest change. A tombstone below `compactRevision` counts as absent even if this
+   * node has not removed it yet. Otherwise the key's next record would differ between nodes. A retained tombstone stays
+   * visible until an explicit compaction discards it.
    */
   last(key: KeyString): KeyPointer | undefined {
     const pointer = this.#buffer?.latest.get(key)?.pointer ?? this.#state.pointer(key)
@@ -197,8 +197,8 @@ export class KeyWriter {
   }
 
   /**
-   * The existing keys of a prefetched range in read order, including buffered changes. If the prefetch stopped at
-   * `keysMax`, the list is incomplete, and keys deleted since then make it shorter than `keysMax`.
+   * Returns the existing keys of a prefetched range in read order, including buffered changes. If the prefetch stopped
+   * at `keysMax`, the list is incomplete, even if buffered deletions have made it shorter than `keysMax`.
    */
   keysOf(read: RangeRead): readonly KeyString[] {
     const fetched = this.#state.keysOf(read)
@@ -277,8 +277,8 @@ export class KeyWriter {
     if (last === undefined || !this.#retainsVersions) return NO_VERSIONS
     if (last.isTombstone)
       return last.past === undefined ? NO_VERSIONS : versionsKeeping(last.past, last, revision, tombstoneWeightOf(key))
-    // Versions that an explicit compaction discarded need no eviction list, because a sweep in the state store removes
-    // them.
+    // Versions that an explicit compaction has discarded need not be listed as evicted, because the state store removes
+    // them in a background sweep.
     const before = last.at.revision < this.#marks.forgottenBelow ? undefined : last.past
     if (value !== undefined)
       return versionsAfterPut(before, last, revision, { weight: this.#marks.weight, nowS: this.#nowS })
@@ -306,8 +306,8 @@ export class KeyWriter {
   }
 
   /**
-   * Called when a permanent key has been attached to a lease. Its expiry will not be retained, so it counts as a lost
-   * deletion from now on. Otherwise a revert to an earlier time could overlook the key.
+   * Called when an existing key without a lease is attached to one. Deletions caused by lease expiry are not retained,
+   * so the key is recorded as a lost deletion in advance. Otherwise a revert to an earlier time could overlook the key.
    */
   noteMayExpire(key: KeyString): void {
     if (this.#retainsDeletions) this.#marks.noteLostDeletion(key, this.revision)
@@ -371,7 +371,7 @@ export class KeyWriter {
 
   // --------------------------------------------------------------------------------------------------------- finishing
 
-  /** The metadata after the entry. `rows` is the amount by which its row changes alter the digest. */
+  /** Returns the metadata after the entry. `rows` is the net change to the digest from the entry's row changes. */
   metaAfter(before: KvMeta, clusterVersion: number, lastToken: number, rows: Hash64): KvMeta {
     return {
       term: before.term,

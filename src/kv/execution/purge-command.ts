@@ -1,5 +1,5 @@
-// Applies `purge`. The command records which values of a key are erased, and replaces the stored results that contain
-// one of them with tombstones. It changes neither the key nor the revision of the store.
+// Applies `purge`. The command records which values of a key are erased. Stored results that contain one of those
+// values are replaced with tombstones. The command changes neither the key nor the revision of the store.
 import type { CommandResult, KeyEntry, TxnOperationResult } from '../../api/command-results.ts'
 import { decodeResult, encodeResult } from '../../api/codec/result-codec.ts'
 import { keyToBytes } from '../../lib/bytes.ts'
@@ -36,7 +36,8 @@ export function* executePurge(key: KeyString, { keys, tables, writer, index }: P
 }
 
 /**
- * Replaces each result that contains an earlier value of the key with a tombstone, which still deduplicates retries.
+ * Returns a filter that replaces each result containing an earlier value of the key with a tombstone. The tombstone
+ * still prevents a retry from being executed.
  */
 function tombstoning(key: KeyString, current: KeyPointer | undefined): ResultFilter {
   const keyBytes = keyToBytes(key)

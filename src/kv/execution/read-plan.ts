@@ -1,6 +1,6 @@
 // Determines what commands will read, so that the state store can prefetch it. Commands with known keys share one
-// prefetch. Exclusive commands, whose keys depend on the state or which may take long, are planned only after all
-// earlier commands have run.
+// prefetch. An exclusive command is one whose keys depend on the state, or which may run for a long time. It is planned
+// only after all earlier commands have run.
 import type { Command, KeyRange } from '../../api/commands.ts'
 import type { EntryBatch } from '../../api/log-entries.ts'
 import { isExclusive, visitKeys } from '../../api/operations/table.ts'
@@ -11,7 +11,10 @@ import type { KeyString } from '../../lib/bytes.ts'
 import { KV_LIMITS } from '../limits.ts'
 import type { RangeRead, ReadSet } from '../types.ts'
 
-/** Records prefetched in one step. Each value can be up to 1.5 MiB, and stays in memory until the end of the entry. */
+/**
+ * The maximum number of records prefetched in one step. Each value can be up to 1.5 MiB, and stays in memory until the
+ * end of the entry.
+ */
 const RECORDS_PER_STEP_MAX = 64
 
 /** Collects the reads of consecutive commands with known keys. */

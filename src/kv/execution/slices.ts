@@ -1,6 +1,6 @@
 // Commands that read or change tens of thousands of keys run in slices, so that the node can respond to its peers in
-// between. Their changes become visible only at the end of the entry. After a crash in between, the entry is applied
-// again from the beginning.
+// between. Their changes become visible only at the end of the entry. If the node crashes between slices, it applies
+// the entry again from the beginning.
 import type { StepRequest } from '../types.ts'
 
 /** A resumable command. It yields the prefetch or pause that it needs next, and returns its result. */

@@ -19,14 +19,15 @@ import type { Steps } from './slices.ts'
 import type { KvState, RangeRead, ReadSet } from '../types.ts'
 
 /**
- * The assumed size of a record whose pointer has no size (before cluster version 5). At most 16 are fetched together.
+ * The assumed size of a record whose pointer has no size (before cluster version 5). With this size, at most 16 such
+ * records are fetched together.
  */
 const UNKNOWN_RECORD_BYTES = KV_LIMITS.txnReadBytesMax / 16 + 1
 const RECORDS_PER_FETCH_MAX = 1_000
 
 type Reader = Compare | TxnGet | FindOperation | (TxnOperation & { op: 'delete-range' })
 
-/** A range to read. `keysMax` allows for keys that the transaction may delete before this read. */
+/** A range to read. `keysMax` includes a margin for keys that the transaction may delete before this read. */
 interface RangeScan {
   readonly reader: Reader
   readonly reverse: boolean
@@ -90,7 +91,7 @@ export class TxnPlan {
     } while (!this.#isOver())
   }
 
-  /** The next prefetch: the given range or, if there is none, records. */
+  /** Returns the next prefetch: the keys of `scan` if it is given, and otherwise the next batch of records. */
   #next(scan: RangeScan | undefined): ReadSet {
     const pointers = this.#pointers
     if (scan !== undefined) {
@@ -152,8 +153,8 @@ export class TxnPlan {
   }
 
   /**
-   * The number of records in the next fetch: those that fit into the remaining bytes, plus one. This number affects
-   * only memory use and speed, never the result.
+   * The number of records in the next fetch: those that fit into the remaining byte budget, plus one. This number
+   * affects only memory use and speed, never the result.
    */
   #recordsPerFetch(): number {
     const countMax = Math.min(this.#records.length, RECORDS_PER_FETCH_MAX)

@@ -1,7 +1,7 @@
-// Accounts for deletions by key prefix, from cluster version 6. A retained deletion survives compaction together with
-// the retained versions of its key (retained-versions.ts). This index bounds their total weight, and records which
-// prefixes had deletions that were not retained. As a result, a busy queue limits reverts only within its own prefix.
-// The index is part of the replicated metadata.
+// Tracks deletions by key prefix, from cluster version 6. A retained deletion survives compaction together with the
+// retained versions of its key (retained-versions.ts). This index limits the total weight of retained deletions. It
+// also records which prefixes had deletions that were not retained, so that frequent deletions under one prefix, such
+// as a job queue, restrict reverts only under that prefix. The index is part of the replicated metadata.
 import type { KeyRange } from '../../api/commands.ts'
 import { afterPrefix } from '../../api/ranges.ts'
 import type { KeyString } from '../../lib/bytes.ts'
@@ -11,7 +11,10 @@ import type { DeletionGroup, KvMeta, Revision } from '../types.ts'
 
 const PREFIX_BYTES_MAX = 96
 const GROUPS_MAX = 384
-/** Merging stops at this number of groups. It exceeds 256, so merging never needs the empty prefix. */
+/**
+ * Merging stops at this number of groups. A first byte has only 256 values, so this number can be reached without
+ * merging everything under the empty prefix.
+ */
 const GROUPS_AFTER_MERGE = 288
 const WEIGHT_MAX = KV_LIMITS.deletionsBytesMax / UNIT_BYTES
 const SHORT_LIVED_WEIGHT_MAX = KV_LIMITS.shortLivedBytesMax / UNIT_BYTES
@@ -33,7 +36,10 @@ export class DeletionIndex {
     return this.#groups
   }
 
-  /** A group grows only while it is smaller than the free space, so some space always remains for other prefixes. */
+  /**
+   * Whether a deletion can be retained. A group may grow only while its weight is below the free capacity, so some
+   * capacity always remains for other prefixes.
+   */
   hasRoomFor(key: KeyString, weight: number, isBrief: boolean): boolean {
     const own = this.#groups[this.#indexOf(nameOf(key))]?.weight ?? 0
     return own + weight <= (isBrief ? SHORT_LIVED_WEIGHT_MAX : WEIGHT_MAX) - this.#weight

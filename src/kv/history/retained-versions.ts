@@ -104,8 +104,10 @@ export const NO_VERSIONS: RetentionUpdate = { past: undefined, step: undefined }
  * Computes the retained versions after a put at `revision` replaces the value of `last`. `before` is the current list.
  *
  * A key's list grows only while its weight is below the free capacity of the global limit. Growing lists therefore
- * share the limit evenly, and some capacity always remains for other keys. Beyond that, a new version evicts the oldest
- * ones. Retaining a version adds a few percent to the cost of a write, so busy keys soon stop retaining theirs.
+ * share the limit evenly, and some capacity always remains for other keys. Once a list cannot grow, each new version
+ * evicts the oldest ones.
+ *
+ * Retaining a version adds a few percent to the cost of a write, so short-lived values of busy keys are not retained.
  */
 export function versionsAfterPut(
   before: RetainedVersions | undefined,
@@ -183,8 +185,8 @@ function appended(
 export const tombstoneWeightOf = (key: KeyString): number => weightOf({ key, value: undefined, contentType: '' })
 
 /**
- * Computes the retained versions after a change that must retain what it replaces. A retained deletion keeps the
- * deleted value, and the key's next change keeps the tombstone.
+ * Computes the retained versions after a change that must retain the version it replaces. There are two such changes: a
+ * retained deletion keeps the deleted value, and the next change of that key keeps the tombstone.
  */
 export function versionsKeeping(
   before: RetainedVersions | undefined,
@@ -198,8 +200,8 @@ export function versionsKeeping(
 }
 
 /**
- * The retained versions after the deletion of `last`, and whether the key was short-lived. Undefined if the deletion
- * cannot be retained, because the key is busy or all retained versions together have reached their limit.
+ * Returns the retained versions after the deletion of `last`, and whether the key was short-lived. Returns undefined if
+ * the deletion cannot be retained, because the key is busy or the global limit on retained versions is reached.
  */
 export function versionsAfterDeletion(
   before: RetainedVersions | undefined,

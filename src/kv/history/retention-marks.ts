@@ -75,14 +75,16 @@ export class RetentionMarksBuilder {
   /** Records a compaction that keeps the retained versions. */
   spare(compactRevision: Revision): void {
     const { deletionsFrom } = this.#marks
-    // If the latest deletion is still in the history, earlier ones up to the compact revision may have been lost.
+    // Only the latest deletion is tracked. If it is at or above the compact revision, assume that there were other
+    // deletions up to the compact revision.
     const deletion = this.#lastDeletion < compactRevision ? this.#lastDeletion : compactRevision
     this.#marks = { ...this.#marks, deletionsFrom: Math.max(deletionsFrom, deletion) }
   }
 
   /**
-   * Discards the versions that were replaced up to `revision`. `now` is the latest revision if the history also begins
-   * at `revision`. In that case no older versions remain, and the weights restart from zero.
+   * Discards the versions that were replaced up to `revision`. If `revision` is also the new compact revision, the
+   * caller passes the store's latest revision as `now`. No older versions remain in that case, so the weights are reset
+   * to zero.
    */
   forget(revision: Revision, now: Revision | undefined): void {
     const { deletionsFrom, weighedFrom } = this.#marks
@@ -92,8 +94,8 @@ export class RetentionMarksBuilder {
       ...this.#marks,
       forgottenBelow: revision,
       deletionsFrom: Math.max(deletionsFrom, revision),
-      // Use at least 1, because 0 means that no version was ever discarded. This does not exclude any key from the
-      // total weight, because no change has revision 1.
+      // Use at least 1, because 0 means that no version was ever discarded. The value 1 excludes no key from the total
+      // weight, because the first change has revision 2.
       weighedFrom: now ?? Math.max(weighedFrom, 1),
     }
   }

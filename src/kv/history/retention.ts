@@ -18,7 +18,7 @@ export const DEFAULT_RETENTION: RetentionLimits = {
   bytes: 512 * 1024 * 1024,
 }
 
-/** Samples taken per limit. A compaction is late by at most the limit divided by this number. */
+/** The number of samples taken per limit. Sampling delays a compaction by at most 1/SAMPLES_PER_LIMIT of the limit. */
 const SAMPLES_PER_LIMIT = 256
 /** Approximate size of a record without its key and value: counters, references and checksums. */
 const RECORD_OVERHEAD_BYTES = 64
@@ -31,7 +31,7 @@ export const historyBytesOf = ({ key, contentType, value }: KeyRecord): number =
 interface Sample {
   readonly clusterTimeMs: number
   readonly revision: Revision
-  /** Bytes written since this node started. Negative for samples from before the start. */
+  /** Bytes written since this node started. It is negative for samples from before the node started. */
   readonly bytes: number
 }
 
@@ -44,20 +44,22 @@ const sampleOf = ({ clusterTimeMs, revision, advance }: KvMeta, bytes: number): 
 /** A revision written before this node started. */
 export interface HistorySample {
   readonly revision: Revision
-  /** Bytes written between that revision and the start. */
+  /** Bytes written between that revision and the node's startup. */
   readonly bytes: number
-  /** Time between that revision and the start. */
+  /** Time between that revision and the node's startup. */
   readonly ageMs: number
 }
 
 /**
- * Runs on every node, so that a new leader already has samples. `recall` supplies samples from before the node started.
- * Until then, earlier changes count as written at the start.
+ * Samples the history to find the next compaction target. It runs on every node, so that a new leader already has
+ * samples. `recall` supplies samples from before the node started. Until it is called, earlier changes count as written
+ * at startup.
  */
 export class Retention {
   readonly #limits: RetentionLimits
   /**
-   * Oldest first. Only the newest sample beyond a limit is kept, so there are at most 3 * (SAMPLES_PER_LIMIT + 1) + 1.
+   * The samples, oldest first. Of those beyond a limit, only the newest is kept, so the list has at most 3 *
+   * (SAMPLES_PER_LIMIT + 1) + 1 items.
    */
   #samples: Sample[]
   readonly #start: Sample

@@ -25,7 +25,7 @@ export function advanceTo(
 const gapAt = (advance: RevisionAdvance | undefined, revision: Revision) =>
   advance?.gaps.find(({ after, through }) => after < revision && revision <= through)
 
-/** The highest revision up to `revision` that was not skipped. Both have the same state. */
+/** The highest revision up to `revision` that was not skipped. The store has the same contents at both revisions. */
 export const writtenAtOrBefore = (advance: RevisionAdvance | undefined, revision: Revision): Revision =>
   gapAt(advance, revision)?.after ?? revision
 

@@ -190,7 +190,7 @@ class Draft implements Content {
   }
 
   /**
-   * Drops invalid tokens, then checks the rules that apply to the final result of all changes. With `isPermanent`, an
+   * Drops invalid tokens, then validates the state that results from all changes together. With `isPermanent`, an
    * administrator must keep a token that never expires.
    */
   rejection(isPermanent: boolean): RejectionReason | undefined {

@@ -10,8 +10,8 @@ import { KEYS_PER_SLICE } from '../execution/slices.ts'
 import type { Steps } from '../execution/slices.ts'
 
 /**
- * Expired keys to evict for each new key. More than one, so that they cannot accumulate, but few enough to keep apply
- * fast.
+ * The maximum number of expired keys to evict for each new key. It is above one so that expired keys cannot accumulate,
+ * and small so that apply stays fast.
  */
 const EVICTIONS_PER_KEY = 4
 

@@ -53,7 +53,7 @@ export class LeaseQuota {
 
   /**
    * Whether a key that has no lease may be attached to one. The first key of a lease is exempt from the limit on the
-   * number of keys, because the number of leases bounds those.
+   * number of keys, because the limit on leases already bounds the number of first keys.
    */
   admitsKey(leaseClass: LeaseClass, isFirst: boolean, clusterVersion: number): boolean {
     const { keys, keyBytes } = this.#total

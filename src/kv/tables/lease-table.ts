@@ -25,7 +25,7 @@ export interface LeaseRecord extends Expiring, LeaseFields {
   readonly row: TableRow
 }
 
-/** An entry in the queue of a lock (lock-table.ts). It and its lease refer to each other. */
+/** An entry in the queue of a lock (lock-table.ts). The entry and its lease refer to each other. */
 export interface QueueEntry {
   /** The fencing token, which also orders the queue. Tokens increase across all locks and are never reused. */
   readonly token: number

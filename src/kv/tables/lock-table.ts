@@ -1,5 +1,5 @@
 // Stores the FIFO queues of locks and elections. The first entry in a queue is the holder. Each queue entry is stored
-// as a row and has a lease, with which it is removed.
+// as a row. It has a lease, and is removed when that lease expires or is revoked.
 import type { LockKind } from '../../api/commands.ts'
 import { assert } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'

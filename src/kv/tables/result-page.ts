@@ -1,5 +1,5 @@
-// A page stores the results of one session's commands in one entry, for deduplication. Such results are usually
-// acknowledged together, so they share a row: hundreds of results need only one key and one hash.
+// A page stores, for deduplication, the results of all commands that one session has in one log entry. Such results are
+// usually acknowledged together, so they share a row: hundreds of results need only one key and one hash.
 import type { CommandResult } from '../../api/command-results.ts'
 import { appendResult, decodeResultIn } from '../../api/codec/result-codec.ts'
 import { assert } from '../../lib/assert.ts'

@@ -63,7 +63,8 @@ export const resultsRow = (session: SessionId, index: number): RowKey => `sr${id
 export const idempotencyRow = (key: string): RowKey => `sk${key}`
 
 /**
- * The common prefix of a lock's queue rows. It includes the length of the name, so that no prefix starts with another.
+ * The common prefix of a lock's queue rows. It includes the length of the name, so that one lock's prefix never starts
+ * with that of another lock.
  */
 export const lockPrefix = (kind: LockKind, name: KeyString): string =>
   `q${kind === 'lock' ? 'l' : 'e'}${numberUnits(name.length).slice(-2)}${name}`
