@@ -231,7 +231,8 @@ export class Applier {
       if (keys.length >= PREFETCH_KEYS_MAX || this.#decodedAhead.length >= PREFETCH_KEYS_MAX) break
       const batch = decoded(this.#queue[at]!)
       this.#decodedAhead.push(batch)
-      if (batch !== undefined) for (const key of keysWrittenBy(batch)) keys.push(key) // push(...keys) would overflow the stack.
+      // Push the keys one at a time, because spreading 100,000 arguments overflows the stack.
+      if (batch !== undefined) for (const key of keysWrittenBy(batch)) keys.push(key)
     }
     return keys
   }
