@@ -47,7 +47,7 @@ for writer in 1 2 3; do
   done
 done
 
-# Runs a client that follows the advertised addresses. All of them must lead to the right member.
+# Runs a client that follows the advertised addresses. Each address must reach the member that advertises it.
 cat >"$work/follow.mjs" <<'END'
 const { Client } = await import(process.env.CLIENT)
 const [endpoint, count] = [process.env.ENDPOINT, Number(process.env.COUNT)]

@@ -18,7 +18,7 @@ export interface Chart {
 
 const [WIDTH, HEIGHT] = [820, 420]
 const PLOT = { left: 80, right: WIDTH - 170, top: 44, bottom: HEIGHT - 52 }
-/** Distinguishable by people with colour blindness (Okabe and Ito). */
+/** The Okabe-Ito palette, which people with colour blindness can distinguish. */
 const COLOURS = ['#0072b2', '#d55e00', '#009e73', '#cc79a7', '#e69f00', '#56b4e9', '#000000']
 
 interface Axis {
@@ -108,7 +108,7 @@ function niceStep(atLeast: number): number {
   return [1, 2, 5, 10].map((factor) => factor * power).find((step) => step >= atLeast * 0.999)!
 }
 
-/** 20000 becomes 20k. */
+/** Abbreviates a number: 20000 becomes 20k. */
 function shorten(value: number): string {
   const [divisor, unit] = Math.abs(value) >= 1e6 ? [1e6, 'M'] : Math.abs(value) >= 1e3 ? [1e3, 'k'] : [1, '']
   return `${Number((value / divisor).toPrecision(4))}${unit}`

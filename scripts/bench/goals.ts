@@ -28,7 +28,7 @@ export interface Goal {
   readonly workload: string
   readonly goal: number
   readonly stretch: number
-  /** Display text for both goals. */
+  /** Display text for the goal and the stretch goal. */
   readonly words: readonly [goal: string, stretch: string]
   readonly isLessBetter?: boolean
 }
@@ -61,7 +61,7 @@ const kept = (kind: string): Goal => ({
   words: ['75 %', '90 %'],
 })
 
-/** In the order of the table. */
+/** All goals, in the order in which the table lists them. */
 export const GOALS: Readonly<Record<GoalId, Goal>> = {
   'http-put': factor(`HTTP PUT, 256 clients, against ${ETCD}`, 2, 3),
   'http-get': factor(`HTTP linearizable GET, 256 clients, against ${ETCD}`, 3, 4.5),
@@ -117,7 +117,7 @@ const VERDICTS: Readonly<Record<Verdict, string>> = {
   'not measured': 'not measured',
 }
 
-/** A row for each goal, measured or not. */
+/** Returns a table row for each goal, including goals that were not measured. */
 export function goalRows(reached: readonly Reached[]): string[][] {
   return (Object.keys(GOALS) as GoalId[]).map((id) => {
     const { workload, words } = GOALS[id]
@@ -127,6 +127,6 @@ export function goalRows(reached: readonly Reached[]): string[][] {
   })
 }
 
-/** `median (minimum to maximum)`. */
+/** Formats a summary as `median (minimum to maximum)`. */
 export const spread = ({ median, min, max }: Summary, format: (value: number) => string): string =>
   min === max ? format(median) : `${format(median)} (${format(min)} to ${format(max)})`

@@ -57,7 +57,7 @@ export async function read({ pool, dialect, name }: Requester, { key, recorder }
       return true
     }
   } catch {
-    // Treated as a read without a response.
+    // A failed request is treated as a read without a response.
   }
   // A read without a response observed nothing.
   recorder.giveUp(id)
@@ -94,7 +94,7 @@ function isRefused(text: string): boolean {
   try {
     return (JSON.parse(text) as { readonly outcome?: string }).outcome === 'not-applied'
   } catch {
-    // Not an error document of the store, so it guarantees nothing.
+    // The body is not a JSON error from the store, so it guarantees nothing.
     return false
   }
 }

@@ -1,5 +1,5 @@
-// Checks for linearizability during a load: a few clients read and write a few keys through all nodes, over plain HTTP,
-// and the recorded history must be linearizable. Otherwise the measurement does not count.
+// Checks linearizability under load. A few clients read and write a few keys through all nodes, over plain HTTP. The
+// measurement is valid only if the recorded history is linearizable.
 import { setTimeout as pause } from 'node:timers/promises'
 import { Pool } from 'undici'
 import { checkHistory } from '../../test/system/linearizability/checker.ts'
@@ -10,12 +10,12 @@ import { read, write } from './history-requests.ts'
 import type { Requester, Recorder, Register } from './history-requests.ts'
 import type { Dialect } from './load/requests.ts'
 
-/** Keys in use at a time. */
+/** Number of keys in use at a time. */
 const KEYS = 5
 /** Each client makes one request at a time; together they contend for every key. */
 const CLIENTS_PER_NODE = 3
 const TIMEOUT_MS = 10_000
-/** Enough to detect systematic errors; checked within a second. */
+/** A history of this length reveals systematic errors and can be checked within a second. */
 const OPERATIONS_MAX = 20_000
 /** Timeout of the last read of each key through each node. An election may be in progress. */
 const LAST_READ_MS = 30_000
@@ -36,7 +36,7 @@ export interface GateOptions {
   readonly lastReadMs?: number
 }
 
-/** Records from its creation until `finish`. */
+/** Records a history from its creation until `finish` is called. */
 export class HistoryGate {
   readonly #what: string
   readonly #options: GateOptions
@@ -128,7 +128,7 @@ export class HistoryGate {
   }
 }
 
-/** Records while `load` runs. */
+/** Records a history while `load` runs, and then checks it. */
 export async function checkBeside(
   urls: readonly string[],
   what: string,

@@ -23,7 +23,7 @@ import type { System } from './systems/system.ts'
 import { findZookeeper } from './systems/zookeeper.ts'
 
 const FULL = { rounds: 3, seconds: 2, minutes: 10, share: 0.2, faults: 50, keys: 1_000_000 }
-/** Runs every part that has a goal. */
+/** Settings for `--matrix`, which runs every part that has a goal. */
 const MATRIX = { ...FULL, faults: 10 }
 const SHORT = { rounds: 3, seconds: 1, minutes: 0.2, share: 0.2, faults: 3, keys: 100_000 }
 
@@ -34,7 +34,7 @@ const SHORT = { rounds: 3, seconds: 1, minutes: 0.2, share: 0.2, faults: 3, keys
 const LATE_FACTOR = 5
 const LATE_SECONDS = 600
 
-/** Ignored by git. */
+/** The default output directory, which git ignores. */
 const RESULTS = fileURLToPath(new URL('../../bench-results', import.meta.url))
 
 const RUNS = {
@@ -108,10 +108,10 @@ stdout.write(`\n${goalsTable(results.flatMap(({ result }) => result.goals))}\n\n
 for (const note of notes) stdout.write(`- ${note}\n`)
 for (const failure of failures) stdout.write(`FAILED: ${failure}\n`)
 stdout.write(`\nresults.md, results.json and the charts are in ${folder}\n`)
-// Keep-alive connections of the bench would delay its exit.
+// Exit explicitly, because keep-alive connections would keep the process running.
 process.exit(failures.length > 0 ? 1 : 0)
 
-/** Runs a part. An error is reported, and the next part runs. */
+/** Runs a part. If it throws, the error becomes a failure in the result, so that the next part can run. */
 async function attempt(part: Part): Promise<PartResult> {
   const limit = setTimeout(killChildren, 1_000 * (LATE_SECONDS + LATE_FACTOR * part.estimateSeconds(context)))
   try {
@@ -149,7 +149,7 @@ async function prepare(): Promise<BenchContext> {
     quorate,
     etcd,
     etcdLoad: etcd === undefined ? undefined : await goLoad('etcd'),
-    // Omitted in the short form to save time.
+    // `--short` omits these stores to save time.
     nats: values.short ? undefined : await withLoad('nats', await findNats()),
     zookeeper: values.short ? undefined : await withLoad('zookeeper', await findZookeeper()),
     hasWrk: await isWrkInstalled(),

@@ -8,15 +8,15 @@ const TICKS_PER_SECOND = Number(execFileSync('getconf', ['CLK_TCK'], { encoding:
 /** The unit of the kernel's counter, independent of the device's sector size. */
 const SECTOR_BYTES = 512
 
-/** User and system time of all threads of a process, including ended ones, in microseconds. */
+/** Returns the user and system time of all threads of a process, including exited threads, in microseconds. */
 export const cpuMicros = (pid: number): number => statMicros(`/proc/${pid}/stat`)
 
-/** The same for the main thread, which runs JavaScript in Node.js. */
+/** Returns the user and system time of the main thread, which runs JavaScript in Node.js, in microseconds. */
 export const mainThreadMicros = (pid: number): number => statMicros(`/proc/${pid}/task/${pid}/stat`)
 
 /**
- * How long the main thread was ready to run without getting a processor, in milliseconds. Undefined if the kernel does
- * not count it, or the process has ended.
+ * Returns how long the main thread has waited in the run queue, in milliseconds. Returns undefined if the kernel does
+ * not track this time or the process has exited.
  */
 export function mainThreadWaitMs(pid: number): number | undefined {
   try {
@@ -83,7 +83,7 @@ export class CpuMeter {
     this.#before = new Map(processes.map(({ role, pid }) => [role, { pid, micros: cpuMicros(pid) }]))
   }
 
-  /** Microseconds by role. */
+  /** Returns the CPU time of each role, in microseconds. */
   spent(): Record<string, number> {
     const spent: Record<string, number> = {}
     for (const [role, { pid, micros }] of this.#before) spent[role] = cpuMicros(pid) - micros

@@ -47,7 +47,7 @@ export const goalsTable = (reached: readonly Reached[]): string =>
 export const failuresOf = (results: readonly NamedResult[]): string[] =>
   results.flatMap(({ part, result }) => (result.failures ?? []).map((failure) => `${part}: ${failure}`))
 
-/** Charts without points are omitted: all their measurements had errors. */
+/** Returns the charts that have points. A chart has none if all its measurements had errors. */
 const drawable = ({ charts }: PartResult): readonly NamedChart[] =>
   charts.filter(({ chart }) => chart.series.some(({ points }) => points.length > 0))
 

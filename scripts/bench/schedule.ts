@@ -20,7 +20,7 @@ export class Schedule {
     this.#nowMs = nowMs
   }
 
-  /** The next part starts. */
+  /** Records that the next part has started. */
   advance(): void {
     this.#at++
     this.#sinceMs = this.#nowMs()
@@ -35,7 +35,7 @@ export class Schedule {
     return (rest + later) / 60
   }
 
-  /** One line with the minutes of all parts. */
+  /** Returns one line with the estimated duration of each part, in minutes. */
   describe(): string {
     const each = this.#stages.map(({ name, seconds }) => `${name} ${minutes(seconds / 60)}`)
     return `About ${minutes(this.minutesLeft())} minutes on two idle cores: ${each.join(', ')}.`

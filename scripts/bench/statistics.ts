@@ -7,14 +7,14 @@ export interface Summary {
   readonly count: number
 }
 
-/** Nearest rank: always one of the samples. */
+/** Returns a quantile by the nearest-rank method, so the result is always one of the samples. */
 export function quantile(samples: readonly number[], share: number): number {
   if (samples.length === 0) throw new RangeError('a quantile needs at least one sample')
   const sorted = samples.toSorted((a, b) => a - b)
   return sorted[Math.max(0, Math.ceil(share * sorted.length) - 1)]!
 }
 
-/** The mean of the middle two if the count is even. */
+/** Returns the median. For an even number of samples, it is the mean of the middle two. */
 export function median(samples: readonly number[]): number {
   if (samples.length === 0) throw new RangeError('a median needs at least one sample')
   const sorted = samples.toSorted((a, b) => a - b)
@@ -32,7 +32,7 @@ export function summarize(samples: readonly number[]): Summary {
 }
 
 /**
- * The ratio of each pair of samples, summarized. Measurements of one round share the state of the machine, so these
+ * Summarizes the ratios of paired samples. Measurements in the same round see the same machine conditions, so these
  * ratios vary less than the ratio of two medians.
  */
 export function pairwiseRatio(first: readonly number[], second: readonly number[]): Summary {

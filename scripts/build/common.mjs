@@ -100,7 +100,7 @@ export async function bundleCommonJs({ entryPoints, outdir, declarations }) {
       format: 'cjs',
       platform: 'node',
       target: TARGET,
-      // jest does not support it by default.
+      // jest does not support dynamic import by default.
       supported: { 'dynamic-import': false },
       // src/package-root.ts falls back to __filename.
       define: { 'import.meta.url': 'undefined' },

@@ -3,7 +3,8 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 
 /**
- * Returns one text with the licences of all packages that contain `inputs`, which are paths from esbuild's metafile.
+ * Returns the concatenated licences of the packages to which `inputs` belong. `inputs` are paths from esbuild's
+ * metafile.
  */
 export function licencesOf(inputs) {
   const directories = inputs.map((path) => /^(.*node_modules\/(?:@[^/]+\/)?[^/]+)\//.exec(path)?.[1])

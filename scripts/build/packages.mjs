@@ -40,7 +40,7 @@ const clientManifest = {
   license: manifest.license,
   type: 'module',
   engines: manifest.engines,
-  // For tools that do not read `exports`.
+  // `main` and `types` are for tools that do not read `exports`.
   main: manifest.exports['./client'].require.default,
   types: manifest.exports['./client'].default.types,
   exports: {
@@ -49,7 +49,8 @@ const clientManifest = {
     './unstorage': manifest.exports['./unstorage'],
     './package.json': './package.json',
   },
-  // Optional, because npm would otherwise install it in production, and it is larger than the client.
+  // @types/node is an optional peer, because npm would otherwise install it in production, and it is larger than the
+  // client.
   peerDependencies: manifest.peerDependencies,
   peerDependenciesMeta: { '@types/node': { optional: true } },
 }

@@ -5,7 +5,7 @@ await bundleModules({
   entryPoints: { main: 'src/cli/main.ts' },
   outdir: 'dist/cli',
   chunkNames: 'program/[name]-[hash]',
-  // For stack traces: see src/cli/source-maps.ts.
+  // Stack traces use the source maps: see src/cli/source-maps.ts.
   sourcemap: true,
   sourcesContent: false,
 })

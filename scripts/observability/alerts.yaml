@@ -76,7 +76,7 @@ groups:
           action: Renew it.
 
       - alert: QuorateNotScraped
-        # Only the leader exports the number of voters. If there is a leader but no scraped node is it, the leader is missing.
+        # Only the leader exports the number of voters. If a leader exists but is not among the scraped nodes, it counts as missing.
         expr: >-
           max by (job) (quorate_voters) > count by (job) (quorate_has_leader)
           or max by (job) (quorate_has_leader) == 1 unless on (job) quorate_is_leader == 1

@@ -1,5 +1,5 @@
-// Saves a release as a fixture for upgrade tests: its package, data directories that it wrote, and their contents as it
-// reads them.
+// Saves a release as a fixture for upgrade tests. The fixture holds the release's package, data directories that the
+// release wrote, and the contents that the release reads from those directories.
 import { mkdir, mkdtemp, readFile, readdir, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'

@@ -3,7 +3,7 @@
 # prometheus (or $PROMETHEUS), strace and openssl.
 #
 #   scripts/release/try-alerts.sh           injects the cause of each alert and expects it to fire. Durations in the rules are
-#                                   divided by ten, so this takes eight minutes
+#                                           divided by ten, so this takes eight minutes
 #   scripts/release/try-alerts.sh rules     runs the unit tests in alerts-test.yaml. Needs only promtool (or $PROMTOOL)
 #   scripts/release/try-alerts.sh life 60   runs under load for an hour with a rolling restart every ten minutes; no alert may fire
 set -euo pipefail

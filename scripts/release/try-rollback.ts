@@ -22,7 +22,9 @@ const values = parseCommandLine(HELP, {
     help: { type: 'boolean', default: false },
   },
 })
-/** About the time from the start of a process until it has caught up. */
+/**
+ * Maximum time for which a member runs this release. It is roughly the time that a node needs to start and catch up.
+ */
 const MOMENT_MS_MAX = 4_000
 
 const prng = new Prng(values.seed)

@@ -109,7 +109,7 @@ function storyOf({ runs }: Verdict): string {
   return `seeds: ${each}. ${first === undefined ? '' : 'Seed '}${story}`
 }
 
-// `exit` removes the patched copies of the sources.
+// Call `exit` on a signal, so that the exit handlers remove the patched copies of the sources.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => exit(1))
 
 const queue = [...bugs]

@@ -1,4 +1,4 @@
-// npm run simulate: whole clusters under faults in simulated time (test/system/simulation).
+// npm run simulate: runs whole clusters with injected faults in simulated time (test/system/simulation).
 import { availableParallelism } from 'node:os'
 import process, { exit, stdout } from 'node:process'
 import { runCampaign } from '../../test/system/simulation/campaign.ts'

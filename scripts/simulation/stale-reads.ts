@@ -28,7 +28,7 @@ const prng = new Prng(SEED)
 const home = await levelFixture()
 const { current: store } = await home.open({ cacheBytesMax: MiB })
 const writer = new Writer(store)
-/** Long keys, so that they fill most of LevelDB's files. */
+/** Keys are long, so that they take up most of the space in LevelDB's files. */
 const names = Array.from(
   { length: KEYS },
   () => `user/${Array.from({ length: 16 }, () => prng.below(2 ** 32).toString(16)).join('')}`,

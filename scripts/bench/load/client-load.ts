@@ -12,8 +12,8 @@ import { fillKeysOf, keyName, randomFrom } from './requests.ts'
 export interface ClientLoadOptions {
   readonly endpoints: readonly string[]
   /**
-   * `txn`: each call is a transaction of `batch` puts. `fill`: writes each key from number `from` up to `keys` once, in
-   * transactions, and then ends.
+   * With `txn`, each call is a transaction of `batch` puts. `fill` writes each key from number `from` up to `keys`
+   * once, in transactions, and then exits.
    */
   readonly kind: 'put' | 'get' | 'txn' | 'fill'
   readonly from: number
@@ -41,7 +41,7 @@ const VALUES_PREPARED = 64
 const WARM_UP_MAX_MS = 2_000
 /** Concurrency of the warm-up before an open loop. */
 const WARM_UP_CALLERS = 64
-/** Longer than the client's own timeout. */
+/** Longest time that a due call may wait for a free caller. It exceeds the client's own timeout. */
 const TIMEOUT_MS = 10_000
 /** How long the client retries rejected transactions. */
 const FILL_TIMEOUT_MS = 60_000
@@ -99,7 +99,7 @@ async function timed(sinceMs: number, call = perform, count = KEYS_PER_CALL): Pr
   if (options.rate > 0) series.add(sinceMs - startMs, nowMs - sinceMs)
 }
 
-/** Each caller takes the next keys until none are left. */
+/** Fills the store. Each caller writes the next batch of keys until none are left. */
 async function fill(): Promise<void> {
   const step = fillKeysOf(options.valueBytes)
   let next = options.from
@@ -130,7 +130,7 @@ async function closedLoop(): Promise<void> {
   await callUntil(startMs + options.seconds * 1_000, (nowMs) => timed(nowMs))
 }
 
-/** A call starts when it is due, or as soon as a caller is free. Its latency counts from when it was due. */
+/** Starts each call when it is due, or as soon as a caller is free. Latency is measured from the due time. */
 async function openLoop(): Promise<void> {
   const total = Math.round(options.rate * options.seconds)
   const calls = { started: 0, underWay: 0 }
@@ -165,7 +165,7 @@ if (options.warmsUp && options.kind !== 'fill') {
   await callUntil(performance.now() + Math.min(WARM_UP_MAX_MS, options.seconds * 500), perform)
 }
 
-// The parent process starts its own measurements at this line.
+// The parent process starts its own measurements when it reads this line.
 stdout.write('{"started":true}\n')
 loopDelay.enable()
 const cpuBefore = cpuUsage()

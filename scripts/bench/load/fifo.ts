@@ -12,7 +12,7 @@ export class Fifo<T> {
     this.#items.push(item)
   }
 
-  /** Returns a taken item to the front. */
+  /** Puts an item back at the front of the queue. */
   unshift(item: T): void {
     if (this.#head > 0) this.#items[--this.#head] = item
     else this.#items.unshift(item)

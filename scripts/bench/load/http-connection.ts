@@ -1,4 +1,4 @@
-// A keep-alive connection with one request at a time. It reconnects when it was lost and is needed again.
+// A keep-alive connection that carries one request at a time. A lost connection can be reopened with `open`.
 import { readFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import type { Socket } from 'node:net'
@@ -79,7 +79,7 @@ export class HttpConnection {
     return socket.on('data', (bytes: Buffer) => this.#read(socket, bytes))
   }
 
-  /** Sends the bytes of a complete request, given as latin1. */
+  /** Sends a complete request. The string holds the request's bytes in latin1 encoding. */
   send(request: string): void {
     this.isBusy = true
     this.#socket!.write(request, 'latin1')

@@ -3,7 +3,7 @@ import { createHistogram } from 'node:perf_hooks'
 import type { RecordableHistogram } from 'node:perf_hooks'
 import type { Latencies, SecondOfLoad } from './load-result.ts'
 
-/** From a microsecond to ten minutes, with three significant digits. */
+/** Creates a histogram that covers one microsecond to ten minutes, with three significant digits. */
 export const newHistogram = (): RecordableHistogram => createHistogram({ lowest: 1, highest: 600_000_000, figures: 3 })
 
 export function record(histogram: RecordableHistogram, ms: number): void {
@@ -17,8 +17,8 @@ export function latenciesOf(histogram: RecordableHistogram): Latencies {
 }
 
 /**
- * Latencies per second. A second keeps its histogram while responses can still arrive, and is then reduced to four
- * numbers.
+ * Collects latencies in one-second buckets. A bucket keeps its histogram while responses can still arrive, and is then
+ * reduced to a count and four percentiles.
  */
 export class SecondsOfLoad {
   readonly #open = new Map<number, RecordableHistogram>()

@@ -1,7 +1,7 @@
 // The result of every load generator, printed as one line of JSON. It includes the generator's own CPU time and
 // lateness, which show whether it was the bottleneck.
 
-/** In microseconds. */
+/** Latency percentiles in microseconds. */
 export interface Latencies {
   readonly p50: number
   readonly p99: number
@@ -10,7 +10,7 @@ export interface Latencies {
 }
 
 export interface SecondOfLoad extends Latencies {
-  /** Seconds since the start, by the due time of requests. */
+  /** The second in which the requests were due, counted from the start of the run. */
   readonly second: number
   readonly operations: number
 }
@@ -22,7 +22,10 @@ export interface LoadResult {
   readonly perSecond: number
   readonly errors: number
   readonly firstError: string
-  /** Latency of requests: from the due time in an open loop. In a closed loop it hides stalls, and is only a hint. */
+  /**
+   * Request latency. An open loop measures it from the due time. A closed loop hides stalls, so its latency is only a
+   * rough guide.
+   */
   readonly latency: Latencies
   /** Longest time between two successive successes, in microseconds. */
   readonly longestGap: number
@@ -30,6 +33,6 @@ export interface LoadResult {
   readonly generatorCpu: number
   /** How late the generator started due requests, in microseconds. */
   readonly generatorLag: { readonly p99: number; readonly max: number }
-  /** Only in an open loop. */
+  /** Per-second results. Only an open loop reports them. */
   readonly series: readonly SecondOfLoad[]
 }

@@ -19,7 +19,7 @@ export interface LoadOptions {
   readonly rate: number
   readonly connections: number
   readonly seconds: number
-  /** Requests choose keys uniformly. */
+  /** Number of keys. Each request picks one uniformly at random. */
   readonly keys: number
   /** For `fill`: the number of the first key. Default 0. */
   readonly from?: number
@@ -37,9 +37,9 @@ export interface LoadOptions {
 }
 
 export interface LoadEvents {
-  /** All connections are open and the measurement starts. */
+  /** Called when all connections are open and the measurement starts. */
   onStart?(): void
-  /** Called for each success, with the time of `performance.now()`. */
+  /** Called for each successful request, with the current value of `performance.now()`. */
   onSuccess?(atMs: number): void
 }
 
@@ -48,8 +48,8 @@ const WAITING_MAX = 200_000
 const SWEEP_MS = 50
 const REOPEN_MS = 200
 /**
- * A sleep ends when the next operation is due, or when responses have waited as long as they may. Shorter sleeps cost
- * more than they save.
+ * Bounds for the sleep between iterations of a precise open loop. The maximum limits how long responses wait to be
+ * read. Sleeps below the minimum are skipped, because they cost more than they save.
  */
 const NAPS_MAX_MS = 0.25
 const NAPS_MIN_MS = 0.03
@@ -57,9 +57,9 @@ const NAPS_MIN_MS = 0.03
 const REPEATS_MAX = 1_000
 
 interface Operation {
-  /** Latency counts from here. */
+  /** When the operation was due. Latency is measured from this time. */
   readonly dueMs: number
-  /** When it was sent. Its timeout counts from here. */
+  /** When the request was sent. The timeout starts at this time. */
   sentMs: number
   readonly request: string
 }
@@ -164,7 +164,7 @@ export class Load {
   #turn(): void {
     const nowMs = performance.now()
     const { rate, seconds, isPrecise } = this.#options
-    // The first operation is due immediately, and the last one interval before the end.
+    // The first operation is due immediately, and the last is due one interval before the end of the run.
     const dueCount = Math.min(Math.floor(((nowMs - this.#startMs) * rate) / 1_000) + 1, Math.round(seconds * rate))
     while (this.#issued < dueCount && this.#isRunning) {
       const dueMs = this.#startMs + (this.#issued++ * 1_000) / rate
@@ -269,7 +269,7 @@ export class Load {
     if (this.#errors === 1) this.#firstError = reason
   }
 
-  /** Fails operations that exceed their timeout, and ends the run when its time is over. */
+  /** Fails operations that exceed their timeout, and ends the run when its duration has elapsed. */
   #sweep(): void {
     const nowMs = performance.now()
     for (const [connection, { sentMs }] of this.#underWay) {

@@ -16,11 +16,11 @@ const PROGRAM = fileURLToPath(import.meta.url)
 /** Avoid helper threads: a real-time thread must not wait for a thread that it starves. */
 const NODE_ARGUMENTS = ['--single-threaded', '--import', 'tsx']
 
-/** The worst delays of all processors within a second of wall-clock time, in milliseconds. */
+/** The worst delays on any processor during one second of wall-clock time, in milliseconds. */
 export interface ProbedSecond {
   /** Start of the second. */
   readonly atMs: number
-  /** The longest delay of a wake-up, beyond the 1 to 2 ms of a timer. */
+  /** The longest wake-up delay. A timer normally fires 1 to 2 ms late. */
   readonly late: number
   /** The slowest write. */
   readonly write: number
@@ -32,7 +32,7 @@ export interface Probed {
   readonly seconds: readonly ProbedSecond[]
 }
 
-/** Runs one process for each processor until the time is over or `signal` aborts. */
+/** Runs one probe process per processor until `seconds` have elapsed or `signal` is aborted. */
 export async function runProbe(folder: string, seconds: number, signal?: AbortSignal): Promise<Probed> {
   const argumentsOf = (processor: number): string[] => [folder, String(seconds), String(processor)]
   const probes = await Promise.all(
@@ -55,7 +55,7 @@ function worstOf(probes: readonly Probed[]): readonly ProbedSecond[] {
 /** Pins the process to a CPU with real-time priority. Requires Linux and the necessary privileges. */
 function settle(processor: number): boolean {
   try {
-    // Only for the main thread, whose id is the process id.
+    // These commands affect only the main thread, whose thread id equals the process id.
     execFileSync('taskset', ['--cpu-list', '--pid', String(processor), String(pid)], { stdio: 'ignore' })
     execFileSync('chrt', ['--fifo', '--pid', '50', String(pid)], { stdio: 'ignore' })
     return true
@@ -73,7 +73,7 @@ async function probe(folder: string, seconds: number, processor: number): Promis
   const measured: { atMs: number; late: number; write: number }[] = []
   const endMs = performance.now() + seconds * 1_000
   for (;;) {
-    // Both delays count for the second in which they began.
+    // Both delays are attributed to the second in which the iteration began.
     const atMs = Math.floor(Date.now() / 1_000) * 1_000
     const sleptFromMs = performance.now()
     if (sleptFromMs >= endMs) break

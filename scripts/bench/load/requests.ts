@@ -1,23 +1,23 @@
-// HTTP requests for a put, a get and a filling transaction in the dialect of each store.
+// Builds the HTTP requests for a put, a get and a bulk-load transaction, for the API of each store.
 
 export type Dialect = 'quorate' | 'etcd'
 
-/** Defaults. The growth part changes one of them at a time. */
+/** Default workload parameters. The growth part varies one parameter at a time. */
 export const BENCH_KEYS = 20_000
 export const BENCH_VALUE_BYTES = 128
 
 const LETTERS = 'abcdefghijklmnopqrstuvwxyz0123456789'
-/** Also etcd's default limit for operations in a transaction. */
+/** Maximum number of puts in a fill transaction. It equals etcd's default limit on operations per transaction. */
 export const FILL_KEYS = 128
-/** Below the request limits of both stores. */
+/** Maximum size of a fill transaction. It is below the request size limits of both stores. */
 const FILL_BYTES_MAX = 512 * 1024
-/** JSON around the value of one put. */
+/** JSON overhead of one put, in bytes. */
 const FILL_FRAME_BYTES = 64
-/** Random values to choose from. Equal bytes would favour a store that compresses. */
+/** Maximum number of distinct random values. Identical values would favour a store that compresses data. */
 const VALUES_MAX = 64
 const VALUES_BYTES_MAX = 4 * 1024 * 1024
 
-/** How many puts of that size fit into a transaction. Base64 makes values a third larger. */
+/** Returns how many puts of this size fit into a transaction. Base64 makes values a third larger. */
 export const fillKeysOf = (valueBytes: number): number =>
   Math.max(1, Math.min(FILL_KEYS, Math.floor(FILL_BYTES_MAX / (FILL_FRAME_BYTES + (valueBytes * 4) / 3))))
 
@@ -32,7 +32,9 @@ export function randomFrom(seed: number): () => number {
   }
 }
 
-/** Always 16 bytes, so that runs differ only in the number of keys. */
+/**
+ * Returns the name of a key. Names always have 16 bytes, so that the key size does not vary with the number of keys.
+ */
 export const keyName = (at: number): string => `bench/${String(at).padStart(10, '0')}`
 
 export const base64 = (text: string): string => Buffer.from(text, 'latin1').toString('base64')
@@ -58,7 +60,7 @@ export class Requests {
     return `PUT /v1/kv/${key} HTTP/1.1\r\nhost: localhost\r\ncontent-type: text/plain\r\ncontent-length: ${value.length}\r\n\r\n${value}`
   }
 
-  /** Linearizable by default in both stores. */
+  /** Builds a read request. Reads are linearizable by default in both stores. */
   get(key: string): string {
     if (this.#dialect === 'etcd') return post('/v3/kv/range', `{"key":"${base64(key)}"}`)
     return `GET /v1/kv/${key} HTTP/1.1\r\nhost: localhost\r\n\r\n`

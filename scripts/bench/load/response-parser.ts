@@ -15,7 +15,7 @@ export class ResponseParser {
   #isChunked = false
   #isLastChunk = false
 
-  /** Returns true when the response is complete. Nothing follows it, since there is one request at a time. */
+  /** Returns true when the response is complete. No further bytes can follow, because only one request is in flight. */
   read(bytes: Buffer): boolean {
     let at = 0
     while (at < bytes.length || (this.#place === 'body' && this.#left === 0)) {

@@ -9,7 +9,7 @@ export async function runJson<T>(command: string, args: readonly string[], signa
   return JSON.parse(await runText(command, args, undefined, signal)) as T
 }
 
-/** Calls `onOutput` at the first output. */
+/** Returns the program's standard output. Calls `onOutput` when the first output arrives. */
 export async function runText(
   command: string,
   args: readonly string[],

@@ -1,4 +1,4 @@
-// Runs the measurements of a part. A failed one is recorded, and the part continues.
+// Runs the measurements of a part. If a measurement fails, the failure is recorded and the part continues.
 import type { BenchContext } from './part.ts'
 
 export class Attempts {

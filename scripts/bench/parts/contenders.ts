@@ -49,14 +49,20 @@ export interface Contenders {
 const BOTH: readonly Kind[] = ['put', 'get']
 const SHORT_CLIENTS = [1, 256]
 const FULL_CLIENTS = [1, 64, 256, 1_000]
-/** The client's batches grow with the number of callers. Intermediate steps add no information. */
+/**
+ * Caller counts for the TypeScript client, whose batches grow with the number of callers. Intermediate counts add no
+ * information.
+ */
 const CALLERS = [1, 256, 1_000]
-/** For stores that are measured only for comparison. */
+/** Client counts for configurations that are measured only for comparison. */
 const COLUMN_CLIENTS = [256]
-/** More concurrent transactions would only queue. The better of the two counts. */
+/** Client counts for transactions; the goal uses the better result. More concurrent transactions would only queue. */
 const TXN_CLIENTS = [16, 64]
 const TXN_PUTS = 128
-/** For NATS and ZooKeeper. NATS has no transactions, so its keys are written one by one. */
+/**
+ * Number of concurrent clients that fill NATS and ZooKeeper. NATS has no transactions, so its keys are written one by
+ * one.
+ */
 const FILLERS = 64
 
 const txnClients = ({ isShort }: BenchContext): readonly number[] => (isShort ? TXN_CLIENTS.slice(0, 1) : TXN_CLIENTS)
@@ -94,7 +100,10 @@ export async function startContenders(context: BenchContext): Promise<Contenders
   }
 }
 
-/** Runs a second of the same load first. The generator of the TypeScript client does this itself. */
+/**
+ * Runs the load for one unmeasured second, and then measures it. The TypeScript client's generator does its own
+ * warm-up.
+ */
 async function afterLeadIn(drive: Drive, load: (drive: Drive) => Promise<LoadResult>): Promise<LoadResult> {
   await load({ ...drive, seconds: LEAD_IN_SECONDS })
   drive.onStart?.()
@@ -156,7 +165,10 @@ function theirs(context: BenchContext, system: RunningSystem, folder: string): C
   ]
 }
 
-/** Fills the store here, because the first write creates what the generator needs: a bucket or parent nodes. */
+/**
+ * Fills NATS or ZooKeeper and returns its contender. The first write also creates the bucket or the parent nodes that
+ * the generator needs.
+ */
 async function further(
   way: 'nats' | 'zookeeper',
   { system: store, load }: AdditionalStore,

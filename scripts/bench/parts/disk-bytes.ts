@@ -20,9 +20,9 @@ interface Sample {
   readonly puts: number
   readonly errors: string
   readonly deviceBytes: number
-  /** Written by other programs before the load started. */
+  /** The rate at which other programs wrote to the device before the load started. */
   readonly quietBytesPerSecond: number
-  /** Bytes written for each byte of key and value, for one of the three nodes. */
+  /** Bytes that one of the three nodes wrote per byte of key and value. */
   readonly perByte: number
 }
 
@@ -33,12 +33,12 @@ const SIZES = [
   { valueBytes: 1_024, id: 'disk-1024' },
 ] as const
 /**
- * Bytes to write before measuring, after which Quorate recycles its log files. Until then it zero-fills new files (96
- * MiB in total), a one-time cost that must not be counted.
+ * `fillBytes` is the amount to write before measuring, so that Quorate has started to recycle its log files. Until then
+ * it zero-fills new files (96 MiB in total), which is a one-time cost that must not be counted.
  */
 const FULL = { keys: 200_000, seconds: 30, fillBytes: 80 * 1024 ** 2 }
 const SHORT = { keys: 10_000, seconds: 2, fillBytes: 0 }
-/** The device is polled at this interval, and is idle if no more than the limit below was written in between. */
+/** Polling interval. The device is considered idle if less than QUIET_BYTES was written between two polls. */
 const LOOK_MS = 500
 const QUIET_BYTES = 256 * 1024
 const LOOKS_MAX = 20
@@ -125,8 +125,8 @@ const drive = (
 }
 
 /**
- * Flushes the page cache and waits for a quiet device. Returns the rate of the last check, even if the device stays
- * busy.
+ * Flushes the page cache and waits for the device to become idle, up to LOOKS_MAX polls. Returns the device's byte
+ * counter and the write rate during the last poll.
  */
 async function settled(dir: string): Promise<{ readonly bytes: number; readonly bytesPerSecond: number }> {
   let bytes = await synced(dir)
@@ -143,7 +143,7 @@ async function settled(dir: string): Promise<{ readonly bytes: number; readonly 
   return { bytes, bytesPerSecond: written }
 }
 
-/** Writes in the page cache count only when they reach the device. */
+/** Flushes the page cache, so that buffered writes are counted, and returns the device's byte counter. */
 async function synced(dir: string): Promise<number> {
   await promisify(execFile)('sync')
   const bytes = deviceBytesWritten(dir)

@@ -9,7 +9,7 @@ import { assertFilled, fill, runLoad, targetOf } from '../load/run-load.ts'
 import type { RunningSystem, System } from '../systems/system.ts'
 import type { BenchContext } from './part.ts'
 
-/** Defaults. The growth part changes one of them at a time. */
+/** Default workload parameters. The growth part varies one parameter at a time. */
 export const DEFAULTS = {
   keys: BENCH_KEYS,
   valueBytes: BENCH_VALUE_BYTES,
@@ -77,7 +77,7 @@ export interface Fill {
   readonly from?: number
 }
 
-/** Writes the same keys to either store, in transactions of its own client if possible. */
+/** Writes the same keys to either store, in transactions. Uses the store's own client if it is available. */
 export async function fillKeys(
   { etcdLoad }: Pick<BenchContext, 'etcdLoad'>,
   running: RunningSystem,

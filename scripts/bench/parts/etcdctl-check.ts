@@ -34,8 +34,8 @@ export const CHECK_PUTS = { keys: 1_000_000_000, keyBytes: 256, valueBytes: 1_02
 const SECONDS = 60
 const SHORT_SECONDS = 5
 /**
- * A new node runs slowly until V8 has compiled its code. Few keys are used, and their history is removed: the store is
- * nearly empty afterwards.
+ * Duration of the warm-up. A new node runs slowly until V8 has compiled its code. The warm-up uses few keys and their
+ * history is then compacted, so the store is nearly empty when the measurement starts.
  */
 const WARM_UP_SECONDS = 16
 const SHORT_WARM_UP_SECONDS = 2
@@ -123,7 +123,7 @@ function judged(name: string, result: LoadResult): Sample {
   }
 }
 
-/** etcdctl itself decides. Its exit code is 1 if the check fails. */
+/** Runs `etcdctl check perf` against etcd and reports its verdict. etcdctl exits with 1 if the check fails. */
 async function theirs(context: BenchContext): Promise<Sample> {
   context.progress(`etcd, etcdctl check perf --load=xl: ${SECONDS} s`)
   const running = await context.etcd!.start(temporaryFolder('etcd'), { nodes: 3 })

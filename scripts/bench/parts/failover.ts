@@ -12,9 +12,9 @@ import { steadyRate, runSeries } from './failover/series.ts'
 import { Attempts } from './attempt.ts'
 import type { BenchContext, Part, PartResult } from './part.ts'
 
-/** Repetitions of the faults without a goal, as a share of the kills. */
+/** How often each fault other than a kill is repeated, as a fraction of the number of kills. */
 const SHARE_OF_OTHERS = 0.3
-/** The same for etcd, whose outages take longer. */
+/** The corresponding fraction for etcd. It is lower because etcd's outages take longer. */
 const SHARE_OF_THEIR_OTHERS = 0.2
 const TURN = 10
 /** Estimated time for each fault. */
@@ -49,7 +49,7 @@ async function run(context: BenchContext): Promise<PartResult> {
   const rows: Row[] = []
   const attempts = new Attempts(context, 'failover')
   const candidates = candidatesOf(context)
-  // Only the last fault needs proxies between the nodes.
+  // Only the partition needs proxies between the nodes, so it gets separate clusters.
   for (const faults of [[KILL, STOP, TRANSFER], [PARTITION]]) {
     const stages = candidates.map((candidate) => new Stage(context, candidate, faults.includes(PARTITION)))
     try {
@@ -170,7 +170,7 @@ function candidatesOf({ quorate, etcd, isShort }: BenchContext): Candidate[] {
   if (etcd === undefined) return [ours]
   const theirs: Candidate = { label: 'etcd', system: etcd, dialect: 'etcd', flags: [], faults: all }
   if (isShort) return [ours, theirs]
-  // With Quorate's timeouts, to separate the effect of defaults from that of the system.
+  // Also run etcd with Quorate's timeouts, to separate the effect of the defaults from that of the implementation.
   const flags = ['--heartbeat-interval', '50', '--election-timeout', '300']
   return [ours, theirs, { ...theirs, label: PATIENT, flags, faults: [KILL] }]
 }

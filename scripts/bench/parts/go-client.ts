@@ -16,7 +16,7 @@ const CALLERS = [1, 64, 256]
 const STORES = ['quorate', 'etcd'] as const
 type Kind = (typeof KINDS)[number]
 type Store = (typeof STORES)[number]
-/** Until V8 has compiled the hot paths. */
+/** The warm-up is long enough for V8 to compile the hot paths. */
 const WARM_UP_SECONDS = 8
 
 interface Measurement {
@@ -122,7 +122,7 @@ function table(measurements: readonly Measurement[]): Table {
   return { title: 'Three nodes', head: ['', 'callers', ...rate, ...cpu, ...p50], rows }
 }
 
-/** The medians of both stores, and the ratio within a round. */
+/** Returns three table cells: Quorate's median, etcd's median, and a summary of the per-round ratios. */
 function compared(
   measurements: readonly Measurement[],
   valueOf: (found: Measurement) => number,

@@ -13,14 +13,17 @@ type Nodes = StartOptions['nodes']
 
 const VARIABLES = ['value bytes', 'connections', 'nodes'] as const
 const DEFAULT_NODES: Nodes = 3
-/** Limits the size of a new store, so that large values do not turn this into a test of the disk's size. */
+/** Limits the amount of data loaded into a new store, so that large values do not fill the disk. */
 const FILLED_BYTES_MAX = 256 * 1024 * 1024
 /**
  * Large values use fewer connections, because a store may legitimately reject requests beyond this many bytes in
  * flight.
  */
 const UNDER_WAY_BYTES_MAX = 16 * 1024 * 1024
-/** One cluster is started for each value size and each number of nodes, and one for all numbers of connections. */
+/**
+ * Estimated time to start and fill a cluster. Each value size and each node count needs its own cluster, and all
+ * connection counts share one.
+ */
 const START_AND_FILL_SECONDS = 5
 
 interface Steps {
@@ -81,7 +84,7 @@ async function run(context: BenchContext): Promise<PartResult> {
   }
 }
 
-/** Includes the point with all defaults, for all three curves. */
+/** Measures the curve by connections. Its point with default settings is also added to the other two curves. */
 async function overConnections(context: BenchContext, driver: Driver, { connections }: Steps): Promise<Point[]> {
   return await withSystem(context, driver, DEFAULT_NODES, DEFAULTS, async (system) => {
     const points: Point[] = []

@@ -1,4 +1,4 @@
-// All parts in their order.
+// All parts, in the order in which they run.
 import { diskBytes } from './disk-bytes.ts'
 import { etcdctlCheck } from './etcdctl-check.ts'
 import { failover } from './failover.ts'

@@ -19,11 +19,11 @@ const GiB = 1024 ** 3
 const FEWEST_KEYS = 10_000
 /** Minimum number of keys at which throughput is compared with that at FEWEST_KEYS. */
 const GOAL_KEYS = 1_000_000
-/** For the estimate: the rate of filling, and the additional time for restarts of a large store. */
+/** Inputs to the duration estimate: the fill rate, and the time that restarts take. */
 const FILLED_PER_SECOND = 40_000
 const RESTARTS_SECONDS = 10
 const RESTART_SECONDS_PER_MILLION = 15
-/** Warm-up of a new cluster, for puts and for gets. */
+/** Duration of a new cluster's warm-up, which runs once for puts and once for gets. */
 const WARM_UP_SECONDS = 8
 
 export const keys: Part = {
@@ -89,7 +89,7 @@ async function run(context: BenchContext): Promise<PartResult> {
         const restarted =
           step &&
           (await attempts.make(`${what}, restarts`, () => measureRestarts(context, store.driver, store.system, step)))
-        // Further steps of this store would build on the failed one. The other store continues.
+        // Skip this store's remaining steps, because they would build on the failed one. The other store continues.
         if (restarted === undefined) open = open.filter((other) => other !== store)
         else restarts.push(restarted)
       }
@@ -112,8 +112,8 @@ async function run(context: BenchContext): Promise<PartResult> {
 }
 
 /**
- * Explains why a step is omitted. When memory runs out, the kernel kills processes, and measurements are useless before
- * that.
+ * Returns an explanation if the store is not expected to fit in memory with `count` keys. The kernel would kill
+ * processes, and memory pressure would distort the results even before that.
  */
 function whyTooLarge({ driver, steps }: Growing, count: number): string | undefined {
   const [before, last] = steps.slice(-2)
@@ -145,8 +145,8 @@ async function grow(context: BenchContext, store: Growing, count: number): Promi
 }
 
 /**
- * Measures throughput relative to a store with the fewest keys, alternating between them because the machine's speed
- * drifts.
+ * Measures throughput relative to a new cluster with FEWEST_KEYS keys. It alternates between the two clusters, because
+ * the machine's speed drifts.
  */
 async function compareWithFewest(context: BenchContext, { driver, system }: Growing, keys: number): Promise<Reached[]> {
   context.progress(`keys: ${driver.system.name} with ${FEWEST_KEYS} keys, in turns with ${keys} keys`)

@@ -41,7 +41,7 @@ export const listings: Part = {
 }
 
 interface Reading {
-  /** For the whole range. */
+  /** Time to read the whole range once. */
   readonly ms: number
   /** Number of reads. The etcd client repeats the read for one second. */
   readonly times: number
@@ -54,7 +54,7 @@ interface Measurement {
   readonly store: string
   readonly what: What
   readonly ms: number
-  /** CPU time of the node that was asked. */
+  /** CPU time of the node that served the read. */
   readonly cpuMs: number
 }
 

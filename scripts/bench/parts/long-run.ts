@@ -15,13 +15,16 @@ import type { BenchContext, NamedChart, Table } from './part.ts'
 
 /** A request that takes longer is a stall. */
 const STALL_MICROS = 50_000
-/** Half the stall threshold, because a put has several steps and the machine may delay each of them. */
+/**
+ * A probe delay above this threshold can explain a stall. It is half the stall threshold, because a put has several
+ * steps and the machine may delay each of them.
+ */
 const HELD_UP_MS = 25
 /** The leader's run-queue wait time is summed over this period. */
 const WAIT_PERIOD_MS = 100
-/** Above this fraction of a period, the leader is considered starved of CPU. */
+/** The leader is considered starved of CPU if it waits for more than this fraction of a period. */
 const WAIT_SHARE = 0.5
-/** Measured before the load starts, for comparison. */
+/** How long the idle machine is probed before the load starts, as a baseline. */
 const QUIET_SECONDS = 30
 
 interface Incident {
@@ -80,7 +83,7 @@ export async function longRun(context: BenchContext): Promise<LongRun> {
       drive(context, driver, system, { ...DEFAULTS, kind: 'put', rate, seconds }),
       runProbe(probed, seconds, over.signal),
     ])
-    // After the measurement, because the check sends requests of its own.
+    // Check linearizability after the measurement, because the check sends requests of its own.
     const again = driver.drive(system, { ...DEFAULTS, kind: 'put', rate, seconds: context.seconds })
     const checked = await checkBeside(system.urls, 'the long run', again)
     context.progress(`latency: a history of ${checked.operations} operations at that rate is linearizable`)
@@ -110,7 +113,10 @@ async function drive(
   const started = new Promise<void>((resolve) => {
     start = resolve
   })
-  /** Runs concurrently with the load. Errors are reported at the end. */
+  /**
+   * Records when the restarted follower has caught up. It runs concurrently with the load, so it returns errors for the
+   * caller to throw later.
+   */
   const watchReturn = async (): Promise<unknown> => {
     try {
       if (await isReadyBefore(over.signal, system.nodes[1]!)) note('follower caught up')
@@ -132,7 +138,7 @@ async function drive(
     const failure = await returned
     if (failure !== undefined) throw failure
   }
-  // The incidents end with the load. One that has not started by then is not an error.
+  // Incidents that have not started when the load ends are cancelled, which is not an error.
   const disturbed = disturb().catch((error: unknown) => {
     if (!over.signal.aborted) throw error
   })
@@ -154,7 +160,10 @@ interface Wait {
   readonly toMs: number
 }
 
-/** Adds to the returned list until `signal` aborts. Undefined if the kernel does not count waits. */
+/**
+ * Returns a list to which long CPU waits are appended until `signal` is aborted. Returns undefined if the kernel does
+ * not track waits.
+ */
 function watchWaits(pid: number, signal: AbortSignal): readonly Wait[] | undefined {
   const waitedMs = mainThreadWaitMs(pid)
   if (waitedMs === undefined) return undefined
@@ -171,7 +180,8 @@ function watchWaits(pid: number, signal: AbortSignal): readonly Wait[] | undefin
 }
 
 /**
- * Waits until the node is ready, however long the snapshot and the log take. Ends early with the run or with the node.
+ * Waits without a timeout until the node has caught up and is ready. Returns false if `signal` is aborted first, and
+ * throws if the node exits.
  */
 async function isReadyBefore(signal: AbortSignal, node: RunningNode): Promise<boolean> {
   const aborted = new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve(), { once: true }))
@@ -196,9 +206,9 @@ interface Outcome {
   readonly share: number
   readonly rate: number
   readonly seconds: number
-  /** Before the load. */
+  /** Probe results from before the load. */
   readonly quiet: Probed
-  /** During the load. */
+  /** Probe results from during the load. */
   readonly probe: Probed
   /** The leader's CPU waits during the load; undefined if the kernel does not count them. */
   readonly waits: readonly Wait[] | undefined
@@ -318,6 +328,9 @@ function hadProbe({ beganAtMs, probe }: Outcome, second: number, pick: (probed: 
 const hasWaited = ({ beganAtMs, waits }: Outcome, second: number): boolean =>
   waits?.some(({ fromMs, toMs }) => isMeanwhile(beganAtMs + second * 1_000, fromMs, toMs)) ?? false
 
-/** Includes half of the next second: requests that were due in `secondMs` may still be in progress. */
+/**
+ * Whether an interval overlaps the second that starts at `secondMs`. Half of the next second is included, because
+ * requests that were due in that second may still be in progress.
+ */
 const isMeanwhile = (secondMs: number, fromMs: number, toMs: number): boolean =>
   toMs > secondMs && fromMs < secondMs + 1_500

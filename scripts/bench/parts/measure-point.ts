@@ -1,5 +1,5 @@
-// Measures one point of a curve: saturation in a closed loop, and latency in an open loop at half of it. Also makes
-// tables and charts of such points.
+// Measures one point of a curve: the saturation throughput in a closed loop, and the latency in an open loop at half
+// that rate. Also builds tables and charts from such points.
 import type { LoadResult } from '../load/load-result.ts'
 import { summarize } from '../statistics.ts'
 import type { RunningSystem } from '../systems/system.ts'
@@ -17,7 +17,7 @@ export interface Point {
   readonly kind: 'put' | 'get'
   /** One result for each round of the closed loop. */
   readonly saturations: readonly LoadResult[]
-  /** Open loop at half of the saturation. */
+  /** The result of the open loop at half the saturation throughput. */
   readonly half: LoadResult
 }
 

@@ -5,7 +5,7 @@ import type { System } from '../systems/system.ts'
 
 export interface BenchContext {
   readonly quorate: System
-  /** Undefined if it is not installed. Parts then measure Quorate alone and note it. */
+  /** Undefined if etcd is not installed. Parts then measure only Quorate and say so in their notes. */
   readonly etcd: System | undefined
   /** Path of the load generator with etcd's Go client; undefined if it cannot be built. */
   readonly etcdLoad: string | undefined
@@ -19,13 +19,13 @@ export interface BenchContext {
   readonly seconds: number
   /** Duration of the long run in the latency part. */
   readonly minutes: number
-  /** Rate of the long run, as a share of the saturation. */
+  /** Rate of the long run, as a fraction of the saturation throughput. */
   readonly share: number
-  /** Repetitions of the kill in the failover part. */
+  /** Number of times that the failover part kills the leader. */
   readonly faults: number
   /** Maximum number of keys in the keys part; a power of ten. */
   readonly keysMax: number
-  /** Fewer workloads, for a run of two minutes. */
+  /** Whether to run fewer workloads, so that the benchmark takes about two minutes. */
   readonly isShort: boolean
   /** Prints a line of progress. */
   readonly progress: (line: string) => void
@@ -57,7 +57,7 @@ export interface PartResult {
   readonly goals: readonly Reached[]
   /** Facts that a reader needs: what was omitted and why, and what was unusual. */
   readonly notes: readonly string[]
-  /** Failed measurements and checks. They make the exit code 1. */
+  /** Failed measurements and checks. If there are any, the benchmark exits with 1. */
   readonly failures?: readonly string[]
   /** Every single measurement, for results.json. */
   readonly raw: unknown
@@ -68,8 +68,8 @@ export interface Part {
   /** One line for `--help`. */
   readonly summary: string
   /**
-   * Which runs include the part. `always` includes `--short`, and `matrix` covers the runs that fill the table of
-   * goals.
+   * Which runs include the part: `always` means every run, `matrix` every run except `--short`, `full` only the
+   * complete run, and `by name` only runs that select the part explicitly.
    */
   readonly runs: 'always' | 'matrix' | 'full' | 'by name'
   /** Estimated duration on two idle cores. */

@@ -1,5 +1,6 @@
-// Shows which functions and areas use the CPU time of an operation, for the leader, a follower and the client. Time
-// outside the main thread (LevelDB's compactions, disk writes, helpers of V8) is a row of its own.
+// Breaks down the CPU time of an operation by function and by area of the code, for the leader, a follower and the
+// client. Time outside the main thread (LevelDB compactions, disk writes, V8 helper threads) is reported in a separate
+// row.
 import { setTimeout as pause } from 'node:timers/promises'
 import { removeFolder, temporaryFolder } from '../cleanup.ts'
 import { runClientLoad } from '../load/client-run.ts'
@@ -28,7 +29,7 @@ const LOADS: readonly Load[] = [
   { name: 'PUT over HTTP, one client', way: 'http', kind: 'put', clients: 1 },
   { name: 'PUT by the TypeScript client, 1,000 callers', way: 'client', kind: 'put', clients: 1_000 },
   { name: 'GET by the TypeScript client, 1,000 callers', way: 'client', kind: 'get', clients: 1_000 },
-  // Last, because it leaves many keys behind.
+  // This load runs last, because it leaves many keys behind.
   { name: "PUT as in etcdctl's check, 1,000 callers", way: 'client', kind: 'put', clients: 1_000, shape: CHECK_PUTS },
 ]
 /** Seconds sampled in the middle of a load. */
@@ -99,7 +100,7 @@ async function run(context: BenchContext): Promise<PartResult> {
 
 const loadsOf = ({ hasWrk }: BenchContext): readonly Load[] => LOADS.filter(({ way }) => way === 'client' || hasWrk)
 
-/** Includes the 100 most expensive functions. */
+/** Returns a workload's data for results.json, including the 100 most expensive functions. */
 const rawOf = ({ name, perSecond, profiled }: Workload): unknown => ({
   name,
   perSecond,

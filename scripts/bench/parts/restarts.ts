@@ -16,14 +16,14 @@ export interface Restarts {
   readonly keys: number
   /** Resident memory of each node after filling, the leader first. */
   readonly filledBytes: readonly number[]
-  /** The same after a restart of the whole cluster. */
+  /** Resident memory of each node after a restart of the whole cluster, the leader first. */
   readonly restartedBytes: readonly number[]
   readonly diskBytes: number
-  /** From the start of a killed follower's process until the node is ready. The rest of the cluster keeps running. */
+  /** Time from restarting a killed follower until it is ready. The rest of the cluster keeps running. */
   readonly nodeReadyMs: Summary
-  /** CPU time until then. It varies less than the time on a shared machine. */
+  /** CPU time that the follower used until it was ready. On a shared machine it varies less than the elapsed time. */
   readonly nodeReadyCpuMs: Summary
-  /** From the start of all processes until all nodes are ready, including an election. */
+  /** Time from restarting all nodes until all of them are ready, including an election. */
   readonly clusterReadyMs: Summary
 }
 

@@ -73,7 +73,7 @@ function row({ clients }: Workload, taken: readonly Measurement[], beside: Summa
   ]
 }
 
-/** Undefined if either side was not measured, or failed in every round. */
+/** Summarizes the per-round ratios of two workloads. Returns undefined if no round measured both without errors. */
 function ratio(
   measurements: readonly Measurement[],
   first: Workload,

@@ -20,14 +20,16 @@ export interface Measurement {
   readonly result: LoadResult
   /** Microseconds per operation, by role, including the generator. */
   readonly cpu: Readonly<Record<string, number>>
-  /** CPU time of the stores that were not driven, as a share of one core. */
+  /** CPU usage of the stores that were idle during the measurement, as a fraction of one core. */
   readonly idleCores: number
 }
 
 /** Long enough for V8 to compile the hot paths. */
 const WARM_UP_SECONDS = 16
 const SHORT_WARM_UP_SECONDS = 2
-/** Many clients exercise the code for operations, one client the code for log entries. */
+/**
+ * The run with many clients warms up the per-operation code, and the run with one client warms up the per-entry code.
+ */
 const WARM_UP_CLIENTS = [256, 1]
 const GATE_CLIENTS = 256
 

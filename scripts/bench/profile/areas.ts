@@ -31,15 +31,15 @@ export interface Breakdown {
   /** Sorted by time, longest first. */
   readonly functions: readonly SelfTime[]
   readonly areas: ReadonlyMap<string, number>
-  /** The sum of all functions and areas. */
+  /** Total CPU time, which equals the sum over all functions and the sum over all areas. */
   readonly busyMicros: number
   /** The share of time that the thread waited for events. */
   readonly idleShare: number
 }
 
 /**
- * Samples are taken by wall-clock time, also while the thread waits for a processor. All times except idle time are
- * therefore scaled to `cpuMicros`, the CPU time that the thread really used.
+ * The profiler samples by wall-clock time, even while the thread waits for a processor. All times except idle time are
+ * therefore scaled to `cpuMicros`, the CPU time that the thread actually used.
  */
 export function breakdownOf({ nodes, samples, timeDeltas }: CpuProfile, cpuMicros: number): Breakdown {
   const sampled = new Map<number, number>()
@@ -80,7 +80,7 @@ function areasById(nodes: CpuProfile['nodes']): Map<number, string> {
   return areas
 }
 
-/** Undefined for native functions, which have no file. */
+/** Returns the area of a frame, or undefined for a native function, which has no file. */
 function areaOf({ functionName, url }: CallFrame): string | undefined {
   if (functionName === '(idle)') return IDLE
   if (functionName === '(garbage collector)') return GC

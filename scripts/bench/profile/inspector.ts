@@ -13,7 +13,7 @@ export interface CallFrame {
   readonly columnNumber?: number
 }
 
-/** As defined by the inspector's protocol. Times are in microseconds. */
+/** A CPU profile as defined by the inspector protocol. Times are in microseconds. */
 export interface CpuProfile {
   readonly nodes: readonly {
     readonly id: number

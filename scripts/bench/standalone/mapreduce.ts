@@ -124,9 +124,9 @@ function startWorking(...args: readonly string[]): ChildProcess {
 const newWorker = (): ChildProcess => startWorking('worker', '--tasks', '1')
 
 /**
- * Alternately kills the master and a random worker, and starts a replacement. Every third victim is instead suspended
- * for longer than its lease, and then resumes tasks that have been reassigned. The first fault also kills the command
- * that submitted the job.
+ * Alternately kills the master and a random worker, and starts a replacement. Every third process is instead suspended
+ * for longer than its lease, so it wakes up running tasks that have been reassigned. The first fault also kills the
+ * command that submitted the job.
  */
 async function runUnderKills(out: string): Promise<void> {
   const client = new Client({ endpoints: cluster.urls })

@@ -37,7 +37,7 @@ async function isAnswering(url: string): Promise<boolean> {
     await response.body.dump()
     return true
   } catch {
-    // Not listening yet. The caller polls.
+    // The server is not listening yet. The caller will retry.
     return false
   }
 }

@@ -12,7 +12,7 @@ export const ETCD_INSTALL = 'apt-get install etcd-server etcd-client'
 /** The maximum that etcd recommends. Large runs exceed the default of 2 GiB. */
 const QUOTA_BYTES = 8 * 1024 ** 3
 
-/** Undefined if etcd is not installed. */
+/** Returns undefined if etcd is not installed. */
 export async function findEtcd(): Promise<System | undefined> {
   try {
     const { stdout } = await promisify(execFile)('etcd', ['--version'])
@@ -90,7 +90,7 @@ async function ask(url: string, method: 'GET' | 'POST'): Promise<Record<string, 
     const json = (await response.body.json()) as Record<string, unknown>
     return response.statusCode === 200 ? json : undefined
   } catch {
-    // Down, stopped or starting. The caller polls.
+    // The node is down, suspended or starting. The caller will retry.
     return undefined
   }
 }

@@ -1,5 +1,5 @@
-// NATS with JetStream from Debian's package. Its key-value interface is measured for throughput only, with weaker
-// guarantees.
+// NATS with JetStream, from Debian's package. Only the throughput of its key-value interface is measured. It gives
+// weaker guarantees than Quorate.
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -10,7 +10,7 @@ import type { RunningNode, RunningSystem, StartOptions, System } from './system.
 
 export const NATS_INSTALL = 'apt-get install nats-server'
 
-/** Undefined if it is not installed. */
+/** Returns undefined if NATS is not installed. */
 export async function findNats(): Promise<System | undefined> {
   try {
     const { stdout } = await promisify(execFile)('nats-server', ['--version'])
@@ -69,7 +69,7 @@ async function ask(url: string): Promise<Record<string, unknown> | undefined> {
     const json = (await response.body.json()) as Record<string, unknown>
     return response.statusCode === 200 ? json : undefined
   } catch {
-    // Down or starting. The caller polls.
+    // The node is down or starting. The caller will retry.
     return undefined
   }
 }

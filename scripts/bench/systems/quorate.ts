@@ -11,10 +11,10 @@ import { freePorts, ServerProcess } from './server-process.ts'
 import { peerAddresses, startedSystem, until } from './system.ts'
 import type { RunningNode, RunningSystem, StartOptions, System } from './system.ts'
 
-/** As set by `quorate dev` and the container image. */
+/** The environment variables that `quorate dev` and the container image also set. */
 const ENVIRONMENT = childEnvironment({})
 
-/** Settings from the environment of the bench. The nodes inherit them, and the report names them. */
+/** Quorate settings in the benchmark's environment. The nodes inherit them, and the report lists them. */
 const SETTINGS = Object.entries(process.env)
   .filter(([name]) => name.startsWith('QUORATE_') && !name.includes('SECRET'))
   .map((setting) => setting.join('='))
@@ -41,7 +41,7 @@ async function start(dir: string, options: StartOptions): Promise<RunningSystem>
     const [listen, peers] = [`127.0.0.1:${ports[2 * at]}`, `127.0.0.1:${ports[2 * at + 1]}`]
     const names = ['--name', name, '--data-dir', dataDir, '--initial-cluster', members]
     const addresses = ['--listen', listen, '--peer-listen', peers, '--peer-advertise', `127.0.0.1:${door}`]
-    // The ballast file is written once at the first start and would count as written bytes.
+    // The ballast file is disabled below, because it would inflate the measured disk writes.
     const { tls } = options
     const secure = tls === undefined ? [] : ['--tls-cert', tls.certFile, '--tls-key', tls.keyFile]
     const rest = ['--ballast-size', '0', '--log-level', 'warn', ...secure, ...(options.flags ?? [])]
@@ -73,7 +73,7 @@ async function statusOf(url: string): Promise<NodeStatus | undefined> {
     const status = (await response.body.json()) as NodeStatus
     return response.statusCode === 200 ? status : undefined
   } catch {
-    // Down, stopped or starting. The caller polls.
+    // The node is down, suspended or starting. The caller will retry.
     return undefined
   }
 }
@@ -84,12 +84,12 @@ async function answers(url: string): Promise<boolean> {
     await response.body.dump()
     return response.statusCode === 200
   } catch {
-    // Down, stopped or starting. The caller polls.
+    // The node is down, suspended or starting. The caller will retry.
     return false
   }
 }
 
-/** Compacts history up to the last `kept` revisions. */
+/** Compacts the history, keeping the last `kept` revisions. */
 export async function compactHistory({ urls }: RunningSystem, kept: number): Promise<void> {
   const client = new Client({ endpoints: urls })
   try {

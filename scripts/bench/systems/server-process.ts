@@ -20,7 +20,7 @@ export class ServerProcess {
     this.#environment = environment
   }
 
-  /** 0 before the first start. */
+  /** The process id, or 0 before the first start. */
   get pid(): number {
     return this.#child?.pid ?? 0
   }
@@ -86,7 +86,7 @@ export class ServerProcess {
   }
 }
 
-/** Unused ports on loopback. All stay open until the last one is found, so that they differ. */
+/** Returns unused loopback ports. Each port stays bound until all have been found, so that they are distinct. */
 export async function freePorts(count: number): Promise<number[]> {
   const servers = await Promise.all(
     Array.from(

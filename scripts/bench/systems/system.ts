@@ -16,14 +16,14 @@ export interface StartOptions {
   readonly flags?: readonly string[]
   /** The executable of a different Quorate build. */
   readonly bin?: string
-  /** Arguments for Node.js itself for node number `node`, if the store runs on it. */
+  /** Returns Node.js options for the node with this index. Stores that do not run on Node.js ignore it. */
   readonly nodeArguments?: (node: number) => readonly string[]
   /**
-   * Returns the port through which other nodes reach the peer port `listens` of node number `node`, if there is a proxy
-   * between them. Defaults to the port itself.
+   * Starts a proxy in front of a node's peer port `listens`, and returns the port that the other nodes must dial. By
+   * default they dial the peer port directly.
    */
   readonly peerDoor?: (node: number, listens: number) => Promise<number>
-  /** Clients may use https as well, at `secureUrl` of each node. */
+  /** If set, each node also serves HTTPS at its `secureUrl`. */
   readonly tls?: TlsFiles
 }
 
@@ -36,7 +36,7 @@ export interface System {
   start(dir: string, options: StartOptions): Promise<RunningSystem>
 }
 
-/** A process whose CPU time and memory count for the store. */
+/** A process whose CPU time and memory are attributed to the store. */
 export interface RoleProcess {
   readonly role: string
   readonly pid: number
@@ -45,7 +45,7 @@ export interface RoleProcess {
 export interface RunningNode {
   readonly name: string
   readonly url: string
-  /** Only if the system was started with `tls`. */
+  /** Set only if the system was started with `tls`. */
   readonly secureUrl?: string | undefined
   readonly dataDir: string
   readonly process: ServerProcess
@@ -54,21 +54,21 @@ export interface RunningNode {
 }
 
 export interface RunningSystem {
-  /** The leader at the time of the start is first, here and in the other lists. */
+  /** The initial leader comes first in this list and in the following ones. */
   readonly nodes: readonly RunningNode[]
   readonly urls: readonly string[]
   readonly dataDirs: readonly string[]
-  /** With current process ids, which change at a restart. */
+  /** The nodes' current processes. Process ids change when a node restarts. */
   readonly processes: readonly RoleProcess[]
   /** Waits for a leader and returns its index in `nodes`. */
   leader(): Promise<number>
-  /** The same cluster with the current leader first. */
+  /** Returns the same cluster with the current leader listed first. */
   leaderFirst(): Promise<RunningSystem>
   /** Kills all nodes and removes their data. May be called repeatedly. */
   stop(): Promise<void>
 }
 
-/** Long enough for a store that reads ten million keys at its start on a slow machine. */
+/** The timeout is long enough for a store to load ten million keys at startup on a slow machine. */
 const WAIT_MS = 300_000
 const POLL_MS = 10
 
@@ -83,7 +83,10 @@ export async function until<T>(what: string, claim: () => Promise<T | undefined>
   }
 }
 
-/** CPU time per second below which a node is idle. An idle node uses less than half of this; compaction uses more. */
+/**
+ * A node is considered idle below this CPU time per second. An idle node uses less than half as much, and a compacting
+ * node uses more.
+ */
 const REST_MICROS_MAX = 100_000
 
 /** Waits until all nodes have finished their background work. */
@@ -96,7 +99,7 @@ export async function waitUntilIdle({ processes }: RunningSystem): Promise<void>
   })
 }
 
-/** The ports that nodes use to reach each other. `ports` has two for each node: for clients and for peers. */
+/** Returns the ports that nodes use to reach each other. `ports` holds a client port and a peer port for each node. */
 export async function peerAddresses(ports: readonly number[], options: StartOptions): Promise<number[]> {
   const doors: number[] = []
   for (let at = 0; at < options.nodes; at++) {

@@ -1,5 +1,5 @@
-// ZooKeeper from Debian's package, measured for throughput only. Its writes have the same guarantees as ours, its reads
-// weaker ones.
+// ZooKeeper from Debian's package, measured for throughput only. Its writes have the same guarantees as Quorate's, but
+// its reads have weaker guarantees.
 import { execFile } from 'node:child_process'
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
@@ -12,12 +12,12 @@ import type { RunningNode, RunningSystem, StartOptions, System } from './system.
 export const ZOOKEEPER_INSTALL = 'apt-get install zookeeper'
 
 const JARS = '/usr/share/java'
-/** The first archive's manifest names all others; the second logs to stderr. */
+/** The manifest of the first JAR lists its dependencies. The second JAR sends the log to stderr. */
 const CLASS_PATH = `${JARS}/zookeeper.jar:${JARS}/slf4j-simple.jar`
 const MAIN = 'org.apache.zookeeper.server.quorum.QuorumPeerMain'
 const STATUS_TIMEOUT_MS = 1_000
 
-/** Undefined if ZooKeeper or Java is not installed. */
+/** Returns undefined if ZooKeeper or Java is not installed. */
 export async function findZookeeper(): Promise<System | undefined> {
   const [version, java] = [jarVersion(), await javaVersion()]
   if (version === undefined || java === undefined) return undefined
@@ -30,7 +30,7 @@ export async function findZookeeper(): Promise<System | undefined> {
   }
 }
 
-/** Debian's package has a link whose name contains the version. */
+/** Reads the version from the name of a symbolic link in Debian's package. */
 function jarVersion(): string | undefined {
   try {
     return readdirSync(JARS)
@@ -70,8 +70,8 @@ async function start(dir: string, { nodes: count }: StartOptions): Promise<Runni
 }
 
 /**
- * The times are those of ZooKeeper's example configuration; two of them have no default. Everything else has its
- * default, including synced writes.
+ * The timing settings come from ZooKeeper's example configuration, because two of them have no default. All other
+ * behaviour is the default, including synced writes.
  */
 const settings = (dataDir: string, port: number): string[] => [
   'tickTime=2000',
@@ -85,7 +85,8 @@ const settings = (dataDir: string, port: number): string[] => [
 
 const javaArguments = (dataDir: string): string[] => [
   '-Xmx1000m',
-  // By default both write files outside the data directory, which would remain after a kill.
+  // By default the JVM writes performance data and crash logs outside the data directory, where they would remain after
+  // a kill.
   '-XX:-UsePerfData',
   `-XX:ErrorFile=${join(dataDir, 'error.log')}`,
   '-Dorg.slf4j.simpleLogger.defaultLogLevel=warn',
@@ -118,7 +119,7 @@ async function isLeading({ port }: ZookeeperNode): Promise<boolean> {
   return now === 'leader' || now === 'standalone'
 }
 
-/** Undefined if the node is down, or has no majority. */
+/** Returns the node's mode, or undefined if the node is down or has no quorum. */
 async function mode(port: number): Promise<string | undefined> {
   return /^Mode: (\S+)/m.exec(await ask(port, 'srvr'))?.[1]
 }
@@ -132,7 +133,7 @@ function ask(port: number, word: string): Promise<string> {
     socket.on('data', (chunk: Buffer) => {
       response += chunk.toString()
     })
-    // Down or starting. The caller polls.
+    // The node is down or starting. The caller will retry.
     socket.on('error', () => undefined)
     socket.on('close', () => resolve(response))
   })

@@ -65,7 +65,7 @@ export class UiSession {
   async open(place: string): Promise<void> {
     await this.page.evaluate(`location.hash = ${JSON.stringify(place)}`)
     const key = /[?&]key=([^&]*)/.exec(place)?.[1]
-    // Until then, the editor still shows the previous key.
+    // Wait for the heading, because the editor shows the previous key until the heading changes.
     if (key !== undefined) await this.page.getByRole('heading', { name: key, exact: true }).waitFor()
   }
 

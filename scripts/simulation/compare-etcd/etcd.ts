@@ -194,8 +194,8 @@ class Etcd implements Store {
   }
 
   /**
-   * Collects the events from a revision up to the current one. etcd's slow watcher gauge shows when all have been sent;
-   * a short idle period then covers those in flight.
+   * Collects the events from a revision up to the current one. etcd's slow watcher gauge shows when all events have
+   * been sent. The watch then waits for a short idle period to receive events that are still in flight.
    */
   async #watch(operation: Extract<Operation, { op: 'watch' }>): Promise<OperationResult> {
     const { range: watched, revision, prev } = operation

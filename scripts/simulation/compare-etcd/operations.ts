@@ -25,7 +25,7 @@ export type Step =
       readonly key: string
       readonly value: string
       readonly lease: number
-      /** Only through etcd's API. */
+      /** Only the etcd API supports this option. */
       readonly keeps?: 'value' | 'lease'
       readonly prev?: boolean
     }
@@ -38,7 +38,7 @@ export type Step =
       readonly countOnly: boolean
       /** 0 means the current revision. */
       readonly revision: number
-      /** Only through etcd's API. */
+      /** Only the etcd API supports these options. */
       readonly more?: Search
     }
   | {
@@ -52,7 +52,7 @@ export type Step =
 export interface Search {
   readonly target: 'KEY' | 'VERSION' | 'CREATE' | 'MOD' | 'VALUE'
   readonly keysOnly: boolean
-  /** Revisions; 0 for no bound. */
+  /** Minimum and maximum revision. 0 means no bound. */
   readonly created: readonly [number, number]
   readonly modified: readonly [number, number]
 }
@@ -208,7 +208,10 @@ export class Draw {
     return this.#below(3) === 0 ? this.#revisionAround(revision, compacted) : 0
   }
 
-  /** Usually between the compacted and the latest revision, sometimes just outside. */
+  /**
+   * Picks a revision that is usually between the compacted and the latest revision, and sometimes just outside that
+   * range.
+   */
   #revisionAround(revision: number, compacted: number): number {
     return Math.max(1, compacted - 1 + this.#below(revision - compacted + 4))
   }

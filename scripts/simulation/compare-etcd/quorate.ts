@@ -110,7 +110,7 @@ class Quorate implements Store {
     return { revision: this.#revision, ...pick(document) }
   }
 
-  /** etcd counts the whole range, whatever the limit. */
+  /** Requests the count separately, because etcd counts the whole range regardless of the limit. */
   async #get(step: Extract<Step, { op: 'get' }>): Promise<OperationResult> {
     const past = step.revision === 0 ? '' : `&revision=${step.revision}`
     const path = `/v1/kv?${query(step.range)}${past}`

@@ -40,7 +40,7 @@ const outstandingMax = 20000
 
 const openLoopWorkers = 2000
 
-// Number of random values. Enough of them that no store can compress repetitions.
+// Number of random values. There are enough that no store benefits from compressing repeated values.
 const valuesPrepared = 1000
 
 // A connection to the store, safe for concurrent use. The file store_<tag>.go defines `connect`.
@@ -53,7 +53,7 @@ type store interface {
 	close()
 }
 
-// What only some stores can do: reads the whole range of keys with the prefix. Returns their number.
+// An optional capability of a store: reading all keys with the prefix and returning how many there are.
 type lister interface {
 	list(ctx context.Context, prefix, operation string) (int, error)
 }

@@ -1,4 +1,4 @@
-// Records the outcome of each request and summarizes them.
+// Records the outcome of each request and summarizes the outcomes.
 package main
 
 import (
@@ -12,7 +12,7 @@ type sample struct {
 	latency  time.Duration
 }
 
-// Shared by all workers. The mutex costs a fraction of a microsecond for each request.
+// All workers share one recorder. The mutex costs a fraction of a microsecond for each request.
 type recorder struct {
 	mutex      sync.Mutex
 	samples    []sample
@@ -81,7 +81,7 @@ type result struct {
 	Series       []secondOfLoad `json:"series"`
 }
 
-// Nearest rank in sorted times, in microseconds.
+// Returns the nearest-rank percentile of sorted durations, in microseconds.
 func quantile(sorted []time.Duration, share float64) int64 {
 	if len(sorted) == 0 {
 		return 0

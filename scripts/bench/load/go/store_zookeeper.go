@@ -1,6 +1,6 @@
 //go:build zookeeper
 
-// ZooKeeper with the Go client of Debian. A key is a node of the tree. A get is a sync and then a read on the same connection, which is close to
+// ZooKeeper with Debian's Go client. Each key is a znode. A get is a sync and then a read on the same connection, which is close to
 // a linearizable read, but not equal to one (see systems/zookeeper.ts).
 package main
 
@@ -141,7 +141,7 @@ func timeout() time.Duration {
 	return time.Duration(*timeoutMs) * time.Millisecond
 }
 
-// The client has no contexts, and waits as long as its connection lives. This gives up after the timeout.
+// Enforces the timeout. The client does not support contexts, and would wait for as long as its connection is open.
 func bounded(ctx context.Context, operation func() error) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout())
 	defer cancel()

@@ -8,7 +8,7 @@ export interface Fault {
   readonly name: string
   /** Whether the fault needs proxies between the nodes. */
   readonly needsNetwork: boolean
-  /** Resolves when the fault has happened, with a function that undoes it. */
+  /** Injects the fault, and resolves with a function that undoes it. */
   inject(scene: FaultContext): Promise<() => Promise<void>>
 }
 

@@ -65,7 +65,8 @@ export class PeerNetwork {
       outgoing.destroy()
       this.#links.delete(link)
     }
-    // The node is down. The caller loses its connection, as it would without the proxy.
+    // If one side closes, for example because the node is down, close the other side too, as would happen without the
+    // proxy.
     for (const socket of [incoming, outgoing]) socket.on('error', end).on('close', end)
     pass(incoming, outgoing)
     pass(outgoing, incoming)
@@ -73,7 +74,7 @@ export class PeerNetwork {
   }
 }
 
-/** `pipe` is not used, because it would resume a paused connection. */
+/** Forwards data between sockets. It avoids `pipe`, which would resume a paused connection. */
 function pass(from: Socket, to: Socket): void {
   from.on('data', (piece) => void to.write(piece))
   from.on('end', () => void to.end())
@@ -119,7 +120,7 @@ function socketsOf(pid: number): Set<string> {
       const inode = /^socket:\[(\d+)\]$/.exec(readlinkSync(join(`/proc/${pid}/fd`, name)))?.[1]
       if (inode !== undefined) inodes.add(inode)
     } catch (error) {
-      // Closed in the meantime.
+      // ENOENT means that the descriptor was closed after the directory was listed.
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
     }
   }

@@ -1,5 +1,5 @@
-// Injects one fault repeatedly into one system under a constant rate of writes. Measures the gap between successful
-// writes, and records a history of other clients.
+// Injects one fault repeatedly into one system under a constant write rate. Measures the gap between successful writes,
+// while additional clients record a history for the linearizability check.
 import { setTimeout as pause } from 'node:timers/promises'
 import { HistoryGate } from '../../history.ts'
 import type { CheckedHistory } from '../../history.ts'
@@ -22,12 +22,15 @@ const RATES = [1_000, 500, 250, 125]
 const TRIAL_SECONDS = 2
 const TRIAL_TIMEOUT_MS = 30_000
 const CALM_P99_MICROS = 500_000
-/** Total for all nodes. Enough that hung writes leave connections for later ones. */
+/**
+ * Total number of connections to all nodes. It is large enough that stalled writes leave connections free for later
+ * writes.
+ */
 const CONNECTIONS = 1_200
 const WRITE_TIMEOUT_MS = 1_000
 /** Allowance for responses that were in flight when the fault occurred. */
 const REMNANT_MS = 100
-/** The cluster has recovered after this time of successful writes. */
+/** The cluster is considered recovered once this many seconds' worth of writes have succeeded. */
 const RECOVERED_SECONDS = 0.1
 /** The range of the random delay before a fault. It covers several heartbeats. */
 const PHASE_MS = { min: 150, spread: 500 }
@@ -35,7 +38,7 @@ const PHASE_MS = { min: 150, spread: 500 }
 const HISTORY_PAUSE_MS = 100
 
 export interface Gap {
-  /** From the last success before the fault to the first one after it. */
+  /** The time from the last successful write before the fault to the first one after it. */
   readonly ms: number
   /** The leader at the time of the fault. */
   readonly leader: string
@@ -43,10 +46,10 @@ export interface Gap {
 
 export interface Series {
   readonly gaps: readonly Gap[]
-  /** Writes of the load that succeeded, and those that did not within their timeout. */
+  /** Number of writes that succeeded, and number of writes that failed or timed out. */
   readonly successes: number
   readonly errors: number
-  /** The recorded history; it was linearizable. */
+  /** Statistics of the recorded history, which passed the linearizability check. */
   readonly history: CheckedHistory
 }
 
@@ -113,7 +116,7 @@ async function tearGaps(
   for (let at = 0; at < count; at++) {
     const leader = system.nodes[await stableLeader(system)]!
     gate.takeFreshKeys()
-    // A random delay, because the gap depends on the phase of heartbeats and elections.
+    // Wait for a random time, because the gap depends on the phase of the heartbeat and election timers.
     await pause(PHASE_MS.min + random() * PHASE_MS.spread)
     takeSuccesses()
     const beganMs = performance.now()
@@ -145,7 +148,7 @@ const loadOptions = ({ system, dialect }: Cluster): Omit<LoadOptions, 'rate' | '
 export async function steadyRate(cluster: Cluster): Promise<number> {
   const trial = (rate: number): Promise<LoadResult> =>
     new Load({ ...loadOptions(cluster), rate, seconds: TRIAL_SECONDS, timeoutMs: TRIAL_TIMEOUT_MS }).run()
-  // Warm-up, until V8 has compiled the hot paths.
+  // Warm up, so that V8 compiles the hot paths.
   let result = await trial(RATES.at(-1)!)
   for (const rate of RATES) {
     result = await trial(rate)
@@ -160,8 +163,8 @@ const recovered = (successes: readonly number[], beganMs: number, rate: number):
   successes.filter((atMs) => atMs > beganMs + REMNANT_MS).length >= rate * RECOVERED_SECONDS
 
 /**
- * Returns the longest gap that starts at the fault or shortly after it. Responses in flight still arrive, and a
- * leadership transfer first waits for the new leader to catch up.
+ * Returns the longest gap between successful writes. The outage may start shortly after the fault: responses in flight
+ * still arrive, and a leadership transfer first waits for the new leader to catch up.
  */
 function longestGap(successes: readonly number[]): number {
   let longest = 0
