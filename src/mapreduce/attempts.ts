@@ -28,8 +28,8 @@ export class AttemptRunner {
   }
 
   /**
-   * Runs an attempt and records any failure in the store. Rejects if it cannot be recorded, unless the worker has
-   * stopped.
+   * Runs an attempt and records its outcome in the store. Rejects if the outcome cannot be recorded, unless the worker
+   * has stopped.
    */
   async run(attempt: TaskAttempt, signals: AbortSignals): Promise<void> {
     const run = this.#run(attempt, signals)
@@ -41,7 +41,7 @@ export class AttemptRunner {
     const { signal } = signals
     const io = taskIoOf(this.#context, attempt)
     try {
-      // Since the task was assigned, one of its inputs was lost or the job ended.
+      // One of the task's inputs was lost, or the job ended, after the task was assigned.
       if (io === undefined) return await this.#reports.released(attempt, signal)
       const startMs = performance.now()
       const outcome = await this.#outcomeOf(attempt.job.id, io, signals)
@@ -55,7 +55,7 @@ export class AttemptRunner {
     }
   }
 
-  /** Terminates the idle threads of all jobs except these. */
+  /** Terminates the idle threads of all jobs that are not in `jobs`. */
   keep(jobs: ReadonlySet<string>): void {
     const [wanted, others] = [true, false].map((isWanted) => this.#idle.filter(({ job }) => jobs.has(job) === isWanted))
     this.#idle.splice(0, Infinity, ...wanted!)
@@ -93,7 +93,10 @@ export class AttemptRunner {
     return outcome
   }
 
-  /** Threads are never shared between jobs, because the module may have changed in between. */
+  /**
+   * Returns an idle or new thread for the job. Threads are never shared between jobs, because a thread caches the job
+   * module, which may have changed since it was loaded.
+   */
   #threadFor(job: string): TaskThread {
     const at = this.#idle.findIndex((idle) => idle.job === job && idle.thread.isAlive)
     if (at !== -1) return this.#idle.splice(at, 1)[0]!.thread
@@ -103,8 +106,8 @@ export class AttemptRunner {
   }
 
   /**
-   * Returns false if the output is not needed. The store decides this, because the mirror can show the attempt as ended
-   * before the response to its commit arrives.
+   * Reports the outcome, and returns false if the output is not needed. The result comes from the store rather than the
+   * mirror, because the mirror can show the attempt as ended before the response to its commit arrives.
    */
   async #report(
     attempt: TaskAttempt,

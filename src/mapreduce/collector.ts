@@ -15,7 +15,7 @@ const VALUES_PER_LINE = 1_024
 /** Estimated memory overhead of a key and of a value, in bytes. */
 const OVERHEAD = { key: 120, value: 16 }
 
-/** The values of one key: the values themselves if the job has `combine`, otherwise their JSON. */
+/** The values of one key. They are held unserialized if the job has `combine`, and as JSON text otherwise. */
 interface KeyValues {
   first: JobValue
   more: JobValue[] | undefined
@@ -26,7 +26,7 @@ const valuesOf = ({ first, more }: KeyValues): readonly JobValue[] => (more === 
 export interface CollectorOptions {
   readonly module: Pick<JobModule, 'combine' | 'partition'>
   readonly reducers: number
-  /** Called before the first run is written. */
+  /** Opens the output file. It is called just before the first run is written. */
   readonly open: () => RunFileWriter
   readonly collectedMax?: number
 }

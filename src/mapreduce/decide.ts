@@ -1,5 +1,5 @@
-// The master's scheduling decisions, as a pure function of the pool's state. Because it is stateless, a new master
-// continues where the previous one stopped.
+// Computes the master's scheduling decisions as a pure function of the pool's state, so that a new master continues
+// where the previous one stopped.
 import { tasksOf } from './pool-state.ts'
 import type { TaskCompletion, JobState, PoolState, TaskState, WorkerState } from './pool-state.ts'
 
@@ -12,20 +12,20 @@ export type MasterDecision =
       readonly worker: string
       readonly instead: readonly string[]
     }
-  /** The output of a map task was lost with its worker. */
+  /** Discards the completion record of a map task whose output was lost with its worker. */
   | { readonly kind: 'forget'; readonly job: JobState; readonly task: TaskState; readonly done: TaskCompletion }
   | { readonly kind: 'fail'; readonly job: JobState; readonly error: string }
   | { readonly kind: 'finish'; readonly job: JobState }
-  /** Only task keys remain, because the command that was preparing the job died. */
+  /** Deletes the task keys that remain after the submitter died while preparing the job. */
   | { readonly kind: 'clear'; readonly job: JobState }
 
-/** A task that was assigned this often is presumed to crash its workers, for example by exhausting memory. */
+/** A task that has been assigned this many times is presumed to crash its workers, for example by exhausting memory. */
 const TRIES_MAX = 30
 /** An attempt is a straggler if it runs `factor` times as long as the median task, and at least `leastMs`. */
 const SLOW = { factor: 2, leastMs: 5_000 }
 /**
- * A task that has lost this many workers runs on two workers concurrently. If machines fail often, a single attempt
- * might never finish.
+ * A task that has lost this many workers runs on two workers concurrently, because a single attempt might never finish
+ * if machines fail often.
  */
 const LOST_WORKERS_MAX = 2
 
@@ -48,7 +48,7 @@ function decideJob(
   runningMs: (revision: number) => number,
 ): readonly MasterDecision[] {
   const [maps, reduces] = [tasksOf(job, 'map'), tasksOf(job, 'reduce')]
-  // The job is finished even if a map output has been lost since.
+  // Once all reduce tasks are done, the job is finished even if a map output has since been lost.
   if (reduces.every(isDone)) return [{ kind: 'finish', job }]
   const gone = maps.flatMap((task) => {
     const { done } = task
@@ -138,8 +138,8 @@ class WorkerSlots {
 
   /**
    * Takes a slot on the worker with the most free slots, avoiding workers on which the task has failed. Ties are broken
-   * by id, which is random. Otherwise, when tasks arrive one at a time, all would go to the oldest worker, which is
-   * probably the master.
+   * by worker id, which is random. Without this tie-break, tasks that arrive one at a time would all go to the oldest
+   * worker, which is probably the master.
    */
   take(task: TaskState): string | undefined {
     const failedAt = new Set([...task.failures.values()].map(({ worker }) => worker))

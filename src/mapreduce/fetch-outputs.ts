@@ -26,7 +26,7 @@ export interface RemoteOutput {
 export interface OutputFetchOptions {
   readonly reducer: number
   readonly token: string
-  /** Returns false if the worker at this URL has exited, in which case it is not retried. */
+  /** Returns false if the worker at this URL has exited. Requests to such a worker are not retried. */
   readonly isAlive: (url: string) => boolean
   readonly signal: AbortSignal
 }

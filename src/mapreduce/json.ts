@@ -11,7 +11,7 @@ export function jsonOf(what: string, key: string, value: unknown): string {
   try {
     json = JSON.stringify(value) as string | undefined
   } catch (error) {
-    // For example, a bigint or a circular reference.
+    // JSON.stringify throws on a bigint or a circular reference, for example.
     const why = messageOf(error).split('\n')[0]
     throw new ValueError(`${what} for the key ${JSON.stringify(key)} cannot be written as JSON: ${why}`)
   }
@@ -20,7 +20,10 @@ export function jsonOf(what: string, key: string, value: unknown): string {
   throw new ValueError(`${what} for the key ${JSON.stringify(key)} is ${loss}, which JSON cannot represent`)
 }
 
-/** A cheap test for the traces that lossy serialization leaves. Most values have none and need no inspection. */
+/**
+ * A cheap check for JSON text that may result from lossy serialization. Most values do not match and need no further
+ * inspection.
+ */
 const mayBeLossy = (json: string): boolean => json.includes('null') || json.includes('{}') || json.includes('{"0":')
 
 const WITHOUT_JSON: ReadonlySet<string> = new Set(['undefined', 'function', 'symbol'])

@@ -3,9 +3,9 @@
 export const LIMITS = {
   /** Input size of a map task. It is increased if the job would otherwise exceed `mapTasksMax`. */
   splitBytes: 16 * 1_048_576,
-  /** A split plus the longest line must fit in a V8 string. */
+  /** Maximum input size of a map task. The input plus the longest line must fit in a V8 string. */
   splitBytesMax: 256 * 1_048_576,
-  /** A job's keys, about five per task, are deleted in one operation, which the store limits to 50,000 keys. */
+  /** A job has about five keys per task. They are deleted in one operation, which the store limits to 50,000 keys. */
   mapTasksMax: 8_000,
   reducersMax: 1_000,
   /** Number of files in one map task. Their names are stored in a single value. */

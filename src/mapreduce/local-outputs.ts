@@ -10,7 +10,7 @@ export class LocalOutputs {
   /** URL of the server for these outputs. */
   readonly url: string
   readonly #prefix: string
-  /** For each job, maps file names to paths. */
+  /** Maps each job id to its files, by file name. */
   readonly #jobs = new Map<string, Map<string, string>>()
 
   /** @param prefix Path prefix of the job directories, which all workers on a machine share. */
@@ -34,7 +34,7 @@ export class LocalOutputs {
     return this.#jobs.get(job)?.get(name)
   }
 
-  /** Removes the files of all jobs except these. */
+  /** Removes the files of all jobs that are not in `jobs`. */
   async keep(jobs: ReadonlySet<string>): Promise<void> {
     const ended = [...this.#jobs.keys()].filter((job) => !jobs.has(job))
     for (const job of ended) this.#jobs.delete(job)

@@ -20,7 +20,7 @@ const TIMES = {
   lockTtlMs: 4_000,
   /** Maximum interval between checks for stragglers. */
   pollMs: 1_000,
-  /** How long the record of a finished job is kept for the command that waits for it. */
+  /** How long the record of a finished job is kept, so that the submitter can read the outcome. */
   recordTtlMs: 24 * 3_600_000,
 }
 
@@ -147,8 +147,8 @@ class Master {
       )
     } catch (error) {
       if (error instanceof JobError) return this.#close(job, { phase: 'failed', error: error.message })
-      // Cancel rather than remove the files: this master may have been replaced in the meantime. Whichever master sees
-      // the cancellation removes them.
+      // Cancel the job instead of removing its files here, because this master may have been replaced in the meantime.
+      // The master that sees the cancellation removes the files.
       return this.#cancel(job, `the result cannot be moved to the output directory: ${messageOf(error)}`)
     }
     const leftover = await removeWork(folder, record)

@@ -13,7 +13,7 @@ export interface PoolMember {
   readonly state: PoolState
   /** Notified on each state change. */
   readonly changes: ChangeNotifier
-  /** The URL that serves its map outputs, if it stores them locally. */
+  /** The URL at which this member serves its map outputs. Undefined unless it stores them locally. */
   readonly url: string | undefined
   /** Resolves after the signal is aborted and all resources are released. Rejects on a fatal error. */
   readonly ended: Promise<void>
@@ -65,7 +65,7 @@ export async function joinPool(
       await mirror.close()
     }
   })()
-  // Avoid an unhandled rejection if this fails before the caller awaits it.
+  // Avoid an unhandled rejection if `ended` rejects before the caller awaits it.
   ended.catch(() => {})
   return { state, changes, url: served?.outputs.url, ended }
 }

@@ -1,6 +1,6 @@
-// A pool is the set of workers that share a directory. Its id is stored in a file there, so it is the same wherever
-// each machine mounts the directory, and workers in other directories never receive its tasks. The pool's keys and lock
-// share a prefix that contains the id.
+// A pool is the set of workers that share a directory. The pool's id is stored in a file in that directory, so it does
+// not depend on where each machine mounts the directory. Workers in other directories never receive the pool's tasks.
+// The pool's keys and lock share a prefix that contains the id.
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -9,7 +9,7 @@ import { JobError } from './job-error.ts'
 
 const ID_FILE = '.quorate-mapreduce'
 const ID = /^[0-9a-f]{16}$/
-/** How often to reread the id file while another process is writing it. */
+/** How many times, and at what interval, to reread the id file while another process is writing it. */
 const READS = { count: 50, everyMs: 20 }
 
 export interface WorkerPool {
@@ -68,16 +68,16 @@ export const namesOf = ({ id }: Pick<WorkerPool, 'id'>) => {
 export interface WorkerRecord {
   readonly host: string
   readonly pid: number
-  /** Number of tasks that it runs concurrently. */
+  /** Number of tasks that the worker runs concurrently. */
   readonly slots: number
-  /** The URL that serves its map outputs. Undefined if they are in the shared directory. */
+  /** The URL at which the worker serves its map outputs. Undefined if they are in the shared directory. */
   readonly url?: string | undefined
 }
 
 export interface JobRecord {
   /**
-   * A job is `preparing`, attached to the submitter's lease, until all tasks are written. It is `cancelled` until a
-   * master has removed its files.
+   * A job is `preparing` until all its tasks are written, and its key is attached to the submitter's lease during that
+   * phase. A `cancelled` job becomes `failed` once a master has removed its files.
    */
   readonly phase: 'preparing' | 'running' | 'cancelled' | 'done' | 'failed'
   /** Paths are absolute or relative to the shared directory. */

@@ -22,7 +22,7 @@ export async function publishResult(
   await mkdir(complete, { recursive: true })
   for (const [number, output] of outputs.entries())
     await ignoringMissing(rename(join(from, output), join(complete, partName(number))))
-  // Missing files were moved by a previous master, which may have published the result already or be doing so now.
+  // If files are missing, a previous master has moved them, and may have published the result or be about to.
   if ((await partsIn(complete)) === outputs.length) {
     try {
       return await rename(complete, destination)
@@ -48,8 +48,9 @@ async function ignoringMissing<T>(change: Promise<T>): Promise<T | undefined> {
 }
 
 /**
- * Reports a failure instead of throwing, because a leftover directory should not fail the job. On network file systems,
- * removal fails while another process has a file open. That process normally stops soon, unless it is suspended.
+ * Removes the work directory. A failure is returned rather than thrown, because a leftover directory should not fail
+ * the job. On network file systems, removal fails while another process has a file open. That process normally stops
+ * soon, unless it is suspended.
  */
 export async function removeWork(
   folder: string,

@@ -19,7 +19,10 @@ export interface MapOutputRef {
   readonly revision: number
 }
 
-/** Maximum length of a failure message. An error can quote an entire input, which the store would reject. */
+/**
+ * Maximum length of a failure message. An error can quote an entire input, and the store would reject a value that
+ * large.
+ */
 const MESSAGE_MAX = 4_000
 
 export class AttemptReporter {
@@ -43,7 +46,7 @@ export class AttemptReporter {
         .else(op.get(doneKey), op.delete(givenKey))
         .commit(),
     )
-    // An earlier try of this commit may have succeeded without a response.
+    // An earlier try of this commit may have succeeded although its response was lost.
     return result.succeeded || (result.results[0]?.json() as DoneRecord | undefined)?.attempt === record.attempt
   }
 
@@ -63,7 +66,7 @@ export class AttemptReporter {
     )
   }
 
-  /** Returns a task to the queue without counting the attempt, because it could not be run for external reasons. */
+  /** Returns a task to the queue without counting the attempt. It is used when the task itself was not at fault. */
   async released(attempt: TaskAttempt, signal: AbortSignal): Promise<void> {
     const tries = this.#names.tries(attempt.job.id, attempt.task.name)
     await retryUntilDone(signal, () =>

@@ -5,8 +5,8 @@ import { ClientError } from '../client/index.ts'
 const PAUSE_MS = 500
 
 /**
- * Retries the call until it succeeds. It must be idempotent, because an attempt may succeed without a response. Throws
- * on a permanent error, or when the signal is aborted.
+ * Retries the call until it succeeds. The call must be idempotent, because an attempt may take effect although its
+ * response is lost. Throws on a permanent error, or when the signal is aborted.
  */
 export async function retryUntilDone<T>(signal: AbortSignal, call: () => Promise<T>): Promise<T> {
   for (;;) {

@@ -175,7 +175,7 @@ export class RunReader {
       return false
     }
     const rest = this.#buffer.subarray(this.#begin, this.#end)
-    // Grow the buffer if needed, because a line may not fit.
+    // Double the buffer if an incomplete line fills more than half of it.
     const next = rest.length > this.#buffer.length / 2 ? Buffer.allocUnsafe(this.#buffer.length * 2) : this.#buffer
     rest.copy(next)
     this.#buffer = next

@@ -1,5 +1,5 @@
-// Splits the input into map tasks, using only file sizes. A task owns the lines that start in its pieces, wherever they
-// end.
+// Splits the input into map tasks, using only file sizes. A task processes every line that starts in one of its pieces,
+// even if the line ends outside that piece.
 import { JobError } from './job-error.ts'
 import { LIMITS } from './limits.ts'
 
@@ -12,8 +12,8 @@ export interface InputFile {
 export type InputPiece = readonly [path: string, from: number, to: number]
 
 /**
- * The stored input of a map task. With an encoding it has a different shape, so that workers of release 0.2.0, which
- * support only UTF-8, fail instead of misreading the input.
+ * The stored input of a map task. Input with an explicit encoding is stored as an object, so that workers of release
+ * 0.2.0, which support only UTF-8, fail instead of misreading it.
  */
 export type MapInput = readonly InputPiece[] | { readonly pieces: readonly InputPiece[]; readonly encoding: string }
 

@@ -24,7 +24,7 @@ export interface JobRequest {
   readonly encoding?: string | undefined
 }
 
-/** If the submitter is killed while preparing a job, its keys are cleaned up after this long. */
+/** If the submitter is killed while preparing a job, the job's keys are cleaned up after this long. */
 const PREPARING_TTL_MS = 15_000
 /** Size limits of one transaction. */
 const BATCH = { operations: 100, bytes: 1_048_576 }

@@ -142,7 +142,7 @@ class ReduceTaskIo implements TaskIo {
     if (this.#scratch !== undefined) await remove(this.#scratch)
   }
 
-  /** The result has a `url` if the input must be fetched first. */
+  /** Locates a map output. The result has a `url` if the output must first be fetched from another worker. */
   #inputOf(name: string, { url }: TaskCompletion, scratch: string): { name: string; path: string; url?: string } {
     const { local, pool } = this.#context
     const { attempt, record } = this.#info

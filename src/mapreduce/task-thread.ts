@@ -24,7 +24,8 @@ export class TaskThread {
   readonly #worker = new Worker(fileURLToPath(import.meta.url), {
     workerData: MARK,
     stdout: true,
-    // Most pairs are short-lived. With the default of 16 MB, the garbage collector would copy too many of them.
+    // Most pairs are short-lived. With the default young generation of 16 MB, the garbage collector would copy too many
+    // of them.
     resourceLimits: { maxYoungGenerationSizeMb: 128 },
   })
   #settle: ((outcome: TaskOutcome) => void) | undefined

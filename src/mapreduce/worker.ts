@@ -10,7 +10,7 @@ import type { WorkerPool, WorkerRecord } from './pool.ts'
 import type { JobState, PoolState } from './pool-state.ts'
 import type { TaskAttempt } from './reports.ts'
 
-/** How long it takes until the tasks of a killed worker are reassigned. */
+/** The tasks of a killed worker are reassigned after this long. */
 const LEASE_TTL_MS = 5_000
 const POLL_MS = 60_000
 
@@ -32,7 +32,8 @@ export async function work(
   while (!signal.aborted) {
     const lease = await retryUntilDone(signal, () => client.lease({ ttlMs: LEASE_TTL_MS, signal }))
     try {
-      // A process that was suspended finds its lease expired, and registers again under a new id.
+      // If the lease expires, for example because the process was suspended, the loop registers the worker again under
+      // a new id.
       await new Worker(pool, view, lease).run(record, AbortSignal.any([signal, lease.signal]))
     } catch (error) {
       if (!signal.aborted && !lease.signal.aborted) throw error
@@ -49,8 +50,8 @@ class Worker {
   readonly #client: Client
   readonly #attempts: AttemptRunner
   /**
-   * Attempts by the revision of their assignment key. A finished attempt stays until the mirror shows that its key is
-   * deleted.
+   * Maps the revision of each assignment key to the controller that aborts the attempt. A finished attempt stays in the
+   * map until the mirror shows that its key is deleted.
    */
   readonly #running = new Map<number, AbortController>()
   /** Aborted when the store permanently rejects a report. */

@@ -5,14 +5,14 @@ import { health } from './health.ts'
 const METADATA_MIN_VERSION = 5
 
 /**
- * Whether the cluster records change metadata. If the version is unknown, assume that it does; the node rejects what it
- * does not support.
+ * Whether the cluster records change metadata. An unknown version counts as supported, because the node rejects the
+ * request if it is not.
  */
 export const recordsMetadata = (version: number | undefined): boolean =>
   (version ?? METADATA_MIN_VERSION) >= METADATA_MIN_VERSION
 
 /**
- * Returns the metadata parameters for a write. If the request is authenticated, the account is shown instead of
+ * Returns the metadata parameters for a write. For an authenticated request, the history shows the account instead of
  * `client`.
  */
 export function changeMetadata(note: string): { readonly client?: string; readonly note?: string } {

@@ -22,7 +22,7 @@ const UNKNOWN = { failure: undefined, status: undefined, cluster: undefined }
 
 export const health = new Observable<PolledHealth>({ at: now(), ...UNKNOWN })
 
-/** The staleness that the node last reported, and when. Undefined while reads are linearizable. */
+/** The staleness that the node last reported, and the time of that report. Undefined while reads are linearizable. */
 export const staleness = new Observable<{ readonly at: ClockReading; readonly ageMs: number } | undefined>(undefined)
 
 /** Timeout for the status and cluster requests, which run concurrently. */
@@ -55,7 +55,10 @@ export function pollHealth(): () => void {
   return poll(refreshHealth, 2_000)
 }
 
-/** Returns the health and its age. It must not be presented as the current state unless `isCurrent` is true. */
+/**
+ * Returns the last polled health and its age. Callers must not present it as the current state unless `isCurrent` is
+ * true.
+ */
 export function useHealth(): PolledHealth & { readonly isCurrent: boolean; readonly ageMs: number } {
   const known = useObservable(health)
   const ageMs = ageOf(known.at, useObservable(clock))
@@ -71,7 +74,8 @@ export async function read(path: string, options: ApiRequestOptions = {}): Promi
       staleness.set(undefined)
       return response
     } catch (error) {
-      // Fall back if there is no leader or it timed out. Check the status, because HEAD responses carry no error code.
+      // Fall back if there is no leader or the read timed out. Check the HTTP status, because HEAD responses carry no
+      // error code.
       if (!(error instanceof RequestError) || (error.status !== 503 && error.status !== 504)) throw error
     }
   }

@@ -46,7 +46,7 @@ export interface ChangedValue {
   /** Previews of the earlier and current values. Undefined if the key did not exist at that time. */
   readonly earlier: string | undefined
   readonly now: string | undefined
-  /** A key that has or had a lease is not reverted. */
+  /** Whether the key has or had a lease. Such keys are not reverted. */
   readonly hasLease: boolean
   /** Whether the key can be named in `except`, which requires UTF-8 text without a trailing slash. */
   readonly isText: boolean
@@ -68,7 +68,7 @@ export interface FolderDiff {
   /** The store revision at which the comparison was made. */
   readonly revision: number
   readonly keys: readonly ChangedValue[]
-  /** More keys differ than are listed. */
+  /** Whether more keys differ than are listed. */
   readonly isPartial: boolean
   /** Changed keys whose earlier value is no longer known. */
   readonly unknown: readonly UiKey[]
@@ -106,7 +106,7 @@ export interface FolderRevert {
   readonly note: string
 }
 
-/** Restores the keys, in batches if necessary, and returns their number. Failed requests are not retried. */
+/** Restores the keys, in batches if necessary, and returns how many were restored. Failed requests are not retried. */
 export async function revertFolder({ prefix, to, seen, except, note }: FolderRevert): Promise<number> {
   const body = {
     prefix64: toBase64url(prefix),

@@ -16,7 +16,7 @@ export interface LoadedKey {
   readonly value: Uint8Array<ArrayBuffer>
   readonly revision: number
   readonly version: number
-  /** Empty if no content type is stored. */
+  /** The stored content type, or an empty string if there is none. */
   readonly contentType: string
   readonly lease: string | undefined
   readonly ttlMs: number | undefined

@@ -9,7 +9,7 @@ import { json } from './request.ts'
 /** A key or a folder. A folder's name ends with a slash and stands for all keys with that prefix. */
 export interface KeyListRow {
   readonly name: UiKey
-  /** Undefined for a folder. */
+  /** The key's details. Undefined for a folder. */
   readonly entry: ListedKey | undefined
 }
 

@@ -41,7 +41,7 @@ async function add({ status, cluster, failure }: PolledHealth, signal: AbortSign
   }
 }
 
-/** Takes one reading after each health poll. Returns a function that stops it. */
+/** Takes one reading after each health poll. Returns a function that stops the readings. */
 export function pollMetrics(): () => void {
   const controller = new AbortController()
   const end = health.subscribe((polled) => void add(polled, controller.signal))

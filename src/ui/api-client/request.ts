@@ -52,7 +52,8 @@ export const messageOf = (error: unknown): string => (error instanceof Error ? e
 /** How far the node's clock is ahead of the browser's. */
 let skewMs = 0
 /**
- * Smaller differences are ignored, because the Date header has one-second resolution and responses take time to arrive.
+ * Clock skew below this threshold is ignored, because the Date header has one-second resolution and responses take time
+ * to arrive.
  */
 const SKEW_TOLERANCE_MS = 5_000
 

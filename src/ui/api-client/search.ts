@@ -59,7 +59,7 @@ async function locksWith(typed: string, signal: AbortSignal): Promise<readonly J
   return found.slice(0, PER_KIND_MAX)
 }
 
-/** Maximum number of prefix matches, and of locks. */
+/** Maximum number of prefix matches in the results. The same limit applies separately to locks. */
 const PER_KIND_MAX = 8
 /** The search stops once it has more results than this. */
 export const FOUND_MAX = 100

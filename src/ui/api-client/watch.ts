@@ -42,8 +42,8 @@ export async function watch(prefix: UiKey, signal: AbortSignal, { onChanges, onS
     onChanges(events.filter(({ event }) => event === 'put' || event === 'delete').map((event) => changeOf(event, at)))
     for (const { event, id, revision } of events) {
       if (id !== undefined) from = id + 1
-      // After a compaction the missed events are gone, so restart at the present. After lagging, resume at the reported
-      // revision.
+      // After a compaction the missed events are gone, so restart at the current revision. After a `lagging` event,
+      // resume at the reported revision.
       if (event === 'compacted') from = undefined
       if (event === 'lagging') from = revision
     }

@@ -139,8 +139,8 @@ export class CodeEditor {
 }
 
 /**
- * Renders the button that restores the original text of a chunk. The button that keeps the change is hidden, because
- * that is the default.
+ * Renders the button that restores the original text of a chunk. The accept button is hidden, because changes are kept
+ * by default.
  */
 function revertButton(type: 'accept' | 'reject', act: (event: MouseEvent) => void): HTMLElement {
   const button = document.createElement('button')

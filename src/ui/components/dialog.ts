@@ -21,7 +21,7 @@ export function Dialog({ title, onCancel, kind, children }: Props) {
     // Close the dialog while it is still in the document; otherwise the browser does not restore the focus.
     return () => element.close()
   }, [])
-  // The `close` event also fires after unmounting, and is ignored then.
+  // The `close` event also fires after the component is unmounted. Ignore it in that case.
   const onClose = (): void => {
     if (dialog.current !== null) onCancel()
   }

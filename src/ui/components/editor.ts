@@ -11,7 +11,7 @@ interface Props extends EditorOptions {
   readonly onEditor?: (editor: CodeEditor | undefined) => void
 }
 
-/** The versioned URL of the bundle is in the HTML document. */
+/** Imports the editor bundle from the versioned URL that the HTML document links to. */
 const loadEditor = (): Promise<typeof import('./code-editor.ts')> =>
   import(document.querySelector<HTMLLinkElement>('#editor')!.href)
 

@@ -8,7 +8,10 @@ let path: readonly Element[] = []
 const HOME = '[data-home]'
 /** If an editor is replaced, as after a conflict, the new editor gets the focus. */
 const EDITOR = '.editor'
-/** Input fields are excluded, because focusing one opens the on-screen keyboard on a phone. */
+/**
+ * Matches fallback focus targets. Input fields are excluded, because focusing one opens the on-screen keyboard on a
+ * phone.
+ */
 const FOCUSABLE = 'a[href], button:not(:disabled), summary, [tabindex="0"]'
 
 /** True if the element is in the document and neither it nor an ancestor is hidden. */
@@ -35,7 +38,7 @@ function restoreFocus(): void {
       ? findFocusTarget(element, [...(wasEditor ? [EDITOR] : []), HOME, FOCUSABLE])
       : undefined
     next?.focus({ preventScroll: true })
-    // A view that is still loading has no focus target. A later mutation retries.
+    // A view that is still loading has no focus target. The next DOM mutation triggers another attempt.
     if (next !== undefined || element.localName === 'main') return
   }
 }
@@ -43,8 +46,8 @@ function restoreFocus(): void {
 addEventListener('focusin', (event) => {
   path = event.composedPath().filter((target) => target instanceof Element)
 })
-// `focusout` also fires just before an element is removed. The microtask runs after the removal, so it can distinguish
-// the two cases.
+// `focusout` fires both when the user leaves an element and just before a focused element is removed. The microtask
+// runs after any removal, so it can distinguish the two cases.
 addEventListener('focusout', () =>
   queueMicrotask(() => {
     if (path[0] !== undefined && isShown(path[0]) && document.activeElement === document.body) path = []

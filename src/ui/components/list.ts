@@ -110,7 +110,7 @@ function useActive<T>(
     const element = box.current!
     const isNew = last.subject !== subject || last.items.length === 0
     if (isNew) element.scrollTop = 0
-    // The `start` item may appear later than the prop, for example after a key is created.
+    // The item that `start` names may be added to the list later, for example after a key is created.
     if (isNew || (at !== -1 && last.at === -1)) {
       setActive(Math.max(0, at))
       reveal(element, Math.max(0, at) * row, row)

@@ -16,7 +16,7 @@ interface Props<T> {
 
 export function Menu<T extends Item>({ label, items, onChoose }: Props<T>) {
   const box = useRef<HTMLDetailsElement>(null)
-  /** Returns the focus to the button, so that a dialog opened next restores the focus there. */
+  /** Closes the menu and focuses its button, so that a dialog opened from the menu returns the focus to the button. */
   const close = (): void => {
     box.current!.open = false
     box.current!.querySelector('summary')!.focus()

@@ -11,7 +11,10 @@ const lastRoutes = new Map<ViewName, UiRoute>()
 route.subscribe((next) => lastRoutes.set(next.view, next))
 lastRoutes.set(route.value.view, route.value)
 
-/** Returns the link to a view. Another view resumes at its last route; the current view is reset. */
+/**
+ * Returns the link to a view. The link to the current view resets it, and the link to any other view restores that
+ * view's last route.
+ */
 export const hashOfView = (view: ViewName): string =>
   hashOf(view === route.value.view ? { view } : (lastRoutes.get(view) ?? { view }))
 

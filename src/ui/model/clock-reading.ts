@@ -2,7 +2,7 @@
 // and the second can pause.
 
 export interface ClockReading {
-  /** Unix time in milliseconds. It can be adjusted in either direction. */
+  /** Unix time in milliseconds. The system clock can jump in either direction. */
   readonly wall: number
   /** Milliseconds since the page was loaded. On some systems it pauses while the machine sleeps. */
   readonly steady: number

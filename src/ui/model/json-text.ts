@@ -118,7 +118,8 @@ export const compact = (text: string): string =>
 export const hasLayout = (text: string): boolean => /\n[ \t]+\S/.test(text)
 
 /**
- * Prepares two texts for a diff. JSON is reformatted to hide whitespace changes, unless those are the only difference.
+ * Prepares two texts for a diff. JSON is reformatted to hide whitespace changes, unless the texts differ only in
+ * whitespace.
  */
 export function comparable(text: string, original: string): readonly [string, string] {
   const [a, b] = [text, original].map((one) =>

@@ -52,8 +52,8 @@ export function labelOf(key: UiKey): string {
 export const folderOf = (prefix: UiKey): UiKey => prefix.slice(0, prefix.lastIndexOf('/') + 1)
 
 /**
- * Returns the direct subfolder of `folder` that contains `key`, if any. The list selects it after the user navigates
- * up.
+ * Returns the direct subfolder of `folder` that contains `key`, if any. The key list selects this subfolder after the
+ * user navigates up.
  */
 export function childFolderOf(key: UiKey, folder: UiKey): UiKey | undefined {
   const end = key.startsWith(folder) ? key.indexOf('/', folder.length) : -1
@@ -61,8 +61,8 @@ export function childFolderOf(key: UiKey, folder: UiKey): UiKey | undefined {
 }
 
 /**
- * Returns the keys that the user may mean: the input as typed, without surrounding whitespace, and without leading
- * slashes.
+ * Returns the key names that the user may have meant: the exact input, the trimmed input, and the trimmed input without
+ * leading slashes.
  */
 export function spellingsOf(typed: UiKey): readonly UiKey[] {
   const trimmed = typed.replaceAll(/^[ \t]+|[ \t]+$/g, '')

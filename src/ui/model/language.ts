@@ -23,7 +23,7 @@ function looksLikeYaml(text: string): boolean {
   )
 }
 
-/** The content type takes precedence over the key's extension, and both take precedence over the text. */
+/** Detects the language from the content type, then from the key's extension, and finally from the text itself. */
 export function languageOf(text: string, key: UiKey, contentType = ''): ValueLanguage {
   if (/[/+]json\b/i.test(contentType)) return 'JSON'
   if (/[/+-]yaml\b/i.test(contentType) || /\.ya?ml$/i.test(key)) return 'YAML'

@@ -11,7 +11,7 @@ export interface UiRoute {
   readonly prefix: UiKey
   /** The open key. Undefined if no key is open, and in views other than Keys. */
   readonly key: UiKey | undefined
-  /** Whether the history is displayed: that of the open key or, if no key is open, that of the prefix. */
+  /** Whether the history is displayed. It is the history of the open key, or of the prefix if no key is open. */
   readonly isHistory?: boolean
 }
 
@@ -22,7 +22,7 @@ const HISTORY = /[?&]history$/
 export function parseRoute(hash: string): UiRoute {
   const isHistory = HISTORY.test(hash)
   const [, name = '', prefix = '', key] = ROUTE.exec(hash.replace(HISTORY, '')) ?? []
-  // The Metrics view keeps its original name in URLs, so that bookmarks continue to work.
+  // The Metrics view keeps its original name, `figures`, in URLs, so that bookmarks continue to work.
   const view = name === 'metrics' ? 'figures' : (VIEWS.find((candidate) => candidate === name) ?? 'keys')
   return {
     view,

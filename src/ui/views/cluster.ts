@@ -160,7 +160,7 @@ function ThisNode({ status }: { status: NodeStatus }) {
   usePolling(
     async (signal) => {
       try {
-        // A node that is not ready responds with 503 and the same document.
+        // A node that is not ready responds with 503 but still sends the health report.
         const response = await fetch(`${BASE_URL}/readyz?verbose`, { signal })
         setChecks(((await response.json()) as HealthReport).checks)
       } catch {

@@ -18,7 +18,7 @@ import { Texts, useValueAt } from './key-history.ts'
 import { TimelineRow, Restore, UpgradeNotice, useHistory } from './timeline.ts'
 
 interface Props {
-  /** Empty for the whole store. */
+  /** The prefix whose history is shown. Empty for the whole store. */
   readonly prefix: UiKey
   readonly onClose: () => void
 }
@@ -93,7 +93,10 @@ interface RevertPreviewProps {
   readonly onChanged: () => void
 }
 
-/** Shows the diff between the current state and the state before a change, with a button that reverts to it. */
+/**
+ * Shows the diff between the current state and the state before a change, with a button that restores the earlier
+ * state.
+ */
 function RevertPreview({ prefix, step, version, onChanged }: RevertPreviewProps) {
   const at = step.first - 1
   const { found, failure } = useDifferences(prefix, at, version)

@@ -17,7 +17,7 @@ import { TimelineRow, Restore, UpgradeNotice, useHistory } from './timeline.ts'
 
 interface Props {
   readonly name: UiKey
-  /** Undefined if the key does not currently exist. */
+  /** The current entry. Undefined if the key does not exist. */
   readonly entry: LoadedKey | undefined
   readonly onRestored: () => void
 }

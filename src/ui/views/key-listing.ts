@@ -92,8 +92,8 @@ const RETRY_MS = 2_000
 const TYPING_MS = 150
 
 /**
- * Returns the listing for a prefix and search text. The previous listing is returned until the new one has loaded, and
- * undefined before the first.
+ * Returns the listing for a prefix and search text. While a new listing loads, it returns the previous one, or
+ * undefined if there is none yet.
  */
 export function useListing(prefix: UiKey, text: string): KeyListing | undefined {
   const version = useObservable(listVersion)

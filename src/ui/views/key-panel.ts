@@ -19,7 +19,7 @@ import { ValueEditor } from './value-editor.ts'
 import type { ValueHandle } from './value-editor.ts'
 
 interface Props {
-  /** Undefined for a new key. */
+  /** The name of the open key. Undefined for a new key. */
   readonly name: UiKey | undefined
   /** The initial content of the name input for a new key. */
   readonly firstName: UiKey
@@ -136,7 +136,7 @@ function NameInput({ name, onName }: { name: UiKey; onName: (name: UiKey) => voi
       onKeyDown=${(event: KeyboardEvent) => {
         if (event.key !== 'Enter' || event.isComposing) return
         focusEditor()
-        // Otherwise the editor would receive the newline.
+        // Prevent the newly focused editor from receiving the newline.
         event.preventDefault()
       }}
     />

@@ -19,7 +19,7 @@ export interface EditorContent {
   readonly entry: LoadedKey | undefined
   /** An unsaved value, from an uploaded file, from earlier edits, or from a conflict. */
   readonly draft?: Bytes | undefined
-  /** Another client saved `entry` while the user was editing. */
+  /** Whether another client saved `entry` while the user was editing. */
   readonly isConflict?: boolean
 }
 
@@ -27,7 +27,7 @@ interface KeyState {
   /** Undefined until the key is loaded. */
   readonly shown: EditorContent | undefined
   readonly isEdited: boolean
-  /** Another client has changed the key, but the change was not loaded because the user is editing. */
+  /** Whether another client has made a change that was not loaded because the user is editing. */
   readonly isNewer: boolean
   /** Remaining TTL of the key's lease, if it has one. */
   readonly ttlMs: number | undefined
@@ -69,7 +69,7 @@ const LOADING: KeyState = {
 }
 
 export class KeySession {
-  /** Undefined for a new key. */
+  /** The name of the key. Undefined for a new key. */
   readonly name: UiKey | undefined
   readonly state: Observable<KeyState>
   /** The handle of the current editor. */

@@ -28,7 +28,7 @@ import { Welcome } from './welcome.ts'
 async function openNamed(typed: UiKey): Promise<boolean> {
   for (const name of spellingsOf(typed)) {
     const { revision } = await readMetadata(name)
-    // The user has navigated elsewhere in the meantime.
+    // Stop if the user has navigated elsewhere in the meantime.
     if (route.value.prefix !== typed) return true
     if (revision === 0) continue
     navigate({ view: 'keys', prefix: parentOf(name), key: name }, { isStep: false })
@@ -44,7 +44,7 @@ const jump = (typed: UiKey): void => {
     .catch((error: unknown) => notify(messageOf(error), { isError: true }))
 }
 
-/** Opens the key when a link has a key name in the prefix position. */
+/** Opens a key if the URL gives its full name in place of a prefix, as in `#/keys/config/port`. */
 function useLinks(): void {
   useEffect(() => {
     const follow = (): void => {

@@ -1,4 +1,4 @@
-// Shared by the key and folder histories: paginated loading, timeline rows, and the restore form.
+// Code shared by the key and folder histories: paginated loading, timeline rows, and the restore form.
 import type { ComponentChildren } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { html } from '../components/html.ts'

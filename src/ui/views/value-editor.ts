@@ -14,7 +14,7 @@ import { size } from '../model/format.ts'
 
 type Mode = ValueLanguage | 'Hex'
 
-/** Number of bytes displayed of a truncated value. */
+/** How many bytes of a truncated value are displayed. */
 const PART = 65_536
 /** Values larger than this many bytes are truncated. */
 const WHOLE_MAX = 131_072
@@ -53,7 +53,7 @@ function useValue({ name, value, contentType, onEdited, onHandle }: Props) {
   const editor = useRef<CodeEditor | undefined>(undefined)
   const timer = useRef<ReturnType<typeof setTimeout> | undefined>(undefined)
   const isTyped = mode !== 'Hex' && isWhole
-  /** JSON without its own indentation is pretty-printed for display. */
+  /** Pretty-prints JSON for display, unless it is already indented. */
   const layOutFor = (one: string | undefined): string | undefined =>
     one === undefined || mode !== 'JSON' || !isTyped || hasLayout(one) ? one : prettyPrint(one)
   const laidOut = useMemo(() => layOutFor(text), [text, mode, isTyped])
