@@ -37,7 +37,7 @@ export async function loadJobModule(path: string): Promise<JobModule> {
   try {
     loaded = (await import(pathToFileURL(resolve(path)).href)) as Readonly<Record<string, unknown>>
   } catch (error) {
-    // Retryable, because a dependency that is missing here may be installed on another machine.
+    // The error is retryable, because a dependency that is missing here may be installed on another machine.
     const line = error instanceof Error ? /^file:\S+:(\d+)\n/.exec(error.stack ?? '')?.[1] : undefined
     const why = messageOf(error).replace(/ imported from .*/s, '')
     throw new JobError(`${path}${line === undefined ? '' : `, line ${line},`} cannot be loaded: ${why}`, {

@@ -9,7 +9,7 @@ import type { VirtualClock, VirtualTimerOptions } from './virtual-clock.ts'
 
 /** The link from clients to one node. */
 export interface NodeLink {
-  /** Undefined while the node is down or isolated. */
+  /** The node's server. Undefined while the node is down or isolated. */
   readonly server: MemoryServer | undefined
   /** One-way delay in milliseconds. */
   readonly delayMs: number
@@ -85,7 +85,7 @@ export class ClientNetwork {
 
 const nodeAt = (endpoint: string): string => new URL(endpoint).hostname.split('.', 1)[0]!
 
-/** Only the timers of calls in progress keep the process alive. */
+/** Adapts the cluster's clock for a client. Only the timers of calls in progress keep the process alive. */
 function clientClock(clock: VirtualClock, link: ClientLink): ClientClock {
   const optionsOf = (routine: RoutineTimer | undefined): VirtualTimerOptions =>
     typeof routine === 'object'

@@ -127,7 +127,7 @@ export class TestCluster implements AsyncDisposable {
     })
   }
 
-  /** Returns the leader, unless there is none or a node is slow. */
+  /** Returns the leader, or undefined if there is none or if any node has been slowed. */
   #healthyLeader(): LeaseSource | undefined {
     if ([...this.#members.values()].some(({ delayMs }) => delayMs > 0)) return undefined
     return this.#members.get(this.leader ?? '')?.process?.node
@@ -263,7 +263,9 @@ export class TestCluster implements AsyncDisposable {
     )
   }
 
-  /** Advances time until all connected nodes are ready. Does not advance it if they are not a majority. */
+  /**
+   * Advances time until all connected nodes are ready. Time does not advance if the connected nodes are not a majority.
+   */
   async #waitForLeader(): Promise<void> {
     const connected = [...this.#members.values()].filter((member) => member.process !== undefined && !member.isIsolated)
     if (connected.length * 2 <= this.#members.size) return this.#clock.settled()
@@ -273,7 +275,7 @@ export class TestCluster implements AsyncDisposable {
   }
 }
 
-/** Also requires the latest cluster version, so that all features are available. */
+/** Whether the node is ready and has reached the latest cluster version, so that all features are available. */
 const isReady = ({ process }: TestMember): boolean =>
   process!.node.readiness().ok && process!.states.current.meta.clusterVersion === CLUSTER_VERSION_MAX
 

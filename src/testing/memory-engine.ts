@@ -22,7 +22,7 @@ export const inMicrotask: ScheduleWork = async (_kind, work) => {
   return work()
 }
 
-/** Keys are strings with one code unit per byte, which sort like their bytes. */
+/** A sorted copy-on-write map. Keys are strings with one code unit per byte, so they sort in byte order. */
 class Contents {
   #values: Map<string, Buffer>
   #sorted: string[]
@@ -290,7 +290,7 @@ export class MemoryStore implements EngineStore {
     this.#states.delete(number)
   }
 
-  /** Yields copies, because the crashed process may still use the originals. */
+  /** Yields a copy of each state, because the crashed process may still use the originals. */
   *states(): Generator<readonly [number, StoredContents]> {
     for (const [number, stored] of this.#states) yield [number, stored.copy()]
   }

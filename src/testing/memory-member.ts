@@ -84,7 +84,7 @@ class MemoryBook implements MemberStore {
   }
 }
 
-/** 2026-12-01. */
+/** The simulated wall-clock time 2026-12-01 00:00 UTC, as Unix time in milliseconds. */
 export const WALL_MS = 1_796_083_200_000
 
 /** The disk of a node. It survives a crash of the process. */

@@ -13,7 +13,7 @@ import type {
 } from '../node/ports.ts'
 import type { Message, NodeId, Term } from '../raft/index.ts'
 
-/** A pending delivery. To drop a `message`, never deliver it. To drop the other kinds, cut the link. */
+/** A pending delivery. To drop a `message`, never deliver it. To drop a delivery of any other kind, cut the link. */
 export interface Delivery {
   readonly from: NodeId
   readonly to: NodeId
@@ -143,7 +143,9 @@ export class MemoryNetwork {
     this.#join(one, other, await Promise.all(admissions.map(async (admission) => await admission)))
   }
 
-  /** Checks the nodes and the link again, because they may have changed while admission was pending. */
+  /**
+   * Establishes the connection. It rechecks the nodes and the link, which may have changed while admission was pending.
+   */
   #join(one: MemoryTransport, other: MemoryTransport, admissions: readonly unknown[]): void {
     const [a, b] = [one.self.id, other.self.id]
     const pair = pairOf(a, b)
@@ -316,7 +318,7 @@ class MemoryTransport implements PeerTransport {
     return this.#network.node(this.self.id) === this ? this.#network.connection(this.self.id, to) : undefined
   }
 
-  /** The delivery has no effect if the link is cut or a node stops before it runs. */
+  /** Schedules a delivery, which has no effect if the link is cut or either node stops before it runs. */
   #schedule(connection: PeerLink, to: NodeId, kind: Delivery['kind'], arrive: (peer: MemoryTransport) => void): void {
     const deliver = (): void => {
       const peer = this.#network.node(to)

@@ -1,5 +1,5 @@
 // An in-memory Raft log, for tests and simulations that do not exercise the disk. It plans writes with the same code as
-// the on-disk log. A MemoryLogDisk survives the logs opened on it, as a disk survives processes.
+// the on-disk log. A MemoryLogDisk outlives the logs that are opened on it, just as a real disk outlives a process.
 import { assert } from '../lib/assert.ts'
 import type { LogWrite, RaftStorage, RecoveredLog } from '../node/ports.ts'
 import type { LogEntry, EntryId, HardState, LogIndex, LogSlice, SnapshotMeta, Term } from '../raft/index.ts'
@@ -90,7 +90,7 @@ class MemoryRaftLog implements RaftStorage {
     return bytes
   }
 
-  /** Nothing to release: the entries are on the simulated disk. */
+  /** Does nothing, because the entries stay on the simulated disk. */
   releaseRecovered(): void {}
 
   append(write: LogWrite): Promise<void> {

@@ -223,7 +223,10 @@ export class SimulatedFileSystem implements FileSystem {
 
   // Internals
 
-  /** Runs one operation: injected faults, the visible effect, the delay, then durability. */
+  /**
+   * Runs one operation in four stages: it injects any fault, applies the visible effect, waits for the delay, and makes
+   * the effect durable.
+   */
   async #operate(
     kind: FileOperationKind,
     path: string,
@@ -256,7 +259,7 @@ export class SimulatedFileSystem implements FileSystem {
     return node
   }
 
-  /** The root always exists. */
+  /** Throws unless the path is a directory. The root always exists. */
   #directory(path: string, operation: string): void {
     if (path === '/' || this.#names.get(path) === 'directory') return
     throw new FileSystemError(this.#names.has(path) ? 'ENOTDIR' : 'ENOENT', operation, path)
@@ -273,7 +276,7 @@ export class SimulatedFileSystem implements FileSystem {
 type Effect = (limits: { readonly bytesMax: number; readonly freeBytes: number }) => void
 type Operate = (kind: FileOperationKind, effect: Effect, complete?: () => void) => Promise<void>
 
-/** Refers to the file rather than its name: as in POSIX, a renamed or removed file stays open. */
+/** A handle refers to the file rather than to its name, so a renamed or removed file stays open, as in POSIX. */
 class SimulatedFileHandle implements FileHandle {
   readonly path: string
   readonly #file: SimulatedFile

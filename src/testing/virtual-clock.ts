@@ -4,7 +4,10 @@ import { performance } from 'node:perf_hooks'
 import * as nodeTimers from 'node:timers'
 import type { Timer } from '../node/ports.ts'
 
-/** Not the globals: test runners may have faked them already, and jsdom replaces them with those of a browser. */
+/**
+ * The timer functions come from node:timers, because a test runner may already have faked the globals, and jsdom
+ * replaces them with browser versions.
+ */
 const { setTimeout, clearTimeout, setImmediate } = nodeTimers
 const realNow = performance.now.bind(performance)
 
@@ -16,14 +19,14 @@ const POLL_MS = 20
  */
 const POLL_STEP_MS_MAX = 50
 
-/** Idle periods shorter than this are simulated step by step. Milliseconds. */
+/** Idle periods shorter than this many milliseconds are simulated step by step instead of being skipped. */
 const SKIP_MS_MIN = 5_000
 /**
- * A skip is at most this many times as long as the advance so far, so that a keep-alive that fails unexpectedly, for
- * example because its token was revoked, is noticed early.
+ * Limits a skip to this multiple of the time advanced so far. A keep-alive that fails unexpectedly, for example because
+ * its token was revoked, is then noticed early.
  */
 const SKIP_GROWTH = 4
-/** A skip ends at most this long after the lease expiry that limits it. Milliseconds. */
+/** A skip that is limited by a lease expiry ends at most this many milliseconds after the expiry. */
 const EXPIRY_PRECISION_MS = 250
 
 /** Waits for one turn of the event loop, by which time all pending microtasks have run. */
@@ -32,7 +35,9 @@ export const turn = (): Promise<void> => new Promise((resolve) => void setImmedi
 export interface VirtualTimerOptions {
   /** The timer may fire late during a long advance. Used for the timers of nodes. */
   readonly isCoarse?: boolean
-  /** A caller is waiting for the timer. It keeps the process alive, and can be set even after `close`. */
+  /**
+   * Whether a caller is waiting for the timer. Such a timer keeps the process alive, and can be set even after `close`.
+   */
   readonly isAwaited?: boolean
   /** For a keep-alive timer: returns the lease that it renews, or undefined if its client cannot reach the cluster. */
   readonly renews?: () => string | undefined
@@ -84,7 +89,9 @@ export class VirtualClock {
 
   readonly now = (): number => this.#nowMs
 
-  /** Wall-clock time in milliseconds since the Unix epoch: the real time at creation plus the simulated time since. */
+  /**
+   * Wall-clock time in milliseconds since the Unix epoch: the real time at creation plus the elapsed simulated time.
+   */
   readonly wallMs = (): number => this.#epochMs + this.#nowMs
 
   /** Number of `soon` callbacks that have not run yet. */
@@ -187,7 +194,8 @@ export class VirtualClock {
         const idleMs = healthyLeader === undefined ? 0 : this.#idleMs(skipMsMax, healthyLeader)
         if (idleMs > 0) {
           this.#nowMs = Math.min(this.#nowMs + idleMs, limitMs)
-          // The faked date moves first, but a fake timer that is due now must find the leases renewed.
+          // Advance the fake timers to just before the new time, so that a fake timer that is due at the new time fires
+          // only after the leases have been renewed.
           await tickTo(this.#nowMs - 1)
           await this.#catchUp()
         } else this.#nowMs = Math.min(this.#nextMs(stepMs), limitMs)
@@ -204,8 +212,8 @@ export class VirtualClock {
   }
 
   /**
-   * Returns how long nothing is due except node timers, keep-alives and liveness checks, up to `msMax`. Returns 0 if
-   * that is too short to skip.
+   * Returns the length of the idle period ahead, up to `msMax`, or 0 if it is too short to skip. A period is idle if
+   * only node timers, keep-alives and liveness checks are due in it.
    */
   #idleMs(msMax: number, healthyLeader: () => LeaseSource | undefined): number {
     if (msMax < SKIP_MS_MIN) return 0
