@@ -4,8 +4,8 @@
 type Class = abstract new (...args: never) => object
 
 /**
- * Implements `static [Symbol.hasInstance]`. `name` must be the same in all copies. Subclasses are distinguished as
- * usual.
+ * Implements `static [Symbol.hasInstance]` for the class `base`. `name` must be the same in all copies of the class.
+ * Checks against a subclass use the normal prototype chain.
  */
 export function isBranded(name: string, base: Class, asked: unknown, value: unknown): boolean {
   if (asked !== base) return Function.prototype[Symbol.hasInstance].call(asked, value)

@@ -1,7 +1,10 @@
 // Byte helpers: keys as strings, strict base64url, and a bounds-checked reader and writer for binary formats. Numbers
 // are little-endian unless a name says otherwise; varints are LEB128 in their shortest form, at most 2^53 - 1.
 
-/** A key as a string with one code unit per byte (latin1): `<` orders keys by their bytes, and a Map can hold them. */
+/**
+ * A key as a string with one code unit per byte (latin1). Such strings compare in byte order and can be used as Map
+ * keys.
+ */
 export type KeyString = string
 
 export const keyFromBytes = (bytes: Uint8Array): KeyString => asBuffer(bytes).toString('latin1')
@@ -23,13 +26,14 @@ export function fromBase64url(text: string): Buffer | undefined {
 }
 
 /**
- * Input from a peer, a disk or a caller violates its format. This is not a bug: callers reject the input and report it.
+ * Thrown if input from a peer, a disk or a caller violates its format. This does not indicate a bug, so callers reject
+ * the input and report it.
  */
 export class DecodeError extends Error {
   override readonly name = 'DecodeError'
 }
 
-/** Reads a binary format sequentially. Each method checks the bounds and throws {@link DecodeError} beyond them. */
+/** Reads a binary format sequentially. Each method throws {@link DecodeError} if it would read past the end. */
 export class ByteReader {
   readonly #bytes: Buffer
   #at: number
@@ -83,7 +87,9 @@ export class ByteReader {
     }
   }
 
-  /** A final zero byte after others means that the number is not in its shortest form. */
+  /**
+   * Rejects a varint that is not in its shortest form, which is the case if it has several bytes and the last is zero.
+   */
   #shortest(value: number, last: number, before: number): number {
     if (last === 0 && before > 0)
       throw new DecodeError(`a number at offset ${this.#at - 1} is not in its shortest form`)
@@ -166,7 +172,7 @@ export class ByteWriter {
     return this
   }
 
-  /** Big-endian, so that byte order is numeric order. */
+  /** Writes a big-endian integer, so that byte order equals numeric order. */
   uint32BE(value: number): this {
     const at = this.#grow(4)
     this.#bytes.writeUInt32BE(value, at)
@@ -200,7 +206,7 @@ export class ByteWriter {
     return this
   }
 
-  /** Returns the written bytes as a view. Do not write to this writer afterwards, unless after {@link reset}. */
+  /** Returns the written bytes as a view. Call {@link reset} before writing to this writer again. */
   finish(): Buffer {
     return this.#length === this.#bytes.length ? this.#bytes : this.#bytes.subarray(0, this.#length)
   }
@@ -220,7 +226,7 @@ export class ByteWriter {
     this.#length = this.#grow(length)
   }
 
-  /** Restarts in the same memory. Later writes overwrite the views returned so far. */
+  /** Empties the writer and reuses its buffer. Later writes overwrite the views returned so far. */
   reset(): this {
     this.#length = 0
     return this

@@ -2,10 +2,13 @@
 // it where an attacker chooses the input, or for the state digest (see hash.ts).
 import { crc32 as zlibCrc32 } from 'node:zlib'
 
-/** Up to this length a loop is faster than the native function and the view that it needs. */
+/** Up to this length, a loop is faster than creating a subarray and calling the native function. */
 const LOOPED_MAX = 224
 
-/** Lookup table for four bytes at a time: by position within the four, then by byte. */
+/**
+ * The lookup table for processing four bytes at a time (slicing-by-4). It is indexed by byte position, then by byte
+ * value.
+ */
 const TABLE = new Int32Array(4 * 256)
 for (let byte = 0; byte < 256; byte++) {
   let word = byte

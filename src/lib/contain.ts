@@ -20,8 +20,8 @@ export function contained<A extends unknown[]>(callback: (...args: A) => void, o
 }
 
 /**
- * Covers every listener of an emitter, including those added later or by Node itself, and `error` events without a
- * listener. `onFault` also receives the arguments of the event.
+ * Catches exceptions from every listener of an emitter, including listeners added later or by Node.js itself. It also
+ * catches `error` events that have no listener. `onFault` receives the error and the event's arguments.
  */
 export function containEvents(emitter: Emitter, onFault: (error: unknown, args: readonly unknown[]) => void): void {
   const emit = emitter.emit.bind(emitter)

@@ -1,5 +1,6 @@
-// A non-linear 64-bit hash as two 32-bit words, and sums of hashes modulo 2^64: the arithmetic of the state digest.
-// Never use a CRC for this: it is linear, so swapping two values can leave the sum unchanged. Not cryptographic.
+// The arithmetic of the state digest: a non-linear 64-bit hash stored as two 32-bit words, and sums of hashes modulo
+// 2^64. A CRC would not work here, because it is linear and swapping two values could leave the sum unchanged. The hash
+// is not cryptographic.
 
 /**
  * `hi` and `lo` are 32 bits each, as signed integers. V8 stores small integers in the object itself, but allocates a
@@ -69,7 +70,7 @@ export class Hasher64 {
     this.#b = (0x85ebca6b + seed) | 0
   }
 
-  /** A safe integer. */
+  /** Hashes a safe integer. */
   number(value: number): this {
     return this.#words(value | 0, (value / 2 ** 32) | 0)
   }
@@ -82,7 +83,7 @@ export class Hasher64 {
     return this
   }
 
-  /** A string with one code unit per byte. Gives the same hash as its bytes. */
+  /** Hashes a string with one code unit per byte. The result is the same as for the equivalent bytes. */
   latin1(value: string): this {
     const { length } = value
     this.#words(length, 0)
@@ -118,7 +119,7 @@ export class Hasher64 {
   }
 }
 
-// Two lanes take alternate words and feed each other: half of the MurmurHash3 128-bit construction.
+// Two lanes process alternate words and are mixed into each other, as in the 128-bit MurmurHash3, which uses four.
 
 function mixedA(a: number, b: number, word: number): number {
   const k = Math.imul(rotate(Math.imul(word, 0x239b961b), 15), 0xab0e9789)

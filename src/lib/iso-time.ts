@@ -1,7 +1,7 @@
-// Fast ISO 8601 formatting, used for every key that is read or listed. `toISOString` would take a fifteenth of the time
-// of a GET.
+// Fast ISO 8601 formatting, used for every key that is read or listed. `toISOString` would account for about 7% of the
+// time of a GET request.
 const DAY_MS = 86_400_000
-/** History covers 90 days by default, so most timestamps fall on a cached day. */
+/** The number of cached dates. History covers 90 days by default, so most timestamps fall on a cached day. */
 const DAYS_MAX = 1_024
 
 const dates = new Map<number, string>()

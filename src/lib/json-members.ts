@@ -8,7 +8,7 @@ export interface JsonScan {
   readonly depth: number
 }
 
-/** Counts colons outside of strings: one per member. Does not check that the text is valid JSON. */
+/** Scans JSON text without validating it. Members are counted by the colons outside of strings. */
 export function scanJson(text: string): JsonScan {
   let members = 0
   let deepest = 0
@@ -29,7 +29,10 @@ export function scanJson(text: string): JsonScan {
   return { members, depth: deepest }
 }
 
-/** Counts the members of all objects in a parsed document. Recursive: limit the depth first. */
+/**
+ * Counts the members of all objects in a parsed document. The function is recursive, so check the document's depth
+ * first.
+ */
 export function countMembers(document: unknown): number {
   if (typeof document !== 'object' || document === null) return 0
   const values: unknown[] = Object.values(document)

@@ -1,6 +1,9 @@
 // Schedules a callback to run after the current synchronous code, before any timer or I/O.
 
-/** Like `queueMicrotask`, which fake timers may replace. That would stall a node running inside such a test. */
+/**
+ * Works like `queueMicrotask`, but is not affected by fake timers. They may replace that function, which would stall a
+ * node embedded in a test.
+ */
 export function microtask(act: () => void): void {
   void Promise.resolve().then(act)
 }

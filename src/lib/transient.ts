@@ -48,7 +48,7 @@ export class TransientSet<T extends SlotHolder> {
 
 /** A map with numeric keys that iterates in insertion order. */
 export class TransientMap<T> {
-  /** Both keys and values are numbers: old tables of this Map keep no objects alive. */
+  /** Maps each key to a position in `#items`. It holds only numbers, so its old tables keep no objects alive. */
   readonly #places = new Map<number, number>()
   readonly #items: (T | undefined)[] = []
   readonly #free: number[] = []
@@ -88,7 +88,7 @@ export class TransientMap<T> {
     return this.#places.keys()
   }
 
-  /** A copy, as for {@link TransientSet.values}. */
+  /** Returns a copy of the entries, so the map may change while the caller iterates. */
   entries(): readonly (readonly [number: number, item: T])[] {
     return [...this.#places].map(([number, place]) => [number, this.#items[place]!])
   }

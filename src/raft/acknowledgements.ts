@@ -30,7 +30,7 @@ export function handleAppendEntriesResponse(core: Core, message: AppendEntriesRe
     return ACCEPTED
   }
   if (progress.accepted(result.matchIndex)) {
-    // A peer no longer needs a snapshot once its log reaches the entries in the leader's memory.
+    // A peer no longer needs a snapshot once its log has caught up with the entries in the leader's memory.
     const isServed = progress.state.kind !== 'snapshot' || progress.matchIndex < core.log.base.index
     if (!isServed) progress.becomeReplicate()
     maybeCommit(core, leader)
@@ -50,7 +50,10 @@ export function handleHeartbeatResponse(core: Core, message: HeartbeatResponse):
   return ACCEPTED
 }
 
-/** A response in this term proves that the peer had no newer leader when it received the read round (§6.4). */
+/**
+ * Records a response from a peer. A response in this term proves that the peer had no newer leader when it received the
+ * read round (§6.4).
+ */
 function recordResponse(
   core: Core,
   leader: LeaderRole,
@@ -78,7 +81,7 @@ export function maybeCommit(core: Core, leader: LeaderRole): void {
   resignIfLeft(core, leader)
 }
 
-/** The peer has no usable state, so it needs a snapshot regardless of its match index. */
+/** Handles a snapshot request. The peer has no usable state, so it needs a snapshot regardless of its match index. */
 export function handleRequestSnapshot(core: Core, message: RequestSnapshot): StepOutcome {
   const leader = core.role
   if (leader.kind !== 'leader') return dropped('unexpected')

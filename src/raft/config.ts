@@ -9,7 +9,7 @@ export interface RaftConfig {
   readonly boot: Boot
   /** The only source of randomness. Each node needs its own seed, or all election timeouts coincide. */
   readonly prng: Prng
-  /** Redrawn in [n, 2n) at each election (§3.4). */
+  /** The minimum election timeout, n. Each election uses a random timeout in [n, 2n) (§3.4). */
   readonly electionTimeoutTicks: number
   readonly heartbeatTicks: number
   /** Maximum size of the entries in one append message and in one write. A larger entry is sent and written alone. */
@@ -26,7 +26,7 @@ export interface RaftConfig {
 
 export interface RaftInit {
   readonly hardState: HardState
-  /** The entry before `entries`. Entries up to it are on disk or compacted. */
+  /** The entry before `entries`. All entries up to and including it are on disk or compacted. */
   readonly base: EntryId
   readonly entries: readonly LogEntry[]
   readonly confState: ConfState

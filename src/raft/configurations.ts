@@ -12,7 +12,7 @@ interface IndexedConfState {
 const EARLIER_MAX = 64
 
 export class Configurations {
-  /** In ascending order. The first comes from the state or was committed long ago. */
+  /** The configurations in ascending order of index. The first one comes from the state or was committed long ago. */
   #history: IndexedConfState[]
   #latest: IndexedConfState
 
@@ -63,8 +63,8 @@ export class Configurations {
   }
 
   /**
-   * Returns the configuration in effect after entry `index`. For entries applied long ago it may return a later one,
-   * which is safe because that one is also committed and its entry is in the log.
+   * Returns the configuration in effect after entry `index`. For entries applied long ago, it may return a later
+   * configuration. This is safe because the later one is also committed and its entry is in the log.
    */
   at(index: LogIndex): ConfState {
     return (this.#history.findLast((entry) => entry.index <= index) ?? this.#history[0]!).confState
@@ -72,8 +72,8 @@ export class Configurations {
 
   /**
    * A member may campaign if it is a voter in the last configuration known to be committed, or in a later one (§4.2.2).
-   * Otherwise no node could lead if the only voter of the latest configuration has lost the entry that the others
-   * stored.
+   * If only the latest configuration counted, the cluster could be left without a leader: its only voter might have
+   * lost the configuration entry that the other members stored.
    */
   mayCampaign(id: NodeId, commitIndex: LogIndex): boolean {
     for (let at = this.#history.length - 1; at >= 0; at--) {

@@ -1,5 +1,5 @@
-// The state that all modules of the core share. State of a single role is in roles.ts. The modules (election,
-// replication, ...) are functions over `Core`; `RaftNode` is the interface for the driver.
+// The state that all modules of the core share. Role-specific state is in roles.ts. The modules (election, replication,
+// ...) are functions over `Core`; `RaftNode` is the interface for the driver.
 import type { RaftConfig, RaftInit } from './config.ts'
 import type { Divergence } from './divergence.ts'
 import { RaftLog } from './log.ts'
@@ -11,11 +11,11 @@ import type { ConfState, LogIndex, NodeId, RaftRole, SnapshotMeta, Standing, Ter
 /** The write that was passed to the driver and is not yet durable. */
 export interface OutstandingWrite {
   readonly id: WriteId
-  /** The version of term and vote that it makes durable. */
+  /** The value of `Core.voteVersion` that this write makes durable. */
   readonly voteVersion: number
   readonly snapshot: SnapshotMeta | undefined
   readonly hasEntries: boolean
-  /** Age of the write. */
+  /** The number of ticks since the write started. */
   ticks: number
 }
 
@@ -52,7 +52,7 @@ export class Core {
 
   /** Ticks since the last message from the leader, the last granted vote or the start of the election. */
   electionTicks = 0
-  /** Randomised for each election, in [n, 2n). */
+  /** The timeout in ticks, chosen randomly from [n, 2n) for each election, where n is `electionTimeoutTicks`. */
   electionTimeout: number
 
   write: OutstandingWrite | undefined
@@ -61,11 +61,17 @@ export class Core {
   /** An accepted, verified snapshot whose installation is in progress or waiting for the previous write. */
   pendingSnapshot: SnapshotMeta | undefined
   isSpaceLow = false
-  /** A client at this node waits for an entry to be applied. */
+  /** True while a client on this node is waiting for an entry to be applied. */
   isCommitAwaited = false
-  /** The commit index at the start of this term or process. Every leader of the term has the entries up to it. */
+  /**
+   * The commit index when this term began or this process started, whichever is later. Any leader of this term must
+   * have the entries up to it.
+   */
   termCommitIndex: LogIndex
-  /** True if the log was empty at startup, or once a leader has been asked for a committed entry to compare. */
+  /**
+   * True if the log was empty at startup, or once this node has asked a leader to resend a committed entry for
+   * comparison (divergence.ts).
+   */
   isHistoryCompared: boolean
   /** A leader whose log conflicts with this node's committed entries, and the ticks since it was detected. */
   divergence: { readonly found: Divergence; ticks: number } | undefined
@@ -97,7 +103,7 @@ export class Core {
     return this.log.configurations.latest
   }
 
-  /** The current term and vote are on disk. */
+  /** True if the current term and vote are on disk. */
   get isVoteDurable(): boolean {
     return this.durableVoteVersion === this.voteVersion
   }

@@ -19,17 +19,22 @@ export interface Divergence {
   /** The last committed entry of this node. */
   readonly committed: EntryId
   /**
-   * An entry in the leader's log that conflicts with `committed`. If it has no term, it is the last index of that log.
+   * An entry in the leader's log that conflicts with `committed`. If `term` is undefined, `index` is the leader's last
+   * index, and the conflict is that its log is too short.
    */
   readonly shown: { readonly index: LogIndex; readonly term: Term | undefined }
 }
 
-/** In election timeouts. A leader without a quorum steps down by its second check; the third allows for clock drift. */
+/**
+ * The number of election timeouts after which a divergence is considered permanent. A leader without a quorum steps
+ * down by its second quorum check, and the third timeout allows for clock drift.
+ */
 const LASTING_TIMEOUTS = 3
 
 /**
- * Whether this node may follow the sender of a message. Checks the last index of the sender's log, and `entry`: the
- * last entry named in the message up to this node's commit index, or the first one above it.
+ * Checks whether this node may follow the sender of a message, based on the sender's last index and on `entry`. `entry`
+ * is the last entry in the message that is at or below this node's commit index. If there is none, it is the message's
+ * `prev`.
  */
 export function checkLeader(
   core: Core,
@@ -39,16 +44,16 @@ export function checkLeader(
   const known = core.divergence
   if (known?.found.leader === from && known.found.term === core.term) return refused(core, known)
   if (entry !== undefined && core.log.excludes(entry)) return diverged(core, from, entry)
-  // Not `commitIndex`: the message may be older than the last commits of this term. Entries committed before the term
-  // are in every leader's log.
+  // Compare with `termCommitIndex` rather than `commitIndex`, because the message may predate the latest commits of
+  // this term. Entries committed before the term began are in every leader's log.
   return lastIndex < core.termCommitIndex ? diverged(core, from, { index: lastIndex, term: undefined }) : ACCEPTED
 }
 
 /**
- * Returns the index before a committed entry that the leader should send for comparison, or undefined if there is
- * nothing to compare. A member started from an old copy can vote twice in one term. Two histories then have the same
- * terms and differ only in content. The comparison is requested only once, with the first rejected append, because the
- * leader may have compacted the entry.
+ * Returns the index before a committed entry that the leader should resend for comparison, or undefined if there is
+ * nothing to compare. Content must be compared because a member started from an old copy can vote twice in one term,
+ * which produces two histories with the same terms. The comparison is requested only once, with the first rejected
+ * append, because the leader may have compacted the entry.
  */
 export function indexBeforeComparison(core: Core): LogIndex | undefined {
   if (core.isHistoryCompared) return undefined
@@ -63,7 +68,7 @@ export function checkContent(core: Core, from: NodeId, entries: readonly LogEntr
   return other === undefined ? ACCEPTED : diverged(core, from, other)
 }
 
-/** Whether an offered snapshot, taken after entry `state`, can belong to this node's history. */
+/** Checks that an offered snapshot, taken after entry `state`, is consistent with this node's history. */
 export const checkState = (core: Core, from: NodeId, state: EntryId): StepOutcome =>
   core.log.excludes(state) ? diverged(core, from, state) : ACCEPTED
 

@@ -10,7 +10,7 @@ import { maybeCommit } from './acknowledgements.ts'
 import { confirmForwardedReads } from './reads.ts'
 import type { SnapshotMeta, Write, WriteId } from './types.ts'
 
-/** The next write, if there is something to make durable and nothing in flight. */
+/** Returns the next write, or undefined if there is nothing to persist or a write is already in flight. */
 export function nextWrite(core: Core): Write | undefined {
   if (core.write !== undefined) return undefined
   const snapshot = core.pendingSnapshot
@@ -40,7 +40,7 @@ export function nextWrite(core: Core): Write | undefined {
   }
 }
 
-/** The write is durable. */
+/** Called when the in-flight write is durable. */
 export function persisted(core: Core, id: WriteId): void {
   const write = core.write
   assert(write !== undefined && write.id === id, `write ${id} is acknowledged, outstanding is ${write?.id}`)

@@ -25,7 +25,7 @@ import {
 import type { EntryId, NodeId } from './types.ts'
 import { hasLeadershipQuorum } from './withdrawal.ts'
 
-/** Election timeouts after which an unfinished write counts as a stalled disk. */
+/** The number of election timeouts after which an unfinished write indicates a stalled disk. */
 const STALLED_TIMEOUTS = 2
 
 export function isDiskStalled(core: Core): boolean {
@@ -43,8 +43,8 @@ export function isPromotable(core: Core): boolean {
 }
 
 /**
- * True if the leader was heard from within the minimum election timeout and has not been reported gone. The node then
- * grants no votes (§4.2.3).
+ * True if the leader was heard from within the minimum election timeout and its process has not been reported as
+ * exited. While this holds, the node grants no votes (§4.2.3).
  */
 export function isLeaderLeaseActive(core: Core): boolean {
   const { role } = core
@@ -152,7 +152,10 @@ export function handleRequestPreVote(core: Core, message: RequestPreVote): StepO
   return ACCEPTED
 }
 
-/** One vote per term, for the first candidate whose log is at least as up to date as this one (§3.4, §3.6.1). */
+/**
+ * A node grants one vote per term, to the first candidate whose log is at least as up to date as its own (§3.4,
+ * §3.6.1).
+ */
 function mayVoteFor(core: Core, candidate: NodeId, last: EntryId): boolean {
   if (core.standing === 'amnesiac') return false
   const isFree = core.votedFor === undefined && core.leaderId === undefined
@@ -205,8 +208,8 @@ function countVotes(core: Core): void {
 }
 
 /**
- * The leader is transferring leadership to this node, which campaigns immediately. It skips the pre-vote, which
- * stickiness would reject (§3.10).
+ * The leader is transferring leadership to this node, which campaigns immediately. It skips the pre-vote, which the
+ * other nodes would reject while they still hear from the leader (§3.10).
  */
 export function handleTimeoutNow(core: Core, message: TimeoutNow): StepOutcome {
   if (core.role.kind !== 'follower') return dropped('unexpected')

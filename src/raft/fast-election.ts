@@ -1,6 +1,7 @@
-// Fast election: a follower campaigns before its election timeout when the leader's process is reported gone. Only the
-// wait is shorter; log comparison, pre-votes and durable votes are unchanged (§3.4, §9.6). The report is part of the
-// follower's role: it ends with the term, with a granted vote, and with the next message from the leader.
+// Fast election: a follower campaigns before its election timeout if the transport reports that the leader's process
+// has exited. Only the wait is shorter; log comparison, pre-votes and durable votes are unchanged (§3.4, §9.6). The
+// fast election is cancelled when the term changes, when the follower grants a vote, or when another message arrives
+// from the leader.
 import type { Core } from './core.ts'
 import type { RequestPreVote } from './messages.ts'
 import { voterIds } from './quorum.ts'
@@ -8,18 +9,19 @@ import type { FastElection } from './roles.ts'
 import { abandonPreVote } from './transitions.ts'
 import type { NodeId } from './types.ts'
 
-/** Attempts before the follower waits for its election timeout. */
+/** The maximum number of early attempts. After that, the follower waits for its election timeout. */
 const ATTEMPTS_MAX = 3
 
 /**
- * Ticks between two attempts, and between the first attempts of two followers. The heartbeat interval is configured
- * above the network's round trip, so a pre-vote request arrives within half of it.
+ * Returns the number of ticks between two attempts, which is also the offset between the first attempts of two
+ * followers. The heartbeat interval is configured to exceed the network round trip, so a pre-vote request arrives
+ * within half an interval.
  */
 const stepTicks = (core: Core): number => Math.ceil(core.config.heartbeatTicks / 2)
 
 /**
- * Starts a fast election if `peer` is this follower's leader; returns whether it does. A node that may not campaign
- * loses only its stickiness to the leader (§4.2.3). Other roles ignore the report.
+ * Starts a fast election if `peer` is this follower's leader, and returns whether it did. For a node that may not
+ * campaign, the only effect is that leader stickiness no longer applies (§4.2.3). Other roles ignore the report.
  */
 export function reportGone(core: Core, peer: NodeId): boolean {
   const { role } = core
@@ -30,7 +32,7 @@ export function reportGone(core: Core, peer: NodeId): boolean {
 
 /**
  * Returns this node's rank by id among the remaining voters. They campaign one after another, to avoid a split vote. If
- * the first one's log is too short, it is rejected and the next one campaigns. A member that is being removed goes
+ * the first candidate's log is too short, it loses and the next one campaigns. A member that is being removed goes
  * last, because it would have to transfer leadership immediately.
  */
 function rankWithout(core: Core, gone: NodeId): number {

@@ -34,7 +34,10 @@ export function handleAppendEntries(core: Core, message: AppendEntries): StepOut
   return acknowledge(core, role, prev.index + entries.length, message)
 }
 
-/** `matchIndex` is the last entry that this message proves to equal the leader's, not the end of the log (§3.5). */
+/**
+ * Acknowledges an append. `matchIndex` is the last entry that this message proves to match the leader's log, which may
+ * be before the end of this node's log (§3.5).
+ */
 function acknowledge(core: Core, role: FollowerRole, matchIndex: LogIndex, message: AppendEntries): StepOutcome {
   role.matchedIndex = Math.max(role.matchedIndex, matchIndex)
   core.log.commitTo(Math.min(message.commitIndex, matchIndex))
@@ -69,7 +72,7 @@ function sendRejection(core: Core, role: FollowerRole, index: LogIndex, hintInde
 
 /**
  * Records contact with the leader of this term. Returns undefined if this node knows a different leader for the term,
- * which correct members never cause.
+ * which cannot happen if all members follow the protocol.
  */
 function hearFrom(core: Core, leaderId: NodeId): FollowerRole | undefined {
   const known = core.leaderId
@@ -113,14 +116,15 @@ export function handleHeartbeat(core: Core, message: Heartbeat): StepOutcome {
   return ACCEPTED
 }
 
-/** Asks the leader for an append to find out how far the logs match, which this process has not yet observed. */
+/** Asks the leader to send an append, because this process does not yet know how far the two logs match. */
 export function askForProbe(core: Core, role: FollowerRole, readRound: number): void {
   sendRejection(core, role, 0, core.log.commitIndex, readRound)
 }
 
 /**
- * The driver has received and verified a snapshot. Snapshots hold committed entries only, so the sender's term does not
- * matter. `accepted`: a write with the snapshot follows. After any other outcome the driver deletes the received state.
+ * Handles a snapshot that the driver has received and verified. Snapshots hold only committed entries, so the sender's
+ * term does not matter. If the outcome is `accepted`, a write with the snapshot follows. Otherwise the driver deletes
+ * the received state.
  */
 export function handleInstallSnapshot(core: Core, message: InstallSnapshot): StepOutcome {
   const { snapshot } = message
@@ -193,7 +197,7 @@ export function regainStanding(core: Core): void {
   if (core.isVoteDurable && held >= role.reportedLastIndex) core.standing = 'full'
 }
 
-/** A node without usable state requests a snapshot once per election timeout until it has one. */
+/** A node without a usable state requests a snapshot once per election timeout until it receives one. */
 export function tickSnapshotRequest(core: Core): void {
   const role = core.role
   if (core.standing !== 'stateless' || role.kind !== 'follower' || role.leaderId === undefined) return

@@ -1,12 +1,12 @@
-// The window of unacknowledged appends to one peer, bounded in messages and bytes. A ring buffer that grows on demand,
-// because most peers have few appends in flight.
+// The window of unacknowledged appends to one peer, bounded in messages and bytes. It is a ring buffer that grows on
+// demand, because most peers have few appends in flight.
 import { assert } from '../lib/assert.ts'
 import type { LogIndex } from './types.ts'
 
 export class Inflights {
   readonly #messagesMax: number
   readonly #bytesMax: number
-  /** Last index and bytes of each append, oldest at `#start`. */
+  /** The last index and the size of each append. The oldest append is at `#start`. */
   #indices: number[] = []
   #sizes: number[] = []
   #start = 0

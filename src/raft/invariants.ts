@@ -1,6 +1,7 @@
-// Invariants checked after every input, in production too: the parts of the five properties of thesis figure 3.2 that
-// one node can see, and the order of the indices. A violation is a bug or memory corruption, and stops the node. Each
-// check costs one comparison, or one per peer. Checks that walk the log are in the tests.
+// Invariants that are checked after every input, including in production. They cover the order of the log indices, and
+// the parts of Raft's five safety properties (thesis figure 3.2) that a single node can observe. A violation indicates
+// a bug or memory corruption, and stops the node. Each check costs one comparison, or one per peer. Checks that walk
+// the log are in the tests.
 import { assert } from '../lib/assert.ts'
 import type { Core } from './core.ts'
 import type { LeaderRole, RoleState } from './roles.ts'

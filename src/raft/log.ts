@@ -37,7 +37,9 @@ export class RaftLog {
   #persistedIndex: LogIndex
   #appliedIndex: LogIndex
   #emittedIndex: LogIndex
-  /** The last index of the write in flight; lower if its entries were superseded since. */
+  /**
+   * The last index of the in-flight write. It is lowered if some of the write's entries are truncated in the meantime.
+   */
   #writingIndex: LogIndex = 0
   #bytes = 0
   #unappliedBytes = 0
@@ -80,7 +82,7 @@ export class RaftLog {
     return this.#commitIndex
   }
 
-  /** Highest entry durable here. */
+  /** The index of the last entry that is durable on this node. */
   get persistedIndex(): LogIndex {
     return this.#persistedIndex
   }
@@ -89,34 +91,34 @@ export class RaftLog {
     return this.#appliedIndex
   }
 
-  /** Highest entry handed out to be applied. */
+  /** The index of the last entry that was passed to the driver to be applied. */
   get emittedIndex(): LogIndex {
     return this.#emittedIndex
   }
 
-  /** Bytes in memory. */
+  /** The size of all entries in memory. */
   get bytes(): number {
     return this.#bytes
   }
 
-  /** Bytes in memory that are committed and not yet applied. */
+  /** The size of the entries in memory that are committed but not yet applied. */
   get unappliedBytes(): number {
     return this.#unappliedBytes
   }
 
-  /** Bytes beyond the commit index. */
+  /** The size of the entries after the commit index. */
   get uncommittedBytes(): number {
     return this.#uncommittedBytes
   }
 
-  /** Undefined when unknown: beyond the log, or no longer in memory. */
+  /** Returns the term of an entry, or undefined if the index is beyond the log or no longer in memory. */
   termAt(index: LogIndex): Term | undefined {
     return index === this.#base.index ? this.#base.term : this.#at(index)?.term
   }
 
   /**
-   * True when no log can hold both this entry and the committed entries here. Below `base` only the order of terms is
-   * known.
+   * Returns true if the given entry conflicts with this log's committed entries, so that no valid log can contain both.
+   * Below `base`, only the order of terms can be checked.
    */
   excludes({ index, term }: EntryId): boolean {
     if (index > this.#commitIndex) return term < this.termAt(this.#commitIndex)!
@@ -124,8 +126,8 @@ export class RaftLog {
   }
 
   /**
-   * The first of these entries whose content differs from the entry with the same index and term here (violates Log
-   * Matching, §3.5).
+   * Returns the first of these entries whose content differs from the local entry with the same index and term. Such an
+   * entry violates Log Matching (§3.5).
    */
   findDifferentContent(entries: readonly LogEntry[]): LogEntry | undefined {
     return entries.find((entry) => {
@@ -135,7 +137,7 @@ export class RaftLog {
   }
 
   /**
-   * The last committed entry in memory with data. The core's own entries are empty, so their content cannot be
+   * The index of the last committed entry in memory that has data. No-op entries are empty, so their content cannot be
    * compared.
    */
   get lastIndexWithData(): LogIndex | undefined {
@@ -151,7 +153,10 @@ export class RaftLog {
     return last.term > own.term || (last.term === own.term && last.index >= own.index)
   }
 
-  /** Entries from `first` on, up to `bytesMax`, but at least one if there is one. */
+  /**
+   * Returns the entries from `first` onwards, up to `bytesMax`. The first entry is returned even if it exceeds the
+   * limit.
+   */
   slice(first: LogIndex, bytesMax: number): readonly LogEntry[] {
     assert(first > this.#base.index, `entry ${first} is wanted, memory begins after ${this.#base.index}`)
     const start = this.#position(first)
@@ -166,9 +171,9 @@ export class RaftLog {
   }
 
   /**
-   * The largest index up to `index` whose term is at most `term`: entries above it cannot match a log that has `term`
-   * at `index` (fast backtracking, §3.5). Entries up to `base` are committed, so the result is never below min(`index`,
-   * `base`).
+   * Returns the largest index up to `index` whose term is at most `term`. Entries above it cannot match a log that has
+   * `term` at `index` (fast backtracking, §3.5). Entries up to `base` are committed, so the result is never below
+   * min(`index`, `base`).
    */
   lastWithTermAtMost(index: LogIndex, term: Term): LogIndex {
     let low = this.#base.index
@@ -189,8 +194,8 @@ export class RaftLog {
   }
 
   /**
-   * Makes the log agree with the leader's `entries`; the entry before them must match. Matching entries are skipped,
-   * not rewritten: a late or short message must not truncate a longer log that agrees (§3.5).
+   * Merges the leader's `entries` into the log. The entry before them must already match. Matching entries are skipped
+   * rather than rewritten, so that a delayed or short message cannot truncate a longer matching log (§3.5).
    */
   reconcile(entries: readonly LogEntry[]): void {
     for (const entry of entries) {
@@ -214,14 +219,20 @@ export class RaftLog {
     }
   }
 
-  /** The entries of the next write; empty when all are durable. `endWrite` must have ended the previous write. */
+  /**
+   * Returns the entries for the next write, or none if all are durable. The previous write must have been completed
+   * with `endWrite`.
+   */
   beginWrite(bytesMax: number): readonly LogEntry[] {
     const entries = this.#persistedIndex < this.lastIndex ? this.slice(this.#persistedIndex + 1, bytesMax) : []
     this.#writingIndex = this.#persistedIndex + entries.length
     return entries
   }
 
-  /** The write in flight is durable. Entries that were superseded meanwhile do not count. */
+  /**
+   * Called when the in-flight write is durable. Entries that were truncated in the meantime are not marked as
+   * persisted.
+   */
   endWrite(): void {
     this.#persistedIndex = Math.max(this.#persistedIndex, this.#writingIndex)
   }
@@ -231,7 +242,10 @@ export class RaftLog {
     return this.#writingIndex
   }
 
-  /** Committed and durable entries not handed out before, each exactly once. */
+  /**
+   * Returns the entries that are committed and durable but have not been returned yet. Each entry is returned exactly
+   * once.
+   */
   takeCommitted(): readonly LogEntry[] | undefined {
     const through = Math.min(this.#commitIndex, this.#persistedIndex)
     if (through <= this.#emittedIndex) return undefined
@@ -314,7 +328,10 @@ export class RaftLog {
     this.#writingIndex = Math.min(this.#writingIndex, index - 1)
   }
 
-  /** Evicts the oldest applied entries above the memory bound. Slow peers get them from disk. */
+  /**
+   * Evicts the oldest applied entries until the log fits the memory limit. Slow peers receive evicted entries from
+   * disk.
+   */
   #evict(memoryBytesMax: number): void {
     while (this.#bytes > memoryBytesMax && this.#base.index < this.#appliedIndex) {
       const entry = present(this.#entries[this.#head], 'the entry to evict')

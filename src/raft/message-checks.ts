@@ -5,10 +5,12 @@ import { openConfiguration } from './conf-state-codec.ts'
 import type { AppendEntries, AppendEntriesResponse, Heartbeat } from './messages.ts'
 import type { EntryId, SnapshotMeta, Term } from './types.ts'
 
-/** Valid as a term, an index or a read round. */
+/** Returns true if the value is a valid term, index or read round. */
 export const isNatural = (value: number): boolean => Number.isSafeInteger(value) && value >= 0
 
-/** Entries are contiguous after `prev`, and their terms never decrease or exceed the sender's. */
+/**
+ * Checks that the entries are contiguous after `prev`, and that their terms never decrease or exceed the sender's term.
+ */
 export function isValidAppend(message: AppendEntries): boolean {
   const { prev, entries, term, commitIndex, lastIndex, readRound } = message
   if (![prev.index, prev.term, commitIndex, lastIndex, readRound].every(isNatural)) return false
@@ -40,7 +42,7 @@ function isReadable(configuration: Uint8Array): boolean {
   }
 }
 
-/** The snapshot's entry can exist by `term`. */
+/** Checks that the snapshot has a valid index and that its term does not exceed `term`. */
 export function isValidSnapshot(snapshot: SnapshotMeta, term: Term): boolean {
   return isNatural(snapshot.index) && isNatural(snapshot.term) && snapshot.index > 0 && snapshot.term <= term
 }

@@ -1,5 +1,5 @@
-// The messages between nodes: one tagged type each. Every message has its sender, its recipient and the sender's term.
-// The transport checks the types of the fields, `step` their consistency.
+// The messages between nodes, each with its own tagged type. Every message carries its sender, its recipient and the
+// sender's term. The transport checks the field types, and `step` checks that the values are consistent.
 import type { Boot, ConfState, LogEntry, EntryId, LogIndex, NodeId, ReadId, SnapshotMeta, Term } from './types.ts'
 
 interface Envelope {
@@ -8,7 +8,7 @@ interface Envelope {
   readonly term: Term
 }
 
-/** Replication (§3.5). Its response also acknowledges the read round (§6.4). */
+/** Replicates log entries (§3.5). The response also acknowledges the read round (§6.4). */
 export interface AppendEntries extends Envelope {
   readonly type: 'append-entries'
   readonly prev: EntryId
@@ -22,13 +22,13 @@ export interface AppendEntries extends Envelope {
 export interface AppendEntriesResponse extends Envelope {
   readonly type: 'append-entries-response'
   readonly readRound: number
-  /** Accepted: all entries up to `matchIndex` are durable here and equal the leader's. */
+  /** If the append is accepted, all entries up to `matchIndex` are durable on the follower and match the leader's. */
   readonly result:
     | { readonly kind: 'accepted'; readonly matchIndex: LogIndex }
     /**
-     * `index` is the rejected prev index. It is 0 if no append was rejected and the follower is asking for a probe,
-     * because this process has not yet seen its log match the leader's. `hint` suggests where to continue, and is never
-     * evidence of a match.
+     * `index` is the `prev.index` of the rejected append. It is 0 if the follower is only asking for a probe, because
+     * it has not yet confirmed since startup that its log matches the leader's. `hint` suggests where the leader should
+     * continue, but does not prove a match.
      */
     | { readonly kind: 'rejected'; readonly index: LogIndex; readonly hint: EntryId }
   readonly isSpaceLow: boolean
@@ -42,7 +42,9 @@ export interface AppendEntriesResponse extends Envelope {
 /** Proves leadership, and carries the commit index and a read round. */
 export interface Heartbeat extends Envelope {
   readonly type: 'heartbeat'
-  /** min(leader's commit index, the peer's match index): safe to adopt without a log check. */
+  /**
+   * The lower of the leader's commit index and the peer's match index. The peer can adopt it without comparing logs.
+   */
   readonly commitIndex: LogIndex
   readonly readRound: number
   readonly lastIndex: LogIndex
@@ -56,8 +58,8 @@ export interface HeartbeatResponse extends Envelope {
 }
 
 /**
- * Asks whether the recipient would vote for the sender in `term`, the term it would campaign in. Changes no term
- * (§9.6).
+ * Asks whether the recipient would vote for the sender in `term`, which is the term that the sender would campaign in.
+ * A pre-vote does not change any node's term (§9.6).
  */
 export interface RequestPreVote extends Envelope {
   readonly type: 'request-pre-vote'
@@ -74,7 +76,10 @@ export interface RequestPreVoteResponse extends Envelope {
 export interface RequestVote extends Envelope {
   readonly type: 'request-vote'
   readonly last: EntryId
-  /** The leader transferred leadership to this candidate (§3.10), so leader stickiness does not apply. */
+  /**
+   * True if the leader transferred leadership to this candidate (§3.10), in which case leader stickiness does not
+   * apply.
+   */
   readonly isTransfer: boolean
 }
 
@@ -83,7 +88,10 @@ export interface RequestVoteResponse extends Envelope {
   readonly isGranted: boolean
 }
 
-/** Created by the receiving driver when the streamed state is verified on its disk. Never sent between nodes. */
+/**
+ * The receiving driver creates this message once the streamed state has been verified on its disk. It is never sent
+ * between nodes.
+ */
 export interface InstallSnapshot extends Envelope {
   readonly type: 'install-snapshot'
   readonly snapshot: SnapshotMeta

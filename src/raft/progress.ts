@@ -11,16 +11,17 @@ import type { LogIndex } from './types.ts'
 export type ProgressState =
   | {
       readonly kind: 'probe'
-      /** An append is outstanding. The next one waits for a response to it or to a heartbeat. */
+      /** True while an append is outstanding. The next append waits for a response to that append or to a heartbeat. */
       isSent: boolean
-      /** Ticks without appends after a failed snapshot. */
+      /** The remaining ticks for which appends are paused after a failed snapshot. */
       pausedTicks: number
     }
   | {
       readonly kind: 'replicate'
       readonly inflights: Inflights
       /**
-       * No progress for a whole heartbeat: send an append, even an empty one, so that the peer reports lost entries.
+       * Set if the peer made no progress for a whole heartbeat interval. The leader then sends an append, even an empty
+       * one, so that the peer reports any lost entries.
        */
       isAppendForced: boolean
       /** The match index at the last heartbeat response. */
@@ -47,16 +48,22 @@ export class PeerProgress {
   isHeard = false
   /** Ticks since the last response. */
   silentTicks = Infinity
-  /** Ticks until the peer is assumed to have a state again, counted from its last snapshot request. */
+  /**
+   * The remaining ticks for which the peer is considered to have no usable state. Each snapshot request restarts this
+   * countdown.
+   */
   #statelessTicks = 0
   /** The entry that removed this peer from the configuration, and the ticks since it was committed. */
   #leaving: { readonly atIndex: LogIndex; ticks: number } | undefined
   isSpaceLow = false
-  /** A client at the peer waits for an entry to be applied: a new commit index does not wait for the next append. */
+  /**
+   * True if a client on the peer is waiting for an entry to be applied. A new commit index is then sent without waiting
+   * for the next append.
+   */
   isCommitAwaited = false
   /** The highest read round that the peer has acknowledged. */
   ackedRound = 0
-  /** The highest commit index sent that the peer can adopt. */
+  /** The highest commit index that has been sent to the peer and that it can adopt. */
   sentCommitIndex: LogIndex = 0
   /** The first index of the pending load from disk. */
   loadFrom: LogIndex | undefined
@@ -115,7 +122,7 @@ export class PeerProgress {
     }
   }
 
-  /** The peer durably holds all entries up to `matchIndex`. Returns whether the match index grew. */
+  /** Records that the peer durably holds all entries up to `matchIndex`. Returns whether the match index advanced. */
   accepted(matchIndex: LogIndex): boolean {
     const state = this.#state
     const hasAdvanced = matchIndex > this.#matchIndex
@@ -129,11 +136,12 @@ export class PeerProgress {
   }
 
   /**
-   * The peer rejected an append after `index`; its log may match at `hintIndex`. Returns whether anything changed.
+   * Records that the peer rejected an append after `index`, and that its log may match at `hintIndex`. Returns whether
+   * anything changed.
    *
-   * The match index decreases in only one case: the peer rejects an entry that it had acknowledged, so it has lost it.
-   * A lost entry must not count as a replica, and the peer needs it again. A late duplicate of an old rejection has the
-   * same effect and costs one probe. This is safe, because the commit index never decreases.
+   * The match index decreases only if the peer rejects an entry that it had acknowledged, which means that the entry
+   * was lost. A lost entry must not count as a replica and must be sent again. A late duplicate of an old rejection has
+   * the same effect and costs one probe. This is safe, because the commit index never decreases.
    */
   rejected(index: LogIndex, hintIndex: LogIndex): boolean {
     const state = this.#state
@@ -167,17 +175,20 @@ export class PeerProgress {
     return this.#statelessTicks > 0
   }
 
-  /** The peer requested a snapshot. It resends the request once per election timeout until it has one. */
+  /**
+   * Records that the peer requested a snapshot. The peer resends the request once per election timeout until it
+   * receives one.
+   */
   lacksState(): void {
     this.#statelessTicks = 2 * this.#limits.electionTimeoutTicks
   }
 
-  /** The entry `atIndex` removes the peer. */
+  /** Records that the entry at `atIndex` removes the peer from the cluster. */
   leave(atIndex: LogIndex): void {
     this.#leaving ??= { atIndex, ticks: 0 }
   }
 
-  /** The latest configuration contains the peer. */
+  /** Cancels a pending removal, because the latest configuration contains the peer. */
   stay(): void {
     this.#leaving = undefined
   }

@@ -1,5 +1,5 @@
-// Quorums of a configuration: a majority of the voters, during a joint change a majority of both voter lists (§4.3).
-// `quorumIndex` and `hasQuorum` run for each acknowledgement, so they allocate nothing.
+// Computes quorums. A quorum is a majority of the voters or, during a joint change, a majority of each of the two voter
+// lists (§4.3). `quorumIndex` and `hasQuorum` run for each acknowledgement, so they allocate nothing.
 import type { ConfState, LogIndex, NodeId } from './types.ts'
 
 export type VoteResult = 'won' | 'lost' | 'pending'
@@ -21,12 +21,12 @@ export function isMember(conf: ConfState, id: NodeId): boolean {
   return isVoter(conf, id) || conf.learners.includes(id)
 }
 
-/** Voters of both lists, each once, sorted. */
+/** Returns the incoming and outgoing voters, sorted and without duplicates. */
 export function voterIds(conf: ConfState): readonly NodeId[] {
   return [...new Set([...conf.voters, ...conf.votersOutgoing])].sort()
 }
 
-/** Voters of both lists and all learners, each once, sorted. */
+/** Returns all voters and learners, sorted and without duplicates. */
 export function memberIds(conf: ConfState): readonly NodeId[] {
   return [...new Set([...conf.voters, ...conf.votersOutgoing, ...conf.learners, ...conf.learnersNext])].sort()
 }

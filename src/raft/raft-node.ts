@@ -81,7 +81,7 @@ export class RaftNode {
 
   // --------------------------------------------------------------------------------------------------------- inputs
 
-  /** One tick of the clock. A late tick counts once. */
+  /** Advances the logical clock by one tick. A delayed tick still counts as only one. */
   tick(): void {
     const core = this.#core
     if (core.write !== undefined) core.write.ticks++
@@ -103,8 +103,8 @@ export class RaftNode {
   }
 
   /**
-   * Appends to the leader's log. The entry is committed when `committed` contains it with the returned id; until then
-   * it may be lost.
+   * Appends an entry to the leader's log. The entry is committed once an entry with the returned id appears in
+   * `Ready.committed`. Until then it may be lost.
    */
   propose(data: Uint8Array): ProposeOutcome {
     const outcome = propose(this.#core, data)
@@ -150,15 +150,15 @@ export class RaftNode {
     return outcome
   }
 
-  /** Messages to the peer were lost, or its connection was replaced. */
+  /** Reports that messages to the peer were lost, or that its connection was replaced. */
   reportUnreachable(peer: NodeId): void {
     reportUnreachable(this.#core, peer)
     this.#finish()
   }
 
   /**
-   * The process of the peer has probably ended. Returns whether this starts a fast election: only if the peer is this
-   * follower's leader. A false report causes at most one needless election.
+   * Reports that the peer's process has probably exited. Returns true if this starts a fast election, which happens
+   * only if the peer is this follower's leader. A false report causes at most one unnecessary election.
    */
   reportGone(peer: NodeId): boolean {
     const hasAdvanced = reportGone(this.#core, peer)
@@ -172,12 +172,12 @@ export class RaftNode {
     this.#finish()
   }
 
-  /** Whether free space on this node's disk is below the reserve. */
+  /** Reports whether free space on this node's disk is below the reserve. */
   reportSpaceLow(isLow: boolean): void {
     this.#core.isSpaceLow = isLow
   }
 
-  /** Whether a client at this node waits for an entry to be applied. */
+  /** Reports whether a client on this node is waiting for an entry to be applied. */
   reportCommitAwaited(isAwaited: boolean): void {
     this.#core.isCommitAwaited = isAwaited
   }
@@ -194,7 +194,7 @@ export class RaftNode {
     return core.out.take(write, committed, this.#takeRoleChange())
   }
 
-  /** The write with this id is durable. */
+  /** Reports that the write with this id is durable. */
   persisted(id: WriteId): void {
     persisted(this.#core, id)
     this.#finish()
@@ -206,7 +206,7 @@ export class RaftNode {
     this.#finish()
   }
 
-  /** The state machine has applied all entries up to `index`. */
+  /** Reports that the state machine has applied all entries up to `index`. */
   applied(index: LogIndex): void {
     this.#core.log.appliedTo(index, this.#core.config.memoryLogBytesMax)
     this.#finish()
@@ -300,8 +300,8 @@ export class RaftNode {
   }
 
   /**
-   * On the leader, true if a quorum of voters including itself has free disk space above the reserve. On other nodes,
-   * true if this node has.
+   * On the leader, true if a quorum of voters has free disk space above the reserve. On other nodes, only the local
+   * disk is considered.
    */
   get hasQuorumSpace(): boolean {
     const core = this.#core
@@ -312,7 +312,7 @@ export class RaftNode {
     )
   }
 
-  /** Undefined when unknown: beyond the log, compacted, or no longer in memory. */
+  /** Returns the term of an entry, or undefined if the index is beyond the log, compacted or no longer in memory. */
   termAt(index: LogIndex): Term | undefined {
     return this.#core.log.termAt(index)
   }

@@ -43,7 +43,7 @@ export class LeaderReads {
     return this.#isAsked || this.#waiting.length > 0
   }
 
-  /** Opens the next round even if no read is waiting. Returns its number. */
+  /** Requests that the next round be opened even if no read is waiting. Returns the number of that round. */
   ask(): number {
     this.#isAsked = true
     return this.number + 1
@@ -84,7 +84,7 @@ export class LeaderReads {
 
 export function readIndex(core: Core, id: ReadId): ReadIndexOutcome {
   const role = core.role
-  // A leader that removes itself serves until that is committed (§4.2.2).
+  // A leader that removes itself keeps serving reads until the removal is committed (§4.2.2).
   if (role.kind === 'leader') {
     role.reads.add({ kind: 'local', id })
     return { kind: 'accepted' }
@@ -134,7 +134,8 @@ export function handleReadIndexResponse(core: Core, message: ReadIndexResponse):
 }
 
 /**
- * The leader's log holds all entries that are committed here, so this node's applied state belongs to the same history.
+ * Returns true if the leader's log is known to hold all entries committed on this node, which proves that the applied
+ * state belongs to the leader's history.
  */
 const isStateProven = ({ log }: Core, { matchedIndex }: FollowerRole): boolean => matchedIndex >= log.commitIndex
 
@@ -150,7 +151,10 @@ export function confirmForwardedReads(core: Core): void {
   role.answeredReads.clear()
 }
 
-/** Opens a round for the waiting reads. Returns whether it did: then messages with its number must be sent. */
+/**
+ * Opens a round for the waiting reads. Returns true if it did, in which case the caller must send messages with the new
+ * round number.
+ */
 export function openRound(core: Core, leader: LeaderRole): boolean {
   if (!leader.reads.isWaiting || core.log.commitIndex < leader.termStartIndex) return false
   leader.reads.open(core.log.commitIndex)

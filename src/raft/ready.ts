@@ -1,5 +1,4 @@
-// The outputs of the core: the Ready, the outcomes of inputs, and the status; and the outbox that collects the next
-// Ready.
+// The outputs of the core: the Ready, the outcomes of inputs, and the status. The outbox collects the next Ready.
 import type { Divergence } from './divergence.ts'
 import type { Message } from './messages.ts'
 import type {
@@ -18,12 +17,15 @@ import type {
 } from './types.ts'
 
 /**
- * The work that is due. Messages may be sent in parallel with the write: messages that depend on it are in a later
- * Ready.
+ * The work that the driver must perform. Messages may be sent in parallel with the write, because any message that
+ * depends on the write is in a later Ready.
  */
 export interface Ready {
   readonly messages: readonly Message[]
-  /** The write of the log. At most one is outstanding: the next one comes after `persisted`. */
+  /**
+   * The data to write to the log. At most one write is outstanding, so the next one appears only after `persisted` is
+   * called.
+   */
   readonly write: Write | undefined
   /** The entries to apply, in order. All of them are durable on this node. */
   readonly committed: readonly LogEntry[]
@@ -36,21 +38,23 @@ export interface Ready {
   readonly roleChange: RoleChange | undefined
 }
 
-/** Why a message had no effect. The driver counts the reasons. None is an error of this node. */
+/**
+ * The reason why a message had no effect. The driver counts each reason. None of them indicates an error on this node.
+ */
 export type DropReason =
   /** The recipient is another node, or the sender is this node. */
   | 'misaddressed'
   | 'stale-term'
-  /** Inconsistent numbers: entries out of order, or an index beyond the log. */
+  /** The message is inconsistent, for example because entries are out of order or an index is beyond the log. */
   | 'malformed'
   /** A vote or pre-vote was requested while the leader is alive (§4.2.3). */
   | 'leader-alive'
-  /** The current role does not wait for this message. */
+  /** The node does not expect this message in its current role. */
   | 'unexpected'
   | 'not-a-member'
   /** The message violates Raft: a second leader in one term, or entries that conflict with committed ones. */
   | 'contradiction'
-  /** Too many entries are not applied, or too many reads are pending. */
+  /** Too many entries are waiting to be applied, or too many reads are pending. */
   | 'overloaded'
   /** The node may not campaign: it is not a voter, its state or log is incomplete, or its disk is stalled. */
   | 'not-promotable'
@@ -111,7 +115,7 @@ export interface PeerStatus {
   /** True if the peer has responded within the last election timeout. */
   readonly isActive: boolean
   readonly isSpaceLow: boolean
-  /** Ticks since its last response; Infinity if there was none. */
+  /** Ticks since the peer's last response, or Infinity if it has never responded. */
   readonly silentTicks: number
   /** True if the peer recently requested a snapshot. It cannot lead, even if it holds the whole log. */
   readonly isStateless: boolean
@@ -169,7 +173,7 @@ export class Outbox {
     this.#snapshotsWanted.push(peer)
   }
 
-  /** The collected work with the given parts; undefined when there is none. */
+  /** Returns a Ready with the collected work and the given parts, or undefined if there is no work. */
   take(
     write: Write | undefined,
     committed: readonly LogEntry[] | undefined,

@@ -29,9 +29,10 @@ export function proposeConfiguration(core: Core, data: Uint8Array, basedOn: LogI
   const { latestIndex } = log.configurations
   if (latestIndex > log.commitIndex) return rejected('change-in-flight')
   if (latestIndex > basedOn) return rejected('outdated')
-  // A joint configuration may have been committed by its old voters alone, together with a withdrawal that this leader
-  // never received. It therefore leaves the configuration only after both majorities hold an entry of its term, after
-  // which no node with that withdrawal can be elected.
+  // A committed joint configuration does not prove that both majorities hold it. The old voters alone may have
+  // committed it, together with a withdrawal that this leader never received. This leader therefore leaves the joint
+  // configuration only after both majorities hold an entry of its term. From then on, no node with the withdrawal can
+  // be elected.
   if (log.commitIndex < leader.termStartIndex) return rejected('no-commit-in-term')
   if (!isSafeStep(core.confState, confState)) return rejected('unsafe')
   return append(core, leader, data)
@@ -41,14 +42,15 @@ function append(core: Core, leader: LeaderRole, data: Uint8Array): Configuration
   const id = { term: core.term, index: core.log.lastIndex + 1 }
   core.log.append({ ...id, kind: 'configuration', data })
   followConfiguration(core, leader)
-  // A smaller quorum may have confirmed the waiting reads already, and then no further response is due.
+  // The new quorum may be smaller and may already have acknowledged the pending rounds. No further response would
+  // arrive to confirm those reads.
   confirmRounds(core, leader)
   return { kind: 'accepted', id }
 }
 
 /**
- * Whether each majority of `to` shares a member with each majority of `from`. A joint configuration ends with its new
- * voters.
+ * Returns whether every majority of `to` overlaps every majority of `from`. A joint configuration may be followed only
+ * by one that keeps its new voters.
  */
 function isSafeStep(from: ConfState, to: ConfState): boolean {
   if (to.voters.length === 0) return false
@@ -59,8 +61,8 @@ function isSafeStep(from: ConfState, to: ConfState): boolean {
 }
 
 /**
- * Starts replicating to new members. Removed members are served until they can have learned of their removal
- * (`tickLeaving`).
+ * Starts replicating to new members. Replication to removed members continues until they have had time to learn of
+ * their removal (`tickLeaving`).
  */
 function followConfiguration(core: Core, leader: LeaderRole): void {
   const ids = memberIds(core.confState)
@@ -74,7 +76,7 @@ function followConfiguration(core: Core, leader: LeaderRole): void {
   leader.peers = new Map([...peers].sort(([a], [b]) => (a < b ? -1 : 1)))
 }
 
-/** Forgets members an election timeout after their removal was committed. */
+/** Stops tracking a removed member one election timeout after its removal was committed. */
 export function tickLeaving(core: Core, leader: LeaderRole): void {
   for (const [id, progress] of leader.peers) {
     if (progress.tickLeaving(core.log.commitIndex) >= core.config.electionTimeoutTicks) leader.peers.delete(id)

@@ -45,13 +45,14 @@ export function flush(core: Core, leader: LeaderRole): void {
   const { isHeartbeatDue, isNewsDue } = leader
   leader.isHeartbeatDue = false
   leader.isNewsDue = false
-  // A write younger than a tick will be followed by an append that carries the commit index. Under load this saves
-  // every second message.
+  // If the in-flight write started within this tick, another append will soon carry the commit index. Under load,
+  // skipping the separate heartbeat halves the number of messages.
   const isAppendNear = core.write?.ticks === 0
   for (const [peer, progress] of leader.peers) {
     const hasAppended = sendAppends(core, leader, peer, progress)
-    // A heartbeat carries a new commit index to a peer with waiting clients, and a new read round, if no append does.
-    // Regular heartbeats are always sent: their responses do not wait for the peer's disk.
+    // If no append was sent, a heartbeat delivers a new read round or a new commit index. Only peers with waiting
+    // clients get the commit index before the next tick. Regular heartbeats are always sent, because their responses do
+    // not wait for the peer's disk.
     const isNews = progress.state.kind === 'replicate' && committedAt(core, progress) > progress.sentCommitIndex
     const isTold = isNews && !isAppendNear && (isNewsDue || progress.isCommitAwaited)
     const isRoundDue = isRoundNew && isVoter(core.confState, peer)
@@ -137,7 +138,10 @@ function startLoad(core: Core, peer: NodeId, progress: PeerProgress): void {
   })
 }
 
-/** The result of a load: entries, or undefined when they are compacted and the peer needs a snapshot. */
+/**
+ * Handles the result of a load from disk. `slice` is undefined if the entries are compacted, in which case the peer
+ * needs a snapshot.
+ */
 export function loaded(core: Core, peer: NodeId, slice: LogSlice | undefined): void {
   const leader = core.role
   if (leader.kind !== 'leader') return
@@ -146,12 +150,13 @@ export function loaded(core: Core, peer: NodeId, slice: LogSlice | undefined): v
   const first = progress.loadFrom
   progress.loadFrom = undefined
   if (slice === undefined) return needSnapshot(core, peer, progress)
-  // A load from an earlier term, or the peer has progressed meanwhile. The next flush decides again.
+  // Ignore the result if it was requested in an earlier term or the peer has progressed since. The next flush decides
+  // what to send.
   if (slice.prev.index !== first - 1 || progress.nextIndex !== first) return
   if (progress.wantsAppend(core.log.lastIndex)) sendAppend(core, leader, { to: peer, progress, ...slice })
 }
 
-/** Asks the driver to send a snapshot, once until `reportSnapshot`. */
+/** Asks the driver to send a snapshot. The request is not repeated until the driver calls `reportSnapshot`. */
 export function needSnapshot(core: Core, peer: NodeId, progress: PeerProgress): void {
   progress.becomeSnapshot()
   core.out.wantSnapshot(peer)
@@ -167,7 +172,7 @@ export function reportSnapshot(core: Core, peer: NodeId, outcome: 'installed' | 
   else progress.becomeProbe(undefined, core.config.electionTimeoutTicks)
 }
 
-/** Appends in flight are probably lost: probes the peer again. */
+/** Returns the peer to the probe state, because its in-flight appends are probably lost. */
 export function reportUnreachable(core: Core, peer: NodeId): void {
   if (core.role.kind !== 'leader') return
   const progress = core.role.peers.get(peer)

@@ -4,17 +4,20 @@ import type { LeaderReads } from './reads.ts'
 import type { PeerProgress } from './progress.ts'
 import type { LogIndex, NodeId, ReadId } from './types.ts'
 
-/** The acknowledgement that waits for the disk. One is enough: a later one includes the earlier ones. */
+/**
+ * An acknowledgement that is waiting for entries to become durable. Only one is needed, because a later acknowledgement
+ * covers all earlier ones.
+ */
 export interface PendingAck {
   matchIndex: LogIndex
   readRound: number
-  /** The index that was acknowledged last, or was already durable. Only a higher one is sent. */
+  /** The last index that was acknowledged or was already durable. Only a higher index is acknowledged. */
   sentIndex: LogIndex
 }
 
 /**
- * Set when the leader's process is reported gone: the node campaigns before its election timeout, a few times. After
- * that it waits for the timeout.
+ * Set when the leader's process is reported as exited. The node then makes a few attempts to campaign before its
+ * election timeout. If they fail, it waits for the timeout.
  */
 export interface FastElection {
   /** Ticks until the next attempt. */
@@ -29,22 +32,25 @@ export interface FollowerRole {
   /** The log is known to equal the leader's up to this index. */
   matchedIndex: LogIndex
   /**
-   * The first `lastIndex` that this leader reported. A node that lost entries has them all again when it holds this
-   * index.
+   * The first `lastIndex` that this leader reported. A node that lost entries has recovered all of them once its log
+   * reaches this index.
    */
   reportedLastIndex: LogIndex | undefined
   pendingAck: PendingAck | undefined
   /** The read round in the leader's last heartbeat. */
   heardRound: number | undefined
-  /** A vote was granted; the response waits for the disk. */
+  /** True if a vote was granted but the response must wait until the vote is durable. */
   isGrantPending: boolean
   /** Read requests sent to the leader and not confirmed. */
   readonly reads: Set<ReadId>
-  /** The leader's responses to some of `reads`, held until its log is known to contain all entries committed here. */
+  /**
+   * The leader's responses to some of `reads`. They are held until the leader's log is known to contain all entries
+   * committed on this node.
+   */
   readonly answeredReads: Map<ReadId, LogIndex>
-  /** On a node without usable state: ticks until it requests a snapshot again. */
+  /** The ticks until a node without a usable state requests a snapshot again. */
   snapshotRequestTicks: number
-  /** Set while the leader is reported gone and not heard from again. */
+  /** Set when the leader's process is reported as exited, and cleared if the leader is heard from again. */
   fastElection: FastElection | undefined
 }
 
@@ -59,7 +65,10 @@ export interface CandidateRole {
   readonly kind: 'candidate'
   readonly votes: Map<NodeId, boolean>
   readonly isTransfer: boolean
-  /** Vote requests were sent: term, own vote and log are durable. */
+  /**
+   * True once the vote requests have been sent, which happens after the term, the node's own vote and the log are
+   * durable.
+   */
   isRequested: boolean
 }
 
@@ -79,10 +88,10 @@ export interface LeaderRole {
   transfer: Transfer | undefined
   heartbeatTicks: number
   isHeartbeatDue: boolean
-  /** Set on each tick: send the commit index to followers that lack it. */
+  /** Set on each tick, so that the commit index is sent to followers that do not have it yet. */
   isNewsDue: boolean
   quorumCheckTicks: number
-  /** The disk is stalled, and a transfer to a peer was started. */
+  /** True if a leadership transfer was started because the disk is stalled. */
   isHandingOver: boolean
 }
 

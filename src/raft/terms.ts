@@ -1,5 +1,5 @@
-// Compares the term of a message with the current one (§3.3): a higher term makes this node a follower, a message with
-// a lower term is dropped. Pre-votes and leader stickiness need exceptions; all of them are in this module.
+// Compares the term of a message with the current term (§3.3). A higher term makes this node a follower, and a message
+// with a lower term is dropped. Pre-votes and leader stickiness need exceptions, all of which are in this module.
 import type { Core } from './core.ts'
 import { isLeaderLeaseActive } from './election.ts'
 import type { Message } from './messages.ts'
@@ -12,7 +12,7 @@ export function reconcileTerm(core: Core, message: Message): StepOutcome | undef
   if (!Number.isSafeInteger(message.term) || message.term < 0) return dropped('malformed')
   if (message.term < core.term) return receiveOldTerm(core, message)
   if (message.term > core.term) return receiveNewTerm(core, message)
-  // The leader was reported gone, but is alive.
+  // A message from the leader shows that it is alive, so cancel any fast election.
   if (core.role.kind === 'follower' && core.role.leaderId === message.from) core.role.fastElection = undefined
   return undefined
 }
@@ -20,7 +20,7 @@ export function reconcileTerm(core: Core, message: Message): StepOutcome | undef
 function receiveNewTerm(core: Core, message: Message): StepOutcome | undefined {
   switch (message.type) {
     case 'request-pre-vote':
-      // Changes no term (§9.6), and gets no response while the leader is alive (§4.2.3).
+      // A pre-vote does not change the term (§9.6), and gets no response while the leader is alive (§4.2.3).
       return isLeaderLeaseActive(core) ? dropped('leader-alive') : undefined
     case 'request-pre-vote-response':
       // A grant carries the proposed term, which has not begun.
@@ -48,8 +48,8 @@ function receiveNewTerm(core: Core, message: Message): StepOutcome | undefined {
 }
 
 /**
- * A sender with an old term is told the new one. Otherwise a node that returns with a higher term would ignore the
- * leader forever, while stickiness would prevent its own election.
+ * Responds to a request from an old term with the current term. Otherwise a node that rejoins with a higher term would
+ * ignore the leader forever, and leader stickiness would prevent it from being elected itself.
  */
 function receiveOldTerm(core: Core, message: Message): StepOutcome | undefined {
   const { from: to } = message

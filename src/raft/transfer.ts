@@ -1,4 +1,5 @@
-// Leadership transfer (§3.10): on request, and when the leader's disk stalls while another voter's disk works.
+// Leadership transfer (§3.10). A transfer starts on request, or when the leader's disk stalls while another voter's
+// disk works.
 import type { Core } from './core.ts'
 import { isDiskStalled } from './election.ts'
 import { isVoter } from './quorum.ts'
@@ -30,8 +31,8 @@ export function transferLeadership(core: Core, wanted: NodeId | undefined): Tran
 type Successor = Pick<PeerStatus, 'matchIndex' | 'silentTicks'>
 
 /**
- * Orders transfer targets by log length, then by most recent response, because a peer that has just crashed still
- * counts as active.
+ * Orders transfer targets by log length, then by most recent response. The tie-breaker matters because a peer that has
+ * just crashed still counts as active.
  */
 export const bySuccession = (a: Successor, b: Successor): number =>
   b.matchIndex - a.matchIndex || a.silentTicks - b.silentTicks
@@ -63,8 +64,9 @@ export function tickTransfer(core: Core, leader: LeaderRole): void {
 }
 
 /**
- * A leader whose disk is stalled, while another voter has the same entries on disk, slows down the cluster. It starts a
- * transfer to the best peer, and steps down if that fails. If no other voter has the entries, the leader stays.
+ * Hands over leadership if the leader's disk is stalled and another voter already has the pending entries on disk. The
+ * leader starts a transfer to the best peer, and steps down if that fails. If no other voter has the entries, the node
+ * remains leader.
  */
 export function checkDisk(core: Core, leader: LeaderRole): void {
   if (!isDiskStalled(core)) {

@@ -23,8 +23,8 @@ export function followLeader(core: Core, leaderId: NodeId): void {
 }
 
 /**
- * Called when the leader is silent and this node may not campaign, for example as a learner. Its reads are aborted. The
- * election timer keeps running, so the node campaigns as soon as it may.
+ * Called when the leader is silent and this node may not campaign, for example because it is a learner. Pending reads
+ * are aborted. The election timer keeps running, so the node campaigns as soon as it becomes eligible.
  */
 export function forgetLeader(core: Core): void {
   if (core.role.kind === 'follower' && core.role.leaderId !== undefined) leaveRole(core, newFollower(undefined))
@@ -57,7 +57,10 @@ export function becomeCandidate(core: Core, isTransfer: boolean): void {
   core.restartElectionTimer()
 }
 
-/** Appends the no-op of the new term: it commits the entries of earlier terms (§3.6.2) and allows reads (§6.4). */
+/**
+ * Becomes leader and appends a no-op entry. Committing it also commits the entries of earlier terms (§3.6.2) and allows
+ * reads (§6.4).
+ */
 export function becomeLeader(core: Core): void {
   assert(core.role.kind === 'candidate', `a ${core.role.kind} cannot win an election`)
   assert(core.votedFor === core.id, `the leader of term ${core.term} voted for ${core.votedFor}`)

@@ -1,13 +1,16 @@
 // Data types of the consensus core: terms, entries, configurations, writes. The core never changes a value after it has
 // returned it.
 
-/** A period with at most one leader (§3.3). From 1; 0 = before the first election. */
+/** A period with at most one leader (§3.3). Terms start at 1, and 0 means that there has been no election yet. */
 export type Term = number
 
-/** A position in the log, from 1; 0 = before the first entry (§3.5). */
+/** A position in the log (§3.5). Indexes start at 1, and 0 is the position before the first entry. */
 export type LogIndex = number
 
-/** A member: a uint64 as 16 lower-case hex digits, never reused. Sorts as its number. */
+/**
+ * The id of a member: a uint64 as 16 lower-case hex digits. Ids are never reused, and their string order equals their
+ * numeric order.
+ */
 export type NodeId = string
 
 /** A random 48-bit number generated at each process start, which distinguishes a process from its predecessors. */
@@ -23,7 +26,7 @@ export type EntryKind = 'normal' | 'no-op' | 'configuration'
 
 export interface LogEntry extends EntryId {
   readonly kind: EntryKind
-  /** Opaque to the core. Must not be changed after it was proposed or received. */
+  /** The data is opaque to the core, and must not be modified after it has been proposed or received. */
   readonly data: Uint8Array
 }
 
@@ -43,7 +46,7 @@ export interface HardState {
   readonly commitIndex: LogIndex
 }
 
-/** The members. `votersOutgoing` is non-empty only during a joint change (§4.3). All lists are sorted. */
+/** The cluster membership. `votersOutgoing` is non-empty only during a joint change (§4.3). All lists are sorted. */
 export interface ConfState {
   readonly voters: readonly NodeId[]
   readonly votersOutgoing: readonly NodeId[]
@@ -60,12 +63,13 @@ export interface SnapshotMeta extends EntryId {
 export type RaftRole = 'follower' | 'pre-candidate' | 'candidate' | 'leader' | 'learner'
 
 /**
- * What this node may do, decided at recovery.
- * - `full`: everything.
- * - `amnesiac`: the log has lost acknowledged entries. The node acknowledges appends, but grants no vote or pre-vote
- *   and does not campaign until it holds the last index that a leader of its term or later reported to this boot.
- * - `stateless`: there is no usable state. The node acknowledges appends and votes, but does not campaign, and requests
- *   a snapshot (`request-snapshot`) until one is installed.
+ * What this node may do, as determined during recovery.
+ * - `full`: the node has no restrictions.
+ * - `amnesiac`: the log has lost acknowledged entries. The node acknowledges appends, but does not campaign or grant
+ *   votes or pre-votes. This lasts until its log reaches the last index that a leader of its term or a later one has
+ *   reported since the restart.
+ * - `stateless`: there is no usable state. The node acknowledges appends and may vote, but does not campaign. It
+ *   requests a snapshot (`request-snapshot`) until one is installed.
  */
 export type Standing = 'full' | 'amnesiac' | 'stateless'
 
@@ -73,8 +77,8 @@ export type WriteId = number
 export type ReadId = number
 
 /**
- * One durable append to the log. At most one is outstanding. Messages that depend on it are in the Ready after
- * `persisted(id)`. Its entries are bounded like those of one append message.
+ * One durable append to the log. At most one is outstanding. Messages that depend on it appear in the Ready after
+ * `persisted(id)`. Its entries have the same size limit as an append message.
  */
 export interface Write {
   readonly id: WriteId
@@ -84,7 +88,7 @@ export interface Write {
   readonly entries: readonly LogEntry[]
   /** Replace the state with this received and verified snapshot. The log restarts after it (§5). */
   readonly snapshot: SnapshotMeta | undefined
-  /** False when only the commit index changed: it may be written with a later write. */
+  /** False if only the commit index changed, which may be deferred to a later write. */
   readonly mustSync: boolean
 }
 

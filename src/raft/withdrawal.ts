@@ -1,6 +1,6 @@
-// Withdraws an uncommitted joint configuration: the leader that proposed it appends the old voters again. Without this,
-// a change that depends on a member that has just crashed would leave a healthy majority without a leader.
-// docs/decisions/withdrawn-changes.md has the safety argument.
+// Withdraws an uncommitted joint configuration: the leader that proposed it appends a configuration with the old
+// voters. Without this, a healthy majority could be left without a leader if the change depends on a member that has
+// just crashed. docs/decisions/withdrawn-changes.md has the safety argument.
 import type { Core } from './core.ts'
 import { hasQuorum, isSameVoters } from './quorum.ts'
 import type { LeaderRole } from './roles.ts'
@@ -22,8 +22,8 @@ export const isWithdrawal = (from: ConfState, to: ConfState): boolean =>
   to.votersOutgoing.length === 0 && isSameVoters(from.votersOutgoing, to.voters)
 
 /**
- * Whether this leader may remain in office. While it can withdraw a change, the old voters are enough, because no other
- * node can be elected without a majority of them.
+ * Returns whether the leader has heard from enough voters to remain leader. While it can withdraw a change, a majority
+ * of the old voters is enough, because no other node can be elected without such a majority.
  */
 export function hasLeadershipQuorum(core: Core, leader: LeaderRole, isHeard: (id: NodeId) => boolean): boolean {
   const { confState } = core

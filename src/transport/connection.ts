@@ -31,7 +31,7 @@ export interface PeerConnectionOptions {
   onAccepted(accepted: AcceptedHandshake): FrameHandler
   /** Called instead of `onAccepted` if the handshake is rejected. The connection then closes. */
   onRejected(rejected: RejectedHandshake): void
-  /** Called instead of both if the connection is lost, receives invalid data, or times out during the handshake. */
+  /** Called if the connection is lost, receives invalid data or times out before the handshake completes. */
   onFailed(reason: string): void
   /** Called when invalid data is received, before `onFailed` or the handler's `onClose`. */
   onCorrupt(reason: string): void
@@ -53,7 +53,7 @@ export class PeerConnection {
    */
   #isClosing = false
   #isPaused = false
-  /** True while the peer's admission is being written to disk. */
+  /** True while the handshake waits for this node to record the peer on disk (see `PeerHandlers.admit`). */
   #isAdmitting = false
   #receivedAtMs: number
   #error: string | undefined
@@ -113,7 +113,8 @@ export class PeerConnection {
   }
 
   /**
-   * Returns undefined if fewer than `bytes` are queued. Otherwise resolves once that holds or the connection closes.
+   * Returns undefined if fewer than `bytes` are queued. Otherwise returns a promise that resolves when the queue drops
+   * below `bytes` or the connection closes.
    */
   room(bytes: number): Promise<void> | undefined {
     return this.#queue.room(bytes)
@@ -131,7 +132,7 @@ export class PeerConnection {
     this.#socket.resume()
   }
 
-  /** Closes immediately and discards queued frames. Idempotent. */
+  /** Closes the connection immediately and discards queued frames. Repeated calls have no effect. */
   close(reason: string): void {
     if (!this.#isOpen) return
     this.#isOpen = false

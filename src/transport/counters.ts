@@ -23,7 +23,7 @@ const NAMES = [
   /** Connections closed because of invalid data. */
   'corrupt_streams',
   'silent_connections',
-  /** Reports that a peer's process has exited. */
+  /** Counts how often a peer's process was reported as exited. */
   'peers_gone',
   'forwards_sent',
   'forwards_unsent',

@@ -4,7 +4,10 @@ import type { TransportEnvironment } from './environment.ts'
 import type { Channel } from './handshake-codec.ts'
 
 export interface DialOptions {
-  /** `tried` falls back to `none` if TLS fails, because an older release may now be at this address. */
+  /**
+   * With `tried`, the caller attempts TLS and falls back to plaintext if that fails, because an older release may now
+   * be at this address.
+   */
   readonly encryption: 'none' | 'tried' | 'required'
   /** The first secret is used, and the others are fallbacks. Empty if this node has no secret. */
   readonly secrets: readonly string[]

@@ -1,5 +1,5 @@
-// One attempt to reach a peer: TCP connection, encryption and handshake. An attempt is accepted, is rejected, or fails,
-// and reports exactly one of these. It may open several connections to find options that the peer accepts.
+// One attempt to reach a peer: TCP connection, encryption and handshake. An attempt reports exactly one outcome:
+// accepted, rejected or failed. It may open several connections to find options that the peer accepts.
 import { connect } from 'node:net'
 import type { Socket } from 'node:net'
 import type { MemberInfo, PeerHello } from '../node/ports.ts'
@@ -113,8 +113,8 @@ function openConnection(destination: Destination, events: OpeningEvents): DialAt
   }
   const startedAt = clock.now()
   let timer = clock.after(limits.connectMsMax, () => fail(`no connection within ${limits.connectMsMax} ms`))
-  // ECONNREFUSED comes from the peer's host, so it indicates an exited process even if it is seen late. A process that
-  // accepted the connection is still running.
+  // ECONNREFUSED comes from the peer's host, so it indicates that the process has exited, even if it arrives after
+  // `goneMsMax`. An error after the connection was accepted does not, because the process was running.
   socket.on('error', (error: NodeJS.ErrnoException) => {
     if (!isConnected) fail(error.message, error.code === 'ECONNREFUSED' || clock.now() - startedAt <= limits.goneMsMax)
   })

@@ -57,9 +57,9 @@ export async function introduce(
 }
 
 /**
- * Fences a member of a lost cluster by dialling it with that cluster's id, which prompts it to dial back and be
- * rejected. Only a callee can send an authenticated rejection (handshake.ts), and nothing else stops a node of release
- * 0.2.0.
+ * Fences a member of a lost cluster. This node dials the member with the lost cluster's id, which prompts the member to
+ * dial back. This node then rejects it. The indirection is needed because only a callee can send an authenticated
+ * rejection (handshake.ts), which is the only way to stop a node of release 0.2.0.
  */
 export function fence(
   environment: TransportEnvironment,
@@ -101,7 +101,8 @@ export function discoverAsUnregistered(
     limits: TRANSPORT_LIMITS,
     clock,
     logger,
-    // Most addresses do not respond while a cluster is starting. The caller logs what matters.
+    // Failures are not logged here, because most addresses do not respond while a cluster is starting. The caller logs
+    // the relevant ones.
     log: new RateLimitedLog(SILENT, clock, TRANSPORT_LIMITS.logMs),
     counters: new Counters(),
     handlers: NO_HANDLERS,

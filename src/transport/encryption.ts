@@ -9,7 +9,10 @@ import { containEvents } from '../lib/contain.ts'
 import type { Clock } from '../node/ports.ts'
 
 const PROTOCOL: SecureContextOptions = {
-  /** With TLS 1.3, the caller would accept a trusted certificate instead of the pre-shared key. */
+  /**
+   * TLS 1.2 is required, because with TLS 1.3 the caller would accept a trusted certificate instead of the pre-shared
+   * key.
+   */
   minVersion: 'TLSv1.2',
   maxVersion: 'TLSv1.2',
   /** Both suites require the key and provide forward secrecy. The second is for Node.js builds that lack the first. */
@@ -32,7 +35,10 @@ interface Key {
   readonly psk: Buffer
 }
 
-/** Must never change: members of different releases must derive the same key. */
+/**
+ * Derives the pre-shared key from a secret. The derivation must never change, because members of different releases
+ * must get the same key.
+ */
 function keyOf(secret: string): Key {
   const bytes = Buffer.from(hkdfSync('sha256', secret, '', 'quorate peer encryption', KEY_BYTES + IDENTITY_BYTES))
   return { psk: bytes.subarray(0, KEY_BYTES), identity: bytes.subarray(KEY_BYTES).toString('hex') }
@@ -77,7 +83,7 @@ export interface AcceptOptions {
   readonly secrets: readonly string[]
   readonly clock: Clock
   readonly timeoutMs: number
-  /** Must start reading from the socket. */
+  /** Called when the socket is ready for use. The callback must start reading from it. */
   onReady(socket: Socket, isEncrypted: boolean): void
   /** Called instead of `onReady`, after the socket has been closed. */
   onFailed(failure: EncryptionFailure): void

@@ -2,7 +2,9 @@
 // allocating memory, and throws a DecodeError for invalid data.
 import { asBuffer, DecodeError } from '../lib/bytes.ts'
 
-/** The first bytes in each direction. They expose another protocol, such as HTTP, immediately. */
+/**
+ * The first bytes sent in each direction. They let the receiver immediately detect a different protocol, such as HTTP.
+ */
 export const MAGIC: Uint8Array = Buffer.from('QPL\n', 'latin1')
 
 /** Frame types. A number is never reused for another meaning. */
@@ -46,9 +48,9 @@ export type FrameType = number
 /** A received frame. */
 export interface Frame {
   readonly type: FrameType
-  /** Valid only during the callback, because it may be a view of the socket's read buffer. */
+  /** The header is valid only during the callback, because it may be a view of the socket's read buffer. */
   readonly header: Uint8Array
-  /** Has its own memory, so a reference to any part of it retains at most this frame. */
+  /** The body does not share memory with other frames, so a reference to any part of it retains at most this frame. */
   readonly body: Uint8Array
 }
 
@@ -63,8 +65,8 @@ const PREFIX_BYTES = 12
 const LENGTH_BYTES = 4
 const REST_OF_PREFIX = PREFIX_BYTES - LENGTH_BYTES
 /**
- * Smaller pieces are copied into one buffer. Larger ones are sent by reference and shared among the frames to all
- * followers.
+ * Pieces up to this size are copied into one buffer. Larger ones are sent by reference, so the frames to all followers
+ * can share them.
  */
 const COPY_BYTES_MAX = 4_096
 
@@ -111,7 +113,7 @@ export class PeerFrameReader {
     this.#bytesMax = bytesMax
   }
 
-  /** Takes effect with the next frame. */
+  /** Sets the maximum frame size, starting with the next frame. */
   setBytesMax(bytesMax: number): void {
     this.#bytesMax = bytesMax
   }
@@ -177,7 +179,7 @@ function checkMagic(bytes: Buffer): void {
     throw new DecodeError('this is not the peer protocol of Quorate (the first four bytes differ)')
 }
 
-/** Returns the length: the number of bytes after the length field. */
+/** Validates a frame's prefix and returns the number of bytes after the length field. */
 function checkPrefix(bytes: Buffer, bytesMax: number): number {
   const length = bytes.readUInt32LE(0)
   if (length < REST_OF_PREFIX) throw new DecodeError(`a frame of ${length} bytes is too short`)

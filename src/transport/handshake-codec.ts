@@ -64,7 +64,8 @@ const REJECTION_CODES: readonly string[] = [
 ] satisfies PeerRejection[]
 
 /**
- * A node that receives one of these must stop. They are honoured only if the peer has proved that it knows the secret.
+ * A node that receives one of these rejections must stop. They are honoured only if the peer has proved that it knows
+ * the secret.
  */
 const FATAL_REJECTIONS: ReadonlySet<PeerRejection> = new Set(['incarnation', 'set-back', 'removed', 'declared-lost'])
 
@@ -162,7 +163,7 @@ export type Side = 'caller' | 'callee'
 
 /**
  * Computes an HMAC over the handshake messages so far, which contain fresh nonces from both sides. It also covers
- * `side`, so that a proof cannot be reflected. Without a secret the key is empty, and the HMAC detects only accidental
+ * `side`, which prevents reflection attacks. Without a secret the key is empty, and the HMAC detects only accidental
  * errors.
  */
 export function proofOf(secret: string | undefined, side: Side, transcript: readonly Uint8Array[]): Buffer {
@@ -236,7 +237,10 @@ function readIdentity(reader: ByteReader): PeerHello {
   }
 }
 
-/** Optional fields follow the process start, each as tag, length in bytes and value. Unknown tags are skipped. */
+/**
+ * Tags of the optional fields that follow the start number and token. Each field is encoded as its tag, its length in
+ * bytes and its value. Unknown tags are skipped.
+ */
 const TAG = { clusterVersionMax: 1, foundedVersion: 2, peer: 3 } as const
 
 /** Writes the fields added after release 0.1.0, which ignores them. */
@@ -272,7 +276,7 @@ function peerAddress(text: string): string {
   return text
 }
 
-/** Start number 0 means that there is none. */
+/** Writes the start number and token. The number 0 means that the node sends no start information. */
 function writeStart(writer: ByteWriter, start: ProcessStart | undefined): void {
   writer.varint(start?.number ?? 0)
   if (start !== undefined) writer.bytes(Buffer.from(start.token, 'hex'))
@@ -283,7 +287,7 @@ function readStart(reader: ByteReader): ProcessStart | undefined {
   return number === 0 ? undefined : { number, token: Buffer.from(reader.bytes(START_TOKEN_BYTES)).toString('hex') }
 }
 
-/** Also reads cluster ids, which have the same form. */
+/** Reads a node id or a cluster id, which have the same format. */
 function readNodeId(reader: ByteReader): NodeId {
   const id = reader.latin1(length(reader, 16, 'id'))
   if (!isNodeId(id)) throw new DecodeError('an id must be 16 hex digits')

@@ -45,12 +45,15 @@ export interface HandshakeContext {
    * connections are not authenticated.
    */
   readonly secrets: readonly string[]
-  /** Used by the callee only. A plaintext connection is rejected if the caller supports encryption. */
+  /**
+   * Whether the connection uses TLS. Only the callee reads this, to reject a plaintext connection from a caller that
+   * supports encryption.
+   */
   readonly isEncrypted?: boolean
   readonly versions: VersionRange
   /** The other members known to this node. */
   readonly members: ReadonlyMap<NodeId, MemberInfo>
-  /** Maps the ids of lost clusters that this cluster succeeds to the reason why their members must stop. */
+  /** The lost clusters that this cluster replaces. Maps each cluster id to the reason why its members must stop. */
   readonly lostClusters?: ReadonlyMap<string, string> | undefined
   random(bytes: number): Uint8Array
   admit(peer: PeerHello): Admission | Promise<Admission>
@@ -67,13 +70,14 @@ export type HandshakeOutcome =
       readonly isAuthenticated: boolean
     }
 
-/** Undefined while the handshake is in progress. */
+/** The outcome of a handshake, or undefined while it is in progress. */
 export type HandshakeProgress = HandshakeOutcome | undefined
 
 export interface Handshake {
   /**
-   * Throws a DecodeError for an invalid frame, after which the connection must be closed. Returns a promise while the
-   * peer's admission is written to disk; the peer must not send anything until it resolves.
+   * Processes a frame. Throws a DecodeError if it is invalid, after which the connection must be closed. Returns a
+   * promise if this node must record the peer on disk before admitting it. The peer must not send anything until that
+   * promise resolves.
    */
   receive(frame: Frame): HandshakeProgress | Promise<HandshakeProgress>
 }
@@ -212,8 +216,9 @@ export class CalleeHandshake implements Handshake {
   }
 
   /**
-   * A member of a lost cluster honours only an authenticated rejection, and authenticates only with the member that it
-   * dialled. This node therefore responds with that member's identity.
+   * Builds the challenge. For a caller from a lost cluster, this node presents the cluster id and identity of the
+   * member that the caller dialled. The caller would not authenticate with any other node, and it honours only an
+   * authenticated rejection.
    */
   #challengeFor({ clusterId, callee }: Hello): Challenge {
     const { self, lostClusters } = this.#context
@@ -324,7 +329,10 @@ const rejectedByPeer = (rejection: HandshakeRejection, isProven: boolean): Hands
 
 export const SAME_SECRET_ADVICE = 'all members need the same secret (--peer-secret-file or QUORATE_PEER_SECRET)'
 
-/** The rejection for a caller that uses a different secret, or a secret while this node has none. */
+/**
+ * Returns the rejection for a caller whose secret this node does not know. This includes the case where this node has
+ * no secret.
+ */
 export const unknownSecret = (context: HandshakeContext): HandshakeRejection =>
   secretRejection(context, true) ?? {
     code: 'secret',

@@ -5,7 +5,7 @@ import { Packr } from 'msgpackr'
 import { DecodeError } from '../lib/bytes.ts'
 import type { EntryId, NodeId } from '../raft/types.ts'
 
-/** Records are disabled, because the encoding must not depend on earlier headers. */
+/** The record extension of msgpackr is disabled, because the encoding must not depend on earlier headers. */
 const packr = new Packr({ useRecords: false, int64AsType: 'number' })
 
 type HeaderValue = string | number | boolean | readonly number[]

@@ -25,7 +25,8 @@ export const TRANSPORT_LIMITS = {
   controlBytesMax: 64 * KiB,
 
   /**
-   * The receiver stops reading the socket when this many snapshot bytes are unconsumed. Also bounds the sender's queue.
+   * The receiver stops reading the socket when this many snapshot bytes are unconsumed. The same limit applies to the
+   * sender's queue.
    */
   snapshotQueueBytesMax: 1024 * KiB,
   /** A snapshot transfer is aborted after this long without progress. */

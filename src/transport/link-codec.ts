@@ -35,7 +35,7 @@ interface Forward {
   readonly request: number
   readonly number: number
   readonly commands: Uint8Array
-  /** Omitted below cluster version 5. */
+  /** The term is omitted below cluster version 5. */
   readonly term: Term | undefined
 }
 

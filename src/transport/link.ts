@@ -30,7 +30,7 @@ export class Link {
   #backoffMs: number
   /** When the last connection was lost, or when this link was created. */
   #downAtMs: number
-  /** The earliest time for an immediate reconnect. These are limited to one per `backoffMsMax`. */
+  /** The earliest time for the next immediate reconnect. At most one is allowed per `backoffMsMax`. */
   #soonestDialMs: number
   /** True if a connection was lost and has been neither replaced nor reported through `onGone`. */
   #isLossUnreported = false
@@ -75,8 +75,9 @@ export class Link {
   }
 
   /**
-   * Reconnects without delay: if the peer's process has exited, its host refuses the connection, which triggers
-   * `onGone`. Rate-limited, because two processes with the same identity keep replacing each other's connections.
+   * Reconnects without delay. If the peer's process has exited, its host refuses the connection, which triggers
+   * `onGone`. Immediate reconnects are rate-limited, because two processes with the same identity would otherwise keep
+   * replacing each other's connections.
    */
   #redial(): void {
     const { clock, limits } = this.#environment
@@ -126,14 +127,17 @@ export class Link {
     }
   }
 
-  /** Any attempt may be the first to fail, because an exiting process can close its connections before its listener. */
+  /**
+   * Calls `onGone` once per lost connection. Any reconnect attempt can trigger this, not only the first, because an
+   * exiting process may close its connections before it stops listening.
+   */
   #reportGone(): void {
     if (!this.#isLossUnreported || this.#isClosed) return
     this.#isLossUnreported = false
     this.#events.onGone?.()
   }
 
-  /** Half of the delay is random, so that nodes do not reconnect simultaneously. */
+  /** Schedules the next attempt. Half of the delay is random, so that nodes do not reconnect simultaneously. */
   #retry(): void {
     if (this.#isClosed) return
     const { limits, clock, handshake } = this.#environment
@@ -146,7 +150,7 @@ export class Link {
     })
   }
 
-  /** Shared by all channels, so that an unreachable peer is logged only once. */
+  /** The rate-limiting key for log messages. All channels share it, so that an unreachable peer is logged only once. */
   get #cause(): string {
     return `unreachable/${this.#member.name}/`
   }

@@ -1,5 +1,5 @@
-// Encodes and decodes Raft messages. Field types are checked here, and their consistency in the core's `step`. Every
-// header starts with sender, recipient and term. Entry data follows the header as raw bytes.
+// Encodes and decodes Raft messages. This module checks the field types, and the core's `step` checks that the values
+// are consistent. Every header starts with sender, recipient and term. Entry data follows the header as raw bytes.
 import { unreachable } from '../lib/assert.ts'
 import { DecodeError } from '../lib/bytes.ts'
 import type { AppendEntries, AppendEntriesResponse, InstallSnapshot, Message } from '../raft/messages.ts'

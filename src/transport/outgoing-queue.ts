@@ -44,7 +44,10 @@ export class OutgoingQueue {
     })
   }
 
-  /** Returns undefined if fewer than `bytes` are queued. Otherwise resolves once that holds or the queue closes. */
+  /**
+   * Returns undefined if fewer than `bytes` are queued. Otherwise returns a promise that resolves when the queue drops
+   * below `bytes` or closes.
+   */
   room(bytes: number): Promise<void> | undefined {
     if (this.#isClosed || this.#bytes < bytes) return undefined
     this.#roomBelow = bytes

@@ -26,7 +26,10 @@ export class PeerServer {
   readonly #environment: TransportEnvironment
   readonly #onUp: (accepted: InboundConnection) => FrameHandler
   readonly #server: Server
-  /** Keyed by channel and peer. A new connection replaces the old one, which the peer has abandoned. */
+  /**
+   * The established connections, keyed by channel and peer. A new connection replaces the old one, which the peer has
+   * abandoned.
+   */
   readonly #current = new Map<string, InboundConnection>()
   /** Sockets that have not sent their first byte or are still in the TLS handshake. */
   readonly #receiving = new Set<Socket>()
@@ -178,7 +181,8 @@ export class PeerServer {
     if (rejected.code === 'encryption') return
     counters.add(rejected.by === 'us' ? 'handshakes_refused_by_us' : 'handshakes_refused_by_peer')
     const who = rejected.by === 'us' ? `rejected the connection from ${remote}` : `${remote} rejected this node`
-    // A peer's rejection code is not validated, so using it as a cause could grow the log's map without bound.
+    // The peer's rejection code is not validated, so using it as a rate-limiting key could grow the log's map without
+    // bound.
     const cause = rejected.by === 'us' ? rejected.code : 'peer'
     log.warn(`refused/in/${cause}`, { remote, refusal: rejected.code }, `${who}: ${rejected.detail}`)
   }

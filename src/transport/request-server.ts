@@ -93,8 +93,8 @@ export class RequestServer implements FrameHandler {
   }
 
   /**
-   * Responses are small and bounded by the peer's pending requests, so a full queue means that the peer is not reading.
-   * It is then disconnected.
+   * Sends a response, or disconnects the peer if the send queue is full. Responses are small and bounded by the peer's
+   * pending requests, so a full queue means that the peer is not reading.
    */
   #reply(frame: OutgoingFrame): void {
     const connection = this.#connection

@@ -32,7 +32,7 @@ export class SnapshotSender {
     this.#member = member
   }
 
-  /** The caller must close the snapshot. */
+  /** Sends the snapshot. The caller remains responsible for closing it. */
   async send(term: Term, snapshot: StateSnapshot): Promise<void> {
     const { counters } = this.#environment
     if (this.#outcome !== undefined)
@@ -143,8 +143,8 @@ export class SnapshotSender {
   }
 
   /**
-   * Closes the connection if the peer stops consuming, because an open snapshot holds resources. Stopped after the last
-   * chunk.
+   * Closes the connection if the peer stops consuming chunks, because an open snapshot holds resources. The timer is
+   * stopped after the last chunk.
    */
   #watchIdle(connection: PeerConnection): { moved(): void; stop(): void } {
     const { limits, clock } = this.#environment

@@ -49,7 +49,7 @@ export interface TcpTransportOptions {
    * authenticated nor encrypted.
    */
   readonly secrets: readonly string[]
-  /** Maps the ids of lost clusters that this cluster succeeds to the reason why their members must stop. */
+  /** The lost clusters that this cluster replaces. Maps each cluster id to the reason why its members must stop. */
   readonly lostClusters?: ReadonlyMap<string, string>
   readonly logger: Logger
   readonly clock: Clock
@@ -60,7 +60,7 @@ export interface TcpTransportOptions {
 }
 
 interface Peer {
-  /** Mutable, so that each new connection uses the member's latest address. */
+  /** The member is mutable, so that each new connection uses its latest address. */
   readonly member: { -readonly [Name in keyof MemberInfo]: MemberInfo[Name] }
   readonly raft: Link
   readonly requests: RequestClient
@@ -278,7 +278,7 @@ export class TcpTransport implements PeerTransport {
 
   #sendOn(connection: PeerConnection, message: Exclude<Message, { type: 'install-snapshot' }>): void {
     const { limits, log } = this.#started!.environment
-    // Checked before encoding, to save that cost when the queue is full.
+    // Check before encoding, to avoid that cost when the queue is full.
     if (connection.queuedBytes >= limits.queueBytesMax) return this.#counters.add('dropped_queue_full')
     const frame = encodeMessage(message)
     if (frame.bytes > limits.frameBytesMax) {

@@ -275,7 +275,9 @@ class Replay {
     }
   }
 
-  /** Returns a shared buffer that holds one file at a time. Nothing may keep a reference to it. */
+  /**
+   * Returns a shared buffer that holds one file at a time. The next call overwrites it, so callers must not retain it.
+   */
   #bufferOf(bytes: number): Buffer {
     if (this.#memory.length < bytes) this.#memory = Buffer.allocUnsafeSlow(bytes)
     return this.#memory.subarray(0, bytes)
@@ -293,7 +295,8 @@ class Replay {
 
   /**
    * Turns files that are not live segments into spares by zeroing their first sector, so that it cannot be mistaken for
-   * a start frame. The sector is written even if it reads as zeros, because that may hold only for the page cache.
+   * a start frame. The sector is written even if it already reads as zeros, because those zeros may exist only in the
+   * page cache.
    */
   async #makeSpares(paths: readonly string[]): Promise<{ path: string; sizeBytes: number }[]> {
     const spares: { path: string; sizeBytes: number }[] = []
@@ -311,7 +314,10 @@ class Replay {
   }
 }
 
-/** Returns the contiguous run of segments that ends with the newest. Replay checks that it reaches back far enough. */
+/**
+ * Returns the contiguous run of segments that ends with the newest one. Replay later checks that the run contains all
+ * needed entries.
+ */
 function liveCandidates(candidates: readonly Candidate[]): Candidate[] {
   const sorted = [...candidates].sort((a, b) => a.start.sequence - b.start.sequence)
   let begin = Math.max(0, sorted.length - 1)
@@ -351,7 +357,10 @@ const corruptWriteError = (segment: Segment, writeNumber: number, evidence: stri
 const unknownFormat = (path: string, offset: number, format: number): DataDirectoryError =>
   new DataDirectoryError('NEWER_FORMAT', `the frame at offset ${offset} of ${path} has ${describeFormat(format)}`)
 
-/** Reports invalid content with a valid checksum as corruption. Only faulty or foreign software can have written it. */
+/**
+ * Runs `decode` and reports any error as corruption. The checksum is valid at this point, so the invalid content was
+ * written by faulty software or by another program.
+ */
 function decoded<T>(file: string, offset: number, decode: () => T): T {
   try {
     return decode()

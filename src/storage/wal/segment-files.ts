@@ -34,13 +34,16 @@ interface SpareFile {
   readonly sizeBytes: number
 }
 
-/** More would waste disk space; fewer would mean zero-filling new files instead of renaming spares. */
+/**
+ * The maximum number of spare files. More would waste disk space, and with fewer, new files would have to be created
+ * and zero-filled more often.
+ */
 export const SPARES_MAX = 4
 
 const stemOf = (directory: string, sequence: number): string =>
   `${directory}/${sequence.toString(16).padStart(16, '0')}`
 
-/** Returns the usual file name of a segment. For messages only: recovery ignores file names. */
+/** Returns the usual file name of a segment. It is used only in messages, because recovery ignores file names. */
 export const usualPathOf = (directory: string, sequence: number): string => `${stemOf(directory, sequence)}.log`
 
 export class SegmentFiles {
@@ -74,7 +77,7 @@ export class SegmentFiles {
     this.#namesTaken = new Set(options.namesTaken)
   }
 
-  /** Starts preparing the next file, unless that is in progress. */
+  /** Starts preparing the next file, unless it is already prepared or being prepared. */
   prepareNext(sequence: number): void {
     if (this.#next !== undefined) return
     this.#next = this.#enqueue(() => this.#prepare(sequence))

@@ -66,7 +66,7 @@ export class VoteFile {
     if (this.#sequence > 0) await this.#handle.write(bytes.subarray(at, at + SECTOR_BYTES), at)
   }
 
-  /** Resolves when durable. */
+  /** Writes the vote to the older slot, and resolves when it is durable. */
   async write(vote: Vote): Promise<void> {
     this.#sequence++
     const bytes = Buffer.alloc(SECTOR_BYTES)
