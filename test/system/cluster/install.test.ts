@@ -134,16 +134,16 @@ test('npm lists the dependencies, and a node runs the installed copies', async (
   const listed = stdout.split('\n')
   for (const name of names) expect(listed).toContainEqual(expect.stringMatching(`/node_modules/${name}$`))
 
-  // The inspector reports every script that has been loaded, whatever its module format.
+  // The inspector reports every script that is loaded, whatever its module format.
   const loaded = await evaluate(
     folder,
     `import { Session } from 'node:inspector'
-    import { startNode } from 'quorate'
-    await (await startNode({ dataDir: 'data/copies', listen: '${ANY_PORT}' })).close()
     const session = new Session()
     session.connect()
     session.on('Debugger.scriptParsed', ({ params }) => console.log(params.url))
-    session.post('Debugger.enable')`,
+    session.post('Debugger.enable')
+    const { startNode } = await import('quorate')
+    await (await startNode({ dataDir: 'data/copies', listen: '${ANY_PORT}' })).close()`,
   )
   for (const name of names) expect(loaded).toContain(`/server/node_modules/${name}/`)
   for (const directory of ['bundle', 'cli']) {
