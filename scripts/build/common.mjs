@@ -85,7 +85,7 @@ export async function bundleModules(options) {
 }
 
 /** jest's jsdom environment removes these globals. */
-const COMMONJS_BANNER = "const { TextDecoder, TextEncoder } = process.getBuiltinModule('node:util');"
+const COMMONJS_BANNER = "const { TextDecoder, TextEncoder } = require('node:util');"
 
 /**
  * Adds CommonJS versions of entry points that `bundleModules` has built, for hosts such as jest that cannot require ES
@@ -96,7 +96,11 @@ const COMMONJS_BANNER = "const { TextDecoder, TextEncoder } = process.getBuiltin
 export async function bundleCommonJs({ entryPoints, outdir, declarations }) {
   const { outputFiles } = await build({ ...NODE_OPTIONS, entryPoints, outdir, write: false })
   for (const { path, text } of outputFiles) {
-    const { code } = await transform(text.replaceAll(/(["'])(\.{1,2}\/[^"'\n]+)\.js\1/g, '$1$2.cjs$1'), {
+    // With `require`, built-in modules go through jest's module registry like any other.
+    const source = text
+      .replaceAll(/(["'])(\.{1,2}\/[^"'\n]+)\.js\1/g, '$1$2.cjs$1')
+      .replaceAll('process.getBuiltinModule(', 'require(')
+    const { code } = await transform(source, {
       format: 'cjs',
       platform: 'node',
       target: TARGET,
