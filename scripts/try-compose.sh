@@ -112,7 +112,7 @@ within 120 ready "$victim" || fail "n$victim did not rejoin"
 writes_continue "n$victim was replaced"
 
 echo "shrinking to three nodes"
-compose exec -T n1 quorate member remove n4 n5 || fail "n4 and n5 could not be removed"
+compose exec -T n1 quorate member remove n4 n5 --timeout 60s || fail "n4 and n5 could not be removed"
 compose rm --stop --force n4 n5 >"$work/rm" 2>&1
 vote 3 || fail "$(voters) nodes vote"
 writes_continue "two nodes left"
