@@ -143,7 +143,7 @@ async function start(
     httpAddress: app && http?.addressOf(app),
     peerAddress: transport instanceof TcpTransport ? transport.address : undefined,
     failed: node.failed,
-    close: dedup(() => closeAll({ app, certificates, scheduler, node, audit, directory })),
+    close: runOnce(() => closeAll({ app, certificates, scheduler, node, audit, directory })),
   }
 }
 
@@ -227,7 +227,7 @@ export const peerHelloOf = (
 })
 
 /** Repeated calls return the same promise. */
-function dedup(close: () => Promise<void>): () => Promise<void> {
+function runOnce(close: () => Promise<void>): () => Promise<void> {
   let closing: Promise<void> | undefined
   return () => (closing ??= close())
 }

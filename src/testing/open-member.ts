@@ -13,7 +13,7 @@ import type {
   ProcessStart,
   StateStorage,
 } from '../node/ports.ts'
-import { QuorateNode } from '../node/quorate-node.ts'
+import type { QuorateNode } from '../node/quorate-node.ts'
 import { openStarts } from '../storage/start-registry.ts'
 import { PARTITION_LIMITS } from '../storage/state-db/history/partition-rule.ts'
 import { openStateDirectory } from '../storage/state-db/state-storage.ts'
@@ -23,9 +23,9 @@ import { ProcessClock } from './memory-member.ts'
 import type { MemberDisk } from './memory-member.ts'
 import type { MemoryNetwork } from './memory-network.ts'
 import { openMemoryRaftLog } from './memory-raft-log.ts'
+import { openSimulatedNode } from './open-node.ts'
 
 const MiB = 1024 * 1024
-const CLUSTER_ID = '00000000000000aa'
 /** The limits are small, because each start allocates part of the cache, and each log read scans all entries. */
 const LIMITS = {
   cacheBytesMax: MiB / 4,
@@ -74,17 +74,14 @@ export async function openMember(options: OpenMemberOptions): Promise<MemberProc
   const token = Buffer.from(boot.toString().padStart(8, '0'))
   const starts = await openStarts(disk.fileSystem, '/starts', () => token)
   const transport = network.transport(helloOf(options, starts.own))
-  const node = await QuorateNode.open(
+  const node = await openSimulatedNode(
     {
-      clusterId: CLUSTER_ID,
       self,
       members: book.members ?? members,
       boot,
       url,
       version: VERSION,
       pid: process.pid,
-      heartbeatMs: 50,
-      electionTimeoutMs: 300,
       // Cluster time must follow the clock even when a test advances it by hours.
       timeStepMsMax: Infinity,
       logRetention: LOG_RETENTION,
@@ -104,14 +101,14 @@ export async function openMember(options: OpenMemberOptions): Promise<MemberProc
       amnesia,
       book,
       logger,
-      diskSpace: { freeBytes: () => Promise.resolve(disk.freeBytes) },
+      disk,
     },
   )
   await node.start()
   const after = clock.after.bind(clock)
   const versions = { release: VERSION, node: process.version }
-  const edge = new MemoryServer({ node, logger, after, wallMs: shared.wallMs, versions })
-  return { node, server: edge, states, kill: () => kill(clock, edge, transport, disk) }
+  const server = new MemoryServer({ node, logger, after, wallMs: shared.wallMs, versions })
+  return { node, server, states, kill: () => kill(clock, server, transport, disk) }
 }
 
 const helloOf = ({ self, boot, disk, url }: OpenMemberOptions, start: ProcessStart): PeerHello => ({
@@ -127,9 +124,9 @@ const helloOf = ({ self, boot, disk, url }: OpenMemberOptions, start: ProcessSta
   peer: self.peer,
 })
 
-function kill(clock: ProcessClock, edge: MemoryServer, transport: PeerTransport, disk: MemberDisk): void {
+function kill(clock: ProcessClock, server: MemoryServer, transport: PeerTransport, disk: MemberDisk): void {
   clock.isDead = true
-  edge.kill()
+  server.kill()
   void transport.close()
   disk.crash()
 }

@@ -12,12 +12,13 @@ import { recordHash, rowHash } from '../../src/kv/digest.ts'
 import { initialMeta } from '../../src/kv/index.ts'
 import type { NodeReadResult, NodeReadOptions, NodeWatchRequest } from '../../src/node/facade.ts'
 import type { ClusterConfiguration, Logger, MemberInfo, PeerTransport, StateStorage } from '../../src/node/ports.ts'
-import { type NodeOptions, type NodePorts, QuorateNode } from '../../src/node/quorate-node.ts'
+import type { NodeOptions, NodePorts, QuorateNode } from '../../src/node/quorate-node.ts'
 import { openStarts } from '../../src/storage/start-registry.ts'
 import { openStateStorage } from '../../src/storage/state-db/index.ts'
 import { openMemoryRaftLog } from '../../src/testing/memory-raft-log.ts'
 import { type Delivery, MemoryNetwork } from '../../src/testing/memory-network.ts'
 import { MemberDisk, ProcessClock, WALL_MS } from '../../src/testing/memory-member.ts'
+import { openSimulatedNode } from '../../src/testing/open-node.ts'
 import { ClosedNodes } from './leak-check.ts'
 import { CapturedResult } from './captured-result.ts'
 import { VirtualClock } from './virtual-clock.ts'
@@ -156,17 +157,13 @@ export class MemoryCluster {
     }
     const transport = this.network.transport(hello)
     const node = await this.settled(
-      QuorateNode.open(
+      openSimulatedNode(
         {
-          clusterId: '00000000000000aa',
           self,
           members: disk.book.members ?? this.members,
           boot,
           url: hello.url,
           version: hello.version,
-          pid: boot,
-          heartbeatMs: 50,
-          electionTimeoutMs: 300,
           logRetention: this.#options.logRetention ?? { retainBytes: 1e9, retainEntries: 1e9 },
           historyRetention: this.#options.historyRetention ?? { ageMs: 3_600_000, revisions: 1e6, bytes: 1e9 },
           spaceReserveBytes: 1_000,
@@ -185,7 +182,7 @@ export class MemoryCluster {
           starts,
           amnesia,
           book,
-          diskSpace: { freeBytes: () => Promise.resolve(disk.freeBytes) },
+          disk,
           logger,
           audit: this.#options.audit,
         },

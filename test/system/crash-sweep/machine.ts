@@ -16,7 +16,7 @@ import type {
   RaftStorage,
   StateStorage,
 } from '../../../src/node/ports.ts'
-import { QuorateNode } from '../../../src/node/quorate-node.ts'
+import type { QuorateNode } from '../../../src/node/quorate-node.ts'
 import { openAmnesiaFlag } from '../../../src/storage/amnesia-flag.ts'
 import { createIncarnations, openIncarnations } from '../../../src/storage/incarnation-registry.ts'
 import { SimulatedFileSystem } from '../../../src/testing/simulated-file-system.ts'
@@ -28,6 +28,7 @@ import { replaceSmallFile } from '../../../src/storage/small-file.ts'
 import { openStarts } from '../../../src/storage/start-registry.ts'
 import { openRaftLog } from '../../../src/storage/wal/index.ts'
 import type { MemoryNetwork } from '../../../src/testing/memory-network.ts'
+import { openSimulatedNode } from '../../../src/testing/open-node.ts'
 import { randomBytes } from '../simulation/disk.ts'
 import { LogMirror } from '../simulation/log-mirror.ts'
 
@@ -142,20 +143,13 @@ export class Machine {
     const hello = { id, name, boot, incarnation: registry.own, url: '', version: '0.0.0', start: starts.own }
     const transport = network.transport(hello)
     const notes = new ConcurrencyLimiter(1)
-    const node = await QuorateNode.open(
+    const node = await openSimulatedNode(
       {
-        clusterId: '00000000000000aa',
         self,
         members,
         boot,
-        url: '',
-        version: '0.0.0',
-        pid: boot,
-        heartbeatMs: 50,
         electionTimeoutMs: 200,
         logRetention: RETENTION,
-        historyRetention: { ageMs: 3_600_000, revisions: 1e6, bytes: 1e9 },
-        spaceReserveBytes: 0,
       },
       {
         clock,
@@ -171,7 +165,6 @@ export class Machine {
           remember: (known) => notes.run(() => replaceSmallFile(this.#disk, '/group/members', known)),
           markRemoved: () => Promise.resolve(),
         },
-        diskSpace: { freeBytes: () => Promise.resolve(1e12) },
         logger: this.#logger,
       },
     )

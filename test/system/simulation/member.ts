@@ -4,13 +4,14 @@
 import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { MemberInfo, PeerHello } from '../../../src/node/ports.ts'
-import { QuorateNode } from '../../../src/node/quorate-node.ts'
+import type { QuorateNode } from '../../../src/node/quorate-node.ts'
 import { openAmnesiaFlag } from '../../../src/storage/amnesia-flag.ts'
 import { openIncarnations } from '../../../src/storage/incarnation-registry.ts'
 import { openStarts } from '../../../src/storage/start-registry.ts'
 import { ConcurrencyLimiter } from '../../../src/lib/concurrency-limiter.ts'
 import { readSmallFile, replaceSmallFile } from '../../../src/storage/small-file.ts'
 import { openRaftLog } from '../../../src/storage/wal/index.ts'
+import { openSimulatedNode } from '../../../src/testing/open-node.ts'
 import { findCluster } from './bootstrap.ts'
 import type { Destination } from './bootstrap.ts'
 import type { RaftRules } from './raft-rules.ts'
@@ -178,7 +179,7 @@ export class Member {
     }
     const version = isOldRelease ? undefined : this.#foundedVersion
     const notes = new ConcurrencyLimiter(1)
-    const node = await QuorateNode.open(nodeOptions(swarm, this.index, identity, version), {
+    const node = await openSimulatedNode(nodeOptions(swarm, this.index, identity, version), {
       clock: host.clock,
       wallMs: () => WALL_MS + this.index * WALL_APART_MS + host.clock.now(),
       prng: prng.fork('node'),
@@ -192,7 +193,7 @@ export class Member {
         remember: (known) => notes.run(() => replaceSmallFile(files, '/members', known)),
         markRemoved: () => Promise.resolve(),
       },
-      diskSpace: { freeBytes: () => Promise.resolve(this.disk.freeBytes) },
+      disk: this.disk,
       logger,
     })
     if (!host.isAlive) return
