@@ -1,5 +1,5 @@
-// Opens a node on simulated ports. `testCluster`, the node tests, the crash sweep and the simulator all use it, and pass
-// only what differs between them. src/server/start-node.ts opens a node on real ports.
+// Opens a node on simulated ports. `testCluster`, the node tests, the crash sweep and the simulator all use it, and
+// pass only what differs between them. src/server/start-node.ts opens a node on real ports.
 import type { NodeOptions, NodePorts } from '../node/node-options.ts'
 import { QuorateNode } from '../node/quorate-node.ts'
 
