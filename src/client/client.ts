@@ -555,8 +555,8 @@ export class Client {
     await this.close()
   }
 
-  #changeMembers(changeMembers: MemberRequest, options: CallOptions): Promise<MembersAnswer> {
-    checkNames(changeMembers.names)
-    return this.#core.run(requests.memberChangeRequest(changeMembers), options)
+  #changeMembers(change: MemberRequest, options: CallOptions): Promise<MembersAnswer> {
+    checkNames(change.names)
+    return this.#core.run(requests.memberChangeRequest(change), options)
   }
 }

@@ -140,8 +140,8 @@ export class ClientCore implements CallHost {
   /** Executes a command, exactly once if it uses a session. Throws if the store rejects it. */
   async write(command: ClientCommand, options: WriteCallOptions): Promise<AcceptedResult> {
     if (this.metadata.isEmpty(options.note) || !changesKeys(command)) return this.#execute(command, options)
-    const { annotation: remark, timeoutMs } = await this.metadata.of(options)
-    return this.#execute(remark === undefined ? command : { ...command, annotation: remark }, { ...options, timeoutMs })
+    const { annotation, timeoutMs } = await this.metadata.of(options)
+    return this.#execute(annotation === undefined ? command : { ...command, annotation }, { ...options, timeoutMs })
   }
 
   async #execute(command: ClientCommand, options: WriteCallOptions): Promise<AcceptedResult> {

@@ -150,7 +150,10 @@ describe('a distrust request', () => {
     const leader = cluster.leader!
     const { followers } = cluster
     for (const name of followers) await givenUp(name)
-    await expect(distrust(leader)).rejects.toMatchObject({ code: 'CONFLICT', message: /no other voter .* has a state/ })
+    await expect(distrust(leader)).rejects.toMatchObject({
+      code: 'CONFLICT',
+      message: /no other voter .* has a usable state/,
+    })
     for (const name of followers) cluster.disk(name).stateWork.open()
     await cluster.until(() => [...cluster.nodes.keys()].every(isReady))
     expect(await cluster.mustGet(leader, 'key')).toBe('value')

@@ -24,14 +24,14 @@ export class MountGuard {
     const mounts = await mountsIn(this.#system.mounts)
     if (mounts.length === 0) return
     const isAbove = (point: string): boolean => point !== '/' && `${directory}/`.startsWith(`${point}/`)
-    const writeMarker = markerPathOf(directory)
+    const markerPath = markerPathOf(directory)
     const expected = [
       ...(this.#mountedAt === undefined ? [] : [{ point: this.#mountedAt, source: 'it was mounted there earlier' }]),
       ...(await autoMountsIn(this.#system.table)).map((point) => ({
         point,
         source: `listed in ${this.#system.table}`,
       })),
-      ...((await textOf(writeMarker)) === '' ? [] : [{ point: directory, source: `see ${writeMarker}` }]),
+      ...((await textOf(markerPath)) === '' ? [] : [{ point: directory, source: `see ${markerPath}` }]),
     ]
     const missing = expected.find(({ point }) => isAbove(point) && !mounts.includes(point))
     if (missing !== undefined)
@@ -40,20 +40,20 @@ export class MountGuard {
         `the drive of the backup directory ${this.#directory} is not mounted at ${missing.point} (${missing.source}); mount it`,
       )
     this.#mountedAt = mounts.filter(isAbove).toSorted((a, b) => b.length - a.length)[0]
-    if (this.#mountedAt === directory) await this.#writeMarker(writeMarker)
+    if (this.#mountedAt === directory) await this.#writeMarker(markerPath)
   }
 
   /**
    * Writes a marker file next to the mount point, so that a missing drive is still detected after the node restarts or
    * loses its data. If the marker cannot be written, a restarted node can rely only on /etc/fstab.
    */
-  async #writeMarker(writeMarker: string): Promise<void> {
+  async #writeMarker(markerPath: string): Promise<void> {
     if (this.#isMarkerWritten) return
     this.#isMarkerWritten = true
     const text =
       'Quorate stores backups on the drive mounted next to this file. While this file exists, it does not use that directory unless a drive is mounted. ' +
       'Delete this file if the directory should no longer be a mount point.\n'
-    await fs.writeFile(writeMarker, text, { flag: 'wx', mode: 0o644 }).catch(() => {})
+    await fs.writeFile(markerPath, text, { flag: 'wx', mode: 0o644 }).catch(() => {})
   }
 }
 

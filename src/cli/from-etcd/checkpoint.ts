@@ -17,13 +17,13 @@ export interface ImportCheckpoint extends Omit<EtcdPosition, 'cluster'> {
 export const checkpointKey = ({ cluster }: EtcdPosition, { to }: KeyMapping): KeyString =>
   `${CHECKPOINT_PREFIX}${to}${cluster}`
 
-export const encodeCheckpoint = ({ revision, term }: EtcdPosition, naming: KeyMapping, isWhole: boolean): string =>
-  JSON.stringify({ revision, term, prefix: prefixText(naming), isWhole })
+export const encodeCheckpoint = ({ revision, term }: EtcdPosition, mapping: KeyMapping, isWhole: boolean): string =>
+  JSON.stringify({ revision, term, prefix: prefixText(mapping), isWhole })
 
 const prefixText = ({ from }: KeyMapping): string => displayBytes(keyToBytes(from))
 
 /** Returns undefined if the entry is not a valid checkpoint or belongs to another source prefix. */
-export function decodeCheckpoint(entry: Entry, naming: KeyMapping): ImportCheckpoint | undefined {
+export function decodeCheckpoint(entry: Entry, mapping: KeyMapping): ImportCheckpoint | undefined {
   let record: unknown
   try {
     record = entry.json()
@@ -32,7 +32,7 @@ export function decodeCheckpoint(entry: Entry, naming: KeyMapping): ImportCheckp
   }
   if (!isObject(record)) return undefined
   const { revision, term, prefix, isWhole } = record
-  if (!isCount(revision) || !isCount(term) || prefix !== prefixText(naming)) return undefined
+  if (!isCount(revision) || !isCount(term) || prefix !== prefixText(mapping)) return undefined
   return { revision, term, isWhole: isWhole === true }
 }
 

@@ -17,7 +17,7 @@ type OnProgress = (done: number, total: number) => void
 export async function compare(
   source: EtcdSource,
   destination: ImportDestination,
-  naming: KeyMapping,
+  mapping: KeyMapping,
   onProgress: OnProgress,
 ): Promise<EtcdPosition> {
   const position = await source.now()
@@ -32,7 +32,7 @@ export async function compare(
     for await (const { kvs, count } of source.pages(position.revision)) {
       total ??= count
       for (const kv of kvs) {
-        const keys = desiredKeyOf(kv, false, naming)
+        const keys = desiredKeyOf(kv, false, mapping)
         if (keys !== undefined) await writer.add(keys, await localKeys.take(keys.name))
       }
       onProgress((done += kvs.length), total)

@@ -53,8 +53,8 @@ export function desiredKeyOf(
   return { name, value: kv.value, hasLease, revision: kv.mod_revision }
 }
 
-export function desiredKeyOfChange({ kv, isDeleted }: EtcdKeyChange, naming: KeyMapping): DesiredKey | undefined {
-  const keys = desiredKeyOf(kv, isDeleted, naming)
+export function desiredKeyOfChange({ kv, isDeleted }: EtcdKeyChange, mapping: KeyMapping): DesiredKey | undefined {
+  const keys = desiredKeyOf(kv, isDeleted, mapping)
   return keys && { ...keys, isNew: !isDeleted && kv.version === 1 }
 }
 

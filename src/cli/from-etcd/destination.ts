@@ -94,14 +94,14 @@ export class ImportDestination {
    * itself, or is behind the checkpoint.
    */
   async open(now: EtcdPosition): Promise<number> {
-    const { mapping: naming } = this.#options
+    const { mapping } = this.#options
     this.#notePrefix = `from etcd ${now.cluster}`
-    this.#checkpointKey = checkpointKey(now, naming)
+    this.#checkpointKey = checkpointKey(now, mapping)
     if (this.#lease?.signal.aborted === true) this.#lease = undefined
     if ((await this.#client.status(undefined, this.#callOptions())).clusterId === now.cluster) throw selfImportError()
     const found = await this.#client.get(keyOfString(this.#checkpointKey), this.#callOptions())
     this.#checkpointRevision = found?.revision ?? 0
-    const checkpoint = found && decodeCheckpoint(found, naming)
+    const checkpoint = found && decodeCheckpoint(found, mapping)
     this.#copied = 0
     this.hasEarlierSkips = false
     if (checkpoint === undefined) return 0
@@ -135,16 +135,16 @@ export class ImportDestination {
 
   /** Records the local state of a key, and returns true if the key needs no write. */
   isDone(keys: DesiredKey, local: LocalKey | undefined): boolean {
-    const verdict = this.#decide(keys, local, this.#lease?.id)
-    if (verdict === 'put' || verdict === 'delete') {
+    const action = this.#decide(keys, local, this.#lease?.id)
+    if (action === 'put' || action === 'delete') {
       this.#remember(keys.name, local)
       return false
     }
-    if (local !== undefined && verdict === 'equal') {
+    if (local !== undefined && action === 'equal') {
       this.equal++
       this.#remember(keys.name, { ...local, value: undefined })
     }
-    this.#recordSkipped({ desired: keys, action: verdict })
+    this.#recordSkipped({ desired: keys, action })
     return true
   }
 
@@ -159,7 +159,7 @@ export class ImportDestination {
     for (;;) {
       const seen = await this.#lookUp(keys)
       const planned = keys.map((one) => ({ desired: one, action: this.#decide(one, seen.get(one.name), lease) }))
-      const changes = planned.filter(({ action: verdict }) => verdict === 'put' || verdict === 'delete')
+      const changes = planned.filter(({ action }) => action === 'put' || action === 'delete')
       for (const one of planned) this.#recordSkipped(one)
       const isDue = position !== undefined && performance.now() - this.#savedAtMs > CHECKPOINT_INTERVAL_MS
       const isNeeded = (changes.length > 0 || isDue) && !this.#options.isDryRun
@@ -170,14 +170,14 @@ export class ImportDestination {
   }
 
   #decide(
-    { value, revision, hasLease, skip: loss }: DesiredKey,
+    { value, revision, hasLease, skip }: DesiredKey,
     local: LocalKey | undefined,
     lease: string | undefined,
   ): Action {
     if (value === undefined) {
       if (local === undefined) return 'absent'
       if (local.isImported) return 'delete'
-      return loss === undefined ? 'kept' : 'absent'
+      return skip === undefined ? 'kept' : 'absent'
     }
     const { replaces } = this.#options
     // A missing key that was copied earlier has been deleted by another client.
@@ -212,13 +212,13 @@ export class ImportDestination {
         }),
       )
     }
-    const { note: recordResults } = this.#options
+    const { note } = this.#options
     const txn = this.#client
       .txn()
       .if(...compares)
       .then(...steps)
       .else(op.get(checkpoint))
-    const why = recordResults === undefined ? this.#notePrefix : `${this.#notePrefix}: ${recordResults}`
+    const why = note === undefined ? this.#notePrefix : `${this.#notePrefix}: ${note}`
     const outcome = await txn.commit({ ...this.#callOptions(), note: why }).catch((error: unknown) => {
       if (!(error instanceof ClientError) || error.code !== 'LEASE_NOT_FOUND') throw error
       this.#lease?.abandon(LEASE_EXPIRED)
@@ -236,22 +236,22 @@ export class ImportDestination {
     return undefined
   }
 
-  #recordSkipped({ desired: { name, skip: loss }, action: verdict }: PlannedKey): void {
-    this.skipped.set(name, verdict === 'kept' ? { why: 'changed' } : loss)
+  #recordSkipped({ desired: { name, skip }, action }: PlannedKey): void {
+    this.skipped.set(name, action === 'kept' ? { why: 'changed' } : skip)
   }
 
   #recordResults(planned: readonly PlannedKey[], lease: string | undefined, revision: number): void {
-    for (const { desired: keys, action: verdict } of planned) {
+    for (const { desired: keys, action } of planned) {
       const { name, hasLease } = keys
       // Cache only keys that the import has written. If another client changes such a key, the next transaction on it
       // detects the change.
       this.#seen.delete(name)
-      if (verdict === 'equal') this.equal++
-      if (verdict === 'put') {
+      if (action === 'equal') this.equal++
+      if (action === 'put') {
         this.written++
         this.#remember(name, { revision, isImported: true, lease: hasLease ? lease : undefined, value: undefined })
       }
-      if (verdict === 'delete') {
+      if (action === 'delete') {
         this.deleted++
         this.#remember(name, undefined)
       }
@@ -320,8 +320,8 @@ export class ImportDestination {
     return this.#lease.id
   }
 
-  #toLocalKey({ revision, note: recordResults = '', lease, value }: Entry): LocalKey {
-    const isOurs = recordResults === this.#notePrefix || recordResults.startsWith(`${this.#notePrefix}: `)
+  #toLocalKey({ revision, note = '', lease, value }: Entry): LocalKey {
+    const isOurs = note === this.#notePrefix || note.startsWith(`${this.#notePrefix}: `)
     return { revision, isImported: isOurs, lease, value }
   }
 

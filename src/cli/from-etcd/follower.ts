@@ -36,7 +36,7 @@ export interface EtcdFollowerPorts {
   readonly source: EtcdSource
   readonly destination: ImportDestination
   readonly mapping: KeyMapping
-  readonly onStatus: (course: ReplicationStatus) => Promise<void>
+  readonly onStatus: (status: ReplicationStatus) => Promise<void>
   /** Called when an etcd transaction is too large and has been split. */
   readonly onSplit: (revision: number, keys: number) => Promise<void>
 }
@@ -98,10 +98,10 @@ export class EtcdFollower {
   }
 
   async #monitorLag(signal: AbortSignal, quietMs: number): Promise<void> {
-    const { source, destination, onStatus: onCourse } = this.#ports
+    const { source, destination, onStatus } = this.#ports
     while (!signal.aborted) {
       this.#latest = (await source.now(0)).revision
-      await onCourse(this.status)
+      await onStatus(this.status)
       const isQuiet = performance.now() - this.#changedAtMs > quietMs
       if (destination.hasLostKeys || (this.status.behind === undefined && isQuiet)) throw new ResyncRequiredError()
       await pause(TIMES.look, undefined, { signal }).catch(() => {})
@@ -109,16 +109,16 @@ export class EtcdFollower {
   }
 
   async #applyUpdate({ revisions, through }: RevisionBatch): Promise<void> {
-    const { mapping: naming, onSplit: onDivided } = this.#ports
+    const { mapping, onSplit } = this.#ports
     const batch = new ImportBatch()
     let last = this.#position.revision
     for (const { revision, changes } of revisions) {
-      const keys = changes.flatMap((change) => desiredKeyOfChange(change, naming) ?? [])
+      const keys = changes.flatMap((change) => desiredKeyOfChange(change, mapping) ?? [])
       if (!batch.isEmpty && !batch.hasRoomFor(keys)) await this.#apply(batch.take(), last)
       last = revision
       if (batch.isEmpty && !batch.hasRoomFor(keys, true)) {
         await this.#applyInParts(keys)
-        await onDivided(revision, keys.length)
+        await onSplit(revision, keys.length)
       } else for (const one of keys) batch.add(one)
     }
     await this.#apply(batch.take(), through)

@@ -45,10 +45,10 @@ export const importFromEtcd = (io: DataIo, options: EtcdImportOptions): Promise<
       const client = openClient(options, { sessions: true })
       const timeoutMs = options.timeout ?? TRANSFER_TIMEOUT_MS
       const config = connectionConfigOf(options, timeoutMs, options.timeout !== undefined)
-      const naming = { ...(prefixOf(options) ?? ALL), copiesLeased: options.leaseTtl !== undefined }
+      const mapping = { ...(prefixOf(options) ?? ALL), copiesLeased: options.leaseTtl !== undefined }
       const { replace, dryRun, leaseTtl: leaseTtlMs, note } = options
       const rules = {
-        mapping: naming,
+        mapping,
         replaces: replace === true,
         isDryRun: dryRun === true,
         leaseTtlMs,
@@ -59,12 +59,12 @@ export const importFromEtcd = (io: DataIo, options: EtcdImportOptions): Promise<
       const connect = (until: AbortSignal): EtcdSource => {
         const connection = new EtcdConnection(config, until)
         until.addEventListener('abort', () => connection.close(), { once: true })
-        return new EtcdSource(connection, naming.from)
+        return new EtcdSource(connection, mapping.from)
       }
       const source = connect(signal)
-      const floor = new RevisionFloor(client, naming, { timeoutMs, signal })
+      const floor = new RevisionFloor(client, mapping, { timeoutMs, signal })
       try {
-        return await new EtcdImport({ io, options, mapping: naming, destination, floor, source, connect, signal }).run()
+        return await new EtcdImport({ io, options, mapping, destination, floor, source, connect, signal }).run()
       } catch (error) {
         throw importFailure(translateEtcdError(error), destination.written, signal)
       } finally {
@@ -150,12 +150,12 @@ class EtcdImport {
   }
 
   async #compare(): Promise<EtcdPosition> {
-    const { io, source, destination, mapping: naming } = this.#context
+    const { io, source, destination, mapping } = this.#context
     const progress = new ProgressLine(io.stderr, { verb: 'compared', unit: 'keys' })
     const startMs = performance.now()
     await this.#display.clear()
     try {
-      const position = await compare(source, destination, naming, (done, total) => {
+      const position = await compare(source, destination, mapping, (done, total) => {
         progress.total = total
         progress.update(done)
       })
@@ -186,22 +186,19 @@ class EtcdImport {
   }
 
   async #follow(position: EtcdPosition): Promise<void> {
-    const { source, destination, mapping: naming, signal } = this.#context
+    const { source, destination, mapping, signal } = this.#context
     if (this.#follower === undefined)
       await this.#display.printNotice(`following etcd from revision ${position.revision}; ${HOW_TO_SWITCH}`)
-    const onCourse = async (course: ReplicationStatus): Promise<void> => {
+    const onStatus = async (status: ReplicationStatus): Promise<void> => {
       this.#lastFailure = ''
-      await this.#keepAbove(course.latest)
-      await this.#display.show(course)
+      await this.#keepAbove(status.latest)
+      await this.#display.show(status)
     }
-    const onDivided = (revision: number, keys: number): Promise<void> =>
+    const onSplit = (revision: number, keys: number): Promise<void> =>
       this.#display.printNotice(
         `revision ${revision} of etcd has ${keys} keys, too many for one transaction; it was copied in parts`,
       )
-    this.#follower = new EtcdFollower(
-      { source, destination, mapping: naming, signal, onStatus: onCourse, onSplit: onDivided },
-      position,
-    )
+    this.#follower = new EtcdFollower({ source, destination, mapping, signal, onStatus, onSplit }, position)
     await this.#follower.run(this.#comparedMs * QUIET_FACTOR)
   }
 
@@ -219,24 +216,24 @@ class EtcdImport {
   /** Finishes the import after a signal, and resolves with the exit code. */
   async #stop(): Promise<number> {
     const { signal, destination } = this.#context
-    const { status: course, failure } = await this.#finalCheck(this.#follower!)
+    const { status, failure } = await this.#finalCheck(this.#follower!)
     const { written, deleted, skipped: losses, hasEarlierSkips: hasEarlierLosses } = destination
     const isWhole = losses.areAllExpected && !hasEarlierLosses
     const earlier = hasEarlierLosses ? ['skipped: keys in an earlier run (use --no-follow to list them)'] : []
     const state =
       failure === undefined
-        ? lagText(course)
-        : `copied up to revision ${course.revision} of etcd; later changes may be missing: ${failure}`
+        ? lagText(status)
+        : `copied up to revision ${status.revision} of etcd; later changes may be missing: ${failure}`
     const lines = [`stopped: ${state}`, ...losses.lines(), ...earlier]
     await this.#display.printResult(lines, {
       ended: true,
-      ...course,
+      ...status,
       written,
       deleted,
       leftOut: losses.counts(),
       isWhole,
     })
-    return course.behind === 0 && isWhole ? exitCodeOfStop(signal) : EXIT.notApplied
+    return status.behind === 0 && isWhole ? exitCodeOfStop(signal) : EXIT.notApplied
   }
 
   /**
@@ -244,7 +241,7 @@ class EtcdImport {
    * all changes up to it.
    */
   async #finalCheck(follower: EtcdFollower): Promise<{ status: ReplicationStatus; failure?: string }> {
-    const { destination, mapping: naming, connect } = this.#context
+    const { destination, mapping, connect } = this.#context
     const deadline = AbortSignal.timeout(TIMES.finalCheck)
     const source = connect(deadline)
     try {
@@ -252,7 +249,7 @@ class EtcdImport {
       if (revision < follower.status.revision) throw new Error(`etcd went back to revision ${revision}`)
       if (revision > follower.status.revision) {
         if (this.#context.source.seesAll) await follower.catchUp(source, deadline, revision)
-        else ({ revision } = await compare(source, destination, naming, () => {}))
+        else ({ revision } = await compare(source, destination, mapping, () => {}))
       }
       revision = Math.max(revision, follower.status.revision)
       return { status: { revision, latest: revision, behind: 0 } }

@@ -27,9 +27,9 @@ export class RevisionFloor {
   /** The last floor that was requested. It is set to Infinity after a warning, which prevents further attempts. */
   #floor = 0
 
-  constructor(client: Client, naming: KeyMapping, options: CallOptions) {
+  constructor(client: Client, mapping: KeyMapping, options: CallOptions) {
     this.#client = client
-    this.#naming = naming
+    this.#naming = mapping
     this.#options = options
   }
 

@@ -13,17 +13,17 @@ const NAMES_SHOWN = 10
 /** Keys in messages are truncated to this many characters. */
 const SHOWN_MAX = 100
 
-const isExpected = (loss: DesiredKey['skip']): boolean => loss === undefined || loss.why === 'lease'
+const isExpected = (skip: DesiredKey['skip']): boolean => skip === undefined || skip.why === 'lease'
 
 export class SkippedKeys {
   readonly #all = new Map<KeyString, NonNullable<DesiredKey['skip']>>()
   #unexpected = 0
 
-  set(name: KeyString, loss: DesiredKey['skip']): void {
+  set(name: KeyString, skip: DesiredKey['skip']): void {
     if (!isExpected(this.#all.get(name))) this.#unexpected--
-    if (!isExpected(loss)) this.#unexpected++
-    if (loss === undefined) this.#all.delete(name)
-    else this.#all.set(name, loss)
+    if (!isExpected(skip)) this.#unexpected++
+    if (skip === undefined) this.#all.delete(name)
+    else this.#all.set(name, skip)
   }
 
   clear(): void {

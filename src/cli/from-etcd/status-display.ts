@@ -42,21 +42,21 @@ export class StatusDisplay {
     this.#lastBehind = undefined
   }
 
-  async show(course: ReplicationStatus): Promise<void> {
-    const text = lagText(course)
+  async show(status: ReplicationStatus): Promise<void> {
+    const text = lagText(status)
     if (this.#isLive) {
       this.#isDrawn = true
       await write(this.#io.stderr, `${ERASE}${text}`)
       return
     }
     const now = performance.now()
-    const hasJustCaughtUp = course.behind === 0 && this.#lastBehind !== 0
+    const hasJustCaughtUp = status.behind === 0 && this.#lastBehind !== 0
     if (text === this.#last || (!hasJustCaughtUp && now - this.#lastAtMs < PAUSE_MS[this.#isJson ? 'json' : 'text']))
       return
     this.#last = text
-    this.#lastBehind = course.behind
+    this.#lastBehind = status.behind
     this.#lastAtMs = now
-    await this.printResult([text], course)
+    await this.printResult([text], status)
   }
 
   /** Erases the updating line. */

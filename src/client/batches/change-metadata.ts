@@ -64,9 +64,9 @@ export class ChangeMetadataSource {
    */
   async of({ name, note = '', timeoutMs = this.#host.timeoutMs, signal }: WriteCallOptions): Promise<ResolvedMetadata> {
     const { clock } = this.#host.context
-    const remark = { client: this.#client, note }
-    check(remark)
-    if (this.#isSupported) return { annotation: remark, timeoutMs }
+    const annotation = { client: this.#client, note }
+    check(annotation)
+    if (this.#isSupported) return { annotation, timeoutMs }
     const untilMs = clock.now() + timeoutMs
     let failure: ClientError | undefined
     const mustProbe = (): boolean => !this.#isSupported && (note !== '' || clock.now() >= this.#nextProbeAtMs)
@@ -83,7 +83,7 @@ export class ChangeMetadataSource {
     // The write itself reports the abort.
     if (isAborted(signal)) return { annotation: undefined, timeoutMs: Math.max(1, leftMs) }
     if (leftMs < 1) throw failure ?? timeoutError(name, timeoutMs)
-    if (this.#isSupported) return { annotation: remark, timeoutMs: leftMs }
+    if (this.#isSupported) return { annotation, timeoutMs: leftMs }
     if (note !== '') throw failure ?? argumentError('UPGRADE_PENDING', `${name} was rejected: ${UPGRADE_HINT}`)
     return { annotation: undefined, timeoutMs: leftMs }
   }
@@ -148,9 +148,9 @@ const timeoutError = (name: string, timeoutMs: number): ClientError =>
     retryable: true,
   })
 
-function check(remark: ChangeAnnotation): void {
+function check(annotation: ChangeAnnotation): void {
   try {
-    checkAnnotation(remark)
+    checkAnnotation(annotation)
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error
     throw argumentError('BAD_PARAMETER', error.message)

@@ -94,5 +94,5 @@ export class PendingWrite extends PendingCall<WriteOutcome> {
   }
 }
 
-const hasOptionalFields = ({ ttlMs, lease, fence, annotation: remark }: PutCommand): boolean =>
-  ttlMs !== undefined || lease !== undefined || fence !== undefined || remark !== undefined
+const hasOptionalFields = ({ ttlMs, lease, fence, annotation }: PutCommand): boolean =>
+  ttlMs !== undefined || lease !== undefined || fence !== undefined || annotation !== undefined

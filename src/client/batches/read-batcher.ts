@@ -164,35 +164,35 @@ class ReadQueue implements Batcher<PendingRead> {
     let deadlineMs = 0
     for (const { callerDeadlineMs } of batch) deadlineMs = Math.max(deadlineMs, callerDeadlineMs)
     const timeoutMs = deadlineMs - context.clock.now()
-    const carrier = trackBatch(batch.length, () => call.close())
-    const request = this.#request(batch, carrier)
+    const batchInFlight = trackBatch(batch.length, () => call.close())
+    const request = this.#request(batch, batchInFlight)
     const call = new Call(context, request, { timeoutMs: Math.max(1, timeoutMs), signal: undefined })
-    for (const pending of batch) pending.batchInFlight = carrier
+    for (const pending of batch) pending.batchInFlight = batchInFlight
     try {
       await this.#host.track(call)
     } catch (error) {
       if (!(error instanceof ClientError)) throw error
-      for (const pending of batch) if (pending.batchInFlight === carrier) pending.fail(error)
+      for (const pending of batch) if (pending.batchInFlight === batchInFlight) pending.fail(error)
     } finally {
       this.#limiter.leave()
     }
   }
 
   /** Builds the request for a batch. Each attempt includes only the unsettled reads. */
-  #request(batch: readonly PendingRead[], carrier: InFlightBatch): ClientRequest<void> {
+  #request(batch: readonly PendingRead[], batchInFlight: InFlightBatch): ClientRequest<void> {
     let sent: readonly PendingRead[] = []
     /** Requeues a read that the node omitted because the response was full. */
     const leaveOut = (pending: PendingRead): void => {
       if (!isWaiting(pending)) return
       pending.batchInFlight = undefined
-      carrier.settled()
+      batchInFlight.settled()
       this.#queue.push(pending)
     }
     return batchRequest({
       name: batch.length === 1 ? 'get' : `a batch of ${batch.length} gets`,
       kind: 'read',
       body: () => {
-        sent = batch.filter((pending) => isWaiting(pending) && pending.batchInFlight === carrier)
+        sent = batch.filter((pending) => isWaiting(pending) && pending.batchInFlight === batchInFlight)
         for (const pending of sent) pending.attempted()
         return encodeBatchRequest(sent.map(({ item }) => item))
       },

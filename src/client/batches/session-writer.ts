@@ -159,8 +159,8 @@ export class SessionWriter implements Batcher<PendingWrite> {
     for (const { callerDeadlineMs } of batch) deadlineMs = Math.max(deadlineMs, callerDeadlineMs)
     const timeoutMs = deadlineMs - context.clock.now()
     const call = new Call(context, this.#request(session, batch), { timeoutMs, signal: undefined })
-    const carrier = trackBatch(batch.length, () => call.close())
-    for (const pending of batch) pending.batchInFlight = carrier
+    const batchInFlight = trackBatch(batch.length, () => call.close())
+    for (const pending of batch) pending.batchInFlight = batchInFlight
     try {
       await this.#host.track(call)
     } catch (error) {

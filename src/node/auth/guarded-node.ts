@@ -48,16 +48,12 @@ export class GuardedNode implements facade.NodeFacade {
   readonly #shares: RequestShares
   readonly #awaitPropagation: SharedGuardState['spread']
 
-  constructor(
-    node: UnguardedNode,
-    client: GuardedClient,
-    { open, shares, spread: awaitPropagation }: SharedGuardState,
-  ) {
+  constructor(node: UnguardedNode, client: GuardedClient, { open, shares, spread: propagation }: SharedGuardState) {
     this.#node = node
     this.#client = client
     this.#open = open
     this.#shares = shares
-    this.#awaitPropagation = awaitPropagation
+    this.#awaitPropagation = propagation
   }
 
   // -------------------------------------------------------------------------------------------- no permission required

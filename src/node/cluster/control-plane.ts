@@ -33,7 +33,7 @@ const TRANSFER_FAILURES: Readonly<
   'not-voter': (to) => `${to} is not a voter. To promote it, run: quorate member promote ${to}`,
   self: () => 'this node is already the leader',
   transferring: () => 'a transfer to another member is in progress',
-  'no-target': () => 'no other voter is responsive and has a state',
+  'no-target': () => 'no other voter is responsive and has a usable state',
 }
 
 /** The response to a request forwarded to the leader: a value, or a serialized QuorateError. */

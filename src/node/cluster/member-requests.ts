@@ -141,7 +141,7 @@ export class MemberRequests {
     if (next === undefined)
       throw new QuorateError(
         'WOULD_LOSE_QUORUM',
-        'No remaining voter is responsive and has a state, so none could become the leader. Start one of them and retry.',
+        'No remaining voter is responsive and has a usable state, so none could become the leader. Start one of them and retry.',
       )
     await transferLeadership(roster.nameOf(next.id))
   }

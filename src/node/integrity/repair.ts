@@ -130,7 +130,7 @@ export class Repair {
 }
 
 const wrongState = (reason: string): Error =>
-  Object.assign(new Error(`the state of this node is wrong: ${reason}`), { code: WRONG, reason })
+  Object.assign(new Error(`the state of this node is corrupt: ${reason}`), { code: WRONG, reason })
 
 const startWithoutState = (reason: string): Error =>
   Object.assign(new Error(`restarting to receive a snapshot from the leader: ${reason}`), {

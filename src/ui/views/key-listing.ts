@@ -40,7 +40,7 @@ async function readFolder(prefix: UiKey, wanted: number, signal: AbortSignal, sh
       cursor = page.cursor
     } while (cursor !== undefined && all.length < least)
     const isAll = cursor === undefined
-    const loadMore = isAll ? undefined : dedup(() => load(all.length + 1))
+    const loadMore = isAll ? undefined : once(() => load(all.length + 1))
     show({ rows: [...all], failure: '', note: countLabel(all.length, isAll), loadMore })
   }
   await load(wanted)
@@ -49,7 +49,7 @@ async function readFolder(prefix: UiKey, wanted: number, signal: AbortSignal, sh
 const countLabel = (length: number, isAll: boolean): string =>
   isAll ? plural(length, 'item') : `${count(length)}+ items`
 
-function dedup(work: () => Promise<void>): () => void {
+function once(work: () => Promise<void>): () => void {
   let isDone = false
   return () => {
     if (isDone) return
@@ -79,7 +79,7 @@ async function search(prefix: UiKey, text: string, signal: AbortSignal, show: Sh
       show({ rows: [...rows], failure: '', note, loadMore: undefined, isSearching })
       if (!isSearching) return
     }
-    show({ rows: [...rows], failure: '', note: `${count(rows.length)}+ results`, loadMore: dedup(searchMore) })
+    show({ rows: [...rows], failure: '', note: `${count(rows.length)}+ results`, loadMore: once(searchMore) })
   }
   await searchMore()
 }

@@ -57,7 +57,7 @@ export class PurgeListWriter {
     if (replaced !== undefined) this.#writeId(at, replaced)
     if (left !== undefined) {
       this.#writer.varint(left.length)
-      for (const writeId of left) this.#writeId(at, writeId)
+      for (const id of left) this.#writeId(at, id)
     }
     if (tombstoneOf !== undefined) this.#writer.varint(tombstoneOf.length).latin1(tombstoneOf)
     this.#last = at
@@ -108,7 +108,7 @@ function readIdsBefore(at: RevisionId, reader: ByteReader): readonly RevisionId[
 }
 
 function readIdBefore(at: RevisionId, reader: ByteReader): RevisionId {
-  const writeId = { revision: at.revision - reader.varint(), sub: reader.varint() }
-  if (writeId.revision > 0 && isRevisionBefore(writeId, at)) return writeId
+  const id = { revision: at.revision - reader.varint(), sub: reader.varint() }
+  if (id.revision > 0 && isRevisionBefore(id, at)) return id
   throw new DecodeError('a purge list refers to a record that does not precede its change')
 }
