@@ -213,6 +213,13 @@ describe('an advertised address', () => {
     expect(first).toMatchObject({ method: 'GET', path: '/version', headers: {}, body: undefined })
   })
 
+  test.each(['', '/store'])('does not receive the token before it is verified (base path "%s")', async (basePath) => {
+    join('d', url('d') + basePath, node('d', { basePath, clusterId: 'two' }))
+    await following({ token: 'secret' })
+    expect(asked(url('d')).length).toBeGreaterThan(0)
+    expect(asked(url('d')).filter(({ headers }) => 'authorization' in headers)).toEqual([])
+  })
+
   test('is not reused after a failure until it is verified again', async () => {
     join('d')
     state.leader = 'd'

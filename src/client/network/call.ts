@@ -182,14 +182,15 @@ export class Call<T> implements SlotHolder {
     try {
       const path = endpoint.basePath + this.#target(budgetMs)
       const body = this.#request.body?.()
-      const request = { endpoint: endpoint.origin, method, path, headers, body, cancellation, isApart }
+      const isAnonymous = path === `${endpoint.basePath}/version`
+      const request = { endpoint: endpoint.origin, method, path, headers, body, cancellation, isApart, isAnonymous }
       const response = await transport.send(request)
       // Parsing settles the batched calls, which may close this call. There is nothing left to cancel by then.
       this.#interrupt = undefined
-      const { isProbe: isAside } = this.#settings
-      if (isAside !== true) recordResponseHeaders(this.#context, endpoint, response)
+      const { isProbe } = this.#settings
+      if (isProbe !== true) recordResponseHeaders(this.#context, endpoint, response)
       const value = this.#request.parse(response)
-      if (isAside !== true) endpoints.up(endpoint)
+      if (isProbe !== true) endpoints.up(endpoint)
       return { value }
     } catch (error) {
       const failure = failureOf(error, isTimedOut ? budgetMs : undefined)

@@ -7,11 +7,6 @@ import type { Transport, TransportRequest, TransportResponse, TransportStream } 
 
 const READ_MS = 1_000
 
-/**
- * Discovery uses this path to verify addresses. The token is never sent there, because the server is not trusted yet.
- */
-const OPEN_PATH = '/version'
-
 export function withToken(transport: Transport, { token, tokenFile }: ClientOptions): Transport {
   if (token !== undefined && tokenFile !== undefined)
     throw argumentError('BAD_PARAMETER', 'set either token or tokenFile, not both')
@@ -61,7 +56,7 @@ class AuthorizedTransport implements Transport {
     send: (complete: TransportRequest) => Promise<T>,
     drop: (rejected: T) => void = () => {},
   ): Promise<T> {
-    if (request.path === OPEN_PATH) return send(request)
+    if (request.isAnonymous === true) return send(request)
     const token = this.#source.current()
     const response = await send(withHeader(request, token))
     if (response.status !== 401 || request.cancellation.isCancelled) return response

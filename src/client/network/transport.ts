@@ -49,6 +49,8 @@ export interface TransportRequest {
    * other calls, and a delayed keep-alive could lose the lease.
    */
   readonly isApart?: boolean | undefined
+  /** If set, the token is not sent, because discovery has not yet verified the server at this address. */
+  readonly isAnonymous?: boolean | undefined
   /** If set for a stream, its connection must not keep the process alive. */
   readonly isBackground?: boolean | undefined
 }
