@@ -11,11 +11,13 @@ let directory
 let client
 beforeAll(async () => {
   cluster = await ModelCluster.start()
+  // A constant remaining time makes two listings comparable.
+  cluster.node.leaseTtlMs = () => 60_000
   client = cluster.client({ sessions: false })
   directory = mkdtempSync(join(tmpdir(), 'quorate-export-'))
   await client.put('config/color', 'dark')
   await client.putJson('config/app', { port: 8080 })
-  await client.put(Uint8Array.of(0xff, 0x00), Uint8Array.of(0xfe), { ttlMs: 60_000 })
+  await client.put(Uint8Array.of(0xff, 0x00), Uint8Array.of(0xfe), { ttlMs: 3_600_000 })
   await client.put('empty', '')
 })
 afterAll(async () => {

@@ -22,7 +22,7 @@ beforeEach(() => {
 })
 afterEach(() => rmSync(directory, { recursive: true, force: true }))
 
-const holder = (name: string) => cluster.node.locks.get(`lock/${name}`)?.holder
+const holder = async (name: string) => (await cluster.node.lock(name)).holder
 const runs = (pid: number): boolean => listProcesses().some((process) => process.pid === pid)
 
 /** Waits until the script has written `count` complete lines to its file, and returns the process ids. */
@@ -69,7 +69,7 @@ describe('a command under a lock', () => {
     signal(name)
     expect(await ended).toMatchObject({ exitCode, stderr: '' })
     expect(runs(worker!)).toBe(false)
-    expect(holder('told')).toBeUndefined()
+    expect(await holder('told')).toBeUndefined()
   })
 
   test('keeps its own exit code if it handles the signal', async () => {
@@ -82,7 +82,7 @@ describe('a command under a lock', () => {
   test('is terminated with its children when the lock is lost, even if they ignore SIGTERM', async () => {
     const { ended } = underLock('lost', `trap '' TERM; echo $$ >> $PIDS; ${WORK}`, ['--ttl', '10s'])
     const pids = await pidsOf(2)
-    cluster.node.expireLease(holder('lost')!.lease)
+    await cluster.node.expireLease((await holder('lost'))!.lease)
     // The client notices on its next keep-alive.
     expect(await ended).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('lock lost was lost') })
     expect(pids.filter(runs)).toEqual([])
@@ -106,7 +106,7 @@ describe('a command under a lock', () => {
     const { ended, signal } = underLock('both', `trap '' TERM; ${WORK}`, ['--ttl', '3s'])
     const [worker] = await pidsOf(1)
     signal('SIGTERM')
-    cluster.node.expireLease(holder('both')!.lease)
+    await cluster.node.expireLease((await holder('both'))!.lease)
     expect(await ended).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('lock both was lost') })
     expect(runs(worker!)).toBe(false)
   }, 20_000)
@@ -126,9 +126,9 @@ describe('a command under a lock', () => {
     const words = ['elect', 'chief', '--ttl', '3s', '--endpoints', cluster.endpoints.join(',')]
     const ended = run([...words, '--', 'sh', '-c', `echo $QUORATE_LEADER_TOKEN >> ${directory}/pids; sleep 100`])
     const [token] = await pidsOf(1)
-    const leader = cluster.node.locks.get('election/chief')!.holder!
+    const leader = (await cluster.node.lock('chief', 'election')).holder!
     expect(leader.token).toBe(token)
-    cluster.node.expireLease(leader.lease)
+    await cluster.node.expireLease(leader.lease)
     expect(await ended).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('election chief was lost') })
   }, 20_000)
 
@@ -184,7 +184,7 @@ describe.skipIf(!hasTerminals)('on a terminal', () => {
     await running.until(/ready/)
     type('\x03')
     await running.until(/again/)
-    expect(holder('kept')).toBeDefined()
+    expect(await holder('kept')).toBeDefined()
     type('a\nb\n')
     expect(await running.exitCode).toBe(8)
   }, 40_000)
@@ -195,7 +195,7 @@ describe.skipIf(!hasTerminals)('on a terminal', () => {
     type('\x03')
     expect(await running.exitCode).toBe(130)
     expect(runs(worker!)).toBe(false)
-    expect(holder('left')).toBeUndefined()
+    expect(await holder('left')).toBeUndefined()
   }, 40_000)
 
   test('a command and its background processes are terminated when quorate is killed', async () => {
@@ -215,11 +215,11 @@ describe('without a command', () => {
     await expect.poll(() => holder('queue')).toBeDefined()
     let second: UnderLock['signal'] = nothing
     const waiting = run(['lock', 'queue', ...options], { onReady: (send) => (second = send) })
-    await expect.poll(() => cluster.node.locks.get('lock/queue')?.queue.length).toBe(1)
+    await expect.poll(async () => (await cluster.node.lock('queue')).queue.length).toBe(1)
     second('SIGTERM')
     expect(await waiting).toMatchObject({ exitCode: 143, stderr: 'error: interrupted while waiting\n' })
     first('SIGTERM')
     expect(await holding).toMatchObject({ exitCode: 143, stderr: '' })
-    expect(holder('queue')).toBeUndefined()
+    expect(await holder('queue')).toBeUndefined()
   })
 })

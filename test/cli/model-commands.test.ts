@@ -92,7 +92,7 @@ describe('writes', () => {
 
   test('put forwards TTLs and fences', async () => {
     await quorate(['put', 'k', 'v', '--ttl', '30s', '--fence', 'a:b:17'])
-    expect(cluster.node.executed.at(-1)).toMatchObject({ ttlMs: 30_000, fence: { lock: 'a:b', token: 17 } })
+    expect(cluster.executed.at(-1)).toMatchObject({ ttlMs: 30_000, fence: { lock: 'a:b', token: 17 } })
     expect(await quorate(['put', 'k', 'v', '--ttl', '30s', '--lease', '00000000000000aa'])).toMatchObject({
       exitCode: 2,
     })
@@ -122,7 +122,7 @@ describe('writes', () => {
       Buffer.from(`\ufeff${text}`, 'utf16le').swap16(),
     ]
     for (const stdin of saved) {
-      cluster.node.entries.clear()
+      await quorate(['del', 'größe'])
       expect(await quorate(['txn'], { stdin })).toMatchObject({ exitCode: 0, stderr: '' })
       expect((await quorate(['get', 'größe'])).stdout.toString()).toBe('ü')
     }
@@ -178,18 +178,18 @@ describe('lease, lock and elect', () => {
   test('lock runs a command under the lock and returns its exit code', async () => {
     const script = 'process.exit(/^job:\\d+$/.test(process.env.QUORATE_FENCE) ? 7 : 1)'
     expect(await quorate(['lock', 'job', '--', process.execPath, '-e', script])).toMatchObject({ exitCode: 7 })
-    expect(cluster.node.locks.get('lock/job')!.holder).toBeUndefined()
+    expect((await cluster.node.lock('job')).holder).toBeUndefined()
     expect(await quorate(['lock', 'job', '--', '/does/not/exist'])).toMatchObject({ exitCode: 2 })
   })
 
   test('lock without a command holds until Ctrl-C, and clients that do not wait are rejected', async () => {
     let interrupt = nothing
     const holding = quorate(['lock', 'held'], { onReady: (end) => (interrupt = end) })
-    await expect.poll(() => cluster.node.locks.get('lock/held')?.holder).toBeDefined()
+    await expect.poll(async () => (await cluster.node.lock('held')).holder).toBeDefined()
     expect(await quorate(['lock', 'held', '--wait', '0s'])).toMatchObject({ exitCode: 1 })
     setTimeout(() => interrupt(), 100)
     expect(await holding).toMatchObject({ exitCode: 0, stdout: expect.objectContaining({}) })
-    expect(cluster.node.locks.get('lock/held')!.holder).toBeUndefined()
+    expect((await cluster.node.lock('held')).holder).toBeUndefined()
   })
 
   test('a command is terminated when its lock is lost', async () => {
@@ -205,9 +205,9 @@ describe('lease, lock and elect', () => {
     ])
     // On a loaded machine, the lock may be revoked before the client learns of it. The client then queues again, and
     // loses the next lock.
-    const losing = setInterval(() => {
-      const holder = cluster.node.locks.get('lock/lost')?.holder
-      if (holder !== undefined) cluster.node.expireLease(holder.lease)
+    const losing = setInterval(async () => {
+      const { holder } = await cluster.node.lock('lost')
+      if (holder !== undefined) await cluster.node.expireLease(holder.lease)
     }, 500)
     onTestFinished(() => clearInterval(losing))
     expect(await sleeping).toMatchObject({ exitCode: 1, stderr: expect.stringMatching(/lock lost was lost/) })
@@ -216,7 +216,7 @@ describe('lease, lock and elect', () => {
   test('elect leads with a value, and observers see it', async () => {
     let interrupt = nothing
     const leading = quorate(['elect', 'boss', '--value', 'me'], { onReady: (end) => (interrupt = end) })
-    await expect.poll(() => cluster.node.locks.get('election/boss')?.holder).toBeDefined()
+    await expect.poll(async () => (await cluster.node.lock('boss', 'election')).holder).toBeDefined()
     let stop = nothing
     const observing = quorate(['elect', 'boss', '--observe', '--json'], { onReady: (end) => (stop = end) })
     await expect.poll(() => cluster.node.observations.length).toBeGreaterThan(0)

@@ -13,6 +13,7 @@ import { FailFastTransport } from '../../src/cli/shared/fail-fast-transport.ts'
 import { Cancellation, TransportError } from '../../src/client/network/transport.ts'
 import type { TransportRequest } from '../../src/client/network/transport.ts'
 import { ModelCluster } from '../client/model-cluster.ts'
+import { put } from '../kv/replica.ts'
 import { refusedEndpoint } from '../support/scripted-node.ts'
 import { run } from './data-harness.ts'
 import type { Run, RunOptions } from './data-harness.ts'
@@ -136,8 +137,8 @@ describe('when the output is closed', () => {
   test('a long listing requests no more pages', async () => {
     await quorate(['put', 'k', 'v'])
     // Lines are written in chunks of 64 KiB.
-    const entry = { ...cluster.node.entries.get('k')!, value: Buffer.alloc(70_000, 'x') }
-    for (let at = 0; at < 250; at++) cluster.node.entries.set(`long/${at}`, { ...entry, key: `long/${at}` })
+    const value = 'x'.repeat(70_000)
+    for (let at = 0; at < 250; at++) await cluster.node.apply(put(`long/${at}`, value))
     const pages = cluster.node.lists.length
     const stdout = leaving(3)
     expect(await quorate(['get', '--prefix', 'long/'], stdout)).toMatchObject({ exitCode: 0, stderr: '' })
@@ -162,7 +163,7 @@ describe('when the output is closed', () => {
     const stdout = leaving(0)
     const ended = quorate(['lock', 'read'], { ...stdout, onReady: (send) => (interrupt = send) })
     await expect.poll(() => stdout.refused).toHaveLength(1)
-    expect(cluster.node.locks.get('lock/read')!.holder).toBeDefined()
+    expect((await cluster.node.lock('read')).holder).toBeDefined()
     interrupt()
     expect(await ended).toMatchObject({ exitCode: 0 })
   })

@@ -11,6 +11,8 @@ describe('a cluster with an unfinished upgrade', () => {
     'receives no name, and notes are rejected before the write is sent (sessions: %s)',
     async (sessions) => {
       await using old = await ModelCluster.start()
+      const status = await old.node.cluster()
+      old.node.cluster = async () => ({ ...status, clusterVersion: 1 })
       await using client = old.client({ name: 'ada', sessions })
       await Promise.all([client.put('a', '1'), client.put('b', '1'), client.add('n')])
       expect(old.requests.filter(({ path }) => path.startsWith('/v1/cluster'))).toHaveLength(1)
@@ -42,7 +44,7 @@ describe('a cluster with an unfinished upgrade', () => {
     await expect(third).rejects.toMatchObject({ code: 'ABORTED', outcome: 'not-applied' })
     await client.close()
     expect(await first).toMatchObject({ code: 'CLOSED' })
-    expect(old.node.executed).toEqual([])
+    expect(old.executed).toEqual([])
   })
 })
 
@@ -52,7 +54,7 @@ async function bootstrapping(probes: number) {
   const status = await cluster.node.cluster()
   let left = probes
   cluster.node.cluster = async () =>
-    left-- > 0 ? { ...status, bootstrapping: true } : { ...status, clusterVersion: 6 }
+    left-- > 0 ? { ...status, clusterVersion: 1, bootstrapping: true } : { ...status, clusterVersion: 6 }
   return cluster
 }
 

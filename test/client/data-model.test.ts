@@ -70,7 +70,7 @@ describe('ranges', () => {
     await client.put('k', 'new')
     expect((await client.get('k', { revision }))!.text()).toBe('old')
     expect(await client.get('k', { revision: 1 })).toBeUndefined()
-    cluster.node.compactRevision = revision + 1
+    await cluster.node.apply({ op: 'compact', revision: revision + 1 })
     await expect(client.get('k', { revision })).rejects.toMatchObject({ code: 'COMPACTED', status: 410 })
   })
 })
@@ -196,11 +196,12 @@ describe('an optimistic transaction', () => {
 
 test('a write sends its TTL or lease in both request formats', async () => {
   await using plain = cluster.client({ sessions: false })
+  await cluster.node.apply({ op: 'lease-grant', lease: '00000000000000aa', ttlMs: 600_000 })
   for (const own of [client, plain]) {
     await own.put('t', 'v', { ttlMs: 1_500 })
-    expect(cluster.node.executed.at(-1)).toMatchObject({ ttlMs: 1_500 })
+    expect(cluster.executed.at(-1)).toMatchObject({ ttlMs: 1_500 })
     await own.put('t', 'v', { lease: '00000000000000aa' })
-    expect(cluster.node.executed.at(-1)).toMatchObject({ lease: '00000000000000aa' })
+    expect(cluster.executed.at(-1)).toMatchObject({ lease: '00000000000000aa' })
     const both = own.put('t', 'v', { ttlMs: 1, lease: '00000000000000aa' })
     await expect(both).rejects.toMatchObject({ code: 'BAD_PARAMETER', attempts: 0 })
   }

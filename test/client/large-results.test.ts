@@ -1,15 +1,21 @@
 // Tests that writes whose results are too large for a session are applied once and return their complete result.
 import { isDeepStrictEqual } from 'node:util'
 import { describe, expect, test } from 'vitest'
+import { decodeBatchRequest } from '../../src/api/codec/batch-codec.ts'
 import { decodeResult, encodeResult } from '../../src/api/codec/result-codec.ts'
 import { op, when } from '../../src/client/index.ts'
 import type { Client, TxnStep } from '../../src/client/index.ts'
+import { SYSTEM_CLOCK } from '../../src/client/network/transport.ts'
 import { KV_LIMITS } from '../../src/kv/limits.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { put, Replica } from '../kv/replica.ts'
+import { ModelCluster } from './model-cluster.ts'
 import type { RequestOutcome } from './model-cluster.ts'
-import { BIG, ReplicaNode } from './replica-node.ts'
 import { SEED } from '../support/seed.ts'
+
+/** The size of a value that is too large for a session, in bytes. */
+const BIG = 20_000
+const OPTIONS = { timeoutMs: 30_000 }
 
 const big = (name: string | number): string => `${name}`.padEnd(BIG, '.')
 const nameOf = (value: string | undefined): string | undefined => value?.replace(/\.+$/, '')
@@ -20,8 +26,8 @@ describe('a write that returns a large value', () => {
   test.each([KV_LIMITS.resultBytesMax, 1_048_576])(
     'of %i bytes returns the replaced or deleted entry',
     async (bytes) => {
-      const node = new ReplicaNode()
-      await using client = node.client()
+      await using cluster = await ModelCluster.start()
+      await using client = cluster.client(OPTIONS)
       const first = await client.put('k', 'x'.repeat(bytes), { contentType: 'text/plain' })
       const second = await client.put('k', 'y'.repeat(bytes), { prev: true, ifExists: true })
       expect(second).toMatchObject({
@@ -38,12 +44,12 @@ describe('a write that returns a large value', () => {
 
   test('honors its precondition when a concurrent write interleaves at any step', async () => {
     for (let faster = 0; faster < 4; faster++) {
-      const node = new ReplicaNode()
-      await using client = node.client()
+      await using cluster = await ModelCluster.start()
+      await using client = cluster.client(OPTIONS)
       const { revision } = await client.put('k', big('first'))
       let commands = 0
-      node.onCommand = () => {
-        if (commands++ === faster) node.replica.do(put('k', big('other')))
+      cluster.node.script = () => {
+        if (commands++ === faster) void cluster.node.apply(put('k', big('other')))
       }
       const writing = client.put('k', big('second'), { prev: true, ifRevision: revision })
       if (faster === 3) expect(nameOf((await writing).previous!.text())).toBe('first')
@@ -52,13 +58,19 @@ describe('a write that returns a large value', () => {
   })
 
   test('times out as not-applied under constant contention', async () => {
-    const node = new ReplicaNode()
-    await using client = node.client()
+    await using cluster = await ModelCluster.start()
+    // Time jumps only during read phases, so the timeout cannot interrupt a write and make its outcome unknown.
+    let skippedMs = 0
+    const clock = { ...SYSTEM_CLOCK, now: () => SYSTEM_CLOCK.now() + skippedMs }
+    await using client = cluster.client(OPTIONS, { clock })
     await client.put('k', big(0))
-    node.onCommand = () => void node.replica.do(put('k', big('other')))
-    const late = client.put('k', big('mine'), { prev: true, timeoutMs: 100 })
+    cluster.node.script = (command) => {
+      if (command.op === 'txn') skippedMs += 20_000
+      void cluster.node.apply(put('k', big('other')))
+    }
+    const late = client.put('k', big('mine'), { prev: true, timeoutMs: 60_000 })
     await expect(late).rejects.toMatchObject({ code: 'TIMEOUT', outcome: 'not-applied' })
-    node.onCommand = () => {}
+    cluster.node.script = () => undefined
     expect(nameOf((await client.get('k'))!.text())).toBe('other')
   })
 
@@ -66,10 +78,10 @@ describe('a write that returns a large value', () => {
     const seed = `large answers ${SEED}`
     const prng = new Prng(seed)
     const fates: [RequestOutcome, ...RequestOutcome[]] = ['lost answer', 'lost request', 'not sent']
-    const node = new ReplicaNode()
-    node.fate = (items) => (isCommand(items) && prng.chance(1, 6) ? prng.pick(fates) : 'answered')
-    await using one = node.client({}, `${seed} one`)
-    await using other = node.client({}, `${seed} other`)
+    await using cluster = await ModelCluster.start()
+    cluster.fate = ({ body }) => (isCommand(decodeBatchRequest(body!)) && prng.chance(1, 6) ? prng.pick(fates) : 'answered')
+    await using one = cluster.client(OPTIONS, { seed: `${seed} one` })
+    await using other = cluster.client(OPTIONS, { seed: `${seed} other` })
     await one.put('k', big('start'))
     const names = Array.from({ length: 24 }, (_, at) => `${at}`)
     const swap = async (client: Client, name: string, at: number): Promise<string | undefined> => {
@@ -90,8 +102,8 @@ describe('a write that returns a large value', () => {
 
 describe('a transaction with a large result', () => {
   test('needs only the read phase if the chosen branch is read-only', async () => {
-    const node = new ReplicaNode()
-    await using client = node.client()
+    await using cluster = await ModelCluster.start()
+    await using client = cluster.client(OPTIONS)
     await client.put('job', big('theirs'))
     const { lastRevision } = client
     const claim = client.txn().if(when('job').isAbsent).then(op.put('job', 'mine')).else(op.get('job'))
@@ -101,8 +113,8 @@ describe('a transaction with a large result', () => {
   })
 
   test('is rejected with the limit if it reads too much', async () => {
-    const node = new ReplicaNode()
-    await using client = node.client()
+    await using cluster = await ModelCluster.start()
+    await using client = cluster.client(OPTIONS)
     const keys = ['a', 'b', 'c', 'd', 'e']
     for (const key of keys) await client.put(key, 'x'.repeat(1_000_000))
     const reading = client
@@ -114,14 +126,14 @@ describe('a transaction with a large result', () => {
   })
 
   test('is sent once if it cannot be split, and is unknown if the response is lost', async () => {
-    const node = new ReplicaNode()
-    await using client = node.client()
+    await using cluster = await ModelCluster.start()
+    await using client = cluster.client(OPTIONS)
     await client.put('a', big('a'))
     const move = client.txn().then(op.put('b', big('b')), op.range({ prefix: '' }))
     const moved = await move.commit()
     expect(moved.succeeded && moved.results[1].entries.map(({ key }) => key)).toEqual(['a', 'b'])
-    node.fate = (items) => {
-      const [command] = items
+    cluster.fate = ({ body }) => {
+      const [command] = decodeBatchRequest(body!)
       const isWhole = command?.op === 'txn' && !('dedup' in command) && command.success.some(({ op }) => op === 'put')
       return isWhole ? 'lost answer' : 'answered'
     }
@@ -133,14 +145,14 @@ describe('a transaction with a large result', () => {
     const seed = `large transactions ${SEED}`
     const prng = new Prng(seed)
     const fates: [RequestOutcome, ...RequestOutcome[]] = ['lost answer', 'lost request', 'not sent']
-    const node = new ReplicaNode()
+    await using cluster = await ModelCluster.start()
     const model = new Replica()
-    await using client = node.client({}, seed)
+    await using client = cluster.client(OPTIONS, { seed })
     let large = 0
     for (let round = 0; round < 100; round++) {
       // Commands that are sent only once must not lose their responses here.
-      node.fate = (items) => {
-        const isRepeated = items.every((item) => 'dedup' in item || item.op === 'session-open')
+      cluster.fate = ({ body }) => {
+        const isRepeated = decodeBatchRequest(body!).every((item) => 'dedup' in item || item.op === 'session-open')
         return isRepeated && prng.chance(1, 10) ? prng.pick(fates) : 'answered'
       }
       const txn = client
@@ -161,9 +173,9 @@ describe('a transaction with a large result', () => {
       const wanted = read(decodeResult(encodeResult(expected)) as typeof expected)
       // vitest takes seconds to compare large values, so it is only used to describe a known difference.
       if (!isDeepStrictEqual(answer, wanted)) expect(answer, where).toEqual(wanted)
-      large += node.commands.some((command) => command.op === 'txn' && command.dedup === undefined) ? 1 : 0
-      node.commands.length = 0
-      expect(node.replica.meta.revision, where).toBe(model.meta.revision)
+      large += cluster.commands.some((command) => command.op === 'txn' && command.dedup === undefined) ? 1 : 0
+      cluster.node.writes.length = 0
+      expect(cluster.node.revision, where).toBe(model.meta.revision)
     }
     expect(large, seed).toBeGreaterThan(0)
   })
@@ -206,19 +218,19 @@ function steps(client: Client, prng: Prng, depth = 2): TxnStep<unknown>[] {
 }
 
 test('the write phase fails if the lock is lost between the two phases', async () => {
-  const node = new ReplicaNode()
-  await using client = node.client()
+  await using cluster = await ModelCluster.start()
+  await using client = cluster.client(OPTIONS)
   await client.put('k', big('before'))
   const place = { op: 'lock', kind: 'lock', name: 'deploy', lease: '00000000000000aa' } as const
   const wish = { ttlMs: 60_000, waitMs: 0, owner: 'test', value: new Uint8Array() }
-  const held = node.replica.do({ ...place, ...wish })
+  const held = await cluster.node.apply({ ...place, ...wish })
   if (held.kind !== 'lock') throw new Error('the lock is free')
   const { token } = held
   const fence = { name: 'deploy', token }
   expect(nameOf((await client.put('k', big('under it'), { prev: true, fence })).previous!.text())).toBe('before')
   let commands = 0
-  node.onCommand = () => {
-    if (++commands === 3) node.replica.do({ op: 'unlock', kind: 'lock', name: 'deploy', token })
+  cluster.node.script = () => {
+    if (++commands === 3) void cluster.node.apply({ op: 'unlock', kind: 'lock', name: 'deploy', token })
   }
   const late = client.put('k', big('too late'), { prev: true, fence })
   await expect(late).rejects.toMatchObject({ code: 'PRECONDITION_FAILED', details: { reason: 'fenced' } })

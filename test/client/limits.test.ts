@@ -203,11 +203,11 @@ describe('watches, leases and locks', () => {
     await using busy = cluster.client({ endpoints: cluster.endpoints.slice(0, 1), inflightMax: 1, waitingMax: 1_000 })
     const held = await busy.lock('deploy')
     const waiting = Array.from({ length: 80 }, () => busy.lock('deploy').then((lock) => lock.release()))
-    await expect.poll(() => cluster.node.locks.get('lock/deploy')!.queue.length, { timeout: 50_000 }).toBe(80)
+    await expect.poll(async () => (await cluster.node.lock('deploy')).queue.length, { timeout: 50_000 }).toBe(80)
     await busy.put('k', 'v')
     await held.release()
     await Promise.all(waiting)
-    expect(cluster.node.locks.get('lock/deploy')).toMatchObject({ holder: undefined, queue: [] })
+    expect((await cluster.node.lock('deploy'))).toMatchObject({ holder: undefined, queue: [] })
   })
 })
 

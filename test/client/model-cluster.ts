@@ -1,7 +1,8 @@
-// Three HTTP servers backed by one in-memory node, with connections that tests can break. Tests compare the client's
+// Three HTTP servers backed by one real in-memory node, with connections that tests can break. Tests compare the client's
 // results with the node's state.
 import type { AddressInfo } from 'node:net'
 import pino from 'pino'
+import type { ClientCommand } from '../../src/api/commands.ts'
 import { Client, TransportError } from '../../src/client/index.ts'
 import type {
   ClientClock,
@@ -15,7 +16,8 @@ import { UndiciTransport } from '../../src/client/network/undici-transport.ts'
 import { buildApp } from '../../src/server/http/app.ts'
 import type { HttpApp } from '../../src/server/http/app.ts'
 import { Prng } from '../../src/lib/prng.ts'
-import { ModelNode } from './model-node.ts'
+import { startObservedNode } from '../support/observed-node.ts'
+import type { ObservedNode } from '../support/observed-node.ts'
 
 /**
  * What happens to a request: it succeeds, is lost before arriving, is executed but its response is lost, or is
@@ -23,17 +25,24 @@ import { ModelNode } from './model-node.ts'
  */
 export type RequestOutcome = 'answered' | 'lost request' | 'lost answer' | 'not sent'
 
+const KEY_WRITES: ReadonlySet<string> = new Set(['put', 'delete', 'delete-range', 'add', 'append', 'txn'])
+const SESSION_REJECTIONS: ReadonlySet<string> = new Set(['session-gone', 'sequence-forgotten'])
+
 export class ModelCluster {
-  readonly node = new ModelNode()
+  readonly node: ObservedNode
   readonly requests: TransportRequest[] = []
   fate: (request: TransportRequest) => RequestOutcome = () => 'answered'
   /** Number of bytes after which a stream breaks. */
   streamBytes: () => number = () => Infinity
   readonly #apps: HttpApp[] = []
 
+  private constructor(node: ObservedNode) {
+    this.node = node
+  }
+
   static async start(): Promise<ModelCluster> {
-    const cluster = new ModelCluster()
-    for (let edge = 0; edge < 3; edge++) {
+    const cluster = new ModelCluster(await startObservedNode())
+    for (let count = 0; count < 3; count++) {
       const versions = { release: '0.1.0', node: 'v20.0.0' }
       const log = pino({ level: 'silent' })
       const app = buildApp({ node: cluster.node, log, versions, isLoopback: true, allowedHosts: [] })
@@ -60,11 +69,31 @@ export class ModelCluster {
     return this.requests.filter(({ path }) => path.startsWith('/v1/batch')).length
   }
 
+  /** The commands that the node has received, including retries. */
+  get commands(): ClientCommand[] {
+    return this.node.writes.map(({ command }) => command)
+  }
+
+  /** The writes to keys that the node has executed, excluding those that their session replayed or rejected. */
+  get executed(): ClientCommand[] {
+    return this.node.results
+      .filter(({ command, result }) => KEY_WRITES.has(command.op) && result.kind !== 'replayed')
+      .filter(({ result }) => result.kind !== 'refused' || !SESSION_REJECTIONS.has(result.reason))
+      .map(({ command }) => command)
+  }
+
+  /** Closes the most recently opened session, which has the same effect as its expiry. */
+  async expireSession(): Promise<void> {
+    const { session } = this.commands.findLast((command) => command.op === 'session-open')!
+    await this.node.apply({ op: 'session-close', session })
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
-    // Like a real node, responds to all waiting requests before its server closes.
+    // A server closes only after its held requests have completed.
     this.node.release()
     for (const { server } of this.#apps) server.server.closeAllConnections()
     await Promise.all(this.#apps.map(({ server }) => server.close()))
+    await this.node.close()
   }
 }
 

@@ -86,7 +86,6 @@ describe('a scan', () => {
   })
 
   test('fails when the connection keeps breaking at the same entry', async () => {
-    cluster.node.streamPage = KEYS
     cluster.node.failAtPage = 1
     await expect(keysOf(client.scan({ timeoutMs: 200 }))).rejects.toMatchObject({ code: 'CONNECTION_LOST' })
   })

@@ -13,6 +13,8 @@ beforeEach(async () => {
 })
 afterEach(() => cluster[Symbol.asyncDispose]())
 
+const sessionCount = async (): Promise<number> => (await cluster.node.real.stats()).sessions
+
 /** Scripts what happens to the first requests. All later requests succeed. */
 function script(...fates: RequestOutcome[]): void {
   cluster.fate = ({ path }) => (path.startsWith('/v1/batch') ? (fates.shift() ?? 'answered') : 'answered')
@@ -23,7 +25,7 @@ describe('a write in a session', () => {
     await using client = cluster.client()
     script('answered', fate, fate)
     expect(await client.add('n', 5)).toMatchObject({ value: 5n })
-    expect(cluster.node.executed).toHaveLength(1)
+    expect(cluster.executed).toHaveLength(1)
     expect((await client.get('n'))!.text()).toBe('5')
   })
 
@@ -45,7 +47,7 @@ describe('a write in a session', () => {
     cluster.fate = () => 'answered'
     expect(new Set(sums).size, seed).toBe(200)
     expect((await client.get('n'))!.text(), seed).toBe('200')
-    expect(cluster.node.executed, seed).toHaveLength(200)
+    expect(cluster.executed, seed).toHaveLength(200)
   })
 
   test('that was rejected is rejected again on every retry', async () => {
@@ -63,9 +65,9 @@ describe('a write in a session', () => {
   test('is retried after a leader change', async () => {
     await using client = cluster.client()
     await client.put('k', 'v')
-    cluster.node.lostAnswers.push(new QuorateError('LEADERSHIP_LOST', 'the leader changed'))
+    cluster.node.lostResults.push(new QuorateError('LEADERSHIP_LOST', 'the leader changed'))
     await client.add('n', 1)
-    expect(cluster.node.executed).toHaveLength(2)
+    expect(cluster.executed).toHaveLength(2)
   })
 
   test('shares a request with other writes of the same turn, and gets its own result', async () => {
@@ -85,7 +87,7 @@ describe('a write in a session', () => {
   test('that fails does not delay the rest of its batch', async () => {
     await using client = cluster.client()
     await client.put('first', 'opens the session')
-    cluster.node.lostAnswers.push(new QuorateError('NO_SPACE', 'the disk is nearly full'))
+    cluster.node.lostResults.push(new QuorateError('NO_SPACE', 'the disk is nearly full'))
     const [full, fine] = await Promise.allSettled([client.put('a', 'v'), client.put('b', 'v')])
     expect(full).toMatchObject({ reason: { code: 'NO_SPACE', outcome: 'not-applied' } })
     expect(fine).toMatchObject({ value: { created: true } })
@@ -97,23 +99,23 @@ describe('a session', () => {
     await using client = cluster.client()
     await client.put('k', 'v')
     let lost = 0
-    cluster.fate = () => (lost++ === 0 ? 'lost answer' : (cluster.node.sessions.clear(), 'answered'))
+    cluster.fate = () => (lost++ === 0 ? 'lost answer' : (void cluster.expireSession(), 'answered'))
     await expect(client.add('n', 1)).rejects.toMatchObject({ code: 'SESSION_EXPIRED', outcome: 'unknown' })
     cluster.fate = () => 'answered'
     // The next write opens a new session.
     await client.put('k', 'w')
-    expect(cluster.node.executed.filter(({ op }) => op === 'add')).toHaveLength(1)
-    expect(cluster.node.sessions.size).toBe(1)
+    expect(cluster.executed.filter(({ op }) => op === 'add')).toHaveLength(1)
+    expect(await sessionCount()).toBe(1)
   })
 
   test('is opened with the first write and closed with the client', async () => {
     const client = cluster.client()
     await client.get('k')
-    expect(cluster.node.sessions.size).toBe(0)
+    expect(await sessionCount()).toBe(0)
     await client.put('k', 'v')
-    expect(cluster.node.sessions.size).toBe(1)
+    expect(await sessionCount()).toBe(1)
     await client.close()
-    expect(cluster.node.sessions.size).toBe(0)
+    expect(await sessionCount()).toBe(0)
   })
 
   test('that cannot be opened fails its writes as not-applied', async () => {
@@ -122,7 +124,7 @@ describe('a session', () => {
     await expect(client.put('k', 'v')).rejects.toMatchObject({ outcome: 'not-applied' })
     cluster.fate = () => 'not sent'
     await expect(client.put('k', 'v')).rejects.toMatchObject({ code: 'UNAVAILABLE', outcome: 'not-applied' })
-    expect(cluster.node.executed).toHaveLength(0)
+    expect(cluster.executed).toHaveLength(0)
   })
 
   test('continues after an aborted write, whose delayed duplicate is rejected', async () => {
@@ -135,8 +137,7 @@ describe('a session', () => {
     await expect(write).rejects.toMatchObject({ code: 'ABORTED', outcome: 'unknown' })
     cluster.fate = () => 'answered'
     await client.put('other', 'v')
-    const [session] = cluster.node.sessions.values()
-    expect(session!.acknowledgedBelow).toBe(3)
+    expect(cluster.executed.at(-1)).toMatchObject({ key: 'other', dedup: { acknowledgedBelow: 3 } })
   })
 
   test('assigns no sequence number to a write that was aborted before sending', async () => {
@@ -148,12 +149,11 @@ describe('a session', () => {
     controller.abort()
     await expect(given).rejects.toMatchObject({ code: 'ABORTED', outcome: 'not-applied' })
     await kept
-    expect(cluster.node.executed).toHaveLength(2)
+    expect(cluster.executed).toHaveLength(2)
     expect((await client.get('k'))!.text()).toBe('kept')
     // An unacknowledged number would prevent the store from discarding later results.
     await client.put('other', 'v')
-    const [session] = cluster.node.sessions.values()
-    expect(session!.acknowledgedBelow).toBe(3)
+    expect(cluster.executed.at(-1)).toMatchObject({ key: 'other', dedup: { acknowledgedBelow: 3 } })
   })
 
   test('acknowledges in order, and bounds the results that the store keeps', () => {

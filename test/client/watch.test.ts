@@ -74,11 +74,16 @@ describe('a watch', () => {
     const seed = `watch ${SEED}`
     const prng = new Prng(seed)
     // Some revisions have several events, as transactions produce.
+    const expected: string[] = []
     for (let round = 0; round < 12; round++) {
-      for (let at = 0; at < 4; at++) await client.put(`a/${round}/${at}`, 'v'.repeat(prng.below(50)))
-      await client.deleteRange({ prefix: `a/${round}/` })
+      const keys = [0, 1, 2, 3].map((at) => `a/${round}/${at}`)
+      for (const key of keys) {
+        const { revision } = await client.put(key, 'v'.repeat(prng.below(50)))
+        expected.push(`put ${key}@${revision}`)
+      }
+      const { revision } = await client.deleteRange({ prefix: `a/${round}/` })
+      expected.push(...keys.map((key) => `delete ${key}@${revision}`))
     }
-    const expected = cluster.node.history.map(({ kind, entry }) => `${kind} ${entry.key}@${entry.modRevision}`)
     // Some connections last longer, so that the watch makes progress.
     cluster.streamBytes = () => (prng.chance(1, 2) ? prng.below(400) : prng.below(4_000))
     const events = await take(client.watch({ prefix: 'a/', revision: 2 }), expected.length)
@@ -89,7 +94,7 @@ describe('a watch', () => {
   test('fails with COMPACTED, initially or later, if its history is compacted', async () => {
     await client.put('k', 'v')
     await client.put('k', 'w')
-    cluster.node.compactRevision = 3
+    await cluster.node.apply({ op: 'compact', revision: 3 })
     await expect(take(client.watch({ key: 'k', revision: 2 }), 1)).rejects.toMatchObject({
       code: 'COMPACTED',
       details: { compactRevision: 3 },

@@ -1,0 +1,263 @@
+// A real single-node cluster in memory, behind a wrapper that records requests and lets a test delay them, fail them or
+// supply their results. The wrapper has no store logic: anything that a test does not override goes to the real node.
+import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
+import type { CommandResult, KeyEntry } from '../../src/api/command-results.ts'
+import type { ClientCommand, LeaseId, LockKind } from '../../src/api/commands.ts'
+import { QuorateError } from '../../src/api/errors.ts'
+import { ALL_KEYS } from '../../src/api/ranges.ts'
+import { assert } from '../../src/lib/assert.ts'
+import type * as facade from '../../src/node/facade.ts'
+import type { QuorateNode } from '../../src/node/quorate-node.ts'
+import { MemberDisk } from '../../src/testing/memory-member.ts'
+import { MemoryNetwork } from '../../src/testing/memory-network.ts'
+import { openMember } from '../../src/testing/open-member.ts'
+import { VirtualClock } from '../../src/testing/virtual-clock.ts'
+
+type Done<T> = (outcome: T | QuorateError) => void
+
+/** The timeout of the test's own requests, in milliseconds. */
+const TIMEOUT_MS = 60_000
+const READ_OPTIONS: facade.NodeReadOptions = {
+  consistency: 'linearizable',
+  maxStaleMs: undefined,
+  minRevision: undefined,
+  timeoutMs: TIMEOUT_MS,
+}
+const SINK_ENDINGS = ['onCompacted', 'onLagging', 'onFailure'] as const
+const SINK_DELIVERIES = ['onInitial', 'onSync', 'onEvents', 'onProgress'] as const
+
+export interface ObservedWatch {
+  readonly request: facade.NodeWatchRequest
+  /** The test may call the sink in place of the node. */
+  readonly sink: facade.WatchSink
+  /** Number of calls to `resume`. */
+  resumed: number
+  isCancelled: boolean
+}
+
+/** Only the methods that are recorded or can be overridden. The constructor forwards all others. */
+class NodeObserver {
+  /** Requests to this node bypass the wrapper. */
+  readonly real: QuorateNode
+  readonly close: () => Promise<void>
+
+  readonly writes: { readonly command: ClientCommand; readonly timeoutMs: number }[] = []
+  /** The results that the real node has returned for `writes`, in order. */
+  readonly results: { readonly command: ClientCommand; readonly result: CommandResult }[] = []
+  readonly reads: { readonly key: string; readonly options: facade.NodeReadOptions }[] = []
+  readonly lists: { readonly request: facade.ListRequest; readonly options: facade.NodeReadOptions }[] = []
+  readonly watches: ObservedWatch[] = []
+  readonly observations: { readonly kind: LockKind; readonly name: string; isCancelled: boolean }[] = []
+
+  /** If set, requests fail with this error and do not reach the node. */
+  failure: QuorateError | undefined
+  /** Called before each write. If it returns an outcome, the write does not reach the node. */
+  script: (command: ClientCommand) => CommandResult | QuorateError | undefined = () => undefined
+  /** Errors that replace the results of the next writes, after the node has applied them. */
+  readonly lostResults: QuorateError[] = []
+  /** While true, writes and reads of single keys wait for `release`. */
+  isHolding = false
+  /** While true, the node delivers nothing to watches, and new watches do not reach it. */
+  isWatchScripted = false
+  /** The zero-based number of the page that fails in every stream. */
+  failAtPage: number | undefined
+  readonly #held: (() => void)[] = []
+
+  constructor(real: QuorateNode, close: () => Promise<void>) {
+    this.real = real
+    this.close = close
+    const methods = Object.getOwnPropertyDescriptors(Object.getPrototypeOf(real))
+    for (const [name, { value }] of Object.entries(methods))
+      if (typeof value === 'function' && !(name in this)) Object.assign(this, { [name]: value.bind(real) })
+  }
+
+  get revision(): number {
+    return this.real.nodeInfo().revision
+  }
+
+  /** Number of requests that are waiting for `release`. */
+  get held(): number {
+    return this.#held.length
+  }
+
+  release(): void {
+    this.isHolding = false
+    for (const proceed of this.#held.splice(0)) proceed()
+  }
+
+  #unlessHeld(proceed: () => void): void {
+    if (this.isHolding) this.#held.push(proceed)
+    else proceed()
+  }
+
+  write(command: ClientCommand, timeoutMs: number, done: Done<CommandResult>): void {
+    this.writes.push({ command, timeoutMs })
+    this.#unlessHeld(() => {
+      const scripted = this.failure ?? this.script(command)
+      if (scripted !== undefined) return void setImmediate(done, scripted)
+      this.real.write(command, timeoutMs, (result) => {
+        if (!(result instanceof QuorateError)) this.results.push({ command, result })
+        done(this.lostResults.shift() ?? result)
+      })
+    })
+  }
+
+  read(key: string, options: facade.NodeReadOptions, done: Done<facade.NodeReadResult>): void {
+    this.reads.push({ key, options })
+    this.#unlessHeld(() => (this.failure === undefined ? this.real.read(key, options, done) : done(this.failure)))
+  }
+
+  readAtRevision(key: string, at: number, options: facade.NodeReadOptions, done: Done<facade.NodeReadResult>): void {
+    this.reads.push({ key, options })
+    if (this.failure === undefined) this.real.readAtRevision(key, at, options, done)
+    else done(this.failure)
+  }
+
+  list(request: facade.ListRequest, options: facade.NodeReadOptions, done: Done<facade.NodeListResult>): void {
+    this.lists.push({ request, options })
+    if (this.failure === undefined) this.real.list(request, options, done)
+    else done(this.failure)
+  }
+
+  stream(request: facade.ListRequest, options: facade.NodeReadOptions, done: Done<facade.EntryStream>): void {
+    this.lists.push({ request, options })
+    if (this.failure !== undefined) return done(this.failure)
+    this.real.stream(request, options, (stream) => {
+      if (!(stream instanceof QuorateError)) this.#observeStream(stream)
+      done(stream)
+    })
+  }
+
+  #observeStream(stream: facade.EntryStream): void {
+    const [next, mark] = [stream.next.bind(stream), stream.mark.bind(stream)]
+    let page = 0
+    stream.next = async () => {
+      if (page++ !== this.failAtPage) return next()
+      // Let the server send the earlier pages before the failure.
+      await new Promise((resolve) => void setImmediate(resolve))
+      throw new QuorateError('INTERNAL', 'The page cannot be read.')
+    }
+    stream.mark = () => {
+      const [marked, rewind] = [page, mark()]
+      return () => {
+        page = marked
+        rewind()
+      }
+    }
+  }
+
+  watch(request: facade.NodeWatchRequest, sink: facade.WatchSink): facade.WatchHandle {
+    let handle: facade.WatchHandle | undefined
+    const [fromNode, fromTest] = [{} as facade.WatchSink, {} as facade.WatchSink]
+    for (const name of SINK_DELIVERIES) {
+      fromTest[name] = (...args) => sink[name](...args)
+      fromNode[name] = (...args) => this.isWatchScripted || sink[name](...args)
+    }
+    for (const name of SINK_ENDINGS) {
+      fromNode[name] = (reason) => sink[name](reason)
+      // Nothing may be delivered after the test has ended the watch.
+      fromTest[name] = (reason) => {
+        handle?.cancel()
+        sink[name](reason)
+      }
+    }
+    const watch: ObservedWatch = { request, sink: fromTest, resumed: 0, isCancelled: false }
+    this.watches.push(watch)
+    if (this.failure !== undefined) sink.onFailure(this.failure)
+    else if (!this.isWatchScripted) handle = this.real.watch(request, fromNode)
+    return {
+      resume: () => {
+        watch.resumed++
+        handle?.resume()
+      },
+      report: () => handle?.report(),
+      cancel: () => {
+        watch.isCancelled = true
+        handle?.cancel()
+      },
+    }
+  }
+
+  observe(kind: LockKind, name: string, onHolder: Parameters<QuorateNode['observe']>[2]): { cancel(): void } {
+    const observation = { kind, name, isCancelled: false }
+    this.observations.push(observation)
+    const handle = this.real.observe(kind, name, onHolder)
+    return {
+      cancel: () => {
+        observation.isCancelled = true
+        handle.cancel()
+      },
+    }
+  }
+
+  // The remaining methods set up and examine the real node's state. They are neither recorded nor overridden.
+
+  apply(command: ClientCommand): Promise<CommandResult> {
+    return promised((done) => this.real.write(command, TIMEOUT_MS, done))
+  }
+
+  /** Revokes a lease, which has the same effect as its expiry. */
+  async expireLease(lease: LeaseId): Promise<void> {
+    await this.apply({ op: 'lease-revoke', lease })
+  }
+
+  async entry(key: string): Promise<KeyEntry | undefined> {
+    return (await promised<facade.NodeReadResult>((done) => this.real.read(key, READ_OPTIONS, done))).entry
+  }
+
+  /** All keys, in order. */
+  async keys(): Promise<string[]> {
+    const all = { range: ALL_KEYS, limit: 100_000, reverse: false, countOnly: false, keysOnly: true }
+    const request = { ...all, separator: undefined, revision: undefined }
+    const { items, rest } = await promised<facade.NodeListResult>((done) => this.real.list(request, READ_OPTIONS, done))
+    assert(rest === undefined, 'the keys do not fit into one page')
+    return items.map((item) => (item.kind === 'entry' ? item.entry.key : item.prefix))
+  }
+
+  leases(): Promise<readonly facade.NodeLeaseSummary[]> {
+    return this.#inspected((view) => view.leases('', 1_000))
+  }
+
+  lock(name: string, kind: LockKind = 'lock'): Promise<facade.LockQueue> {
+    return this.#inspected((view) => view.lock(kind, name))
+  }
+
+  async #inspected<T>(look: (view: facade.CoordinationView) => T): Promise<T> {
+    return (await promised<{ found: T }>((done) => this.real.inspect(READ_OPTIONS, look, done))).found
+  }
+}
+
+export type ObservedNode = NodeObserver & facade.NodeFacade
+
+const promised = <T>(call: (done: Done<T>) => void): Promise<T> =>
+  new Promise((resolve, reject) => {
+    call((outcome) => (outcome instanceof QuorateError ? reject(outcome) : resolve(outcome)))
+  })
+
+/** Starts the node `n1` and resolves when it is ready. Its clock follows real time. Call `close` at the end. */
+export async function startObservedNode(): Promise<ObservedNode> {
+  const clock = new VirtualClock()
+  const self = { id: '0000000000000001', name: 'n1', peer: '127.0.0.1:7701' }
+  const member = await openMember({
+    self,
+    members: [self],
+    url: 'http://127.0.0.1:7700',
+    boot: 1,
+    seed: 'observed node',
+    disk: new MemberDisk(1),
+    network: new MemoryNetwork({ schedule: () => {}, after: (delayMs, callback) => clock.after(delayMs, callback) }),
+    clock,
+    logger: { debug() {}, info() {}, warn() {}, error() {} },
+  })
+  const { node } = member
+  let failure: Error | undefined
+  void node.failed.then((error) => (failure = error))
+  const until = (): boolean => node.readiness().ok && node.nodeInfo().clusterVersion === CLUSTER_VERSION_MAX
+  assert(await clock.advance(TIMEOUT_MS, { until }), 'the node did not become ready')
+  return new NodeObserver(node, async () => {
+    member.kill()
+    await clock.settled()
+    clock.close()
+    if (failure !== undefined) throw failure
+  }) as ObservedNode
+}
