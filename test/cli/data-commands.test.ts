@@ -2,31 +2,35 @@
 import type { AddressInfo } from 'node:net'
 import { Readable } from 'node:stream'
 import pino from 'pino'
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
 import type { ErrorCode } from '../../src/api/errors.ts'
 import { buildApp } from '../../src/server/http/app.ts'
 import type { HttpApp } from '../../src/server/http/app.ts'
-import { MemoryNode } from '../support/memory-node.ts'
+import { MODIFIED_AT, startPausedNode } from '../support/observed-node.ts'
+import type { ObservedNode } from '../support/observed-node.ts'
 import { refusedEndpoint } from '../support/scripted-node.ts'
 import { run } from './data-harness.ts'
 import type { Run, RunOptions } from './data-harness.ts'
 
-let node: MemoryNode
+let node: ObservedNode
 let app: HttpApp
 let endpoint: string
 
 beforeAll(async () => {
-  node = new MemoryNode()
+  node = await startPausedNode()
   const versions = { release: '0.1.0', node: 'v20.0.0' }
   app = buildApp({ node, log: pino({ level: 'silent' }), versions, isLoopback: true, allowedHosts: [] })
   await app.server.listen({ port: 0, host: '127.0.0.1' })
   endpoint = `http://127.0.0.1:${(app.server.server.address() as AddressInfo).port}`
 })
-afterAll(() => app.server.close())
+afterAll(async () => {
+  await app.server.close()
+  await node.close()
+})
 beforeEach(() => {
   node.failure = undefined
-  node.isReady = true
+  vi.restoreAllMocks()
 })
 
 const quorate = (args: readonly string[], options: RunOptions = {}): Promise<Run> =>
@@ -74,7 +78,7 @@ describe('put and get', () => {
 
   test('accept binary keys and values in base64url', async () => {
     await quorate(['put', '_w', '_v8', '--key64', '--value64'])
-    expect(Buffer.from(node.entries.get('\xff')!.value)).toEqual(Buffer.from([0xfe, 0xff]))
+    expect(Buffer.from((await node.entry('\xff'))!.value)).toEqual(Buffer.from([0xfe, 0xff]))
     expect(json((await quorate(['get', '_w', '--key64', '--json'])).stdout)).toMatchObject({
       key64: '_w',
       value64: '_v8',
@@ -96,6 +100,8 @@ describe('put and get', () => {
       createRevision: revision,
       modRevision: revision,
       version: 1,
+      modifiedAt: MODIFIED_AT,
+      modifiedBy: expect.stringContaining('@'),
       storeRevision: revision,
     })
   })
@@ -226,7 +232,7 @@ describe('status and cluster', () => {
     const { stdout, stderr, exitCode } = await quorate(['status', '--endpoints', `${endpoint},${refused}`])
     const [head, first, second] = stdout.toString().split('\n')
     expect(head).toMatch(/^ENDPOINT +NODE +ROLE +TERM +LEADER +REVISION/)
-    expect(first).toMatch(new RegExp(`^${endpoint} +n1 +leader +3 +n1 +${node.revision} `))
+    expect(first).toMatch(new RegExp(`^${endpoint} +n1 +leader +${node.status().term} +n1 +${node.revision} `))
     expect(second).toMatch(new RegExp(`^${refused} +- +no answer`))
     expect(stderr).toContain('ECONNREFUSED')
     expect(exitCode).toBe(0)
@@ -240,7 +246,7 @@ describe('status and cluster', () => {
       stdout: Buffer.from('ready\n'),
       stderr: '',
     })
-    node.isReady = false
+    vi.spyOn(node, 'readiness').mockReturnValue({ ok: false, checks: { leader: 'there is no leader' } })
     const { stderr, exitCode } = await quorate(['status', '--check'])
     expect(exitCode).toBe(5)
     expect(stderr).toMatch(/^error: http:\/\/127.0.0.1:\d+ is not ready: .+\n$/)
@@ -251,10 +257,13 @@ describe('status and cluster', () => {
 
   test('cluster shows the members, and transfer-leader transfers leadership', async () => {
     const { stdout } = await quorate(['cluster'])
-    expect(stdout.toString()).toMatch(/^cluster [0-9a-f]+, term 3\nNAME +ID +KIND +ROLE/)
+    expect(stdout.toString()).toMatch(
+      new RegExp(`^cluster [0-9a-f]+, term ${node.status().term}\nNAME +ID +KIND +ROLE`),
+    )
     expect(json((await quorate(['cluster', '--json'])).stdout)).toEqual(await node.cluster())
+    const transfer = vi.spyOn(node, 'transferLeadership')
     expect((await quorate(['transfer-leader', 'n1'])).stdout.toString()).toBe('leadership was transferred to n1\n')
-    expect(node.transfers.at(-1)).toBe('n1')
+    expect(transfer.mock.calls).toEqual([['n1']])
   })
 })
 

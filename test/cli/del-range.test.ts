@@ -7,43 +7,58 @@ import { put } from '../kv/replica.ts'
 import { run } from './data-harness.ts'
 import type { Run, RunOptions } from './data-harness.ts'
 
-const KEYS = KV_LIMITS.commandKeysMax + 1
 const KEYS_PER_TXN = 125
+/** One more key than the CLI deletes in a batch. */
+const TWO_BATCHES = 10_001
+const TOO_LARGE = { kind: 'refused', revision: 1, reason: 'range-too-large' } as const
 
 let cluster: ModelCluster
 beforeEach(async () => {
   cluster = await ModelCluster.start()
-  const puts = Array.from({ length: KEYS }, (_, at) => put(`many/${String(at).padStart(6, '0')}`, 'v'))
-  const applied = [cluster.node.apply(put('beside', 'v'))]
-  for (let at = 0; at < KEYS; at += KEYS_PER_TXN)
-    applied.push(cluster.node.apply({ op: 'txn', compares: [], success: puts.slice(at, at + KEYS_PER_TXN), failure: [] }))
-  await Promise.all(applied)
 })
 afterEach(() => cluster[Symbol.asyncDispose]())
+
+async function fill(count: number): Promise<void> {
+  const puts = Array.from({ length: count }, (_, at) => put(`many/${String(at).padStart(6, '0')}`, 'v'))
+  const applied = [cluster.node.apply(put('beside', 'v'))]
+  for (let at = 0; at < count; at += KEYS_PER_TXN)
+    applied.push(
+      cluster.node.apply({ op: 'txn', compares: [], success: puts.slice(at, at + KEYS_PER_TXN), failure: [] }),
+    )
+  await Promise.all(applied)
+}
+
+/** Scripts the outcomes of the next range deletions. Undefined passes a deletion to the node. */
+function script(...outcomes: (typeof TOO_LARGE | QuorateError | undefined)[]): void {
+  cluster.node.script = ({ op }) => (op === 'delete-range' ? outcomes.shift() : undefined)
+}
 
 const del = (args: readonly string[], options?: RunOptions): Promise<Run> =>
   run(['del', ...args, '--timeout', '60s', '--endpoints', cluster.endpoints.join(',')], options)
 
 test('deletes a large range in batches and reports it', async () => {
+  await fill(KV_LIMITS.commandKeysMax + 1)
   const { stdout, stderr, exitCode } = await del(['--prefix', 'many/'])
   expect(exitCode).toBe(0)
   expect(stderr).toBe('too many keys for one revision; deleting them in batches\n')
   expect(stdout.toString()).toMatch(/^50001 keys deleted in 6 batches, the last at revision \d+\n$/)
   expect(await cluster.node.keys()).toEqual(['beside'])
-})
+}, 240_000)
 
 test('shows progress on a terminal, and totals with --json', async () => {
+  await fill(TWO_BATCHES)
+  script(TOO_LARGE)
   const { stdout, stderr } = await del(['--from', 'many/', '--json'], { isTTY: true })
-  expect(JSON.parse(stdout.toString())).toMatchObject({ deleted: KEYS, parts: 6 })
-  expect(stderr).toContain(`\r\u001B[K20000 of ${KEYS} keys deleted`)
+  expect(JSON.parse(stdout.toString())).toMatchObject({ deleted: TWO_BATCHES, parts: 2 })
+  expect(stderr).toContain(`\r\u001B[K10000 of ${TWO_BATCHES} keys deleted`)
 })
 
 test('reports the progress of an interrupted delete, and a rerun deletes the rest', async () => {
-  let parts = 0
-  cluster.node.script = (command) => command.op === 'delete-range' && parts++ === 3 ? new QuorateError('NO_SPACE', 'The disk is full.') : undefined
+  await fill(TWO_BATCHES)
+  script(TOO_LARGE, undefined, new QuorateError('NO_SPACE', 'The disk is full.'))
   const { stderr, exitCode } = await del(['--prefix', 'many/'])
   expect(exitCode).toBe(6)
-  expect(stderr).toMatch(/20000 keys were already deleted\nhint: run the command again to delete the remaining keys\n$/)
+  expect(stderr).toMatch(/10000 keys were already deleted\nhint: run the command again to delete the remaining keys\n$/)
   expect(await del(['--prefix', 'many/'])).toMatchObject({ exitCode: 0, stderr: '' })
   expect(await cluster.node.keys()).toEqual(['beside'])
 })

@@ -30,8 +30,11 @@ beforeEach(() => {
   cluster.node.failAtPage = undefined
 })
 
-const exported = (args, options = {}) =>
-  run(['export', ...args, '--timeout', '500ms', '--endpoints', cluster.endpoints.join(',')], options)
+function exported(args, options = {}) {
+  // A failing stream is retried until the timeout.
+  const timeout = cluster.node.failAtPage === undefined ? '30s' : '500ms'
+  return run(['export', ...args, '--timeout', timeout, '--endpoints', cluster.endpoints.join(',')], options)
+}
 const linesOf = (text) =>
   text
     .toString()
@@ -45,6 +48,8 @@ describe('an export', () => {
     expect({ stderr, exitCode }).toEqual({ stderr: '', exitCode: 0 })
     const response = await fetch(`${cluster.endpoints[0]}/v1/kv`, { headers: { accept: 'application/x-ndjson' } })
     const entries = linesOf(await response.text())
+    // An export omits change metadata.
+    for (const entry of entries) delete entry.modifiedAt
     expect(linesOf(stdout)).toEqual([...entries, { end: true, count: 4, revision: cluster.node.revision }])
     expect(stdout.toString()).toMatch(
       /^{"key":"config\/app","value":"{\\"port\\":8080}","contentType":"application\/json",/,

@@ -44,7 +44,9 @@ describe('ranges', () => {
 
   test('get prints many entries in order with few writes', async () => {
     const input = Array.from({ length: 2_500 }, (_, nth) => ({ key: `many/${10_000 + nth}`, value: 'x'.repeat(40) }))
-    await quorate(['import', '-', '--incomplete'], { stdin: input.map((entry) => JSON.stringify(entry)).join('\n') })
+    await quorate(['import', '-', '--incomplete', '--timeout', '60s'], {
+      stdin: input.map((entry) => JSON.stringify(entry)).join('\n'),
+    })
     const pieces: string[] = []
     const stdout: OutputStream = {
       write(chunk, done) {
@@ -56,7 +58,11 @@ describe('ranges', () => {
       off: nothing,
     }
     const [list, stream] = [vi.spyOn(cluster.node, 'list'), vi.spyOn(cluster.node, 'stream')]
-    for (const flags of [[], ['--json']]) {
+    // A long timeout prevents retries, which would count as additional pages.
+    for (const flags of [
+      ['--timeout', '60s'],
+      ['--timeout', '60s', '--json'],
+    ]) {
       pieces.length = 0
       expect(await quorate(['get', '--prefix', 'many/', ...flags], { stdout })).toMatchObject({
         stderr: '',

@@ -152,14 +152,17 @@ describe('a lock', () => {
       token: lock.token,
       owner: ownerOf(`${hostname().slice(0, 64)} pid ${pid}`),
     })
-    expect((await cluster.node.lock('deploy', 'election')).holder).toMatchObject({ token: leader.token, owner: ownerOf('web') })
+    expect((await cluster.node.lock('deploy', 'election')).holder).toMatchObject({
+      token: leader.token,
+      owner: ownerOf('web'),
+    })
   })
 
   test('does not wait behind its own request after a lost response', async () => {
     let asked = 0
     cluster.fate = ({ path }) => (path.startsWith('/v1/locks') && asked++ === 0 ? 'lost answer' : 'answered')
     await using lock = await client.lock('deploy', { waitMs: 10_000 })
-    expect((await cluster.node.lock('deploy'))).toMatchObject({ holder: { token: lock.token }, queue: [] })
+    expect(await cluster.node.lock('deploy')).toMatchObject({ holder: { token: lock.token }, queue: [] })
   })
 
   test('is not left orphaned when the response to a try-lock is lost', async () => {

@@ -1,19 +1,20 @@
 // Tests the client against the real HTTP server, backed by an in-memory node.
 import type { AddressInfo } from 'node:net'
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest'
 import pino from 'pino'
 import { QuorateError } from '../../src/api/errors.ts'
 import { Client } from '../../src/client/index.ts'
 import { buildApp } from '../../src/server/http/app.ts'
 import type { HttpApp } from '../../src/server/http/app.ts'
-import { MemoryNode } from '../support/memory-node.ts'
+import { startPausedNode } from '../support/observed-node.ts'
+import type { ObservedNode } from '../support/observed-node.ts'
 
-let node: MemoryNode
+let node: ObservedNode
 let app: HttpApp
 let client: Client
 
 beforeAll(async () => {
-  node = new MemoryNode()
+  node = await startPausedNode()
   const versions = { release: '0.1.0', node: 'v20.0.0' }
   app = buildApp({ node, log: pino({ level: 'silent' }), versions, isLoopback: true, allowedHosts: [] })
   await app.server.listen({ port: 0, host: '127.0.0.1' })
@@ -25,6 +26,7 @@ beforeAll(async () => {
 afterAll(async () => {
   await client.close()
   await app.server.close()
+  await node.close()
 })
 beforeEach(() => {
   node.failure = undefined
@@ -55,7 +57,7 @@ describe('keys and values', () => {
     ]
     for (const [at, key] of keys.entries()) await client.put(key, `value ${at}`)
     for (const [at, key] of keys.entries()) expect((await client.get(key))?.text()).toBe(`value ${at}`)
-    expect(node.entries.size).toBe(keys.length)
+    expect(await node.keys()).toHaveLength(keys.length)
   })
 
   test('values round-trip exactly, from empty to the size limit', async () => {
@@ -140,17 +142,19 @@ describe('reads and administration', () => {
     expect(await client.status()).toEqual(node.status())
     expect(await client.cluster()).toEqual(await node.cluster())
     expect(await client.version()).toEqual({ version: '0.1.0', node: 'v20.0.0', api: 1 })
+    const transfer = vi.spyOn(node, 'transferLeadership').mockResolvedValue()
     await client.transferLeadership()
     await client.transferLeadership('n1')
-    expect(node.transfers).toEqual([undefined, 'n1'])
+    expect(transfer.mock.calls.map(([to]) => to)).toEqual([undefined, 'n1'])
   })
 
   test('membership changes reach the node', async () => {
+    const change = vi.spyOn(node, 'changeMembers').mockResolvedValue({ voters: 3, tolerance: 1 })
     expect(await client.removeMembers(['n4', 'n5'])).toEqual({ voters: 3, tolerance: 1 })
     await client.promoteMembers(['n2', 'n3'])
     await client.demoteMembers(['n3'])
     await client.replaceMember('n3', { by: 'n6' })
-    expect(node.orders.map(({ order }) => order)).toEqual([
+    expect(change.mock.calls.map(([request]) => request)).toEqual([
       { action: 'remove', names: ['n4', 'n5'] },
       { action: 'promote', names: ['n2', 'n3'] },
       { action: 'demote', names: ['n3'] },

@@ -79,7 +79,8 @@ describe('a write that returns a large value', () => {
     const prng = new Prng(seed)
     const fates: [RequestOutcome, ...RequestOutcome[]] = ['lost answer', 'lost request', 'not sent']
     await using cluster = await ModelCluster.start()
-    cluster.fate = ({ body }) => (isCommand(decodeBatchRequest(body!)) && prng.chance(1, 6) ? prng.pick(fates) : 'answered')
+    cluster.fate = ({ body }) =>
+      isCommand(decodeBatchRequest(body!)) && prng.chance(1, 6) ? prng.pick(fates) : 'answered'
     await using one = cluster.client(OPTIONS, { seed: `${seed} one` })
     await using other = cluster.client(OPTIONS, { seed: `${seed} other` })
     await one.put('k', big('start'))

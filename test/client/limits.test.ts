@@ -207,7 +207,7 @@ describe('watches, leases and locks', () => {
     await busy.put('k', 'v')
     await held.release()
     await Promise.all(waiting)
-    expect((await cluster.node.lock('deploy'))).toMatchObject({ holder: undefined, queue: [] })
+    expect(await cluster.node.lock('deploy')).toMatchObject({ holder: undefined, queue: [] })
   })
 })
 

@@ -2,16 +2,17 @@
 // supply their results. The wrapper has no store logic: anything that a test does not override goes to the real node.
 import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
 import type { CommandResult, KeyEntry } from '../../src/api/command-results.ts'
-import type { ClientCommand, LeaseId, LockKind } from '../../src/api/commands.ts'
+import type { ClientCommand, LeaseId, LockCommand, LockKind } from '../../src/api/commands.ts'
 import { QuorateError } from '../../src/api/errors.ts'
 import { ALL_KEYS } from '../../src/api/ranges.ts'
 import { assert } from '../../src/lib/assert.ts'
 import type * as facade from '../../src/node/facade.ts'
 import type { QuorateNode } from '../../src/node/quorate-node.ts'
-import { MemberDisk } from '../../src/testing/memory-member.ts'
+import { MemberDisk, WALL_MS } from '../../src/testing/memory-member.ts'
 import { MemoryNetwork } from '../../src/testing/memory-network.ts'
 import { openMember } from '../../src/testing/open-member.ts'
-import { VirtualClock } from '../../src/testing/virtual-clock.ts'
+import { turn, VirtualClock } from '../../src/testing/virtual-clock.ts'
+import { VirtualClock as ManualClock } from './virtual-clock.ts'
 
 type Done<T> = (outcome: T | QuorateError) => void
 
@@ -46,12 +47,18 @@ class NodeObserver {
   readonly results: { readonly command: ClientCommand; readonly result: CommandResult }[] = []
   readonly reads: { readonly key: string; readonly options: facade.NodeReadOptions }[] = []
   readonly lists: { readonly request: facade.ListRequest; readonly options: facade.NodeReadOptions }[] = []
+  readonly inspections: facade.NodeReadOptions[] = []
+  readonly acquisitions: { readonly command: LockCommand; readonly timeoutMs: number; isAbandoned: boolean }[] = []
+  /** Number of streams that have not been closed. */
+  openStreams = 0
+  /** Number of pages that were requested from streams. */
+  pagesTaken = 0
   readonly watches: ObservedWatch[] = []
   readonly observations: { readonly kind: LockKind; readonly name: string; isCancelled: boolean }[] = []
 
   /** If set, requests fail with this error and do not reach the node. */
   failure: QuorateError | undefined
-  /** Called before each write. If it returns an outcome, the write does not reach the node. */
+  /** Called before each write and lock request. If it returns an outcome, the request does not reach the node. */
   script: (command: ClientCommand) => CommandResult | QuorateError | undefined = () => undefined
   /** Errors that replace the results of the next writes, after the node has applied them. */
   readonly lostResults: QuorateError[] = []
@@ -129,12 +136,18 @@ class NodeObserver {
   }
 
   #observeStream(stream: facade.EntryStream): void {
-    const [next, mark] = [stream.next.bind(stream), stream.mark.bind(stream)]
+    const [next, mark, close] = [stream.next.bind(stream), stream.mark.bind(stream), stream.close.bind(stream)]
     let page = 0
+    this.openStreams++
+    stream.close = () => {
+      this.openStreams--
+      return close()
+    }
     stream.next = async () => {
+      this.pagesTaken++
       if (page++ !== this.failAtPage) return next()
       // Let the server send the earlier pages before the failure.
-      await new Promise((resolve) => void setImmediate(resolve))
+      await turn()
       throw new QuorateError('INTERNAL', 'The page cannot be read.')
     }
     stream.mark = () => {
@@ -174,6 +187,30 @@ class NodeObserver {
       cancel: () => {
         watch.isCancelled = true
         handle?.cancel()
+      },
+    }
+  }
+
+  inspect<T>(
+    options: facade.NodeReadOptions,
+    look: (view: facade.CoordinationView) => T,
+    done: Done<facade.Freshness & { found: T }>,
+  ): void {
+    this.inspections.push(options)
+    if (this.failure === undefined) this.real.inspect(options, look, done)
+    else done(this.failure)
+  }
+
+  acquire(command: LockCommand, timeoutMs: number, done: Done<CommandResult>): { abandon(): void } {
+    const acquisition = { command, timeoutMs, isAbandoned: false }
+    this.acquisitions.push(acquisition)
+    const scripted = this.failure ?? this.script(command)
+    if (scripted !== undefined) setImmediate(done, scripted)
+    const handle = scripted === undefined ? this.real.acquire(command, timeoutMs, done) : undefined
+    return {
+      abandon: () => {
+        acquisition.isAbandoned = true
+        handle?.abandon()
       },
     }
   }
@@ -234,9 +271,47 @@ const promised = <T>(call: (done: Done<T>) => void): Promise<T> =>
     call((outcome) => (outcome instanceof QuorateError ? reject(outcome) : resolve(outcome)))
   })
 
-/** Starts the node `n1` and resolves when it is ready. Its clock follows real time. Call `close` at the end. */
+/** The time of every change on a node with a manual clock. */
+export const MODIFIED_AT = new Date(WALL_MS).toISOString()
+
+/** Starts the node `n1` with a clock that follows real time. Call `close` at the end. */
 export async function startObservedNode(): Promise<ObservedNode> {
   const clock = new VirtualClock()
+  return start(
+    clock,
+    (until) => clock.advance(TIMEOUT_MS, { until }),
+    () => clock.close(),
+  )
+}
+
+/**
+ * Starts the node `n1` with a clock that moves only in `advance`, so that TTLs, timestamps and uptime have exact values.
+ * Call `close` at the end.
+ */
+export async function startPausedNode(): Promise<ObservedNode & { advance(ms: number): Promise<void> }> {
+  const manual = new ManualClock()
+  const clock = {
+    now: () => manual.now(),
+    after: (delayMs, callback) => manual.after(delayMs, callback),
+    soon: (callback) => void setImmediate(callback),
+    wallMs: () => WALL_MS,
+  } as VirtualClock
+  const advance = async (ms: number): Promise<void> => {
+    manual.advance(ms)
+    await manual.drain()
+  }
+  const advanceUntil = async (until: () => boolean): Promise<boolean> => {
+    while (!until() && manual.now() < TIMEOUT_MS) await advance(10)
+    return until()
+  }
+  return Object.assign(await start(clock, advanceUntil), { advance })
+}
+
+async function start(
+  clock: VirtualClock,
+  advanceUntil: (until: () => boolean) => Promise<boolean>,
+  onClose = (): void => {},
+): Promise<ObservedNode> {
   const self = { id: '0000000000000001', name: 'n1', peer: '127.0.0.1:7701' }
   const member = await openMember({
     self,
@@ -253,11 +328,11 @@ export async function startObservedNode(): Promise<ObservedNode> {
   let failure: Error | undefined
   void node.failed.then((error) => (failure = error))
   const until = (): boolean => node.readiness().ok && node.nodeInfo().clusterVersion === CLUSTER_VERSION_MAX
-  assert(await clock.advance(TIMEOUT_MS, { until }), 'the node did not become ready')
+  assert(await advanceUntil(until), 'the node did not become ready')
   return new NodeObserver(node, async () => {
     member.kill()
-    await clock.settled()
-    clock.close()
+    onClose()
+    await turn()
     if (failure !== undefined) throw failure
   }) as ObservedNode
 }

@@ -7,7 +7,7 @@ import { NO_CONDITION } from '../../../src/api/commands.ts'
 import { ERRORS, QuorateError } from '../../../src/api/errors.ts'
 import { WIRE_LIMITS } from '../../../src/api/limits.ts'
 import { REJECTIONS } from '../../../src/api/rejections.ts'
-import { expectInjectedProblem, openApp } from './harness.ts'
+import { expectInjectedProblem, grantLease, openApp } from './harness.ts'
 import type { TestApp } from './harness.ts'
 
 const TYPE = 'application/vnd.quorate.batch'
@@ -37,7 +37,7 @@ const many = (command: ClientCommand, count: number): Buffer =>
 
 describe('a batch', () => {
   it('returns a result or an error for each command, in order', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     fixture.node.script = (command) =>
       command.op === 'put' && command.key === 'b'
         ? new QuorateError('OVERLOADED', 'Wait.', { details: { retryAfterMs: 250 } })
@@ -62,7 +62,7 @@ describe('a batch', () => {
   })
 
   it('is limited in the number of values that it can return', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     const get = { op: 'get', limit: 1_000, range: { from: '', to: undefined }, reverse: false } as const
     const read = { ...get, keysOnly: false, countOnly: false }
     const txn: ClientCommand = { op: 'txn', compares: [], success: [read], failure: [] }
@@ -77,8 +77,8 @@ describe('a batch', () => {
   })
 
   it('mixes reads with writes, each read at its requested consistency', async () => {
-    const fixture = openApp()
-    fixture.node.leaseInfos.push({ lease: LEASE, ttlMs: 30_000, remainingMs: 20_000, keys: ['a'] })
+    const fixture = await openApp()
+    await grantLease(fixture.node, LEASE, 20_000)
     const leased = { ...(put('a') as ClientCommand & { op: 'put' }), lease: LEASE }
     await send(fixture, encodeBatchRequest([leased]))
     const stale = { op: 'read', key: 'a', consistency: 'stale', maxStaleMs: 500, minRevision: 1 } as const
@@ -104,7 +104,7 @@ describe('a batch', () => {
   })
 
   it('reports failed reads as not applied', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     fixture.node.failure = new QuorateError('LEADERSHIP_LOST', 'Gone.')
     const response = await send(fixture, encodeBatchRequest([read('a')]))
     const [error] = decodeBatchResponse(response.rawPayload)
@@ -112,7 +112,7 @@ describe('a batch', () => {
   })
 
   it('omits reads that do not fit, but never all of them', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     const large = {
       ...(put('large') as ClientCommand & { op: 'put' }),
       value: Buffer.alloc(WIRE_LIMITS.batchReadBytesMax / 2),
@@ -125,7 +125,7 @@ describe('a batch', () => {
   })
 
   it('is rejected as a whole if it is malformed', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     const good = encodeBatchRequest([put('a')])
     for (const body of [
       Buffer.alloc(0),
@@ -154,10 +154,11 @@ const post = (fixture: TestApp, payload: string) =>
 
 describe('compaction', () => {
   it('removes the history below a revision', async () => {
-    const fixture = openApp()
-    const response = await post(fixture, '{"revision":1}')
-    expect([response.statusCode, response.json()]).toEqual([200, { compactRevision: 1 }])
-    expect(fixture.node.writes[0]!.command).toEqual({ op: 'compact', revision: 1 })
+    const fixture = await openApp()
+    await fixture.node.apply(put('a'))
+    const response = await post(fixture, '{"revision":2}')
+    expect([response.statusCode, response.json()]).toEqual([200, { compactRevision: 2 }])
+    expect(fixture.node.writes[0]!.command).toEqual({ op: 'compact', revision: 2 })
     for (const body of ['{}', '{"revision":0}', '{"revision":"1"}', '{"revision":1.5}'])
       expectInjectedProblem(await post(fixture, body), 400, 'BAD_REQUEST')
     fixture.node.script = () => ({ kind: 'refused', revision: 5, reason: 'compacted' })
@@ -170,8 +171,10 @@ describe('compaction', () => {
 
 describe('the digest', () => {
   it('includes the applied index at which it was computed', async () => {
-    const { app } = openApp()
-    const response = { digest: '00000000000000cd', appliedIndex: 7, revision: 1, version: 1 }
+    const { app, node } = await openApp()
+    await node.apply(put('a'))
+    const { digest, version } = node.digest()
+    const response = { digest, appliedIndex: node.status().appliedIndex, revision: 2, version }
     expect((await app.server.inject('/v1/digest')).json()).toEqual(response)
     expectInjectedProblem(await app.server.inject('/v1/digest?x'), 400, 'BAD_PARAMETER')
   })
@@ -179,7 +182,7 @@ describe('the digest', () => {
 
 describe('a rejection by the state machine', () => {
   it.each(Object.entries(REJECTIONS))('%s maps to a code in the error table', async (reason, { code, detail }) => {
-    const fixture = openApp()
+    const fixture = await openApp()
     fixture.node.script = () => ({ kind: 'refused', revision: 5, reason: reason as keyof typeof REJECTIONS })
     const response = await fixture.app.server.inject({ method: 'PUT', url: '/v1/kv/a', payload: 'x' })
     const document = expectInjectedProblem(response, ERRORS[code].status, code)

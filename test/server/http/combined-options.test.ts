@@ -47,7 +47,7 @@ describe('every write option reaches the command', () => {
     ['DELETE', '', { op: 'delete', key: 'a' }, [CONDITIONS, PREVIOUS, FENCE, ONCE]],
     ['POST', 'add=-2', { op: 'add', key: 'a', by: -2n }, [CONDITIONS, FENCE, ONCE]],
   ] as const)('for a %s', async (method, first, command, groups) => {
-    const { app, node } = openApp()
+    const { app, node } = await openApp()
     const absent = ['ttlMs', 'lease', 'fence', 'dedup']
     for (const options of combinations(groups)) {
       await app.server.inject(requestOf(method, options, first))
@@ -62,7 +62,7 @@ describe('every write option reaches the command', () => {
 })
 
 it('every read option reaches the node', async () => {
-  const { app, node } = openApp()
+  const { app, node } = await openApp()
   const groups: Option[][] = [
     [
       { query: 'consistency=stale', means: { consistency: 'stale' } },

@@ -27,7 +27,19 @@ const LARGE = Buffer.alloc(16 * 1_048_576, 'v')
 
 /** Opens a client that requests a lot of data and reads none of it. */
 async function stalledClient({ node, connect }: ListeningApp, headers: string): Promise<RawConnection> {
-  node.entries.set('large', { ...node.entries.get('a')!, key: 'large', value: LARGE })
+  // The value exceeds the store's limit, so that it does not fit into the socket buffers.
+  const entry = {
+    key: 'large',
+    value: LARGE,
+    contentType: '',
+    createRevision: 2,
+    modRevision: 2,
+    version: 1,
+    lease: '',
+  }
+  const read = node.read.bind(node)
+  node.read = (key, options, done) =>
+    read(key, options, (result) => done(key === 'large' ? { ...result, entry } : result))
   const connection = await connect()
   connection.socket.pause()
   connection.send(get('large', headers))

@@ -9,7 +9,7 @@ const codes = Object.keys(ERRORS) as ErrorCode[]
 
 describe('an error from the node', () => {
   it('has the status, outcome and fields of its code on a write', async () => {
-    const { app, node } = openApp()
+    const { app, node } = await openApp()
     for (const code of codes) {
       node.failure = new QuorateError(code, 'For a test.', { details: { compactRevision: 7 } })
       const response = await app.server.inject({ method: 'PUT', url: '/v1/kv/a', payload: 'x' })
@@ -25,7 +25,7 @@ describe('an error from the node', () => {
   })
 
   it('is always not-applied on a read', async () => {
-    const { app, node } = openApp()
+    const { app, node } = await openApp()
     for (const code of codes) {
       node.failure = new QuorateError(code, 'For a test.', { outcome: 'unknown' })
       const response = await app.server.inject({ url: '/v1/kv/a' })
@@ -34,14 +34,14 @@ describe('an error from the node', () => {
   })
 
   it('keeps an outcome that the node has set explicitly', async () => {
-    const { app, node } = openApp()
+    const { app, node } = await openApp()
     node.failure = new QuorateError('SHUTTING_DOWN', 'Already proposed.', { outcome: 'unknown' })
     const response = await app.server.inject({ method: 'DELETE', url: '/v1/kv/a' })
     expect(expectInjectedProblem(response, 503, 'SHUTTING_DOWN').outcome).toBe('unknown')
   })
 
   it('can specify its own retry delay', async () => {
-    const { app, node } = openApp()
+    const { app, node } = await openApp()
     node.failure = new QuorateError('OVERLOADED', 'Wait.', { details: { retryAfterMs: 2_500 } })
     const response = await app.server.inject({ method: 'PUT', url: '/v1/kv/a' })
     expect(expectInjectedProblem(response, 429, 'OVERLOADED')['retryAfterMs']).toBe(2_500)
@@ -49,7 +49,7 @@ describe('an error from the node', () => {
   })
 
   it('that is unexpected is logged and returned as INTERNAL without details', async () => {
-    const { app, node, logged } = openApp()
+    const { app, node, logged } = await openApp()
     node.read = () => {
       throw new Error('secret at /src/somewhere.ts')
     }
@@ -64,7 +64,7 @@ describe('an error from the node', () => {
 
   it('that is a failed assertion is escalated beyond the request', async () => {
     const broken: Error[] = []
-    const { app, node } = openApp({ onAssertionFailure: (error) => broken.push(error) })
+    const { app, node } = await openApp({ onAssertionFailure: (error) => broken.push(error) })
     node.read = () => assert(false, 'one is two')
     node.write = () => assert(false, 'two is three')
     expectInjectedProblem(await app.server.inject({ url: '/v1/kv/a' }), 500, 'INTERNAL')
@@ -74,8 +74,8 @@ describe('an error from the node', () => {
   })
 
   it('omits the leader header if there is no leader', async () => {
-    const { app, node } = openApp()
-    node.leaderName = undefined
+    const { app, node } = await openApp()
+    node.nodeInfo = () => ({ ...node.real.nodeInfo(), term: 3, leaderName: undefined })
     node.failure = new QuorateError('NO_LEADER', 'There is no leader.')
     const response = await app.server.inject({ url: '/v1/kv/a' })
     expect(response.headers).not.toHaveProperty('quorate-leader')
@@ -85,7 +85,7 @@ describe('an error from the node', () => {
 
 describe('the router', () => {
   it('returns a problem document for an unknown path, for any method and body', async () => {
-    const { app } = openApp()
+    const { app } = await openApp()
     for (const url of ['/x', '/v1', '/v1/kv2', '/v1/status/', '/v1/txn/', '/_', '/%zz', '/%ff'])
       for (const method of ['GET', 'PUT', 'POST', 'DELETE', 'PATCH', 'OPTIONS'] as const) {
         const headers = { 'content-type': 'foo' }
@@ -95,7 +95,7 @@ describe('the router', () => {
   })
 
   it('returns 405 with Allow for an unsupported method, and 204 for OPTIONS', async () => {
-    const { app, node } = openApp()
+    const { app, node } = await openApp()
     const cases = [
       ['/v1/kv/a', 'GET, HEAD, PUT, POST, DELETE, OPTIONS', ['PATCH']],
       ['/v1/kv?prefix=a', 'GET, HEAD, DELETE, OPTIONS', ['PUT', 'POST']],
@@ -125,7 +125,7 @@ describe('the router', () => {
 describe('the log', () => {
   it('records each request with its encoded target at debug level, but not at info level', async () => {
     for (const level of ['info', 'debug']) {
-      const { app, logged } = openApp({ level })
+      const { app, logged } = await openApp({ level })
       await app.server.inject({ method: 'PUT', url: '/v1/kv/a%0d%0ab', payload: 'secret' })
       const line = { msg: 'request', method: 'PUT', target: '/v1/kv/a%0d%0ab', status: 201 }
       expect(logged).toEqual(level === 'info' ? [] : [expect.objectContaining(line)])

@@ -149,7 +149,7 @@ describe('Node’s server takes over', () => {
     connection.send(get('a'))
     expect((await connection.answer()).body.toString()).toBe('value')
     expect(byNode()).toBe(2)
-    expect(node.entries.size).toBe(1)
+    expect(await node.keys()).toEqual(['a'])
   })
 
   it('for headers that arrive in pieces, wherever they are split', async () => {
@@ -178,7 +178,7 @@ describe('a fast-path connection', () => {
     expect((await connection.answer()).status).toBe(201)
     expect((await connection.answer()).headers.get('content-length')).toBe('1')
     expect((await connection.answer()).status).toBe(200)
-    expect(Buffer.from(node.entries.get('a')!.value).toString()).toBe('y')
+    expect(Buffer.from((await node.entry('a'))!.value).toString()).toBe('y')
   })
 
   it('sends the pending response after the client half-closes', async () => {
@@ -202,6 +202,7 @@ describe('a fast-path connection', () => {
     gone.close()
     await new Promise((resolve) => gone.socket.once('close', resolve))
     node.release()
+    await eventually(() => node.results).toHaveLength(1)
     const connection = await connect()
     connection.send(get('a'))
     expect((await connection.answer()).body.toString()).toBe('x')
@@ -271,7 +272,7 @@ describe('a fast-path connection', () => {
     connection.send(put('c', 'x'))
     await connection.closed()
     await closing
-    expect([...node.entries.keys()]).toEqual(['a'])
+    expect(await node.keys()).toEqual(['a'])
   })
 
   it('is not used when requests are logged', async () => {

@@ -7,7 +7,7 @@ const get = (host: string, headers: Record<string, string> = {}) => ({ url: '/ve
 
 describe('on a loopback listener, Host', () => {
   it('must be localhost, an IP literal or one of the node’s names', async () => {
-    const { app } = openApp({ allowedHosts: ['Store.example'] })
+    const { app } = await openApp({ allowedHosts: ['Store.example'] })
     const good = [
       'localhost',
       'LOCALHOST:7700',
@@ -29,7 +29,7 @@ describe('on a loopback listener, Host', () => {
   })
 
   it('is rejected if malformed', async () => {
-    const { app } = openApp()
+    const { app } = await openApp()
     for (const host of [
       'a b',
       'localhost:x',
@@ -43,7 +43,7 @@ describe('on a loopback listener, Host', () => {
   })
 
   it('is checked on every path, including unknown paths', async () => {
-    const { app, node } = openApp()
+    const { app, node } = await openApp()
     const headers = { host: 'evil.example' }
     for (const url of ['/', '/v1/kv/a', '/v1/status', '/livez', '/nothing'])
       for (const method of ['GET', 'PUT', 'OPTIONS'] as const)
@@ -54,14 +54,14 @@ describe('on a loopback listener, Host', () => {
 
 describe('on other listeners, Host', () => {
   it('may be any name', async () => {
-    const { app } = openApp({ isLoopback: false })
+    const { app } = await openApp({ isLoopback: false })
     expect((await app.server.inject(get('kv.internal:7700'))).statusCode).toBe(200)
   })
 })
 
 describe('Origin', () => {
   it('must be the node’s own', async () => {
-    const { app, node } = openApp({ allowedHosts: ['store.example'] })
+    const { app, node } = await openApp({ allowedHosts: ['store.example'] })
     for (const host of ['localhost:7700', '127.0.0.1:7700', '[::1]:7700', 'store.example'])
       expect((await app.server.inject(get(host, { origin: `http://${host}` }))).statusCode).toBe(200)
     const bad = [
@@ -81,7 +81,7 @@ describe('Origin', () => {
   })
 
   it('that only matches a foreign Host is rejected on any listener', async () => {
-    const { app } = openApp({ isLoopback: false })
+    const { app } = await openApp({ isLoopback: false })
     for (const scheme of ['http', 'https']) {
       const response = await app.server.inject(get('evil.example', { origin: `${scheme}://evil.example` }))
       expectInjectedProblem(response, 403, 'FORBIDDEN')
@@ -89,7 +89,7 @@ describe('Origin', () => {
   })
 
   it('is accepted behind a TLS-terminating proxy, but only for the advertised name', async () => {
-    const { app } = openApp({ isLoopback: false, allowedHosts: ['kv.example', 'localhost', '10.0.0.1', '[::1]'] })
+    const { app } = await openApp({ isLoopback: false, allowedHosts: ['kv.example', 'localhost', '10.0.0.1', '[::1]'] })
     const status = async (host: string, origin: string): Promise<number> =>
       (await app.server.inject(get(host, { origin }))).statusCode
     for (const host of ['kv.example', 'KV.example', 'kv.example:443'])
@@ -108,7 +108,7 @@ describe('a page from an allowed origin', () => {
   const page = { host: 'localhost:7700', origin: ORIGIN }
 
   it('can read every response, including errors', async () => {
-    const { app } = openApp({ allowedOrigins: [ORIGIN] })
+    const { app } = await openApp({ allowedOrigins: [ORIGIN] })
     for (const [method, url, status] of [
       ['PUT', '/v1/kv/a', 201],
       ['GET', '/v1/kv/a', 200],
@@ -125,7 +125,7 @@ describe('a page from an allowed origin', () => {
   })
 
   it('passes the preflight for a write', async () => {
-    const { app, node } = openApp({ allowedOrigins: [ORIGIN] })
+    const { app, node } = await openApp({ allowedOrigins: [ORIGIN] })
     const headers = { ...page, 'access-control-request-method': 'PUT', 'access-control-request-headers': 'if-match' }
     const asked = await app.server.inject({ method: 'OPTIONS', url: '/v1/kv/a', headers })
     expect(asked.statusCode).toBe(204)
@@ -150,7 +150,7 @@ describe('a page from an allowed origin', () => {
   })
 
   it('does not open the node to other origins or a foreign Host', async () => {
-    const { app, node } = openApp({ allowedOrigins: [ORIGIN] })
+    const { app, node } = await openApp({ allowedOrigins: [ORIGIN] })
     for (const origin of [
       'http://app.example',
       'https://app.example:444',
@@ -205,7 +205,7 @@ describe('a draining server', () => {
   })
 
   it('still serves health checks, and reports that it is not ready', async () => {
-    const { app } = openApp()
+    const { app } = await openApp()
     await app.drain()
     expect((await app.server.inject('/livez')).statusCode).toBe(200)
     const ready = await app.server.inject('/readyz')

@@ -1,16 +1,19 @@
-// Shared helpers for the HTTP tests: the server on an in-memory node, with or without a socket, and assertions that
+// Shared helpers for the HTTP tests: the server on a real in-memory node, with or without a socket, and assertions that
 // apply to every response.
 import type { AddressInfo } from 'node:net'
 import pino from 'pino'
 import { expect, onTestFinished } from 'vitest'
+import type { LockKind } from '../../../src/api/commands.ts'
 import { buildApp } from '../../../src/server/http/app.ts'
 import type { HttpApp, HttpAppOptions } from '../../../src/server/http/app.ts'
-import { MemoryNode } from '../../support/memory-node.ts'
+import { put } from '../../kv/replica.ts'
+import { startPausedNode } from '../../support/observed-node.ts'
+import type { ObservedNode } from '../../support/observed-node.ts'
 import { RawConnection } from '../../support/raw-http.ts'
 import type { RawResponse } from '../../support/raw-http.ts'
 
 export interface TestApp {
-  readonly node: MemoryNode
+  readonly node: Awaited<ReturnType<typeof startPausedNode>>
   readonly app: HttpApp
   /** The parsed log records. */
   readonly logged: Record<string, unknown>[]
@@ -21,9 +24,10 @@ const metrics = () => Promise.resolve({ contentType: 'text/plain', text: 'up 1\n
 /** Default options for every server that a test file opens. */
 export const common: { options: Partial<HttpAppOptions> } = { options: {} }
 
-export function openApp(options: Partial<HttpAppOptions> & { level?: string } = {}): TestApp {
+export async function openApp(options: Partial<HttpAppOptions> & { level?: string } = {}): Promise<TestApp> {
   const { level = 'info', ...rest } = options
-  const node = new MemoryNode()
+  const node = await startPausedNode()
+  onTestFinished(() => node.close())
   const logged: Record<string, unknown>[] = []
   const log = pino(
     { level },
@@ -44,7 +48,7 @@ export interface ListeningApp extends TestApp {
 
 /** Opens a server that listens on 127.0.0.1. Connections are closed when the test ends. */
 export async function listenApp(options: Partial<HttpAppOptions> = {}, host = '127.0.0.1'): Promise<ListeningApp> {
-  const fixture = openApp(options)
+  const fixture = await openApp(options)
   await fixture.app.listen({ port: 0, host })
   const { port } = fixture.app.server.server.address() as AddressInfo
   const connect = async (): Promise<RawConnection> => {
@@ -66,6 +70,25 @@ export async function listenApp(options: Partial<HttpAppOptions> = {}, host = '1
       return response
     },
   }
+}
+
+export async function grantLease(node: ObservedNode, lease: string, ttlMs = 30_000): Promise<void> {
+  expect(await node.apply({ op: 'lease-grant', lease, ttlMs })).toMatchObject({ kind: 'lease' })
+}
+
+/** Joins the queue of a lock or election with a TTL of 9 seconds. Returns the queue entry as the API shows it. */
+export async function enqueue(node: ObservedNode, kind: LockKind, name: string, owner = '', value = '') {
+  const lease = (0x1000 + (await node.leases()).length).toString(16).padStart(16, '0')
+  const times = { ttlMs: 9_000, waitMs: 60_000 }
+  const result = await node.apply({ op: 'lock', kind, name, lease, owner, value: Buffer.from(value), ...times })
+  if (result.kind !== 'lock') throw new Error(`the lock request was rejected: ${JSON.stringify(result)}`)
+  return { token: result.token, lease, owner }
+}
+
+/** Compacts the history below a revision. First writes an unrelated key until that revision exists. */
+export async function compactAt(node: ObservedNode, revision: number): Promise<void> {
+  while (node.revision < revision) await node.apply(put('unrelated', ''))
+  expect(await node.apply({ op: 'compact', revision })).toEqual({ kind: 'compacted', revision })
 }
 
 /** Polls for a condition, with a timeout that is generous enough for a loaded machine. */

@@ -18,17 +18,17 @@ describe('over a socket, a key', () => {
       connection.send(`GET ${target} HTTP/1.1\r\nHost: localhost:${port}\r\n\r\n`)
       expect([...(await connection.answer()).body]).toEqual([byte])
     }
-    expect([...node.entries.keys()]).toEqual(Array.from({ length: 256 }, (_, byte) => `k${String.fromCharCode(byte)}`))
+    expect(await node.keys()).toEqual(Array.from({ length: 256 }, (_, byte) => `k${String.fromCharCode(byte)}`))
   })
 
   it('arrives unchanged, including dots, slashes and characters that URLs forbid', async () => {
     const { node, ask } = await listenApp()
     for (const key of ['.', '..', '../..', 'a//b', 'a/', '/', 'a+b', 'x/../y', '"<>\\^`{|}', "!$&'()*,;=:@[]"]) {
       expect((await ask(`PUT /v1/kv/${key}`)).status).toBe(201)
-      expect([...node.entries.keys()].at(-1)).toBe(key)
+      expect(await node.keys()).toContain(key)
     }
     expect((await ask('PUT /v1/kv/%2e%2e/%2F')).status).toBe(201)
-    expect(node.entries.has('..//')).toBe(true)
+    expect(await node.keys()).toContain('..//')
     // Node's parser rejects raw bytes above 0x7f in a target.
     expectProblem(await ask('PUT /v1/kv/\xff'), 400, 'MALFORMED_HTTP')
   })
@@ -55,7 +55,7 @@ describe('over a socket, a key', () => {
   it('is found in an absolute-form target, whose authority is used as Host', async () => {
     const { ask, node } = await listenApp()
     expect((await ask('PUT http://localhost:1/v1/kv/a%00')).status).toBe(201)
-    expect(node.entries.has('a\0')).toBe(true)
+    expect(await node.keys()).toContain('a\0')
     expectProblem(await ask('GET http://evil.example/v1/kv/a'), 403, 'FORBIDDEN')
   })
 })
@@ -95,10 +95,10 @@ describe('over a socket, a value', () => {
     const start = `PUT /v1/kv/a HTTP/1.1\r\nHost: localhost:${port}\r\nTransfer-Encoding: chunked\r\n\r\n`
     connection.send(`${start}2\r\nab\r\n1\r\nc\r\n0\r\n\r\n`)
     expect((await connection.answer()).status).toBe(201)
-    expect(Buffer.from(node.entries.get('a')!.value).toString()).toBe('abc')
+    expect(Buffer.from((await node.entry('a'))!.value).toString()).toBe('abc')
     connection.send(`${start}0\r\n\r\n`)
     expect((await connection.answer()).status).toBe(200)
-    expect(node.entries.get('a')!.value).toHaveLength(0)
+    expect((await node.entry('a'))!.value).toHaveLength(0)
 
     const chunk = Buffer.concat([Buffer.from('10000\r\n'), Buffer.alloc(65_536), Buffer.from('\r\n')])
     connection.send(start)
@@ -131,6 +131,7 @@ describe('over a socket, a value', () => {
       expectProblem(await rejected.answer(), status, code)
     }
     expect(node.writes).toHaveLength(1)
+    node.transferLeadership = async () => {}
     const transfer = await connect()
     transfer.send(expectant('/v1/leader/transfer', 2).replace('PUT', 'POST'))
     expect((await transfer.answer()).status).toBe(100)
@@ -262,7 +263,7 @@ describe('an invalid HTTP request', () => {
     connection.send('nonsense\r\n\r\n')
     expect((await connection.closed()).toString()).toBe('')
     node.release()
-    expect(node.entries.has('a')).toBe(true)
+    await eventually(() => node.keys()).toEqual(['a'])
   })
 })
 
@@ -333,6 +334,7 @@ describe('a slow client', () => {
     await eventually(() => node.held).toBe(1)
     connection.close()
     node.release()
+    await eventually(() => node.results).toHaveLength(1)
     expect((await ask('GET /v1/kv/a')).body.toString()).toBe('x')
     expect(logged.filter((line) => Number(line['level']) >= 40)).toEqual([])
   })

@@ -31,12 +31,12 @@ describe('Idempotency-Key', () => {
     { method: 'POST', url: '/v1/elections/a?token=1', payload: '{"value":"x"}' },
     { method: 'POST', url: '/v1/compact', payload: '{"revision":1}' },
   ] as InjectOptions[])('is passed on with %o', async (request) => {
-    const once = await onceOf(openApp(), request)
+    const once = await onceOf(await openApp(), request)
     expect(once).toEqual({ kind: 'key', key: 'k-1', fingerprint: expect.stringMatching(/^[0-9a-f]{16}$/) as string })
   })
 
   it('is passed on with a lock request', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     fixture.node.script = () => ({ kind: 'lock', revision: 1, token: 1, lease: LEASE, isHeld: true })
     const once = await onceOf(fixture, { method: 'POST', url: '/v1/locks/a', payload: '{"ttl":1}' })
     expect(once).toMatchObject({ key: 'k-1' })
@@ -54,15 +54,15 @@ describe('Idempotency-Key', () => {
     ]
     const prints = new Set<string>()
     for (const request of [put, ...others]) {
-      const once = await onceOf(openApp(), request)
+      const once = await onceOf(await openApp(), request)
       if (once?.kind === 'key') prints.add(once.fingerprint)
     }
     expect(prints.size).toBe(others.length + 1)
-    const again = await onceOf(openApp(), {
+    const again = await onceOf(await openApp(), {
       ...put,
       headers: { 'content-type': 'application/x-www-form-urlencoded' },
     })
-    expect(again).toEqual(await onceOf(openApp(), put))
+    expect(again).toEqual(await onceOf(await openApp(), put))
   })
 
   it.each([
@@ -71,7 +71,7 @@ describe('Idempotency-Key', () => {
     [{ kind: 'precondition-failed', revision: 7, currentRevision: 5 }, 412, 'PRECONDITION_FAILED'],
     [{ kind: 'refused', revision: 7, reason: 'lease-not-found' }, 404, 'LEASE_NOT_FOUND'],
   ] as [CommandResult, number, string][])('on a retry returns the original result %j', async (result, status, code) => {
-    const fixture = openApp()
+    const fixture = await openApp()
     fixture.node.script = () => ({ kind: 'replayed', revision: 9, result })
     const response = await fixture.app.server.inject({ ...put, headers: { 'idempotency-key': 'k' } })
     expect([response.statusCode, response.headers['quorate-replayed']]).toEqual([status, 'true'])
@@ -85,14 +85,14 @@ describe('Idempotency-Key', () => {
     ['idempotency-mismatch', 422, 'IDEMPOTENCY_MISMATCH'],
     ['too-many-idempotency-keys', 429, 'OVERLOADED'],
   ] as const)('is rejected by the node as %s', async (reason, status, code) => {
-    const fixture = openApp()
+    const fixture = await openApp()
     fixture.node.script = () => ({ kind: 'refused', revision: 3, reason })
     const response = await fixture.app.server.inject({ ...put, headers: { 'idempotency-key': 'k' } })
     expectInjectedProblem(response, status, code)
   })
 
   it('must be 1 to 128 visible characters, sent once', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     for (const key of ['', 'a b', 'a, b', 'ü', 'a'.repeat(129)])
       for (const request of [put, { method: 'POST', url: '/v1/txn', payload: '{}' } as const]) {
         const response = await fixture.app.server.inject({ ...request, headers: { 'idempotency-key': key } })
@@ -103,7 +103,7 @@ describe('Idempotency-Key', () => {
   })
 
   it('may be a quoted string with spaces, and the quotes are part of the key', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     for (const key of ['"order 17, again"', '"a \\"b\\" \\\\"', '"17"', `"${' '.repeat(126)}"`])
       expect(await onceOf(fixture, put, key)).toMatchObject({ key })
     const { length } = fixture.node.writes
@@ -115,7 +115,7 @@ describe('Idempotency-Key', () => {
   })
 
   it('is rejected on writes that do not support it, and ignored on reads', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     const headers = { 'idempotency-key': 'k' }
     const type = { 'content-type': 'application/vnd.quorate.batch' }
     const batch = { method: 'POST', url: '/v1/batch', headers: { ...headers, ...type }, payload: '\x01' } as const

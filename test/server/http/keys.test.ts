@@ -1,7 +1,8 @@
 // Reading and writing a single key over HTTP.
 import { describe, expect, it } from 'vitest'
 import type { InjectOptions, LightMyRequestResponse } from 'fastify'
-import { expectInjectedProblem, openApp } from './harness.ts'
+import { QuorateError } from '../../../src/api/errors.ts'
+import { expectInjectedProblem, grantLease, openApp } from './harness.ts'
 import type { TestApp } from './harness.ts'
 
 type Headers = Record<string, string>
@@ -22,7 +23,7 @@ const put = (fixture: TestApp, url: string, value: string | Buffer = 'x', header
 
 describe('PUT of a key', () => {
   it('returns 201 on create and 200 on replace, with an empty body and an ETag', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     const created = await put(fixture, '/v1/kv/a', 'one')
     expect(created.statusCode).toBe(201)
     expect(created.headers).toMatchObject({
@@ -30,7 +31,7 @@ describe('PUT of a key', () => {
       'content-length': '0',
       'cache-control': 'no-store',
       'quorate-revision': '2',
-      'quorate-term': '3',
+      'quorate-term': String(fixture.node.status().term),
       'quorate-node': 'n1',
       'quorate-leader': 'n1',
     })
@@ -40,14 +41,14 @@ describe('PUT of a key', () => {
   })
 
   it('without a body stores an empty value', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     expect((await send(fixture, 'PUT', '/v1/kv/a')).statusCode).toBe(201)
     const read = await send(fixture, 'GET', '/v1/kv/a')
     expect([read.statusCode, read.headers['content-length'], read.payload]).toEqual([200, '0', ''])
   })
 
   it('accepts one precondition, and returns the current revision if it fails', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     const rejected = async (url: string, headers: Headers, currentRevision: number): Promise<void> => {
       const response = await put(fixture, url, 'no', headers)
       const document = expectInjectedProblem(response, 412, 'PRECONDITION_FAILED')
@@ -69,7 +70,7 @@ describe('PUT of a key', () => {
   })
 
   it('rejects malformed, listed and duplicate preconditions with 400, and writes nothing', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     const cases: [string, Headers][] = [
       ['/v1/kv/a', { 'if-match': '17' }],
       ['/v1/kv/a', { 'if-match': '"1", "2"' }],
@@ -84,7 +85,7 @@ describe('PUT of a key', () => {
   })
 
   it('with ?prev returns the replaced entry', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     const created = await put(fixture, '/v1/kv/a?prev', 'one', { 'content-type': 'text/plain' })
     expect([created.statusCode, created.json()]).toEqual([201, { prev: null }])
     const replaced = await put(fixture, '/v1/kv/a?prev=true', Buffer.from([0xff]))
@@ -102,7 +103,7 @@ describe('PUT of a key', () => {
   })
 
   it('rejects unsupported options instead of ignoring them', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     for (const query of [
       'ttl=0',
       'ttl=x',
@@ -125,7 +126,7 @@ describe('PUT of a key', () => {
   })
 
   it('passes its timeout to the node', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     await put(fixture, '/v1/kv/a?timeout=250ms')
     await put(fixture, '/v1/kv/a')
     expect(fixture.node.writes.map((write) => write.timeoutMs)).toEqual([250, 5_000])
@@ -148,7 +149,7 @@ describe('the content type of a value', () => {
     ['is kept with 255 bytes', `a/${'b'.repeat(253)}`, `a/${'b'.repeat(253)}`],
   ]
   it.each(stored)('%s', async (_, type, expected) => {
-    const fixture = openApp()
+    const fixture = await openApp()
     const headers: Headers = type === undefined ? {} : { 'content-type': type }
     expect((await put(fixture, '/v1/kv/a', Buffer.from('{'), headers)).statusCode).toBe(201)
     const read = await send(fixture, 'GET', '/v1/kv/a')
@@ -156,19 +157,19 @@ describe('the content type of a value', () => {
   })
 
   it('is limited to 255 bytes', async () => {
-    const response = await put(openApp(), '/v1/kv/a', 'x', { 'content-type': 'a'.repeat(256) })
+    const response = await put(await openApp(), '/v1/kv/a', 'x', { 'content-type': 'a'.repeat(256) })
     expectInjectedProblem(response, 400, 'BAD_REQUEST')
   })
 
   it('is replaced by each PUT', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     await put(fixture, '/v1/kv/a', 'x', { 'content-type': 'text/plain' })
     await put(fixture, '/v1/kv/a', 'x', { 'content-type': '' })
     expect((await send(fixture, 'GET', '/v1/kv/a')).headers['content-type']).toBe('application/octet-stream')
   })
 
   it('cannot be combined with Content-Encoding or Content-Range', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     const encoded = await put(fixture, '/v1/kv/a', 'x', { 'content-encoding': 'gzip' })
     expectInjectedProblem(encoded, 415, 'UNSUPPORTED_MEDIA_TYPE')
     expectInjectedProblem(await put(fixture, '/v1/kv/a', 'x', { 'content-range': 'bytes 0-0/2' }), 400, 'BAD_REQUEST')
@@ -179,7 +180,7 @@ describe('the content type of a value', () => {
 
 describe('GET of a key', () => {
   it('returns the value with all metadata', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     await put(fixture, '/v1/kv/a', 'one')
     await put(fixture, '/v1/kv/b', 'other')
     await put(fixture, '/v1/kv/a', 'two')
@@ -202,9 +203,9 @@ describe('GET of a key', () => {
   })
 
   it('returns the lease of a leased key', async () => {
-    const fixture = openApp()
-    await put(fixture, '/v1/kv/a', 'one')
-    fixture.node.entries.set('a', { ...fixture.node.entries.get('a')!, lease: '00000000000000ff' })
+    const fixture = await openApp()
+    await grantLease(fixture.node, '00000000000000ff')
+    await put(fixture, '/v1/kv/a?lease=00000000000000ff', 'one')
     expect((await send(fixture, 'GET', '/v1/kv/a')).headers['quorate-lease']).toBe('00000000000000ff')
     expect((await send(fixture, 'DELETE', '/v1/kv/a?prev')).json()).toMatchObject({
       prev: { lease: '00000000000000ff' },
@@ -212,7 +213,7 @@ describe('GET of a key', () => {
   })
 
   it('returns 404 for a missing key, as does HEAD without a body', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     const document = expectInjectedProblem(await send(fixture, 'GET', '/v1/kv/a'), 404, 'KEY_NOT_FOUND')
     expect(document).toMatchObject({ outcome: 'not-applied', retryable: false })
     const head = await send(fixture, 'HEAD', '/v1/kv/a')
@@ -225,7 +226,7 @@ describe('GET of a key', () => {
   })
 
   it('returns 304 with the ETag and metadata, and 412 with the current revision', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     await put(fixture, '/v1/kv/a', 'one')
     for (const tags of ['"2"', 'W/"2"', '"1", "2"', '*']) {
       const response = await send(fixture, 'GET', '/v1/kv/a', { 'if-none-match': tags })
@@ -246,7 +247,7 @@ describe('GET of a key', () => {
   })
 
   it('passes its consistency, bounds and timeout to the node', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     const cases = [
       ['', 'linearizable', undefined, undefined, 5_000],
       ['?consistency=linearizable&timeout=1s', 'linearizable', undefined, undefined, 1_000],
@@ -278,22 +279,26 @@ describe('GET of a key', () => {
   })
 
   it('reports the staleness of a stale read if it is known, even for a missing key', async () => {
-    const fixture = openApp()
-    fixture.node.stalenessMs = 40
+    const fixture = await openApp()
+    let stalenessMs: number | undefined = 40
+    const read = fixture.node.read.bind(fixture.node)
+    fixture.node.read = (key, options, done) =>
+      read(key, options, (result) => done(result instanceof QuorateError ? result : { ...result, stalenessMs }))
     await put(fixture, '/v1/kv/a', 'one')
     for (const url of ['/v1/kv/a?consistency=stale', '/v1/kv/none?consistency=stale'])
       expect((await send(fixture, 'GET', url)).headers['quorate-staleness-ms']).toBe('40')
-    fixture.node.stalenessMs = undefined
+    stalenessMs = undefined
     expect((await send(fixture, 'GET', '/v1/kv/a?consistency=stale')).headers).not.toHaveProperty(
       'quorate-staleness-ms',
     )
+    fixture.node.failure = new QuorateError('TOO_STALE', 'For a test.')
     expectInjectedProblem(await send(fixture, 'GET', '/v1/kv/a?maxStale=2s'), 503, 'TOO_STALE')
   })
 })
 
 describe('DELETE of a key', () => {
   it('returns the number of deleted keys, including zero', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     await put(fixture, '/v1/kv/a', 'one')
     const deleted = await send(fixture, 'DELETE', '/v1/kv/a')
     expect([deleted.statusCode, deleted.json(), deleted.headers['quorate-revision']]).toEqual([
@@ -306,7 +311,7 @@ describe('DELETE of a key', () => {
   })
 
   it('accepts preconditions and ?prev', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     await put(fixture, '/v1/kv/%ff', '')
     const failed = await send(fixture, 'DELETE', '/v1/kv/%ff', { 'if-match': '"9"' })
     expect(expectInjectedProblem(failed, 412, 'PRECONDITION_FAILED')['currentRevision']).toBe(2)
@@ -319,7 +324,7 @@ describe('DELETE of a key', () => {
   })
 
   it('ignores a body', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     const response = await send(fixture, 'DELETE', '/v1/kv/a', { 'content-type': 'foo' }, 'x')
     expect(response.json()).toEqual({ deleted: 0, revision: 1 })
   })
@@ -327,7 +332,7 @@ describe('DELETE of a key', () => {
 
 describe('a key', () => {
   it('may have the name of an Object.prototype property', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     for (const key of ['__proto__', 'constructor', 'toString', 'hasOwnProperty']) {
       expect((await send(fixture, 'GET', `/v1/kv/${key}`)).statusCode).toBe(404)
       expect((await put(fixture, `/v1/kv/${key}`, key)).statusCode).toBe(201)
@@ -337,7 +342,7 @@ describe('a key', () => {
   })
 
   it('is the same resource in base64url', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     await put(fixture, '/v1/kv/a%00/..%2F', 'x')
     const key64 = Buffer.from('a\0/../').toString('base64url')
     expect((await send(fixture, 'GET', `/v1/kv64/${key64}`)).payload).toBe('x')
@@ -345,7 +350,7 @@ describe('a key', () => {
   })
 
   it('is required and limited in length for every method', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     for (const method of ['GET', 'HEAD', 'PUT', 'DELETE', 'POST', 'PATCH', 'OPTIONS'] as const)
       for (const url of ['/v1/kv/', '/v1/kv64/', '/v1/kv/?prev']) {
         const response = await fixture.app.server.inject({ method, url })

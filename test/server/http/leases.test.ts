@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import type { CommandResult } from '../../../src/api/command-results.ts'
 import { QuorateError } from '../../../src/api/errors.ts'
-import { expectInjectedProblem, openApp } from './harness.ts'
+import { compactAt, expectInjectedProblem, grantLease, openApp } from './harness.ts'
 import type { TestApp } from './harness.ts'
 
 const LEASE = '00000000000000ff'
@@ -14,19 +14,15 @@ const post = (fixture: TestApp, url: string, document?: object) =>
     ...(document === undefined ? {} : { payload: JSON.stringify(document) }),
   })
 
-const scripted = (result: CommandResult): TestApp => {
-  const fixture = openApp()
+const scripted = async (result: CommandResult): Promise<TestApp> => {
+  const fixture = await openApp()
   fixture.node.script = () => result
   return fixture
 }
 
 describe('a lease', () => {
   it('is granted with a TTL and a generated or caller-supplied id', async () => {
-    const fixture = openApp()
-    fixture.node.script = (command) =>
-      command.op === 'lease-grant'
-        ? { kind: 'lease', revision: 1, lease: command.lease, ttlMs: command.ttlMs }
-        : undefined
+    const fixture = await openApp()
     const granted = await post(fixture, '/v1/leases', { ttl: '30s' })
     expect([granted.statusCode, granted.json()]).toEqual([
       201,
@@ -35,32 +31,37 @@ describe('a lease', () => {
     expect((await post(fixture, '/v1/leases', { ttl: 5, id: LEASE })).json()).toEqual({ id: LEASE, ttlMs: 5_000 })
     for (const document of [{}, { ttl: 0 }, { ttl: '3651d' }, { ttl: '30x' }, { ttl: 1, id: 'FF' }, { ttl: 1, x: 1 }])
       expectInjectedProblem(await post(fixture, '/v1/leases', document), 400, 'BAD_REQUEST')
-    const taken = scripted({ kind: 'refused', revision: 1, reason: 'lease-exists' })
+    const taken = await scripted({ kind: 'refused', revision: 1, reason: 'lease-exists' })
     expectInjectedProblem(await post(taken, '/v1/leases', { ttl: 1, id: LEASE }), 409, 'CONFLICT')
-    const full = scripted({ kind: 'refused', revision: 1, reason: 'too-many-leases' })
+    const full = await scripted({ kind: 'refused', revision: 1, reason: 'too-many-leases' })
     const response = expectInjectedProblem(await post(full, '/v1/leases', { ttl: 1 }), 429, 'OVERLOADED')
     expect(response).toMatchObject({ outcome: 'not-applied', retryAfterMs: 100 })
   })
 
   it('can be kept alive unless it has expired', async () => {
-    const fixture = scripted({ kind: 'lease', revision: 1, lease: LEASE, ttlMs: 30_000 })
+    const fixture = await scripted({ kind: 'lease', revision: 1, lease: LEASE, ttlMs: 30_000 })
     const alive = await post(fixture, `/v1/leases/${LEASE}/keepalive`)
     expect([alive.statusCode, alive.json()]).toEqual([200, { ttlMs: 30_000 }])
     expect(fixture.node.writes[0]!.command).toEqual({ op: 'lease-keep-alive', lease: LEASE })
-    const gone = scripted({ kind: 'refused', revision: 1, reason: 'lease-not-found' })
+    const gone = await scripted({ kind: 'refused', revision: 1, reason: 'lease-not-found' })
     expectInjectedProblem(await post(gone, `/v1/leases/${LEASE}/keepalive`), 404, 'LEASE_NOT_FOUND')
   })
 
   it('is revoked with its keys, in one revision', async () => {
-    const fixture = scripted({ kind: 'lease-revoked', revision: 8, count: 3 })
+    const fixture = await scripted({ kind: 'lease-revoked', revision: 8, count: 3 })
     const response = await fixture.app.server.inject({ method: 'DELETE', url: `/v1/leases/${LEASE}` })
     expect([response.statusCode, response.json()]).toEqual([200, { deleted: 3, revision: 8 }])
   })
 
   it('can be read individually or listed', async () => {
-    const fixture = openApp()
-    fixture.node.leaseInfos.push({ lease: LEASE, ttlMs: 30_000, remainingMs: 900, keys: ['a', '\xff'] })
-    const seen = { id: LEASE, ttlMs: 30_000, remainingMs: 900, keyCount: 2 }
+    const fixture = await openApp()
+    await grantLease(fixture.node, LEASE)
+    for (const key of ['a', '%ff'])
+      await fixture.app.server.inject({ method: 'PUT', url: `/v1/kv/${key}?lease=${LEASE}` })
+    await fixture.node.advance(100)
+    // A linearizable read resets the staleness.
+    await fixture.node.keys()
+    const seen = { id: LEASE, ttlMs: 30_000, remainingMs: 29_900, keyCount: 2 }
     const one = await fixture.app.server.inject(`/v1/leases/${LEASE}?consistency=stale`)
     expect(one.json()).toEqual({ ...seen, keys: ['a'], keys64: ['_w'] })
     expect(one.headers).toMatchObject({ 'quorate-staleness-ms': '0', 'cache-control': 'no-store' })
@@ -74,11 +75,9 @@ describe('a lease', () => {
 
 describe('the list of leases', () => {
   it('contains all leases', async () => {
-    const fixture = openApp()
-    for (let at = 1; at <= 1_500; at++) {
-      const lease = at.toString(16).padStart(16, '0')
-      fixture.node.leaseInfos.push({ lease, ttlMs: 1_000, remainingMs: 900, keys: [] })
-    }
+    const fixture = await openApp()
+    const ids = Array.from({ length: 1_500 }, (_, at) => (at + 1).toString(16).padStart(16, '0'))
+    await Promise.all(ids.map((lease) => grantLease(fixture.node, lease)))
     const { leases, more } = (await fixture.app.server.inject('/v1/leases')).json<{
       leases: unknown[]
       more: boolean
@@ -87,9 +86,9 @@ describe('the list of leases', () => {
   })
 
   it('is paginated by id if a limit is given', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     const ids = [1, 2, 3].map((at) => at.toString(16).padStart(16, '0'))
-    for (const lease of ids) fixture.node.leaseInfos.push({ lease, ttlMs: 1_000, remainingMs: 900, keys: [] })
+    for (const lease of ids) await grantLease(fixture.node, lease)
     const page = async (query: string) => {
       const response = (await fixture.app.server.inject(`/v1/leases?${query}`)).json<{
         leases: { id: string }[]
@@ -123,7 +122,7 @@ describe('an expiring key', () => {
     ['fence=a:b:7&ttl=1s', { fence: { lock: 'a:b', token: 7 }, ttlMs: 1_000 }],
     ['fence=%C3%BC:7', { fence: { lock: '\xc3\xbc', token: 7 } }],
   ])('is written with ?%s', async (query, expected) => {
-    const fixture = openApp()
+    const fixture = await scripted({ kind: 'put', revision: 2, isCreated: true, previous: undefined })
     expect((await put(fixture, query)).statusCode).toBe(201)
     const {
       op: _,
@@ -138,7 +137,8 @@ describe('an expiring key', () => {
   })
 
   it('keeps its lease with lease=keep, if the revision is given', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
+    await grantLease(fixture.node, LEASE, 1_000)
     await put(fixture, `lease=${LEASE}`)
     expect((await put(fixture, 'lease=keep&cas=2')).statusCode).toBe(200)
     expect(fixture.node.writes.at(-1)!.command).toMatchObject({ lease: LEASE, condition: { revision: 2 } })
@@ -154,9 +154,10 @@ describe('an expiring key', () => {
   })
 
   it('reports its lease and remaining TTL in headers and JSON', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
+    await grantLease(fixture.node, LEASE, 1_000)
     await put(fixture, `lease=${LEASE}`)
-    fixture.node.leaseInfos.push({ lease: LEASE, ttlMs: 30_000, remainingMs: 900, keys: ['a'] })
+    await fixture.node.advance(100)
     const lasting = { 'quorate-lease': LEASE, 'quorate-ttl-ms': '900' }
     expect((await fixture.app.server.inject('/v1/kv/a')).headers).toMatchObject(lasting)
     const known = { url: '/v1/kv/a', headers: { 'if-none-match': '"2"' } }
@@ -171,14 +172,14 @@ describe('an expiring key', () => {
     ['lease-not-found', 404, 'LEASE_NOT_FOUND'],
     ['lease-full', 409, 'LEASE_FULL'],
   ] as const)('is rejected as %s', async (reason, status, code) => {
-    const fixture = scripted({ kind: 'refused', revision: 1, reason })
+    const fixture = await scripted({ kind: 'refused', revision: 1, reason })
     expectInjectedProblem(await put(fixture, 'fence=a:7'), status, code)
   })
 })
 
 describe('a counter', () => {
   it('is incremented, starting from 0 if absent', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     const first = await post(fixture, '/v1/kv/n?add=42')
     expect([first.statusCode, first.json(), first.headers['quorate-revision']]).toEqual([
       200,
@@ -194,7 +195,7 @@ describe('a counter', () => {
   })
 
   it('accepts only an int64', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     const bad = [
       '',
       '?add',
@@ -209,20 +210,20 @@ describe('a counter', () => {
     ]
     for (const query of bad) expectInjectedProblem(await post(fixture, `/v1/kv/n${query}`), 400, 'BAD_PARAMETER')
     expect(fixture.node.writes).toEqual([])
-    const text = scripted({ kind: 'refused', revision: 1, reason: 'not-a-number' })
+    const text = await scripted({ kind: 'refused', revision: 1, reason: 'not-a-number' })
     expect(expectInjectedProblem(await post(text, '/v1/kv/n?add=1'), 409, 'NOT_A_NUMBER').outcome).toBe('not-applied')
   })
 })
 
 describe('a key at an earlier revision', () => {
   it('can be read until that revision is compacted', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     for (const payload of ['one', 'two']) await fixture.app.server.inject({ method: 'PUT', url: '/v1/kv/a', payload })
     const then = await fixture.app.server.inject('/v1/kv/a?revision=2')
     expect([then.payload, then.headers['etag'], then.headers['quorate-revision']]).toEqual(['one', '"2"', '3'])
     expectInjectedProblem(await fixture.app.server.inject('/v1/kv/a?revision=1'), 404, 'KEY_NOT_FOUND')
     expectInjectedProblem(await fixture.app.server.inject('/v1/kv/a?revision=4'), 400, 'BAD_PARAMETER')
-    fixture.node.compactRevision = 3
+    await compactAt(fixture.node, 3)
     const gone = await fixture.app.server.inject('/v1/kv/a?revision=2')
     expect(expectInjectedProblem(gone, 410, 'COMPACTED')).toMatchObject({ compactRevision: 3 })
   })

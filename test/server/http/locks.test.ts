@@ -2,26 +2,18 @@
 import { describe, expect, it } from 'vitest'
 import type { CommandResult } from '../../../src/api/command-results.ts'
 import { QuorateError } from '../../../src/api/errors.ts'
-import type { LockQueueEntry } from '../../../src/node/facade.ts'
-import { eventually, expectInjectedProblem, listenApp, openApp } from './harness.ts'
+import { enqueue, eventually, expectInjectedProblem, listenApp, openApp } from './harness.ts'
 import type { TestApp } from './harness.ts'
 
 const LEASE = '00000000000000ff'
 const held: CommandResult = { kind: 'lock', revision: 3, token: 1_234, lease: LEASE, isHeld: true }
-
-const place = (token: number, owner = '', value = ''): LockQueueEntry => ({
-  token,
-  lease: LEASE,
-  owner,
-  value: Buffer.from(value),
-})
 
 const post = (fixture: TestApp, url: string, document: object) =>
   fixture.app.server.inject({ method: 'POST', url, payload: JSON.stringify(document) })
 
 describe('a lock', () => {
   it('is acquired through its queue, and returns a fencing token', async () => {
-    const fixture = openApp({ newLeaseId: () => LEASE })
+    const fixture = await openApp({ newLeaseId: () => LEASE })
     fixture.node.script = () => held
     const response = await post(fixture, '/v1/locks/jobs/42%ff?timeout=1s', { ttl: '15s', wait: '10s', owner: 'me' })
     expect([response.statusCode, response.json()]).toEqual([200, { token: 1_234, lease: LEASE }])
@@ -44,7 +36,7 @@ describe('a lock', () => {
   })
 
   it('returns 423 if it is held for the entire wait', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     const rejected = { kind: 'refused', revision: 3, reason: 'locked' } as const
     for (const result of [rejected, { ...held, isHeld: false }]) {
       fixture.node.script = () => result
@@ -61,6 +53,7 @@ describe('a lock', () => {
 
   it('is abandoned when the client disconnects', async () => {
     const fixture = await listenApp()
+    await enqueue(fixture.node, 'lock', 'a')
     const connection = await fixture.connect()
     const body = '{"ttl":"15s","wait":"10s"}'
     const head = `POST /v1/locks/a HTTP/1.1\r\nHost: localhost:${fixture.port}\r\nContent-Length: ${body.length}\r\n\r\n`
@@ -71,19 +64,16 @@ describe('a lock', () => {
   })
 
   it('shows its holder and its queue', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     const url = '/v1/locks/a%ff'
     expect((await fixture.app.server.inject(url)).json()).toEqual({ name64: 'Yf8', holder: null, queue: [] })
-    fixture.node.locks.set('lock/a\xff', { holder: place(3, 'me'), queue: [place(5, 'you')] })
-    expect((await fixture.app.server.inject(url)).json()).toEqual({
-      name64: 'Yf8',
-      holder: { token: 3, lease: LEASE, owner: 'me' },
-      queue: [{ token: 5, lease: LEASE, owner: 'you' }],
-    })
+    const holder = await enqueue(fixture.node, 'lock', 'a\xff', 'me')
+    const waiter = await enqueue(fixture.node, 'lock', 'a\xff', 'you')
+    expect((await fixture.app.server.inject(url)).json()).toEqual({ name64: 'Yf8', holder, queue: [waiter] })
   })
 
   it('can be released only with its token', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     fixture.node.script = () => ({ kind: 'unlocked', revision: 9, wasHeld: true })
     const response = await fixture.app.server.inject({ method: 'DELETE', url: '/v1/locks/a?token=1234' })
     expect([response.statusCode, response.json()]).toEqual([200, { wasHeld: true, revision: 9 }])
@@ -100,7 +90,7 @@ describe('a lock', () => {
   })
 
   it('rejects invalid requests', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     for (const document of [
       {},
       { ttl: 0 },
@@ -116,24 +106,20 @@ describe('a lock', () => {
   })
 })
 
-const listed = (token: number, kind: string) => ({
-  kind,
-  name: `a/${token}`,
-  holder: { token, lease: LEASE, owner: 'me' },
-  waiting: 2,
-  remainingMs: 9,
-})
-
 describe('the list of locks', () => {
   it('contains the held locks, with optional pagination', async () => {
-    const { app, node } = openApp()
-    for (const [token, kind] of [[3, 'lock'] as const, [5, 'election'] as const])
-      node.heldLocks.push({ kind, name: `a/${token}`, holder: place(token, 'me'), waiting: 2, remainingMs: 9 })
+    const { app, node } = await openApp()
+    const hold = async (kind: 'lock' | 'election', name: string) => {
+      const holder = await enqueue(node, kind, name, 'me')
+      for (const waiter of ['you', 'them']) await enqueue(node, kind, name, waiter)
+      return { kind, name, holder, waiting: 2, remainingMs: 9_000 }
+    }
     const ask = async (url: string) => (await app.server.inject(url)).json()
-    const [first, second] = [listed(3, 'lock'), listed(5, 'election')]
+    const [first, second] = [await hold('lock', 'a/2'), await hold('election', 'a/1')]
+    const cursor = String(first.holder.token)
     expect(await ask('/v1/locks')).toEqual({ locks: [first, second], more: false })
-    expect(await ask('/v1/locks?limit=1')).toEqual({ locks: [first], more: true, cursor: '3' })
-    expect(await ask('/v1/locks?limit=1&cursor=3&consistency=stale')).toEqual({ locks: [second], more: false })
+    expect(await ask('/v1/locks?limit=1')).toEqual({ locks: [first], more: true, cursor })
+    expect(await ask(`/v1/locks?limit=1&cursor=${cursor}&consistency=stale`)).toEqual({ locks: [second], more: false })
     for (const query of ['cursor=x', 'cursor', 'limit=0', 'nonsense'])
       expectInjectedProblem(await app.server.inject(`/v1/locks?${query}`), 400, 'BAD_PARAMETER')
   })
@@ -141,7 +127,7 @@ describe('the list of locks', () => {
 
 describe('an election', () => {
   it('accepts a campaign with a value, and a new proclamation', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     fixture.node.script = (command) => (command.op === 'proclaim' ? { kind: 'proclaimed', revision: 4 } : held)
     const won = await post(fixture, '/v1/elections/a', { ttl: '15s', value: 'http://me', wait: '1m' })
     expect([won.statusCode, won.json()]).toEqual([200, { token: 1_234, lease: LEASE }])
@@ -161,11 +147,11 @@ describe('an election', () => {
   })
 
   it('reports its leader, who can resign', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     const url = '/v1/elections/a'
     expect((await fixture.app.server.inject(url)).json()).toEqual({ name: 'a', leader: null, candidates: 0 })
-    fixture.node.locks.set('election/a', { holder: place(3, 'me', 'v'), queue: [place(5)] })
-    const leader = { token: 3, lease: LEASE, owner: 'me', value: 'v' }
+    const leader = { ...(await enqueue(fixture.node, 'election', 'a', 'me', 'v')), value: 'v' }
+    await enqueue(fixture.node, 'election', 'a')
     expect((await fixture.app.server.inject(`${url}?watch=false`)).json()).toEqual({ name: 'a', leader, candidates: 2 })
     fixture.node.script = () => ({ kind: 'unlocked', revision: 9, wasHeld: false })
     const resigned = await fixture.app.server.inject({ method: 'DELETE', url: `${url}?token=5` })
@@ -185,9 +171,10 @@ describe('an election', () => {
     }
     const events = await observe('*/*')
     const lines = await observe('application/x-ndjson')
-    for (const observation of fixture.node.observations) observation.onHolder(place(3, 'me', 'v'), 7)
+    await lines.streamed('null')
+    const { token, lease } = await enqueue(fixture.node, 'election', 'a', 'me', 'v')
     const none = '{"leader":null,"revision":1}'
-    const some = `{"leader":{"token":3,"lease":"${LEASE}","owner":"me","value":"v"},"revision":7}`
+    const some = `{"leader":{"token":${token},"lease":"${lease}","owner":"me","value":"v"},"revision":${fixture.node.revision}}`
     expect(await events.streamed('"v"')).toBe(`event: leader\ndata: ${none}\n\nevent: leader\ndata: ${some}\n\n`)
     expect(await lines.streamed('"v"')).toContain(`\n{"event":"leader",${some.slice(1)}\n`)
     events.close()
@@ -197,11 +184,11 @@ describe('an election', () => {
     expect(fixture.node.observations[1]!.isCancelled).toBe(true)
     // A read barrier comes first, because another node may already have reported a later leader.
     expect(fixture.node.inspections).toMatchObject([{ consistency: 'linearizable' }, { consistency: 'linearizable' }])
-    const lonely = openApp()
+    const lonely = await openApp()
     lonely.node.failure = new QuorateError('NO_LEADER', 'For a test.')
     expectInjectedProblem(await lonely.app.server.inject('/v1/elections/a?watch'), 503, 'NO_LEADER')
     expect(lonely.node.observations).toEqual([])
-    const full = openApp()
+    const full = await openApp()
     full.node.observe = () => {
       throw new QuorateError('OVERLOADED', 'For a test.')
     }

@@ -1,5 +1,5 @@
 // Membership changes over HTTP: what reaches the node, and what is rejected first.
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { QuorateError } from '../../../src/api/errors.ts'
 import { expectInjectedProblem, openApp } from './harness.ts'
 
@@ -17,10 +17,11 @@ describe('a membership request', () => {
     ['POST', '/v1/members/n3/replace', '', { action: 'replace', names: ['n3'], by: 'n3' }],
     ['POST', '/v1/members/n3/replace', '{"by":"n6"}', { action: 'replace', names: ['n3'], by: 'n6' }],
   ] as const)('%s %s %s', async (method, url, payload, order) => {
-    const { app, node } = openApp()
+    const { app, node } = await openApp()
+    const change = vi.spyOn(node, 'changeMembers').mockResolvedValue({ voters: 3, tolerance: 1 })
     const response = await app.server.inject({ method, url, payload })
     expect([response.statusCode, response.payload]).toEqual([200, '{"voters":3,"tolerance":1}'])
-    expect(node.orders).toEqual([{ order, timeoutMs: url.includes('timeout') ? 9_000 : 5_000 }])
+    expect(change.mock.calls).toEqual([[order, url.includes('timeout') ? 9_000 : 5_000]])
   })
 
   it.each([
@@ -41,13 +42,14 @@ describe('a membership request', () => {
     ['POST', '/v1/members/n3/replace', '{"by":6}', 'BAD_REQUEST'],
     ['POST', '/v1/members/n3/replace', '{"with":"n6"}', 'BAD_REQUEST'],
   ] as const)('%s %s %s is rejected', async (method, url, payload, code) => {
-    const { app, node } = openApp()
+    const { app, node } = await openApp()
+    const change = vi.spyOn(node, 'changeMembers')
     expectInjectedProblem(await app.server.inject({ method, url, payload }), 400, code)
-    expect(node.orders).toEqual([])
+    expect(change.mock.calls).toEqual([])
   })
 
   it('has no other paths or methods', async () => {
-    const { app } = openApp()
+    const { app } = await openApp()
     expectInjectedProblem(await app.server.inject({ method: 'POST', url: '/v1/members/n4/exile' }), 404, 'NOT_FOUND')
     for (const url of ['/v1/members/n4', '/v1/members/'])
       expectInjectedProblem(await app.server.inject({ method: 'POST', url }), 405, 'METHOD_NOT_ALLOWED')
@@ -64,8 +66,9 @@ describe('a membership request', () => {
     ['CHANGE_IN_PROGRESS', 409, true],
     ['MEMBER_NOT_FOUND', 404, false],
   ] as const)('returns the leader’s %s', async (code, status, retryable) => {
-    const { app, node } = openApp()
-    node.failure = new QuorateError(code, 'n3 has been silent for 12 min: replace it first.')
+    const { app, node } = await openApp()
+    node.changeMembers = () =>
+      Promise.reject(new QuorateError(code, 'n3 has been silent for 12 min: replace it first.'))
     const response = await app.server.inject({ method: 'POST', url: '/v1/members/n2/demote' })
     expect(expectInjectedProblem(response, status, code)).toMatchObject({
       detail: 'n3 has been silent for 12 min: replace it first.',

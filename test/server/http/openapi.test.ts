@@ -18,7 +18,7 @@ import {
   REPLACE_ROUTE,
 } from '../../../src/api/routes.ts'
 import * as schemas from '../../../src/api/json/schemas.ts'
-import { openApp } from './harness.ts'
+import { compactAt, enqueue, grantLease, openApp } from './harness.ts'
 
 interface Document {
   readonly openapi: string
@@ -28,7 +28,7 @@ interface Document {
 }
 
 const describeApi = async (): Promise<{ document: Document; text: string }> => {
-  const { app } = openApp()
+  const { app } = await openApp()
   const response = await app.server.inject('/v1/openapi.json')
   return { document: response.json(), text: response.payload }
 }
@@ -74,11 +74,11 @@ describe('the OpenAPI description', () => {
 
   it('describes only operations that the server routes', async () => {
     const { document } = await describeApi()
-    const { app, node } = openApp()
+    const { app, node } = await openApp()
     const lease = '00000000000000ff'
-    node.leaseInfos.push({ lease, ttlMs: 9, remainingMs: 1, keys: [] })
+    node.changeMembers = async () => ({ voters: 3, tolerance: 1 })
     // Makes a watch terminate.
-    node.compactRevision = 1
+    await compactAt(node, 2)
     for (const [path, item] of Object.entries(document.paths))
       for (const method of methodsOf(item)) {
         const filled = path
@@ -88,6 +88,8 @@ describe('the OpenAPI description', () => {
           .replace('{id}', lease)
         const url = filled === '/v1/watch' ? `${filled}?revision=0` : filled
         await app.server.inject({ method: 'PUT', url: '/v1/kv/a', payload: 'x' })
+        // An earlier request may have revoked the lease.
+        await node.apply({ op: 'lease-grant', lease, ttlMs: 9_000 })
         const response = await app.server.inject({ method: method as 'get', url })
         expect([path, method, response.statusCode]).not.toContain(405)
         expect([path, method, response.statusCode]).not.toContain(404)
@@ -115,7 +117,8 @@ const fits = (schema: TSchema, document: unknown): void => expect([...Value.Erro
 
 describe('a schema', () => {
   it('matches the server’s responses', async () => {
-    const { app } = openApp()
+    const { app, node } = await openApp()
+    node.changeMembers = async () => ({ voters: 3, tolerance: 1 })
     const ask = async (method: 'GET' | 'PUT' | 'DELETE', url: string, payload?: string): Promise<unknown> =>
       (await app.server.inject({ method, url, ...(payload === undefined ? {} : { payload }) })).json()
     fits(schemas.PutAnswer, await ask('PUT', '/v1/kv/a?prev', 'x'))
@@ -133,20 +136,20 @@ describe('a schema', () => {
   })
 
   it('matches the responses for ranges, leases, locks and elections', async () => {
-    const { app, node } = openApp()
+    const { app, node } = await openApp()
     const lease = '00000000000000ff'
     const ask = async (method: 'GET' | 'POST' | 'DELETE', url: string, payload?: string): Promise<unknown> =>
       (await app.server.inject({ method, url, ...(payload === undefined ? {} : { payload }) })).json()
     fits(schemas.AddAnswer, await ask('POST', '/v1/kv/a/b?add=-1'))
+    await grantLease(node, lease)
     await app.server.inject({ method: 'PUT', url: `/v1/kv/b?lease=${lease}`, payload: 'x' })
-    node.leaseInfos.push({ lease, ttlMs: 9, remainingMs: 1, keys: ['b'] })
     for (const query of ['', '?limit=1', '?countOnly', '?keysOnly', '?separator=/'])
       fits(schemas.EntryPage, await ask('GET', `/v1/kv${query}`))
     fits(schemas.LeasesAnswer, await ask('GET', '/v1/leases'))
     fits(schemas.LeaseInfoAnswer, await ask('GET', `/v1/leases/${lease}`))
-    const place = { token: 3, lease, owner: 'me', value: Buffer.from('v') }
-    for (const kind of ['lock', 'election']) node.locks.set(`${kind}/a`, { holder: place, queue: [place] })
-    node.heldLocks.push({ kind: 'lock', name: '\xff', holder: place, waiting: 0, remainingMs: 1 })
+    for (const kind of ['lock', 'election'] as const)
+      for (const owner of ['me', 'you']) await enqueue(node, kind, 'a', owner, kind === 'election' ? 'v' : '')
+    await enqueue(node, 'lock', '\xff')
     fits(schemas.LocksAnswer, await ask('GET', '/v1/locks'))
     for (const name of ['a', '%ff']) {
       fits(schemas.LockInfoAnswer, await ask('GET', `/v1/locks/${name}`))
@@ -164,7 +167,7 @@ describe('a schema', () => {
     node.script = () => ({ kind: 'txn', revision: 3, succeeded: true, results: [] })
     fits(schemas.TxnAnswer, await ask('POST', '/v1/txn', '{}'))
     node.script = () => undefined
-    fits(schemas.CompactAnswer, await ask('POST', '/v1/compact', '{"revision":1}'))
+    fits(schemas.CompactAnswer, await ask('POST', '/v1/compact', '{"revision":2}'))
     node.script = () => ({ kind: 'purged', revision: 3, index: 7, currentRevision: 2 })
     fits(schemas.PurgeAnswer, await ask('POST', '/v1/purge', '{"key":"a"}'))
     fits(schemas.PurgeStatusAnswer, await ask('GET', '/v1/purge'))

@@ -1,7 +1,10 @@
 // Ranges over HTTP: consistent pagination, streaming with backpressure, and atomic deletion.
 import { describe, expect, it } from 'vitest'
+import { LIMITS } from '../../../src/node/limits.ts'
+import { put } from '../../kv/replica.ts'
 import { curl, hasCurl } from '../../support/curl.ts'
-import { expectInjectedProblem, eventually, listenApp, openApp } from './harness.ts'
+import { MODIFIED_AT } from '../../support/observed-node.ts'
+import { compactAt, enqueue, eventually, expectInjectedProblem, grantLease, listenApp, openApp } from './harness.ts'
 import type { TestApp } from './harness.ts'
 
 interface Page {
@@ -33,7 +36,7 @@ const ask = (port: number, query = ''): string =>
 
 describe('a listing', () => {
   it('returns the entries of a range with all their metadata', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     await fill(fixture, 'a/1', 'b', 'a/2')
     const response = await fixture.app.server.inject('/v1/kv?prefix=a/')
     expect(response.headers).toMatchObject({
@@ -46,14 +49,14 @@ describe('a listing', () => {
       count: 2,
       more: false,
       entries: [
-        { key: 'a/1', value: 'of a/1', createRevision: 2, modRevision: 2, version: 1 },
-        { key: 'a/2', value: 'of a/2', createRevision: 4, modRevision: 4, version: 1 },
+        { key: 'a/1', value: 'of a/1', createRevision: 2, modRevision: 2, version: 1, modifiedAt: MODIFIED_AT },
+        { key: 'a/2', value: 'of a/2', createRevision: 4, modRevision: 4, version: 1, modifiedAt: MODIFIED_AT },
       ],
     })
   })
 
   it('accepts a prefix or from and to, as text or base64url, and defaults to all keys', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     await fill(fixture, 'a', 'a%ff', 'a+b', 'b', '%ff%ff')
     const a = [0x61]
     const cases: [string, unknown[]][] = [
@@ -74,7 +77,7 @@ describe('a listing', () => {
   })
 
   it('returns all pages at one revision despite concurrent writes', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     await fill(fixture, 'a/1', 'a/2', 'a/3', 'a/4', 'a/5')
     const first = await list(fixture, '?prefix=a/&limit=2')
     expect(first).toMatchObject({ revision: 6, count: 2, more: true })
@@ -86,13 +89,13 @@ describe('a listing', () => {
     expect([...keysOf(first), ...keysOf(second)]).toEqual(['a/1', 'a/2', 'a/3', 'a/4', 'a/5'])
     expect(second).not.toHaveProperty('cursor')
     expect(fixture.node.lists.at(-1)).toMatchObject({ request: { revision: 6 }, options: { minRevision: 6 } })
-    fixture.node.compactRevision = 7
+    await compactAt(fixture.node, 7)
     const late = await fixture.app.server.inject(`/v1/kv?prefix=a/&cursor=${first.cursor}`)
     expect(expectInjectedProblem(late, 410, 'COMPACTED')).toMatchObject({ compactRevision: 7, outcome: 'not-applied' })
   })
 
   it('can be paginated in reverse', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     await fill(fixture, 'a', 'b', 'c')
     const first = await list(fixture, '?reverse&limit=2')
     expect(keysOf(first)).toEqual(['c', 'b'])
@@ -100,7 +103,7 @@ describe('a listing', () => {
   })
 
   it('rejects a forged cursor, or one from a listing with different parameters', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     await fill(fixture, 'a/1', 'a/2', 'a/3')
     const { cursor } = await list(fixture, '?prefix=a/&limit=1')
     const others = [
@@ -120,7 +123,7 @@ describe('a listing', () => {
   })
 
   it('can omit values, or count the whole range', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     await fill(fixture, 'a', 'b', 'c')
     const { entries } = await list(fixture, '?keysOnly&limit=1')
     expect(entries).toEqual([{ key: 'a', createRevision: 2, modRevision: 2, version: 1 }])
@@ -129,7 +132,7 @@ describe('a listing', () => {
   })
 
   it('groups keys by the first separator after the prefix', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     await fill(fixture, 'a/b/1', 'a/b/2', 'a/c', 'a/%ff/1', 'a/d/1')
     const page = await list(fixture, '?prefix=a/&separator=/')
     expect(page).toMatchObject({ count: 1, prefixes: ['a/b/', 'a/d/'], prefixes64: ['YS__Lw'] })
@@ -140,7 +143,7 @@ describe('a listing', () => {
   })
 
   it('can read an earlier revision until it is compacted, but not a future one', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     await fill(fixture, 'a', 'b', 'a')
     expect(await list(fixture, '?revision=3')).toMatchObject({
       revision: 3,
@@ -148,14 +151,16 @@ describe('a listing', () => {
     })
     expect((await fixture.app.server.inject('/v1/kv?revision=3')).headers['quorate-revision']).toBe('4')
     expectInjectedProblem(await fixture.app.server.inject('/v1/kv?revision=9'), 400, 'BAD_PARAMETER')
-    fixture.node.compactRevision = 4
+    await compactAt(fixture.node, 4)
     const response = await fixture.app.server.inject('/v1/kv?revision=3')
     expect(expectInjectedProblem(response, 410, 'COMPACTED')).toMatchObject({ compactRevision: 4 })
   })
 
   it('accepts the common read parameters, and reports its staleness', async () => {
-    const fixture = openApp()
-    fixture.node.stalenessMs = 40
+    const fixture = await openApp()
+    const listFresh = fixture.node.list.bind(fixture.node)
+    fixture.node.list = (request, options, done) =>
+      listFresh(request, options, (page) => done({ ...page, stalenessMs: 40 }))
     const response = await fixture.app.server.inject('/v1/kv?maxStale=2s&minRevision=1&timeout=1s')
     expect(response.headers['quorate-staleness-ms']).toBe('40')
     const options = { consistency: 'stale', maxStaleMs: 2_000, minRevision: 1, timeoutMs: 1_000 }
@@ -163,16 +168,17 @@ describe('a listing', () => {
   })
 
   it('reports the remaining TTL of leased entries', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     const lease = '00000000000000ff'
+    await grantLease(fixture.node, lease, 1_000)
     await fixture.app.server.inject({ method: 'PUT', url: `/v1/kv/a?lease=${lease}`, payload: 'x' })
-    fixture.node.leaseInfos.push({ lease, ttlMs: 1_000, remainingMs: 900, keys: ['a'] })
+    await fixture.node.advance(100)
     expect((await list(fixture, '')).entries).toMatchObject([{ lease, ttlMs: 900 }])
     expect((await list(fixture, '?revision=2')).entries![0]).not.toHaveProperty('ttlMs')
   })
 
   it('rejects conflicting and out-of-range parameters', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     const bad = [
       'limit=0',
       'limit=1001',
@@ -256,7 +262,7 @@ describe('a streamed listing', () => {
       const url = `/v1/kv?${query}`
       expect((await fixture.app.server.inject({ url, headers })).statusCode).toBe(400)
     }
-    fixture.node.compactRevision = 2
+    await compactAt(fixture.node, 2)
     const past = await fixture.app.server.inject({
       url: '/v1/kv?revision=1',
       headers: { accept: 'application/x-ndjson' },
@@ -266,10 +272,10 @@ describe('a streamed listing', () => {
 
   it('pauses while the client is not reading, and closes when it disconnects', async () => {
     const fixture = await listenApp()
+    // Each value fills a page.
     const value = Buffer.alloc(500_000, 'v')
     for (let at = 0; at < 100; at++)
       await fixture.app.server.inject({ method: 'PUT', url: `/v1/kv/${at}`, payload: value })
-    fixture.node.streamPage = 1
     const connection = await fixture.connect()
     connection.socket.pause()
     connection.send(ask(fixture.port))
@@ -314,12 +320,15 @@ describe('a streamed listing over HTTP/1.0, which ends when the connection close
 
   it.each([1, 2, 3])('ends in the middle of a line if it fails after %i pages', async (pages) => {
     const fixture = await listenApp()
-    await fill(fixture, ...Array.from({ length: 8 }, (_, at) => `a/${at}`))
+    const { streamPageItemsMax } = LIMITS
+    await Promise.all(
+      Array.from({ length: 4 * streamPageItemsMax }, (_, at) => fixture.node.apply(put(`a/${at}`, 'v'))),
+    )
     fixture.node.failAtPage = pages
     const connection = await fixture.connect()
     connection.send(listing)
     const lines = bodyOf(await connection.closed()).split('\n')
-    expect(lines).toHaveLength(2 * pages)
+    expect(lines).toHaveLength(streamPageItemsMax * pages)
     for (const line of lines.slice(0, -1)) expect(JSON.parse(line)).toHaveProperty('key')
     expect(() => JSON.parse(lines.at(-1)!) as unknown).toThrow(SyntaxError)
   })
@@ -347,7 +356,7 @@ describe('a streamed listing over HTTP/1.0, which ends when the connection close
 
 describe('DELETE of a range', () => {
   it('deletes all keys in one revision', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     await fill(fixture, 'a/1', 'a/2', 'b')
     const response = await fixture.app.server.inject({ method: 'DELETE', url: '/v1/kv?prefix=a/' })
     expect([response.statusCode, response.json(), response.headers['quorate-revision']]).toEqual([
@@ -355,10 +364,14 @@ describe('DELETE of a range', () => {
       { deleted: 2, revision: 5 },
       '5',
     ])
-    const none = await fixture.app.server.inject({ method: 'DELETE', url: '/v1/kv?from=x&to=y&timeout=1s&fence=l:3' })
+    const { token } = await enqueue(fixture.node, 'lock', 'l')
+    const none = await fixture.app.server.inject({
+      method: 'DELETE',
+      url: `/v1/kv?from=x&to=y&timeout=1s&fence=l:${token}`,
+    })
     expect(none.json()).toEqual({ deleted: 0, revision: 5 })
     expect(fixture.node.writes.at(-1)).toEqual({
-      command: { op: 'delete-range', range: { from: 'x', to: 'y' }, fence: { lock: 'l', token: 3 } },
+      command: { op: 'delete-range', range: { from: 'x', to: 'y' }, fence: { lock: 'l', token } },
       timeoutMs: 1_000,
     })
     expect((await fixture.app.server.inject({ method: 'DELETE', url: '/v1/kv?prefix=' })).json()).toMatchObject({
@@ -367,7 +380,7 @@ describe('DELETE of a range', () => {
   })
 
   it('requires an explicit range to delete everything, and rejects preconditions', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     const expectRejected = async (url: string, code: string, headers: Record<string, string> = {}): Promise<void> =>
       void expectInjectedProblem(await fixture.app.server.inject({ method: 'DELETE', url, headers }), 400, code)
     await expectRejected('/v1/kv', 'BAD_REQUEST')

@@ -102,6 +102,6 @@ describe('the meter', () => {
 })
 
 it('a server without metrics returns an error for /metrics', async () => {
-  const { app } = openApp({ metrics: undefined })
+  const { app } = await openApp({ metrics: undefined })
   expectInjectedProblem(await app.server.inject('/metrics'), 404, 'NOT_FOUND')
 })

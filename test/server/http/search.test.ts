@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { expectInjectedProblem, openApp } from './harness.ts'
 
 it('finds keys that contain all words, in any order and case', async () => {
-  const { app } = openApp()
+  const { app } = await openApp()
   for (const key of ['config/web/Timeout', 'config/web/port', 'times/web', 'grÖße/web', 'weB'])
     await app.server.inject({ method: 'PUT', url: `/v1/kv/${encodeURIComponent(key)}`, payload: 'x' })
   await app.server.inject({ method: 'PUT', url: '/v1/kv/x/%ff/web', payload: 'x' })

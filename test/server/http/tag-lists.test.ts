@@ -6,7 +6,7 @@ import type { TestApp } from './harness.ts'
 
 /** Creates a key that was written twice and has revision 3. */
 async function appWithKey(): Promise<TestApp> {
-  const fixture = openApp()
+  const fixture = await openApp()
   for (const payload of ['1', '2']) await fixture.app.server.inject({ method: 'PUT', url: '/v1/kv/a', payload })
   fixture.node.writes.length = 0
   return fixture

@@ -21,7 +21,7 @@ const post = (fixture: TestApp, document: unknown, query = '', headers: Record<s
   })
 
 async function commandOf(document: unknown, query = ''): Promise<TxnCommand> {
-  const fixture = openApp()
+  const fixture = await openApp()
   fixture.node.script = () => DONE
   const response = await post(fixture, document, query)
   expect(response.payload).toBe('{"succeeded":true,"revision":18,"results":[]}')
@@ -112,7 +112,7 @@ describe('a transaction', () => {
   })
 
   it('returns the result of each operation in the executed branch', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     const entry: KeyEntry = {
       key: 'b',
       value: Buffer.from('x'),
@@ -218,14 +218,14 @@ describe('a transaction', () => {
     [{ then: [{ add: { key: 'a', by: 1 } }, { delete: { prefix: '' } }] }, 'write the key "a" twice'],
     [{ then: Array.from({ length: 129 }, (_, at) => ({ get: { key: `${at}` } })) }, 'at most 128 operations'],
   ])('explains what is wrong with %j', async (document, detail) => {
-    const fixture = openApp()
+    const fixture = await openApp()
     const response = await post(fixture, document)
     expect(expectInjectedProblem(response, 400, 'BAD_REQUEST').detail).toContain(detail)
     expect(fixture.node.writes).toEqual([])
   })
 
   it('rejects malformed and ambiguous bodies', async () => {
-    const fixture = openApp()
+    const fixture = await openApp()
     const bad = [
       '[]',
       '{',
@@ -254,7 +254,7 @@ describe('a transaction', () => {
     ['fenced', 412, 'PRECONDITION_FAILED'],
     ['result-too-large', 400, 'BAD_REQUEST'],
   ] as const)('reports a rejection as %s', async (reason, status, code) => {
-    const fixture = openApp()
+    const fixture = await openApp()
     fixture.node.script = () => ({ kind: 'refused', revision: 5, reason })
     const response = await post(fixture, {})
     expect(expectInjectedProblem(response, status, code).outcome).toBe('not-applied')

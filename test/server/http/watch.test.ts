@@ -3,8 +3,9 @@ import { describe, expect, it } from 'vitest'
 import type { KeyEntry } from '../../../src/api/command-results.ts'
 import { QuorateError } from '../../../src/api/errors.ts'
 import type { NodeWatchEvent } from '../../../src/node/facade.ts'
+import { MODIFIED_AT } from '../../support/observed-node.ts'
 import type { RawConnection } from '../../support/raw-http.ts'
-import { eventually, expectInjectedProblem, expectProblem, listenApp, openApp } from './harness.ts'
+import { compactAt, eventually, expectInjectedProblem, expectProblem, listenApp, openApp } from './harness.ts'
 import type { ListeningApp } from './harness.ts'
 
 const entry = (key: string, modRevision: number, value = 'x'): KeyEntry => ({
@@ -56,11 +57,12 @@ describe('a watch', () => {
     await fixture.app.server.inject({ method: 'PUT', url: '/v1/kv/a/1', payload: 'one' })
     await fixture.app.server.inject({ method: 'PUT', url: '/v1/kv/b', payload: 'other' })
     await fixture.app.server.inject({ method: 'DELETE', url: '/v1/kv/a/1' })
+    const created = `"key":"a/1","value":"one","createRevision":2,"modRevision":2,"version":1,"modifiedAt":"${MODIFIED_AT}"`
     expect(await connection.streamed('id: 4')).toBe(
       'event: progress\nid: 1\ndata: {"revision":1}\n\n' +
-        'event: put\nid: 2\ndata: {"revision":2,"key":"a/1","value":"one","createRevision":2,"modRevision":2,"version":1}\n\n' +
+        `event: put\nid: 2\ndata: {"revision":2,${created}}\n\n` +
         'event: delete\nid: 4\ndata: {"revision":4,"key":"a/1","modRevision":4,"version":0,' +
-        '"prev":{"key":"a/1","value":"one","createRevision":2,"modRevision":2,"version":1}}\n\n',
+        `"prev":{${created}}}\n\n`,
     )
     connection.close()
     await eventually(() => fixture.node.watches[0]!.isCancelled).toBe(true)
@@ -149,7 +151,7 @@ describe('a watch', () => {
     ['?revision=7', { 'last-event-id': '41' }, { fromRevision: 42 }],
     ['?revision=70', { 'last-event-id': '41' }, { fromRevision: 70 }],
   ])('%s %o starts at the right revision', async (query, headers, expected) => {
-    const { app, node } = openApp()
+    const { app, node } = await openApp()
     // Makes the watch terminate.
     node.failure = new QuorateError('OVERLOADED', 'For a test.')
     expectInjectedProblem(await app.server.inject({ url: `/v1/watch${query}`, headers }), 429, 'OVERLOADED')
@@ -157,7 +159,7 @@ describe('a watch', () => {
   })
 
   it('rejects invalid parameters', async () => {
-    const { app, node } = openApp()
+    const { app, node } = await openApp()
     const bad = [
       'revision=x',
       'initial&revision=3',
@@ -177,14 +179,14 @@ describe('a watch', () => {
   })
 
   it('from a compacted revision fails immediately with 410', async () => {
-    const { app, node } = openApp()
-    node.compactRevision = 9
+    const { app, node } = await openApp()
+    await compactAt(node, 9)
     const response = await app.server.inject('/v1/watch?revision=3')
     expect(expectInjectedProblem(response, 410, 'COMPACTED')).toMatchObject({
       compactRevision: 9,
       outcome: 'not-applied',
     })
-    const failed = openApp()
+    const failed = await openApp()
     failed.node.failure = new QuorateError('NO_LEADER', 'There is no leader.')
     expectInjectedProblem(await failed.app.server.inject('/v1/watch'), 503, 'NO_LEADER')
   })
@@ -342,8 +344,14 @@ describe('the long poll', () => {
     for (const piled of [1, 2]) {
       const connection = await poll(fixture, 'wait=24h')
       await eventually(() => fixture.node.watches.length).toBe(piled)
-      connection.send(`GET /v1/kv/large HTTP/1.1\r\nHost: localhost:${fixture.port}\r\n\r\n`.repeat(piled))
+      const reads = fixture.node.reads.length
+      const request = `GET /v1/kv/large HTTP/1.1\r\nHost: localhost:${fixture.port}\r\n\r\n`
+      connection.send(request)
+      await eventually(() => fixture.node.reads.length).toBe(reads + 1)
+      // Reads complete in order, so the first response is buffered after this one.
+      await fixture.node.entry('large')
       if (piled === 1) connection.close()
+      else connection.send(request)
       await eventually(() => fixture.node.watches.at(-1)!.isCancelled).toBe(true)
     }
   })
@@ -387,8 +395,10 @@ describe('the long poll', () => {
 
   it('reports compacted history and node failures', async () => {
     const fixture = await listenApp()
-    fixture.node.revision = 10
-    fixture.node.compactRevision = 9
+    // The compaction must remove a change to the key that follows revision 3.
+    for (const value of ['one', 'two']) await write(fixture, value)
+    await fixture.app.server.inject({ method: 'DELETE', url: '/v1/kv/a' })
+    await compactAt(fixture.node, 9)
     const response = await (await poll(fixture, 'wait=30s&after=3')).answer()
     expect(expectProblem(response, 410, 'COMPACTED')).toMatchObject({ compactRevision: 9 })
     fixture.node.isWatchScripted = true

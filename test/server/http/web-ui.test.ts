@@ -18,7 +18,7 @@ async function openPage(files: Record<string, string> = { 'index.html': HTML, 'a
   await writeFile(join(parent, 'secret.js'), 'secret')
   await writeFile(join(parent, 'ui', 'notes'), 'no type')
   for (const [name, text] of Object.entries(files)) await writeFile(join(parent, 'ui', name), text)
-  const { app } = openApp({ findUiFile: uiAssets(join(parent, 'ui')) })
+  const { app } = await openApp({ findUiFile: uiAssets(join(parent, 'ui')) })
   return (url: string, headers: Record<string, string> = {}, method: 'GET' | 'HEAD' = 'GET') =>
     app.server.inject({ url, headers, method })
 }
@@ -31,7 +31,7 @@ it('is served at / to browsers, while other clients get links', async () => {
   expect(page.headers).toMatchObject({ 'content-type': 'text/html; charset=utf-8', 'quorate-node': 'n1' })
   for (const accept of ['*/*', 'application/json', 'text/html;q=0.5, application/json', ''])
     expect((await ask('/', { accept })).json()).toMatchObject({ name: 'quorate' })
-  const { app } = openApp()
+  const { app } = await openApp()
   expect((await app.server.inject({ url: '/', headers: { accept: BROWSER } })).json()).toHaveProperty('links')
 })
 
@@ -95,7 +95,7 @@ it('lets browsers cache a file indefinitely if the URL has its current version',
 })
 
 it('is built as a few files that work under any path, with the licenses of bundled packages', async () => {
-  const { app } = openApp({ findUiFile: uiAssets() })
+  const { app } = await openApp({ findUiFile: uiAssets() })
   const page = await app.server.inject({ url: '/', headers: { accept: BROWSER } })
   const addresses = Array.from(page.payload.matchAll(/<(?:link|script)[^>]* (?:href|src)='([^']+)'/g), ([, at]) => at)
   expect(addresses).toHaveLength(4)
