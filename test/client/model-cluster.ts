@@ -1,5 +1,5 @@
-// Three HTTP servers backed by one real in-memory node, with connections that tests can break. Tests compare the client's
-// results with the node's state.
+// Three HTTP servers backed by one real in-memory node, with connections that tests can break. Tests compare the
+// client's results with the node's state.
 import type { AddressInfo } from 'node:net'
 import pino from 'pino'
 import type { ClientCommand } from '../../src/api/commands.ts'

@@ -285,8 +285,8 @@ export async function startObservedNode(): Promise<ObservedNode> {
 }
 
 /**
- * Starts the node `n1` with a clock that moves only in `advance`, so that TTLs, timestamps and uptime have exact values.
- * Call `close` at the end.
+ * Starts the node `n1` with a clock that moves only in `advance`, so that TTLs, timestamps and uptime have exact
+ * values. Call `close` at the end.
  */
 export async function startPausedNode(): Promise<ObservedNode & { advance(ms: number): Promise<void> }> {
   const manual = new ManualClock()
