@@ -47,6 +47,6 @@ export class KeyFilter {
 
 /** Derives a second hash for the bits within a block, because the first hash selects the block. */
 function mixed(hash: number): number {
-  const mixed = Math.imul(hash ^ (hash >>> 15), 0x2c1b3c6d)
-  return mixed ^ (dedup >>> 12)
+  const product = Math.imul(hash ^ (hash >>> 15), 0x2c1b3c6d)
+  return product ^ (product >>> 12)
 }
