@@ -211,10 +211,11 @@ describe('lease, lock and elect', () => {
     ])
     // On a loaded machine, the lock may be revoked before the client learns of it. The client then queues again, and
     // loses the next lock.
-    const losing = setInterval(async () => {
+    const loseLock = async () => {
       const { holder } = await cluster.node.lock('lost')
       if (holder !== undefined) await cluster.node.expireLease(holder.lease)
-    }, 500)
+    }
+    const losing = setInterval(() => void loseLock(), 500)
     onTestFinished(() => clearInterval(losing))
     expect(await sleeping).toMatchObject({ exitCode: 1, stderr: expect.stringMatching(/lock lost was lost/) })
   })

@@ -101,7 +101,10 @@ class NodeObserver {
     this.writes.push({ command, timeoutMs })
     this.#unlessHeld(() => {
       const scripted = this.failure ?? this.script(command)
-      if (scripted !== undefined) return void setImmediate(done, scripted)
+      if (scripted !== undefined) {
+        setImmediate(done, scripted)
+        return
+      }
       this.real.write(command, timeoutMs, (result) => {
         if (!(result instanceof QuorateError)) this.results.push({ command, result })
         done(this.lostResults.shift() ?? result)

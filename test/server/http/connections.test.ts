@@ -39,7 +39,7 @@ async function stalledClient({ node, connect }: ListeningApp, headers: string): 
   }
   const read = node.read.bind(node)
   node.read = (key, options, done) =>
-    read(key, options, (result) => done(key === 'large' ? { ...result, entry } : result))
+    read(key, options, (result) => done(key === 'large' ? Object.assign({}, result, { entry }) : result))
   const connection = await connect()
   connection.socket.pause()
   connection.send(get('large', headers))

@@ -160,7 +160,7 @@ describe('a listing', () => {
     const fixture = await openApp()
     const listFresh = fixture.node.list.bind(fixture.node)
     fixture.node.list = (request, options, done) =>
-      listFresh(request, options, (page) => done({ ...page, stalenessMs: 40 }))
+      listFresh(request, options, (page) => done(Object.assign({}, page, { stalenessMs: 40 })))
     const response = await fixture.app.server.inject('/v1/kv?maxStale=2s&minRevision=1&timeout=1s')
     expect(response.headers['quorate-staleness-ms']).toBe('40')
     const options = { consistency: 'stale', maxStaleMs: 2_000, minRevision: 1, timeoutMs: 1_000 }
