@@ -73,7 +73,7 @@ export const LIMITS = {
 
   /** Lock waiters. Further waiters fail with OVERLOADED. */
   waitingLocksMax: 10_000,
-  /** Additional capacity for callers that are the only waiter for their lock on this node. */
+  /** Extra waiter slots, reserved for locks that have no other waiter on this node. */
   reservedWaitingLocks: 1_000,
   /** Observers of locks and elections. Further observers fail with OVERLOADED. */
   lockObserversMax: 10_000,

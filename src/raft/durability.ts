@@ -14,7 +14,8 @@ import type { SnapshotMeta, Write, WriteId } from './types.ts'
 export function nextWrite(core: Core): Write | undefined {
   if (core.write !== undefined) return undefined
   const snapshot = core.pendingSnapshot
-  // A snapshot is written without entries, because the log must restart from it first.
+  // Entries are not written in the same batch as a snapshot, because the log must first be reset to the snapshot's
+  // index.
   const entries = snapshot === undefined ? core.log.beginWrite(core.config.appendBytesMax) : []
   const isVoteNew = !core.isVoteDurable
   if (snapshot === undefined && entries.length === 0 && !isVoteNew) return undefined

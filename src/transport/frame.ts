@@ -103,7 +103,7 @@ function coalesce(pieces: readonly Uint8Array[]): Uint8Array[] {
 export class PeerFrameReader {
   #bytesMax: number
   #isMagicRead = false
-  /** An incomplete magic or prefix. */
+  /** The bytes of a partially received magic number or frame prefix. */
   #head: Buffer = Buffer.alloc(0)
   /** An incomplete frame, of which `#filled` bytes have arrived. */
   #partial: Buffer | undefined

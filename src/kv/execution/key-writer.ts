@@ -306,8 +306,9 @@ export class KeyWriter {
   }
 
   /**
-   * Called when an existing key without a lease is attached to one. Deletions caused by lease expiry are not retained,
-   * so the key is recorded as a lost deletion in advance. Otherwise a revert to an earlier time could overlook the key.
+   * Called when a lease is attached to an existing key that had none. Deletions caused by lease expiry are not
+   * retained, so the key is marked now as having an incomplete history. Otherwise, a revert to an earlier time could
+   * miss it.
    */
   noteMayExpire(key: KeyString): void {
     if (this.#retainsDeletions) this.#marks.noteLostDeletion(key, this.revision)

@@ -7,7 +7,7 @@ import { overloaded } from '../errors.ts'
 
 const CONTENDED_MS = 10_000
 
-/** One fair share for each of the node's concurrency limits. */
+/** One fair-share limiter for each of the node's concurrency limits. */
 export interface RequestShares {
   readonly writes: FairShare
   readonly reads: FairShare

@@ -15,7 +15,8 @@ export interface MergedSettings {
   /** Error messages, one line each. */
   readonly problems: readonly string[]
   /**
-   * Whether no source provides the setting. Always false if the config file is unreadable, because it might provide it.
+   * True if the setting is absent from every source. Always false if the config file is unreadable, because the file
+   * might define the setting.
    */
   isMissing(name: SettingName): boolean
   /**
