@@ -94,12 +94,16 @@ export class ConnectionEvents {
   #schedulePoll(delayMs: number): void {
     const { clock, endpoints } = this.#host.context
     const { responses } = endpoints
-    this.#poll = inBackground(clock).after(delayMs, () => void this.#pollIfIdle(responses))
+    const dueAtMs = clock.now() + delayMs
+    // A simulated clock may run the timer late. The responses since it was set are then too old to replace a poll.
+    const isIdle = (): boolean => endpoints.responses === responses || clock.now() - dueAtMs > POLL_MS
+    const routine = delayMs > 0 ? 'liveness-check' : undefined
+    this.#poll = inBackground(clock).after(delayMs, () => void this.#pollIf(isIdle()), routine)
   }
 
-  async #pollIfIdle(responsesBefore: number): Promise<void> {
+  async #pollIf(isIdle: boolean): Promise<void> {
     const { context, timeoutMs } = this.#host
-    if (this.#subscriptions.length > 0 && context.endpoints.responses === responsesBefore) {
+    if (this.#subscriptions.length > 0 && isIdle) {
       const call = new Call(context, versionRequest(), { timeoutMs, signal: undefined })
       await this.#host.track(call).catch((error: unknown) => {
         // A ClientError is expected during an outage, and the `disconnect` event reports it.
