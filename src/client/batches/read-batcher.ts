@@ -12,6 +12,7 @@ import {
   parseReadOutcomes,
   worseOf,
 } from './batch-request.ts'
+import type { BatchReadOutcome } from './batch-request.ts'
 import { Call } from '../network/call.ts'
 import { ClientError } from '../values/client-error.ts'
 import type { CallHost } from '../network/call-host.ts'
@@ -28,6 +29,9 @@ import type { BatchedReadOptions } from './pending-read.ts'
 
 /** Maximum requests in flight per queue. */
 const REQUESTS_MAX = 64
+
+/** Lower bound for the adaptive limit on reads per batch. */
+const BATCH_READS_MIN = 2
 
 /** Idle queues are dropped once there are this many. Most applications use one or two. */
 const QUEUES_KEPT = 16
@@ -107,6 +111,8 @@ class ReadQueue implements Batcher<PendingRead> {
   /** True if the queue contains settled reads. */
   #hasSettled = false
   #isScheduled = false
+  /** The current limit on reads per batch; see `#adaptBatchSize`. */
+  #readsMax: number = WIRE_LIMITS.batchCommandsMax
 
   constructor(host: CallHost, all: Deadlines<PendingRead>) {
     this.#host = host
@@ -151,10 +157,23 @@ class ReadQueue implements Batcher<PendingRead> {
     let count = 0
     for (const { item } of this.#queue) {
       bytes += item.key.length
-      if (count > 0 && (bytes > BATCH_BYTES_MAX || count === WIRE_LIMITS.batchCommandsMax)) break
+      if (count > 0 && (bytes > BATCH_BYTES_MAX || count === this.#readsMax)) break
       count++
     }
     return this.#queue.splice(0, count)
+  }
+
+  /**
+   * A node reads every key of a batch, including those that it omits from a full response, so resending all omitted
+   * reads together would take quadratic time. After a truncated response, batches are limited to the number of reads
+   * that it returned. The limit doubles after each response that was at most half full.
+   */
+  #adaptBatchSize(outcomes: readonly BatchReadOutcome[], responseBytes: number): void {
+    let returned = 0
+    for (const { kind } of outcomes) if (kind !== 'left-out') returned++
+    if (returned < outcomes.length) this.#readsMax = Math.max(BATCH_READS_MIN, returned)
+    else if (2 * responseBytes <= WIRE_LIMITS.batchReadBytesMax)
+      this.#readsMax = Math.min(2 * this.#readsMax, WIRE_LIMITS.batchCommandsMax)
   }
 
   async #sendBatch(batch: readonly PendingRead[]): Promise<void> {
@@ -198,6 +217,7 @@ class ReadQueue implements Batcher<PendingRead> {
       },
       parse: (response) => {
         const outcomes = parseReadOutcomes(response, sent.length)
+        this.#adaptBatchSize(outcomes, response.body.length)
         let failure: AttemptFailure | undefined
         for (const [at, outcome] of outcomes.entries()) {
           const pending = sent[at]!
