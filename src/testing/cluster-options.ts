@@ -38,7 +38,9 @@ export function checkOptions(options: TestClusterOptions): void {
 export function millisecondsOf(duration: Duration): number {
   const ms = typeof duration === 'string' ? parseDurationMs(duration) : duration
   if (ms === undefined)
-    throw new TypeError(`${JSON.stringify(duration)} is no time: give milliseconds, or a number with ms, s, m, h or d`)
+    throw new TypeError(
+      `${JSON.stringify(duration)} is not a valid duration; pass a number of milliseconds, or a string with a unit, such as '30s' or '1h30m'`,
+    )
   if (!Number.isFinite(ms) || ms < 0) throw new TypeError(`time cannot advance by ${String(duration)}`)
   return ms
 }

@@ -113,7 +113,7 @@ export class TestCluster implements AsyncDisposable {
 
   /**
    * Advances the time of the nodes, the clients and the test's fake timers, without waiting in real time. Resolves
-   * after everything that became due has run.
+   * after everything that became due has run, or early if the cluster is closed.
    */
   async advance(duration: Duration): Promise<void> {
     this.#assertOpen()
@@ -121,6 +121,7 @@ export class TestCluster implements AsyncDisposable {
     // Node timers may fire late during a long advance. This saves CPU time and does not change the outcome.
     const stepMs = ms > 2_000 ? Math.max(20, ms / 100) : 0
     await this.#clock.advance(ms, {
+      until: () => this.#isClosed,
       stepMs,
       fakeTimers: fakeTimers(this.#tick),
       healthyLeader: () => this.#healthyLeader(),
