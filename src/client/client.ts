@@ -219,14 +219,18 @@ export class Client {
 
   /** Iterates over the keys under a prefix. Shorthand for `list({ prefix, ...options })`. */
   list(prefix: Key, options?: Omit<ListOptions, keyof RangeOptions>): AsyncGenerator<Entry, void, undefined>
-  /** Iterates over a range in key byte order. Pages are fetched on demand, all at the same revision. */
-  list(options?: ListOptions): AsyncGenerator<Entry, void, undefined>
+  /**
+   * Iterates over a range in key byte order. Pages are fetched on demand, all at the same revision. Options in
+   * `overrides` take precedence.
+   */
+  list(options?: ListOptions, overrides?: ListOptions): AsyncGenerator<Entry, void, undefined>
   list(range: Key | ListOptions = {}, others: ListOptions = {}): AsyncGenerator<Entry, void, undefined> {
     const isPrefix = typeof range === 'string' || range instanceof Uint8Array
-    if (isPrefix) checkOptions(others, ALLOWED.listPrefix)
-    const options = isPrefix ? { ...others, prefix: range } : range
+    const options = isPrefix ? { prefix: range } : range
     checkOptions(options, ALLOWED.list)
-    return listEntries(this.#core, options)
+    checkOptions(others, isPrefix ? ALLOWED.listPrefix : ALLOWED.list)
+    const overrides = Object.entries(others).filter(([, value]) => value !== undefined)
+    return listEntries(this.#core, overrides.length === 0 ? options : { ...options, ...Object.fromEntries(overrides) })
   }
 
   /**

@@ -68,7 +68,8 @@ export const NO_OPTIONS = Object.freeze({})
 /** Throws a ClientError for the first unknown option or invalid value. */
 export function checkOptions(options: object, allowed: ReadonlySet<string>): void {
   if (options === NO_OPTIONS) return
-  if (typeof options !== 'object' || options === null) throw argumentError('BAD_PARAMETER', 'options must be an object')
+  if (typeof options !== 'object' || options === null)
+    throw argumentError('BAD_PARAMETER', `options must be an object${rangeHint(options, allowed)}`)
   for (const [name, value] of Object.entries(options) as [string, unknown][]) {
     if (!allowed.has(name))
       throw argumentError('BAD_PARAMETER', `unknown option ${name}; valid options are ${[...allowed].join(', ')}`)
@@ -76,6 +77,12 @@ export function checkOptions(options: object, allowed: ReadonlySet<string>): voi
     const expectation = expectationOf(name, value)
     if (expectation !== undefined) throw argumentError('BAD_PARAMETER', `the option ${name} must be ${expectation}`)
   }
+}
+
+/** Returns advice for a caller that passed a string to a method that takes a range, and '' otherwise. */
+function rangeHint(options: unknown, allowed: ReadonlySet<string>): string {
+  if (typeof options !== 'string' || !allowed.has('prefix')) return ''
+  return `; pass { prefix } to select the keys under a prefix${allowed.has('key') ? ', or { key } for one key' : ''}`
 }
 
 const isMemberName = (name: unknown): boolean => typeof name === 'string' && MEMBER_NAME.test(name)
