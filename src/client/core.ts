@@ -43,6 +43,7 @@ export class ClientCore implements CallHost {
   readonly context: CallContext
   readonly prng: Prng
   readonly timeoutMs: number
+  readonly inflightMax: number
   readonly #queue: CallQueue
   /** Every request in flight, including batches and internal requests. `close` cancels them. */
   readonly #calls = new TransientSet<Call<unknown>>()
@@ -60,6 +61,7 @@ export class ClientCore implements CallHost {
     this.context = context
     this.prng = prng
     this.timeoutMs = settings.timeoutMs
+    this.inflightMax = settings.inflightMax
     this.#reads = new ReadBatcher(this)
     this.metadata = new ChangeMetadataSource(this, settings.name)
     this.#queue = new CallQueue(

@@ -8,7 +8,6 @@ import type { Key } from '../values/keys.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
 import type { GetJsonOptions, GetManyOptions, GetOptions } from '../values/options.ts'
 import { isSchema, issuesText } from '../values/schema.ts'
-import { messageOf } from '../values/warning.ts'
 
 export function get(core: ClientCore, key: Key, options: GetOptions): Promise<GetResult | undefined> {
   // The batch endpoint does not support historical reads.
@@ -24,8 +23,9 @@ export async function getJson(core: ClientCore, key: Key, options: Partial<GetJs
   let value: unknown
   try {
     value = entry.json()
-  } catch (error) {
-    throw invalidValue(entry, 'is not valid JSON', [{ message: messageOf(error) }], error)
+  } catch {
+    // The parser's error quotes the value, which may be a secret, so it is neither in the message nor the cause.
+    throw invalidValue(entry, 'is not valid JSON', [{ message: `cannot parse its ${entry.value.length} bytes` }])
   }
   if (options.schema === undefined) return value
   const result = await options.schema['~standard'].validate(value)
@@ -37,11 +37,10 @@ function invalidValue(
   { keyText, revision }: GetResult,
   problem: string,
   issues: Parameters<typeof issuesText>[0],
-  cause?: unknown,
 ): ClientError {
   const message = `getJson failed: the value of ${keyText} ${problem}: ${issuesText(issues)}`
   const details = { revision, issues }
-  return new ClientError('INVALID_VALUE', message, { outcome: 'not-applied', retryable: false, details, cause })
+  return new ClientError('INVALID_VALUE', message, { outcome: 'not-applied', retryable: false, details })
 }
 
 export async function getMany(
@@ -54,20 +53,46 @@ export async function getMany(
   if (!isArray) throw argumentError('BAD_PARAMETER', 'getMany takes an array of keys')
   // Validate every key first, so that an invalid one cannot leave earlier reads running without a handler.
   for (const key of keys) keyString(key)
-  if (options.revision !== undefined) return Promise.all(keys.map((key) => get(core, key, options)))
 
   const { clock } = core.context
   const deadlineMs = clock.now() + (options.timeoutMs ?? core.timeoutMs)
-  const remainingMs = (): number => Math.max(1, Math.floor(deadlineMs - clock.now()))
-  // Copy the array, because the caller could modify it before the second round of reads.
+  const readAll = chunkedReader(core, options.timeoutMs ?? core.timeoutMs, deadlineMs)
+  // Copy the array, because the caller could modify it between requests.
   const wanted = [...keys]
-  for (let timeoutMs = options.timeoutMs; ; timeoutMs = remainingMs()) {
+  if (options.revision !== undefined)
+    return readAll(wanted, (key, timeoutMs) => get(core, key, { ...options, timeoutMs }))
+  for (;;) {
     try {
-      return await readSnapshot(core, wanted, { ...options, timeoutMs }, remainingMs)
+      return await readSnapshot(core, wanted, options, readAll)
     } catch (error) {
       // The snapshot's revision was compacted between the two rounds of reads.
       if (!(error instanceof ClientError) || error.code !== 'COMPACTED' || clock.now() >= deadlineMs) throw error
     }
+  }
+}
+
+/** Calls `read` for each item with the remaining time, and resolves with the results in order. */
+type ChunkedReader = <T, R>(items: readonly T[], read: (item: T, timeoutMs: number) => Promise<R>) => Promise<R[]>
+
+/** Creates a reader that starts at most `inflightMax` reads at a time, so that one call cannot overload its client. */
+function chunkedReader(core: ClientCore, timeoutMs: number, deadlineMs: number): ChunkedReader {
+  let isFirst = true
+  const nextTimeoutMs = (): number => {
+    // The first chunk keeps the caller's timeout, because only reads with equal timeouts share a batch.
+    const leftMs = isFirst ? timeoutMs : Math.ceil(deadlineMs - core.context.clock.now())
+    isFirst = false
+    if (leftMs > 0) return leftMs
+    const message = `getMany failed: not all keys were read within ${timeoutMs} ms; raise timeoutMs or read fewer keys`
+    throw new ClientError('TIMEOUT', message, { outcome: 'not-applied', retryable: true })
+  }
+  return async <T, R>(items: readonly T[], read: (item: T, timeoutMs: number) => Promise<R>) => {
+    const results: R[] = []
+    while (results.length < items.length) {
+      const leftMs = nextTimeoutMs()
+      const chunk = items.slice(results.length, results.length + core.inflightMax)
+      for (const result of await Promise.all(chunk.map((item) => read(item, leftMs)))) results.push(result)
+    }
+    return results
   }
 }
 
@@ -80,20 +105,20 @@ async function readSnapshot(
   core: ClientCore,
   keys: readonly Key[],
   options: GetManyOptions,
-  remainingMs: () => number,
+  readAll: ChunkedReader,
 ): Promise<(GetResult | undefined)[]> {
   const readAt: number[] = []
-  const entries = await Promise.all(
-    keys.map((key, at) => core.get(key, { ...options, onRevision: (revision) => (readAt[at] = revision) })),
+  const entries = await readAll([...keys.keys()], (at, timeoutMs) =>
+    core.get(keys[at]!, { ...options, timeoutMs, onRevision: (revision) => (readAt[at] = revision) }),
   )
   const revision = readAt.reduce((lowest, next) => Math.min(lowest, next), Infinity)
   const stalenessMs = entries[readAt.indexOf(revision)]?.stalenessMs
-  const pinned = { ...options, revision, minRevision: revision, timeoutMs: remainingMs() }
-  return Promise.all(
-    entries.map(async (entry, at) => {
-      if (readAt[at] === revision) return entry
-      const found = entry !== undefined && entry.revision <= revision ? entry : await get(core, keys[at]!, pinned)
-      return found && new GetResult(found, { storeRevision: revision, stalenessMs })
-    }),
+  const mayHaveChanged = (at: number): boolean =>
+    readAt[at] !== revision && (entries[at]?.revision ?? Infinity) > revision
+  await readAll([...keys.keys()].filter(mayHaveChanged), async (at, timeoutMs) => {
+    entries[at] = await get(core, keys[at]!, { ...options, revision, minRevision: revision, timeoutMs })
+  })
+  return entries.map((entry, at) =>
+    readAt[at] === revision ? entry : entry && new GetResult(entry, { storeRevision: revision, stalenessMs }),
   )
 }
