@@ -12,7 +12,8 @@ import { parseCommandLine } from '../command-line.ts'
 
 const HELP = `npx tsx scripts/release/try-rollback.ts [--moments 50] [--seed 1] [--release 0.1.0]
 
-Goes back to the older release at random moments under load. Exits with 1 when a member does not start or a write is lost.
+Rolls members back to an older release at random times under load; --moments sets the number of rollbacks.
+Exits with 1 if a member fails to start or an acknowledged write is lost.
 `
 const values = parseCommandLine(HELP, {
   options: {
@@ -42,7 +43,7 @@ async function trial(): Promise<string[]> {
     const [first, second] = [isHeads(), isHeads()].map((isKilled) => (isKilled ? 'SIGKILL' : 'SIGTERM'))
     const isNewAfterwards = isHeads()
     const ms = prng.below(MOMENT_MS_MAX)
-    console.log(`${moment}: ${node.name} ends by ${first}, is new for ${ms} ms, ends by ${second}, and is old`)
+    console.log(`${moment}: stop ${node.name} (${first}), upgrade for ${ms} ms, stop (${second}), roll back`)
     await node.stop(first)
     node.bin = BIN
     node.start()
@@ -69,7 +70,7 @@ try {
   for (const line of lost) console.error(line)
   process.exitCode = lost.length === 0 ? 0 : 1
 } finally {
-  if (process.exitCode !== 0) console.error(`repeat it with --seed ${values.seed}`)
+  if (process.exitCode !== 0) console.error(`to reproduce, run with --seed ${values.seed}`)
   await cluster.close()
   await rm(folder, { recursive: true })
 }

@@ -12,15 +12,15 @@ import { parseCommandLine } from '../command-line.ts'
 
 const HELP = `npm run mutate -- [options]
 
-Plants each bug of the zoo, runs the suites that must notice it, and prints a table. Exits with 1 when a bug survives one of its suites.
-  --list        print the bugs and their suites, and hunt nothing
-  --only L1,L2  only these bugs
-  --starred     only the bugs that npm run test:all hunts
-  --quick       only the first, fastest suite of each bug
-  --jobs 2      bugs hunted at a time; by default one on each core
-  --simulate    hunt by simulation as well
-    --runs 3 --seeds 500 --seconds 60    separate runs, and the limits of each in seeds and CPU seconds
-  --no-suites   hunt by simulation alone
+Applies each mutation, runs the suites that must detect it, and prints a table. Exits with 1 if a suite misses a mutation.
+  --list        list the mutations and their suites without running them
+  --only L1,L2  run only these mutations
+  --starred     run only the mutations that npm run test:all includes
+  --quick       run only the first (fastest) suite of each mutation
+  --jobs 2      number of mutations to test in parallel (default: one per core)
+  --simulate    also try to detect each mutation by simulation
+    --runs 3 --seeds 500 --seconds 60    number of independent runs, and the seed and CPU time limits per run
+  --no-suites   skip the suites; use with --simulate
 `
 
 const values = parseCommandLine(HELP, {
@@ -43,7 +43,7 @@ const values = parseCommandLine(HELP, {
 function number(name: 'runs' | 'seeds' | 'seconds' | 'jobs'): number {
   const value = Number(values[name])
   if (!(value > 0)) {
-    stdout.write(`--${name} takes a positive number, not ${values[name]}\n`)
+    stdout.write(`--${name} must be a positive number, not ${values[name]}\n`)
     exit(2)
   }
   return value
@@ -55,7 +55,7 @@ const shortNameOf = (suite: string): string => suite.replace(/^test\//, '').repl
 const wanted = values.only?.split(',')
 const unknown = wanted?.filter((id) => !BUGS.some((bug) => bug.id === id)) ?? []
 if (unknown.length > 0) {
-  stdout.write(`There is no bug ${unknown.join(', ')} in the zoo.\n`)
+  stdout.write(`Unknown mutation: ${unknown.join(', ')}. Use --list to see all mutations.\n`)
   exit(2)
 }
 const bugs = BUGS.filter(
@@ -69,7 +69,7 @@ if (values.list) {
 const effort = { runs: number('runs'), seedsMax: number('seeds'), secondsMax: number('seconds') }
 const jobs = number('jobs')
 const control = values.simulate ? new Control() : undefined
-const hunters = new MutationRunners()
+const runners = new MutationRunners()
 
 const rows = new Map<Bug, string[][]>()
 /** Mutations that a suite did not catch, with the suite's name. */
@@ -85,12 +85,12 @@ async function examine(bug: Bug): Promise<void> {
   rows.set(bug, [])
   const suites = values.quick ? bug.suites.slice(0, 1) : bug.suites
   for (const suite of values.suites ? suites : []) {
-    const { result, seconds, evidence } = await hunters.hunt(bug, suite)
+    const { result, seconds, evidence } = await runners.run(bug, suite)
     if (result !== 'caught') missed.push(`${bug.id} (${shortNameOf(suite)})`)
     note(bug, shortNameOf(suite), result, `${seconds.toFixed(1)} s`, evidence)
   }
   if (control === undefined) return
-  if (bug.beyondSimulation !== undefined) return note(bug, 'simulation', 'beyond', '', bug.beyondSimulation)
+  if (bug.beyondSimulation !== undefined) return note(bug, 'simulation', 'skipped', '', bug.beyondSimulation)
   const verdict = await detectBySimulation(bug, effort, control)
   if (verdict.medianSeeds !== undefined) seen++
   note(bug, 'simulation', verdict.medianSeeds === undefined ? 'survived' : 'caught', costOf(verdict), storyOf(verdict))
@@ -119,26 +119,26 @@ await Promise.all(
   }),
 )
 control?.close()
-hunters.close()
+runners.close()
 
 const table = new Table({
-  head: ['id', 'bug', 'by', 'result', 'cost', 'found by'],
+  head: ['id', 'mutation', 'suite', 'result', 'cost', 'evidence'],
   colWidths: [7, 46, 28, 10, 18, 60],
   wordWrap: true,
   style: { head: [], border: [] },
 })
 for (const bug of bugs) table.push(...rows.get(bug)!)
 if (wanted === undefined)
-  for (const { id, what, waitsFor } of PENDING_BUGS) table.push([id, what, '', 'waiting', '', waitsFor])
+  for (const { id, what, waitsFor } of PENDING_BUGS) table.push([id, what, '', 'pending', '', waitsFor])
 stdout.write(`${table.toString()}\n`)
 if (values.simulate) {
   const reachable = bugs.filter(({ beyondSimulation }) => beyondSimulation === undefined)
   stdout.write(
-    `${seen} of ${reachable.length} caught by simulation, ${bugs.length - reachable.length} outside of its world\n`,
+    `${seen} of ${reachable.length} caught by simulation, ${bugs.length - reachable.length} not modelled by it\n`,
   )
 }
 if (values.suites)
   stdout.write(
-    `${bugs.length} planted, ${missed.length} missed by a suite${missed.length === 0 ? '' : `: ${missed.join(', ')}`}\n`,
+    `${bugs.length} mutations applied, ${missed.length} missed by a suite${missed.length === 0 ? '' : `: ${missed.join(', ')}`}\n`,
   )
 exit(missed.length === 0 ? 0 : 1)

@@ -12,17 +12,17 @@ import { parseCommandLine } from '../command-line.ts'
 
 const HELP = `npm run simulate -- [options]
 
-Runs whole clusters under faults in simulated time, one for each seed. Stops when a seed fails, and exits with 1. The last line says
-how many seeds passed and failed, which ones failed, and how to repeat one.
-  --seeds 200             number of seeds; the default is 200
-  --from 5000             first seed; the default is 1
-  --minutes 10            as many seeds as fit into this time
-  --seed 17 [--trace]     one seed; --trace prints all of its events
-  --changes               little but changes of members, in bad moments
-  --etcd                  short seeds with clients of the etcd API
-  --nodes 5               number of nodes; by default each seed draws its own
-  --workers 2             seeds run at a time; by default one on each core
-  --check-determinism     run each seed twice and compare the events; by default one in twenty
+Simulates one cluster per seed, with injected faults. Stops and exits with 1 if a seed fails. The last line reports how
+many seeds passed, which ones failed, and how to reproduce a failure.
+  --seeds 200             number of seeds (default: 200)
+  --from 5000             first seed (default: 1)
+  --minutes 10            run seeds for this many minutes
+  --seed 17 [--trace]     run one seed; --trace prints all of its events
+  --changes               focus on membership changes during faults
+  --etcd                  run short simulations with etcd API clients
+  --nodes 5               number of nodes (default: chosen by the seed)
+  --workers 2             number of seeds to run in parallel (default: one per core)
+  --check-determinism     run each seed twice and compare the events (default: every 20th seed)
 `
 
 const values = parseCommandLine(HELP, {
@@ -52,7 +52,7 @@ function number(name: 'seed' | 'seeds' | 'minutes' | 'from' | 'nodes' | 'workers
   if (text === undefined) return undefined
   const value = Number(text)
   if (!(value > 0)) {
-    stdout.write(`--${name} takes a positive number, not ${text}\n`)
+    stdout.write(`--${name} must be a positive number, not ${text}\n`)
     exit(2)
   }
   return value
@@ -74,8 +74,8 @@ function repeat({ seed, isNondeterministic }: SeedResult): string {
 }
 
 function showFailure(result: SeedResult): void {
-  stdout.write(`\nThe last events of seed ${result.seed}:\n${result.lastEvents.join('\n')}\n`)
-  stdout.write(`\nIts options: ${JSON.stringify(result.swarm)}\n`)
+  stdout.write(`\nLast events of seed ${result.seed}:\n${result.lastEvents.join('\n')}\n`)
+  stdout.write(`\nOptions: ${JSON.stringify(result.swarm)}\n`)
   stdout.write(`\nSeed ${result.seed} FAILED: ${result.failure}\n`)
 }
 
@@ -83,7 +83,7 @@ function showFailure(result: SeedResult): void {
 function showVerdict(passed: number, failed: readonly SeedResult[]): void {
   const [first] = failed
   const which = first === undefined ? '' : `: ${failed.map((result) => result.seed).join(', ')}`
-  const how = first === undefined ? '' : ` To repeat ${failed.length === 1 ? 'it' : 'the first'}: ${repeat(first)}`
+  const how = first === undefined ? '' : ` To reproduce ${failed.length === 1 ? 'it' : 'the first'}: ${repeat(first)}`
   stdout.write(`\n${passed} ${passed === 1 ? 'seed' : 'seeds'} passed, ${failed.length} failed${which}.${how}\n`)
 }
 
@@ -112,7 +112,7 @@ async function many(): Promise<number> {
   const startMs = performance.now()
   const interrupted = new AbortController()
   process.once('SIGINT', () => {
-    stdout.write('\nfinishing the seeds under way; once more to stop at once\n')
+    stdout.write('\nWaiting for the running seeds to finish. Press Ctrl+C again to stop immediately.\n')
     interrupted.abort()
   })
   const totals = await runCampaign({
@@ -155,18 +155,18 @@ function summarise(totals: Totals, from: number, seconds: number): void {
     ['failed', String(totals.failed.length)],
     ['simulated hours', `${(simulatedMs / 3_600_000).toFixed(2)}, in ${(cpuSeconds / 60).toFixed(2)} CPU minutes`],
     ['events', String(events)],
-    ['operations', `${operations}, ${answered} answered`],
+    ['operations', `${operations}, ${answered} with a response`],
     ['entries committed', String(entries)],
     ['histories searched', String(searched)],
     [
-      'histories not decided',
+      'histories inconclusive',
       undecided.length === 0 ? '0' : `${undecided.length}: ${undecided.slice(0, 10).join(', ')}`,
     ],
     [
       'CPU seconds',
-      `${cpuSeconds.toFixed(1)}, a seed ${(cpuSeconds / Math.max(1, seeds)).toFixed(2)}, at most ${cpuSecondsMax.toFixed(2)}`,
+      `${cpuSeconds.toFixed(1)}, mean per seed ${(cpuSeconds / Math.max(1, seeds)).toFixed(2)}, maximum ${cpuSecondsMax.toFixed(2)}`,
     ],
-    ['seconds', seconds.toFixed(1)],
+    ['elapsed seconds', seconds.toFixed(1)],
   ]
   for (const [name, value] of rows) stdout.write(`${name.padEnd(24)}${value}\n`)
   stdout.write('\nHow often each situation occurred:\n')

@@ -16,9 +16,10 @@ import { parseCommandLine } from '../../command-line.ts'
 
 const HELP = `npm run build && npx tsx scripts/bench/standalone/background-cost.ts [--rounds 5] [--seconds 8] [--puts 2000] [--alone] [--against EXECUTABLE]...
 
-Sends so many puts a second, and twice as many gets, to the leader of three nodes, or to one node --alone. It has 100,000 keys, and lists
-them and makes backups without end. A load that the machine cannot carry shows as a median near p99: then take a smaller one.
-Prints the latencies, and how far listings and backups got. --against names dist/cli/quorate.cjs of another build. Needs curl.
+Sends --puts writes per second, and twice as many reads, to the leader of three nodes (or to one node with --alone), while
+continuously listing and backing up its 100,000 keys. Prints the latencies and the throughput of listings and backups.
+If the median latency is close to p99, the machine is overloaded: lower --puts.
+--against takes the path to dist/cli/quorate.cjs of another build to compare with. Requires curl.
 `
 const {
   rounds,
@@ -83,8 +84,8 @@ async function measure(system: RunningSystem): Promise<Record<string, number>> {
     'put, p99 ms': puts[1],
     'get, median ms': gets[0],
     'get, p99 ms': gets[1],
-    'listings, MB a second': listed,
-    'backups, MB a second': saved,
+    'listings, MB/s': listed,
+    'backups, MB/s': saved,
   }
 }
 

@@ -12,7 +12,8 @@ import { parseCommandLine } from '../../command-line.ts'
 
 const HELP = `npx tsx scripts/bench/standalone/backup-times.ts [--keys 1000000]
 
-Prints seconds and sizes. Values have 64 random hexadecimal digits. Without the packages etcd-server and etcd-client it measures Quorate alone.
+Times import, export, backup and restore, and prints the file sizes. Each value has 64 random hexadecimal digits.
+Also measures etcd if the packages etcd-server and etcd-client are installed.
 `
 const { keys } = parseCommandLine(HELP, {
   options: { keys: { type: 'string', default: '1000000' }, help: { type: 'boolean', default: false } },
@@ -89,7 +90,7 @@ async function measureEtcd(): Promise<void> {
   const args = ['--data-dir', file('etcd'), '--quota-backend-bytes', String(8 * 2 ** 30), ...addresses, ...cluster]
   const server = spawn('etcd', args, { stdio: 'ignore' })
   try {
-    await until('etcd serves', async () => (await fetch(`${url}/health`).catch(() => undefined))?.ok)
+    await until('etcd is ready', async () => (await fetch(`${url}/health`).catch(() => undefined))?.ok)
     await fillEtcd(url)
     const save = ['--endpoints', url, 'snapshot', 'save', file('etcd.db')]
     await timed('etcdctl snapshot save', 'etcdctl', save, file('etcd.db'))

@@ -15,9 +15,10 @@ import { parseCommandLine } from '../../command-line.ts'
 
 const HELP = `npx tsx scripts/bench/standalone/mapreduce.ts [--megabytes 1000] [--workers 3] [--kill-every 4] [--seed 1] [--outputs shared|workers]
 
-Counts words with and without kills every few seconds. Exits with 1 when a result differs from that of a plain loop.
-Map outputs go to the shared folder, or stay on the workers and are fetched over HTTP.
-A busy machine needs more seconds between the kills than a task of 16 MB takes there.
+Runs a word count twice: without faults, and while a process is killed or suspended every --kill-every seconds.
+Exits with 1 if a result differs from that of a plain loop.
+--outputs selects whether map outputs are written to the shared directory, or stay on the workers and are fetched over HTTP.
+On a busy machine, set --kill-every higher than the time that a 16 MB task takes.
 `
 const values = parseCommandLine(HELP, {
   options: {
@@ -176,7 +177,7 @@ async function trial(): Promise<boolean> {
     }),
   )
   await timed('quorate mapreduce', () => ended(startWorking('mapreduce', 'words.mjs', 'text.txt', '--out', 'calm')))
-  await timed('quorate mapreduce under kills', () => runUnderKills('killed'))
+  await timed('quorate mapreduce with faults', () => runUnderKills('killed'))
   return resultIn('calm') === plain && resultIn('killed') === plain
 }
 

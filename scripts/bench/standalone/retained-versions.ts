@@ -11,7 +11,8 @@ import { parseCommandLine } from '../../command-line.ts'
 
 const HELP = `npx tsx scripts/bench/standalone/retained-versions.ts [--keys 20000] [--values 33] [--bytes 128]
 
-Writes so many values of each key, and prints how many earlier ones are kept, the size on disk after LevelDB has merged its files, and the memory of the process.
+Writes each key --values times. Prints the number of retained versions, the size on disk after LevelDB compaction, and the
+memory usage of the process.
 `
 const options = parseCommandLine(HELP, {
   options: {
@@ -85,6 +86,6 @@ const { records } = await countRows(store)
 await store.close()
 const files = await Promise.all((await mergedFiles(home.directory)).map(async (name) => (await stat(name)).size))
 const bytes = files.reduce((sum, size) => sum + size, 0)
-console.log(`${KEYS} keys, ${VALUES} values of ${BYTES} bytes each: ${records - KEYS} earlier values are kept`)
+console.log(`${KEYS} keys, ${VALUES} values of ${BYTES} bytes each: ${records - KEYS} earlier versions retained`)
 console.log(`on disk ${Math.round(bytes / MiB)} MiB, memory ${Math.round(rss / MiB)} MiB`)
 await home.dispose()

@@ -17,8 +17,8 @@ describe('mutation tests', () => {
     const bug = BUGS.find(({ id }) => id === 'R1')!
     const own = new MutationRunners()
     try {
-      expect(await own.hunt(bug, bug.suites[0]!)).toMatchObject({ result: 'caught' })
-      expect(await own.hunt(undefined, bug.suites[0]!)).toMatchObject({ result: 'survived', evidence: '' })
+      expect(await own.run(bug, bug.suites[0]!)).toMatchObject({ result: 'caught' })
+      expect(await own.run(undefined, bug.suites[0]!)).toMatchObject({ result: 'survived', evidence: '' })
     } finally {
       own.close()
     }
@@ -39,7 +39,7 @@ describe('mutation tests', () => {
   test.concurrent.each(STARRED.map((bug) => [bug.id, bug.what, bug] as const))(
     '%s (%s) is caught',
     async (_id, _what, bug) => {
-      const { result, evidence } = await runners.hunt(bug, bug.suites[0]!)
+      const { result, evidence } = await runners.run(bug, bug.suites[0]!)
       if (result !== 'caught') throw new Error(`${result}: ${evidence}`)
     },
     150_000,

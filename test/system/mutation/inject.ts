@@ -7,7 +7,7 @@ import type { Patch } from './bug.ts'
 
 export function applyPatch(text: string, { file, find, replace }: Patch): string {
   const parts = text.split(find)
-  if (parts.length !== 2) throw new Error(`${file} holds ${parts.length - 1} times, not once: ${find}`)
+  if (parts.length !== 2) throw new Error(`expected exactly one match in ${file}, found ${parts.length - 1}: ${find}`)
   return parts.join(replace)
 }
 
@@ -16,7 +16,7 @@ export function injectBug(id: string | undefined = env['QUORATE_MUTATION']): Plu
   const bug = BUGS.find((candidate) => candidate.id === id)
   if (id !== undefined && id !== '' && bug === undefined) throw new Error(`there is no mutation ${id}`)
   return {
-    name: 'plant-bug',
+    name: 'inject-mutation',
     enforce: 'pre',
     transform(code, path) {
       const patches = bug?.patches.filter(({ file }) => path.split('?')[0]!.endsWith(`/${file}`)) ?? []

@@ -26,7 +26,7 @@ export interface MutatedTree {
 
 /** Without a mutation, this is a plain copy. It is removed when the process exits, at the latest. */
 export function createMutatedTree(bug: Bug | undefined): MutatedTree {
-  const root = mkdtempSync(join(tmpdir(), 'quorate-zoo-'))
+  const root = mkdtempSync(join(tmpdir(), 'quorate-mutation-'))
   for (const part of PARTS) cpSync(join(ROOT, part), join(root, part), { recursive: true })
   symlinkSync(join(ROOT, 'node_modules'), join(root, 'node_modules'))
   for (const patch of bug?.patches ?? []) {

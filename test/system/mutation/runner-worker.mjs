@@ -8,7 +8,7 @@ const ROOT = fileURLToPath(new URL('../../..', import.meta.url))
 // The parent process may run under vitest too.
 delete process.env['VITEST']
 
-async function hunt({ id, suite, narrowedTo }) {
+async function runSuite({ id, suite, narrowedTo }) {
   // The injection plugin reads this each time the configuration is loaded.
   process.env['QUORATE_MUTATION'] = id
   const vitest = await createVitest('test', {
@@ -44,7 +44,7 @@ function messageOf(error) {
 }
 
 process.on('message', (order) => {
-  hunt(order).then(
+  runSuite(order).then(
     (found) => process.send(found),
     (error) => process.send({ passed: 0, failed: undefined, errors: [messageOf(error)] }),
   )

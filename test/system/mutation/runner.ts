@@ -9,7 +9,7 @@ const WORKER = fileURLToPath(new URL('runner-worker.mjs', import.meta.url))
 /** A suite that takes longer has hung. That would be noticed in practice, but does not count as detection. */
 const PATIENCE_MS = 120_000
 /** Workers are replaced periodically, because vitest leaks memory with each run. */
-const HUNTS_MAX = 12
+const RUNS_MAX = 12
 /** The tail of a worker's output may explain why it exited. */
 const OUTPUT_MAX = 2_000
 
@@ -31,26 +31,26 @@ interface Found {
 
 /** There is one worker per concurrent run. */
 export class MutationRunners {
-  readonly #idle: Hunter[] = []
+  readonly #idle: SuiteWorker[] = []
 
   /** Without a mutation, the suite runs on the original sources. */
-  async hunt(bug: Bug | undefined, suite: string): Promise<Detection> {
-    const hunter = this.#idle.pop() ?? new Hunter()
+  async run(bug: Bug | undefined, suite: string): Promise<Detection> {
+    const worker = this.#idle.pop() ?? new SuiteWorker()
     const startMs = performance.now()
     const narrowedTo = suite === bug?.suites[0] ? bug?.narrowedTo : undefined
-    const found = await hunter.hunt({ id: bug?.id ?? '', suite, narrowedTo })
-    if (hunter.isFresh) this.#idle.push(hunter)
-    else hunter.close()
+    const found = await worker.run({ id: bug?.id ?? '', suite, narrowedTo })
+    if (worker.isFresh) this.#idle.push(worker)
+    else worker.close()
     return { suite, seconds: (performance.now() - startMs) / 1_000, ...judge(found) }
   }
 
   close(): void {
-    for (const hunter of this.#idle.splice(0)) hunter.close()
+    for (const worker of this.#idle.splice(0)) worker.close()
   }
 }
 
 function judge(found: Found | 'hung'): Pick<Detection, 'result' | 'evidence'> {
-  if (found === 'hung') return { result: 'hung', evidence: `no end after ${PATIENCE_MS / 1_000} s` }
+  if (found === 'hung') return { result: 'hung', evidence: `timed out after ${PATIENCE_MS / 1_000} s` }
   if (found.failed !== undefined) return { result: 'caught', evidence: evidenceOf(found.failed) }
   return { result: found.passed > 0 ? 'survived' : 'broken', evidence: found.errors.join('\n') }
 }
@@ -60,10 +60,10 @@ function evidenceOf({ name, message }: { name: string; message: string }): strin
   return seed === undefined ? name : `${seed}: ${name}`
 }
 
-class Hunter {
+class SuiteWorker {
   readonly #child: ChildProcess = fork(WORKER, { execArgv: [], stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
   #output = ''
-  #hunts = 0
+  #runs = 0
   #isLost = false
 
   constructor() {
@@ -72,11 +72,11 @@ class Hunter {
   }
 
   get isFresh(): boolean {
-    return !this.#isLost && this.#hunts < HUNTS_MAX
+    return !this.#isLost && this.#runs < RUNS_MAX
   }
 
-  async hunt(order: { id: string; suite: string; narrowedTo: string | undefined }): Promise<Found | 'hung'> {
-    this.#hunts++
+  async run(order: { id: string; suite: string; narrowedTo: string | undefined }): Promise<Found | 'hung'> {
+    this.#runs++
     const child = this.#child
     return await new Promise((resolve) => {
       const end = (found: Found | 'hung', isLost: boolean): void => {
@@ -89,7 +89,7 @@ class Hunter {
         end({ passed: 0, failed: undefined, errors: [`${why}: ${this.#output}`] }, true)
       const timer = setTimeout(() => end('hung', true), PATIENCE_MS)
       child.once('error', (error) => lost(error.message))
-      child.once('exit', (code, signal) => lost(`the process ended with ${code ?? signal}`))
+      child.once('exit', (code, signal) => lost(`the process exited with ${code ?? signal}`))
       child.once('message', (found: Found) => end(found, false))
       child.send(order)
     })

@@ -40,9 +40,9 @@ export class SeedProcess {
         this.close()
         end({ failure, isLate, cpuSeconds: (performance.now() - startMs) / 1_000 })
       }
-      const timer = setTimeout(() => lost(`no end after ${PATIENCE_MS / 1_000} s`, true), PATIENCE_MS)
+      const timer = setTimeout(() => lost(`timed out after ${PATIENCE_MS / 1_000} s`, true), PATIENCE_MS)
       child.once('error', (error) => lost(error.message))
-      child.once('exit', (code) => lost(`the process ended with ${code}`))
+      child.once('exit', (code) => lost(`the process exited with ${code}`))
       child.once('message', ({ failure, cpuSeconds }: SeedReport) => end({ failure, isLate: false, cpuSeconds }))
       child.send({ seed, choice: {}, isChecked: false } satisfies SeedTask)
     })

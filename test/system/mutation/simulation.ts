@@ -57,7 +57,7 @@ export async function detectBySimulation(bug: Bug, effort: Effort, control: Cont
   const runs: Run[] = []
   try {
     for (let at = 0; at < effort.runs && !isDecided(runs, effort.runs); at++) {
-      runs.push(await hunt(firstSeed(at), effort, process, control))
+      runs.push(await searchSeeds(firstSeed(at), effort, process, control))
     }
   } finally {
     process.close()
@@ -74,7 +74,7 @@ export async function detectBySimulation(bug: Bug, effort: Effort, control: Cont
 const isDecided = (runs: readonly Run[], wanted: number): boolean =>
   (runs.length > 0 && runs[0]!.seed === undefined) || runs.filter(({ seed }) => seed === undefined).length > wanted / 2
 
-async function hunt(first: number, effort: Effort, process: SeedProcess, control: Control): Promise<Run> {
+async function searchSeeds(first: number, effort: Effort, process: SeedProcess, control: Control): Promise<Run> {
   let cpuSeconds = 0
   let seeds = 0
   let evidence = ''
@@ -85,7 +85,7 @@ async function hunt(first: number, effort: Effort, process: SeedProcess, control
     if (end.failure === undefined) continue
     if (end.isLate) evidence = `seed ${seed}: ${end.failure}`
     else if (await control.passes(seed)) return { seed, seeds, cpuSeconds, evidence: end.failure }
-    else evidence = `seed ${seed} fails without the bug as well`
+    else evidence = `seed ${seed} also fails without the mutation`
   }
   return { seed: undefined, seeds, cpuSeconds, evidence }
 }
