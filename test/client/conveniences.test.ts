@@ -1,4 +1,5 @@
 // Tests getJson, getMany, withLock, the prefix form of list, and text access to keys and election values.
+import { inspect } from 'node:util'
 import { describe, expect, test, vi } from 'vitest'
 import { op } from '../../src/client/index.ts'
 import { testCluster } from '../../src/testing/index.ts'
@@ -46,6 +47,15 @@ describe('getJson', () => {
     })
   })
 
+  test('does not disclose an invalid value in its error', async () => {
+    await using cluster = await start()
+    const client = cluster.client()
+    await client.put('a', 's3cret')
+    const error = await client.getJson('a').catch((thrown: unknown) => thrown)
+    expect(error).toMatchObject({ code: 'INVALID_VALUE' })
+    expect(inspect(error, { depth: null })).not.toContain('s3cret')
+  })
+
   test('rejects values that are not JSON, and misplaced schemas', async () => {
     await using cluster = await start()
     const client = cluster.client()
@@ -71,6 +81,25 @@ describe('getMany', () => {
     expect(await client.getMany([])).toEqual([])
     await expect(client.getMany(['a', ''])).rejects.toMatchObject({ code: 'KEY_REQUIRED' })
     await expect(client.getMany('a' as never)).rejects.toMatchObject({ code: 'BAD_PARAMETER' })
+  })
+
+  test('reads more keys than inflightMax', async () => {
+    await using cluster = await start()
+    const client = cluster.client({ inflightMax: 2 })
+    const keys = ['a', 'b', 'c', 'd', 'e']
+    for (const key of keys) await client.put(key, key)
+    for (const options of [{}, { revision: client.lastRevision }])
+      expect((await client.getMany(keys, options)).map((entry) => entry?.text())).toEqual(keys)
+  })
+
+  test('applies one timeout to all chunks', async () => {
+    await using cluster = await start()
+    const client = cluster.client({ inflightMax: 1 })
+    await client.get('a')
+    cluster.slow('leader', '20ms')
+    const reading = client.getMany(Array(50).fill('a'), { timeoutMs: 300 }).catch((error: unknown) => error)
+    await cluster.advance('400ms')
+    expect(await Promise.race([reading, cluster.settled()])).toMatchObject({ code: 'TIMEOUT' })
   })
 
   test.each(['linearizable', 'stale'] as const)('reads one revision across requests (%s)', async (consistency) => {
@@ -100,6 +129,24 @@ describe('getMany', () => {
     }
     await writing
     expect(overtaken).toBeGreaterThan(0)
+  })
+})
+
+describe('range arguments', () => {
+  test('list applies its second argument after an options object', async () => {
+    await using cluster = await start()
+    const client = cluster.client()
+    for (const key of ['a', 'p/1', 'p/2']) await client.put(key, '')
+    expect(await keysOf(client.list({ prefix: 'p/' }, { limit: 1 }))).toEqual(['p/1'])
+    expect(await keysOf(client.list(undefined, { limit: 1 }))).toEqual(['a'])
+    expect(await keysOf(client.list({ prefix: 'p/' }, { prefix: undefined }))).toEqual(['p/1', 'p/2'])
+    expect(() => client.list({}, { limt: 1 } as never)).toThrow('unknown option limt')
+  })
+
+  test.each(['count', 'scan', 'watch', 'deleteRange'] as const)('%s suggests { prefix } for a string', async (name) => {
+    await using cluster = await start()
+    const client = cluster.client()
+    await expect(async () => await client[name]('p/' as never)).rejects.toThrow('pass { prefix }')
   })
 })
 

@@ -92,6 +92,19 @@ describe('batched reads', () => {
     expect(cluster.batches - before).toBe(3)
   })
 
+  test('are resent a linear number of times if values are large, and batches grow again', async () => {
+    await using client = cluster.client({ timeoutMs: 60_000 })
+    await client.put('large', Buffer.alloc(WIRE_LIMITS.batchReadBytesMax / 2))
+    const batchSizes = async (wanted: string[]): Promise<number[]> => {
+      const before = cluster.requests.length
+      await Promise.all(wanted.map((key) => client.get(key)))
+      return cluster.requests.slice(before).map(({ body }) => readsOf(body).length)
+    }
+    expect(await batchSizes(Array(12).fill('large'))).toEqual([12, 2, 2, 2, 2, 2])
+    await batchSizes(keys(100))
+    expect(await batchSizes(keys(100))).toEqual([100])
+  })
+
   test('keep their own timeout when batched with a requeued read', async () => {
     const clock = new VirtualClock()
     const answers: ((...kinds: ('found' | 'left-out')[]) => void)[] = []

@@ -120,3 +120,33 @@ test('rejects invalid durations', async () => {
   for (const wrong of ['soon', '5 parsecs', '', -1, NaN, undefined])
     await expect(cluster.advance(wrong), String(wrong)).rejects.toThrow(TypeError)
 })
+
+test('skips idle time while a client has an event listener, and reports a failover', async () => {
+  await using cluster = await testCluster({ seed: 1 })
+  const leaders: (string | undefined)[] = []
+  const client = cluster.client().on('leader', ({ name }) => leaders.push(name))
+  // Without skipping, this would take 2.6 million polls.
+  await cluster.advance('30d')
+  await client.get('a')
+  await cluster.kill('leader')
+  await cluster.advance('10s')
+  expect(leaders.at(-1)).toBe(cluster.leader)
+  await cluster.isolate(client)
+  await cluster.advance('10s')
+  expect(client.isConnected).toBe(false)
+})
+
+test('closing the cluster interrupts an advance', async () => {
+  await using cluster = await testCluster({ seed: 1 })
+  // A slow node prevents skipping.
+  cluster.slow('follower', '1ms')
+  cluster.client().on('leader', () => {})
+  const advancing = cluster.advance('30d')
+  await cluster.close()
+  await expect(advancing).resolves.toBeUndefined()
+})
+
+test('rejects a duration without a unit', async () => {
+  await using cluster = await testCluster({ nodes: 1 })
+  await expect(cluster.advance('30' as never)).rejects.toThrow('"30" is not a valid duration')
+})
