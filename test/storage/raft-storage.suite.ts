@@ -121,7 +121,7 @@ export function raftStorageSuite(name: string, makeHarness: () => Promise<RaftSt
     test('rejects a write that leaves a gap or is not contiguous', async () => {
       expect(() => log.append(write({ entries: entries(2, 2, 1) }))).toThrow(/gap/)
       const torn = [...entries(1, 1, 1), ...entries(3, 3, 1)]
-      expect(() => log.append(write({ entries: torn }))).toThrow(/place/)
+      expect(() => log.append(write({ entries: torn }))).toThrow(/position/)
       expect(await log.read({ first: 1, ...everything })).toMatchObject({ entries: [] })
     })
   })
