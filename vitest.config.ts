@@ -16,6 +16,8 @@ import { injectBug } from './test/system/mutation/inject.ts'
 const CORES = availableParallelism()
 /** Timeouts only detect hangs, so they are generous enough for a slow, busy machine. */
 const TIMEOUTS = { testTimeout: 240_000, hookTimeout: 120_000, expect: { poll: { timeout: 30_000 } } }
+const find = (patterns: string[], ignore: string[] = []): string[] =>
+  globSync(patterns, { cwd: import.meta.dirname, ignore })
 const RESULTS = given['QUORATE_RESULTS']
 
 /**
@@ -45,28 +47,35 @@ const ISOLATED =
     : []
 
 /** The cluster tests that `npm test` includes. */
-const QUICK_CLUSTERS = ['test/system/cluster/failover.test.ts', 'test/system/cluster/faults.test.ts']
+const QUICK_CLUSTERS = ['test/system/cluster/failover.test.ts']
 /** Too slow for `npm test`. */
-const SLOW = [
-  'test/backup/schedule/restore.test.ts',
-  'test/cli/dev-process.test.ts',
-  'test/cli/locked-command.test.ts',
-  'test/server/restore/returning-members.test.ts',
-  'test/system/simulation/determinism.test.ts',
-]
+const SLOW = find([
+  'test/backup/schedule/{restore,scheduler,subprocess-backend}.test.ts',
+  'test/cli/{del-range,dev-process,exit-codes,from-etcd,import,locked-command,members,model-commands,serve-load,serve-process}.test.ts',
+  'test/client/{garbage,sessions-exhausted,settings,adapters/adapters}.test.ts',
+  'test/kv/{reserves,skip-list}.test.ts',
+  'test/mapreduce/attempts.test.ts',
+  'test/node/{background-tasks,backup-assignment,divergence,history-limits,resource-release}.test.ts',
+  'test/raft/{random,exploration/exploration}.test.ts',
+  'test/server/embed/worker.test.ts',
+  'test/server/etcd/{connections,large-responses,leaderless,restart}.test.ts',
+  'test/server/http/{connections,history,members,retained-versions}.test.ts',
+  'test/server/observability/{audit-file,line-queue}.test.ts',
+  'test/server/restore/{read-only-commands,returning-members}.test.ts',
+  'test/storage/state-db/{distrust,history,key-counts,leveldb-copy,open-views,range-history}.test.ts',
+  'test/storage/state-db/{ranges,retained-versions,rewrite,snapshot,startup-scan,view}.test.ts',
+  'test/storage/wal/{conformance,crash}.test.ts',
+  'test/system/{crash-sweep/sweep,linearizability/brute-force,simulation/determinism}.test.ts',
+])
 /** `quick` and `rest` each run some of the cases in these files (test/support/cases.ts). */
-const SPLIT = [
-  'test/system/simulation/seeds.test.ts',
-  'test/system/simulation/etcd/seeds.test.ts',
-  'test/system/crash-sweep/sweep.test.ts',
-]
+const SPLIT = ['test/system/simulation/seeds.test.ts', 'test/system/simulation/etcd/seeds.test.ts']
 
 export default defineConfig(({ mode }) => {
   // A file that is named on the command line runs in every mode.
   const isNamed = argv.some((word, at) => /^(\.\/)?test\/./.test(word) && !argv[at - 1]!.startsWith('--'))
   const [isQuick, isRest] = [mode === 'quick' && !isNamed, mode === 'rest' && !isNamed]
   const select = (include: string[], exclude: string[] = []) => ({
-    include: globSync(include, { cwd: import.meta.dirname, ignore: exclude }).filter((file) =>
+    include: find(include, exclude).filter((file) =>
       isRest ? SLOW.includes(file) || SPLIT.includes(file) : !(isQuick && SLOW.includes(file)),
     ),
   })

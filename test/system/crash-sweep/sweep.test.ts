@@ -2,13 +2,12 @@
 // part or a torn prefix of the unsynced data. The node then restarts, and every client guarantee is checked. For a
 // sample of operations, power fails again during recovery.
 //
-// `npm test` covers every third operation. SWEEP_STRIDE=n covers every nth, SWEEP_AT=n only operation n, and SEED=s
+// SWEEP_STRIDE=n covers every nth operation, SWEEP_AT=n only operation n, and SEED=s
 // changes the random parts.
 import { env } from 'node:process'
 import { describe, expect, test } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { Survival } from '../../../src/testing/simulated-file-system.ts'
-import { isWanted } from '../../support/cases.ts'
 import type { Machine } from './machine.ts'
 import { Scenario } from './scenario.ts'
 
@@ -147,13 +146,13 @@ function crashesAt(at: number): [string, Crash][] {
   return [...crashes, [`a random part kept, and again ${again} operations later`, twice]]
 }
 
-/** The operations covered by this run: every third in `npm test`. */
+/** The operations covered by this run. */
 function chosen(operations: number): readonly number[] {
   const only = env['SWEEP_AT']
   if (only !== undefined) return [Number(only)]
-  const stride = env['SWEEP_STRIDE']
+  const stride = Number(env['SWEEP_STRIDE'] ?? 1)
   const all = Array.from({ length: operations }, (_, at) => at + 1)
-  return all.filter((at) => (stride === undefined ? isWanted(at % 3 === 0) : (at - 1) % Number(stride) === 0))
+  return all.filter((at) => (at - 1) % stride === 0)
 }
 
 describe('a crash at any operation preserves all guarantees', () => {

@@ -7,11 +7,11 @@ import { isWanted } from '../../support/cases.ts'
 import { expectPassed } from './expect-passed.ts'
 import { runSeed } from './run-seed.ts'
 
-/** The first eight are in `npm test`. */
-const FIXED = Array.from({ length: 24 }, (_, at) => at + 1).filter((seed) => isWanted(seed <= 8))
+/** `npm test` runs the first two. */
+const FIXED = Array.from({ length: 24 }, (_, at) => at + 1).filter((seed) => isWanted(seed <= 2))
 
-/** Of those that are about changes of members alone, the first three. */
-const CHANGES = Array.from({ length: 24 }, (_, at) => at + 1).filter((seed) => isWanted(seed <= 3))
+/** Seeds that concentrate on membership changes. `npm test` runs the first. */
+const CHANGES = Array.from({ length: 24 }, (_, at) => at + 1).filter((seed) => isWanted(seed === 1))
 
 function fresh(): readonly number[] {
   const [, from, to] = /^(\d+)-(\d+)$/.exec(env['QUORATE_SIM_SEEDS'] ?? '') ?? []
