@@ -272,7 +272,7 @@ test('an attempt that is cancelled because another was faster is not a failure',
   const { pool, mirror, state, attempt } = await givenTask('ended', 'map-00000', files)
   await client.putJson(namesOf(pool).pieces('j', 'map-00000'), [[join(folder, 'last.txt'), 0, 1]])
   // Uses the build, because worker threads run without the test loader.
-  const { Attempts: Compiled } = await import(new URL('../../../dist/mapreduce/attempts.js', import.meta.url).href)
+  const { AttemptRunner: Compiled } = await import(new URL('../../../dist/mapreduce/attempts.js', import.meta.url).href)
   const unwanted = new AbortController()
   const { signal } = new AbortController()
   await until('the mirror has the input', () =>

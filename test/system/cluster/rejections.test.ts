@@ -128,7 +128,7 @@ describe('the peers reject a node', () => {
       () => `the refusal is told on both sides; the logs end with: ${[one, two, three].map(logEnd).join('\n')}`,
       () => /secret/i.test(three.output) && /secret/i.test(one.output + two.output),
     )
-    const response = await until('it answers at all', () =>
+    const response = await until('it responds', () =>
       three.http('GET', '/v1/kv/a?timeout=500ms').catch(() => undefined),
     )
     expect([response.status, problem(response.text)['outcome']]).toEqual([503, 'not-applied'])
@@ -144,8 +144,8 @@ describe('the peers reject a node', () => {
     one.start()
     two.start()
     three.start(['--cluster-token', 'other'])
-    await until('the refusal is told', () => /cluster/i.test(three.output) && /refuse/i.test(three.output))
-    const response = await until('it answers at all', () => one.http('GET', '/readyz').catch(() => undefined))
+    await until('the rejection is logged', () => /cluster/i.test(three.output) && /rejected/i.test(three.output))
+    const response = await until('it responds', () => one.http('GET', '/readyz').catch(() => undefined))
     expect(response.status).toBe(503)
   })
 })
