@@ -89,7 +89,7 @@ it('old members stop permanently when the new cluster uses one of their addresse
   const old = [await startOld(2), await startOld(3)]
   await expect.poll(() => old.map(({ error }) => error?.code), works).toEqual(['REMOVED', 'REMOVED'])
   expect(old[0].error.message).toMatch(
-    /^n2 must not run again: cluster \w+ was declared lost, and cluster \w+ continues/,
+    /^n2 must not run again: cluster \w+ was declared lost, and cluster \w+ has taken over/,
   )
   expect(await put(next, 'after')).toBe(true)
   await closeAll()

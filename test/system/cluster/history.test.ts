@@ -142,7 +142,7 @@ describe('diff and revert', () => {
     await expect(ada.revert('a', {})).rejects.toMatchObject(refused)
     await expect(ada.revert('a', { to: 1, dry: true })).rejects.toMatchObject(refused)
     await expect(ada.diff('a', {})).rejects.toMatchObject(refused)
-    expect(() => ada.history('a', { since: 1, value: true })).toThrow(/no option value/)
+    expect(() => ada.history('a', { since: 1, value: true })).toThrow(/unknown option value/)
     await expect(ada.put('a', '1', { note: 'x'.repeat(201) })).rejects.toMatchObject(refused)
     expect(() => clientOf({ name: 'two\nlines' })).toThrow(/control characters/)
   })
