@@ -78,8 +78,9 @@ export class ChangeMetadataSource {
       if (isOwn || clock.now() >= untilMs) break
     }
     const leftMs = Math.floor(untilMs - clock.now())
-    // The probe has already retried until the deadline. Sending the write now could apply it without its author.
-    if (failure?.retryable === true) throw failure
+    // If no endpoint was reachable, do not try them again. If the cluster is still starting, sending the write now
+    // could apply it without its author.
+    if (failure?.code === 'UNAVAILABLE' || failure?.code === 'NO_LEADER') throw failure
     // The write itself reports the abort.
     if (isAborted(signal)) return { annotation: undefined, timeoutMs: Math.max(1, leftMs) }
     if (leftMs < 1) throw failure ?? timeoutError(name, timeoutMs)
