@@ -66,7 +66,8 @@ const listen = (port: number): Promise<Server | undefined> =>
   new Promise((resolve, reject) => {
     const server = createServer()
     server.once('error', (error: NodeJS.ErrnoException) => {
-      if (error.code === 'EADDRINUSE') resolve(undefined)
+      // The failed handle counts as an open port until the close phase of this event-loop turn has run.
+      if (error.code === 'EADDRINUSE') setImmediate(() => setImmediate(resolve, undefined))
       else reject(error)
     })
     server.listen(port, '127.0.0.1', () => resolve(server))
@@ -78,9 +79,9 @@ const listen = (port: number): Promise<Server | undefined> =>
  */
 export async function claimBlock(): Promise<number> {
   for (let first = PORTS_FROM; first < PORTS_TO; first += PORTS_A_BLOCK) {
-    const condition = await listen(first)
-    if (condition === undefined) continue
-    condition.unref()
+    const server = await listen(first)
+    if (server === undefined) continue
+    server.unref()
     return first
   }
   throw new Error(`somebody listens on each ${PORTS_A_BLOCK}th port from ${PORTS_FROM} to ${PORTS_TO}`)
