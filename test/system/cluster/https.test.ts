@@ -61,7 +61,7 @@ it('http, then both, then https only: no write is lost, rejected or applied twic
 
   const second = issue('second')
   await writeFile(certFile, second.cert.slice(0, 200))
-  await logged('cert.pem is not complete')
+  await logged('cert.pem is incomplete')
   await writeFile(certFile, second.cert)
   await logged('key.pem does not contain the key of the certificate')
   expect(await Promise.all(secureUrls.map(shownName))).toEqual(['first', 'first', 'first'])

@@ -84,7 +84,7 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
       src('node/services.ts', '  onLeaderHeard(): void {\n    this.#view.countTime()\n', '  onLeaderHeard(): void {\n'),
     ],
     suites: ['test/node/expiry.test.ts'],
-    narrowedTo: 'however often leadership is handed over',
+    narrowedTo: 'however often leadership is transferred',
     beyondSimulation: 'it checks that leases expire, but not how late',
   },
   {
@@ -173,7 +173,7 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
     what: 'a lock waiter is not notified of the holder in an installed snapshot',
     patches: [src('node/services.ts', '    this.locks.onInstalled()\n', '')],
     suites: ['test/node/cluster-locks.test.ts'],
-    narrowedTo: 'with the state it receives',
+    narrowedTo: 'snapshot',
   },
   {
     id: 'A27',
