@@ -28,6 +28,11 @@ const nothing = (): void => {}
 
 const lines = ({ stdout }: Run): string[] => stdout.toString().split('\n').slice(0, -1)
 
+const loseLock = async () => {
+  const { holder } = await cluster.node.lock('lost')
+  if (holder !== undefined) await cluster.node.expireLease(holder.lease)
+}
+
 describe('ranges', () => {
   test('get lists, counts and reads past revisions; del deletes', async () => {
     for (const key of ['a/1', 'a/2', 'b']) await quorate(['put', key, `of ${key}`])
@@ -211,10 +216,6 @@ describe('lease, lock and elect', () => {
     ])
     // On a loaded machine, the lock may be revoked before the client learns of it. The client then queues again, and
     // loses the next lock.
-    const loseLock = async () => {
-      const { holder } = await cluster.node.lock('lost')
-      if (holder !== undefined) await cluster.node.expireLease(holder.lease)
-    }
     const losing = setInterval(() => void loseLock(), 500)
     onTestFinished(() => clearInterval(losing))
     expect(await sleeping).toMatchObject({ exitCode: 1, stderr: expect.stringMatching(/lock lost was lost/) })
