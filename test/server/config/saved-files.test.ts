@@ -80,7 +80,9 @@ describe('a config file', () => {
   it('with a duplicate setting causes a warning, and the last value wins', () => {
     const twice = config(SETTINGS.replace('{', '{ "data-dir" : "/old",'))
     expect(twice.config.dataDir).toBe('/größe')
-    expect(twice.warnings).toEqual([expect.stringMatching(/quorate\.json contains "data-dir" more than once; the last/)])
+    expect(twice.warnings).toEqual([
+      expect.stringMatching(/quorate\.json contains "data-dir" more than once; the last/),
+    ])
   })
 })
 
