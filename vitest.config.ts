@@ -48,25 +48,25 @@ const ISOLATED =
 
 /** The cluster tests that `npm test` includes. */
 const QUICK_CLUSTERS = ['test/system/cluster/failover.test.ts']
-/** Too slow for `npm test`. */
-const SLOW = find([
-  'test/backup/schedule/{restore,scheduler,subprocess-backend}.test.ts',
-  'test/cli/{del-range,dev-process,exit-codes,from-etcd,import,locked-command,members,model-commands,serve-load,serve-process}.test.ts',
-  'test/client/{garbage,sessions-exhausted,settings,adapters/adapters}.test.ts',
-  'test/kv/{reserves,skip-list}.test.ts',
-  'test/mapreduce/attempts.test.ts',
-  'test/node/{background-tasks,backup-assignment,divergence,history-limits,resource-release}.test.ts',
-  'test/raft/{random,exploration/exploration}.test.ts',
-  'test/server/embed/worker.test.ts',
-  'test/server/etcd/{connections,large-responses,leaderless,restart}.test.ts',
-  'test/server/http/{connections,history,members,retained-versions}.test.ts',
-  'test/server/observability/{audit-file,line-queue}.test.ts',
-  'test/server/restore/{read-only-commands,returning-members}.test.ts',
-  'test/storage/state-db/{distrust,history,key-counts,leveldb-copy,open-views,range-history}.test.ts',
-  'test/storage/state-db/{ranges,retained-versions,rewrite,snapshot,startup-scan,view}.test.ts',
-  'test/storage/wal/{conformance,crash}.test.ts',
-  'test/system/{crash-sweep/sweep,linearizability/brute-force,simulation/determinism}.test.ts',
-])
+/** The unit tests that `npm test` includes: the core, except its slowest files, and the basics of each layer. */
+const QUICK = find(
+  [
+    'test/{api,conventions,kv,lib,raft,scripts,transport,ui}/**/*.test.ts',
+    'test/{backup/format,server/budget,server/config,storage/wal}/*.test.ts',
+    'test/cli/{data-commands,help,manual}.test.ts',
+    'test/client/{client,conveniences,sessions}.test.ts',
+    'test/node/{failover,reads,writes}.test.ts',
+    'test/server/etcd/{range,txn}.test.ts',
+    'test/server/http/{conditions,keys,leases,locks,openapi,ranges,readme,txn}.test.ts',
+    'test/storage/state-db/state-db.test.ts',
+    'test/system/mutation/patches.test.ts',
+  ],
+  [
+    'test/kv/{reserves,skip-list}.test.ts',
+    'test/raft/{random,exploration/exploration}.test.ts',
+    'test/storage/wal/{conformance,crash}.test.ts',
+  ],
+)
 /** `quick` and `rest` each run some of the cases in these files (test/support/cases.ts). */
 const SPLIT = ['test/system/simulation/seeds.test.ts', 'test/system/simulation/etcd/seeds.test.ts']
 
@@ -75,8 +75,8 @@ export default defineConfig(({ mode }) => {
   const isNamed = argv.some((word, at) => /^(\.\/)?test\/./.test(word) && !argv[at - 1]!.startsWith('--'))
   const [isQuick, isRest] = [mode === 'quick' && !isNamed, mode === 'rest' && !isNamed]
   const select = (include: string[], exclude: string[] = []) => ({
-    include: find(include, exclude).filter((file) =>
-      isRest ? SLOW.includes(file) || SPLIT.includes(file) : !(isQuick && SLOW.includes(file)),
+    include: find(include, exclude).filter(
+      (file) => SPLIT.includes(file) || (QUICK.includes(file) ? !isRest : !isQuick),
     ),
   })
   const units = {
