@@ -331,5 +331,5 @@ export class ImportDestination {
 }
 
 const LEASE_EXPIRED = 'the lease of the copied keys has expired'
-/** Stands in for the shared lease before it is granted. It matches no key. */
+/** Placeholder ID of the shared lease until it is granted. No key has this lease ID. */
 const NO_LEASE_YET = ''

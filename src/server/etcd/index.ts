@@ -6,7 +6,7 @@ import type { GatewayExchange, ProtocolHandler, ProtocolHost, ProtocolConnection
 import type { Clock } from '../../node/ports.ts'
 import type { GrpcConnection } from './connection.ts'
 
-/** Stands in for a gRPC connection while the implementation is loading, and delegates to it afterwards. */
+/** A proxy that delegates to the gRPC connection once the gRPC implementation has loaded. */
 class LazyConnection implements TrackedConnection {
   lastUse = 0
   readonly isAwaited = false

@@ -278,5 +278,5 @@ const Permission = message({
 })
 export const RoleGetResponse = message({ header, perm: repeatedNested(2, () => Permission) })
 
-/** The request type of methods that have no fields or are not implemented. */
+/** The request type of methods that ignore their request: they take no fields, or always return an error. */
 export const IgnoredRequest = message({})

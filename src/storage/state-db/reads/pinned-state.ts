@@ -108,7 +108,7 @@ export class PinnedState {
 
   /**
    * Locates the record of each key that was current at `revision`. The result is undefined for a key that did not
-   * exist. With `keysOnly`, a key's latest record is not read if it has no content type or lease. Instead, a stub
+   * exist. With `keysOnly`, a key's latest record is not read if it has no content type or lease. Instead, a record
    * without a value or change metadata is built from the pointer.
    */
   async locationsAt(
