@@ -17,6 +17,8 @@ import { type Running, startLocally } from './local-node.ts'
 export const BIN = fileURLToPath(new URL('../../dist/cli/quorate.cjs', import.meta.url))
 /** Pass this instead of an executable to run the node in the test process. It then cannot be killed or paused. */
 export const LOCAL = 'local'
+/** Holds a node's data directory. Its child processes inherit the variable, which identifies them even as orphans. */
+export const NODE_VARIABLE = 'TEST_NODE_DIRECTORY'
 /** The timeout for any wait. It is generous, because machines are shared. */
 const WAIT_MS = 60_000
 
@@ -34,7 +36,11 @@ export interface ClusterOptions {
   readonly bin?: string
   /** Where a node's data lives; by default in a temporary directory that is removed at the end. */
   readonly dataDir?: (name: string) => string
+  /** Chooses the client and peer ports. Defaults to free ports of this process's block. */
+  readonly ports?: PortSource
 }
+
+export type PortSource = (count: number) => Promise<number[]>
 
 /**
  * Polls until the condition returns a value. The timeout error describes what was awaited, and that description may be
@@ -59,10 +65,10 @@ export async function until<T>(
  */
 const PORTS_FROM = 12_000
 const PORTS_TO = 32_000
-const PORTS_A_BLOCK = 200
+export const PORTS_A_BLOCK = 200
 
 /** Resolves with a server on the port, or with undefined if the port is in use. */
-const listen = (port: number): Promise<Server | undefined> =>
+export const listen = (port: number): Promise<Server | undefined> =>
   new Promise((resolve, reject) => {
     const server = createServer()
     server.once('error', (error: NodeJS.ErrnoException) => {
@@ -73,18 +79,26 @@ const listen = (port: number): Promise<Server | undefined> =>
     server.listen(port, '127.0.0.1', () => resolve(server))
   })
 
+export const stopListening = (server: Server): Promise<unknown> => new Promise((resolve) => server.close(resolve))
+
+export async function isFree(port: number): Promise<boolean> {
+  const server = await listen(port)
+  if (server !== undefined) await stopListening(server)
+  return server !== undefined
+}
+
 /**
- * Reserves a block of ports and resolves with the first. Listening on that port owns the block for the life of the
- * process.
+ * Reserves consecutive blocks of ports and resolves with the first port. Listening on the first port of a block owns it
+ * for the life of the process.
  */
-export async function claimBlock(): Promise<number> {
+export async function claimBlock(blocks = 1): Promise<number> {
+  const claimed: Server[] = []
   for (let first = PORTS_FROM; first < PORTS_TO; first += PORTS_A_BLOCK) {
     const server = await listen(first)
-    if (server === undefined) continue
-    server.unref()
-    return first
+    if (server === undefined) await Promise.all(claimed.splice(0).map(stopListening))
+    else if (claimed.push(server.unref()) === blocks) return first - (blocks - 1) * PORTS_A_BLOCK
   }
-  throw new Error(`somebody listens on each ${PORTS_A_BLOCK}th port from ${PORTS_FROM} to ${PORTS_TO}`)
+  throw new Error(`there are no ${blocks} consecutive free blocks of ports between ${PORTS_FROM} and ${PORTS_TO}`)
 }
 
 let block: Promise<number> | undefined
@@ -96,10 +110,7 @@ async function freePorts(count: number): Promise<number[]> {
   while (ports.length < count) {
     const port = first + 1 + (portsTaken++ % (PORTS_A_BLOCK - 1))
     // An earlier holder of the block may have left running nodes.
-    const server = await listen(port)
-    if (server === undefined) continue
-    await new Promise((resolve) => server.close(resolve))
-    ports.push(port)
+    if (await isFree(port)) ports.push(port)
   }
   return ports
 }
@@ -162,7 +173,10 @@ export class RealNode {
   start(extra: readonly string[] = [], env: Readonly<Record<string, string>> = {}): this {
     const args = [...this.args, ...extra]
     const print = (text: string): void => void (this.#output += text)
-    this.#running = this.bin === LOCAL ? startLocally(args, env, print) : startProcess(this.bin, args, env, print)
+    this.#running =
+      this.bin === LOCAL
+        ? startLocally(args, env, print)
+        : startProcess(this.bin, args, { ...env, [NODE_VARIABLE]: this.dataDir }, print)
     return this
   }
 
@@ -227,10 +241,12 @@ export class RealCluster {
   nodes: readonly RealNode[]
   readonly initialCluster: string
   readonly #folder: string
+  readonly #ports: PortSource
   readonly #portsBefore = openPorts()
 
-  private constructor(folder: string, nodes: readonly RealNode[], initialCluster: string) {
+  private constructor(folder: string, nodes: readonly RealNode[], initialCluster: string, ports: PortSource) {
     this.#folder = folder
+    this.#ports = ports
     this.nodes = nodes
     this.initialCluster = initialCluster
   }
@@ -239,7 +255,8 @@ export class RealCluster {
   static async create(options: ClusterOptions = {}): Promise<RealCluster> {
     const folder = await mkdtemp(join(tmpdir(), 'quorate-cluster-'))
     const count = options.nodes ?? 3
-    const ports = await freePorts(2 * count)
+    const portSource = options.ports ?? freePorts
+    const ports = await portSource(2 * count)
     const names = Array.from({ length: count }, (_, at) => `n${at + 1}`)
     const initialCluster = names.map((name, at) => `${name}=127.0.0.1:${ports[2 * at + 1]}`).join(',')
     const nodes = names.map((name, at) => {
@@ -248,7 +265,7 @@ export class RealCluster {
       const flags = ['--initial-cluster', initialCluster, ...(options.flags ?? [])]
       return new RealNode(name, `http://${http}`, dataDir, argsOf({ name, dataDir, http, peer }, flags), options.bin)
     })
-    return new RealCluster(folder, nodes, initialCluster)
+    return new RealCluster(folder, nodes, initialCluster, portSource)
   }
 
   static async start(options: ClusterOptions = {}): Promise<RealCluster> {
@@ -264,7 +281,7 @@ export class RealCluster {
 
   /** Prepares a node that joins the others when it is started. */
   async newcomer(name: string, flags: readonly string[] = []): Promise<RealNode> {
-    const [http, peer] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`)
+    const [http, peer] = (await this.#ports(2)).map((port) => `127.0.0.1:${port}`)
     const dataDir = join(this.#folder, name)
     const members = this.initialCluster.replaceAll(/[^,]+=/g, '')
     const node = new RealNode(
