@@ -1,4 +1,5 @@
 // Line charts as SVG, with linear or logarithmic axes, a legend and marks for events.
+import { COLOURS, line, niceStep, round, shorten, svgImage, text } from './svg.ts'
 
 export interface Series {
   readonly name: string
@@ -18,8 +19,6 @@ export interface Chart {
 
 const [WIDTH, HEIGHT] = [820, 420]
 const PLOT = { left: 80, right: WIDTH - 170, top: 44, bottom: HEIGHT - 52 }
-/** The Okabe-Ito palette, which people with colour blindness can distinguish. */
-const COLOURS = ['#0072b2', '#d55e00', '#009e73', '#cc79a7', '#e69f00', '#56b4e9', '#000000']
 
 interface Axis {
   readonly ticks: readonly number[]
@@ -35,7 +34,6 @@ export function lineChart(chart: Chart): string {
   const ys = points.map(([, y]) => y)
   const y = axis(ys, chart.isLogY === true, true, [PLOT.bottom, PLOT.top])
   const parts = [
-    `<rect width="${WIDTH}" height="${HEIGHT}" fill="#fff"/>`,
     text(PLOT.left, 24, chart.title, 'font-size="15" font-weight="600"'),
     text((PLOT.left + PLOT.right) / 2, HEIGHT - 14, chart.xLabel, 'text-anchor="middle"'),
     text(
@@ -58,7 +56,7 @@ export function lineChart(chart: Chart): string {
     ]),
     ...chart.series.flatMap((series, order) => drawSeries(series, order, x, y)),
   ]
-  return `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH} ${HEIGHT}" width="${WIDTH}" height="${HEIGHT}" font-family="system-ui, sans-serif" font-size="12" fill="#222">\n${parts.join('\n')}\n</svg>\n`
+  return svgImage(WIDTH, HEIGHT, parts)
 }
 
 function drawSeries({ name, points }: Series, order: number, x: Axis, y: Axis): string[] {
@@ -100,27 +98,3 @@ function axis(
   const ticks = Array.from({ length: Math.round((high - low) / step) + 1 }, (_, at) => low + at * step)
   return { ticks, at: (value) => from + ((value - low) / (high - low)) * (to - from) }
 }
-
-/** Rounds up to 1, 2 or 5 times a power of ten. */
-function niceStep(atLeast: number): number {
-  if (!(atLeast > 0)) return 1
-  const power = 10 ** Math.floor(Math.log10(atLeast))
-  return [1, 2, 5, 10].map((factor) => factor * power).find((step) => step >= atLeast * 0.999)!
-}
-
-/** Abbreviates a number: 20000 becomes 20k. */
-function shorten(value: number): string {
-  const [divisor, unit] = Math.abs(value) >= 1e6 ? [1e6, 'M'] : Math.abs(value) >= 1e3 ? [1e3, 'k'] : [1, '']
-  return `${Number((value / divisor).toPrecision(4))}${unit}`
-}
-
-const round = (value: number): string => value.toFixed(1)
-
-const line = (x1: number, y1: number, x2: number, y2: number, colour: string, more = ''): string =>
-  `<line x1="${round(x1)}" y1="${round(y1)}" x2="${round(x2)}" y2="${round(y2)}" stroke="${colour}" ${more}/>`
-
-const text = (x: number, y: number, content: string, more = ''): string =>
-  `<text x="${round(x)}" y="${round(y)}" ${more}>${escape(content)}</text>`
-
-const escape = (content: string): string =>
-  content.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;')

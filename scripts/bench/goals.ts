@@ -4,7 +4,15 @@ import type { Summary } from './statistics.ts'
 
 export type GoalId =
   | 'http-put'
+  | 'proxied-put'
+  | 'conditional-put'
+  | 'ttl-put'
   | 'http-get'
+  | 'proxied-get'
+  | 'stale-get'
+  | 'grpc-put'
+  | 'grpc-get'
+  | 'scaling'
   | 'client-put'
   | 'client-put-txn'
   | 'client-get'
@@ -27,7 +35,7 @@ export type GoalId =
 export interface Goal {
   readonly workload: string
   readonly goal: number
-  readonly stretch: number
+  readonly stretch?: number
   /** Display text for the goal and the stretch goal. */
   readonly words: readonly [goal: string, stretch: string]
   readonly isLessBetter?: boolean
@@ -41,6 +49,9 @@ const factor = (workload: string, goal: number, stretch: number, suffix = 'x'): 
   stretch,
   words: [`${goal}${suffix}`, `${stretch}${suffix}`],
 })
+
+/** A goal without a stretch goal. */
+const atLeast = (workload: string, goal: number, words: string): Goal => ({ workload, goal, words: [words, ''] })
 
 const less = (workload: string, goal: number, stretch: number, words: Goal['words']): Goal => ({
   workload,
@@ -63,8 +74,16 @@ const kept = (kind: string): Goal => ({
 
 /** All goals, in the order in which the table lists them. */
 export const GOALS: Readonly<Record<GoalId, Goal>> = {
-  'http-put': factor(`HTTP PUT, 256 clients, against ${ETCD}`, 2, 3),
-  'http-get': factor(`HTTP linearizable GET, 256 clients, against ${ETCD}`, 3, 4.5),
+  'http-put': factor(`HTTP PUT, 256 clients, against ${ETCD}`, 2.5, 3),
+  'proxied-put': atLeast('HTTP PUT with proxy headers, relative to a bare PUT', 0.9, '90 %'),
+  'conditional-put': atLeast('HTTP PUT with If-Match, relative to a bare PUT', 0.9, '90 %'),
+  'ttl-put': atLeast('HTTP PUT with a TTL, relative to a bare PUT', 0.75, '75 %'),
+  'http-get': factor(`HTTP linearizable GET, 256 clients, against ${ETCD}`, 2, 3),
+  'proxied-get': atLeast('HTTP GET with proxy headers, relative to a bare GET', 0.9, '90 %'),
+  'stale-get': atLeast('HTTP stale GET, relative to a linearizable GET', 1, '100 %'),
+  'grpc-put': atLeast("put through etcd's Go client, against etcd", 1.2, '1.2x'),
+  'grpc-get': atLeast("get through etcd's Go client, against etcd", 1, '1x'),
+  scaling: atLeast('projected write capacity of 9 machines, relative to 3', 2.5, '2.5x'),
   'client-put': factor(`TypeScript client PUT, against ${ETCD}`, 4, 6),
   'client-put-txn': factor("TypeScript client PUT, against etcd's transactions of 128 puts", 1.2, 2),
   'client-get': factor(`TypeScript client linearizable GET, against ${ETCD}`, 10, 25),
@@ -107,7 +126,7 @@ export type Verdict = 'stretch' | 'reached' | 'missed' | 'not measured'
 export function verdictOn({ id, value }: Pick<Reached, 'id' | 'value'>): Verdict {
   const { goal, stretch, isLessBetter } = GOALS[id]
   const isWithin = (limit: number): boolean => (isLessBetter === true ? value <= limit : value >= limit)
-  return isWithin(stretch) ? 'stretch' : isWithin(goal) ? 'reached' : 'missed'
+  return stretch !== undefined && isWithin(stretch) ? 'stretch' : isWithin(goal) ? 'reached' : 'missed'
 }
 
 const VERDICTS: Readonly<Record<Verdict, string>> = {

@@ -133,8 +133,9 @@ export async function checkBeside(
   urls: readonly string[],
   what: string,
   load: Promise<unknown>,
+  options: Partial<GateOptions> = {},
 ): Promise<CheckedHistory> {
-  const gate = new HistoryGate(urls, what, { dialect: 'quorate', pauseMs: 0, timeoutMs: TIMEOUT_MS })
+  const gate = new HistoryGate(urls, what, { dialect: 'quorate', pauseMs: 0, timeoutMs: TIMEOUT_MS, ...options })
   try {
     await load
     return await gate.finish()

@@ -12,53 +12,56 @@ import type { GoStore } from './load/go-load.ts'
 import { isWrkInstalled } from './load/wrk.ts'
 import type { BenchContext, AdditionalStore, Part, PartResult } from './parts/part.ts'
 import { PARTS } from './parts/index.ts'
+import { otherStores } from './parts/other-stores.ts'
+import { requests } from './parts/requests.ts'
 import { goalsTable, failuresOf, writeReport } from './report.ts'
 import type { NamedResult, RunDescription } from './report.ts'
 import { Schedule, minutes, stagesOf } from './schedule.ts'
-import { ceiling } from './systems/ceiling.ts'
 import { findEtcd } from './systems/etcd.ts'
 import { findNats } from './systems/nats.ts'
-import { quorate } from './systems/quorate.ts'
+import { baselineIn, quorate } from './systems/quorate.ts'
 import type { System } from './systems/system.ts'
 import { findZookeeper } from './systems/zookeeper.ts'
 
-const FULL = { rounds: 3, seconds: 2, minutes: 10, share: 0.2, faults: 50, keys: 1_000_000 }
-/** Settings for `--matrix`, which runs every part that has a goal. */
-const MATRIX = { ...FULL, faults: 10 }
-const SHORT = { rounds: 3, seconds: 1, minutes: 0.2, share: 0.2, faults: 3, keys: 100_000 }
+/** The settings of the published results. */
+const DEFAULT = { rounds: 3, seconds: 2, minutes: 10, share: 0.2, faults: 5, keys: 1_000_000 }
+const ALL = { ...DEFAULT, faults: 50 }
+const SHORT = { rounds: 1, seconds: 1, minutes: 0.2, share: 0.2, faults: 3, keys: 100_000 }
 
 /**
- * A part that exceeds five times its estimate plus ten minutes is considered stuck. Its processes are killed, which
+ * A part that exceeds three times its estimate plus three minutes is considered stuck. Its processes are killed, which
  * fails it.
  */
-const LATE_FACTOR = 5
-const LATE_SECONDS = 600
+const LATE_FACTOR = 3
+const LATE_SECONDS = 180
 
 /** The default output directory, which git ignores. */
 const RESULTS = fileURLToPath(new URL('../../bench-results', import.meta.url))
 
 const RUNS = {
   always: '',
-  matrix: ' (not with --short)',
-  full: ' (not with --short or --matrix)',
+  default: ' (not with --short)',
+  all: ' (only with --all or --only)',
   'by name': ' (only with --only)',
 } as const
 
 const HELP = `npm run bench -- [options]
 
 Measures a cluster of Quorate on this machine, and one of etcd if it is installed, in turns and with fresh data. Prints a table of goals and
-results, and writes results.md, results.json and charts to a folder. Without options it takes three quarters of an hour.
+results, and writes results.md, results.json and charts to a folder. Without options it measures what docs/benchmarks.md publishes, in about
+15 minutes.
 
-  --short          a first impression in about two minutes: fewer parts and workloads, ${SHORT.rounds} rounds of ${SHORT.seconds} second
-  --matrix         everything that has a goal, in about twenty minutes: no growth, no latency, ${MATRIX.faults} kills
+  --short          a first impression in about two minutes: fewer parts, one round of one second
+  --all            all parts, and ${ALL.faults} kills of the leader, in about an hour
+  --baseline DIR   also measure the Quorate that is built in this checkout, in the requests part
   --only A,B       only these parts
   --profile        the same as --only profile
-  --rounds N       repetitions of each measurement (${FULL.rounds})
-  --seconds N      duration of each measurement (${FULL.seconds})
-  --minutes N      duration of the long run in the latency part (${FULL.minutes})
-  --share N        rate of the long run, as a share of the saturation (${FULL.share})
-  --faults N       how often the leader is killed in the failover part (${FULL.faults}); other faults are less frequent
-  --keys N         the highest number of keys in the keys part, a power of ten (${FULL.keys}; 10000000 takes half an hour more)
+  --rounds N       repetitions of each measurement (${DEFAULT.rounds})
+  --seconds N      duration of each measurement (${DEFAULT.seconds})
+  --minutes N      duration of the long run in the latency part (${DEFAULT.minutes})
+  --share N        rate of the long run, as a share of the saturation (${DEFAULT.share})
+  --faults N       repetitions of each fault in the failover part (${DEFAULT.faults}); with --all, faults other than kills are less frequent
+  --keys N         the highest number of keys in the keys part, a power of ten (${DEFAULT.keys}; 10000000 takes half an hour more)
   --out DIR        folder for the results (a new folder in bench-results/)
 
 Parts:
@@ -72,7 +75,8 @@ Nothing else should run on the machine.
 const values = parseCommandLine(HELP, {
   options: {
     short: { type: 'boolean', default: false },
-    matrix: { type: 'boolean', default: false },
+    all: { type: 'boolean', default: false },
+    baseline: { type: 'string' },
     only: { type: 'string' },
     profile: { type: 'boolean', default: false },
     rounds: { type: 'string' },
@@ -89,8 +93,8 @@ const values = parseCommandLine(HELP, {
 cleanUpAtExit()
 const startedMs = performance.now()
 let schedule: Schedule | undefined
-const context = await prepare()
 const parts = chosenParts()
+const context = await prepare()
 const folder = outputFolder()
 stdout.write(`${machine()}\n${systems(context).join('\n')}\n\nThe results will be in ${folder}\n\n`)
 schedule = new Schedule(stagesOf(parts, context))
@@ -136,22 +140,27 @@ async function attempt(part: Part): Promise<PartResult> {
 }
 
 async function prepare(): Promise<BenchContext> {
-  if (values.short && values.matrix) usage('--short and --matrix cannot be combined')
-  const defaults = values.short ? SHORT : values.matrix ? MATRIX : FULL
-  const number = (name: keyof typeof FULL): number => {
+  if (values.short && values.all) usage('--short and --all cannot be combined')
+  const defaults = values.short ? SHORT : values.all ? ALL : DEFAULT
+  const number = (name: keyof typeof DEFAULT): number => {
     const text = values[name]
     const value = text === undefined ? defaults[name] : Number(text)
     if (!(value > 0)) usage(`--${name} must be a positive number, not ${text}`)
     return value
   }
+  const baseline = values.baseline === undefined ? undefined : baselineIn(values.baseline)
+  if (baseline !== undefined && 'absent' in baseline) usage(`--baseline: ${baseline.absent}`)
+  if (baseline !== undefined && !parts.includes(requests))
+    usage('--baseline applies to the requests part; add it to --only')
   const etcd = await findEtcd()
+  const hasOthers = parts.includes(otherStores)
   return {
     quorate,
+    baseline,
     etcd,
     etcdLoad: etcd === undefined ? undefined : await goLoad('etcd'),
-    // `--short` omits these stores to save time.
-    nats: values.short ? undefined : await withLoad('nats', await findNats()),
-    zookeeper: values.short ? undefined : await withLoad('zookeeper', await findZookeeper()),
+    nats: hasOthers ? await withLoad('nats', await findNats()) : undefined,
+    zookeeper: hasOthers ? await withLoad('zookeeper', await findZookeeper()) : undefined,
     hasWrk: await isWrkInstalled(),
     rounds: Math.round(number('rounds')),
     seconds: number('seconds'),
@@ -160,6 +169,7 @@ async function prepare(): Promise<BenchContext> {
     faults: Math.round(number('faults')),
     keysMax: Math.round(number('keys')),
     isShort: values.short,
+    isExhaustive: values.all,
     progress,
   }
 }
@@ -186,7 +196,7 @@ async function withLoad(store: GoStore, system: System | undefined): Promise<Add
 function chosenParts(): readonly Part[] {
   if (values.profile) return PARTS.filter(({ name }) => name === 'profile')
   if (values.only === undefined) {
-    const runs = values.short ? ['always'] : values.matrix ? ['always', 'matrix'] : ['always', 'matrix', 'full']
+    const runs = values.short ? ['always'] : values.all ? ['always', 'default', 'all'] : ['always', 'default']
     return PARTS.filter((part) => runs.includes(part.runs))
   }
   return values.only.split(',').map((name) => {
@@ -210,8 +220,8 @@ function machine(): string {
   return `${cpus().length} x ${cpus()[0]?.model.trim() ?? 'CPU'}, ${memory} GiB, ${kernel}; all servers and load generators run on it, with data in ${tmpdir()}.`
 }
 
-function systems({ etcd, nats, zookeeper }: BenchContext): string[] {
-  return [quorate, etcd, nats?.system, zookeeper?.system, ceiling]
+function systems({ baseline, etcd, nats, zookeeper }: BenchContext): string[] {
+  return [quorate, baseline, etcd, nats?.system, zookeeper?.system]
     .filter((system) => system !== undefined)
     .map(({ name, version, promises }) => `${name} ${version}: ${promises}.`)
 }

@@ -3,8 +3,9 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { goalRows } from './goals.ts'
 import type { Reached } from './goals.ts'
+import { barChart } from './bar-chart.ts'
 import { lineChart } from './chart.ts'
-import type { NamedChart, PartResult, Table } from './parts/part.ts'
+import type { PartResult, Table } from './parts/part.ts'
 
 export interface RunDescription {
   readonly machine: string
@@ -48,8 +49,10 @@ export const failuresOf = (results: readonly NamedResult[]): string[] =>
   results.flatMap(({ part, result }) => (result.failures ?? []).map((failure) => `${part}: ${failure}`))
 
 /** Returns the charts that have points. A chart has none if all its measurements had errors. */
-const drawable = ({ charts }: PartResult): readonly NamedChart[] =>
-  charts.filter(({ chart }) => chart.series.some(({ points }) => points.length > 0))
+const drawable = ({ charts }: PartResult): PartResult['charts'] =>
+  charts.filter(({ chart }) =>
+    'groups' in chart ? chart.groups.length > 0 : chart.series.some(({ points }) => points.length > 0),
+  )
 
 function section(result: PartResult): string {
   const parts = [`## ${result.title}`]
@@ -64,6 +67,7 @@ export function writeReport(folder: string, run: RunDescription, results: readon
   writeFileSync(join(folder, 'results.json'), `${JSON.stringify({ run, results }, undefined, 1)}\n`)
   writeFileSync(join(folder, 'results.md'), markdown(run, results))
   for (const { result } of results) {
-    for (const { name, chart } of drawable(result)) writeFileSync(join(folder, `${name}.svg`), lineChart(chart))
+    for (const { name, chart } of drawable(result))
+      writeFileSync(join(folder, `${name}.svg`), 'groups' in chart ? barChart(chart) : lineChart(chart))
   }
 }

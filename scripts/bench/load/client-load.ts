@@ -37,7 +37,7 @@ export interface ClientLoadOptions {
 const { Client, op }: typeof Published = await import(new URL('../../../dist/client/index.js', import.meta.url).href)
 
 const VALUES_PREPARED = 64
-/** The warm-up lasts half as long as the run, up to this limit. */
+/** The warm-up lasts as long as the run, up to this limit. */
 const WARM_UP_MAX_MS = 2_000
 /** Concurrency of the warm-up before an open loop. */
 const WARM_UP_CALLERS = 64
@@ -162,7 +162,7 @@ async function openLoop(): Promise<void> {
 
 // Warm up, so that connection setup, session creation and JIT compilation are not measured.
 if (options.warmsUp && options.kind !== 'fill') {
-  await callUntil(performance.now() + Math.min(WARM_UP_MAX_MS, options.seconds * 500), perform)
+  await callUntil(performance.now() + Math.min(WARM_UP_MAX_MS, options.seconds * 1_000), perform)
 }
 
 // The parent process starts its own measurements when it reads this line.

@@ -45,7 +45,23 @@ export async function buildGoLoad(
 
 export interface GoLoadOptions {
   readonly endpoints: readonly string[]
-  readonly op: 'put' | 'get' | 'txn' | 'fill' | 'list' | 'list-keys' | 'count'
+  readonly op:
+    | 'put'
+    | 'put-if-exists'
+    | 'put-with-lease'
+    | 'get'
+    | 'get-serializable'
+    | 'txn'
+    | 'sequence'
+    | 'fill'
+    | 'list'
+    | 'list-keys'
+    | 'count'
+  /** For `sequence`: one operation per line, as `operationSequence` encodes them. */
+  readonly sequenceFile?: string
+  /** Names and values of gRPC metadata, in alternation. */
+  readonly headers?: readonly string[]
+  readonly prefix?: string
   readonly clients?: number
   readonly connections?: number
   readonly seconds?: number
@@ -65,6 +81,7 @@ const FLAGS: Readonly<Record<string, string>> = {
   keyBytes: 'key-bytes',
   valueBytes: 'value-bytes',
   timeoutMs: 'timeout-ms',
+  sequenceFile: 'sequence-file',
 }
 
 export function runGoLoad(path: string, options: GoLoadOptions): Promise<LoadResult> {

@@ -3,7 +3,7 @@
 export type Dialect = 'quorate' | 'etcd'
 
 /** Default workload parameters. The growth part varies one parameter at a time. */
-export const BENCH_KEYS = 20_000
+export const BENCH_KEYS = 10_000
 export const BENCH_VALUE_BYTES = 128
 
 const LETTERS = 'abcdefghijklmnopqrstuvwxyz0123456789'
@@ -35,7 +35,14 @@ export function randomFrom(seed: number): () => number {
 /**
  * Returns the name of a key. Names always have 16 bytes, so that the key size does not vary with the number of keys.
  */
-export const keyName = (at: number): string => `bench/${String(at).padStart(10, '0')}`
+export const keyName = (at: number, prefix = 'bench/'): string => `${prefix}${String(at).padStart(10, '0')}`
+
+/** Additions to a single-key request of Quorate's API. */
+export interface RequestExtras {
+  /** Starts with `?`. */
+  readonly query?: string
+  readonly headers?: Readonly<Record<string, string>>
+}
 
 export const base64 = (text: string): string => Buffer.from(text, 'latin1').toString('base64')
 
@@ -54,16 +61,16 @@ export class Requests {
     this.#values = dialect === 'etcd' ? values.map(base64) : values
   }
 
-  put(key: string): string {
+  put(key: string, extras: RequestExtras = {}): string {
     const value = this.#value()
     if (this.#dialect === 'etcd') return post('/v3/kv/put', `{"key":"${base64(key)}","value":"${value}"}`)
-    return `PUT /v1/kv/${key} HTTP/1.1\r\nhost: localhost\r\ncontent-type: text/plain\r\ncontent-length: ${value.length}\r\n\r\n${value}`
+    return `${head('PUT', key, extras)}content-type: text/plain\r\ncontent-length: ${value.length}\r\n\r\n${value}`
   }
 
   /** Builds a read request. Reads are linearizable by default in both stores. */
-  get(key: string): string {
+  get(key: string, extras: RequestExtras = {}): string {
     if (this.#dialect === 'etcd') return post('/v3/kv/range', `{"key":"${base64(key)}"}`)
-    return `GET /v1/kv/${key} HTTP/1.1\r\nhost: localhost\r\n\r\n`
+    return `${head('GET', key, extras)}\r\n`
   }
 
   /** Writes the keys from number `from` up to `to`, exclusive, in one transaction. */
@@ -85,6 +92,12 @@ export class Requests {
   #value(): string {
     return this.#values[Math.floor(this.#random() * this.#values.length)]!
   }
+}
+
+function head(method: string, key: string, { query = '', headers }: RequestExtras): string {
+  const start = `${method} /v1/kv/${key}${query} HTTP/1.1\r\nhost: localhost\r\n`
+  if (headers === undefined) return start
+  return Object.entries(headers).reduce((text, [name, value]) => `${text}${name}: ${value}\r\n`, start)
 }
 
 const post = (path: string, body: string): string =>

@@ -8,6 +8,7 @@ import { killAtExit } from '../cleanup.ts'
 import type { Target } from './http-connection.ts'
 import type { LoadResult } from './load-result.ts'
 import type { LoadOptions } from './load.ts'
+import { BENCH_KEYS, BENCH_VALUE_BYTES } from './requests.ts'
 
 const GENERATOR = fileURLToPath(new URL('./http-load.ts', import.meta.url))
 
@@ -15,8 +16,8 @@ const DEFAULTS = {
   rate: 0,
   connections: 64,
   seconds: 5,
-  keys: 20_000,
-  valueBytes: 128,
+  keys: BENCH_KEYS,
+  valueBytes: BENCH_VALUE_BYTES,
   seed: 1,
   timeoutMs: 10_000,
   isPrecise: true,

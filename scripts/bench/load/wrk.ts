@@ -1,6 +1,7 @@
-// Closed-loop load over HTTP with wrk. Requests are prepared in a file and chosen uniformly, which keeps the CPU time
-// of the generator low.
+// Closed-loop load on Quorate's HTTP API with wrk. Requests are prepared in a file, which keeps the CPU time of the
+// generator low.
 import { execFile } from 'node:child_process'
+import { createHash } from 'node:crypto'
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -8,7 +9,7 @@ import { fileURLToPath } from 'node:url'
 import { runText } from './run-json.ts'
 import type { LoadResult } from './load-result.ts'
 import { keyName, randomFrom, Requests } from './requests.ts'
-import type { Dialect } from './requests.ts'
+import type { RequestExtras } from './requests.ts'
 
 export const WRK_INSTALL = 'apt-get install wrk'
 
@@ -24,38 +25,44 @@ export async function isWrkInstalled(): Promise<boolean> {
   }
 }
 
-export interface WrkOptions {
+export interface WrkOptions extends RequestExtras {
   /** Directory for the prepared requests, which are written on first use. */
   readonly folder: string
   readonly url: string
-  readonly dialect: Dialect
-  readonly kind: 'put' | 'get'
+  /** `sequence` sends the operations of `sequenceFile` in order. The other kinds choose keys uniformly. */
+  readonly kind: 'put' | 'get' | 'sequence'
+  /** One operation per line, as `operationSequence` encodes them. */
+  readonly sequenceFile?: string
   readonly keys: number
+  readonly prefix?: string
   readonly valueBytes: number
   readonly connections: number
+  /** Rounded up, because wrk accepts only whole seconds. */
   readonly seconds: number
   readonly seed: number
 }
 
 export async function runWrk(options: WrkOptions): Promise<LoadResult> {
-  const file = prepare(options)
-  const { url, connections, seconds, seed } = options
-  const args = ['-t1', `-c${connections}`, `-d${seconds}s`, '--timeout', '10s', '--latency', '-s', SCRIPT]
-  const output = await runText('wrk', [...args, url, '--', file, String(seed)])
+  const { url, connections, seconds, seed, sequenceFile } = options
+  const args = ['-t1', `-c${connections}`, `-d${Math.ceil(seconds)}s`, '--timeout', '10s', '--latency', '-s', SCRIPT]
+  const scriptArgs = [prepare(options), String(seed), ...(sequenceFile === undefined ? [] : [sequenceFile])]
+  const output = await runText('wrk', [...args, url, '--', ...scriptArgs])
   const line = output.split('\n').find((text) => text.startsWith('{'))
   if (line === undefined) throw new Error(`wrk printed no result: ${output.slice(-1_000)}`)
   return JSON.parse(line) as LoadResult
 }
 
-function prepare(options: WrkOptions): string {
-  const { folder, dialect, kind, keys, valueBytes } = options
-  const file = join(folder, `${dialect}-${kind}-${keys}-${valueBytes}.requests`)
+function prepare({ folder, kind, keys, prefix, valueBytes, query = '', headers = {} }: WrkOptions): string {
+  const identity = JSON.stringify([kind, keys, prefix, valueBytes, query, headers])
+  const file = join(folder, `${createHash('sha256').update(identity).digest('hex')}.requests`)
   if (existsSync(file)) return file
-  const requests = new Requests(dialect, valueBytes, randomFrom(keys))
-  const lines = Array.from({ length: keys }, (_, at) => {
-    const request = kind === 'put' ? requests.put(keyName(at)) : requests.get(keyName(at))
-    return `${request.length}\n${request}`
-  })
+  const requests = new Requests('quorate', valueBytes, randomFrom(keys))
+  const lines = (kind === 'sequence' ? (['get', 'put'] as const) : [kind]).flatMap((method) =>
+    Array.from({ length: keys }, (_, at) => {
+      const request = requests[method](keyName(at, prefix), { query, headers })
+      return `${request.length}\n${request}`
+    }),
+  )
   writeFileSync(file, lines.join(''), 'latin1')
   return file
 }

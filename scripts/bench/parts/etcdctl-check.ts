@@ -47,7 +47,7 @@ const SLOWEST_MS = 500
 
 export const etcdctlCheck: Part = {
   name: 'etcdctl-check',
-  runs: 'always',
+  runs: 'all',
   summary: `etcdctl's published check: ${RATE} puts a second from ${CLIENTS} clients, the slowest under ${SLOWEST_MS} ms`,
   estimateSeconds: ({ isShort, etcd }) =>
     isShort

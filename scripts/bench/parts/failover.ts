@@ -12,7 +12,7 @@ import { steadyRate, runSeries } from './failover/series.ts'
 import { Attempts } from './attempt.ts'
 import type { BenchContext, Part, PartResult } from './part.ts'
 
-/** How often each fault other than a kill is repeated, as a fraction of the number of kills. */
+/** With `--all`: how often each fault other than a kill is repeated, as a fraction of the number of kills. */
 const SHARE_OF_OTHERS = 0.3
 /** The corresponding fraction for etcd. It is lower because etcd's outages take longer. */
 const SHARE_OF_THEIR_OTHERS = 0.2
@@ -32,7 +32,7 @@ interface Candidate {
 export const failover: Part = {
   name: 'failover',
   runs: 'always',
-  summary: 'time without successful writes when the leader is killed, stopped, cut off, or hands over',
+  summary: 'write outage when the leader is killed or frozen; with --all also partitioned or transferred',
   estimateSeconds(context) {
     let seconds = 0
     for (const candidate of candidatesOf(context)) {
@@ -61,8 +61,12 @@ async function run(context: BenchContext): Promise<PartResult> {
   const notes = [
     ...historyNotes(rows),
     'Open loop: writes go to the three nodes in turn and time out after a second. Errors are the writes that timed out or failed during an outage.',
-    'To cut a leader off, proxies in front of all peer ports hold back its traffic; clients still reach it. By default Quorate starts an election after 300 ms without a leader, etcd after 1,000 ms.',
+    'By default Quorate starts an election after 300 ms without a leader, etcd after 1,000 ms.',
   ]
+  if (context.isExhaustive)
+    notes.push(
+      'To partition a leader, proxies in front of all peer ports hold back its traffic; clients still reach it.',
+    )
   if (context.etcd === undefined) notes.push('etcd is not installed: only Quorate was measured.')
   const measured = rows.filter(({ gaps }) => gaps.length > 0)
   return {
@@ -164,12 +168,12 @@ class Stage {
   }
 }
 
-function candidatesOf({ quorate, etcd, isShort }: BenchContext): Candidate[] {
-  const all = isShort ? [KILL, TRANSFER] : [KILL, STOP, TRANSFER, PARTITION]
+function candidatesOf({ quorate, etcd, isShort, isExhaustive }: BenchContext): Candidate[] {
+  const all = isExhaustive ? [KILL, STOP, TRANSFER, PARTITION] : isShort ? [KILL] : [KILL, STOP]
   const ours: Candidate = { label: 'Quorate', system: quorate, dialect: 'quorate', flags: [], faults: all }
   if (etcd === undefined) return [ours]
   const theirs: Candidate = { label: 'etcd', system: etcd, dialect: 'etcd', flags: [], faults: all }
-  if (isShort) return [ours, theirs]
+  if (!isExhaustive) return [ours, theirs]
   // Also run etcd with Quorate's timeouts, to separate the effect of the defaults from that of the implementation.
   const flags = ['--heartbeat-interval', '50', '--election-timeout', '300']
   return [ours, theirs, { ...theirs, label: PATIENT, flags, faults: [KILL] }]
@@ -177,8 +181,8 @@ function candidatesOf({ quorate, etcd, isShort }: BenchContext): Candidate[] {
 
 const PATIENT = 'etcd, 50/300 ms'
 
-function countOf({ faults }: BenchContext, { label, dialect }: Candidate, fault: Fault): number {
-  if (fault === KILL && label !== PATIENT) return faults
+function countOf({ faults, isExhaustive }: BenchContext, { label, dialect }: Candidate, fault: Fault): number {
+  if (!isExhaustive || (fault === KILL && label !== PATIENT)) return faults
   const share = fault === KILL || dialect === 'quorate' ? SHARE_OF_OTHERS : SHARE_OF_THEIR_OTHERS
   return Math.max(1, Math.round(faults * share))
 }

@@ -43,7 +43,7 @@ const SHORT: Steps = { 'value bytes': [16_384], connections: [1], nodes: [1] }
 
 export const growth: Part = {
   name: 'growth',
-  runs: 'full',
+  runs: 'all',
   summary: 'throughput and latency by value size, connections and nodes',
   estimateSeconds(context) {
     const steps = driversOf(context).map((driver) => stepsOf(context, driver))

@@ -28,7 +28,7 @@ const WARM_UP_SECONDS = 8
 
 export const keys: Part = {
   name: 'keys',
-  runs: 'matrix',
+  runs: 'all',
   summary: 'throughput, latency, restart time after kill -9 and memory by number of keys',
   estimateSeconds(context) {
     const { keysMax, rounds, seconds } = context

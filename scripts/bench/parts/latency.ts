@@ -15,7 +15,7 @@ const KINDS = ['put', 'get'] as const
 
 export const latency: Part = {
   name: 'latency',
-  runs: 'full',
+  runs: 'all',
   summary: 'latency at constant rates, and during a long run with compactions and a restarted follower',
   estimateSeconds: (context) => {
     const { rounds, seconds, minutes } = context

@@ -1,42 +1,48 @@
 // Measures how long one client takes to read a large range: all entries, keys only, the count, and through the CLI.
-// Both clusters run and are measured alternately.
+// Both clusters run and are measured alternately. The filled clusters also provide figures for memory and restart time.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { execPath } from 'node:process'
 import { request } from 'undici'
 import { temporaryFolder } from '../cleanup.ts'
 import { spread } from '../goals.ts'
-import type { Reached } from '../goals.ts'
+import { checkBeside } from '../history.ts'
 import { GO_LOAD_INSTALL, runGoLoad } from '../load/go-load.ts'
 import { BENCH_VALUE_BYTES } from '../load/requests.ts'
-import { CpuMeter } from '../measure.ts'
+import type { Dialect } from '../load/requests.ts'
+import { cpuMicros } from '../measure.ts'
 import { summarize } from '../statistics.ts'
+import type { Summary } from '../statistics.ts'
 import { BIN } from '../systems/quorate.ts'
 import { waitUntilIdle } from '../systems/system.ts'
 import type { RunningSystem } from '../systems/system.ts'
 import { Attempts } from './attempt.ts'
+import { rangeCell, reached, whole } from './comparison/results.ts'
 import { assertClean, fillKeys } from './drivers.ts'
-import type { BenchContext, Part, PartResult } from './part.ts'
+import type { BenchContext, Part, PartResult, Table } from './part.ts'
+import { mebibytes, residentOf, restart } from './restarts.ts'
 
 const KEYS = 100_000
 const PREFIX = 'bench/'
+const IDLE_MS_MAX = 10_000
+const HISTORY_PAUSE_MS = 50
 const WHAT = ['list', 'list-keys', 'count', 'list-command'] as const
 type What = (typeof WHAT)[number]
 
 const NAMES: Readonly<Record<What, string>> = {
-  list: 'whole range',
-  'list-keys': 'names of all keys',
-  count: 'number of keys',
+  list: 'All entries',
+  'list-keys': 'Keys only',
+  count: 'Count',
   'list-command': '`quorate get --prefix`, `etcdctl get --prefix`',
 }
 
-const HEAD = ['', 'Quorate', 'etcd', 'Quorate, CPU', 'etcd, CPU']
+const HEAD = ['', 'Quorate, ms', 'CPU ms', 'etcd, ms', 'CPU ms']
 
 export const listings: Part = {
   name: 'listings',
-  runs: 'matrix',
-  summary: `time to read a range of ${KEYS.toLocaleString('en-US')} keys`,
-  estimateSeconds: ({ rounds }) => 40 + rounds * 12,
+  runs: 'default',
+  summary: `time to read a range of ${KEYS.toLocaleString('en-US')} keys; memory and restart time with them`,
+  estimateSeconds: ({ rounds }) => 35 + rounds * 14,
   run,
 }
 
@@ -61,6 +67,7 @@ interface Measurement {
 /** A running store with all keys. */
 interface Filled {
   readonly store: string
+  readonly dialect: Dialect
   readonly system: RunningSystem
   readonly read: Reader
 }
@@ -69,62 +76,101 @@ async function run(context: BenchContext): Promise<PartResult> {
   const attempts = new Attempts(context, 'listings')
   const stores: Filled[] = []
   const found: Measurement[] = []
+  const notes: string[] = []
+  let footprints: Table | undefined
   try {
-    for (const store of [context.quorate, context.etcd]) {
+    for (const [store, dialect] of [[context.quorate, 'quorate'] as const, [context.etcd, 'etcd'] as const]) {
       if (store === undefined) continue
       const system = await store.start(temporaryFolder('listings'), { nodes: 3 })
-      const isOurs = store === context.quorate
-      stores.push({
-        store: store.name,
-        system,
-        read: isOurs ? ours(system.urls[0]!) : theirs(context, system.urls[0]!),
-      })
+      const read = dialect === 'quorate' ? ours(system.urls[0]!) : theirs(context, system.urls[0]!)
+      stores.push({ store: store.name, dialect, system, read })
       context.progress(`listings: filling ${store.name}`)
-      await fillKeys(context, system, isOurs ? 'quorate' : 'etcd', { keys: KEYS, valueBytes: BENCH_VALUE_BYTES })
+      await fillKeys(context, system, dialect, { keys: KEYS, valueBytes: BENCH_VALUE_BYTES })
     }
-    for (const { system } of stores) await waitUntilIdle(system)
-    // The first round is a JIT warm-up and is not counted.
-    for (let round = 0; round <= context.rounds; round++)
+    await Promise.all(stores.map(({ system }) => waitUntilIdle(system, IDLE_MS_MAX)))
+    const resident = stores.map(({ system }) => residentOf(system))
+    for (const store of stores) {
+      const note = await attempts.make(`warm-up of ${store.store}`, () => warmUp(store))
+      if (note !== undefined) notes.push(note)
+    }
+    for (let round = 1; round <= context.rounds; round++)
       for (const what of WHAT)
-        for (const { store, system, read } of stores) {
-          // Exclude the other nodes, which receive no requests but do background work.
-          const meter = new CpuMeter(system.processes.slice(0, 1))
-          const reading = await attempts.make(`${store}, ${NAMES[what]}`, () => read(what))
-          if (reading === undefined || round === 0) continue
-          const { ms, times } = reading
-          const cpuMs = Object.values(meter.spent()).reduce((sum, micros) => sum + micros / 1_000 / times, 0)
-          found.push({ store, what, ms, cpuMs })
-          context.progress(`${store}, ${NAMES[what]}, round ${round}: ${ms.toFixed(0)} ms, ${cpuMs.toFixed(0)} of CPU`)
+        for (const store of round % 2 === 1 ? stores : stores.toReversed()) {
+          const label = `round ${round}: ${NAMES[what]}, ${store.store}`
+          const measured = await attempts.make(label, () => measure(store, what))
+          if (measured === undefined) continue
+          found.push(measured)
+          context.progress(`${label}: ${measured.ms.toFixed(0)} ms, ${measured.cpuMs.toFixed(0)} of CPU`)
         }
+    footprints = await attempts.make('restarts', () => footprintTable(context, stores, resident))
   } finally {
     await Promise.all(stores.map(({ system }) => system.stop()))
   }
-  const textOf = (what: What, store: string, unit: 'ms' | 'cpuMs' = 'ms'): string => {
+  if (context.etcd !== undefined && context.etcdLoad === undefined)
+    notes.push(`Listings of etcd are measured with etcdctl alone; for its Go client: ${GO_LOAD_INSTALL.etcd}.`)
+  const summaryOf = (what: What, store: string, unit: 'ms' | 'cpuMs'): Summary | undefined => {
     const times = found.filter((one) => one.what === what && one.store === store).map((one) => one[unit])
-    return times.length === 0 ? '' : spread(summarize(times), (ms) => ms.toFixed(ms < 10 ? 1 : 0))
+    return times.length === 0 ? undefined : summarize(times)
   }
-  const columns = [
-    ['Quorate', 'ms'],
-    ['etcd', 'ms'],
-    ['Quorate', 'cpuMs'],
-    ['etcd', 'cpuMs'],
-  ] as const
-  const rows = WHAT.map((what) => [NAMES[what], ...columns.map(([store, unit]) => textOf(what, store, unit))])
-  const goals = WHAT.flatMap((id): Reached[] => {
-    const times = found.filter((one) => one.what === id && one.store === 'Quorate').map(({ ms }) => ms)
-    return times.length === 0 ? [] : [{ id, value: summarize(times).median, text: `${textOf(id, 'Quorate')} ms` }]
-  })
+  const rows = WHAT.map((what) => [
+    NAMES[what],
+    ...['Quorate', 'etcd'].flatMap((store) => {
+      const cpu = summaryOf(what, store, 'cpuMs')?.median
+      // The kernel counts CPU time in ticks of 10 ms.
+      return [
+        rangeCell(summaryOf(what, store, 'ms'), whole),
+        cpu === undefined ? '' : cpu <= 10 ? 'up to 10' : whole(cpu),
+      ]
+    }),
+  ])
+  const goals = WHAT.flatMap((id) => reached(id, summaryOf(id, 'Quorate', 'ms'), (ms) => `${whole(ms)} ms`))
+  const times = { title: 'Time until all has been read, and CPU time of the node that was asked', head: HEAD, rows }
   return {
-    title: `Ranges of ${KEYS.toLocaleString('en-US')} keys`,
-    tables: [{ title: 'Time until all has been read, and CPU time of the node that was asked, ms', head: HEAD, rows }],
+    title: `${whole(KEYS)} keys: listings, memory and restarts`,
+    tables: footprints === undefined ? [times] : [times, footprints],
     charts: [],
     goals,
-    notes:
-      context.etcd === undefined || context.etcdLoad !== undefined
-        ? []
-        : [`Listings of etcd are measured with etcdctl alone; for its Go client: ${GO_LOAD_INSTALL.etcd}.`],
+    notes,
     failures: attempts.failures,
     raw: found,
+  }
+}
+
+/** Reads the range once in each way, while other clients record a history. Returns a note about that history. */
+async function warmUp({ store, dialect, system, read }: Filled): Promise<string> {
+  const readAll = async (): Promise<void> => {
+    for (const what of WHAT) await read(what)
+  }
+  const { operations } = await checkBeside(system.urls, 'listings', readAll(), { dialect, pauseMs: HISTORY_PAUSE_MS })
+  await waitUntilIdle(system, IDLE_MS_MAX)
+  return `Linearizable history during listings: ${operations} operations on ${store}.`
+}
+
+async function measure({ store, system, read }: Filled, what: What): Promise<Measurement | undefined> {
+  // Exclude the other nodes, which receive no requests but do background work.
+  const { pid } = system.processes[0]!
+  const before = cpuMicros(pid)
+  const reading = await read(what)
+  return reading && { store, what, ms: reading.ms, cpuMs: (cpuMicros(pid) - before) / 1_000 / reading.times }
+}
+
+/** Kills and restarts a follower of each store in each round. `resident` has the memory of each store's nodes. */
+async function footprintTable(
+  { rounds }: BenchContext,
+  stores: readonly Filled[],
+  resident: readonly (readonly number[])[],
+): Promise<Table> {
+  const readyMs = stores.map((): number[] => [])
+  for (let round = 0; round < rounds; round++)
+    for (const [at, { system }] of stores.entries())
+      readyMs[at]!.push(await restart((await system.leaderFirst()).nodes.slice(1, 2)))
+  return {
+    title: 'Memory and restarts',
+    head: ['', ...stores.map(({ store }) => store)],
+    rows: [
+      ['Resident memory of a node after filling, MiB', ...resident.map((bytes) => spread(summarize(bytes), mebibytes))],
+      ['Restart of a killed follower until it is ready, ms', ...readyMs.map((ms) => spread(summarize(ms), whole))],
+    ],
   }
 }
 

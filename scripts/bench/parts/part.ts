@@ -1,10 +1,13 @@
 // The interface of a part of the benchmark.
 import type { Reached } from '../goals.ts'
+import type { BarChart } from '../bar-chart.ts'
 import type { Chart } from '../chart.ts'
 import type { System } from '../systems/system.ts'
 
 export interface BenchContext {
   readonly quorate: System
+  /** Another build of Quorate, which the requests part measures as well. */
+  readonly baseline: System | undefined
   /** Undefined if etcd is not installed. Parts then measure only Quorate and say so in their notes. */
   readonly etcd: System | undefined
   /** Path of the load generator with etcd's Go client; undefined if it cannot be built. */
@@ -25,8 +28,10 @@ export interface BenchContext {
   readonly faults: number
   /** Maximum number of keys in the keys part; a power of ten. */
   readonly keysMax: number
-  /** Whether to run fewer workloads, so that the benchmark takes about two minutes. */
+  /** Whether to run fewer workloads, for a first impression. */
   readonly isShort: boolean
+  /** Whether to run the workloads that the published results omit. */
+  readonly isExhaustive: boolean
   /** Prints a line of progress. */
   readonly progress: (line: string) => void
 }
@@ -49,10 +54,16 @@ export interface NamedChart {
   readonly chart: Chart
 }
 
+export interface NamedBarChart {
+  /** File name without extension. */
+  readonly name: string
+  readonly chart: BarChart
+}
+
 export interface PartResult {
   readonly title: string
   readonly tables: readonly Table[]
-  readonly charts: readonly NamedChart[]
+  readonly charts: readonly (NamedChart | NamedBarChart)[]
   /** Results for the table of goals. */
   readonly goals: readonly Reached[]
   /** Facts that a reader needs: what was omitted and why, and what was unusual. */
@@ -68,10 +79,10 @@ export interface Part {
   /** One line for `--help`. */
   readonly summary: string
   /**
-   * Which runs include the part: `always` means every run, `matrix` every run except `--short`, `full` only the
-   * complete run, and `by name` only runs that select the part explicitly.
+   * Which runs include the part: `always` means every run, `default` every run except `--short`, `all` only `--all`,
+   * and `by name` only runs that select the part explicitly.
    */
-  readonly runs: 'always' | 'matrix' | 'full' | 'by name'
+  readonly runs: 'always' | 'default' | 'all' | 'by name'
   /** Estimated duration on two idle cores. */
   estimateSeconds(context: BenchContext): number
   run(context: BenchContext): Promise<PartResult>

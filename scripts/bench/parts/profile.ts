@@ -121,7 +121,6 @@ async function overHttp(system: RunningSystem, { name, kind, clients }: Load, fo
   const asked = {
     folder,
     url: system.urls[0]!,
-    dialect: 'quorate',
     kind,
     connections: clients,
     keys,

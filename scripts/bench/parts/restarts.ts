@@ -74,7 +74,8 @@ export async function measureRestarts(
   return measured
 }
 
-async function restart(nodes: RunningSystem['nodes']): Promise<number> {
+/** Kills the nodes, starts them again, and returns the milliseconds until all are ready. */
+export async function restart(nodes: RunningSystem['nodes']): Promise<number> {
   await Promise.all(nodes.map((node) => node.process.stop('SIGKILL')))
   const beganMs = performance.now()
   for (const node of nodes) node.process.start()
@@ -100,7 +101,7 @@ function rowOf(point: Restarts): string[] {
 
 const span = (summary: Summary): string => spread(summary, (value) => value.toFixed(0))
 
-const mebibytes = (bytes: number): string => (bytes / MiB).toFixed(0)
+export const mebibytes = (bytes: number): string => (bytes / MiB).toFixed(0)
 
 export function restartCharts(points: readonly Restarts[]): NamedChart[] {
   if (points.length === 0) return []

@@ -51,7 +51,7 @@ interface Measurement {
 
 export const tls: Part = {
   name: 'tls',
-  runs: 'full',
+  runs: 'all',
   summary: 'puts and gets a second over https and over plain HTTP',
   estimateSeconds: ({ rounds, seconds }) => 70 + rounds * (seconds + 2.5) * 12,
   run,

@@ -1,5 +1,6 @@
 // Quorate as users run it: `quorate serve` from dist, with default settings.
-import { join } from 'node:path'
+import { existsSync, readFileSync } from 'node:fs'
+import { join, resolve } from 'node:path'
 import { execPath } from 'node:process'
 import { fileURLToPath } from 'node:url'
 import { request } from 'undici'
@@ -29,6 +30,19 @@ export const quorate: System = {
     'a write is on the disks of a majority (O_DSYNC) and applied before the answer; a majority confirms each read, so reads are linearizable; history, digests and sessions are enabled; ' +
     (SETTINGS.length === 0 ? 'default settings' : SETTINGS.join(', ')),
   start,
+}
+
+/** Returns the Quorate that is built in another checkout, or the reason why it cannot be used. */
+export function baselineIn(checkout: string): System | { readonly absent: string } {
+  const bin = resolve(checkout, 'dist/cli/quorate.cjs')
+  if (!existsSync(bin)) return { absent: `${bin} does not exist; run "npm install" in that checkout to build it` }
+  const { version } = JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8')) as { readonly version: string }
+  return {
+    name: `Baseline ${version}`,
+    version: `on Node.js ${process.version}`,
+    promises: 'another build of Quorate, with the same settings',
+    start: (dir, options) => start(dir, { ...options, bin }),
+  }
 }
 
 async function start(dir: string, options: StartOptions): Promise<RunningSystem> {

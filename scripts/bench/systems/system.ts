@@ -89,13 +89,14 @@ export async function until<T>(what: string, claim: () => Promise<T | undefined>
  */
 const REST_MICROS_MAX = 100_000
 
-/** Waits until all nodes have finished their background work. */
-export async function waitUntilIdle({ processes }: RunningSystem): Promise<void> {
+/** Waits until all nodes have finished their background work, but no longer than `patienceMs`, if it is given. */
+export async function waitUntilIdle({ processes }: RunningSystem, patienceMs = Infinity): Promise<void> {
+  const endMs = performance.now() + patienceMs
   const used = (): number => processes.reduce((micros, { pid }) => micros + cpuMicros(pid), 0)
   await until('the nodes to be idle', async () => {
     const before = used()
     await new Promise((resolve) => setTimeout(resolve, 1_000))
-    return used() - before < REST_MICROS_MAX * processes.length ? true : undefined
+    return used() - before < REST_MICROS_MAX * processes.length || performance.now() > endMs ? true : undefined
   })
 }
 
@@ -136,6 +137,7 @@ async function runningSystem<Node extends RunningNode>(
 ): Promise<RunningSystem> {
   const leaderAmong = (list: readonly Node[]): Promise<number> =>
     until('a leader', async () => {
+      if (!list.some(({ process }) => process.isRunning)) list[0]!.process.assertRunning()
       const answers = await Promise.all(list.map((node) => isLeader(node)))
       const at = answers.lastIndexOf(true)
       return at < 0 ? undefined : at

@@ -13,7 +13,8 @@ test('cells are escaped', () => {
 const verdicts = (id: GoalId, values: readonly number[]): string[] => values.map((value) => verdictOn({ id, value }))
 
 test('verdicts respect whether higher or lower is better', () => {
-  expect(verdicts('http-put', [1.9, 2, 2.9, 3])).toEqual(['missed', 'reached', 'reached', 'stretch'])
+  expect(verdicts('http-put', [2.4, 2.5, 2.9, 3])).toEqual(['missed', 'reached', 'reached', 'stretch'])
+  expect(verdicts('ttl-put', [0.74, 0.75, 9])).toEqual(['missed', 'reached', 'reached'])
   expect(verdicts('disk-128', [9, 8, 6])).toEqual(['missed', 'reached', 'stretch'])
 })
 
@@ -47,7 +48,7 @@ test('each part has tables, charts and notes, and the goals come last', () => {
       },
     ],
   )
-  expect(text).toContain(`| ${GOALS['http-put'].workload} | 2x | 3x | 2.50x | reached |`)
+  expect(text).toContain(`| ${GOALS['http-put'].workload} | 2.5x | 3x | 2.50x | reached |`)
   expect(text.indexOf('## Part one')).toBeLessThan(text.indexOf('## Goals'))
   expect(text).toContain('### Numbers\n\n| n |\n| --- |\n| 1 |')
   expect(text).toContain('![A curve](curve.svg)\n\n- mind this')

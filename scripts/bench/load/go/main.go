@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"math/rand"
 	"os"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -19,20 +20,22 @@ import (
 )
 
 var (
-	endpoints   = flag.String("endpoints", "http://127.0.0.1:2379", "addresses, with commas between them")
-	operation   = flag.String("op", "put", "put, get, txn, fill: each key once, in transactions; for etcd also list, list-keys, count: all keys")
-	clients     = flag.Int("clients", 64, "clients in a closed loop")
-	connections = flag.Int("connections", 0, "connections that the clients share; 0: one for 16 clients")
-	seconds     = flag.Float64("seconds", 5, "how long")
-	keys        = flag.Int("keys", 20000, "how many different keys")
-	from        = flag.Int("from", 0, "the number of the first key to fill")
-	keyBytes    = flag.Int("key-bytes", 0, "pad keys to this length")
-	valueBytes  = flag.Int("value-bytes", 128, "length of a value")
-	prefix      = flag.String("prefix", "bench/", "what keys begin with")
-	batch       = flag.Int("batch", 128, "puts in a transaction")
-	rate        = flag.Float64("rate", 0, "open loop at so many operations a second; 0: closed loop")
-	timeoutMs   = flag.Int("timeout-ms", 5000, "how long an operation may take before it counts as an error")
-	seed        = flag.Int64("seed", 1, "of keys and values")
+	endpoints    = flag.String("endpoints", "http://127.0.0.1:2379", "addresses, with commas between them")
+	operation    = flag.String("op", "put", "put, get, txn, sequence, fill: each key once, in transactions; for etcd also put-if-exists, put-with-lease, get-serializable, and list, list-keys, count: all keys")
+	sequenceFile = flag.String("sequence-file", "", "for the operation sequence: one number per line; n gets key n, keys+n puts it")
+	headers      = flag.String("headers", "", "for etcd: gRPC metadata of each call, as name,value,name,value")
+	clients      = flag.Int("clients", 64, "clients in a closed loop")
+	connections  = flag.Int("connections", 0, "connections that the clients share; 0: one for 16 clients")
+	seconds      = flag.Float64("seconds", 5, "how long")
+	keys         = flag.Int("keys", 10000, "how many different keys")
+	from         = flag.Int("from", 0, "the number of the first key to fill")
+	keyBytes     = flag.Int("key-bytes", 0, "pad keys to this length")
+	valueBytes   = flag.Int("value-bytes", 128, "length of a value")
+	prefix       = flag.String("prefix", "bench/", "what keys begin with")
+	batch        = flag.Int("batch", 128, "puts in a transaction")
+	rate         = flag.Float64("rate", 0, "open loop at so many operations a second; 0: closed loop")
+	timeoutMs    = flag.Int("timeout-ms", 5000, "how long an operation may take before it counts as an error")
+	seed         = flag.Int64("seed", 1, "of keys and values")
 )
 
 // Limit for concurrent requests of the open loop. Reaching it means that the store cannot sustain the rate.
@@ -42,6 +45,9 @@ const openLoopWorkers = 2000
 
 // Number of random values. There are enough that no store benefits from compressing repeated values.
 const valuesPrepared = 1000
+
+// Limit for the total size of the random values.
+const valuesBytesMax = 16 << 20
 
 // A connection to the store, safe for concurrent use. The file store_<tag>.go defines `connect`.
 type store interface {
@@ -63,6 +69,10 @@ func main() {
 	values := prepareValues()
 	conns := dial()
 	run := &run{conns: conns, values: values}
+	if *operation == "sequence" {
+		run.sequence = readSequence()
+		run.position = rand.New(rand.NewSource(*seed)).Int63n(int64(len(run.sequence)))
+	}
 	switch {
 	case *operation == "fill":
 		run.fill()
@@ -104,13 +114,41 @@ func dial() []store {
 
 func prepareValues() []string {
 	dice := rand.New(rand.NewSource(*seed))
-	values := make([]string, valuesPrepared)
+	count := valuesPrepared
+	if count**valueBytes > valuesBytesMax {
+		count = valuesBytesMax / *valueBytes + 1
+	}
+	values := make([]string, count)
 	for at := range values {
 		value := make([]byte, *valueBytes)
 		dice.Read(value)
 		values[at] = string(value)
 	}
 	return values
+}
+
+func readSequence() []int {
+	text, err := os.ReadFile(*sequenceFile)
+	if err != nil {
+		fail(err)
+	}
+	var sequence []int
+	for _, field := range strings.Fields(string(text)) {
+		number, err := strconv.Atoi(field)
+		if err != nil {
+			fail(err)
+		}
+		sequence = append(sequence, number)
+	}
+	return sequence
+}
+
+func getExisting(ctx context.Context, conn store, number int) (int, error) {
+	isThere, err := conn.get(ctx, key(number))
+	if err == nil && !isThere {
+		return 0, fmt.Errorf("missing key: fill the store first")
+	}
+	return 1, err
 }
 
 func key(number int) string {
@@ -126,14 +164,17 @@ func (r *run) perform(conn store, dice *rand.Rand) (int, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Duration(*timeoutMs)*time.Millisecond)
 	defer cancel()
 	switch *operation {
-	case "put":
+	// The variants are implemented by store_etcd.go.
+	case "put", "put-if-exists", "put-with-lease":
 		return 1, conn.put(ctx, key(dice.Intn(*keys)), r.values[dice.Intn(len(r.values))])
-	case "get":
-		isThere, err := conn.get(ctx, key(dice.Intn(*keys)))
-		if err == nil && !isThere {
-			return 0, fmt.Errorf("missing key: fill the store first")
+	case "get", "get-serializable":
+		return getExisting(ctx, conn, dice.Intn(*keys))
+	case "sequence":
+		number := r.sequence[atomic.AddInt64(&r.position, 1)%int64(len(r.sequence))]
+		if number < *keys {
+			return getExisting(ctx, conn, number)
 		}
-		return 1, err
+		return 1, conn.put(ctx, key(number-*keys), r.values[dice.Intn(len(r.values))])
 	case "list", "list-keys", "count":
 		from, isLister := conn.(lister)
 		if !isLister {
@@ -163,11 +204,14 @@ func (r *run) perform(conn store, dice *rand.Rand) (int, error) {
 
 // State shared by the workers of a run.
 type run struct {
-	conns   []store
-	values  []string
-	started time.Time
-	ended   time.Time
-	record  recorder
+	// The index of the last operation taken from the sequence.
+	position int64
+	sequence []int
+	conns    []store
+	values   []string
+	started  time.Time
+	ended    time.Time
+	record   recorder
 }
 
 func (r *run) closedLoop() {

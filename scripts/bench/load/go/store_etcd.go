@@ -5,14 +5,22 @@ package main
 
 import (
 	"context"
+	"errors"
+	"strings"
 	"time"
 
 	"go.etcd.io/etcd/clientv3"
 	"go.uber.org/zap"
+	"google.golang.org/grpc/metadata"
 )
 
+const leaseSeconds = 3600
+
 type etcd struct {
-	client *clientv3.Client
+	client  *clientv3.Client
+	headers metadata.MD
+	// Options of each put or get, as the operation requires.
+	options []clientv3.OpOption
 }
 
 func connect(endpoints []string) (store, error) {
@@ -24,20 +32,59 @@ func connect(endpoints []string) (store, error) {
 		DialTimeout: 5 * time.Second,
 		LogConfig:   &silent,
 	})
-	return etcd{client}, err
+	if err != nil {
+		return nil, err
+	}
+	conn := etcd{client: client}
+	if *headers != "" {
+		conn.headers = metadata.Pairs(strings.Split(*headers, ",")...)
+	}
+	switch *operation {
+	case "get-serializable":
+		conn.options = []clientv3.OpOption{clientv3.WithSerializable()}
+	case "put-with-lease":
+		// The lease is granted before the measurement starts, and all puts of the connection share it.
+		ctx, cancel := context.WithTimeout(context.Background(), time.Duration(*timeoutMs)*time.Millisecond)
+		defer cancel()
+		lease, err := client.Grant(ctx, leaseSeconds)
+		if err != nil {
+			return nil, err
+		}
+		conn.options = []clientv3.OpOption{clientv3.WithLease(lease.ID)}
+	}
+	return conn, nil
+}
+
+func (e etcd) withHeaders(ctx context.Context) context.Context {
+	if e.headers == nil {
+		return ctx
+	}
+	return metadata.NewOutgoingContext(ctx, e.headers)
 }
 
 func (e etcd) put(ctx context.Context, key, value string) error {
-	_, err := e.client.Put(ctx, key, value)
+	if *operation == "put-if-exists" {
+		return e.putIfExists(e.withHeaders(ctx), key, value)
+	}
+	_, err := e.client.Put(e.withHeaders(ctx), key, value, e.options...)
+	return err
+}
+
+func (e etcd) putIfExists(ctx context.Context, key, value string) error {
+	exists := clientv3.Compare(clientv3.CreateRevision(key), ">", 0)
+	response, err := e.client.Txn(ctx).If(exists).Then(clientv3.OpPut(key, value)).Commit()
+	if err == nil && !response.Succeeded {
+		return errors.New("the comparison failed, so nothing was written: fill the store first")
+	}
 	return err
 }
 
 func (e etcd) get(ctx context.Context, key string) (bool, error) {
-	answer, err := e.client.Get(ctx, key)
+	response, err := e.client.Get(e.withHeaders(ctx), key, e.options...)
 	if err != nil {
 		return false, err
 	}
-	return len(answer.Kvs) > 0, nil
+	return len(response.Kvs) > 0, nil
 }
 
 func (e etcd) list(ctx context.Context, prefix, operation string) (int, error) {

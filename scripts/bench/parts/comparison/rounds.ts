@@ -1,0 +1,177 @@
+// Warms up the trials of a comparison, checks linearizability under each load, and measures them in alternating rounds.
+import { checkBeside } from '../../history.ts'
+import type { LoadResult } from '../../load/load-result.ts'
+import { cpuMicros, mainThreadMicros } from '../../measure.ts'
+import { median } from '../../statistics.ts'
+import { waitUntilIdle } from '../../systems/system.ts'
+import type { RunningSystem } from '../../systems/system.ts'
+import { Attempts } from '../attempt.ts'
+import { assertClean, LEAD_IN_SECONDS } from '../drivers.ts'
+import type { BenchContext, PartResult } from '../part.ts'
+import { revisionOf } from './testbed.ts'
+import type { Subject, Testbed, Trial } from './testbed.ts'
+
+/** A row of a table: the same workload for each of the table's columns. */
+export interface Workload {
+  readonly name: string
+  readonly trials: readonly (Trial | undefined)[]
+}
+
+/** One valid measurement. CPU times are in microseconds per operation. */
+export interface Sample {
+  readonly round: number
+  readonly result: LoadResult
+  readonly serverCpu: number
+  readonly leaderMainThreadCpu: number
+  /** CPU usage of the other clusters during the measurement, in cores. */
+  readonly idleCores: number
+}
+
+export type Samples = ReadonlyMap<Trial, readonly Sample[]>
+
+export interface RoundOptions {
+  /** For each workload and store. */
+  readonly warmUpSeconds: number
+  /** Whether the load leaves background work that must finish before the next cluster is measured. */
+  readonly settles?: boolean
+}
+
+/** The pause of the clients that record a history, which keeps their share of the load small. */
+const HISTORY_PAUSE_MS = 10
+const SETTLE_MS_MAX = 3_000
+/** Time to start a generator twice and to query the nodes. */
+const OVERHEAD_SECONDS = 0.3
+
+export const secondsPerTrial = ({ rounds, seconds }: BenchContext, warmUpSeconds: number): number =>
+  warmUpSeconds + OVERHEAD_SECONDS + rounds * (LEAD_IN_SECONDS + seconds + OVERHEAD_SECONDS)
+
+export class Comparison {
+  readonly samples = new Map<Trial, Sample[]>()
+  readonly #context: BenchContext
+  readonly #testbed: Testbed
+  readonly #attempts: Attempts
+  readonly #labels = new Map<Trial, string>()
+  readonly #discarded: string[] = []
+  /** Number of operations in the checked histories of each store. */
+  readonly #checked = new Map<string, number>()
+
+  constructor(context: BenchContext, part: string, testbed: Testbed) {
+    this.#context = context
+    this.#testbed = testbed
+    this.#attempts = new Attempts(context, part)
+  }
+
+  /**
+   * A trial that several workloads share is warmed up once for each, so every store gets the same warm-up. Every other
+   * round runs in reverse order, which cancels a steady drift of the machine's speed.
+   */
+  async run(workloads: readonly Workload[], { warmUpSeconds, settles = false }: RoundOptions): Promise<void> {
+    const trials = new Set<Trial>()
+    const settle = async ({ subject }: Trial): Promise<void> => {
+      if (settles) await waitUntilIdle(subject.system, SETTLE_MS_MAX)
+    }
+    for (const { name, trials: row } of workloads) {
+      this.#context.progress(`warming up: ${name}`)
+      for (const trial of row.filter((candidate) => candidate !== undefined)) {
+        const label = `${name}, ${trial.subject.name}, ${trial.generator}`
+        this.#labels.set(trial, label)
+        trials.add(trial)
+        await this.#attempts.make(`warm-up of ${label}`, () => this.#warmUp(trial, label, warmUpSeconds))
+        await settle(trial)
+      }
+    }
+    for (let round = 0; round < this.#context.rounds; round++) {
+      for (const trial of round % 2 === 0 ? [...trials] : [...trials].toReversed()) {
+        const what = `round ${round + 1}: ${this.#labels.get(trial)!}`
+        await this.#attempts.make(what, () => this.#record(trial, round, what))
+        await settle(trial)
+      }
+    }
+  }
+
+  /** Returns the fields that the results of all comparisons have in common. */
+  summary(notes: readonly string[] = []): Pick<PartResult, 'notes' | 'failures' | 'raw'> {
+    const measured = [...this.samples]
+    const idle = this.#testbed.subjects.flatMap((subject) => {
+      const samples = measured.flatMap(([trial, taken]) => (trial.subject === subject ? taken : []))
+      if (samples.length === 0) return []
+      return [`${median(samples.map(({ idleCores }) => idleCores)).toFixed(2)} while ${subject.name} was measured`]
+    })
+    const checked = [...this.#checked].map(([name, operations]) => `${operations} operations on ${name}`)
+    return {
+      notes: [
+        ...notes,
+        ...this.#testbed.absences(),
+        ...(checked.length > 0 ? [`Linearizable histories under these loads: ${checked.join(', ')}.`] : []),
+        ...(idle.length > 0 ? [`Cores used by the idle clusters: ${idle.join(', ')}.`] : []),
+        ...this.#discarded,
+      ],
+      failures: this.#attempts.failures,
+      raw: Object.fromEntries(measured.map(([trial, samples]) => [this.#labels.get(trial)!, samples])),
+    }
+  }
+
+  /** Records the history during the warm-up, so that its clients do not affect a measurement. */
+  async #warmUp(trial: Trial, label: string, seconds: number): Promise<void> {
+    const { name, system, dialect } = trial.subject
+    const { urls } = await system.leaderFirst()
+    const load = trial.drive({ urls, seconds, seed: 0 })
+    if (dialect === undefined) return void (await load)
+    const { operations } = await checkBeside(urls, label, load, { dialect, pauseMs: HISTORY_PAUSE_MS })
+    this.#checked.set(name, (this.#checked.get(name) ?? 0) + operations)
+  }
+
+  /** An invalid measurement is reported and taken again, once. */
+  async #record(trial: Trial, round: number, what: string): Promise<void> {
+    const others = this.#testbed.subjects.filter((subject) => subject !== trial.subject)
+    const take = (): Promise<Sample> => measure(trial, others, round, this.#context.seconds)
+    const sample = await take().catch((error: unknown) => {
+      this.#discarded.push(`Discarded and measured again: ${what}: ${String(error)}`)
+      this.#context.progress(this.#discarded.at(-1)!)
+      return take()
+    })
+    this.samples.set(trial, [...(this.samples.get(trial) ?? []), sample])
+    this.#context.progress(
+      `${what}: ${sample.result.perSecond.toFixed(0)} per second, ${sample.serverCpu.toFixed(0)} µs`,
+    )
+  }
+}
+
+const cpuOf = ({ processes }: RunningSystem): number => processes.reduce((sum, { pid }) => sum + cpuMicros(pid), 0)
+
+/** Throws if a request failed, if the leader changed, or if the store wrote less than the generator counted. */
+async function measure(trial: Trial, others: readonly Subject[], round: number, seconds: number): Promise<Sample> {
+  const { dialect } = trial.subject
+  const system = await trial.subject.system.leaderFirst()
+  const revision = async (): Promise<number | undefined> =>
+    trial.isWrite && dialect !== undefined ? await revisionOf(system.urls[0]!, dialect) : undefined
+  const counters = (): Record<'servers' | 'mainThread' | 'others' | 'micros', number> => ({
+    servers: cpuOf(system),
+    mainThread: mainThreadMicros(system.processes[0]!.pid),
+    others: others.reduce((sum, other) => sum + (isRunning(other) ? cpuOf(other.system) : 0), 0),
+    micros: performance.now() * 1_000,
+  })
+  let before = counters()
+  let firstRevision: number | undefined
+  const onStart = async (): Promise<void> => {
+    firstRevision = await revision()
+    before = counters()
+  }
+  const result = await trial.drive({ urls: system.urls, seconds, seed: round + 1, onStart })
+  const after = counters()
+  const { operations } = assertClean(trial.generator, result)
+  if (operations === 0) throw new Error('no operation completed')
+  if ((await system.leader()) !== 0) throw new Error('the leader changed')
+  const written = firstRevision === undefined ? operations : (await revision())! - firstRevision
+  if (written < operations) throw new Error(`${operations} writes were counted, but only ${written} were applied`)
+  return {
+    round,
+    result,
+    serverCpu: (after.servers - before.servers) / operations,
+    leaderMainThreadCpu: (after.mainThread - before.mainThread) / operations,
+    idleCores: (after.others - before.others) / (after.micros - before.micros),
+  }
+}
+
+/** A cluster that has lost a node fails its own measurements, and must not fail those of the others. */
+const isRunning = ({ system }: Subject): boolean => system.nodes.every(({ process }) => process.isRunning)

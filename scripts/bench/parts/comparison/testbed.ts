@@ -1,0 +1,136 @@
+// The clusters of a comparison, and the loads that each generator can put on them.
+import { request } from 'undici'
+import { removeFolder, temporaryFolder } from '../../cleanup.ts'
+import { runClientLoad } from '../../load/client-run.ts'
+import type { ClientLoadRequest } from '../../load/client-run.ts'
+import { GO_LOAD_INSTALL, runGoLoad } from '../../load/go-load.ts'
+import type { GoLoadOptions } from '../../load/go-load.ts'
+import type { LoadResult } from '../../load/load-result.ts'
+import type { Dialect } from '../../load/requests.ts'
+import { runWrk, WRK_INSTALL } from '../../load/wrk.ts'
+import type { WrkOptions } from '../../load/wrk.ts'
+import { ETCD_INSTALL } from '../../systems/etcd.ts'
+import type { RunningSystem, System } from '../../systems/system.ts'
+import { fillKeys, LEAD_IN_SECONDS } from '../drivers.ts'
+import type { Fill } from '../drivers.ts'
+import type { BenchContext } from '../part.ts'
+
+export interface Subject {
+  readonly name: string
+  readonly system: RunningSystem
+  /** Undefined for a server whose histories are not checked. */
+  readonly dialect: Dialect | undefined
+}
+
+export interface Pass {
+  /** The leader comes first. */
+  readonly urls: readonly string[]
+  readonly seconds: number
+  readonly seed: number
+  /** Given if the pass is measured. Awaited after the lead-in, when the measurement starts. */
+  readonly onStart?: () => Promise<void>
+}
+
+/** One load on one cluster. Several rows of a table can share a trial, which is then measured once in each round. */
+export interface Trial {
+  readonly subject: Subject
+  readonly generator: string
+  /** Whether every operation must create a revision. A measurement that creates fewer is invalid. */
+  readonly isWrite: boolean
+  drive(pass: Pass): Promise<LoadResult>
+}
+
+type WrkLoad = Omit<WrkOptions, 'folder' | 'url' | 'seconds' | 'seed' | keyof Fill>
+type GoLoad = Omit<GoLoadOptions, 'endpoints'>
+
+/** Trials are undefined if their store or their generator is not installed. */
+export class Testbed {
+  /** A temporary directory for the generators' input. */
+  readonly folder = temporaryFolder('requests')
+  readonly subjects: Subject[] = []
+  readonly #context: BenchContext
+  readonly #data: Omit<Fill, 'from'>
+
+  constructor(context: BenchContext, data: Omit<Fill, 'from'>) {
+    this.#context = context
+    this.#data = data
+  }
+
+  /** Starts a store with three nodes, or a reference server. If the store has a dialect, it is filled with the keys. */
+  async start(store: System | undefined, dialect?: Dialect): Promise<Subject | undefined> {
+    if (store === undefined) return undefined
+    this.#context.progress(`starting ${store.name}`)
+    const subject = { name: store.name, dialect, system: await store.start(temporaryFolder('store'), { nodes: 3 }) }
+    this.subjects.push(subject)
+    if (dialect !== undefined) await fillKeys(this.#context, subject.system, dialect, this.#data)
+    return subject
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all(this.subjects.map(({ system }) => system.stop()))
+    removeFolder(this.folder)
+  }
+
+  wrk(subject: Subject | undefined, load: WrkLoad): Trial | undefined {
+    if (subject === undefined || !this.#context.hasWrk) return undefined
+    const drive = withLeadIn(({ urls, seconds, seed }) =>
+      runWrk({ ...this.#data, ...load, folder: this.folder, url: urls[0]!, seconds, seed }),
+    )
+    return { subject, generator: 'wrk', isWrite: load.kind === 'put', drive }
+  }
+
+  /** Uses etcd's Go client and the leader, unless `program` names the generator of another store. */
+  go(subject: Subject | undefined, load: GoLoad, program?: string): Trial | undefined {
+    const path = program ?? this.#context.etcdLoad
+    if (subject === undefined || path === undefined) return undefined
+    const drive = withLeadIn(({ urls, seconds, seed }) => {
+      const endpoints = program === undefined ? urls.slice(0, 1) : urls
+      return runGoLoad(path, { ...this.#data, ...load, endpoints, seconds, seed, timeoutMs: 10_000 })
+    })
+    return { subject, generator: 'Go client', isWrite: load.op.startsWith('put'), drive }
+  }
+
+  /** The generator with the TypeScript client runs its own lead-in, which also warms up the client's code. */
+  client(subject: Subject | undefined, load: Omit<ClientLoadRequest, 'endpoints'>): Trial | undefined {
+    if (subject === undefined) return undefined
+    const drive = async ({ urls, seconds, seed, onStart }: Pass): Promise<LoadResult> => {
+      let started: Promise<void> | undefined
+      const options = { ...this.#data, ...load, endpoints: urls, seconds, seed, warmsUp: onStart !== undefined }
+      const result = await runClientLoad(options, () => void (started = onStart?.()))
+      await started
+      return result
+    }
+    // This generator does not pause after its lead-in, so the revision at the start of the measurement is unknown.
+    return { subject, generator: 'TypeScript client', isWrite: false, drive }
+  }
+
+  /** Names the missing packages and how to install them. */
+  absences(): string[] {
+    const { hasWrk, etcd, etcdLoad } = this.#context
+    const notes = hasWrk ? [] : [`wrk is not installed (Debian: ${WRK_INSTALL}): HTTP was not measured.`]
+    if (etcd === undefined) notes.push(`etcd is not installed (Debian: ${ETCD_INSTALL}): it was not measured.`)
+    else if (etcdLoad === undefined)
+      notes.push(`etcd's Go client could not be built (Debian: ${GO_LOAD_INSTALL.etcd}): etcd was not measured.`)
+    return notes
+  }
+}
+
+const withLeadIn =
+  (load: Trial['drive']): Trial['drive'] =>
+  async (pass) => {
+    if (pass.onStart !== undefined) {
+      await load({ ...pass, seconds: LEAD_IN_SECONDS })
+      await pass.onStart()
+    }
+    return await load(pass)
+  }
+
+/** Returns the revision of a node's state. */
+export async function revisionOf(url: string, dialect: Dialect): Promise<number> {
+  if (dialect === 'quorate') {
+    const { body } = await request(`${url}/v1/status`)
+    return ((await body.json()) as { readonly revision: number }).revision
+  }
+  const { body } = await request(`${url}/v3/maintenance/status`, { method: 'POST', body: '{}' })
+  return Number(((await body.json()) as { readonly header: { readonly revision: string } }).header.revision)
+}

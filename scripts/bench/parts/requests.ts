@@ -1,0 +1,216 @@
+// Measures the throughput of common single-key requests, each against its counterpart on etcd, and optionally against
+// another build of Quorate.
+import type { BarChart } from '../bar-chart.ts'
+import type { GoalId, Reached } from '../goals.ts'
+import type { GoLoadOptions } from '../load/go-load.ts'
+import { BENCH_KEYS, BENCH_VALUE_BYTES } from '../load/requests.ts'
+import type { WrkOptions } from '../load/wrk.ts'
+import { grpcFloor } from '../systems/reference-servers.ts'
+import { percent, rangeCell, reached, Results, twoPlaces, whole } from './comparison/results.ts'
+import { Comparison, secondsPerTrial } from './comparison/rounds.ts'
+import type { Sample, Workload } from './comparison/rounds.ts'
+import { Testbed } from './comparison/testbed.ts'
+import type { Trial } from './comparison/testbed.ts'
+import type { BenchContext, Part, PartResult, Table } from './part.ts'
+
+const CALLERS = 256
+const PROXY = { 'X-Forwarded-For': '203.0.113.7', 'X-Request-Id': '3f2b8c1e-6a4d-4e0b-9c57-d1a8e5f60b92' }
+const METADATA = Object.entries(PROXY).flat()
+/** Keys with a TTL are separate from the others, so that they do not change the cost of the other requests. */
+const LEASED = 'lease/'
+
+interface Request {
+  /** The request's goal, which also identifies it. */
+  readonly id: GoalId
+  readonly name: string
+  /** Quorate's request. Without it, Quorate gets the same call as etcd. */
+  readonly http?: Pick<WrkOptions, 'kind' | 'query' | 'headers' | 'prefix'>
+  /** The call of the Go client. Requests that share this object share the measurement of etcd. */
+  readonly call: Pick<GoLoadOptions, 'op' | 'headers' | 'prefix'>
+  /** The request whose rate the goal refers to. By default it refers to etcd's. */
+  readonly relativeTo?: GoalId
+}
+
+const PUT = { op: 'put' } as const
+const GET = { op: 'get' } as const
+
+const REQUESTS: readonly Request[] = [
+  { id: 'http-put', name: 'PUT', http: { kind: 'put' }, call: PUT },
+  {
+    id: 'proxied-put',
+    name: 'PUT with proxy headers',
+    http: { kind: 'put', headers: PROXY },
+    call: { op: 'put', headers: METADATA },
+    relativeTo: 'http-put',
+  },
+  {
+    id: 'conditional-put',
+    name: 'PUT with If-Match',
+    http: { kind: 'put', headers: { 'If-Match': '*' } },
+    call: { op: 'put-if-exists' },
+    relativeTo: 'http-put',
+  },
+  {
+    id: 'ttl-put',
+    name: 'PUT with a TTL',
+    http: { kind: 'put', query: '?ttl=1h', prefix: LEASED },
+    call: { op: 'put-with-lease', prefix: LEASED },
+    relativeTo: 'http-put',
+  },
+  { id: 'http-get', name: 'GET', http: { kind: 'get' }, call: GET },
+  {
+    id: 'proxied-get',
+    name: 'GET with proxy headers',
+    http: { kind: 'get', headers: PROXY },
+    call: { op: 'get', headers: METADATA },
+    relativeTo: 'http-get',
+  },
+  {
+    id: 'stale-get',
+    name: 'Stale GET',
+    http: { kind: 'get', query: '?consistency=stale' },
+    call: { op: 'get-serializable' },
+    relativeTo: 'http-get',
+  },
+  { id: 'grpc-put', name: "Put through etcd's Go client", call: PUT },
+  { id: 'grpc-get', name: "Get through etcd's Go client", call: GET },
+]
+
+/** The order of the measurements, which keeps those that are compared with each other close in time. */
+const ORDER: readonly GoalId[] = [
+  'grpc-get',
+  'http-get',
+  'proxied-get',
+  'stale-get',
+  'grpc-put',
+  'http-put',
+  'proxied-put',
+  'conditional-put',
+  'ttl-put',
+]
+
+const NOTES = [
+  `Proxy headers are ${Object.keys(PROXY).join(' and ')}. etcd receives them as gRPC metadata.`,
+  'The conditional PUT sends "If-Match: *". etcd runs a transaction that puts the key if its create revision is above 0. Every condition holds.',
+  'The PUT with a TTL gives each key its own expiry. etcd attaches the key to a lease that was granted beforehand, which is less work: a lease for each key would need a second call.',
+  'The stale GET is compared with a serializable get. All requests go to the leader.',
+  'A measurement counts only if no request failed, and if the revision advanced by at least the number of writes.',
+]
+
+/** The trials are those of Quorate, etcd and the baseline, in this order. */
+type Row = Request & Workload
+
+const warmUpSecondsOf = ({ seconds }: BenchContext): number => Math.floor(1.5 * seconds) || 1
+
+export const requests: Part = {
+  name: 'requests',
+  runs: 'always',
+  summary: `PUT and GET with proxy headers, conditions, TTLs, stale reads and etcd's Go client, ${CALLERS} callers`,
+  estimateSeconds(context) {
+    const trials = REQUESTS.length * (context.baseline ? 2 : 1) + (context.etcd ? REQUESTS.length - 2 : 0) + 1
+    return 20 + trials * secondsPerTrial(context, warmUpSecondsOf(context))
+  },
+  run,
+}
+
+async function run(context: BenchContext): Promise<PartResult> {
+  const testbed = new Testbed(context, { keys: BENCH_KEYS, valueBytes: BENCH_VALUE_BYTES })
+  try {
+    const rows = await startRows(context, testbed)
+    const comparison = new Comparison(context, 'requests', testbed)
+    const ordered = rows.toSorted((a, b) => ORDER.indexOf(a.id) - ORDER.indexOf(b.id))
+    const floor = {
+      name: "Floor: get through etcd's Go client",
+      trials: [testbed.go(await testbed.start(grpcFloor), { ...GET, clients: CALLERS })],
+    }
+    await comparison.run([floor, ...ordered], { warmUpSeconds: warmUpSecondsOf(context) })
+    const results = new Results(comparison.samples)
+    const etcd = `etcd ${context.etcd?.version ?? ''}`.trim()
+    const tables = [results.rateTable('Throughput', ['Quorate', etcd], rows), cpuTable(results, rows)]
+    tables.push(floorTable(results, floor.trials[0], rows))
+    if (context.baseline !== undefined) tables.push(baselineTable(results, rows, context.baseline.name))
+    return {
+      title: 'Requests',
+      tables,
+      charts: [{ name: 'requests', chart: chartOf(context, results, rows) }],
+      goals: rows.flatMap((row) => goalOf(results, row, rows)),
+      ...comparison.summary(NOTES),
+    }
+  } finally {
+    await testbed.stop()
+  }
+}
+
+async function startRows(context: BenchContext, testbed: Testbed): Promise<Row[]> {
+  const ours = await testbed.start(context.quorate, 'quorate')
+  const etcd = await testbed.start(context.etcd, 'etcd')
+  const baseline = await testbed.start(context.baseline, 'quorate')
+  const onEtcd = new Map(REQUESTS.map(({ call }) => [call, testbed.go(etcd, { ...call, clients: CALLERS })]))
+  return REQUESTS.map((request) => {
+    const { http, call } = request
+    const [first, third] = [ours, baseline].map((subject) =>
+      http === undefined
+        ? testbed.go(subject, { ...call, clients: CALLERS })
+        : testbed.wrk(subject, { ...http, connections: CALLERS }),
+    )
+    return Object.assign({ trials: [first, onEtcd.get(call), third] }, request)
+  })
+}
+
+function goalOf(results: Results, { id, relativeTo, trials: [ours, etcd] }: Row, rows: readonly Row[]): Reached[] {
+  if (relativeTo === undefined) return reached(id, results.ratio(ours, etcd))
+  return reached(id, results.ratio(ours, rows.find((row) => row.id === relativeTo)!.trials[0]), percent)
+}
+
+const mainThread = ({ leaderMainThreadCpu }: Sample): number => leaderMainThreadCpu
+const generator = ({ result }: Sample): number => result.generatorCpu / result.operations
+
+const cpuTable = (results: Results, rows: readonly Row[]): Table => ({
+  title: 'CPU µs per operation, in detail',
+  head: ['', "Main thread of Quorate's leader", "Quorate's load generator", "etcd's load generator"],
+  rows: rows.map(({ name, trials: [ours, etcd] }) => [
+    name,
+    results.cpuCell(ours, mainThread),
+    results.cpuCell(ours, generator),
+    results.cpuCell(etcd, generator),
+  ]),
+})
+
+function floorTable(results: Results, floor: Trial | undefined, rows: readonly Row[]): Table {
+  const [ours, etcd] = rows.find(({ id }) => id === 'grpc-get')!.trials
+  const rates = [results.ratio(floor, etcd), results.ratio(ours, floor)].map((ratio) => rangeCell(ratio, twoPlaces))
+  return {
+    title: "The floor of gRPC on Node.js: gets through etcd's Go client",
+    head: ['', 'Per second', 'Main thread, µs', 'Relative to etcd', 'Quorate, relative to it'],
+    rows: [[grpcFloor.name, rangeCell(results.summary(floor), whole), results.cpuCell(floor, mainThread), ...rates]],
+  }
+}
+
+const baselineTable = (results: Results, rows: readonly Row[], baseline: string): Table => ({
+  title: 'Baseline',
+  head: ['', `${baseline}, per second`, 'CPU µs', "Leader's main thread, µs", 'Rate of this build, relative'],
+  rows: rows.map(({ name, trials: [ours, , old] }) => [
+    name,
+    rangeCell(results.summary(old), whole),
+    results.cpuCell(old, ({ serverCpu }) => serverCpu),
+    results.cpuCell(old, mainThread),
+    rangeCell(results.ratio(ours, old), twoPlaces),
+  ]),
+})
+
+function chartOf({ quorate, etcd, rounds }: BenchContext, results: Results, rows: readonly Row[]): BarChart {
+  const legend = [quorate, etcd].flatMap((store) => (store ? [`${store.name} ${store.version.split(' ')[0]!}`] : []))
+  const barsOf = (trials: readonly (Trial | undefined)[]): BarChart['groups'][number]['bars'] =>
+    trials.slice(0, legend.length).map((trial) => results.summary(trial))
+  const groups = rows.map(({ name, trials }) => {
+    const ratio = results.ratio(trials[0], trials[1])
+    return { name, bars: barsOf(trials), remark: ratio === undefined ? '' : twoPlaces(ratio.median) }
+  })
+  return {
+    title: 'Requests per second',
+    subtitle: `Three nodes, ${CALLERS} callers, ${whole(BENCH_KEYS)} keys, ${BENCH_VALUE_BYTES}-byte values. Bars are medians of ${rounds} rounds; lines show their range.`,
+    legend,
+    remarks: etcd === undefined ? '' : 'Quorate / etcd',
+    groups: groups.filter(({ bars }) => bars.some((bar) => bar !== undefined)),
+  }
+}

@@ -1,0 +1,32 @@
+// SVG elements, colours and axis steps that all charts share.
+
+/** The Okabe-Ito palette, which people with colour blindness can distinguish. */
+export const COLOURS = ['#0072b2', '#d55e00', '#009e73', '#cc79a7', '#e69f00', '#56b4e9', '#000000']
+
+/** Wraps the elements in an image with a white background. */
+export const svgImage = (width: number, height: number, elements: readonly string[]): string =>
+  `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${width} ${height}" width="${width}" height="${height}" font-family="system-ui, sans-serif" font-size="12" fill="#222">\n<rect width="${width}" height="${height}" fill="#fff"/>\n${elements.join('\n')}\n</svg>\n`
+
+/** Rounds up to 1, 2 or 5 times a power of ten. */
+export function niceStep(atLeast: number): number {
+  if (!(atLeast > 0)) return 1
+  const power = 10 ** Math.floor(Math.log10(atLeast))
+  return [1, 2, 5, 10].map((factor) => factor * power).find((step) => step >= atLeast * 0.999)!
+}
+
+/** Abbreviates a number: 20000 becomes 20k. */
+export function shorten(value: number): string {
+  const [divisor, unit] = Math.abs(value) >= 1e6 ? [1e6, 'M'] : Math.abs(value) >= 1e3 ? [1e3, 'k'] : [1, '']
+  return `${Number((value / divisor).toPrecision(4))}${unit}`
+}
+
+export const round = (value: number): string => value.toFixed(1)
+
+export const line = (x1: number, y1: number, x2: number, y2: number, colour: string, more = ''): string =>
+  `<line x1="${round(x1)}" y1="${round(y1)}" x2="${round(x2)}" y2="${round(y2)}" stroke="${colour}" ${more}/>`
+
+export const text = (x: number, y: number, content: string, more = ''): string =>
+  `<text x="${round(x)}" y="${round(y)}" ${more}>${escape(content)}</text>`
+
+const escape = (content: string): string =>
+  content.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;')

@@ -1,0 +1,125 @@
+// A comparison warms up all stores equally, alternates their order, discards invalid measurements, and takes ratios
+// within a round.
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { verdictOn } from '../../../scripts/bench/goals.ts'
+import type { LoadResult } from '../../../scripts/bench/load/load-result.ts'
+import { percent, reached, Results } from '../../../scripts/bench/parts/comparison/results.ts'
+import { Comparison } from '../../../scripts/bench/parts/comparison/rounds.ts'
+import { Testbed } from '../../../scripts/bench/parts/comparison/testbed.ts'
+import type { Subject, Trial } from '../../../scripts/bench/parts/comparison/testbed.ts'
+import type { BenchContext } from '../../../scripts/bench/parts/part.ts'
+import type { RunningSystem } from '../../../scripts/bench/systems/system.ts'
+
+/** Replaces the kernel's counter. Each lead-in uses 5,000 µs, and each measurement 10,000 µs. */
+const cpu = vi.hoisted(() => ({ micros: 0 }))
+vi.mock('../../../scripts/bench/measure.ts', () => ({
+  cpuMicros: () => cpu.micros,
+  mainThreadMicros: () => cpu.micros / 2,
+}))
+
+const resultOf = (perSecond: number, errors = 0): LoadResult => ({
+  operations: perSecond,
+  seconds: 1,
+  perSecond,
+  errors,
+  firstError: errors > 0 ? 'status 412' : '',
+  latency: { p50: 100, p99: 100, p999: 100, max: 100 },
+  longestGap: 0,
+  generatorCpu: 0,
+  generatorLag: { p99: 0, max: 0 },
+  series: [],
+})
+
+/** A store with one process. `leaders` has the results of successive queries for the leader. */
+function subjectOf(name: string, leaders: number[] = [], url = ''): Subject {
+  const system = {
+    urls: [url],
+    processes: [{ role: 'leader', pid: 1 }],
+    leader: async () => leaders.shift() ?? 0,
+    leaderFirst: async () => system,
+  } as unknown as RunningSystem
+  return { name, system, dialect: url === '' ? undefined : 'quorate' }
+}
+
+/** Returns `results` in order when it is measured, and records every pass in `log`. */
+const trialOf = (subject: Subject, results: LoadResult[], log: string[] = []): Trial => ({
+  subject,
+  generator: 'a script',
+  isWrite: subject.dialect !== undefined,
+  async drive({ seconds, onStart }) {
+    log.push(`${onStart === undefined ? 'warm ' : ''}${subject.name} ${seconds}`)
+    cpu.micros += 5_000
+    await onStart?.()
+    cpu.micros += 10_000
+    return onStart === undefined ? resultOf(1) : results.shift()!
+  },
+})
+
+async function compare(rounds: number, ...rows: Trial[][]): Promise<Comparison> {
+  const context = { rounds, seconds: 2, hasWrk: true, progress: () => {} } as unknown as BenchContext
+  const testbed = new Testbed(context, { keys: 1, valueBytes: 1 })
+  onTestFinished(() => testbed.stop())
+  const comparison = new Comparison(context, 'test', testbed)
+  const workloads = rows.map((trials, at) => ({ name: `row ${at + 1}`, trials }))
+  await comparison.run(workloads, { warmUpSeconds: 5 })
+  return comparison
+}
+
+const rates = (...values: number[]): LoadResult[] => values.map((value) => resultOf(value))
+
+test('a shared trial is warmed up for each row and measured once per round', async () => {
+  const log: string[] = []
+  const [http, grpc, etcd] = ['http', 'grpc', 'etcd'].map((name) => trialOf(subjectOf(name), rates(1, 1), log))
+  await compare(2, [http!, etcd!], [grpc!, etcd!])
+  expect(log.join(', ')).toBe(
+    'warm http 5, warm etcd 5, warm grpc 5, warm etcd 5, http 2, etcd 2, grpc 2, grpc 2, etcd 2, http 2',
+  )
+})
+
+test('a ratio is the median of the ratios of all rounds, with minimum and maximum', async () => {
+  const trials = [trialOf(subjectOf('a'), rates(200, 30, 5_000)), trialOf(subjectOf('b'), rates(100, 10, 2_000))]
+  const results = new Results((await compare(3, trials)).samples)
+  const [row] = results.rateTable('', ['a', 'b'], [{ name: 'PUT', trials }]).rows
+  expect(row).toEqual(['PUT', '200 (30 to 5,000)', '50', '100 (10 to 2,000)', '100', '2.50 (2.00 to 3.00)'])
+  expect(reached('http-put', results.ratio(trials[0], trials[1])).map(verdictOn)).toEqual(['reached'])
+  const [share] = reached('ttl-put', results.ratio(trials[1], trials[0]), percent)
+  expect([share!.text, verdictOn(share!)]).toEqual(['40 % (33 % to 50 %)', 'missed'])
+  expect(reached('http-put', results.ratio(trials[0], undefined))).toEqual([])
+})
+
+test('a measurement with errors or a change of leader is reported and taken again', async () => {
+  const failing = trialOf(subjectOf('a'), [resultOf(900, 1), resultOf(100)])
+  const deposed = trialOf(subjectOf('b', [1]), rates(900, 50))
+  const comparison = await compare(1, [failing, deposed])
+  expect(new Results(comparison.samples).ratio(failing, deposed)?.median).toBe(2)
+  const { notes, failures } = comparison.summary()
+  expect(notes.join('\n')).toMatch(/Discarded.*1 errors, the first: status 412\nDiscarded.*the leader changed/)
+  expect(failures).toEqual([])
+})
+
+test('a round that fails twice is a failure, and has no ratio', async () => {
+  const failing = trialOf(subjectOf('a'), [resultOf(900, 1), resultOf(900, 1), resultOf(100)])
+  const other = trialOf(subjectOf('b'), rates(10, 50))
+  const comparison = await compare(2, [failing, other])
+  expect(new Results(comparison.samples).ratio(failing, other)).toMatchObject({ median: 2, count: 1 })
+  expect(comparison.summary().failures).toEqual([expect.stringMatching(/^round 1: row 1, a, .*status 412/)])
+})
+
+test('writes count only if the revision advances, and the history of the warm-up is checked', async () => {
+  // This store acknowledges every write and stores nothing.
+  const server = createServer((request, response) => {
+    const isMissing = request.method === 'GET' && request.url !== '/v1/status'
+    response.writeHead(isMissing ? 404 : 200).end('{"revision":7}')
+  })
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
+  onTestFinished(() => server.close().closeAllConnections())
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  const comparison = await compare(1, [trialOf(subjectOf('a', [], url), rates(100, 100))])
+  expect(comparison.samples.size).toBe(0)
+  expect(comparison.summary().failures).toEqual([
+    expect.stringMatching(/^warm-up of .*the history recorded/),
+    expect.stringContaining('100 writes were counted, but only 0 were applied'),
+  ])
+})
