@@ -8,6 +8,10 @@ import type { ClusterStatus, NodeStatus } from '../api/json/status.ts'
 import type { VersionInfo } from './network/admin-responses.ts'
 import type { DeleteResult, PutResult } from './network/responses.ts'
 import { ClientAuth } from './features/client-auth.ts'
+import { ClientStores } from './features/client-stores.ts'
+import { ShardSet } from './features/shards.ts'
+import { storeEndpoints } from './features/store-endpoints.ts'
+import { parseEndpoints } from './network/endpoint-address.ts'
 import { jsonText } from './values/commands.ts'
 import type { ClientCore } from './core.ts'
 import { diff, listChanges, revert } from './features/history.ts'
@@ -24,7 +28,7 @@ import type { Page } from './features/listing.ts'
 import { acquire, Lock, lockInfoRequest, runLocked } from './features/lock.ts'
 import type { LockInfo, LockOptions } from './features/lock.ts'
 import { Mirror } from './features/mirror.ts'
-import { openCore } from './open-core.ts'
+import { openCore, storePorts } from './open-core.ts'
 import type { ClientPorts } from './open-core.ts'
 import * as requests from './network/requests.ts'
 import { ALLOWED, checkLeaseId, checkNames, checkOptions, NO_OPTIONS } from './values/option-checks.ts'
@@ -50,6 +54,7 @@ import type {
   ReplaceMemberOptions,
   RevertOptions,
   ScanOptions,
+  StoreOptions,
 } from './values/options.ts'
 import { Counter } from './recipes/counter.ts'
 import { ReadWriteLock } from './recipes/read-write-lock.ts'
@@ -70,6 +75,9 @@ import type { SchemaOutput, StandardSchema } from './values/schema.ts'
 import { ConnectionEvents } from './features/connection-events.ts'
 import type { ClientEvents, ClientListener } from './features/connection-events.ts'
 import { isBranded } from '../lib/brand.ts'
+
+/** The clients of a sharded store. */
+export type Shards = ShardSet<Client>
 
 /**
  * A client for one cluster. Create one and share it: it pools connections and tracks the leader.
@@ -94,14 +102,24 @@ export class Client {
 
   readonly #core: ClientCore
   readonly #events: ConnectionEvents
+  readonly #options: ClientOptions
+  readonly #ports: ClientPorts
+  /** The open clients that `store` and `shards` have returned. */
+  readonly #children = new Set<Client>()
+  #parent: Client | undefined
   /** Manages accounts, roles and tokens. */
   readonly auth: ClientAuth
+  /** Lists, creates, moves and drops stores. */
+  readonly stores: ClientStores
 
   constructor(options: ClientOptions, ports: ClientPorts = {}) {
     checkOptions(options, ALLOWED.client)
     this.#core = openCore(options, ports, this)
     this.#events = new ConnectionEvents(this.#core)
     this.auth = new ClientAuth(this.#core)
+    this.stores = new ClientStores(this.#core)
+    this.#options = { ...options }
+    this.#ports = ports
   }
 
   /**
@@ -412,6 +430,22 @@ export class Client {
     return new ReadWriteLock(this.#core, name)
   }
 
+  // Stores
+
+  /**
+   * Opens a client for another store of this cluster, or for a single shard such as `events.3`. Waits while the store is
+   * bootstrapping, and rejects with STORE_NOT_FOUND if it does not exist. Open it once and share it. It is closed
+   * together with this client.
+   */
+  async store(name: string, options: StoreOptions = {}): Promise<Client> {
+    return (await this.#openStore(name, false, options))[0]!
+  }
+
+  /** Like `store`, but opens a client for each shard of a sharded store. */
+  async shards(name: string, options: StoreOptions = {}): Promise<Shards> {
+    return new ShardSet(await this.#openStore(name, true, options))
+  }
+
   // Cluster administration
 
   /** Reads the status of the node at `endpoint` (without retries), or of any node if `endpoint` is omitted. */
@@ -548,15 +582,33 @@ export class Client {
 
   /**
    * Closes the client. Calls in flight reject with CLOSED, and `for await` loops over watches end normally. Leases and
-   * locks are not released; they expire after their TTL. Closing twice has no effect.
+   * locks are not released; they expire after their TTL. The clients that `store` and `shards` returned are closed too.
+   * Closing twice has no effect.
    */
   async close(): Promise<void> {
     this.#events.close()
-    await this.#core.close()
+    const children = [...this.#children].map((child) => child.close())
+    await this.#core.close(children)
+    if (this.#parent !== undefined) this.#parent.#children.delete(this)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close()
+  }
+
+  async #openStore(name: string, isSharded: boolean, options: StoreOptions): Promise<Client[]> {
+    checkOptions(options, ALLOWED.store)
+    const { signal: _, ...own } = options
+    const overrides = Object.fromEntries(Object.entries(own).filter(([, value]) => value !== undefined))
+    const settings = { ...this.#options, token: undefined, tokenFile: undefined, ...overrides }
+    const all = await storeEndpoints(this.#core, parseEndpoints(settings.endpoints), { name, isSharded }, options)
+    this.#core.assertOpen()
+    return all.map((endpoints) => {
+      const child = new Client({ ...settings, endpoints }, storePorts(this.#ports))
+      child.#parent = this
+      this.#children.add(child)
+      return child
+    })
   }
 
   #changeMembers(change: MemberRequest, options: CallOptions): Promise<MembersAnswer> {

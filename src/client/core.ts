@@ -76,7 +76,7 @@ export class ClientCore implements CallHost {
     this.#queue.next()
   }
 
-  #assertOpen(): void {
+  assertOpen(): void {
     if (!this.#isClosed) return
     throw new ClientError('CLOSED', 'the client is closed; create a new Client', {
       outcome: 'not-applied',
@@ -88,7 +88,7 @@ export class ClientCore implements CallHost {
   async run<T>(request: ClientRequest<T>, options: CallOptions, endpoint?: string): Promise<T> {
     const only = endpoint === undefined ? undefined : this.#endpoint(endpoint)
     const { timeoutMs = this.timeoutMs, signal } = options
-    this.#assertOpen()
+    this.assertOpen()
     if (request.isApart === true) return this.track(new Call(this.context, request, { timeoutMs, signal, only }))
     if (!this.#queue.mustWait) return this.#runNow(request, { timeoutMs, signal, only })
     return this.#queue.wait({ name: request.name, timeoutMs, signal }, (calledAtMs) => {
@@ -119,7 +119,7 @@ export class ClientCore implements CallHost {
 
   /** Reads the current value of a key, batched with the other reads in this turn of the event loop. */
   get(key: Key, options: BatchedReadOptions): Promise<GetResult | undefined> {
-    this.#assertOpen()
+    this.assertOpen()
     if (!this.#queue.mustWait) return this.#reads.read(key, options, this.context.lastRevision())
     const { timeoutMs = this.timeoutMs, signal } = options
     return this.#queue.wait({ name: 'get', timeoutMs, signal }, (calledAtMs) =>
@@ -191,7 +191,7 @@ export class ClientCore implements CallHost {
   }
 
   #enqueueWrite(command: ClientCommand, options: WriteCallOptions): Promise<WriteOutcome> {
-    this.#assertOpen()
+    this.assertOpen()
     const sessions = present(this.sessions, 'the session writer of a client with sessions')
     if (!this.#queue.mustWait) return sessions.write(command, options)
     const { name, timeoutMs = this.timeoutMs, signal } = options
@@ -213,7 +213,7 @@ export class ClientCore implements CallHost {
 
   /** Registers a resource to be closed with the client. Returns a function that unregisters it. */
   register(resource: Closable): () => void {
-    this.#assertOpen()
+    this.assertOpen()
     if (this.#resources.size >= RESOURCES_MAX) {
       const message = `this client has reached its limit of ${RESOURCES_MAX} watches, leases and locks; close some, or use another client`
       throw new ClientError('OVERLOADED', message, { outcome: 'not-applied', retryable: false })
@@ -222,7 +222,8 @@ export class ClientCore implements CallHost {
     return () => this.#resources.delete(resource)
   }
 
-  async close(): Promise<void> {
+  /** `others` are the clients that are closing and may still need the transport. */
+  async close(others: readonly Promise<void>[] = []): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true
     this.discovery?.close()
@@ -232,6 +233,7 @@ export class ClientCore implements CallHost {
     this.#reads.end()
     for (const call of this.#calls.values()) call.close()
     await this.sessions?.leave()
+    if (others.length > 0) await Promise.all(others)
     await this.context.transport.close()
   }
 

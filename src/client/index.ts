@@ -1,6 +1,8 @@
 // The public API of `quorate/client`.
 /// <reference types="node" preserve="true" />
 export { Client } from './client.ts'
+export type { Shards } from './client.ts'
+export type { ClientStores } from './features/client-stores.ts'
 export type { ClientPorts } from './open-core.ts'
 export { ClientError } from './values/client-error.ts'
 export type { ClientErrorCode } from './values/client-error.ts'
@@ -56,6 +58,7 @@ export type {
   ReplaceMemberOptions,
   RevertOptions,
   ScanOptions,
+  StoreOptions,
   WriteConditions,
 } from './values/options.ts'
 export type {
@@ -87,5 +90,15 @@ export type { Outcome } from '../api/errors.ts'
 export type { Compare, CompareOperator } from '../api/commands.ts'
 export type { MembersAnswer } from '../api/json/members.ts'
 export type { MemberPurgeStatus, PurgeStatus } from '../api/json/purge.ts'
+export type {
+  CreatedStore,
+  CreateStoreOptions,
+  MachineStatus,
+  ShardsLocation,
+  StoreHealth,
+  StoreList,
+  StoreLocation,
+  StoreStatus,
+} from '../api/json/stores.ts'
 export type { PurgeResult } from './features/purge.ts'
 export type { ClusterStatus, MemberStatus, NodeRole, NodeStatus } from '../api/json/status.ts'

@@ -59,6 +59,19 @@ export function openCore(options: ClientOptions, given: ClientPorts, client: obj
   return core
 }
 
+/**
+ * Returns the ports for the client of a store. It shares a custom transport with its parent, which alone closes it, and
+ * gets its own random numbers, because session IDs are derived from them.
+ */
+export function storePorts({ transport, prng, ...others }: ClientPorts): ClientPorts {
+  const shared = transport && {
+    send: transport.send.bind(transport),
+    ...(transport.stream && { stream: transport.stream.bind(transport) }),
+    close: () => Promise.resolve(),
+  }
+  return { ...others, ...(shared && { transport: shared }), ...(prng && { prng: prng.fork('store') }) }
+}
+
 /** Returns 104 random bits. Session and lease IDs are derived from this seed and must be unique across clients. */
 const randomSeed = (): string => `${Math.random()}/${Math.random()}`
 

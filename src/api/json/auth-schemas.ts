@@ -39,6 +39,9 @@ export const AuthRequest = Type.Object(
 )
 
 const tokenOptions = {
+  token: Type.Optional(
+    Type.String({ description: 'A token that another shard has issued. It is registered instead of a new one' }),
+  ),
   note: Type.Optional(Type.String({ maxLength: 200 })),
   ttl: Type.Optional(
     Type.Union([Type.String(), Type.Integer()], {

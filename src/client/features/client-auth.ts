@@ -53,6 +53,8 @@ export interface NewTokenOptions extends CallOptions {
   readonly note?: string
   /** Lifetime in milliseconds. By default, the token is valid until it is revoked. */
   readonly ttlMs?: number
+  /** Registers this token, which another shard has issued, instead of generating one. */
+  readonly token?: string | undefined
 }
 
 export interface NewToken {
@@ -131,7 +133,8 @@ export class ClientAuth {
   }
 }
 
-const tokenDocument = ({ note, ttlMs }: NewTokenOptions): object => ({
+const tokenDocument = ({ note, ttlMs, token }: NewTokenOptions): object => ({
+  token,
   note,
   ttl: ttlMs === undefined ? undefined : `${ttlMs}ms`,
 })

@@ -26,6 +26,15 @@ export function splitEndpoint(url: string): { readonly origin: string; readonly 
   return { origin, basePath: url.slice(origin.length) }
 }
 
+/** Returns the endpoint of a store on the same machine as the endpoint `url` of `main`. */
+export function withPortOffset(url: string, offset: number): string {
+  const { protocol, hostname, port } = new URL(url)
+  const shifted = Number(port || (protocol === 'https:' ? 443 : 80)) + offset
+  if (shifted > PORT_MAX) throw argumentError('BAD_PARAMETER', `the port of ${url} plus ${offset} exceeds ${PORT_MAX}`)
+  return offset === 0 ? url : `${protocol}//${hostname}:${shifted}${splitEndpoint(url).basePath}`
+}
+
+const PORT_MAX = 65_535
 const EXPECTED = 'expected a URL such as http://127.0.0.1:7700'
 /** Matches `host:port` without a scheme. `URL` would parse `localhost:` as the scheme. */
 const HOST_AND_PORT = /^(?:[\w.-]+|\[[\da-f:.]+\]):\d+(?:\/|$)/i

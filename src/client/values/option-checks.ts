@@ -12,21 +12,23 @@ const RANGE = ['prefix', 'from', 'to'] as const
 const PAGE = [...READ, ...RANGE, 'revision', 'limit', 'cursor', 'reverse', 'keysOnly', 'separator'] as const
 const LIFETIME = ['ttlMs', 'lease'] as const
 const CONDITIONS = ['ifRevision', 'ifAbsent', 'ifExists'] as const
+const CLIENT = [
+  'name',
+  'timeoutMs',
+  'readFrom',
+  'followAdvertised',
+  'inflightMax',
+  'waitingMax',
+  'sessions',
+  'tls',
+  'token',
+  'tokenFile',
+] as const
 
 export const ALLOWED = {
-  client: new Set([
-    'endpoints',
-    'name',
-    'timeoutMs',
-    'readFrom',
-    'followAdvertised',
-    'inflightMax',
-    'waitingMax',
-    'sessions',
-    'tls',
-    'token',
-    'tokenFile',
-  ]),
+  client: new Set<string>(['endpoints', ...CLIENT]),
+  store: new Set<string>([...CLIENT, 'signal']),
+  createStore: new Set<string>([...CALL, 'on', 'port', 'shards']),
   call: new Set<string>(CALL),
   get: new Set<string>([...READ, 'revision', 'at']),
   getJson: new Set<string>([...READ, 'revision', 'at', 'schema']),
@@ -50,7 +52,7 @@ export const ALLOWED = {
   finishUpgrade: new Set<string>([...CALL, 'without']),
   replaceMember: new Set<string>([...CALL, 'by']),
   compact: new Set<string>([...CALL, 'revision']),
-  newToken: new Set<string>([...CALL, 'ttlMs', 'note']),
+  newToken: new Set<string>([...CALL, 'ttlMs', 'note', 'token']),
   commit: new Set<string>([...CALL, 'fence', 'note']),
   transaction: new Set<string>([...CALL, 'attempts', 'fence', 'note']),
   lease: new Set<string>([...CALL, 'ttlMs']),

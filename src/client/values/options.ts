@@ -253,6 +253,15 @@ export interface ClientOptions {
   readonly tokenFile?: string | undefined
 }
 
+/**
+ * The options of a store's client. Each defaults to the parent client's value, except `token` and `tokenFile`, because
+ * every store has its own accounts. `timeoutMs` also limits the time to open the store.
+ */
+export interface StoreOptions extends Omit<ClientOptions, 'endpoints'> {
+  /** Aborts opening the store. It does not affect later calls. */
+  readonly signal?: AbortSignal | undefined
+}
+
 /** Each field is PEM text or the path of a PEM file. Changes to a file apply to new connections. */
 export interface TlsClientOptions {
   /** The CAs to trust. Default: those built into Node.js, plus those in NODE_EXTRA_CA_CERTS. */

@@ -25,6 +25,10 @@ export interface AuthRoutes {
 /** The name of the first administrator account. */
 const FIRST_ACCOUNT = 'admin'
 
+/** A request may supply a token, so that one token is valid on all shards. The format rules out passwords. */
+const TOKEN_FORMAT = /^qt_[\w-]{43}$/
+const TOKEN_LENGTH_MAX = 256
+
 export function authRoutes(context: HttpContext): AuthRoutes {
   const { responder } = context
   return {
@@ -135,7 +139,8 @@ function entriesOf(document: JsonObjectReader, name: string): [string, unknown][
 function tokenFor(account: string, document: JsonObjectReader): { change: AuthChange; response: object } {
   const note = document.text('note', AUTH_LIMITS.noteLengthMax) ?? ''
   const ttlMs = document.duration('ttl', 1_000, WIRE_LIMITS.ttlMsMax) ?? 0
-  const token = newToken()
+  const token = document.text('token', TOKEN_LENGTH_MAX) ?? newToken()
+  if (!TOKEN_FORMAT.test(token)) throw document.error('must be a token that Quorate has issued', 'token')
   const { tokenId: id, hash } = credentialsOf(token)
   const createdAtMs = Date.now()
   const expiresInMs = ttlMs === 0 ? null : ttlMs
