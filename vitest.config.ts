@@ -39,6 +39,7 @@ const ISOLATED =
         // These replace or inspect process-wide state.
         'test/client/copies.test.ts',
         'test/server/http/over-tls.test.ts',
+        'test/server/http/without-fast-path.test.ts',
         'test/server/observability/metrics.test.ts',
         'test/storage/state-db/unmapped-files.test.ts',
         // This waits for a five-second timer.

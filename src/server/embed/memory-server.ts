@@ -1,25 +1,20 @@
-// Serves the HTTP API to clients in the same process, using the regular route handlers without a socket. Requests and
-// responses are in-memory objects that implement only the parts of Node's objects that the handlers use.
+// Adapts the in-memory transport to the route handlers. It serves clients in the same process, without a socket.
 import { EventEmitter } from 'node:events'
-import { QuorateError } from '../../api/errors.ts'
-import type { RoutePath } from '../../api/routes.ts'
 import { MemoryBudget } from '../budget/memory-budget.ts'
 import type { TransportRequest } from '../../client/network/transport.ts'
 import { Responder } from '../http/responses/responder.ts'
+import type { NodeFor, ResponderLog } from '../http/responses/responder.ts'
 import { RequestMeter } from '../http/responses/request-meter.ts'
 import type { HttpAppOptions } from '../http/app.ts'
 import { StreamRegistry } from '../http/connections/streams.ts'
 import { systemAfter } from '../http/context.ts'
-import type { RouteHandler, HttpContext } from '../http/context.ts'
+import type { HttpContext } from '../http/context.ts'
+import type { FlatHeaders, HttpConnection, HttpReply, HttpRequest } from '../http/exchange.ts'
 import { handlersOf, randomLeaseId } from '../http/handlers.ts'
-import type { RouteHandlers, MethodHandlers } from '../http/handlers.ts'
-import { BodyReader, Continuations } from '../http/parsing/body.ts'
+import { Dispatcher } from '../http/ingress/dispatcher.ts'
+import { HostPolicy, RequestGuard } from '../http/ingress/guard.ts'
 import { routeOf } from '../http/parsing/target.ts'
-import type { Logger } from '../../node/ports.ts'
 import type { QuorateNode } from '../../node/quorate-node.ts'
-
-type Request = Parameters<RouteHandler>[0]
-type Reply = Parameters<RouteHandler>[1]
 
 /** Receives a response. */
 export interface ResponseSink {
@@ -37,34 +32,38 @@ export interface ServedRequest {
   hangUp(): void
 }
 
-export interface MemoryServerOptions extends Pick<HttpAppOptions, 'versions' | 'backupStatus' | 'metrics'> {
+type SharedOptions =
+  | 'versions'
+  | 'backupStatus'
+  | 'metrics'
+  | 'nodeFor'
+  | 'newLeaseId'
+  | 'onAssertionFailure'
+  | 'wallMs'
+
+export interface MemoryServerOptions extends Pick<HttpAppOptions, SharedOptions> {
   readonly node: QuorateNode
-  readonly logger: Logger
+  readonly logger: ResponderLog
   readonly after?: HttpContext['after']
-  /** Wall-clock time, in milliseconds since the Unix epoch. */
-  readonly wallMs?: () => number
 }
 
 /** Each start of a node creates a new instance. */
 export class MemoryServer {
   readonly #responder: Responder
-  readonly #handlers: RouteHandlers
+  readonly #dispatcher: Dispatcher
   readonly #streams = new StreamRegistry()
-  readonly #open = new Set<MemoryConnection>()
+  readonly #open = new Set<MemoryReply>()
 
   constructor(options: MemoryServerOptions) {
-    const { node, logger, after = systemAfter, wallMs = Date.now } = options
-    // The responder calls only the methods that `Logger` has.
-    const log = logger as HttpAppOptions['log']
-    this.#responder = new Responder({
-      node,
-      nodeFor: (credentials, caller) => node.nodeFor(credentials, caller),
-      log,
-      budget: new MemoryBudget(after),
-    })
-    const parts = { responder: this.#responder, bodies: new BodyReader(), continuations: new Continuations() }
-    const context = { ...parts, streams: this.#streams, newLeaseId: randomLeaseId, after, wallMs }
-    this.#handlers = handlersOf(context, options, new RequestMeter())
+    const { node, logger: log, onAssertionFailure } = options
+    const { after = systemAfter, wallMs = Date.now, newLeaseId = randomLeaseId } = options
+    const nodeFor: NodeFor = options.nodeFor ?? ((credentials, caller) => node.nodeFor(credentials, caller))
+    const responder = new Responder({ node, nodeFor, log, onAssertionFailure, budget: new MemoryBudget(after) })
+    const meter = new RequestMeter()
+    const handlers = handlersOf({ responder, streams: this.#streams, newLeaseId, after, wallMs }, options, meter)
+    const guard = new RequestGuard(responder, new HostPolicy({ isLoopback: false, allowedHosts: [] }))
+    this.#responder = responder
+    this.#dispatcher = new Dispatcher({ responder, meter, guard, handlers })
   }
 
   /** Rejects new requests and closes streams, telling each client where to resume. */
@@ -75,93 +74,105 @@ export class MemoryServer {
 
   /** Drops all connections, as if the process had been killed. */
   kill(): void {
-    for (const connection of this.#open) connection.disconnect()
+    for (const reply of this.#open) reply.abort()
   }
 
-  serve({ method, path, headers, body }: TransportRequest, sink: ResponseSink): ServedRequest {
-    const connection = new MemoryConnection(sink, () => this.#open.delete(connection))
-    this.#open.add(connection)
-    const length = body === undefined ? {} : { 'content-length': String(body.length) }
-    const parts = { method, url: path, headers: { ...headers, ...length }, socket: connection.socket, resume: () => {} }
-    const raw = Object.assign(new EventEmitter(), parts)
-    const request = { method, originalUrl: path, raw } as unknown as Request
-    const reply = { raw: connection, request, hijack: () => {} } as unknown as Reply
-    try {
-      this.#handlerOf(method, path)(request, reply)
-      if (body !== undefined) raw.emit('data', Buffer.from(body))
-      raw.emit('end')
-    } catch (error) {
-      this.#responder.fail(request, reply, error)
-    }
-    return { resume: () => void connection.emit('drain'), hangUp: () => connection.close() }
-  }
-
-  #handlerOf(method: string, path: string): RouteHandler {
-    if (this.#responder.isDraining)
-      throw new QuorateError('SHUTTING_DOWN', 'This node is shutting down; retry on another node.')
-    const methods = this.#handlers[routeOf(path) as RoutePath] as MethodHandlers | undefined
-    const handler = methods?.[method.toLowerCase() as keyof MethodHandlers]
-    if (handler !== undefined) return handler
-    if (methods === undefined) throw new QuorateError('NOT_FOUND', 'Unknown path.')
-    throw new QuorateError('METHOD_NOT_ALLOWED', `This path does not allow the method ${method}.`)
+  serve({ method, path: target, headers, body }: TransportRequest, sink: ResponseSink): ServedRequest {
+    const connection = new MemoryConnection()
+    const request = this.#dispatcher.receive({
+      method,
+      target,
+      route: routeOf(target),
+      headers: body === undefined ? headers : { ...headers, 'content-length': String(body.length) },
+      connection,
+      // The body is copied, because the node keeps values and the client may reuse its buffer.
+      body: Buffer.from(body ?? []),
+    })
+    const reply: MemoryReply = new MemoryReply(request, connection, sink, () => this.#open.delete(reply))
+    this.#open.add(reply)
+    this.#dispatcher.serve(reply)
+    return { resume: () => void connection.emit('drain'), hangUp: () => reply.close() }
   }
 }
 
-/** A response with a dedicated connection. Writes go directly to the sink. */
-class MemoryConnection extends EventEmitter {
-  headersSent = false
+/** Carries one request. It emits `drain` when the client can accept more data, and `close` when it disconnects. */
+class MemoryConnection extends EventEmitter implements HttpConnection {
   destroyed = false
-  /** Emits `close` when the client disconnects. */
-  readonly socket = Object.assign(new EventEmitter(), { destroyed: false })
+}
+
+/** Passes a response directly to the sink, so nothing is ever buffered or queued. */
+class MemoryReply implements HttpReply {
+  readonly request: HttpRequest
+  headersSent = false
+  readonly isQueued = false
+  readonly unsentBytes = 0
+  readonly #headers: Record<string, string> = {}
+  readonly #connection: MemoryConnection
   readonly #sink: ResponseSink
   readonly #onFinished: () => void
 
-  constructor(sink: ResponseSink, onFinished: () => void) {
-    super()
+  constructor(request: HttpRequest, connection: MemoryConnection, sink: ResponseSink, onFinished: () => void) {
+    this.request = request
+    this.#connection = connection
     this.#sink = sink
     this.#onFinished = onFinished
   }
 
-  writeHead(status: number, flat: readonly string[]): this {
-    this.headersSent = true
-    const headers: Record<string, string> = {}
-    for (let at = 0; at < flat.length; at += 2) headers[flat[at]!.toLowerCase()] = flat[at + 1]!
-    if (!this.destroyed) this.#sink.onHead(status, headers)
-    return this
+  get destroyed(): boolean {
+    return this.#connection.destroyed
   }
 
+  setHeader(name: string, value: string): void {
+    this.#headers[name.toLowerCase()] = value
+  }
+
+  send(status: number, headers: FlatHeaders, body: string | Uint8Array | undefined = ''): void {
+    this.writeHead(status, headers)
+    if (body.length > 0) this.write(typeof body === 'string' ? Buffer.from(body, 'latin1') : body)
+    this.end()
+  }
+
+  writeHead(status: number, headers: FlatHeaders): void {
+    this.headersSent = true
+    for (let at = 0; at < headers.length; at += 2) this.setHeader(headers[at]!, headers[at + 1]!)
+    if (!this.destroyed) this.#sink.onHead(status, this.#headers)
+  }
+
+  /** `writeHead` has already delivered the headers. */
   flushHeaders(): void {}
 
   write(chunk: string | Uint8Array): boolean {
-    return this.destroyed || this.#sink.onChunk(bytesOf(chunk))
+    return this.destroyed || this.#sink.onChunk(typeof chunk === 'string' ? Buffer.from(chunk) : chunk)
   }
 
-  end(chunk?: string | Uint8Array, encoding?: BufferEncoding): void {
+  once(event: 'drain', listener: () => void): void {
+    this.#connection.once(event, listener)
+  }
+
+  end(text = ''): void {
     if (this.destroyed) return
-    if (chunk !== undefined && chunk.length > 0) this.#sink.onChunk(bytesOf(chunk, encoding))
+    if (text !== '') this.write(text)
     this.#sink.onEnd()
     this.#onFinished()
   }
 
-  /** Aborts the response from the server side. */
-  destroy(): void {
-    this.disconnect()
+  onFlushed(listener: () => void): void {
+    listener()
   }
 
-  disconnect(): void {
-    if (this.socket.destroyed) return
+  /** An in-memory connection has no idle timeout. */
+  allowIdle(): void {}
+
+  abort(): void {
+    if (this.destroyed) return
     this.#sink.onBreak()
     this.close()
   }
 
   close(): void {
-    if (this.socket.destroyed) return
-    this.socket.destroyed = true
-    this.destroyed = true
+    if (this.destroyed) return
+    this.#connection.destroyed = true
     this.#onFinished()
-    this.socket.emit('close')
+    this.#connection.emit('close')
   }
 }
-
-const bytesOf = (chunk: string | Uint8Array, encoding?: BufferEncoding): Uint8Array =>
-  typeof chunk === 'string' ? Buffer.from(chunk, encoding) : chunk

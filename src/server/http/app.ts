@@ -2,31 +2,28 @@
 // and does not depend on the process or the environment.
 import Fastify from 'fastify'
 import { METHODS } from 'node:http'
-import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { FastifyBaseLogger, FastifyInstance } from 'fastify'
 import type { LeaseId } from '../../api/commands.ts'
-import { ROUTES } from '../../api/routes.ts'
-import type { RoutePath } from '../../api/routes.ts'
 import type { MemoryBudget } from '../budget/memory-budget.ts'
 import { assert } from '../../lib/assert.ts'
 import type { AssertionError } from '../../lib/assert.ts'
-import { containEvents } from '../../lib/contain.ts'
 import type { NodeFacade } from '../../node/facade.ts'
-import { BodyReader, Continuations } from './parsing/body.ts'
 import { systemAfter } from './context.ts'
 import type { HttpContext } from './context.ts'
 import { handlersOf, randomLeaseId } from './handlers.ts'
-import type { RouteHandlerOptions, RouteHandlers, MethodHandlers } from './handlers.ts'
+import type { RouteHandlerOptions } from './handlers.ts'
 import { ClientConnections } from './connections/connections.ts'
 import type { TrackedConnection } from './connections/connections.ts'
 import { Responder } from './responses/responder.ts'
 import type { NodeFor } from './responses/responder.ts'
+import { Dispatcher } from './ingress/dispatcher.ts'
+import { serveWithFastify } from './ingress/fastify-adapter.ts'
 import { serveOnFastPath } from './ingress/fast-path.ts'
 import { TlsAcceptor } from './connections/tls-acceptor.ts'
 import type { HttpsOptions } from './connections/tls-acceptor.ts'
 import { localUrl } from './connections/local-url.ts'
-import { guard, HostPolicy } from './ingress/guard.ts'
+import { HostPolicy, RequestGuard } from './ingress/guard.ts'
 import type { ProtocolHandler, ProtocolHost, ProtocolHandlerFactory } from './protocol-handler.ts'
 import { HTTP_LIMITS } from './limits.ts'
 import { ProtocolErrors } from './responses/protocol-errors.ts'
@@ -63,6 +60,8 @@ export interface HttpAppOptions extends RouteHandlerOptions {
   readonly budget?: MemoryBudget | undefined
   /** Serves another protocol on the same port. */
   readonly protocolHandler?: ProtocolHandlerFactory
+  /** If false, Node's server handles every request. Tests use this to compare the two paths. */
+  readonly usesFastPath?: boolean
   /** If undefined, the server accepts only plain HTTP. */
   readonly tls?: HttpsOptions | undefined
 }
@@ -89,7 +88,6 @@ export interface HttpApp {
 export function buildApp(options: HttpAppOptions): HttpApp {
   const responder = new Responder(options)
   const protocolErrors = new ProtocolErrors(responder)
-  const continuations = new Continuations()
   const server = createServer(protocolErrors)
   const streams = new StreamRegistry()
   const onRequestTimeout = (socket: Socket): void =>
@@ -109,27 +107,16 @@ export function buildApp(options: HttpAppOptions): HttpApp {
     abort,
     serveHttp2: protocolHandler && ((socket) => connect(protocolHandler, socket, connections, acceptor)),
   })
-  const hosts = new HostPolicy(options)
-  const check = guard(responder, streams, hosts, acceptor)
-  server.decorateRequest('record')
-  server.addHook('onRequest', (request, reply, done) => {
-    const { url = '', headers } = request.raw
-    containExchange(responder, request.raw, reply.raw)
-    request.record = new RequestRecord(meter)
-    request.record.begin(meter.countsOf(url, request.method), request.originalUrl, headers['traceparent'] as string)
-    connections.used(request.raw.socket)
-    check(request, reply, done)
-  })
-  server.setErrorHandler((error, request, reply) => responder.fail(request, reply, error))
-  const isLogging = logRequests(server, options.log)
-
   const { newLeaseId = randomLeaseId, wallMs = Date.now } = options
-  const parts = { responder, bodies: new BodyReader(), continuations, streams, newLeaseId, wallMs }
-  const context: HttpContext = { ...parts, after: systemAfter }
-  addRoutes(server, handlersOf(context, { ...options, gateway: protocolHandler }, meter))
-  protocolErrors.attach(server, continuations)
-  // The fast path bypasses hooks, so it is disabled when requests are logged.
-  if (!isLogging) serveOnFastPath({ connections, responder, hosts, meter, protocolErrors })
+  const context: HttpContext = { responder, streams, newLeaseId, wallMs, after: systemAfter }
+  const handlers = handlersOf(context, { ...options, gateway: protocolHandler }, meter)
+  const guard = new RequestGuard(responder, new HostPolicy(options), acceptor)
+  const dispatcher = new Dispatcher({ responder, meter, guard, handlers })
+  const isLogging = logRequests(server, options.log)
+  serveWithFastify(server, { dispatcher, connections, streams })
+  protocolErrors.attach(server.server)
+  // The fast path bypasses Fastify's hooks, so it is disabled when requests are logged.
+  if (!isLogging && options.usesFastPath !== false) serveOnFastPath({ dispatcher, connections, protocolErrors })
   server.addHook('preClose', () => connections.close())
   const drain = async (): Promise<void> => {
     await connections.stopListening()
@@ -139,17 +126,6 @@ export function buildApp(options: HttpAppOptions): HttpApp {
   }
   const listen = (address: Address): Promise<void> => listenOn(address, server, connections, options.log)
   return { server, listen, drain, useCredentials: (credentials) => acceptor?.useCredentials(credentials) }
-}
-
-/**
- * Node's parser emits request events directly rather than from a socket event, so they need their own exception
- * handler.
- */
-function containExchange(responder: Responder, request: IncomingMessage, response: ServerResponse): void {
-  const { socket } = request
-  const onFault = (error: unknown): void => responder.abort(socket, error)
-  containEvents(request, onFault)
-  containEvents(response, onFault)
 }
 
 const protocolHostOf = ({ node }: HttpAppOptions, responder: Responder, meter: RequestMeter): ProtocolHost => ({
@@ -227,7 +203,7 @@ function createServer(protocolErrors: ProtocolErrors): FastifyInstance {
     schemaController: { compilersFactory: { buildValidator: noSchemas, buildSerializer: noSchemas } },
     clientErrorHandler: (error, socket) => protocolErrors.onClientError(error, socket),
   })
-  // Allow one header more than the limit, so that the guard can detect a request that has too many.
+  // Allow one header more than the limit, so that the adapter can detect a request that has too many.
   server.server.maxHeadersCount = HTTP_LIMITS.headersMax + 1
   return server
 }
@@ -245,19 +221,4 @@ function logRequests(server: FastifyInstance, log: FastifyBaseLogger): boolean {
     done()
   })
   return true
-}
-
-function addRoutes(server: FastifyInstance, handlers: RouteHandlers): void {
-  // Tell Fastify that these methods have no body. Handlers read it themselves, after all other checks, which is faster
-  // than Fastify's parsers and accepts any content type.
-  for (const method of ['PUT', 'POST', 'DELETE'])
-    server.addHttpMethod(method, { hasBody: false, overrideExisting: true })
-  for (const [path, methods] of Object.entries(ROUTES)) {
-    for (const method of methods) {
-      const name = method === 'HEAD' ? 'get' : (method.toLowerCase() as keyof MethodHandlers)
-      const handler = handlers[path as RoutePath][name]
-      assert(handler !== undefined, `${method} ${path} has no handler`)
-      server.route({ method, url: path, handler })
-    }
-  }
 }

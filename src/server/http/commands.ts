@@ -1,6 +1,5 @@
 // The steps shared by all writes: reading the body, proposing the command, and handling the results that any command
 // can produce.
-import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { ClientCommand } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { QuorateError } from '../../api/errors.ts'
@@ -9,7 +8,8 @@ import { reserveResults, settleResult } from '../budget/writes.ts'
 import type { NodeFacade } from '../../node/facade.ts'
 import type { HttpContext } from './context.ts'
 import { isQuorateError } from './responses/responder.ts'
-import type { ResponseLike, RequestLike, Responder, FlatHeaders } from './responses/responder.ts'
+import type { Responder } from './responses/responder.ts'
+import { checkBodyLength, readBody } from './parsing/body.ts'
 import { checkJsonType, parseJson } from './parsing/json.ts'
 import { JsonObjectReader } from './parsing/json-object.ts'
 import { HTTP_LIMITS } from './limits.ts'
@@ -17,6 +17,7 @@ import { checkIdempotencyKey, rejectIdempotencyKey } from './parsing/idempotency
 import { parseQuery, timeoutMs } from './parsing/query.ts'
 import { sendRejection, sendPreconditionFailed } from './responses/rejections.ts'
 import { queryOf } from './parsing/target.ts'
+import type { FlatHeaders, HttpReply, HttpRequest, RequestHeaders } from './exchange.ts'
 
 /**
  * Sends the response for a result that is neither a rejection nor a failed precondition. The response must include the
@@ -30,14 +31,14 @@ const NONE: FlatHeaders = []
 /** Proposes the command and sends the response. */
 export function propose(
   responder: Responder,
-  request: RequestLike,
-  reply: ResponseLike,
+  request: HttpRequest,
+  reply: HttpReply,
   command: ClientCommand,
   timeoutMs: number,
   onResult: ResultHandler,
 ): void {
   writeWithinBudget(responder, reply, command, timeoutMs, (outcome, timing) => {
-    if (request.record !== undefined) request.record.timing = timing
+    request.record.timing = timing
     handleOutcome(responder, request, reply, outcome, onResult)
   })
 }
@@ -45,7 +46,7 @@ export function propose(
 /** Submits a write to the node. If the result can contain entries, memory for them is reserved first. */
 export function writeWithinBudget(
   responder: Responder,
-  reply: ResponseLike,
+  reply: HttpReply,
   command: ClientCommand,
   timeoutMs: number,
   done: Parameters<NodeFacade['write']>[2],
@@ -66,8 +67,8 @@ export function writeWithinBudget(
 
 export function handleOutcome(
   responder: Responder,
-  request: RequestLike,
-  reply: ResponseLike,
+  request: HttpRequest,
+  reply: HttpReply,
   outcome: CommandResult | QuorateError,
   onResult: ResultHandler,
 ): void {
@@ -95,16 +96,18 @@ export const unexpected = (result: CommandResult, command: string): Error =>
 
 /** Calls `then` with the complete body. If the connection is lost first, the request has no effect. */
 export function afterBody(
-  { responder, bodies, continuations }: HttpContext,
-  request: FastifyRequest,
-  reply: FastifyReply,
+  { responder }: HttpContext,
+  request: HttpRequest,
+  reply: HttpReply,
   bytesMax: number,
   then: (body: Uint8Array) => void,
 ): void {
-  continuations.admit(request.raw, reply.raw, bytesMax)
-  const memoryOf = () => responder.memory.of(reply)
-  bodies.read(request.raw, bytesMax, memoryOf, (body) => {
-    request.record?.arrived()
+  const { headers, body: source } = request
+  checkBodyLength(headers, bytesMax)
+  if (source instanceof Uint8Array) return then(source)
+  const declaredBytes = headers['content-length'] === undefined ? undefined : Number(headers['content-length'])
+  readBody(source, { declaredBytes, bytesMax, memoryOf: () => responder.memory.of(reply) }, (body) => {
+    request.record.arrived()
     responder.guarded(request, reply, () => {
       if (isQuorateError(body)) throw body
       then(body)
@@ -115,12 +118,12 @@ export function afterBody(
 /** For requests that need no body. Calls `then` immediately, or, if a body was sent, after all of it has arrived. */
 export function afterOptionalBody(
   context: HttpContext,
-  request: FastifyRequest,
-  reply: FastifyReply,
+  request: HttpRequest,
+  reply: HttpReply,
   bytesMax: number,
   then: (body?: Uint8Array) => void,
 ): void {
-  const { headers } = request.raw
+  const { headers } = request
   const hasBody = headers['content-length'] !== undefined || headers['transfer-encoding'] !== undefined
   if (hasBody) afterBody(context, request, reply, bytesMax, then)
   else then()
@@ -141,12 +144,12 @@ export interface JsonBodyOptions {
  */
 export function withJson(
   context: HttpContext,
-  request: FastifyRequest,
-  reply: FastifyReply,
+  request: HttpRequest,
+  reply: HttpReply,
   options: JsonBodyOptions,
   then: (document: JsonObjectReader, body: Uint8Array) => void,
 ): void {
-  const { headers } = request.raw
+  const { headers } = request
   checkJsonType(headers)
   rejectConditions(headers)
   if (options.isRepeatable === true) checkIdempotencyKey(headers)
@@ -157,7 +160,7 @@ export function withJson(
 }
 
 /** Rejects conditional headers on routes that do not support them. Ignoring them would make the write unconditional. */
-export function rejectConditions(headers: FastifyRequest['raw']['headers']): void {
+export function rejectConditions(headers: RequestHeaders): void {
   if (headers['if-match'] !== undefined || headers['if-none-match'] !== undefined)
     throw new QuorateError(
       'BAD_REQUEST',

@@ -1,16 +1,23 @@
 // The route handler type, and the context shared by all handlers of a server.
-import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { LeaseId } from '../../api/commands.ts'
-import type { BodyReader, Continuations } from './parsing/body.ts'
+import type { RoutePath } from '../../api/routes.ts'
 import type { Responder } from './responses/responder.ts'
 import type { StreamRegistry } from './connections/streams.ts'
+import type { HttpReply, HttpRequest } from './exchange.ts'
 
-export type RouteHandler = (request: FastifyRequest, reply: FastifyReply) => void
+export type RouteHandler = (request: HttpRequest, reply: HttpReply) => void
+
+export interface MethodHandlers {
+  readonly get?: RouteHandler
+  readonly put?: RouteHandler
+  readonly post?: RouteHandler
+  readonly delete?: RouteHandler
+}
+
+export type RouteHandlers = Readonly<Record<RoutePath, MethodHandlers>>
 
 export interface HttpContext {
   readonly responder: Responder
-  readonly bodies: BodyReader
-  readonly continuations: Continuations
   readonly streams: StreamRegistry
   /** Generates a lease id when the client does not supply one. */
   readonly newLeaseId: () => LeaseId

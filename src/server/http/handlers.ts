@@ -1,5 +1,4 @@
-// The route table, independent of any server. Fastify calls these handlers for network requests, and embedded nodes
-// call them for in-memory requests.
+// The route table. The same handlers serve requests from Fastify, the fast path and the in-memory transport.
 import type { LeaseId } from '../../api/commands.ts'
 import type { BackupStatus } from '../../api/json/status.ts'
 import {
@@ -16,9 +15,8 @@ import {
   PROMOTE_ROUTE,
   REPLACE_ROUTE,
 } from '../../api/routes.ts'
-import type { RoutePath } from '../../api/routes.ts'
 import type { RequestMeter } from './responses/request-meter.ts'
-import type { RouteHandler, HttpContext } from './context.ts'
+import type { RouteHandlers, HttpContext } from './context.ts'
 import { leaseRoutes } from './coordination/leases.ts'
 import { lockList } from './coordination/lock-list.ts'
 import { electionRoutes, lockRoutes } from './coordination/locks.ts'
@@ -45,15 +43,6 @@ import { uiFileRoute, uiIndexOr } from './admin/web-ui.ts'
 import type { FindUiFile } from './admin/web-ui.ts'
 import { isLeaseId } from './parsing/target.ts'
 
-export interface MethodHandlers {
-  readonly get?: RouteHandler
-  readonly put?: RouteHandler
-  readonly post?: RouteHandler
-  readonly delete?: RouteHandler
-}
-
-export type RouteHandlers = Readonly<Record<RoutePath, MethodHandlers>>
-
 /** Handler dependencies that are not part of the context. */
 export interface RouteHandlerOptions {
   readonly versions: ServerVersions
@@ -77,7 +66,7 @@ export function randomLeaseId(): LeaseId {
 
 const NO_UI_FILES: FindUiFile = () => Promise.resolve(undefined)
 
-/** Returns the handlers for every route. HEAD uses the GET handler, and the responder omits the body. */
+/** Returns the handlers for every route. */
 export function handlersOf(
   context: HttpContext,
   { versions, backupStatus, metrics, gateway, findUiFile = NO_UI_FILES }: RouteHandlerOptions,

@@ -20,7 +20,7 @@ export const LAYERS: Readonly<Record<string, readonly Layer[]>> = {
     ['index.ts'],
   ],
   'server/http': [
-    ['limits.ts'],
+    ['limits.ts', 'exchange.ts'],
     ['parsing', 'connections'],
     ['responses'],
     ['context.ts', 'protocol-handler.ts'],

@@ -4,34 +4,32 @@ import { describe, expect, it } from 'vitest'
 import { QuorateError } from '../../../src/api/errors.ts'
 import { BUDGET_LIMITS } from '../../../src/server/budget/limits.ts'
 import { MemoryBudget, Reservation } from '../../../src/server/budget/memory-budget.ts'
-import { BodyReader } from '../../../src/server/http/parsing/body.ts'
+import { readBody } from '../../../src/server/http/parsing/body.ts'
 import { eventually } from './harness.ts'
-
-type RawRequest = Parameters<BodyReader['read']>[0]
-
-/** The parts of a request that the reader uses: its stream and its headers. */
-const request = (headers: Record<string, string> = {}): PassThrough & RawRequest =>
-  Object.assign(new PassThrough(), { headers }) as unknown as PassThrough & RawRequest
 
 const MiB = 1_048_576
 
-function upload(budget: MemoryBudget, headers: Record<string, string> = {}) {
-  const raw = request(headers)
+function upload(budget: MemoryBudget, declaredBytes?: number) {
+  const raw = new PassThrough()
   const memory = new Reservation(budget, { disconnect: () => void raw.destroy() })
   const outcomes: (Uint8Array | QuorateError)[] = []
-  new BodyReader().read(
-    raw,
-    MiB,
-    () => memory,
-    (outcome) => outcomes.push(outcome),
-  )
+  const stream: Parameters<typeof readBody>[0] = {
+    start: (sink) =>
+      void raw
+        .on('data', (chunk: Buffer) => sink.onData(chunk))
+        .on('end', () => sink.onEnd())
+        .on('close', () => sink.onClose()),
+    pause: () => void raw.pause(),
+    resume: () => void raw.resume(),
+  }
+  readBody(stream, { declaredBytes, bytesMax: MiB, memoryOf: () => memory }, (outcome) => outcomes.push(outcome))
   return { raw, memory, outcomes }
 }
 
 describe('a body', () => {
   it('in several chunks reserves twice its size and is reassembled', async () => {
     const budget = new MemoryBudget()
-    const { raw, outcomes } = upload(budget, { 'content-length': '6' })
+    const { raw, outcomes } = upload(budget, 6)
     raw.write('abc')
     await eventually(() => budget.usedBytes).toBe(12)
     raw.end('def')
@@ -60,7 +58,7 @@ describe('a body', () => {
 
   it('waits for the budget, and fails with OVERLOADED if too many are waiting', async () => {
     const budget = new MemoryBudget(undefined, { ...BUDGET_LIMITS, bytesMax: 2 * MiB, waitingUploadsMax: 1 })
-    const [first, second, third] = [0, 1, 2].map(() => upload(budget, { 'content-length': String(MiB) }))
+    const [first, second, third] = [0, 1, 2].map(() => upload(budget, MiB))
     for (const { raw } of [first, second, third]) raw.write('x')
     await eventually(() => third.outcomes.length).toBe(1)
     expect(third.outcomes[0]).toBeInstanceOf(QuorateError)

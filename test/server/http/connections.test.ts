@@ -4,12 +4,12 @@ import { networkInterfaces } from 'node:os'
 import { describe, expect, it } from 'vitest'
 import { HTTP_LIMITS } from '../../../src/server/http/limits.ts'
 import { RawConnection } from '../../support/raw-http.ts'
-import { connectionsOf, eventually, expectProblem, listenApp } from './harness.ts'
+import { connectionsOf, eventually, expectProblem, listenApp, VIA_NODE } from './harness.ts'
 import type { ListeningApp } from './harness.ts'
 
 const WAYS = [
   ['the fast path', 'Host: localhost\r\n'],
-  ['Node’s server', 'Host: localhost\r\nX-Strange: 1\r\n'],
+  ['Node’s server', `Host: localhost\r\n${VIA_NODE}`],
 ] as const
 
 const get = (key: string, headers: string): string => `GET /v1/kv/${key} HTTP/1.1\r\n${headers}\r\n`

@@ -5,12 +5,13 @@ import { BATCH_MEDIA_TYPE, encodeBatchRequest } from '../../../src/api/codec/bat
 import type { BatchItem } from '../../../src/api/codec/batch-codec.ts'
 import { NO_CONDITION } from '../../../src/api/commands.ts'
 import { QuorateError } from '../../../src/api/errors.ts'
+import { BUDGET_LIMITS } from '../../../src/server/budget/limits.ts'
+import { MemoryBudget, Reservation } from '../../../src/server/budget/memory-budget.ts'
+import { parseRequestHead } from '../../../src/server/http/ingress/request-head.ts'
 import { eventually, expectProblem, listenApp } from './harness.ts'
 import type { ListeningApp } from './harness.ts'
 
 const HOST = 'Host: localhost\r\n'
-/** A harmless header that the fast path does not recognize. */
-const STRANGE = 'X-Strange: 1\r\n'
 
 const get = (key: string, headers = HOST): string => `GET /v1/kv/${key} HTTP/1.1\r\n${headers}\r\n`
 const put = (key: string, value: string, headers = HOST): string =>
@@ -65,6 +66,27 @@ describe('a fast-path response', () => {
     ['of a DELETE of nothing', [`DELETE /v1/kv/a HTTP/1.1\r\n${HOST}\r\n`]],
     ['of a key of slashes and dots', [put('../a//b/.', 'x'), get('../a//b/.')]],
     ['of a key that is too long', [get('k'.repeat(4_097))]],
+    ['of a query', [put('a?ttl=1h&prev', 'x'), put('b', 'y'), get('b?consistency=linearizable'), get('a?prev')]],
+    ['of an escaped key', [put('%61%ff', 'x'), get('a%FF'), get('%zz'), get('a#b')]],
+    [
+      'of conditions',
+      [put('a', 'x', `${HOST}If-Match: *\r\n`), put('a', 'x'), get('a', `${HOST}If-None-Match: *\r\n`)],
+    ],
+    ['of proxy headers', [get('a', `${HOST}X-Forwarded-For: 10.0.0.1\r\nX-Request-Id: 7\r\n`)]],
+    ['of an idempotency key', Array.from({ length: 2 }, () => put('a', 'x', `${HOST}Idempotency-Key: 1\r\n`))],
+    ['of a counter', [`POST /v1/kv/a?add=2 HTTP/1.1\r\n${HOST}\r\n`]],
+    ['of a past revision', [put('a', 'x'), put('a', 'y'), get('a?revision=2')]],
+    ['of a long poll that expires', [get('a?wait=1ms'), get('a')]],
+    [
+      'of another origin or host',
+      [get('a', `${HOST}Origin: http://other.example\r\n`), get('a', 'Host: other.example\r\n')],
+    ],
+    ['of a content encoding', [put('a', 'x', `${HOST}Content-Encoding: gzip\r\n`)]],
+    ['of a large value', [put('a', 'v'.repeat(1_000_000)), get('a'), get('b')]],
+    ['of a value that is too large', [put('a', 'v'.repeat(3_000_000)), get('a')]],
+    ['of a last request', [get('a', `${HOST}Connection: close\r\n`)]],
+    ['of a batch of another type', [batch(BATCH, '', HOST, 'application/json')]],
+    ['of a batch with another query or method', [batch(BATCH, '?wait=1s'), `GET /v1/batch HTTP/1.1\r\n${HOST}\r\n`]],
     ['of a batch', [batch(BATCH), batch(BATCH, '?timeout=4750ms'), get('a')]],
     ['of a batch without a body', [batch('')]],
     ['of a batch that cannot be read', [batch('nonsense')]],
@@ -73,12 +95,12 @@ describe('a fast-path response', () => {
     ['of a batch that asks for too many values', [batch(batchOf(...Array.from({ length: 1_000 }, () => batchPut)))]],
   ])('%s is identical to that of Node’s server', async (_what, requests) => {
     const fast = await fastPathApp()
-    const node = await fastPathApp()
+    const node = await fastPathApp({ usesFastPath: false })
     const onFastPath = await fast.connect()
     const onNode = await node.connect()
     for (const request of requests) {
       onFastPath.send(request)
-      onNode.send(request.replace(HOST, HOST + STRANGE))
+      onNode.send(request)
       const [found, expected] = [await onFastPath.answer(), await onNode.answer()]
       const headers = (response: typeof found): string[] =>
         [...response.headers].filter(([name]) => name !== 'date').map(([name, value]) => `${name}: ${value}`)
@@ -86,6 +108,31 @@ describe('a fast-path response', () => {
       expect(found.headers.get('date')).toMatch(/GMT$/)
     }
     expect([fast.byNode(), node.byNode()]).toEqual([0, requests.length])
+  })
+
+  it.each([true, false])('is not split by a stored content type (fast path: %s)', async (usesFastPath) => {
+    const { connect } = await fastPathApp({ usesFastPath })
+    const connection = await connect()
+    connection.send(batch(batchOf({ ...batchPut, contentType: 'text/plain\r\nX-Injected: 1' })))
+    await connection.answer()
+    connection.send(get('a'))
+    const { status, headers } = await connection.answer()
+    expect([status, headers.get('content-type')]).toEqual([200, 'application/octet-stream'])
+    expect(headers.has('x-injected')).toBe(false)
+  })
+
+  it('of unknown length is sent in chunks', async () => {
+    const { connect, byNode } = await fastPathApp()
+    const connection = await connect()
+    const value = 'v'.repeat(1_000_000)
+    connection.send(put('a', value))
+    await connection.answer()
+    connection.send(put('a?prev', 'x'))
+    expect((await connection.head()).headers.get('transfer-encoding')).toBe('chunked')
+    expect(JSON.parse(await connection.streamEnd()).prev.value).toBe(value)
+    connection.send(get('a'))
+    expect((await connection.answer()).body.toString()).toBe('x')
+    expect(byNode()).toBe(0)
   })
 
   it('is a problem document for any error from the node', async () => {
@@ -104,11 +151,6 @@ describe('a fast-path response', () => {
 
 describe('Node’s server takes over', () => {
   it.each([
-    ['a query', 'GET /v1/kv/a?prev HTTP/1.1\r\nHost: localhost\r\n\r\n', 400],
-    ['an escape', 'GET /v1/kv/%61 HTTP/1.1\r\nHost: localhost\r\n\r\n', 404],
-    ['a condition', put('a', 'x', `${HOST}If-Match: *\r\n`), 412],
-    ['another origin', get('a', `${HOST}Origin: http://evil.example\r\n`), 403],
-    ['another host', get('a', 'Host: evil.example\r\n'), 403],
     ['no host', get('a', ''), 400],
     ['two hosts', get('a', HOST + HOST), 400],
     ['two lengths', `PUT /v1/kv/a HTTP/1.1\r\n${HOST}Content-Length: 1\r\nContent-Length: 2\r\n\r\nx`, 400],
@@ -118,14 +160,10 @@ describe('Node’s server takes over', () => {
     ['a bare line feed', 'GET /v1/kv/a HTTP/1.1\nHost: localhost\r\n\r\n', 400],
     ['a header without a name', get('a', `${HOST}: x\r\n`), 400],
     ['a space before the colon', get('a', 'Host : localhost\r\n'), 400],
-    ['a content encoding', put('a', 'x', `${HOST}Content-Encoding: gzip\r\n`), 415],
-    ['an idempotency key', put('a', 'x', `${HOST}Idempotency-Key: 1\r\n`), 201],
+    ['an expectation', put('a', 'x', `${HOST}Expect: 100-continue\r\n`), 100],
+    ['an upgrade', get('a', `${HOST}Upgrade: h2c\r\n`), 404],
+    ['a GET with a body', `${get('a', `${HOST}Content-Length: 1\r\n`)}x`, 404],
     ['another method', `OPTIONS /v1/kv/a HTTP/1.1\r\n${HOST}\r\n`, 204],
-    ['a batch of another type', batch(BATCH, '', HOST, 'application/json'), 415],
-    ['a batch with a condition', batch(BATCH, '', `${HOST}If-Match: *\r\n`), 400],
-    ['a batch with another query', batch(BATCH, '?wait=1s'), 400],
-    ['a batch without a length', `POST /v1/batch HTTP/1.1\r\n${HOST}Content-Type: ${BATCH_MEDIA_TYPE}\r\n\r\n`, 400],
-    ['a batch that is asked for', `GET /v1/batch HTTP/1.1\r\n${HOST}\r\n`, 405],
     ['another path', `GET /v1/status HTTP/1.1\r\n${HOST}\r\n`, 200],
   ])('for %s', async (_what, request, status) => {
     const { connect, byNode } = await fastPathApp()
@@ -136,20 +174,7 @@ describe('Node’s server takes over', () => {
     expect(byNode()).toBe(0)
     connection.send(request)
     expect((await connection.answer()).status).toBe(status)
-  })
-
-  it('for a body that arrives after its headers, and for all later requests on the connection', async () => {
-    const { connect, node, byNode } = await fastPathApp()
-    const connection = await connect()
-    const request = put('a', 'value')
-    connection.send(request.slice(0, -3))
-    await eventually(byNode).toBe(1)
-    connection.send(request.slice(-3))
-    expect((await connection.answer()).status).toBe(201)
-    connection.send(get('a'))
-    expect((await connection.answer()).body.toString()).toBe('value')
-    expect(byNode()).toBe(2)
-    expect(await node.keys()).toEqual(['a'])
+    expect(parseRequestHead(Buffer.from(request, 'latin1'), undefined)).toBeUndefined()
   })
 
   it('for headers that arrive in pieces, wherever they are split', async () => {
@@ -167,6 +192,102 @@ describe('Node’s server takes over', () => {
 })
 
 describe('a fast-path connection', () => {
+  it('reads a body that arrives after its headers, within the memory budget', async () => {
+    const budget = new MemoryBudget()
+    const { connect, byNode } = await fastPathApp({ budget })
+    const connection = await connect()
+    const request = put('a', 'value')
+    connection.send(request.slice(0, -3))
+    await eventually(() => budget.usedBytes).toBe(10)
+    connection.send(request.slice(-3) + get('a'))
+    expect((await connection.answer()).status).toBe(201)
+    expect((await connection.answer()).body.toString()).toBe('value')
+    expect([byNode(), budget.usedBytes]).toEqual([0, 0])
+  })
+
+  it('does not complete an upload until the memory budget has room for it', async () => {
+    const budget = new MemoryBudget()
+    const other = new Reservation(budget, { disconnect: () => {} })
+    other.charge(BUDGET_LIMITS.bytesMax)
+    const { connect, node, byNode } = await fastPathApp({ budget })
+    const connection = await connect()
+    connection.send(put('a', 'v'.repeat(200_000)))
+    await eventually(() => budget.waitingCount).toBe(1)
+    expect(node.writes).toEqual([])
+    other.close()
+    expect((await connection.answer()).status).toBe(201)
+    expect([byNode(), budget.usedBytes]).toEqual([0, 0])
+  })
+
+  it.each(['end', 'destroy'] as const)('releases the memory of an upload that is cut short by %s', async (how) => {
+    const budget = new MemoryBudget()
+    const { connect, node } = await fastPathApp({ budget })
+    const connection = await connect()
+    connection.send(put('a', 'value').slice(0, -3))
+    await eventually(() => budget.usedBytes).toBe(10)
+    connection.socket[how]()
+    await eventually(() => budget.usedBytes).toBe(0)
+    expect(node.writes).toEqual([])
+  })
+
+  it('discards the body of a rejected request, even if it looks like a request', async () => {
+    const { connect, node, byNode } = await fastPathApp()
+    const connection = await connect()
+    const body = put('b', 'x')
+    connection.send(put('a?unknown', body).slice(0, -body.length))
+    expectProblem(await connection.answer(), 400, 'BAD_PARAMETER')
+    connection.send(body + get('b'))
+    expect((await connection.answer()).status).toBe(404)
+    expect([byNode(), node.writes]).toEqual([0, []])
+  })
+
+  it.each([
+    ['nothing', ''],
+    ['another request', get('b')],
+  ])('cancels a long poll when its client sends %s and disconnects', async (_what, more) => {
+    const { connect, node, byNode } = await fastPathApp()
+    const connection = await connect()
+    connection.send(get('a?wait=1h'))
+    await eventually(() => node.watches.length).toBe(1)
+    connection.send(more)
+    connection.socket.end()
+    await eventually(() => node.watches[0].isCancelled).toBe(true)
+    expect(byNode()).toBe(0)
+  })
+
+  it('cancels a long poll whose client disconnected during the initial read', async () => {
+    const { connect, node } = await fastPathApp()
+    const connection = await connect()
+    node.isHolding = true
+    connection.send(get('a?wait=1h'))
+    await eventually(() => node.held).toBe(1)
+    connection.close()
+    node.release()
+    await eventually(() => node.watches.map(({ isCancelled }) => isCancelled)).toEqual([true])
+  })
+
+  it('closes if too many bytes are pipelined behind a long poll', async () => {
+    const { connect, node } = await fastPathApp()
+    const connection = await connect()
+    connection.send(get('a?wait=1h'))
+    await eventually(() => node.watches.length).toBe(1)
+    connection.send(get('b').repeat(2_000))
+    expect((await connection.closed()).length).toBe(0)
+    await eventually(() => node.watches[0].isCancelled).toBe(true)
+  })
+
+  it('responds to a write before it rejects a malformed request that follows it', async () => {
+    const { connect, node } = await fastPathApp()
+    const connection = await connect()
+    node.isHolding = true
+    connection.send(put('a', 'x'))
+    await eventually(() => node.held).toBe(1)
+    connection.send('nonsense\r\n\r\n')
+    node.release()
+    expect((await connection.answer()).status).toBe(201)
+    expectProblem(await connection.answer(), 400, 'MALFORMED_HTTP')
+  })
+
   it('responds to pipelined requests in order', async () => {
     const { connect, node } = await fastPathApp()
     const connection = await connect()
@@ -209,7 +330,7 @@ describe('a fast-path connection', () => {
   })
 
   it('does not respond to a second request until the client has read the first response', async () => {
-    const { connect, byNode } = await fastPathApp()
+    const { connect } = await fastPathApp()
     const connection = await connect()
     const value = 'v'.repeat(1_000_000)
     connection.send(put('a', value))
@@ -218,7 +339,6 @@ describe('a fast-path connection', () => {
     for (let count = 0; count < 20; count++) connection.send(get('a'))
     connection.socket.resume()
     for (let count = 0; count < 20; count++) expect((await connection.answer()).body.length).toBe(value.length)
-    expect(byNode()).toBeGreaterThan(0)
   })
 
   it('rejects new requests during shutdown, and closes', async () => {

@@ -21,6 +21,9 @@ export interface TestApp {
 
 const metrics = () => Promise.resolve({ contentType: 'text/plain', text: 'up 1\n' })
 
+/** Header lines that move a connection to Node's server without affecting the response. */
+export const VIA_NODE = 'X-Twice: 1\r\nX-Twice: 1\r\n'
+
 /** Default options for every server that a test file opens. */
 export const common: { options: Partial<HttpAppOptions> } = { options: {} }
 

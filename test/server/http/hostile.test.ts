@@ -2,7 +2,7 @@
 // slow clients. Every invalid request gets a problem document and never reaches the node.
 import { randomBytes } from 'node:crypto'
 import { describe, expect, it } from 'vitest'
-import { eventually, expectProblem, listenApp } from './harness.ts'
+import { eventually, expectProblem, listenApp, VIA_NODE } from './harness.ts'
 
 const MiB = 1_048_576
 
@@ -258,7 +258,7 @@ describe('an invalid HTTP request', () => {
     const { connect, node } = await listenApp()
     node.isHolding = true
     const connection = await connect()
-    connection.send('PUT /v1/kv/a?timeout=5s HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\nx')
+    connection.send(`PUT /v1/kv/a HTTP/1.1\r\nHost: localhost\r\n${VIA_NODE}Content-Length: 1\r\n\r\nx`)
     await eventually(() => node.held).toBe(1)
     connection.send('nonsense\r\n\r\n')
     expect((await connection.closed()).toString()).toBe('')

@@ -14,10 +14,11 @@ const countsIn = (meter) =>
       .filter(([, count]) => count > 0),
   )
 
-async function measuredApp(observer) {
+async function measuredApp(observer, usesFastPath = true) {
   let meter
   const fixture = await listenApp({
     observer,
+    usesFastPath,
     metrics: (its) => {
       meter = its
       return Promise.resolve({ contentType: 'text/plain', text: 'up 1\n' })
@@ -28,8 +29,8 @@ async function measuredApp(observer) {
 }
 
 describe('the meter', () => {
-  it('counts responses by route and code, without key names', async () => {
-    const { ask, node, meter } = await measuredApp()
+  it.each([true, false])('counts responses by route and code, without key names (fast path: %s)', async (isFast) => {
+    const { ask, node, meter } = await measuredApp(undefined, isFast)
     await ask('PUT /v1/kv/secret', [], 'x')
     await ask('GET /v1/kv/secret')
     await ask('GET /v1/kv/other')

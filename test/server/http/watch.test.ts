@@ -324,7 +324,7 @@ describe('the long poll', () => {
   })
 
   it('does not wait if the client disconnected during the initial read', async () => {
-    const fixture = await listenApp()
+    const fixture = await listenApp({ usesFastPath: false })
     const read = fixture.node.read.bind(fixture.node)
     const reads: (() => void)[] = []
     fixture.node.read = (...parameters) => void reads.push(() => read(...parameters))
@@ -339,7 +339,7 @@ describe('the long poll', () => {
   })
 
   it('detects a disconnect, and closes a connection on which pipelined responses accumulate', async () => {
-    const fixture = await listenApp()
+    const fixture = await listenApp({ usesFastPath: false })
     await write(fixture, 'x'.repeat(80_000), 'large') // Node.js stops reading when 16 KiB are buffered, or 64 KiB since version 22.
     for (const piled of [1, 2]) {
       const connection = await poll(fixture, 'wait=24h')
@@ -357,7 +357,7 @@ describe('the long poll', () => {
   })
 
   it('does not leak a timer when it is rejected', async () => {
-    const fixture = await listenApp()
+    const fixture = await listenApp({ usesFastPath: false })
     const timersBefore = process.getActiveResourcesInfo().filter((kind) => kind === 'Timeout').length
     const connection = await poll(fixture, 'wait=24h')
     await eventually(() => fixture.node.watches.length).toBe(1)

@@ -1,11 +1,6 @@
 // Simulated HTTP between a client and the nodes: requests and responses have latency, and connections are refused or
-// break midway. A minimal router replaces the HTTP framework and calls the production code to parse requests and build
-// responses.
-import { BATCH_MEDIA_TYPE, decodeBatchRequest, encodeBatchResponse } from '../../../src/api/codec/batch-codec.ts'
-import type { BatchItem } from '../../../src/api/codec/batch-codec.ts'
-import type { ClientCommand } from '../../../src/api/commands.ts'
-import type { CommandResult } from '../../../src/api/command-results.ts'
-import { QuorateError } from '../../../src/api/errors.ts'
+// break midway. The production handlers serve every request, through the in-memory server.
+import { decodeBatchRequest } from '../../../src/api/codec/batch-codec.ts'
 import { TransportError } from '../../../src/client/network/transport.ts'
 import type {
   Transport,
@@ -13,21 +8,15 @@ import type {
   TransportResponse,
   TransportStream,
 } from '../../../src/client/network/transport.ts'
-import { executeBatch } from '../../../src/server/http/keys/batch-execution.ts'
-import { entityTag, writeCondition } from '../../../src/server/http/parsing/conditions.ts'
-import { entryDocument } from '../../../src/server/http/responses/entry-json.ts'
-import { problem, problemOf } from '../../../src/server/http/responses/problems.ts'
-import { flag, integer, parseQuery, timeoutMs } from '../../../src/server/http/parsing/query.ts'
-import { assert } from '../../../src/lib/assert.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
-import type { NodeReadResult } from '../../../src/node/facade.ts'
 import type { QuorateNode } from '../../../src/node/quorate-node.ts'
+import type { MemoryServer } from '../../../src/server/embed/memory-server.ts'
 import type { SimulatedCluster } from './cluster.ts'
 import { noteDeposed } from './direct-client.ts'
 import { drawMs } from './links.ts'
 import type { Host } from './host.ts'
 import type { Member } from './member.ts'
-import { SimulatedRoutes } from './simulated-routes.ts'
+import { simulatedServer } from './simulated-server.ts'
 import { SimulatedStream } from './simulated-stream.ts'
 
 /** Of 1,000 answers, those that a breaking connection swallows. */
@@ -36,7 +25,7 @@ const BROKEN_PER_MILLE = 5
 export class SimulatedHttp implements Transport {
   readonly #cluster: SimulatedCluster
   readonly #prng: Prng
-  readonly #edges = new WeakMap<QuorateNode, SimulatedRoutes>()
+  readonly #servers = new WeakMap<QuorateNode, MemoryServer>()
   /** Only these are within reach. Undefined: all members. */
   #among: readonly Member[] | undefined
 
@@ -56,13 +45,13 @@ export class SimulatedHttp implements Transport {
     return among.findLast(({ name }) => `http://${name}` === endpoint)
   }
 
-  #edge(node: QuorateNode): SimulatedRoutes {
-    let edge = this.#edges.get(node)
-    if (edge === undefined) {
-      edge = new SimulatedRoutes(node, this.#cluster.world, this.#prng.fork('edge'))
-      this.#edges.set(node, edge)
+  #serverOf({ name }: Member, host: Host, node: QuorateNode): MemoryServer {
+    let server = this.#servers.get(node)
+    if (server === undefined) {
+      server = simulatedServer(this.#cluster, this.#prng.fork('edge'), { name, host, node })
+      this.#servers.set(node, server)
     }
-    return edge
+    return server
   }
 
   stream(request: TransportRequest): Promise<TransportStream> {
@@ -75,7 +64,7 @@ export class SimulatedHttp implements Transport {
         return
       }
       const stream = new SimulatedStream(this.#cluster, this.#prng.fork('stream'), host, { resolve, reject })
-      stream.open(request, (sink) => member.node && this.#edge(member.node).serve(request, sink))
+      stream.open(request, (sink) => member.node && this.#serverOf(member, host, member.node).serve(request, sink))
     })
   }
 
@@ -101,176 +90,44 @@ export class SimulatedHttp implements Transport {
         return
       }
       const isBroken = !links.isQuiet && this.#prng.chance(BROKEN_PER_MILLE, 1_000)
-      const response = (response: TransportResponse): void =>
+      const respond = (response: TransportResponse | undefined): void =>
         void world.after(drawMs(this.#prng, 0.05, 0.5), () =>
-          isBroken ? fail('broken', 'the connection broke') : end(() => resolve(response)),
+          isBroken || response === undefined ? fail('broken', 'the connection broke') : end(() => resolve(response)),
         )
       world.after(drawMs(this.#prng, 0.05, 0.5), () => {
-        if (host.isAlive) host.input(() => this.#serve(member, host, request, response))
+        if (host.isAlive) host.input(() => this.#serve(member, host, request, respond))
         else fail('broken', 'the connection was reset')
       })
     })
   }
 
-  /** What a linearizable read finds is held against what was acknowledged before it began, and against the model. */
-  #observedRead(member: Member, host: Host, node: QuorateNode): QuorateNode['read'] {
-    const { observer } = this.#cluster
-    return (key, options, done) => {
-      const floor = observer.revisionMax
-      node.read(key, options, (outcome) => {
-        if (host.isAlive && options.consistency === 'linearizable' && !(outcome instanceof QuorateError)) {
-          observer.onRead(member.name, floor, outcome.revision)
-          observer.oracle.onRead(member.name, key, outcome.entry, outcome.revision)
-        }
-        done(outcome)
-      })
-    }
-  }
-
-  #serve(member: Member, host: Host, request: TransportRequest, answer: (response: TransportResponse) => void): void {
+  /** Calls `respond` with undefined if the node aborts the response. */
+  #serve(member: Member, host: Host, request: TransportRequest, respond: (response?: TransportResponse) => void): void {
     const { node } = member
     if (node === undefined) return
-    const [path = '', query] = request.path.split('?')
-    const reply = (response: TransportResponse): void => {
-      if (host.isAlive) answer(response)
+    for (const kind of accessesOf(request)) noteDeposed(this.#cluster, member, { kind })
+    let head = { status: 0, headers: {} }
+    const chunks: Uint8Array[] = []
+    const respondIfAlive = (response?: TransportResponse): void => {
+      if (host.isAlive) respond(response)
     }
-    const read = this.#observedRead(member, host, node)
-    if (path === '/v1/batch') {
-      const items = decodeBatchRequest(Buffer.from(request.body ?? new Uint8Array()))
-      for (const { op } of items) noteDeposed(this.#cluster, member, { kind: op === 'read' ? 'read' : 'write' })
-      return serveBatch(node, read, items, query, reply)
+    const served = this.#serverOf(member, host, node).serve(request, {
+      onHead: (status, headers) => (head = { status, headers }),
+      onChunk: (bytes) => chunks.push(bytes) > 0,
+      onEnd: () => respondIfAlive({ ...head, body: Buffer.concat(chunks) }),
+      onBreak: () => respondIfAlive(),
+    })
+    // A client that cancels closes its connection, which removes it from the queue of a lock.
+    const { cancellation } = request
+    const fail = cancellation.onCancel
+    cancellation.onCancel = () => {
+      fail?.()
+      host.input(() => served.hangUp())
     }
-    noteDeposed(this.#cluster, member, { kind: request.method === 'GET' ? 'read' : 'write' })
-    if (path === '/v1/kv' || path.startsWith('/v1/locks/')) return serveAtEdge(this.#edge(node), host, request, reply)
-    const key = path.replace('/v1/kv/', '')
-    if (request.method === 'GET') {
-      const options = { consistency: 'linearizable', maxStaleMs: undefined, minRevision: undefined } as const
-      const timeout = timeoutMs(parseQuery(query, ['timeout']))
-      read(key, { ...options, timeoutMs: timeout }, (outcome) => {
-        reply(readResponse(node, outcome))
-      })
-      return
-    }
-    const parameters = parseQuery(query, ['timeout', 'cas', 'prev'])
-    const condition = writeCondition(request.headers, integer(parameters, 'cas'))
-    assert(condition.kind !== 'any-revision', 'the client library sends one entity tag')
-    const wantsPrevious = flag(parameters, 'prev')
-    const command: ClientCommand =
-      request.method === 'PUT'
-        ? { op: 'put', key, value: request.body ?? new Uint8Array(), contentType: '', condition, wantsPrevious }
-        : { op: 'delete', key, condition, wantsPrevious }
-    node.write(command, timeoutMs(parameters), (outcome) => reply(writeResponse(node, outcome, wantsPrevious)))
   }
 }
 
-/** A caller that gives up hangs up, and so gives up its place in a queue. */
-function serveAtEdge(
-  edge: SimulatedRoutes,
-  host: Host,
-  request: TransportRequest,
-  reply: (response: TransportResponse) => void,
-): void {
-  let head = { status: 0, headers: {} }
-  const chunks: Uint8Array[] = []
-  const exchange = edge.serve(request, {
-    onHead: (status, headers) => (head = { status, headers }),
-    onChunk: (bytes) => chunks.push(bytes) > 0,
-    onEnd: () => reply({ ...head, body: Buffer.concat(chunks) }),
-  })
-  const { cancellation } = request
-  const fail = cancellation.onCancel
-  cancellation.onCancel = () => {
-    fail?.()
-    host.input(() => exchange.hangUp())
-  }
-}
-
-/** By the code that serves batches over HTTP. */
-function serveBatch(
-  node: QuorateNode,
-  read: QuorateNode['read'],
-  items: readonly BatchItem[],
-  query: string | undefined,
-  reply: (response: TransportResponse) => void,
-): void {
-  const timeout = timeoutMs(parseQuery(query, ['timeout']))
-  const observed = {
-    read,
-    write: node.write.bind(node),
-    leaseTtlMs: node.leaseTtlMs.bind(node),
-    nodeInfo: node.nodeInfo.bind(node),
-  }
-  executeBatch(observed, items, timeout, (responses, revision) => {
-    reply(respond(node, 200, encodeBatchResponse(responses), revision, { 'content-type': BATCH_MEDIA_TYPE }))
-  })
-}
-
-type Headers = Readonly<Record<string, string>>
-
-function respond(
-  node: QuorateNode,
-  status: number,
-  body: Uint8Array,
-  revision?: number,
-  more: Headers = {},
-): TransportResponse {
-  const vitals = node.nodeInfo()
-  const headers: Record<string, string> = {
-    'quorate-revision': String(revision ?? vitals.revision),
-    'quorate-term': String(vitals.term),
-    'quorate-node': vitals.name,
-    ...more,
-  }
-  if (vitals.leaderName !== undefined) headers['quorate-leader'] = vitals.leaderName
-  return { status, headers, body }
-}
-
-const json = (
-  node: QuorateNode,
-  status: number,
-  document: object,
-  revision: number,
-  more: Headers = {},
-): TransportResponse =>
-  respond(node, status, Buffer.from(JSON.stringify(document)), revision, {
-    'content-type': 'application/json',
-    ...more,
-  })
-
-function refuse(node: QuorateNode, rejection: { status: number; body: string }, revision?: number): TransportResponse {
-  const type = { 'content-type': 'application/problem+json' }
-  return respond(node, rejection.status, Buffer.from(rejection.body), revision, type)
-}
-
-function readResponse(node: QuorateNode, outcome: NodeReadResult | QuorateError): TransportResponse {
-  if (outcome instanceof QuorateError) return refuse(node, problemOf(outcome, true))
-  const { entry, revision } = outcome
-  if (entry === undefined) return refuse(node, problem('KEY_NOT_FOUND', 'The key does not exist.'), revision)
-  return respond(node, 200, entry.value, revision, {
-    etag: entityTag(entry.modRevision),
-    'quorate-create-revision': String(entry.createRevision),
-    'quorate-key-version': String(entry.version),
-    'content-type': entry.contentType === '' ? 'application/octet-stream' : entry.contentType,
-  })
-}
-
-function writeResponse(
-  node: QuorateNode,
-  outcome: CommandResult | QuorateError,
-  wantsPrevious: boolean,
-): TransportResponse {
-  if (outcome instanceof QuorateError) return refuse(node, problemOf(outcome, false))
-  if (outcome.kind === 'precondition-failed') {
-    const details = { currentRevision: outcome.currentRevision }
-    return refuse(node, problem('PRECONDITION_FAILED', 'The condition does not hold.', { details }), outcome.revision)
-  }
-  if (outcome.kind !== 'put' && outcome.kind !== 'deleted') throw new Error(`a write was answered as ${outcome.kind}`)
-  const { previous, revision } = outcome
-  const prev = wantsPrevious ? { prev: previous === undefined ? null : entryDocument(previous) } : {}
-  if (outcome.kind === 'deleted') return json(node, 200, { deleted: outcome.count, revision, ...prev }, revision)
-  const status = outcome.isCreated ? 201 : 200
-  const etag = { etag: entityTag(revision) }
-  return wantsPrevious
-    ? json(node, status, prev, revision, etag)
-    : respond(node, status, Buffer.alloc(0), revision, etag)
+function accessesOf({ method, path, body }: TransportRequest): ('read' | 'write')[] {
+  if (!path.startsWith('/v1/batch')) return [method === 'GET' ? 'read' : 'write']
+  return decodeBatchRequest(Buffer.from(body ?? [])).map(({ op }) => (op === 'read' ? 'read' : 'write'))
 }

@@ -3,10 +3,10 @@
 import { TransportError } from '../../../src/client/network/transport.ts'
 import type { TransportRequest, TransportStream } from '../../../src/client/network/transport.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
+import type { ResponseSink, ServedRequest } from '../../../src/server/embed/memory-server.ts'
 import type { SimulatedCluster } from './cluster.ts'
 import type { Host } from './host.ts'
 import { drawMs } from './links.ts'
-import type { ResponseSink, Exchange } from './simulated-routes.ts'
 
 /** What may be under way before the node is told to wait. Bytes. */
 const ROOM_BYTES = 400
@@ -20,7 +20,7 @@ export class SimulatedStream implements ResponseSink, AsyncIterator<Uint8Array, 
   readonly #prng: Prng
   readonly #host: Host
   readonly #settle: { resolve(stream: TransportStream): void; reject(error: TransportError): void }
-  #exchange: Exchange | undefined
+  #exchange: ServedRequest | undefined
   #state: State = 'open'
   #pieces: Uint8Array[] = []
   #bytesUnderWay = 0
@@ -43,7 +43,7 @@ export class SimulatedStream implements ResponseSink, AsyncIterator<Uint8Array, 
   }
 
   /** `serve` is called on the node, when the request has got there. */
-  open(request: TransportRequest, serve: (sink: ResponseSink) => Exchange | undefined): void {
+  open(request: TransportRequest, serve: (sink: ResponseSink) => ServedRequest | undefined): void {
     const { world } = this.#cluster
     request.cancellation.onCancel = () => this.#break('the stream was given up')
     world.after(drawMs(this.#prng, 0.05, 0.5), () => {
@@ -75,6 +75,10 @@ export class SimulatedStream implements ResponseSink, AsyncIterator<Uint8Array, 
       this.#state = 'ended'
       this.#give()
     })
+  }
+
+  onBreak(): void {
+    this.#later(() => this.#break('the node aborted the response'))
   }
 
   next(): Promise<Piece> {

@@ -1,5 +1,4 @@
 // Routes for accounts, roles and tokens. A token appears only in the response to the request that creates it.
-import type { FastifyReply, FastifyRequest } from 'fastify'
 import { ADMIN_ROLE, AUTH_LIMITS, checkAccount, checkMode, checkRole } from '../../../api/auth.ts'
 import type { AuthChange } from '../../../api/auth.ts'
 import { checkClientCommand } from '../../../api/command-validation.ts'
@@ -13,6 +12,7 @@ import { credentialsOf, newToken } from '../parsing/credentials.ts'
 import type { JsonObjectReader } from '../parsing/json-object.ts'
 import { parseQuery } from '../parsing/query.ts'
 import { queryOf } from '../parsing/target.ts'
+import type { HttpReply, HttpRequest } from '../exchange.ts'
 
 export interface AuthRoutes {
   readonly list: RouteHandler
@@ -33,13 +33,13 @@ export function authRoutes(context: HttpContext): AuthRoutes {
   const { responder } = context
   return {
     list(request, reply) {
-      parseQuery(queryOf(request.originalUrl), [])
+      parseQuery(queryOf(request.target), [])
       const node = responder.nodeFor(request)
       responder.whenResolved(request, reply, node.admit('admin'), () => responder.json(reply, 200, node.permissions()))
     },
 
     self(request, reply) {
-      parseQuery(queryOf(request.originalUrl), [])
+      parseQuery(queryOf(request.target), [])
       responder.whenResolved(request, reply, responder.nodeFor(request).self(), (found) =>
         responder.json(reply, 200, found),
       )
@@ -77,11 +77,11 @@ interface AuthUpdate {
 
 function proposeAuthUpdate(
   context: HttpContext,
-  request: FastifyRequest,
-  reply: FastifyReply,
+  request: HttpRequest,
+  reply: HttpReply,
   read: (document: JsonObjectReader) => AuthUpdate,
 ): void {
-  const timeout = timeoutOf(request.originalUrl)
+  const timeout = timeoutOf(request.target)
   withJson(context, request, reply, {}, (document) => {
     const { isFirst = false, changes, response } = checked(document, () => read(document))
     const command: AuthCommand = { op: 'auth', isFirst, changes }

@@ -1,6 +1,5 @@
 // GET /v1/backup: streams the entire state as a file for `quorate restore`. The file ends with a checksum, so a
 // truncated response cannot be mistaken for a backup.
-import type { FastifyReply } from 'fastify'
 import { compressed } from '../../../backup/format/compression.ts'
 import { writeBackup } from '../../../backup/format/frames.ts'
 import { preambleOf } from '../../../backup/format/preamble.ts'
@@ -8,11 +7,12 @@ import type { StateCopy } from '../../../node/facade.ts'
 import { timeoutOf } from '../commands.ts'
 import type { RouteHandler, HttpContext } from '../context.ts'
 import type { StreamRegistration } from '../connections/streams.ts'
+import type { HttpReply } from '../exchange.ts'
 
 export function backupRoute(context: HttpContext, release: string): RouteHandler {
   const { responder, streams } = context
   return (request, reply) => {
-    const timeoutMs = timeoutOf(request.originalUrl)
+    const timeoutMs = timeoutOf(request.target)
     const sink = new BackupSink(reply)
     const registration = streams.register(request, { onGone: () => sink.leave(), onDrain: () => {} })
     const node = responder.nodeFor(request)
@@ -45,14 +45,13 @@ async function send(
     headers.push('Content-Type', 'application/octet-stream', 'Cache-Control', 'no-store')
     headers.push('Content-Disposition', `attachment; filename="${member}-${revision}.backup"`)
     if (sink.reply.request.method === 'HEAD') return responder.finish(sink.reply, 200, headers, undefined)
-    sink.reply.hijack()
-    sink.reply.request.record?.responded()
-    if (!sink.isGone) sink.reply.raw.writeHead(200, headers)
+    sink.reply.request.record.responded()
+    if (!sink.isGone) sink.reply.writeHead(200, headers)
     for await (const frame of writeBackup(preamble, compressed('state', copy.chunks()), undefined)) {
       if (sink.isGone) return
       await sink.take(frame)
     }
-    sink.reply.raw.end()
+    sink.reply.end()
   } finally {
     registration.leave()
     await copy.close().catch((error: unknown) => responder.report(error))
@@ -61,11 +60,11 @@ async function send(
 
 /** Writes the backup to the client, with backpressure. */
 class BackupSink {
-  readonly reply: FastifyReply
+  readonly reply: HttpReply
   isGone = false
   #wake: (() => void) | undefined
 
-  constructor(reply: FastifyReply) {
+  constructor(reply: HttpReply) {
     this.reply = reply
   }
 
@@ -76,10 +75,10 @@ class BackupSink {
 
   /** Resolves when the socket can accept more data or the client has disconnected. */
   async take(bytes: Uint8Array): Promise<void> {
-    if (this.reply.raw.write(bytes)) return
+    if (this.reply.write(bytes)) return
     await new Promise<void>((resolve) => {
       this.#wake = resolve
-      this.reply.raw.once('drain', resolve)
+      this.reply.once('drain', resolve)
     })
   }
 }

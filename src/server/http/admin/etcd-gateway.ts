@@ -1,6 +1,5 @@
 // Passes requests under /v3/ to the protocol handler that implements etcd's JSON gateway.
 import type { IncomingHttpHeaders } from 'node:http'
-import type { FastifyReply, FastifyRequest } from 'fastify'
 import { QuorateError } from '../../../api/errors.ts'
 import type { Reservation } from '../../budget/memory-budget.ts'
 import type { ResponseOutput, ResponsePieces } from '../../budget/output.ts'
@@ -13,6 +12,7 @@ import type { RouteHandler, HttpContext } from '../context.ts'
 import type { GatewayExchange, GatewayStreamEvents, ProtocolHandler, RequestMeasurement } from '../protocol-handler.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import { gatewayPathOf } from '../parsing/target.ts'
+import type { HttpReply, HttpRequest } from '../exchange.ts'
 
 export function gatewayRoute(
   context: HttpContext,
@@ -34,18 +34,18 @@ class HttpExchange implements GatewayExchange {
   readonly localUrl: string
   readonly memory: Reservation
   readonly #context: HttpContext
-  readonly #request: FastifyRequest
-  readonly #reply: FastifyReply
+  readonly #request: HttpRequest
+  readonly #reply: HttpReply
   #hasBegun = false
   #registration: StreamRegistration | undefined
 
-  constructor(context: HttpContext, request: FastifyRequest, reply: FastifyReply, body: string) {
-    const { headers, socket } = request.raw
-    this.path = gatewayPathOf(request.originalUrl) ?? ''
+  constructor(context: HttpContext, request: HttpRequest, reply: HttpReply, body: string) {
+    const { headers, connection } = request
+    this.path = gatewayPathOf(request.target) ?? ''
     this.headers = headers
     this.body = body
-    this.caller = socket
-    this.localUrl = localUrl(socket)
+    this.caller = connection
+    this.localUrl = localUrl(connection)
     this.memory = context.responder.memory.of(reply)
     this.#context = context
     this.#request = request
@@ -53,7 +53,7 @@ class HttpExchange implements GatewayExchange {
   }
 
   get measured(): RequestMeasurement {
-    return this.#request.record ?? { isWaiting: false, code: 'OK', timing: undefined, responded: () => {} }
+    return this.#request.record
   }
 
   respond(status: number, json: string): void {
@@ -72,7 +72,7 @@ class HttpExchange implements GatewayExchange {
   begin(): ResponseOutput {
     this.#context.responder.beginEvents(this.#reply, 'application/json')
     this.#hasBegun = true
-    return this.#reply.raw
+    return this.#reply
   }
 
   end(lastLine?: string): void {

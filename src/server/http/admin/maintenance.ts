@@ -24,7 +24,7 @@ export function maintenanceRoutes(context: HttpContext): MaintenanceRoutes {
   return {
     advanceRevision: advanceRevisionRoute(context),
     transfer(request, reply) {
-      parseQuery(queryOf(request.originalUrl), [])
+      parseQuery(queryOf(request.target), [])
       withJson(context, request, reply, {}, (document) => {
         const to = document.text('to', 64)
         document.close()
@@ -38,7 +38,7 @@ export function maintenanceRoutes(context: HttpContext): MaintenanceRoutes {
     },
 
     raiseVersion(request, reply) {
-      parseQuery(queryOf(request.originalUrl), [])
+      parseQuery(queryOf(request.target), [])
       withJson(context, request, reply, {}, (document) => {
         const to = document.integer('to', 1, Number.MAX_SAFE_INTEGER)
         const without = document.value('without')
@@ -53,7 +53,7 @@ export function maintenanceRoutes(context: HttpContext): MaintenanceRoutes {
     },
 
     compact(request, reply) {
-      const timeout = timeoutOf(request.originalUrl)
+      const timeout = timeoutOf(request.target)
       withJson(context, request, reply, { isRepeatable: true }, (document, body) => {
         const revision = document.integer('revision', 1, Number.MAX_SAFE_INTEGER)
         document.close()
@@ -67,7 +67,7 @@ export function maintenanceRoutes(context: HttpContext): MaintenanceRoutes {
     },
 
     digest(request, reply) {
-      parseQuery(queryOf(request.originalUrl), [])
+      parseQuery(queryOf(request.target), [])
       const node = responder.nodeFor(request)
       responder.whenResolved(request, reply, node.admit(), () => {
         const { digest, appliedIndex, revision, version } = node.digest()
@@ -80,7 +80,7 @@ export function maintenanceRoutes(context: HttpContext): MaintenanceRoutes {
 function advanceRevisionRoute(context: HttpContext): RouteHandler {
   const { responder } = context
   return (request, reply) => {
-    const timeout = timeoutOf(request.originalUrl)
+    const timeout = timeoutOf(request.target)
     withJson(context, request, reply, { isRepeatable: true }, (document, body) => {
       const revision = document.integer('revision', 1, ADVANCE_MAX)
       document.close()

@@ -78,9 +78,9 @@ function route(
 ): RouteHandler {
   const { responder } = context
   return (request, reply) => {
-    const given = parseQuery(queryOf(request.originalUrl), [...parameters, 'timeout'])
+    const given = parseQuery(queryOf(request.target), [...parameters, 'timeout'])
     const timeout = timeoutMs(given)
-    const parseChange = read(request.originalUrl, given)
+    const parseChange = read(request.target, given)
     withJson(context, request, reply, {}, (body) => {
       const change = parseChange(body)
       body.close()

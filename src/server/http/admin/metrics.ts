@@ -16,10 +16,10 @@ export type MetricsSource = (meter: RequestMeter) => Promise<MetricsText>
 
 export function metricsRoute(responder: Responder, scrape: (() => Promise<MetricsText>) | undefined): RouteHandler {
   return (request, reply) => {
-    parseQuery(queryOf(request.originalUrl), [])
+    parseQuery(queryOf(request.target), [])
     if (scrape === undefined) throw new QuorateError('NOT_FOUND', 'This node does not serve metrics.')
     // The first scrape loads a library, which should not be reported as a slow request.
-    if (request.record !== undefined) request.record.isWaiting = true
+    request.record.isWaiting = true
     const respond = ({ contentType, text }: MetricsText): void =>
       responder.guarded(request, reply, () => {
         const headers = responder.head(undefined)

@@ -1,6 +1,5 @@
 // Routes that describe the node and its cluster: status, members, health checks, version, OpenAPI description and
 // links.
-import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { BackupStatus, HealthReport } from '../../../api/json/status.ts'
 import { memberUrl } from '../../../api/member-url.ts'
 import { localUrl } from '../connections/local-url.ts'
@@ -8,6 +7,7 @@ import type { RouteHandler } from '../context.ts'
 import type { Responder } from '../responses/responder.ts'
 import { flag, parseQuery } from '../parsing/query.ts'
 import { queryOf } from '../parsing/target.ts'
+import type { HttpReply, HttpRequest } from '../exchange.ts'
 
 export interface ServerVersions {
   /** The Quorate release, such as 0.1.0. */
@@ -79,7 +79,7 @@ export function statusRoutes(
       })
     }),
     cluster: withoutParameters((request, reply) => {
-      const address = { authority: request.raw.headers.host, localUrl: localUrl(request.raw.socket) }
+      const address = { authority: request.headers.host, localUrl: localUrl(request.connection) }
       responder.whenResolved(request, reply, responder.nodeFor(request).cluster(), (cluster) => {
         const members = cluster.members.map((member) => ({ ...member, url: memberUrl(member, address) }))
         responder.json(reply, 200, { ...cluster, members })
@@ -91,7 +91,7 @@ export function statusRoutes(
 /** Wraps a handler so that it rejects all query parameters. */
 function withoutParameters(handler: RouteHandler): RouteHandler {
   return (request, reply) => {
-    parseQuery(queryOf(request.originalUrl), [])
+    parseQuery(queryOf(request.target), [])
     handler(request, reply)
   }
 }
@@ -100,8 +100,8 @@ function withoutParameters(handler: RouteHandler): RouteHandler {
  * As in etcd, `serializable=true` does not require a leader, `exclude=NOSPACE` ignores a full disk, and other
  * parameters are ignored.
  */
-function sendEtcdHealth(responder: Responder, request: FastifyRequest, reply: FastifyReply): void {
-  const query = new URLSearchParams(queryOf(request.originalUrl))
+function sendEtcdHealth(responder: Responder, request: HttpRequest, reply: HttpReply): void {
+  const query = new URLSearchParams(queryOf(request.target))
   const { ok, checks } = responder.node.readiness()
   const failed = Object.keys(checks).filter((name) => checks[name] !== 'ok')
   const excluded = query.getAll('exclude').includes('NOSPACE') ? ['disk'] : []
@@ -114,8 +114,8 @@ function sendEtcdHealth(responder: Responder, request: FastifyRequest, reply: Fa
 }
 
 /** Reports the failed checks, or all checks if `verbose` is set. */
-function sendHealth(responder: Responder, request: FastifyRequest, reply: FastifyReply, report: HealthReport): void {
-  const isVerbose = flag(parseQuery(queryOf(request.originalUrl), ['verbose']), 'verbose')
+function sendHealth(responder: Responder, request: HttpRequest, reply: HttpReply, report: HealthReport): void {
+  const isVerbose = flag(parseQuery(queryOf(request.target), ['verbose']), 'verbose')
   const checks = Object.entries(report.checks).filter(([, state]) => isVerbose || state !== 'ok')
   const document = { ok: report.ok, checks: Object.fromEntries(checks) }
   responder.json(reply, report.ok ? 200 : 503, document, undefined, report.ok ? [] : ['Retry-After', '1'])

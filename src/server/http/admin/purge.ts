@@ -9,12 +9,12 @@ export function purgeRoutes(context: HttpContext): { readonly get: RouteHandler;
   const { responder } = context
   return {
     get(request, reply) {
-      const status = responder.nodeFor(request).purgeStatus({ timeoutMs: timeoutOf(request.originalUrl), waits: false })
+      const status = responder.nodeFor(request).purgeStatus({ timeoutMs: timeoutOf(request.target), waits: false })
       responder.whenResolved(request, reply, status, (found) => responder.json(reply, 200, found))
     },
 
     post(request, reply) {
-      const timeoutMs = timeoutOf(request.originalUrl)
+      const timeoutMs = timeoutOf(request.target)
       withJson(context, request, reply, { isRepeatable: true }, (document, body) => {
         const purgedKey = document.keyBytes('key')
         document.close()

@@ -4,9 +4,10 @@ import { QuorateError } from '../../../api/errors.ts'
 import { asBuffer } from '../../../lib/bytes.ts'
 import { preferredType } from '../parsing/accept.ts'
 import type { RouteHandler } from '../context.ts'
-import type { Responder, FlatHeaders, ResponseLike, RequestLike } from '../responses/responder.ts'
+import type { Responder } from '../responses/responder.ts'
 import { parseQuery } from '../parsing/query.ts'
 import { uiFileOf, queryOf } from '../parsing/target.ts'
+import type { FlatHeaders, HttpReply, HttpRequest } from '../exchange.ts'
 
 export interface UiFile {
   readonly type: string
@@ -36,7 +37,7 @@ const IMMUTABLE = 'public, max-age=31536000, immutable'
 export const uiFileRoute =
   (responder: Responder, find: FindUiFile): RouteHandler =>
   (request, reply) => {
-    const target = request.originalUrl
+    const target = request.target
     const version = parseQuery(queryOf(target), ['v']).get('v')
     find(uiFileOf(target)).then(
       (file) =>
@@ -54,7 +55,7 @@ export const uiFileRoute =
 export const uiIndexOr =
   (responder: Responder, find: FindUiFile, otherwise: RouteHandler): RouteHandler =>
   (request, reply) => {
-    if (preferredType(request.raw.headers.accept, ['text/html', 'application/json']) !== 'text/html') {
+    if (preferredType(request.headers.accept, ['text/html', 'application/json']) !== 'text/html') {
       otherwise(request, reply)
       return
     }
@@ -63,13 +64,7 @@ export const uiIndexOr =
         responder.guarded(request, reply, () => {
           if (file === undefined) otherwise(request, reply)
           else
-            sendFile(
-              responder,
-              request,
-              reply,
-              withPathPrefix(request.raw.headers['x-forwarded-prefix'], file),
-              REVALIDATE,
-            )
+            sendFile(responder, request, reply, withPathPrefix(request.headers['x-forwarded-prefix'], file), REVALIDATE)
         }),
       (error: unknown) => responder.fail(request, reply, error),
     )
@@ -85,14 +80,8 @@ function withPathPrefix(path: string | string[] | undefined, file: UiFile): UiFi
   return { ...file, bytes, gzip: undefined }
 }
 
-function sendFile(
-  responder: Responder,
-  request: RequestLike,
-  reply: ResponseLike,
-  file: UiFile,
-  caching: string,
-): void {
-  const { 'accept-encoding': encodings, 'if-none-match': known } = request.raw.headers
+function sendFile(responder: Responder, request: HttpRequest, reply: HttpReply, file: UiFile, caching: string): void {
+  const { 'accept-encoding': encodings, 'if-none-match': known } = request.headers
   const headers: FlatHeaders = responder.head(undefined)
   // The ETag is weak because both encodings share it.
   const tag = `"${file.version}"`

@@ -45,10 +45,7 @@ export interface ClientConnectionsOptions {
 export interface ConnectionAcceptor {
   /** Calls `admit` with the socket to serve: either this one, or the TLS socket that wraps it. */
   receive(socket: Socket, admit: (socket: Socket) => void): void
-  /**
-   * True if the connection meets the TLS requirements. Otherwise every request needs a check, which the fast path does
-   * not perform.
-   */
+  /** True if the connection meets the TLS requirements. Only such connections start on the fast path. */
   isUnrestricted(socket: Socket): boolean
 }
 
@@ -372,8 +369,8 @@ export class ClientConnections {
   }
 }
 
-/** A response in progress: Node's response object, or a fast-path connection, which is always HTTP/1.1. */
-export interface AbortableResponse {
+/** Node's response object, or a socket that has none. */
+interface AbortableResponse {
   destroy(): unknown
   readonly req?: { readonly httpVersionMinor: number }
   readonly socket?: { resetAndDestroy(): unknown } | null

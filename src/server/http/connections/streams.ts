@@ -1,11 +1,9 @@
 // Tracks all long-lived responses: watches, election observers, streamed listings and long polls. It allows one per
 // connection, and ends them at shutdown.
-import type { FastifyRequest } from 'fastify'
 import { QuorateError } from '../../../api/errors.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import { microtask } from '../../../lib/microtask.ts'
-
-type Socket = FastifyRequest['raw']['socket']
+import type { HttpConnection, HttpReply, HttpRequest } from '../exchange.ts'
 
 /** A registered stream. Call `leave` when it ends for any reason. */
 export interface StreamRegistration {
@@ -15,19 +13,15 @@ export interface StreamRegistration {
 export class StreamRegistry {
   /** The callbacks that end the streams, oldest first. */
   readonly #streams = new Set<() => void>()
-  readonly #counts = new WeakMap<Socket, number>()
+  readonly #counts = new WeakMap<HttpConnection, number>()
 
   get size(): number {
     return this.#streams.size
   }
 
-  /**
-   * Called for each request. If many requests are pipelined behind a stream, Node stops reading the connection and
-   * cannot notice that the client has closed it. Such a connection is closed here.
-   */
-  arrived(request: FastifyRequest): void {
-    const { socket } = request.raw
-    if ((this.#counts.get(socket) ?? 0) > 0 && socket.isPaused()) socket.destroy()
+  /** Whether the connection carries a stream. */
+  isOn(connection: HttpConnection): boolean {
+    return (this.#counts.get(connection) ?? 0) > 0
   }
 
   /**
@@ -35,32 +29,32 @@ export class StreamRegistry {
    * when the stream must end because of a shutdown or the connection limit.
    */
   register(
-    request: FastifyRequest,
+    request: HttpRequest,
     handlers: { readonly onGone: () => void; readonly onDrain: () => void },
   ): StreamRegistration {
-    const { socket } = request.raw
-    const count = this.#counts.get(socket) ?? 0
+    const { connection } = request
+    const count = this.#counts.get(connection) ?? 0
     if (count >= HTTP_LIMITS.streamsPerConnectionMax)
       throw new QuorateError('OVERLOADED', 'This connection already carries a stream; use another connection.')
-    this.#counts.set(socket, count + 1)
-    if (request.record !== undefined) request.record.isWaiting = true
+    this.#counts.set(connection, count + 1)
+    request.record.isWaiting = true
     const { onGone, onDrain } = handlers
     let isOver = false
     const leave = (): void => {
       if (isOver) return
       isOver = true
       this.#streams.delete(onDrain)
-      this.#counts.set(socket, (this.#counts.get(socket) ?? 1) - 1)
-      socket.removeListener('close', gone)
+      this.#counts.set(connection, (this.#counts.get(connection) ?? 1) - 1)
+      connection.removeListener('close', gone)
     }
     const gone = (): void => {
       leave()
       onGone()
     }
     this.#streams.add(onDrain)
-    // A socket that is already closed does not emit `close` again.
-    if (socket.destroyed) microtask(gone)
-    else socket.on('close', gone)
+    // A connection that is already closed does not emit `close` again.
+    if (connection.destroyed) microtask(gone)
+    else connection.on('close', gone)
     return { leave }
   }
 
@@ -75,9 +69,7 @@ export class StreamRegistry {
 }
 
 /** Extends the idle timeout of the connection for a request that waits for `waitMs`. */
-export function allowIdle(request: FastifyRequest, waitMs: number): void {
-  if (request.record !== undefined) request.record.isWaiting = true
-  // The socket of an injected request has no timeout.
-  const socket: Partial<Socket> = request.raw.socket
-  socket.setTimeout?.(Math.max(HTTP_LIMITS.idleTimeoutMs, waitMs + HTTP_LIMITS.waitGraceMs))
+export function allowIdle(reply: HttpReply, waitMs: number): void {
+  reply.request.record.isWaiting = true
+  reply.allowIdle(Math.max(HTTP_LIMITS.idleTimeoutMs, waitMs + HTTP_LIMITS.waitGraceMs))
 }

@@ -4,13 +4,14 @@
 import type { Socket } from 'node:net'
 import { Server as TlsServer } from 'node:tls'
 import type { SecureContextOptions, TLSSocket } from 'node:tls'
-import type { FastifyBaseLogger, FastifyReply, FastifyRequest } from 'fastify'
+import type { FastifyBaseLogger } from 'fastify'
 import { QuorateError } from '../../../api/errors.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import { certificateProblem } from './client-certificate.ts'
 import type { ClientConnectionsOptions } from './connections.ts'
 import { containServer } from './faults.ts'
 import { peekBytes } from './protocol-detection.ts'
+import type { HttpConnection, HttpReply, HttpRequest } from '../exchange.ts'
 
 export interface HttpsOptions {
   /** With `require`, plain HTTP requests get an error that tells the client to use HTTPS. */
@@ -44,7 +45,7 @@ export class TlsAcceptor {
   /** The callbacks of handshakes in progress, keyed by the underlying TCP socket. */
   readonly #admissions = new WeakMap<Socket, (socket: Socket) => void>()
   /** Connections that have presented a valid certificate. They remain trusted until they close. */
-  readonly #certified = new WeakSet<Socket>()
+  readonly #certified = new WeakSet<HttpConnection>()
   #reportedAtMs = -Infinity
   /** The addresses that have been logged since `#namedFromMs`. */
   readonly #plainClients = new Set<string>()
@@ -140,11 +141,8 @@ export class TlsAcceptor {
     this.#log.info({ error: error.message }, 'the TLS handshake with a client failed')
   }
 
-  /**
-   * True if the connection meets all TLS requirements. The fast path performs no checks, so it serves only such
-   * connections.
-   */
-  isUnrestricted(socket: Socket): boolean {
+  /** True if the connection meets all TLS requirements. */
+  isUnrestricted(socket: HttpConnection): boolean {
     const { mode, needsClientCertificate } = this.#options
     if (!isEncrypted(socket)) return mode === 'accept'
     if (!needsClientCertificate || this.#certified.has(socket)) return true
@@ -154,19 +152,17 @@ export class TlsAcceptor {
   }
 
   /** Throws if the request requires HTTPS or a client certificate that the connection lacks. */
-  check({ raw }: FastifyRequest, reply: FastifyReply): void {
-    if (this.isUnrestricted(raw.socket)) return
-    const route = raw.url ?? ''
-    const isSecure = isEncrypted(raw.socket)
-    if ((isSecure ? OPEN_TO_ALL : PROBES).has(route)) return
+  check({ connection, route }: HttpRequest, reply: HttpReply): void {
+    if (this.isUnrestricted(connection)) return
+    if ((isEncrypted(connection) ? OPEN_TO_ALL : PROBES).has(route)) return
     // Close the connection, so that the client can reconnect with a certificate.
-    reply.raw.setHeader('Connection', 'close')
-    const rejection = this.rejectionOf(raw.socket)
+    reply.setHeader('Connection', 'close')
+    const rejection = this.rejectionOf(connection)
     if (rejection !== undefined) throw rejection
   }
 
   /** Returns the error for a connection that does not meet the TLS requirements. */
-  rejectionOf(socket: Socket): QuorateError | undefined {
+  rejectionOf(socket: HttpConnection): QuorateError | undefined {
     if (this.isUnrestricted(socket)) return undefined
     // NOT_READY makes a 0.1.0 client retry on another node, so it keeps working until all nodes require HTTPS.
     if (!isEncrypted(socket)) {

@@ -21,7 +21,7 @@ export function inspect(
   known: readonly string[] = [],
 ): RouteHandler {
   return (request, reply) => {
-    const target = request.originalUrl
+    const target = request.target
     const inspection = prepare(target)
     const options = readOptions(parseQuery(queryOf(target), [...READ_PARAMETERS, ...known]))
     responder.nodeFor(request).inspect(options, inspection, (outcome) => {

@@ -70,7 +70,7 @@ const summary = ({ lease, ttlMs, remainingMs, keyCount }: NodeLeaseSummary): obj
 function grant(context: HttpContext): RouteHandler {
   const { responder } = context
   return (request, reply) => {
-    const timeout = timeoutOf(request.originalUrl)
+    const timeout = timeoutOf(request.target)
     withJson(context, request, reply, { isRepeatable: true }, (document, body) => {
       const ttlMs = document.duration('ttl', 1, WIRE_LIMITS.ttlMsMax)
       const id = document.text('id', 16)
@@ -90,8 +90,8 @@ function grant(context: HttpContext): RouteHandler {
 function keepAlive(context: HttpContext): RouteHandler {
   const { responder } = context
   return (request, reply) => {
-    const lease = leaseOf(request.originalUrl)
-    const timeout = timeoutOf(request.originalUrl)
+    const lease = leaseOf(request.target)
+    const timeout = timeoutOf(request.target)
     withJson(context, request, reply, { isRepeatable: true }, (document, body) => {
       document.close()
       const command: ClientCommand = { op: 'lease-keep-alive', lease, ...dedupOf(request, body) }
@@ -106,9 +106,9 @@ function keepAlive(context: HttpContext): RouteHandler {
 function revoke(context: HttpContext): RouteHandler {
   const { responder } = context
   return (request, reply) => {
-    const { headers } = request.raw
-    const lease = leaseOf(request.originalUrl)
-    const timeout = timeoutOf(request.originalUrl)
+    const { headers } = request
+    const lease = leaseOf(request.target)
+    const timeout = timeoutOf(request.target)
     rejectConditions(headers)
     checkIdempotencyKey(headers)
     afterOptionalBody(context, request, reply, HTTP_LIMITS.jsonBytesMax, (body) => {

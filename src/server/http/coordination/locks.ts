@@ -1,5 +1,4 @@
 // Lock and election routes. Both use the same mechanism to acquire, read and release; an election also carries a value.
-import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { LockCommand, LockKind } from '../../../api/commands.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import { EMPTY_BYTES } from '../../../lib/bytes.ts'
@@ -25,6 +24,7 @@ import { READ_PARAMETERS, readOptions } from '../parsing/read-options.ts'
 import { rejectionProblem } from '../responses/rejections.ts'
 import { allowIdle } from '../connections/streams.ts'
 import { nameOf, queryOf } from '../parsing/target.ts'
+import type { HttpReply, HttpRequest } from '../exchange.ts'
 
 export interface LockRoutes {
   readonly get: RouteHandler
@@ -46,8 +46,8 @@ export function lockRoutes(context: HttpContext): LockRoutes {
       }
     }),
     post(request, reply) {
-      const name = nameOf(request.originalUrl)
-      const timeout = timeoutOf(request.originalUrl)
+      const name = nameOf(request.target)
+      const timeout = timeoutOf(request.target)
       withJson(context, request, reply, { isRepeatable: true }, (document, body) => {
         const command = lockCommand(context, document, 'lock', name, EMPTY_BYTES)
         acquire(context, request, reply, { ...command, ...dedupOf(request, body) }, timeout)
@@ -71,15 +71,15 @@ export function electionRoutes(context: HttpContext): LockRoutes {
   )
   return {
     get(request, reply) {
-      const query = queryOf(request.originalUrl)
+      const query = queryOf(request.target)
       const parameters = query === undefined ? undefined : parseQuery(query, [...READ_PARAMETERS, 'watch'])
       if (parameters !== undefined && flag(parameters, 'watch') && request.method === 'GET')
         observeElection(context, request, reply, readOptions(parameters))
       else get(request, reply)
     },
     post(request, reply) {
-      const query = parseQuery(queryOf(request.originalUrl), ['timeout', 'token'])
-      const name = nameOf(request.originalUrl)
+      const query = parseQuery(queryOf(request.target), ['timeout', 'token'])
+      const name = nameOf(request.target)
       const timeout = timeoutMs(query)
       const heldToken = query.has('token') ? token(query) : undefined
       withJson(context, request, reply, { isRepeatable: true }, (document, body) => {
@@ -124,19 +124,19 @@ function lockCommand(
  */
 function acquire(
   { responder }: HttpContext,
-  request: FastifyRequest,
-  reply: FastifyReply,
+  request: HttpRequest,
+  reply: HttpReply,
   command: LockCommand,
   timeoutMs: number,
 ): void {
-  const { socket } = request.raw
-  if (socket.destroyed) return
+  const { connection } = request
+  if (connection.destroyed) return
   const abandon = (): void => waiting?.abandon()
-  socket.on('close', abandon)
-  if (command.waitMs > 0) allowIdle(request, command.waitMs)
+  connection.on('close', abandon)
+  if (command.waitMs > 0) allowIdle(reply, command.waitMs)
   let waiting: { abandon(): void } | undefined
   waiting = responder.nodeFor(request).acquire(command, timeoutMs, (outcome) => {
-    socket.removeListener('close', abandon)
+    connection.removeListener('close', abandon)
     handleOutcome(responder, request, reply, outcome, (result, extra) => {
       if (result.kind !== 'lock') throw unexpected(result, command.op)
       if (result.isHeld)
@@ -149,9 +149,9 @@ function acquire(
 function release(context: HttpContext, kind: LockKind): RouteHandler {
   const { responder } = context
   return (request, reply) => {
-    const { headers } = request.raw
-    const name = nameOf(request.originalUrl)
-    const query = parseQuery(queryOf(request.originalUrl), ['token', 'timeout'])
+    const { headers } = request
+    const name = nameOf(request.target)
+    const query = parseQuery(queryOf(request.target), ['token', 'timeout'])
     const timeout = timeoutMs(query)
     const heldToken = token(query)
     rejectConditions(headers)

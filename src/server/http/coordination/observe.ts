@@ -1,6 +1,5 @@
 // Streams election events: every new leader and every proclaimed value. Events are not queued; a slow observer receives
 // only the latest one.
-import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { LockQueueEntry, NodeFacade, NodeReadOptions } from '../../../node/facade.ts'
 import { EVENT_STREAM, NDJSON, preferredType } from '../parsing/accept.ts'
 import type { HttpContext } from '../context.ts'
@@ -11,14 +10,15 @@ import { HTTP_LIMITS } from '../limits.ts'
 import { leaderDocument } from './lock-json.ts'
 import { problemOf } from '../responses/problems.ts'
 import { nameOf } from '../parsing/target.ts'
+import type { HttpReply, HttpRequest } from '../exchange.ts'
 
 const ENCODERS = createEventEncoders()
 
 /** `options` sets the consistency of the initial state. */
 export function observeElection(
   context: HttpContext,
-  request: FastifyRequest,
-  reply: FastifyReply,
+  request: HttpRequest,
+  reply: HttpReply,
   options: NodeReadOptions,
 ): void {
   new ElectionStream(context, request, reply).start(options)
@@ -26,8 +26,8 @@ export function observeElection(
 
 class ElectionStream {
   readonly #context: HttpContext
-  readonly #request: FastifyRequest
-  readonly #reply: FastifyReply
+  readonly #request: HttpRequest
+  readonly #reply: HttpReply
   readonly #text: EventEncoder
   readonly #node: NodeFacade
   /** Encodes the event to send when the socket becomes writable. */
@@ -38,12 +38,12 @@ class ElectionStream {
   #alive: { cancel(): void } | undefined
   #leave = (): void => {}
 
-  constructor(context: HttpContext, request: FastifyRequest, reply: FastifyReply) {
+  constructor(context: HttpContext, request: HttpRequest, reply: HttpReply) {
     this.#context = context
     this.#request = request
     this.#node = context.responder.nodeFor(request)
     this.#reply = reply
-    this.#text = ENCODERS[preferredType(request.raw.headers.accept, [EVENT_STREAM, NDJSON]) ?? EVENT_STREAM]
+    this.#text = ENCODERS[preferredType(request.headers.accept, [EVENT_STREAM, NDJSON]) ?? EVENT_STREAM]
   }
 
   /** Starts with a read barrier, so that an observer that switches nodes never sees an older state than before. */
@@ -75,7 +75,7 @@ class ElectionStream {
   #observe(outcome: object): void {
     try {
       if (isQuorateError(outcome)) throw outcome
-      const name = nameOf(this.#request.originalUrl)
+      const name = nameOf(this.#request.target)
       this.#observation = this.#node.observe(
         'election',
         name,
@@ -89,14 +89,14 @@ class ElectionStream {
   }
 
   #onLeader(holder: LockQueueEntry | undefined, revision: number): void {
-    if (!this.#reply.raw.headersSent) this.#begin()
+    if (!this.#reply.headersSent) this.#begin()
     this.#latest = () => this.#text.event('leader', JSON.stringify({ leader: leaderDocument(holder), revision }))
     this.#flush()
   }
 
   #sendProgress(): void {
     const { responder } = this.#context
-    if (this.#reply.raw.headersSent)
+    if (this.#reply.headersSent)
       this.#latest ??= () =>
         this.#text.event('progress', JSON.stringify({ revision: responder.node.nodeInfo().revision }))
     this.#flush()
@@ -107,13 +107,12 @@ class ElectionStream {
   }
 
   #flush(): void {
-    const response = this.#reply.raw
     if (this.#isBlocked || this.#latest === undefined) return
     const next = this.#latest()
     this.#latest = undefined
-    if (response.write(next)) return
+    if (this.#reply.write(next)) return
     this.#isBlocked = true
-    response.once('drain', () => {
+    this.#reply.once('drain', () => {
       this.#isBlocked = false
       this.#flush()
     })
@@ -121,8 +120,8 @@ class ElectionStream {
 
   #end(text = ''): void {
     this.#stop()
-    if (!this.#reply.raw.headersSent) this.#begin()
-    this.#reply.raw.end(text)
+    if (!this.#reply.headersSent) this.#begin()
+    this.#reply.end(text)
   }
 
   #stop(): void {

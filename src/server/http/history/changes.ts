@@ -30,7 +30,7 @@ const CURSOR = /^(\d{1,15})\.(\d{1,9})$/
 
 export function changesRoute({ responder, wallMs }: HttpContext): RouteHandler {
   return (request, reply) => {
-    const parameters = parseQuery(queryOf(request.originalUrl), PARAMETERS)
+    const parameters = parseQuery(queryOf(request.target), PARAMETERS)
     const options = readOptions(parameters)
     const range = historyRange(parameters) ?? EVERYTHING.range
     const limit = limitOf(parameters, WIRE_LIMITS.pageEntriesDefault)

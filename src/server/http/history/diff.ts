@@ -39,7 +39,7 @@ interface Page {
 
 export function diffRoute({ responder, wallMs }: HttpContext): RouteHandler {
   return (request, reply) => {
-    const parameters = parseQuery(queryOf(request.originalUrl), PARAMETERS)
+    const parameters = parseQuery(queryOf(request.target), PARAMETERS)
     const options = readOptions(parameters)
     const range = historyRange(parameters) ?? EVERYTHING.range
     const valueBytes = integer(parameters, 'valueBytes')

@@ -41,7 +41,7 @@ const PAGE_KEYS = 8 * WIRE_LIMITS.txnOperationsMax
 export function revertRoute(context: HttpContext): RouteHandler {
   const { responder, wallMs } = context
   return (request, reply) => {
-    const options = readOptions(parseQuery(queryOf(request.originalUrl), ['timeout']))
+    const options = readOptions(parseQuery(queryOf(request.target), ['timeout']))
     const node = new HistoryReader(responder.nodeFor(request), options)
     withJson(context, request, reply, {}, (document) => {
       revert(node, requestOf(document), wallMs())

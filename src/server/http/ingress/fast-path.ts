@@ -1,372 +1,203 @@
-// The fast path parses simple single-key GET, PUT and DELETE requests and client batches directly from the socket,
-// bypassing Node's HTTP server (docs/decisions/fast-lane.md). A request qualifies if it arrives within one event loop
-// iteration, has a simple target, and uses only a few known headers. Any other request moves the connection to Node's
-// server permanently, so validation errors, limits and all other headers are implemented only there. HTTP/2 connections
-// go to the protocol handler.
-import { STATUS_CODES } from 'node:http'
-import type { IncomingHttpHeaders } from 'node:http'
+// The fast path serves single-key requests and batches directly on the socket, bypassing Node's HTTP server
+// (docs/decisions/fast-lane.md). It only frames requests; the dispatcher and the handlers are the same as for Fastify.
+// Any other route, and any unusual framing, moves the connection to Node's server permanently. HTTP/2 connections go to
+// the protocol handler.
 import type { Socket } from 'node:net'
-import { BATCH_MEDIA_TYPE } from '../../../api/codec/batch-codec.ts'
-import { ORIGINS_HEADER } from '../../../api/codec/batch-reads.ts'
-import { KEY_ROUTE } from '../../../api/routes.ts'
-import type { Reservation } from '../../budget/memory-budget.ts'
+import { EMPTY_BYTES } from '../../../lib/bytes.ts'
 import { contained } from '../../../lib/contain.ts'
-import { executePlainBatch } from '../keys/batch.ts'
 import type { ClientConnections, TrackedConnection } from '../connections/connections.ts'
-import type { ResponseLike, RequestLike, Responder, FlatHeaders } from '../responses/responder.ts'
-import type { ProtocolErrors } from '../responses/protocol-errors.ts'
-import type { HostPolicy } from './guard.ts'
-import { contentTypeOf, deleteUnconditional, putUnconditional, readUnconditional } from '../keys/keys.ts'
+import type { BodyStream } from '../exchange.ts'
 import { HTTP_LIMITS } from '../limits.ts'
-import { RequestRecord } from '../responses/request-meter.ts'
-import type { RequestMeter, RouteCounts } from '../responses/request-meter.ts'
-import { keyOf } from '../parsing/target.ts'
-
-const HEADERS_END = '\r\n\r\n'
-const KEY_LINE = /^(GET|PUT|DELETE) (\/v1\/kv\/[\w/.~:@!$&'()*+,;=-]+) HTTP\/1\.1$/
-const BATCH_LINE = /^(POST) (\/v1\/batch(?:\?timeout=\d{1,7}ms)?) HTTP\/1\.1$/
-const HEADER = /^([\w-]+):[ \t]*([\x20-\x7e]*?)[ \t]*$/
-const LENGTH = /^(?:0|[1-9]\d{0,6})$/
-
-/** If more than this many body bytes are still missing, the request is left to Node's server. */
-const BUFFERED_BYTES_MAX = 65_536
-
-/** Headers that do not affect the response. */
-const IGNORED_HEADERS = new Set([
-  'user-agent',
-  'accept',
-  'accept-encoding',
-  'accept-language',
-  'sec-fetch-mode',
-  'tracestate',
-])
-
-/** Headers that the responder and the handlers read. */
-const RESPONDER_HEADERS = new Set(['content-type', 'authorization', 'traceparent', ORIGINS_HEADER])
-
-/** A parsed header block. */
-interface HeaderBlock {
-  readonly block: string
-  /** Only the headers that are read later. */
-  readonly headers: IncomingHttpHeaders
-  readonly length: number | undefined
-  readonly contentType: string
-}
+import type { ProtocolErrors } from '../responses/protocol-errors.ts'
+import type { Dispatcher } from './dispatcher.ts'
+import { parseRequestHead } from './request-head.ts'
+import type { RequestHead } from './request-head.ts'
+import { SocketBody } from './socket-body.ts'
+import { SocketReply } from './socket-reply.ts'
+import type { ReplyOwner } from './socket-reply.ts'
 
 export interface FastPathOptions {
+  readonly dispatcher: Dispatcher
   readonly connections: ClientConnections
-  readonly responder: Responder
-  readonly hosts: HostPolicy
-  readonly meter: RequestMeter
   readonly protocolErrors: ProtocolErrors
 }
 
 /** Makes the fast path the initial handler of new connections. */
 export function serveOnFastPath(options: FastPathOptions): void {
-  const fastPath = new FastPath(options)
-  options.connections.serveWith((socket) => new FastPathConnection(fastPath, socket))
+  options.connections.serveWith((socket) => new FastPathConnection(options, socket))
 }
 
-class FastPath {
-  readonly responder: Responder
-  readonly connections: ClientConnections
-  readonly protocolErrors: ProtocolErrors
-  readonly meter: RequestMeter
-  readonly counts: Readonly<Record<string, RouteCounts>>
-  readonly #hosts: HostPolicy
-  #dateText = ''
-  #dateAtMs = 0
-
-  constructor({ connections, responder, hosts, meter, protocolErrors }: FastPathOptions) {
-    this.meter = meter
-    this.counts = {
-      GET: meter.countsOf(KEY_ROUTE, 'GET'),
-      PUT: meter.countsOf(KEY_ROUTE, 'PUT'),
-      DELETE: meter.countsOf(KEY_ROUTE, 'DELETE'),
-      POST: meter.countsOf('/v1/batch', 'POST'),
-    }
-    this.responder = responder
-    this.connections = connections
-    this.protocolErrors = protocolErrors
-    this.#hosts = hosts
-  }
-
-  /** Parses a header block. Returns undefined if Node's server must handle the request. */
-  read(block: string): HeaderBlock | undefined {
-    let host: string | undefined
-    const headers: IncomingHttpHeaders = {}
-    for (const line of block.split('\r\n')) {
-      const [, name = '', value = ''] = HEADER.exec(line) ?? []
-      const known = name.toLowerCase()
-      if (known === 'host' && host === undefined) host = value
-      else if (known === 'content-length' && headers[known] === undefined && LENGTH.test(value)) headers[known] = value
-      else if (RESPONDER_HEADERS.has(known) && headers[known] === undefined) headers[known] = value
-      else if (!IGNORED_HEADERS.has(known) && !(known === 'connection' && value.toLowerCase() === 'keep-alive'))
-        return undefined
-    }
-    if (host === undefined) return undefined
-    try {
-      this.#hosts.checkHost(host)
-      const { 'content-length': length } = headers
-      const size = length === undefined ? undefined : Number(length)
-      return { block, headers, length: size, contentType: contentTypeOf(headers) }
-    } catch {
-      // Let Node's server reject the request.
-      return undefined
-    }
-  }
-
-  /** Returns the final headers that Node's server would add, followed by the blank line. */
-  ending(isClosing: boolean): string {
-    const now = Date.now()
-    if (now - this.#dateAtMs >= 1_000) {
-      this.#dateAtMs = now - (now % 1_000)
-      this.#dateText = `Date: ${new Date(now).toUTCString()}\r\n`
-    }
-    return this.#dateText + (isClosing ? CLOSE : KEEP_ALIVE)
-  }
-}
-
-const CLOSE = 'Connection: close\r\n\r\n'
-const KEEP_ALIVE = `Connection: keep-alive\r\nKeep-Alive: timeout=${HTTP_LIMITS.keepAliveTimeoutMs / 1_000}\r\n\r\n`
-
-/**
- * A connection that serves one request at a time. To avoid allocations, it also acts as the request and response
- * objects.
- */
-class FastPathConnection implements RequestLike, ResponseLike, TrackedConnection {
-  readonly #fastPath: FastPath
-  readonly #socket: Socket
-  readonly record: RequestRecord
-  memory: Reservation | undefined
-  method = ''
-  #headerBlock: HeaderBlock | undefined
+/** A connection that serves one request at a time. */
+class FastPathConnection implements TrackedConnection, ReplyOwner {
+  readonly socket: Socket
   lastUse: number
-  #isBusy = false
-  /** The response has been written, but the socket has not flushed all of it. */
-  #isSending = false
-  #isClosing = false
-  /** Bytes that arrived while a request was in progress. */
-  #waiting: Buffer | undefined
-  /** A request whose body is incomplete. */
-  #part: Buffer | undefined
-  #head = ''
-  headersSent = false
+  readonly #options: FastPathOptions
+  /** The head of the latest request. */
+  #head: RequestHead | undefined
+  /** Set until the socket has accepted the response. */
+  #reply: SocketReply | undefined
+  /** Set until the whole body has arrived, which can be after an error response. */
+  #body: SocketBody | undefined
+  #bodyTimer: NodeJS.Timeout | undefined
+  /** Bytes that follow the request in progress. */
+  #pipelined: Buffer | undefined
+  #isLongPoll = false
+  #isHalfClosed = false
+  /** No further request will be served. */
+  #isEnding = false
 
-  constructor(fastPath: FastPath, socket: Socket) {
-    this.#fastPath = fastPath
-    this.#socket = socket
-    this.record = new RequestRecord(fastPath.meter)
-    this.lastUse = fastPath.connections.nextUse()
-    socket.setTimeout(fastPath.connections.server.headersTimeout)
-    socket.on('data', this.#onData)
-    socket.on('end', this.#onEnd)
-    socket.on('timeout', this.#onTimeout)
-    socket.on('error', this.#onError)
+  constructor(options: FastPathOptions, socket: Socket) {
+    this.#options = options
+    this.socket = socket
+    this.lastUse = options.connections.nextUse()
+    socket.setTimeout(options.connections.server.headersTimeout)
+    socket.on('data', this.#onData).on('end', this.#onEnd).on('timeout', this.#onTimeout).on('close', this.#onClose)
   }
 
   get isIdle(): boolean {
-    return !this.#isBusy
+    return this.#reply === undefined
   }
 
   get isAwaited(): boolean {
-    return this.#isBusy && !this.#isSending
+    return this.#reply?.headersSent === false && this.#body === undefined
+  }
+
+  get isClosing(): boolean {
+    return this.#isEnding || this.#options.connections.isClosing
   }
 
   // ---------------------------------------------------------------------------------------------------------- requests
 
   readonly #onData = (bytes: Buffer): void => {
-    // Ignore requests that arrive after the final response.
-    if (this.#isClosing && !this.#isBusy) return
-    if (!this.#isBusy) {
-      const part = this.#part
-      this.#part = undefined
-      return this.#take(part === undefined ? bytes : Buffer.concat([part, bytes]))
-    }
-    this.#waiting = this.#waiting === undefined ? bytes : Buffer.concat([this.#waiting, bytes])
-    this.#socket.pause()
+    if (this.#body !== undefined) this.#continueBody(this.#body, bytes)
+    else this.#pipelined = this.#pipelined === undefined ? bytes : Buffer.concat([this.#pipelined, bytes])
+    this.#advance()
   }
 
-  #take(bytes: Buffer): void {
-    const headEnd = bytes.indexOf(HEADERS_END)
-    if (headEnd === -1 || headEnd > HTTP_LIMITS.headerBytesMax || this.#fastPath.responder.isDraining)
-      return this.#handOver(bytes)
-    const head = bytes.toString('latin1', 0, headEnd)
-    const lineEnd = head.indexOf('\r\n')
-    const firstLine = lineEnd === -1 ? head : head.slice(0, lineEnd)
-    const line = KEY_LINE.exec(firstLine) ?? BATCH_LINE.exec(firstLine)
-    const block = head.slice(lineEnd + 2)
-    // Clients usually send identical headers, so reuse the parsed block.
-    const headerBlock = this.#headerBlock?.block === block ? this.#headerBlock : this.#fastPath.read(block)
-    if (line === null || headerBlock === undefined) return this.#handOver(bytes)
-    const [, method, target] = line as unknown as [string, string, string]
-    const hasBody = method === 'PUT' || method === 'POST'
-    const missing = headEnd + HEADERS_END.length + (headerBlock.length ?? 0) - bytes.length
-    const isOfType = method !== 'POST' || headerBlock.contentType === BATCH_MEDIA_TYPE
-    if (!isOfType || hasBody !== (headerBlock.length !== undefined)) return this.#handOver(bytes)
-    if (missing > 0 && missing <= BUFFERED_BYTES_MAX) return this.#awaitRest(bytes)
-    if (missing !== 0) return this.#handOver(bytes)
-    const { responder, connections } = this.#fastPath
-    if (this.#headerBlock === undefined) this.#socket.setTimeout(connections.server.keepAliveTimeout)
-    this.#headerBlock = headerBlock
-    this.method = method
-    this.#isBusy = true
+  /** Starts the next request if there is one and the previous one is complete. */
+  #advance(): void {
+    const bytes = this.#pipelined
+    if (bytes === undefined || this.socket.destroyed) return
+    if (this.#reply === undefined) {
+      this.#pipelined = undefined
+      if (this.socket.isPaused()) this.socket.resume()
+      if (!this.#isEnding) this.#begin(bytes)
+    } else if (!this.#isLongPoll) this.socket.pause()
+    // A long poll keeps reading, because a paused socket cannot notice that the client has disconnected.
+    else if (bytes.length > HTTP_LIMITS.pipelinedBytesMax) this.socket.destroy()
+  }
+
+  #begin(bytes: Buffer): void {
+    const head = parseRequestHead(bytes, this.#head)
+    if (head === undefined) return this.#handOver(bytes)
+    const { bodyLength } = head.fields
+    const missingBytes = head.length + bodyLength - bytes.length
+    // Node's server runs pipelined requests concurrently, which is faster for them.
+    if (missingBytes < 0) return this.#handOver(bytes)
+    if (missingBytes === 0) return this.#serve(head, bodyLength === 0 ? EMPTY_BYTES : bytes.subarray(head.length))
+    const { connections } = this.#options
+    const body = new SocketBody(this.socket, bodyLength)
+    this.#body = body
+    const onTimeout = contained(this.#onBodyTimeout, (error) => connections.abort(this.socket, error))
+    this.#bodyTimer = setTimeout(onTimeout, connections.server.requestTimeout)
+    this.#serve(head, body)
+    body.push(bytes.subarray(head.length))
+  }
+
+  #serve(head: RequestHead, body: Uint8Array | BodyStream): void {
+    const { dispatcher, connections } = this.#options
+    const { method, target, route, fields } = head
+    if (this.#head === undefined && !connections.isClosing) this.socket.setTimeout(connections.server.keepAliveTimeout)
+    this.#head = head
+    this.#isEnding = fields.isLast
     this.lastUse = connections.nextUse()
-    this.record.begin(this.#fastPath.counts[method]!, target, headerBlock.headers['traceparent'] as string | undefined)
-    responder.guarded(this, this, () => {
-      const body = bytes.subarray(headEnd + HEADERS_END.length)
-      if (method === 'POST') return executePlainBatch(responder, this, this, target, body)
-      const key = keyOf(target)
-      if (method === 'GET') readUnconditional(responder, this, this, key)
-      else if (method === 'DELETE') deleteUnconditional(responder, this, this, key)
-      else putUnconditional(responder, this, this, { key, value: body, contentType: headerBlock.contentType })
+    const request = dispatcher.receive({
+      method,
+      target,
+      route,
+      headers: fields.headers,
+      connection: this.socket,
+      body,
     })
+    this.#reply = new SocketReply(request, this)
+    dispatcher.serve(this.#reply)
   }
 
-  /**
-   * Waits until the end of this event loop iteration for the rest of the body. TLS delivers 16 KiB at a time, so data
-   * that arrived together can be split into several chunks.
-   */
-  #awaitRest(bytes: Buffer): void {
-    this.#part = bytes
-    const giveUp = (): void => {
-      if (this.#part !== bytes || this.#socket.destroyed) return
-      this.#part = undefined
-      this.#handOver(bytes)
-    }
-    setImmediate(contained(giveUp, (error) => this.#fastPath.responder.abort(this.#socket, error)))
+  #continueBody(body: SocketBody, bytes: Buffer): void {
+    const { missingBytes } = body
+    if (bytes.length >= missingBytes) this.#forgetBody()
+    if (bytes.length > missingBytes) this.#pipelined = bytes.subarray(missingBytes)
+    body.push(bytes.subarray(0, missingBytes))
+  }
+
+  #forgetBody(): SocketBody | undefined {
+    const body = this.#body
+    this.#body = undefined
+    clearTimeout(this.#bodyTimer)
+    return body
   }
 
   #handOver(bytes: Buffer): void {
     this.#leave()
-    this.#fastPath.connections.handOver(this.#socket, bytes)
+    this.#options.connections.handOver(this.socket, bytes)
   }
 
   #leave(): void {
-    const socket = this.#socket
-    socket.removeListener('data', this.#onData)
-    socket.removeListener('end', this.#onEnd)
-    socket.removeListener('timeout', this.#onTimeout)
-    socket.removeListener('error', this.#onError)
+    const { socket } = this
+    socket.off('data', this.#onData).off('end', this.#onEnd).off('timeout', this.#onTimeout).off('close', this.#onClose)
   }
 
   // --------------------------------------------------------------------------------------------------------- responses
 
-  get headers(): IncomingHttpHeaders {
-    return this.#headerBlock?.headers ?? {}
+  onLongPoll(): void {
+    this.#isLongPoll = true
+    if (this.#isHalfClosed) this.socket.destroy()
+    else this.socket.resume()
   }
 
-  get raw(): this {
-    return this
-  }
-
-  get request(): this {
-    return this
-  }
-
-  get socket(): Socket {
-    return this.#socket
-  }
-
-  hijack(): void {}
-
-  get destroyed(): boolean {
-    return this.#socket.destroyed
-  }
-
-  destroy(): void {
-    this.#socket.destroy()
-  }
-
-  writeHead(status: number, headers: FlatHeaders): void {
-    this.headersSent = true
-    this.#isClosing ||= this.#fastPath.connections.isClosing
-    let text = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\n`
-    for (let at = 0; at < headers.length; at += 2) {
-      if (headers[at] === 'Connection') this.#isClosing = true
-      else text += `${headers[at]}: ${headers[at + 1]}\r\n`
-    }
-    this.#head = text + this.#fastPath.ending(this.#isClosing)
-  }
-
-  /** Writes one chunk of a streamed response. */
-  write(chunk: Uint8Array): boolean {
-    if (this.#head !== '') this.#socket.write(this.#head, 'latin1')
-    this.#head = ''
-    this.#isSending = true
-    return this.#socket.write(chunk)
-  }
-
-  once(event: 'drain' | 'finish', listener: () => void): void {
-    if (event === 'drain') this.#socket.once('drain', listener)
-    else if (this.#socket.writableEnded) this.#socket.once('finish', listener)
-    else this.#socket.write('', listener)
-  }
-
-  end(body: string | Uint8Array = '', _encoding?: 'latin1'): void {
-    const socket = this.#socket
-    let isTaken: boolean
-    this.#isSending = false
-    if (typeof body === 'string') isTaken = socket.write(this.#head + body, 'latin1')
-    else {
-      socket.cork()
-      socket.write(this.#head, 'latin1')
-      isTaken = socket.write(body)
-      socket.uncork()
-    }
-    // Do not start the next request until the socket has accepted this response.
-    if (isTaken || socket.destroyed) {
-      this.#onResponseSent()
-      return
-    }
-    this.#isSending = true
-    socket.once('drain', () => {
-      this.#isSending = false
-      this.#onResponseSent()
-    })
-  }
-
-  #onResponseSent(): void {
-    this.headersSent = false
-    this.#isBusy = false
-    if (this.#isClosing) {
-      this.#socket.end()
-      return
-    }
-    const bytes = this.#waiting
-    if (bytes === undefined) return
-    this.#waiting = undefined
-    this.#socket.resume()
-    this.#take(bytes)
+  onResponseSent(isLast: boolean): void {
+    this.#reply = undefined
+    this.#isLongPoll = false
+    this.#isEnding ||= isLast
+    // Input is discarded for a while, because closing with unread data could make the client lose the response.
+    if (this.#isEnding) this.socket.end(() => this.socket.setTimeout(HTTP_LIMITS.closingIdleMs))
+    this.#advance()
   }
 
   // ----------------------------------------------------------------------------------------------------- socket events
 
-  /** The client has half-closed the connection. A request in progress still gets its response. */
+  /** The client has half-closed the connection. A complete request still gets its response, except a long poll. */
   readonly #onEnd = (): void => {
-    if (this.#part !== undefined) {
-      this.#part = undefined
-      this.#leave()
-      this.#fastPath.protocolErrors.onTruncatedRequest(this.#socket)
-      return
-    }
-    this.#isClosing = true
-    if (!this.#isBusy) this.#socket.end()
+    this.#isHalfClosed = true
+    this.#isEnding = true
+    if (this.#body !== undefined) {
+      if (this.#abandonRequest()) this.#options.protocolErrors.onTruncatedRequest(this.socket)
+    } else if (this.#isLongPoll) this.socket.destroy()
+    else if (this.#reply === undefined) this.socket.end()
+  }
+
+  readonly #onBodyTimeout = (): void => {
+    if (this.#abandonRequest()) this.#options.protocolErrors.onRequestTimeout(this.socket)
+  }
+
+  /** Gives up an incomplete request. Returns true if an error can be sent, and otherwise closes the connection. */
+  #abandonRequest(): boolean {
+    const canRespond = this.socket.writable && this.#reply?.headersSent !== true
+    this.#leave()
+    this.#forgetBody()?.truncate()
+    if (!canRespond) this.socket.destroy()
+    return canRespond
   }
 
   /** The socket has been idle for too long. A request that is waiting for the node has its own timeout. */
   readonly #onTimeout = (): void => {
     if (this.isAwaited) return
-    const { connections, protocolErrors } = this.#fastPath
-    if (this.#headerBlock !== undefined || connections.isClosing) {
-      connections.expired(this.#socket)
-      return
-    }
-    this.#leave()
-    protocolErrors.onRequestTimeout(this.#socket)
+    const { connections, protocolErrors } = this.#options
+    if (this.#head !== undefined || connections.isClosing) connections.expired(this.socket)
+    else if (this.#abandonRequest()) protocolErrors.onRequestTimeout(this.socket)
   }
 
-  readonly #onError = (): void => {
-    this.#socket.destroy()
+  readonly #onClose = (): void => {
+    this.#forgetBody()?.truncate()
   }
 }

@@ -1,14 +1,12 @@
-// The guard runs for every request before the body is read. It checks Host, Origin and the header count, handles
-// unknown paths and methods, and rejects new requests during shutdown.
-import type { FastifyReply, FastifyRequest } from 'fastify'
+// The guard runs for every request before its handler. It checks Host, Origin and the TLS requirements, rejects new
+// requests during shutdown, and responds to unknown paths and methods.
 import { QuorateError } from '../../../api/errors.ts'
 import { ALLOW, ALLOW_ANYWHERE, KEY_ROUTE } from '../../../api/routes.ts'
 import type { Responder } from '../responses/responder.ts'
 import { isEncrypted } from '../connections/tls-acceptor.ts'
 import type { TlsAcceptor } from '../connections/tls-acceptor.ts'
-import { HTTP_LIMITS } from '../limits.ts'
-import type { StreamRegistry } from '../connections/streams.ts'
 import { keyOf } from '../parsing/target.ts'
+import type { HttpReply, HttpRequest } from '../exchange.ts'
 
 export interface GuardOptions {
   /** Whether the server listens on a loopback address. */
@@ -24,7 +22,6 @@ export interface GuardOptions {
 const HOST = /^(\[[0-9a-f:.]+\]|[^:[\]/?#@,\s]+)(?::\d{1,5})?$/i
 const IPV4 = /^\d{1,3}(?:\.\d{1,3}){3}$/
 
-const ALLOW_ORIGIN = 'Access-Control-Allow-Origin'
 /**
  * Preflight response headers for an allowed origin, cacheable for ten minutes. All request headers are allowed;
  * Authorization is listed because `*` does not cover it.
@@ -37,7 +34,7 @@ export class HostPolicy {
   readonly #names: ReadonlySet<string>
   readonly #origins: ReadonlySet<string>
   /** The last Host header that passed validation. Most requests send the same one. */
-  #passed = ''
+  #passed: string | undefined
 
   constructor(options: GuardOptions) {
     this.#isLoopback = options.isLoopback
@@ -96,74 +93,52 @@ export class HostPolicy {
 /** These paths are served even during shutdown, so that an orchestrator does not consider the node dead. */
 const HEALTH_PATHS = new Set(['/livez', '/readyz', '/health'])
 
-export type GuardHook = (request: FastifyRequest, reply: FastifyReply, done: (error?: Error) => void) => void
+export class RequestGuard {
+  readonly #responder: Responder
+  readonly #policy: HostPolicy
+  readonly #acceptor: Pick<TlsAcceptor, 'check'> | undefined
 
-/** Returns the first hook for every request, including requests that match no route. */
-export function guard(
-  responder: Responder,
-  streams: StreamRegistry,
-  policy: HostPolicy,
-  acceptor: Pick<TlsAcceptor, 'check'> | undefined,
-): GuardHook {
-  return (request, reply, done) => {
-    try {
-      streams.arrived(request)
-      checkRequest(request, reply, policy)
-      acceptor?.check(request, reply)
-      if (responder.isDraining && !HEALTH_PATHS.has(request.raw.url ?? ''))
-        throw new QuorateError('SHUTTING_DOWN', 'This node is shutting down; retry on another node.')
-    } catch (error) {
-      done(error as Error)
+  constructor(responder: Responder, policy: HostPolicy, acceptor?: Pick<TlsAcceptor, 'check'>) {
+    this.#responder = responder
+    this.#policy = policy
+    this.#acceptor = acceptor
+  }
+
+  /** Throws if the request must be rejected. Returns true if it comes from an allowed origin other than the node's. */
+  check(request: HttpRequest, reply: HttpReply): boolean {
+    const { host, origin } = request.headers
+    if (host !== undefined) this.#policy.checkHost(host)
+    const isCrossOrigin =
+      origin !== undefined && this.#policy.checkOrigin(origin, host, isEncrypted(request.connection))
+    if (isCrossOrigin) {
+      reply.setHeader('Access-Control-Allow-Origin', origin)
+      reply.setHeader('Access-Control-Expose-Headers', '*')
+      reply.setHeader('Vary', 'Origin')
+    }
+    if (request.target.includes('#'))
+      throw new QuorateError('BAD_REQUEST', 'The request target contains a raw #; write it as %23.')
+    this.#acceptor?.check(request, reply)
+    if (this.#responder.isDraining && !HEALTH_PATHS.has(request.route))
+      throw new QuorateError('SHUTTING_DOWN', 'This node is shutting down; retry on another node.')
+    return isCrossOrigin
+  }
+
+  /** Responds to OPTIONS and unsupported methods. Throws for an unknown path or an invalid key. */
+  handleUnrouted(request: HttpRequest, reply: HttpReply, isCrossOrigin: boolean): void {
+    const responder = this.#responder
+    const { method, target, route } = request
+    const allow = target === '*' ? ALLOW_ANYWHERE : ALLOW.get(route)
+    if (allow === undefined)
+      throw new QuorateError('NOT_FOUND', 'Unknown path; GET /v1/openapi.json describes all paths.')
+    if (route === KEY_ROUTE) keyOf(target)
+    if (method === 'OPTIONS') {
+      const headers = responder.head(undefined)
+      headers.push('Allow', allow, 'Cache-Control', 'no-store')
+      if (isCrossOrigin) headers.push('Access-Control-Allow-Methods', allow, ...PREFLIGHT)
+      responder.finish(reply, 204, headers, undefined)
       return
     }
-    if (request.is404) handleUnrouted(responder, request, reply)
-    else done()
+    const rejection = new QuorateError('METHOD_NOT_ALLOWED', `This path does not allow the method; it allows ${allow}.`)
+    responder.fail(request, reply, rejection, ['Allow', allow])
   }
-}
-
-function checkRequest(request: FastifyRequest, reply: FastifyReply, policy: HostPolicy): void {
-  const { headers, rawHeaders, httpVersionMinor } = request.raw
-  if (rawHeaders.length > 2 * HTTP_LIMITS.headersMax)
-    throw new QuorateError('HEADERS_TOO_LARGE', `The request has more than ${HTTP_LIMITS.headersMax} headers.`)
-  const { host, origin } = headers
-  if (host !== undefined) policy.checkHost(host)
-  else if (httpVersionMinor > 0) throw new QuorateError('MALFORMED_HTTP', 'The Host header is missing.')
-  if (origin !== undefined && policy.checkOrigin(origin, host, isEncrypted(request.raw.socket))) {
-    // Node adds these headers to any response, including errors.
-    reply.raw.setHeader(ALLOW_ORIGIN, origin)
-    reply.raw.setHeader('Access-Control-Expose-Headers', '*')
-    reply.raw.setHeader('Vary', 'Origin')
-  }
-  if (request.originalUrl.includes('#'))
-    throw new QuorateError('BAD_REQUEST', 'The request target contains a raw #; write it as %23.')
-}
-
-/** Responds to OPTIONS, unsupported methods and unknown paths. `raw.url` is the internal path from `routeOf`. */
-function handleUnrouted(responder: Responder, request: FastifyRequest, reply: FastifyReply): void {
-  const route = request.raw.url ?? ''
-  const isServerWide = request.originalUrl === '*'
-  const allow = isServerWide ? ALLOW_ANYWHERE : ALLOW.get(route)
-  if (allow === undefined) {
-    responder.fail(
-      request,
-      reply,
-      new QuorateError('NOT_FOUND', 'Unknown path; GET /v1/openapi.json describes all paths.'),
-    )
-    return
-  }
-  try {
-    if (route === KEY_ROUTE) keyOf(request.originalUrl)
-  } catch (error) {
-    responder.fail(request, reply, error)
-    return
-  }
-  if (request.method === 'OPTIONS') {
-    const headers = responder.head(undefined)
-    headers.push('Allow', allow, 'Cache-Control', 'no-store')
-    if (reply.raw.hasHeader(ALLOW_ORIGIN)) headers.push('Access-Control-Allow-Methods', allow, ...PREFLIGHT)
-    responder.finish(reply, 204, headers, undefined)
-    return
-  }
-  const rejection = new QuorateError('METHOD_NOT_ALLOWED', `This path does not allow the method; it allows ${allow}.`)
-  responder.fail(request, reply, rejection, ['Allow', allow])
 }

@@ -6,15 +6,16 @@ import { QuorateError } from '../../../api/errors.ts'
 import { handleOutcome, writeWithinBudget } from '../commands.ts'
 import type { ResultHandler } from '../commands.ts'
 import { isQuorateError } from '../responses/responder.ts'
-import type { ResponseLike, RequestLike, Responder } from '../responses/responder.ts'
+import type { Responder } from '../responses/responder.ts'
 import { DEFAULT_READ } from '../parsing/read-options.ts'
 import { describeKeyRevision } from '../responses/rejections.ts'
+import type { HttpReply, HttpRequest } from '../exchange.ts'
 
 /** Reads the key and then proposes the conditional write. Each step gets half of the timeout. */
 export function proposeToAnyRevision(
   responder: Responder,
-  request: RequestLike,
-  reply: ResponseLike,
+  request: HttpRequest,
+  reply: HttpReply,
   command: KeyCommand,
   revisions: readonly number[],
   timeoutMs: number,

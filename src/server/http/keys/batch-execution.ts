@@ -1,5 +1,5 @@
 // Executes the items of a batch. Commands are proposed individually, reads share one read round, and the results are
-// returned together when the last one is known. This file does not depend on HTTP, so that the simulator can use it.
+// returned together when the last one is known.
 import type { BatchItemResponse, BatchItem } from '../../../api/codec/batch-codec.ts'
 import type { BatchRead } from '../../../api/codec/batch-reads.ts'
 import type { CommandResult } from '../../../api/command-results.ts'

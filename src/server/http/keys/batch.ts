@@ -20,16 +20,16 @@ import type { BatchCallback } from './batch-execution.ts'
 import { afterBody, rejectConditions, timeoutOf } from '../commands.ts'
 import { rejectEncoding, wrongMediaType } from '../parsing/body.ts'
 import type { RouteHandler, HttpContext } from '../context.ts'
-import { canStream } from '../responses/responder.ts'
-import type { ResponseLike, RequestLike, Responder } from '../responses/responder.ts'
+import type { Responder } from '../responses/responder.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import { rejectIdempotencyKey } from '../parsing/idempotency.ts'
+import type { HttpReply, HttpRequest } from '../exchange.ts'
 
 export function batchRoute(context: HttpContext): RouteHandler {
   const { responder } = context
   return (request, reply) => {
-    const { headers } = request.raw
-    const timeout = timeoutOf(request.originalUrl)
+    const { headers } = request
+    const timeout = timeoutOf(request.target)
     const type = headers['content-type']
     if (type?.split(';', 1)[0]!.trim().toLowerCase() !== BATCH_MEDIA_TYPE) throw wrongMediaType(BATCH_MEDIA_TYPE, type)
     rejectEncoding(headers['content-encoding'])
@@ -41,32 +41,19 @@ export function batchRoute(context: HttpContext): RouteHandler {
   }
 }
 
-/** Executes a batch received on the fast path, which has already checked the media type. */
-export function executePlainBatch(
-  responder: Responder,
-  request: RequestLike,
-  reply: ResponseLike,
-  target: string,
-  body: Uint8Array,
-): void {
-  executeBody(responder, request, reply, body, timeoutOf(target))
-}
-
 function executeBody(
   responder: Responder,
-  request: RequestLike,
-  reply: ResponseLike,
+  request: HttpRequest,
+  reply: HttpReply,
   body: Uint8Array,
   timeout: number,
 ): void {
   const items = decode(body)
   const memory = responder.memory.of(reply)
   const done: BatchCallback = (results, revision, timing) => {
-    if (request.record !== undefined) {
-      request.record.timing = timing
-      const failure = results.find(({ kind }) => kind === 'error')
-      if (failure?.kind === 'error') request.record.code = failure.code
-    }
+    request.record.timing = timing
+    const failure = results.find(({ kind }) => kind === 'error')
+    if (failure?.kind === 'error') request.record.code = failure.code
     responder.guarded(request, reply, () => sendResults(responder, request, reply, results, revision))
   }
   const start = (): void => executeBatch(responder.nodeFor(request), items, timeout, done, memory)
@@ -112,8 +99,8 @@ function checkValues(items: readonly BatchItem[]): void {
 
 function sendResults(
   responder: Responder,
-  request: RequestLike,
-  reply: ResponseLike,
+  request: HttpRequest,
+  reply: HttpReply,
   results: readonly BatchItemResponse[],
   revision: number,
 ): void {
@@ -123,8 +110,8 @@ function sendResults(
     throw new QuorateError('UNAUTHENTICATED', first.detail)
   const headers = responder.head(revision)
   headers.push('Content-Type', BATCH_MEDIA_TYPE, 'Cache-Control', 'no-store')
-  const withMetadata = request.raw.headers[ORIGINS_HEADER] !== undefined
-  if (sizeOf(results, expandedResultBytes) <= WIRE_LIMITS.batchReadBytesMax || !canStream(reply))
+  const withMetadata = request.headers[ORIGINS_HEADER] !== undefined
+  if (sizeOf(results, expandedResultBytes) <= WIRE_LIMITS.batchReadBytesMax)
     return responder.finish(reply, 200, headers, encodeBatchResponse(results, withMetadata))
   const memory = responder.memory.of(reply)
   memory.charge(Math.max(0, sizeOf(results, resultBytes) - memory.bytes))

@@ -5,14 +5,15 @@ import { notApplied } from './any-revision.ts'
 import { propose } from '../commands.ts'
 import type { ResultHandler } from '../commands.ts'
 import { isQuorateError } from '../responses/responder.ts'
-import type { ResponseLike, RequestLike, Responder } from '../responses/responder.ts'
+import type { Responder } from '../responses/responder.ts'
 import { DEFAULT_READ } from '../parsing/read-options.ts'
+import type { HttpReply, HttpRequest } from '../exchange.ts'
 
 /** The command must have a revision condition. The read and the write each get half of the timeout. */
 export function proposeKeepingLease(
   responder: Responder,
-  request: RequestLike,
-  reply: ResponseLike,
+  request: HttpRequest,
+  reply: HttpReply,
   command: KeyCommand,
   timeoutMs: number,
   onResult: ResultHandler,

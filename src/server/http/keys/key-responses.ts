@@ -9,21 +9,25 @@ import type { NodeReadResult, NodeReadOptions } from '../../../node/facade.ts'
 import { unexpected } from '../commands.ts'
 import { entityTag, readVerdict } from '../parsing/conditions.ts'
 import { isQuorateError } from '../responses/responder.ts'
-import type { ResponseLike, RequestLike, Responder, FlatHeaders } from '../responses/responder.ts'
+import type { Responder } from '../responses/responder.ts'
 import { entryOrNull } from '../responses/entry-json.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import { problem } from '../responses/problems.ts'
 import { stalenessHeaders } from '../parsing/read-options.ts'
 import { sendPreconditionFailed } from '../responses/rejections.ts'
 import { isKeyResult, writeDocument } from '../responses/write-documents.ts'
+import type { FlatHeaders, HttpReply, HttpRequest } from '../exchange.ts'
 
 export const OCTET_STREAM = 'application/octet-stream'
+
+/** A batch can store any bytes as the content type. A line break in a header would split the response. */
+const HEADER_VALUE = /^[\t\x20-\x7e\x80-\xff]+$/
 
 const KEY_NOT_FOUND = problem('KEY_NOT_FOUND', 'The key does not exist.')
 
 export function sendWriteResult(
   responder: Responder,
-  reply: ResponseLike,
+  reply: HttpReply,
   result: CommandResult,
   wantsPrevious: boolean,
   extra: FlatHeaders,
@@ -48,7 +52,7 @@ export function sendWriteResult(
 /** Reads a key within the memory budget. Errors are sent to the client. */
 export function readKey(
   responder: Responder,
-  reply: ResponseLike,
+  reply: HttpReply,
   key: KeyString,
   options: NodeReadOptions,
   respond: (found: NodeReadResult) => void,
@@ -65,8 +69,8 @@ export function readKey(
 /** Sends the result of a read. If `isNow` is true, the entry is current and its lease's remaining TTL is included. */
 export function sendReadResult(
   responder: Responder,
-  request: RequestLike,
-  reply: ResponseLike,
+  request: HttpRequest,
+  reply: HttpReply,
   outcome: NodeReadResult | QuorateError,
   isNow: boolean,
 ): void {
@@ -76,7 +80,7 @@ export function sendReadResult(
     responder.problem(reply, KEY_NOT_FOUND, revision, stalenessHeaders(stalenessMs))
     return
   }
-  const verdict = readVerdict(request.raw.headers, entry.modRevision)
+  const verdict = readVerdict(request.headers, entry.modRevision)
   if (verdict === 'precondition-failed') {
     sendPreconditionFailed(responder, reply, entry.modRevision, revision)
     return
@@ -90,7 +94,7 @@ export function sendReadResult(
   }
   headers.push(
     'Content-Type',
-    entry.contentType === '' ? OCTET_STREAM : entry.contentType,
+    HEADER_VALUE.test(entry.contentType) ? entry.contentType : OCTET_STREAM,
     'X-Content-Type-Options',
     'nosniff',
     ...responder.isolation,

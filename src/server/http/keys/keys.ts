@@ -1,6 +1,5 @@
 // Single-key routes: PUT, GET, HEAD, DELETE, and POST for add and append. This is the hot path, so it uses callbacks
 // instead of promises, skips parsing when there are no parameters, and calls the node once per request.
-import type { FastifyReply, FastifyRequest } from 'fastify'
 import { NO_CONDITION } from '../../../api/commands.ts'
 import type { Condition, Fence, KeyCommand, LeaseId } from '../../../api/commands.ts'
 import { QuorateError } from '../../../api/errors.ts'
@@ -15,7 +14,7 @@ import { afterBody, afterOptionalBody, propose } from '../commands.ts'
 import type { ResultHandler } from '../commands.ts'
 import { checkReadConditions, writeCondition } from '../parsing/conditions.ts'
 import type { RouteHandler, HttpContext } from '../context.ts'
-import type { ResponseLike, RequestLike, Responder } from '../responses/responder.ts'
+import type { Responder } from '../responses/responder.ts'
 import { sendReadResult, sendWriteResult, OCTET_STREAM, readKey } from './key-responses.ts'
 import { HistoryReader } from '../history/history-reader.ts'
 import { resolvePointInTime } from '../history/point-in-time.ts'
@@ -27,6 +26,7 @@ import type { QueryParameters } from '../parsing/query.ts'
 import { DEFAULT_READ, READ_PARAMETERS, readOptions } from '../parsing/read-options.ts'
 import { CHANGE_METADATA_PARAMETERS, changeMetadataOf } from '../parsing/change-metadata.ts'
 import { isLeaseId, keyOf, LEASE_ID_FORM, queryOf } from '../parsing/target.ts'
+import type { HttpReply, HttpRequest, RequestHeaders } from '../exchange.ts'
 
 /** curl's default content type for any body. It is not stored, because it does not describe the value. */
 const FORM = /^application\/x-www-form-urlencoded[ \t]*(?:;|$)/i
@@ -67,23 +67,22 @@ export function keyRoutes(context: HttpContext): KeyRoutes {
   const { responder } = context
   return {
     get(request, reply) {
-      const target = request.originalUrl
+      const target = request.target
       const key = keyOf(target)
       const query = queryOf(target)
-      checkReadConditions(request.raw.headers)
+      checkReadConditions(request.headers)
       if (query !== undefined) {
         readWithParameters(context, request, reply, key, parseQuery(query, GET_PARAMETERS))
         return
       }
-      readUnconditional(responder, request, reply, key)
+      readKey(responder, reply, key, DEFAULT_READ, (found) => sendReadResult(responder, request, reply, found, true))
     },
 
     put(request, reply) {
-      const { raw } = request
-      const target = request.originalUrl
+      const target = request.target
       const key = keyOf(target)
-      const options = writeOptions(raw.headers, queryOf(target), PUT_PARAMETERS)
-      const contentType = contentTypeOf(raw.headers)
+      const options = writeOptions(request.headers, queryOf(target), PUT_PARAMETERS)
+      const contentType = contentTypeOf(request.headers)
       afterBody(context, request, reply, WIRE_LIMITS.valueBytesMax, (body) => {
         const { condition, wantsPrevious, rest } = options
         const dedup = dedupOf(request, body, contentType)
@@ -96,15 +95,15 @@ export function keyRoutes(context: HttpContext): KeyRoutes {
     },
 
     post(request, reply) {
-      const isAppend = /(?:^|&)append(?:=|&|$)/.test(queryOf(request.originalUrl) ?? '')
+      const isAppend = /(?:^|&)append(?:=|&|$)/.test(queryOf(request.target) ?? '')
       const change = isAppend ? append : add
       change(context, request, reply)
     },
 
     delete(request, reply) {
-      const target = request.originalUrl
+      const target = request.target
       const key: KeyString = keyOf(target)
-      const options = writeOptions(request.raw.headers, queryOf(target), DELETE_PARAMETERS)
+      const options = writeOptions(request.headers, queryOf(target), DELETE_PARAMETERS)
       const { condition, wantsPrevious, rest } = options
       afterOptionalBody(context, request, reply, WIRE_LIMITS.valueBytesMax, (body) => {
         const dedup = dedupOf(request, body)
@@ -114,13 +113,13 @@ export function keyRoutes(context: HttpContext): KeyRoutes {
   }
 }
 
-function add(context: HttpContext, request: FastifyRequest, reply: FastifyReply): void {
-  const target = request.originalUrl
+function add(context: HttpContext, request: HttpRequest, reply: HttpReply): void {
+  const target = request.target
   const key = keyOf(target)
   const query = queryOf(target)
   const parameters = parseQuery(query, ADD_PARAMETERS)
   const by = summand(parameters)
-  const options = writeOptions(request.raw.headers, query, ADD_PARAMETERS)
+  const options = writeOptions(request.headers, query, ADD_PARAMETERS)
   const { condition, rest } = options
   afterOptionalBody(context, request, reply, WIRE_LIMITS.valueBytesMax, (body) => {
     write(
@@ -134,12 +133,12 @@ function add(context: HttpContext, request: FastifyRequest, reply: FastifyReply)
 }
 
 /** Appends the request body to the value. */
-function append(context: HttpContext, request: FastifyRequest, reply: FastifyReply): void {
-  const target = request.originalUrl
+function append(context: HttpContext, request: HttpRequest, reply: HttpReply): void {
+  const target = request.target
   const key = keyOf(target)
   const query = queryOf(target)
   if (!flag(parseQuery(query, APPEND_PARAMETERS), 'append')) throw missingOperation()
-  const options = writeOptions(request.raw.headers, query, APPEND_PARAMETERS)
+  const options = writeOptions(request.headers, query, APPEND_PARAMETERS)
   const { condition, rest } = options
   afterBody(context, request, reply, WIRE_LIMITS.valueBytesMax, (value) => {
     const command: KeyCommand = { op: 'append', key, value, condition, ...rest, ...dedupOf(request, value) }
@@ -147,41 +146,10 @@ function append(context: HttpContext, request: FastifyRequest, reply: FastifyRep
   })
 }
 
-/** Handles a GET without parameters. */
-export function readUnconditional(
-  responder: Responder,
-  request: RequestLike,
-  reply: ResponseLike,
-  key: KeyString,
-): void {
-  readKey(responder, reply, key, DEFAULT_READ, (found) => sendReadResult(responder, request, reply, found, true))
-}
-
-/** Handles a PUT that has no condition, parameters or Idempotency-Key. */
-export function putUnconditional(
-  responder: Responder,
-  request: RequestLike,
-  reply: ResponseLike,
-  { key, value, contentType }: { readonly key: KeyString; readonly value: Uint8Array; readonly contentType: string },
-): void {
-  const command: KeyCommand = { op: 'put', key, value, contentType, condition: NO_CONDITION, wantsPrevious: false }
-  write(responder, request, reply, command, PLAIN)
-}
-
-/** Handles a DELETE that has no condition, parameters or Idempotency-Key. */
-export function deleteUnconditional(
-  responder: Responder,
-  request: RequestLike,
-  reply: ResponseLike,
-  key: KeyString,
-): void {
-  write(responder, request, reply, { op: 'delete', key, condition: NO_CONDITION, wantsPrevious: false }, PLAIN)
-}
-
 function readWithParameters(
   context: HttpContext,
-  request: FastifyRequest,
-  reply: FastifyReply,
+  request: HttpRequest,
+  reply: HttpReply,
   key: KeyString,
   parameters: QueryParameters,
 ): void {
@@ -211,8 +179,8 @@ function readWithParameters(
 
 function readAt(
   responder: Responder,
-  request: RequestLike,
-  reply: ResponseLike,
+  request: HttpRequest,
+  reply: HttpReply,
   key: KeyString,
   revision: number,
   options: NodeReadOptions,
@@ -231,8 +199,8 @@ function readAt(
 
 function write(
   responder: Responder,
-  request: RequestLike,
-  reply: ResponseLike,
+  request: HttpRequest,
+  reply: HttpReply,
   command: KeyCommand,
   options: WriteOptions,
 ): void {
@@ -244,8 +212,6 @@ function write(
 }
 
 // ------------------------------------------------------------------------------------------------------------ requests
-
-type RequestHeaders = FastifyRequest['raw']['headers']
 
 const NO_REST: WriteRest = {}
 
@@ -262,6 +228,7 @@ function writeOptions(headers: RequestHeaders, query: string | undefined, known:
   if (headers['idempotency-key'] !== undefined) checkIdempotencyKey(headers)
   const parameters = parseQuery(query, known)
   const condition = writeCondition(headers, integer(parameters, 'cas'))
+  if (query === undefined && condition === NO_CONDITION) return PLAIN
   const isAny = condition.kind === 'any-revision'
   const keepsLease = parameters.get('lease') === 'keep'
   if (keepsLease && condition.kind !== 'revision')
@@ -318,7 +285,7 @@ function summand(parameters: QueryParameters): bigint {
 }
 
 /** Returns the content type to store. Rejects an encoded or partial body, which would not be the actual value. */
-export function contentTypeOf(headers: RequestHeaders): string {
+function contentTypeOf(headers: RequestHeaders): string {
   rejectEncoding(headers['content-encoding'])
   if (headers['content-range'] !== undefined)
     throw new QuorateError('BAD_REQUEST', 'Content-Range is not supported: a PUT replaces the whole value.')

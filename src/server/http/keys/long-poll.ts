@@ -1,6 +1,5 @@
 // Long polling: a GET that waits for its key to change. It reads the key, then watches it until it changes, the wait
 // expires or the client disconnects.
-import type { FastifyReply, FastifyRequest } from 'fastify'
 import { QuorateError } from '../../../api/errors.ts'
 import { rangeOfKey } from '../../../api/ranges.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
@@ -8,6 +7,7 @@ import type { NodeReadResult, NodeReadOptions, WatchHandle } from '../../../node
 import type { HttpContext } from '../context.ts'
 import { sendReadResult, readKey } from './key-responses.ts'
 import { allowIdle } from '../connections/streams.ts'
+import type { HttpReply, HttpRequest } from '../exchange.ts'
 
 export interface LongPollOptions {
   readonly waitMs: number
@@ -18,8 +18,8 @@ export interface LongPollOptions {
 
 export function waitForChange(
   context: HttpContext,
-  request: FastifyRequest,
-  reply: FastifyReply,
+  request: HttpRequest,
+  reply: HttpReply,
   key: KeyString,
   wait: LongPollOptions,
 ): void {
@@ -28,15 +28,15 @@ export function waitForChange(
     const after = wait.after ?? found.revision
     if (found.entry !== undefined && found.entry.modRevision > after)
       return sendReadResult(responder, request, reply, found, true)
-    responder.memory.detach(reply)?.close()
+    responder.memory.release(reply)
     new LongPoll(context, request, reply, wait).start(key, after, found)
   })
 }
 
 class LongPoll {
   readonly #context: HttpContext
-  readonly #request: FastifyRequest
-  readonly #reply: FastifyReply
+  readonly #request: HttpRequest
+  readonly #reply: HttpReply
   readonly #wait: LongPollOptions
   /** The key is known to be unchanged between `after` and this revision. */
   #through = 0
@@ -44,7 +44,7 @@ class LongPoll {
   #isOver = false
   #leave = (): void => {}
 
-  constructor(context: HttpContext, request: FastifyRequest, reply: FastifyReply, wait: LongPollOptions) {
+  constructor(context: HttpContext, request: HttpRequest, reply: HttpReply, wait: LongPollOptions) {
     this.#context = context
     this.#request = request
     this.#reply = reply
@@ -69,7 +69,7 @@ class LongPoll {
       timer.cancel()
       registration.leave()
     }
-    allowIdle(this.#request, waitMs)
+    allowIdle(this.#reply, waitMs)
     const watch = {
       range: rangeOfKey(key),
       fromRevision: from,

@@ -2,7 +2,6 @@
 // does not depend on the size of the range. A failed listing stops in the middle of a line and aborts the connection.
 // Otherwise it would look complete over HTTP/1.0, which nginx may use upstream and in which closing the connection
 // marks the end of the response.
-import type { FastifyReply, FastifyRequest } from 'fastify'
 import { writePieces } from '../../budget/output.ts'
 import { nextPageWithin } from '../../budget/reads.ts'
 import type { EntryStream, ListedItem, ListRequest, NodeReadOptions } from '../../../node/facade.ts'
@@ -14,6 +13,7 @@ import { listedLine } from '../responses/entry-json.ts'
 import type { EntryShape } from '../responses/entry-json.ts'
 import { stalenessHeaders } from '../parsing/read-options.ts'
 import type { StreamRegistration } from '../connections/streams.ts'
+import type { HttpReply, HttpRequest } from '../exchange.ts'
 
 /**
  * The last two bytes of every line. They are withheld from the last line sent until the next page is ready or the
@@ -23,8 +23,8 @@ const LINE_END = '}\n'
 
 export function streamRange(
   context: HttpContext,
-  request: FastifyRequest,
-  reply: FastifyReply,
+  request: HttpRequest,
+  reply: HttpReply,
   listing: ListRequest,
   shape: EntryShape,
   options: NodeReadOptions,
@@ -54,12 +54,12 @@ type Encode = (items: readonly ListedItem[]) => Buffer
  */
 async function send(
   responder: Responder,
-  reply: FastifyReply,
+  reply: HttpReply,
   stream: EntryStream,
   { encode, timeoutMs }: { readonly encode: Encode; readonly timeoutMs: number },
   registration: StreamRegistration,
 ): Promise<void> {
-  const { request, raw: response } = reply
+  const { request } = reply
   const memory = responder.memory.of(reply)
   const nextLines = (waitMs: number) => nextPageWithin(memory, stream, waitMs, encode, (lines) => lines.length)
   try {
@@ -67,16 +67,15 @@ async function send(
     headers.push('Content-Type', NDJSON, 'Cache-Control', 'no-store', ...stalenessHeaders(stream.stalenessMs))
     // Read the first page before sending the headers, so that an error can be sent as a problem document.
     let lines = await nextLines(timeoutMs)
-    reply.hijack()
     // Do not flush the headers early: headers followed by a closed connection would look like an empty listing.
-    request.record?.responded()
+    request.record.responded()
     if (memory.isClosed) return
-    response.writeHead(200, headers)
+    reply.writeHead(200, headers)
     let held = ''
     while (lines !== undefined) {
       // A search can return empty pages.
       if (lines.length > 0) {
-        if (!(await writePieces(memory, response, [held, lines.subarray(0, -LINE_END.length)]))) return
+        if (!(await writePieces(memory, reply, [held, lines.subarray(0, -LINE_END.length)]))) return
         held = LINE_END
       }
       memory.release(lines.length)

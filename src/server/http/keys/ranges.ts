@@ -1,5 +1,4 @@
 // Range routes: paginated listing, streaming listing, and deletion.
-import type { FastifyReply, FastifyRequest } from 'fastify'
 import { QuorateError } from '../../../api/errors.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import { pageBytes } from '../../budget/sizes.ts'
@@ -21,6 +20,7 @@ import { streamRange } from './range-stream.ts'
 import { CHANGE_METADATA_PARAMETERS, changeMetadataOf } from '../parsing/change-metadata.ts'
 import { READ_PARAMETERS, readOptions, stalenessHeaders } from '../parsing/read-options.ts'
 import { queryOf } from '../parsing/target.ts'
+import type { HttpReply, HttpRequest } from '../exchange.ts'
 
 const LIST_PARAMETERS = [
   ...RANGE_PARAMETERS,
@@ -48,10 +48,10 @@ export function rangeRoutes(context: HttpContext): RangeRoutes {
   const { responder } = context
   return {
     get(request, reply) {
-      const parameters = parseQuery(queryOf(request.originalUrl), LIST_PARAMETERS)
+      const parameters = parseQuery(queryOf(request.target), LIST_PARAMETERS)
       const options = readOptions(parameters)
       const listing = listingOf(parameters)
-      const isStream = preferredType(request.raw.headers.accept, [NDJSON, 'application/json']) === NDJSON
+      const isStream = preferredType(request.headers.accept, [NDJSON, 'application/json']) === NDJSON
       if (isStream && request.method === 'GET') {
         for (const name of ['limit', 'cursor', 'countOnly'])
           if (parameters.has(name))
@@ -65,8 +65,8 @@ export function rangeRoutes(context: HttpContext): RangeRoutes {
     },
 
     delete(request, reply) {
-      const { headers } = request.raw
-      const parameters = parseQuery(queryOf(request.originalUrl), DELETE_PARAMETERS)
+      const { headers } = request
+      const parameters = parseQuery(queryOf(request.target), DELETE_PARAMETERS)
       rejectConditions(headers)
       checkIdempotencyKey(headers)
       const named = rangeParameters(parameters)
@@ -143,8 +143,8 @@ function listingOf(query: QueryParameters): Listing {
 
 function list(
   responder: Responder,
-  request: FastifyRequest,
-  reply: FastifyReply,
+  request: HttpRequest,
+  reply: HttpReply,
   listing: Listing,
   options: NodeReadOptions,
 ): void {
@@ -162,7 +162,7 @@ function list(
   )
 }
 
-function sendPage(responder: Responder, reply: FastifyReply, listing: Listing, result: NodeListResult): void {
+function sendPage(responder: Responder, reply: HttpReply, listing: Listing, result: NodeListResult): void {
   const { revision, listedRevision, items, rest, stalenessMs } = result
   const { parameters, request } = listing
   const isNow = parameters.revision === undefined

@@ -19,7 +19,7 @@ import { txnResults } from '../responses/write-documents.ts'
 export function txnRoute(context: HttpContext): RouteHandler {
   const { responder } = context
   return (request, reply) => {
-    const query = parseQuery(queryOf(request.originalUrl), ['fence', 'timeout', ...CHANGE_METADATA_PARAMETERS])
+    const query = parseQuery(queryOf(request.target), ['fence', 'timeout', ...CHANGE_METADATA_PARAMETERS])
     const timeout = timeoutMs(query)
     const fenced = { ...fenceOf(query), ...changeMetadataOf(query) }
     const options = { bytesMax: HTTP_LIMITS.txnBytesMax, isRepeatable: true }

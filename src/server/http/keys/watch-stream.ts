@@ -1,6 +1,5 @@
 // Sends a watch as an event stream. It encodes the events, pauses the watch while the socket is full, and ends the
 // stream with the position from which the client can resume.
-import type { FastifyReply, FastifyRequest } from 'fastify'
 import { QuorateError } from '../../../api/errors.ts'
 import type { KeyEntry } from '../../../api/command-results.ts'
 import { SLICE_BYTES } from '../../budget/limits.ts'
@@ -11,11 +10,12 @@ import type { NodeWatchEvent, WatchHandle, NodeWatchRequest, WatchSink } from '.
 import type { HttpContext } from '../context.ts'
 import { type EncodedEvents, type EventEncoder, LazyEvents } from '../responses/event-encoder.ts'
 import { problemOf } from '../responses/problems.ts'
+import type { HttpReply, HttpRequest } from '../exchange.ts'
 
 export class WatchStream implements WatchSink {
   readonly #context: HttpContext
-  readonly #request: FastifyRequest
-  readonly #reply: FastifyReply
+  readonly #request: HttpRequest
+  readonly #reply: HttpReply
   readonly #text: EventEncoder
   readonly #memory: Reservation
   #watch!: NodeWatchRequest
@@ -34,7 +34,7 @@ export class WatchStream implements WatchSink {
   #through: number | undefined
   #leave = (): void => {}
 
-  constructor(context: HttpContext, request: FastifyRequest, reply: FastifyReply, text: EventEncoder) {
+  constructor(context: HttpContext, request: HttpRequest, reply: HttpReply, text: EventEncoder) {
     this.#context = context
     this.#request = request
     this.#reply = reply
@@ -142,15 +142,14 @@ export class WatchStream implements WatchSink {
     this.#begin()
     // A reopened watch first reports its position, so keep the reservation until the events arrive.
     if (typeof text !== 'string') this.#releaseGrant()
-    const response = this.#reply.raw
     const isLazy = text instanceof LazyEvents
     const isLarge = isLazy || text.length > SLICE_BYTES
-    if (text.length === 0 || (!isLarge && response.write(text))) return true
+    if (text.length === 0 || (!isLarge && this.#reply.write(text))) return true
     const { length } = text
     const release = typeof text === 'string' ? undefined : this.#memory.share(sourceOf(text), length)
     const sent = isLarge
-      ? writePieces(this.#memory, response, isLazy ? text.pieces : [text])
-      : drained(this.#memory, response)
+      ? writePieces(this.#memory, this.#reply, isLazy ? text.pieces : [text])
+      : drained(this.#memory, this.#reply)
     const resumeWhenSent = async (): Promise<void> => {
       await sent
       this.#writing = undefined

@@ -1,5 +1,4 @@
 // GET /v1/watch: parses the request. watch-stream.ts sends the events.
-import type { FastifyRequest } from 'fastify'
 import type { KeyRange } from '../../../api/commands.ts'
 import { QuorateError } from '../../../api/errors.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
@@ -13,19 +12,20 @@ import type { QueryParameters } from '../parsing/query.ts'
 import { EVERYTHING, RANGE_PARAMETERS, rangeParameters } from '../parsing/range-parameters.ts'
 import { queryOf } from '../parsing/target.ts'
 import { WatchStream } from './watch-stream.ts'
+import type { HttpRequest } from '../exchange.ts'
 
 const WATCH_PARAMETERS = ['key', 'key64', ...RANGE_PARAMETERS, 'revision', 'initial', 'prev', 'only', 'timeout']
 
 export function watchRoute(context: HttpContext): RouteHandler {
   const texts = createEventEncoders()
   return (request, reply) => {
-    const parameters = parseQuery(queryOf(request.originalUrl), WATCH_PARAMETERS)
-    const type = preferredType(request.raw.headers.accept, [EVENT_STREAM, NDJSON]) ?? EVENT_STREAM
+    const parameters = parseQuery(queryOf(request.target), WATCH_PARAMETERS)
+    const type = preferredType(request.headers.accept, [EVENT_STREAM, NDJSON]) ?? EVENT_STREAM
     new WatchStream(context, request, reply, texts[type]).start(watchOf(request, parameters))
   }
 }
 
-function watchOf(request: FastifyRequest, parameters: QueryParameters): NodeWatchRequest {
+function watchOf(request: HttpRequest, parameters: QueryParameters): NodeWatchRequest {
   const revision = integer(parameters, 'revision')
   const wantsInitial = flag(parameters, 'initial')
   if (wantsInitial && revision !== undefined)
@@ -52,8 +52,8 @@ function watchedRange(parameters: QueryParameters): KeyRange {
   return rangeOfKey(key)
 }
 
-function lastEventId(request: FastifyRequest): number | undefined {
-  const text = request.raw.headers['last-event-id']
+function lastEventId(request: HttpRequest): number | undefined {
+  const text = request.headers['last-event-id']
   if (text === undefined) return undefined
   if (typeof text !== 'string' || !/^\d{1,15}$/.test(text))
     throw new QuorateError('BAD_REQUEST', 'Last-Event-ID must be the id of an event: 1 to 15 decimal digits.')

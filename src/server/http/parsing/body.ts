@@ -1,32 +1,10 @@
 // Reads request bodies of any content type. Each body has a size limit and is charged to the memory budget.
-import type { FastifyReply, FastifyRequest } from 'fastify'
 import { QuorateError } from '../../../api/errors.ts'
 import { SLICE_BYTES, SMALL_BYTES } from '../../budget/limits.ts'
 import type { Reservation } from '../../budget/memory-budget.ts'
 import { EMPTY_BYTES } from '../../../lib/bytes.ts'
 import { HTTP_LIMITS } from '../limits.ts'
-
-type RawRequest = FastifyRequest['raw']
-type RawResponse = FastifyReply['raw']
-
-/** Tracks the requests that are waiting for `100 Continue`. */
-export class Continuations {
-  readonly #waiting = new WeakSet<RawRequest>()
-
-  expect(request: RawRequest): void {
-    this.#waiting.add(request)
-  }
-
-  /**
-   * Rejects a body whose declared length is too large. Otherwise sends `100 Continue` if the client is waiting for it.
-   */
-  admit(request: RawRequest, response: RawResponse, bytesMax: number): void {
-    const { headers } = request
-    const declared = headers['content-length']
-    if (declared !== undefined && Number(declared) > bytesMax) throw tooLarge(bytesMax)
-    if (headers.expect !== undefined && this.#waiting.has(request)) response.writeContinue()
-  }
-}
+import type { BodySink, BodyStream, RequestHeaders } from '../exchange.ts'
 
 const tooLarge = (bytesMax: number): QuorateError =>
   new QuorateError('VALUE_TOO_LARGE', `The request body is too large; the limit is ${bytesMax} bytes.`)
@@ -36,101 +14,99 @@ export type BodyCallback = (body: Uint8Array | QuorateError) => void
 /** A body is held twice during processing: as received, and parsed or encoded for the log. */
 const COPIES = 2
 
-/** Reads request bodies within the memory budget. */
-export class BodyReader {
-  /**
-   * Calls `done` once with the complete body or an error, unless the connection is lost first. A body that arrives in
-   * one chunk needs no reservation. For any other body, reading pauses until its size is reserved.
-   */
-  read(request: RawRequest, bytesMax: number, memoryOf: () => Reservation, done: BodyCallback): void {
-    const declared = Number(request.headers['content-length'])
-    let whole: Buffer | undefined
-    const onData = (chunk: Buffer): void => {
-      if (chunk.length === declared && whole === undefined) {
-        whole = chunk
-        return
-      }
-      request.removeListener('data', onData)
-      request.removeListener('end', onEnd)
-      new Upload(request, bytesMax, memoryOf(), done).start(chunk)
-    }
-    const onEnd = (): void => done(whole ?? EMPTY_BYTES)
-    request.on('data', onData)
-    request.on('end', onEnd)
-  }
+/** Rejects a body whose declared length is too large, before any of it is read. */
+export function checkBodyLength(headers: RequestHeaders, bytesMax: number): void {
+  const declared = headers['content-length']
+  if (declared !== undefined && Number(declared) > bytesMax) throw tooLarge(bytesMax)
 }
 
-/** A body that arrives in several chunks. Its memory stays reserved until the response is sent. */
-class Upload {
-  readonly #request: RawRequest
-  readonly #bytesMax: number
-  readonly #memory: Reservation
+export interface UploadOptions {
+  /** The value of Content-Length, if the request has that header. */
+  readonly declaredBytes: number | undefined
+  readonly bytesMax: number
+  readonly memoryOf: () => Reservation
+}
+
+/**
+ * Calls `done` once with the complete body or an error, unless the connection is lost first. A body that arrives in one
+ * chunk needs no reservation. For any other body, reading pauses until its size is reserved, and the memory stays
+ * reserved until the response is sent.
+ */
+export function readBody(stream: BodyStream, options: UploadOptions, done: BodyCallback): void {
+  stream.start(new Upload(stream, options, done))
+}
+
+class Upload implements BodySink {
+  readonly #stream: BodyStream
+  readonly #options: UploadOptions
   readonly #done: BodyCallback
-  #chunks: Buffer[] = []
+  #memory: Reservation | undefined
+  #chunks: Uint8Array[] = []
   #length = 0
   /** The body length for which memory has been reserved. */
   #capacity = 0
   #progressAt = 0
   #isOver = false
 
-  constructor(request: RawRequest, bytesMax: number, memory: Reservation, done: BodyCallback) {
-    this.#request = request
-    this.#bytesMax = bytesMax
-    this.#memory = memory
+  constructor(stream: BodyStream, options: UploadOptions, done: BodyCallback) {
+    this.#stream = stream
+    this.#options = options
     this.#done = done
   }
 
-  start(first: Buffer): void {
-    this.#request.on('data', this.#onData).on('end', this.#onEnd).on('close', this.#onClose)
-    this.#onData(first)
-  }
-
-  readonly #onData = (chunk: Buffer): void => {
+  onData(chunk: Uint8Array): void {
+    if (this.#isOver) return
+    const { declaredBytes, bytesMax, memoryOf } = this.#options
     this.#chunks.push(chunk)
     this.#length += chunk.length
-    if (this.#length > this.#bytesMax) this.#stop(tooLarge(this.#bytesMax))
-    else if (this.#length > this.#capacity) this.#grow()
-    else if (this.#length - this.#progressAt >= SLICE_BYTES) this.#noteProgress()
+    if (chunk.length === declaredBytes) return
+    const memory = (this.#memory ??= memoryOf())
+    if (this.#length > bytesMax) this.#stop(tooLarge(bytesMax))
+    else if (this.#length > this.#capacity) this.#grow(memory)
+    else if (this.#length - this.#progressAt >= SLICE_BYTES) this.#noteProgress(memory)
   }
 
-  readonly #onEnd = (): void => {
+  onEnd(): void {
+    if (this.#isOver) return
+    if (this.#memory === undefined) return this.#stop(this.#chunks[0] ?? EMPTY_BYTES)
     this.#memory.release(COPIES * Math.max(0, this.#capacity - this.#length))
     this.#stop(Buffer.concat(this.#chunks, this.#length))
   }
 
-  readonly #onClose = (): void => {
+  onClose(): void {
+    if (this.#isOver) return
     this.#stop(undefined)
-    this.#memory.close()
+    this.#memory?.close()
   }
 
   /** Reserves more memory. A body of unknown length is first assumed to be small, and then to have the maximum size. */
-  #grow(): void {
-    const assumed = this.#length <= SMALL_BYTES / COPIES ? SMALL_BYTES / COPIES : this.#bytesMax
-    const capacity = Math.max(this.#length, Number(this.#request.headers['content-length'] ?? assumed))
-    this.#request.pause()
-    this.#memory.clientProgressed()
-    this.#memory.reserveUpload(COPIES * (capacity - this.#capacity), HTTP_LIMITS.uploadWaitMs, (error) => {
+  #grow(memory: Reservation): void {
+    const { declaredBytes, bytesMax } = this.#options
+    const assumed = this.#length <= SMALL_BYTES / COPIES ? SMALL_BYTES / COPIES : bytesMax
+    const capacity = Math.max(this.#length, declaredBytes ?? assumed)
+    this.#stream.pause()
+    memory.clientProgressed()
+    memory.reserveUpload(COPIES * (capacity - this.#capacity), HTTP_LIMITS.uploadWaitMs, (error) => {
       if (this.#isOver) return
-      if (error !== undefined) return this.#stop(this.#memory.isClosed ? undefined : error)
+      if (error !== undefined) return this.#stop(memory.isClosed ? undefined : error)
       this.#capacity = capacity
-      this.#noteProgress()
-      this.#request.resume()
+      this.#noteProgress(memory)
+      this.#stream.resume()
     })
   }
 
-  #noteProgress(): void {
+  #noteProgress(memory: Reservation): void {
     this.#progressAt = this.#length
-    this.#memory.clientProgressed()
-    this.#memory.awaitClient()
+    memory.clientProgressed()
+    memory.awaitClient()
   }
 
   #stop(outcome: Uint8Array | QuorateError | undefined): void {
     this.#isOver = true
     this.#chunks = []
-    this.#request.off('data', this.#onData).off('end', this.#onEnd).off('close', this.#onClose)
-    this.#memory.clientProgressed()
+    this.#memory?.clientProgressed()
     // Discard the rest, so that the client finishes sending and reads the error.
-    this.#request.resume()
+    this.#stream.resume()
     if (outcome !== undefined) this.#done(outcome)
   }
 }

@@ -2,18 +2,14 @@
 // Expect values. The responses are ordinary problem documents, written directly to the socket if there is no response
 // object.
 import { STATUS_CODES } from 'node:http'
-import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import type { IncomingMessage, Server, ServerResponse } from 'node:http'
+import type { Socket } from 'node:net'
 import { ALLOW_ANYWHERE } from '../../../api/routes.ts'
-import type { Continuations } from '../parsing/body.ts'
 import { responseOf } from '../connections/connections.ts'
 import type { Responder } from './responder.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import { problem, retryHeaders } from './problems.ts'
 import type { Problem } from './problems.ts'
-
-type RawRequest = FastifyRequest['raw']
-type RawResponse = FastifyReply['raw']
-type Socket = RawRequest['socket']
 
 interface ParserError extends Error {
   readonly code?: string
@@ -31,10 +27,12 @@ function problemForParserError(error: ParserError): Problem {
     return problem('MALFORMED_HTTP', `The request target contains a character that is not allowed in URLs. ${advice}.`)
   }
   if (error.code === 'ERR_HTTP_REQUEST_TIMEOUT') return problem('REQUEST_TIMEOUT', TIMEOUT_DETAIL)
+  if (error.code === 'HPE_INVALID_EOF_STATE') return problem('MALFORMED_HTTP', TRUNCATED_DETAIL)
   const reason = error.reason === undefined || error.reason === '' ? '' : `: ${error.reason}`
   return problem('MALFORMED_HTTP', `The request is not well-formed HTTP/1.1${reason}.`)
 }
 
+const TRUNCATED_DETAIL = 'The connection was closed before the request was complete.'
 const TIMEOUT_DETAIL = 'Timed out waiting for the client to send a complete request.'
 
 /** Listeners for the server events that Fastify does not handle. */
@@ -59,14 +57,14 @@ export class ProtocolErrors {
     this.#reject(socket, problemForParserError(error), [])
   }
 
-  /** Rejects a connection that sent no request before the timeout. */
+  /** Rejects a connection that sent no complete request before the timeout. */
   onRequestTimeout(socket: Socket): void {
     this.#reject(socket, problem('REQUEST_TIMEOUT', TIMEOUT_DETAIL), [])
   }
 
   /** Rejects a request whose client half-closed the connection before sending all of it. */
   onTruncatedRequest(socket: Socket): void {
-    this.#reject(socket, problem('MALFORMED_HTTP', 'The connection was closed before the request was complete.'), [])
+    this.#reject(socket, problem('MALFORMED_HTTP', TRUNCATED_DETAIL), [])
   }
 
   /** Rejects a new connection that exceeds the connection limit. */
@@ -75,17 +73,12 @@ export class ProtocolErrors {
     this.#reject(socket, problem('OVERLOADED', detail), [])
   }
 
-  attach(app: FastifyInstance, continuations: Continuations): void {
-    app.server.on('connect', (_request: RawRequest, socket: Socket) => {
+  attach(server: Server): void {
+    server.on('connect', (_request: IncomingMessage, socket: Socket) => {
       const rejection = problem('METHOD_NOT_ALLOWED', 'CONNECT is not supported: this server is not a proxy.')
       this.#reject(socket, rejection, ['Allow', ALLOW_ANYWHERE])
     })
-    // Defer `100 Continue` until all checks have passed, so that an error can be sent instead.
-    app.server.on('checkContinue', (request: RawRequest, response: RawResponse) => {
-      continuations.expect(request)
-      app.routing(request, response)
-    })
-    app.server.on('checkExpectation', (_request: RawRequest, response: RawResponse) => {
+    server.on('checkExpectation', (_request: IncomingMessage, response: ServerResponse) => {
       const rejection = problem('EXPECTATION_FAILED', 'The only supported value of Expect is 100-continue.')
       const headers = this.#headers(rejection)
       response.writeHead(rejection.status, headers).end(rejection.body)

@@ -1,9 +1,10 @@
 // Error responses for commands that the state machine rejected and for failed preconditions.
 import { REJECTIONS } from '../../../api/rejections.ts'
 import type { RejectionReason } from '../../../api/rejections.ts'
-import type { ResponseLike, Responder, FlatHeaders } from './responder.ts'
+import type { Responder } from './responder.ts'
 import { problem } from './problems.ts'
 import type { Problem } from './problems.ts'
+import type { FlatHeaders, HttpReply } from '../exchange.ts'
 
 export function rejectionProblem(reason: RejectionReason, details?: Readonly<Record<string, number>>): Problem {
   const { code, detail } = REJECTIONS[reason]
@@ -13,7 +14,7 @@ export function rejectionProblem(reason: RejectionReason, details?: Readonly<Rec
 /** For a rejected compaction, `revision` is the current compact revision rather than the store revision. */
 export function sendRejection(
   responder: Responder,
-  reply: ResponseLike,
+  reply: HttpReply,
   { reason, revision }: { readonly reason: RejectionReason; readonly revision: number },
   extra: FlatHeaders,
 ): void {
@@ -25,7 +26,7 @@ export function sendRejection(
 /** Sends PRECONDITION_FAILED. `currentRevision` is the key's modRevision, or 0 if the key does not exist. */
 export function sendPreconditionFailed(
   responder: Responder,
-  reply: ResponseLike,
+  reply: HttpReply,
   currentRevision: number,
   revision: number,
   extra: FlatHeaders = [],

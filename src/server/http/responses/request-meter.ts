@@ -5,6 +5,7 @@ import { KEY_ROUTE, PUBLIC_PATHS, ROUTES } from '../../../api/routes.ts'
 import { Histogram, REQUEST_BOUNDS_MS } from '../../../lib/histogram.ts'
 import type { RequestTiming, RequestPhase } from '../../../node/facade.ts'
 import { keyOf } from '../parsing/target.ts'
+import type { RequestRecorder } from '../exchange.ts'
 
 export type ResponseCode = ErrorCode | 'OK'
 
@@ -53,7 +54,7 @@ const PREFIX_BYTES_MAX = 64
 
 export class RequestMeter {
   readonly observer: RequestObserver
-  /** Counters for every route and method requested so far, and for all fast-path routes. */
+  /** Counters for every route and method requested so far. */
   readonly counts: RouteCounts[] = []
   readonly #byRoute = new Map<string, Map<string, RouteCounts>>()
 
@@ -86,17 +87,14 @@ export class RequestMeter {
 
 const OTHER = 'other'
 
-/** The measurements of one request. The fast path reuses one record for all requests on a connection. */
-export class RequestRecord {
+export class RequestRecord implements RequestRecorder {
   readonly #meter: RequestMeter
   #counts: RouteCounts | undefined
   #target = ''
   #traceparent: string | undefined
   #startedAtMs = 0
-  /** True if the request blocks by design. Its duration is then excluded from the latency histogram. */
   isWaiting = false
   code: ResponseCode = 'OK'
-  /** The timing of the request's phases, if the node reported it. */
   timing: RequestTiming | undefined
 
   constructor(meter: RequestMeter) {
@@ -108,17 +106,12 @@ export class RequestRecord {
     this.#target = target
     this.#traceparent = traceparent
     this.#startedAtMs = performance.now()
-    this.isWaiting = false
-    this.code = 'OK'
-    this.timing = undefined
   }
 
-  /** Restarts the timer once the body is complete, so that upload time is not measured. */
   arrived(): void {
     this.#startedAtMs = performance.now()
   }
 
-  /** Records that the response, or the headers of a stream, have been sent. Only the first call counts. */
   responded(): void {
     const counts = this.#counts
     if (counts === undefined) return

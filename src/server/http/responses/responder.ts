@@ -1,14 +1,11 @@
-// Writes every HTTP response and adds the common headers. It writes directly to Node's response object, with a flat
-// header list and a body of known length, which is faster than Fastify's reply.
-import type { IncomingHttpHeaders } from 'node:http'
+// Writes every HTTP response: it adds the common headers, applies the memory budget, and turns errors into problem
+// documents.
 import { Socket } from 'node:net'
-import type { FastifyBaseLogger, FastifyReply } from 'fastify'
 import { QuorateError } from '../../../api/errors.ts'
 import { SLICE_BYTES } from '../../budget/limits.ts'
 import { MemoryBudget } from '../../budget/memory-budget.ts'
-import type { Reservation } from '../../budget/memory-budget.ts'
 import { writePieces } from '../../budget/output.ts'
-import type { ResponseOutput, ResponsePieces } from '../../budget/output.ts'
+import type { ResponsePieces } from '../../budget/output.ts'
 import { readAgain } from '../../budget/reads.ts'
 import type { BudgetedRead } from '../../budget/reads.ts'
 import type { SizeSource } from '../../budget/writes.ts'
@@ -16,14 +13,12 @@ import { AssertionError } from '../../../lib/assert.ts'
 import type { FaultHandler } from '../../../lib/contain.ts'
 import type { Caller, RequestTiming, TokenCredentials, NodeFacade } from '../../../node/facade.ts'
 import { abortResponse, responseOf } from '../connections/connections.ts'
-import type { AbortableResponse } from '../connections/connections.ts'
 import { CredentialReader } from '../parsing/credentials.ts'
 import { jsonChunks } from './json-chunks.ts'
 import { problem, problemOf, retryHeaders } from './problems.ts'
 import type { Problem } from './problems.ts'
-import type { RequestRecord } from './request-meter.ts'
 import { ResponseMemory } from './response-memory.ts'
-import type { MeteredResponse } from './response-memory.ts'
+import type { FlatHeaders, HttpReply, HttpRequest } from '../exchange.ts'
 
 /**
  * A JSON response is streamed if its request has reserved more than this many bytes. The encoded text can be six times
@@ -31,40 +26,10 @@ import type { MeteredResponse } from './response-memory.ts'
  */
 export const STREAMED_BYTES_MIN = 4 * SLICE_BYTES
 
-/** Header names and values, alternating. */
-export type FlatHeaders = string[]
-
-declare module 'fastify' {
-  interface FastifyRequest {
-    record?: RequestRecord
-    memory?: Reservation | undefined
-  }
-}
-
-/** The parts of a request that the responder needs. Implemented by Fastify's request and by the fast path. */
-export interface RequestLike {
-  readonly method: string
-  /** Undefined if the request is not measured. */
-  readonly record?: RequestRecord
-  /** The request's reservation in the memory budget, created on first use. */
-  memory?: Reservation | undefined
-  readonly raw: { readonly headers: IncomingHttpHeaders; readonly socket?: Caller | null }
-}
-
-/** The destination of a response: Fastify's reply or a fast-path connection. */
-export interface ResponseLike {
-  hijack(): unknown
-  readonly request: RequestLike
-  readonly raw: {
-    readonly headersSent: boolean
-    readonly destroyed: boolean
-    writeHead(status: number, headers: FlatHeaders): unknown
-    end(): unknown
-    end(body: string, encoding: 'latin1'): unknown
-    end(body: Uint8Array): unknown
-  } & AbortableResponse &
-    Partial<Pick<ResponseOutput, 'write'>> &
-    MeteredResponse['raw']
+/** The logger methods that the responder calls. */
+export interface ResponderLog {
+  debug(fields: object, message: string): void
+  error(fields: object, message: string): void
 }
 
 /**
@@ -77,7 +42,7 @@ export interface ResponderOptions {
   readonly node: NodeFacade
   /** Applies a client's permissions to the node. By default every client has full access. */
   readonly nodeFor?: NodeFor | undefined
-  readonly log: FastifyBaseLogger
+  readonly log: ResponderLog
   readonly onAssertionFailure?: ((error: AssertionError) => void) | undefined
   /**
    * Allows pages from other origins to embed values, such as images. Browsers send no Origin header for these requests.
@@ -103,7 +68,7 @@ export class Responder {
   readonly sizes: SizeSource
   readonly #credentials = new CredentialReader()
   readonly #resolveNode: NodeFor
-  readonly #log: FastifyBaseLogger
+  readonly #log: ResponderLog
   readonly #onAssertionFailure: (error: AssertionError) => void
   #isDraining = false
 
@@ -119,9 +84,8 @@ export class Responder {
   }
 
   /** Returns a view of the node that enforces the permissions of the request's client. */
-  nodeFor(request: RequestLike): NodeFacade {
-    const { headers, socket } = request.raw
-    return this.nodeOf(this.#credentials.of(headers), socket ?? undefined)
+  nodeFor(request: HttpRequest): NodeFacade {
+    return this.nodeOf(this.#credentials.of(request.headers), request.connection)
   }
 
   /** Like `nodeFor`, for a client of any protocol. An exception in a callback closes the `caller` connection. */
@@ -130,9 +94,9 @@ export class Responder {
   }
 
   /** Handles an exception that cannot be reported in a response: logs it and closes the connection. */
-  abort(caller: Caller | null | undefined, error: unknown): void {
+  abort(caller: Caller | undefined, error: unknown): void {
     this.report(error, 'closed a client connection after an internal error')
-    // An injected request has no socket.
+    // An injected or in-memory request has no socket.
     if (caller instanceof Socket) abortResponse(responseOf(caller) ?? caller)
   }
 
@@ -165,52 +129,46 @@ export class Responder {
    * Sends a complete response. A string body is encoded as latin1, one byte per code unit. Content-Length is omitted if
    * there is no body.
    */
-  finish(reply: ResponseLike, status: number, headers: FlatHeaders, body: string | Uint8Array | undefined): void {
-    reply.hijack()
-    const response = reply.raw
-    reply.request.record?.responded()
-    if (response.headersSent) return
-    // A pipelined response has no socket yet. It is not streamed: buffering the whole body makes Node stop reading
-    // further requests.
+  finish(reply: HttpReply, status: number, headers: FlatHeaders, body: string | Uint8Array | undefined): void {
+    reply.request.record.responded()
+    if (reply.headersSent) return
+    // A queued response is not streamed: buffering the whole body makes Node stop reading further requests.
     const isLarge = body !== undefined && body.length > SLICE_BYTES && typeof body !== 'string'
-    if (isLarge && response.socket !== null && canStream(reply)) {
+    if (isLarge && !reply.isQueued && canStream(reply)) {
       const memory = this.memory.of(reply)
       memory.charge(body.length - memory.bytes)
       headers.push('Content-Length', String(body.length))
       this.stream(reply, status, headers, [body])
       return
     }
-    const memory = this.memory.detach(reply)
-    if (!response.destroyed) this.#send(reply, status, headers, body)
-    this.memory.ended(reply, memory)
+    if (body !== undefined) headers.push('Content-Length', String(body.length))
+    if (!reply.destroyed) reply.send(status, headers, reply.request.method === 'HEAD' ? undefined : body)
+    this.memory.ended(reply)
   }
 
   /** Sends the body in chunks, with backpressure. A failure aborts the connection. */
-  stream(reply: ResponseLike, status: number, headers: FlatHeaders, body: ResponsePieces): void {
+  stream(reply: HttpReply, status: number, headers: FlatHeaders, body: ResponsePieces): void {
     const memory = this.memory.of(reply)
-    const response = reply.raw as ResponseLike['raw'] & ResponseOutput
-    reply.hijack()
-    reply.request.record?.responded()
-    if (response.destroyed) return memory.close()
-    response.writeHead(status, headers)
+    reply.request.record.responded()
+    if (reply.destroyed) return memory.close()
+    reply.writeHead(status, headers)
     const send = async (): Promise<void> => {
-      if (await writePieces(memory, response, body)) this.end(reply)
+      if (await writePieces(memory, reply, body)) this.end(reply)
     }
     send().catch((error: unknown) => this.fail(reply.request, reply, error))
   }
 
   /** Ends a streamed response. */
-  end(reply: ResponseLike, text = ''): void {
-    const memory = this.memory.detach(reply)
-    reply.raw.end(Buffer.from(text))
-    this.memory.ended(reply, memory)
+  end(reply: HttpReply, text = ''): void {
+    reply.end(text)
+    this.memory.ended(reply)
   }
 
   /** Runs a read within the memory budget and passes the result to `respond`. Errors are sent to the client. */
-  read<T>(reply: ResponseLike, read: BudgetedRead<T>, respond: (result: T) => void): void {
+  read<T>(reply: HttpReply, read: BudgetedRead<T>, respond: (result: T) => void): void {
     const { request } = reply
     const done = (outcome: T | QuorateError, timing?: RequestTiming): void => {
-      if (request.record !== undefined) request.record.timing = timing
+      request.record.timing = timing
       if (outcome instanceof QuorateError) this.fail(request, reply, outcome)
       else this.guarded(request, reply, () => respond(outcome))
     }
@@ -221,91 +179,69 @@ export class Responder {
     })
   }
 
-  #send(reply: ResponseLike, status: number, headers: FlatHeaders, body: string | Uint8Array | undefined): void {
-    const response = reply.raw
-    if (body === undefined) {
-      response.writeHead(status, headers)
-      response.end()
-      return
-    }
-    headers.push('Content-Length', String(body.length))
-    response.writeHead(status, headers)
-    if (reply.request.method === 'HEAD') response.end()
-    else if (typeof body === 'string') response.end(body, 'latin1')
-    else response.end(body)
-  }
-
   /** Sends the headers of an event stream. The caller writes the events and ends the response. */
-  beginEvents(reply: FastifyReply, type: string): void {
+  beginEvents(reply: HttpReply, type: string): void {
     const headers = this.head(undefined)
     headers.push('Content-Type', type, 'Cache-Control', 'no-store', 'X-Content-Type-Options', 'nosniff')
-    reply.hijack()
-    reply.request.record?.responded()
-    reply.raw.writeHead(200, headers)
-    reply.raw.flushHeaders()
+    reply.request.record.responded()
+    reply.writeHead(200, headers)
+    reply.flushHeaders()
   }
 
-  json(reply: ResponseLike, status: number, document: unknown, revision?: number, extra: FlatHeaders = []): void {
+  json(reply: HttpReply, status: number, document: unknown, revision?: number, extra: FlatHeaders = []): void {
     if ((reply.request.memory?.bytes ?? 0) > STREAMED_BYTES_MIN && canStream(reply))
       this.jsonStream(reply, status, jsonChunks(document), revision, extra)
     else this.jsonText(reply, status, JSON.stringify(document), revision, extra)
   }
 
-  jsonStream(
-    reply: ResponseLike,
-    status: number,
-    text: ResponsePieces,
-    revision?: number,
-    extra: FlatHeaders = [],
-  ): void {
+  jsonStream(reply: HttpReply, status: number, text: ResponsePieces, revision?: number, extra: FlatHeaders = []): void {
     const headers = this.head(revision)
     headers.push('Content-Type', 'application/json', 'Cache-Control', 'no-store', ...extra)
     this.stream(reply, status, headers, text)
   }
 
-  jsonText(reply: ResponseLike, status: number, text: string, revision?: number, extra: FlatHeaders = []): void {
+  jsonText(reply: HttpReply, status: number, text: string, revision?: number, extra: FlatHeaders = []): void {
     const headers = this.head(revision)
     headers.push('Content-Type', 'application/json', 'Cache-Control', 'no-store', ...extra)
     this.finish(reply, status, headers, Buffer.from(text))
   }
 
-  problem(reply: ResponseLike, failure: Problem, revision?: number, extra: FlatHeaders = []): void {
+  problem(reply: HttpReply, failure: Problem, revision?: number, extra: FlatHeaders = []): void {
     const headers = this.head(revision)
     headers.push('Content-Type', 'application/problem+json', 'Cache-Control', 'no-store')
     headers.push(...retryHeaders(failure), ...extra)
-    const { record } = reply.request
-    if (record !== undefined) record.code = failure.code
+    reply.request.record.code = failure.code
     this.finish(reply, failure.status, headers, Buffer.from(failure.body))
   }
 
   /**
    * Sends an error response. An unexpected error is logged in full, and the client receives INTERNAL without details.
    */
-  fail(request: RequestLike, reply: ResponseLike, error: unknown, extra: FlatHeaders = []): void {
+  fail(request: HttpRequest, reply: HttpReply, error: unknown, extra: FlatHeaders = []): void {
     try {
       this.#respondWithError(request, reply, error, extra)
     } catch (fault) {
-      this.abort(request.raw.socket, fault)
+      this.abort(request.connection, fault)
     }
   }
 
-  #respondWithError(request: RequestLike, reply: ResponseLike, error: unknown, extra: FlatHeaders): void {
+  #respondWithError(request: HttpRequest, reply: HttpReply, error: unknown, extra: FlatHeaders): void {
     const isRead = request.method === 'GET' || request.method === 'HEAD'
     if (error instanceof QuorateError) {
       if (error.code === 'FORBIDDEN') this.nodeFor(request).refused?.(error)
       // Once the headers are sent, it is too late to send a problem document.
-      if (reply.raw.headersSent) abortResponse(reply.raw)
+      if (reply.headersSent) reply.abort()
       else this.problem(reply, problemOf(error, isRead), undefined, [...extra, ...challengeOf(request, error)])
       return
     }
     if (error instanceof AssertionError) this.#onAssertionFailure(error)
-    if (reply.raw.destroyed) {
+    if (reply.destroyed) {
       this.#log.debug({ err: error }, 'the client closed the connection before the response was sent')
       return
     }
     this.#log.error({ err: error, method: request.method }, 'a request failed with an internal error')
-    if (reply.raw.headersSent) {
-      abortResponse(reply.raw)
+    if (reply.headersSent) {
+      reply.abort()
       return
     }
     const outcome = isRead ? 'not-applied' : 'unknown'
@@ -319,7 +255,7 @@ export class Responder {
   }
 
   /** Calls `respond` with the value of the promise, or sends its error to the client. */
-  whenResolved<T>(request: RequestLike, reply: ResponseLike, value: Promise<T>, respond: (value: T) => void): void {
+  whenResolved<T>(request: HttpRequest, reply: HttpReply, value: Promise<T>, respond: (value: T) => void): void {
     value.then(
       (found) => this.guarded(request, reply, () => respond(found)),
       (error: unknown) => this.fail(request, reply, error),
@@ -327,10 +263,10 @@ export class Responder {
   }
 
   /**
-   * Runs `respond` and sends any exception to the client. Use it in node callbacks, where Fastify cannot catch errors
-   * and an exception would propagate into the node.
+   * Runs `respond` and sends any exception to the client. Use it in node callbacks, where an exception
+   * would propagate into the node.
    */
-  guarded(request: RequestLike, reply: ResponseLike, respond: () => void): void {
+  guarded(request: HttpRequest, reply: HttpReply, respond: () => void): void {
     try {
       respond()
     } catch (error) {
@@ -339,16 +275,15 @@ export class Responder {
   }
 }
 
-export const canStream = ({ request, raw }: ResponseLike): boolean =>
-  request.method !== 'HEAD' && raw.write !== undefined
+const canStream = ({ request }: HttpReply): boolean => request.method !== 'HEAD'
 
 /**
  * Returns the WWW-Authenticate header, which tells clients that a bearer token is required or that theirs is invalid
  * (RFC 6750).
  */
-function challengeOf({ raw }: RequestLike, { code }: QuorateError): FlatHeaders {
+function challengeOf({ headers }: HttpRequest, { code }: QuorateError): FlatHeaders {
   if (code !== 'UNAUTHENTICATED') return []
-  const reason = raw.headers.authorization === undefined ? '' : ', error="invalid_token"'
+  const reason = headers.authorization === undefined ? '' : ', error="invalid_token"'
   return ['WWW-Authenticate', `Bearer realm="quorate"${reason}`]
 }
 

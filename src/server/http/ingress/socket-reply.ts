@@ -1,0 +1,149 @@
+// Writes a fast-path response to the socket, with the same bytes that Node's server would send.
+import { STATUS_CODES } from 'node:http'
+import type { Socket } from 'node:net'
+import type { FlatHeaders, HttpReply, HttpRequest } from '../exchange.ts'
+import { HTTP_LIMITS } from '../limits.ts'
+
+/** The connection on which a reply is written. */
+export interface ReplyOwner {
+  readonly socket: Socket
+  /** The connection closes after the current response. */
+  readonly isClosing: boolean
+  /** The response waits for an event, such as a change of its key. */
+  onLongPoll(): void
+  /** The socket has accepted the whole response. `isLast` is true if the response has `Connection: close`. */
+  onResponseSent(isLast: boolean): void
+}
+
+const CLOSE = 'Connection: close\r\n'
+const KEEP_ALIVE = `Connection: keep-alive\r\nKeep-Alive: timeout=${HTTP_LIMITS.keepAliveTimeoutMs / 1_000}\r\n`
+
+let dateLine = ''
+let dateSecond = 0
+
+function currentDateLine(): string {
+  const second = Math.floor(Date.now() / 1_000)
+  if (second !== dateSecond) {
+    dateSecond = second
+    dateLine = `Date: ${new Date(second * 1_000).toUTCString()}\r\n`
+  }
+  return dateLine
+}
+
+export class SocketReply implements HttpReply {
+  readonly request: HttpRequest
+  headersSent = false
+  readonly #owner: ReplyOwner
+  readonly #socket: Socket
+  #presetHeaders: FlatHeaders | undefined
+  /** The head of a streamed response, until it is written. */
+  #head = ''
+  #isChunked = false
+  #isLast = false
+
+  constructor(request: HttpRequest, owner: ReplyOwner) {
+    this.request = request
+    this.#owner = owner
+    this.#socket = owner.socket
+  }
+
+  get destroyed(): boolean {
+    return this.#socket.destroyed
+  }
+
+  /** The fast path serves one request at a time. */
+  get isQueued(): boolean {
+    return false
+  }
+
+  get unsentBytes(): number {
+    return this.#socket.writableLength
+  }
+
+  setHeader(name: string, value: string): void {
+    this.#presetHeaders = [...(this.#presetHeaders ?? []), name, value]
+  }
+
+  send(status: number, headers: FlatHeaders, body: string | Uint8Array | undefined = ''): void {
+    const socket = this.#socket
+    const head = `${this.#headLines(status, headers)}\r\n`
+    if (typeof body === 'string') socket.write(head + body, 'latin1')
+    else {
+      socket.cork()
+      socket.write(head, 'latin1')
+      socket.write(body)
+      socket.uncork()
+    }
+    this.#finish()
+  }
+
+  writeHead(status: number, headers: FlatHeaders): void {
+    this.#isChunked = !headers.some((name, at) => at % 2 === 0 && name === 'Content-Length')
+    this.#head = `${this.#headLines(status, headers)}${this.#isChunked ? 'Transfer-Encoding: chunked\r\n' : ''}\r\n`
+  }
+
+  flushHeaders(): void {
+    if (this.#head !== '') this.#socket.write(this.#head, 'latin1')
+    this.#head = ''
+  }
+
+  write(chunk: string | Uint8Array): boolean {
+    const socket = this.#socket
+    // An empty chunk would end a chunked body.
+    if (chunk.length === 0) return !socket.writableNeedDrain
+    socket.cork()
+    this.flushHeaders()
+    if (this.#isChunked) socket.write(`${Buffer.byteLength(chunk).toString(16)}\r\n`, 'latin1')
+    socket.write(chunk)
+    if (this.#isChunked) socket.write('\r\n', 'latin1')
+    socket.uncork()
+    return !socket.writableNeedDrain
+  }
+
+  once(event: 'drain', listener: () => void): void {
+    this.#socket.once(event, listener)
+  }
+
+  end(text = ''): void {
+    this.write(text)
+    this.flushHeaders()
+    if (this.#isChunked) this.#socket.write('0\r\n\r\n', 'latin1')
+    this.#finish()
+  }
+
+  onFlushed(listener: () => void): void {
+    if (this.#socket.writableEnded) this.#socket.once('finish', listener)
+    else this.#socket.write('', listener)
+  }
+
+  /** The connection ignores its idle timeout while it waits for a response, so the duration is not needed. */
+  allowIdle(): void {
+    this.#owner.onLongPoll()
+  }
+
+  abort(): void {
+    this.#socket.destroy()
+  }
+
+  /** Returns the status line and the headers, including those that Node's server would add. */
+  #headLines(status: number, own: FlatHeaders): string {
+    this.headersSent = true
+    const headers = this.#presetHeaders === undefined ? own : [...this.#presetHeaders, ...own]
+    let text = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\n`
+    for (let at = 0; at < headers.length; at += 2) {
+      // The only value that handlers give this header is `close`.
+      if (headers[at] === 'Connection') this.#isLast = true
+      text += `${headers[at]}: ${headers[at + 1]}\r\n`
+    }
+    text += currentDateLine()
+    if (this.#isLast) return text
+    this.#isLast = this.#owner.isClosing
+    return text + (this.#isLast ? CLOSE : KEEP_ALIVE)
+  }
+
+  /** The next request does not start until the socket has accepted this response. */
+  #finish(): void {
+    if (this.#socket.writableNeedDrain) this.#socket.once('drain', () => this.#owner.onResponseSent(this.#isLast))
+    else this.#owner.onResponseSent(this.#isLast)
+  }
+}
