@@ -35,11 +35,14 @@ export const ELECTION_FENCE_VERSION = 6
 /** Enables retaining deletions along with the versions of their keys. */
 export const RETAINED_DELETIONS_VERSION = 6
 
+/** Enables the catalog of stores. */
+export const STORES_VERSION = 6
+
 /** The features of each version, as shown by `quorate upgrade status`. */
 export const CLUSTER_VERSION_FEATURES: Readonly<Record<number, string>> = {
   2: 'the append operation',
   3: 'online membership changes',
   4: 'encrypted connections between members, accounts and permissions',
   5: 'time, author and note of each change; retained versions of each key; stricter rules for the last administrator and for leases; sorted ranges in etcd transactions',
-  6: 'values of up to 1.5 MiB; purge; reverts of deleted keys after compaction; fencing with elections; separate limits for locks and keys with a TTL',
+  6: 'stores; values of up to 1.5 MiB; purge; reverts of deleted keys after compaction; fencing with elections; separate limits for locks and keys with a TTL',
 }

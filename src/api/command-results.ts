@@ -91,6 +91,7 @@ export type CommandResult =
   | { readonly kind: 'session-closed'; readonly revision: number }
   | { readonly kind: 'expired'; readonly revision: number; readonly count: number }
   | { readonly kind: 'auth-changed'; readonly revision: number }
+  | { readonly kind: 'catalog-changed'; readonly revision: number }
   | { readonly kind: 'raised'; readonly revision: number; readonly version: number }
   /** The response to a retried write. It wraps the result of the original execution. */
   | { readonly kind: 'replayed'; readonly revision: number; readonly result: CommandResult }

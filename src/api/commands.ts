@@ -2,6 +2,7 @@
 // machine and the client, and encoded by codec/command-codec.ts.
 import type { KeyString } from '../lib/bytes.ts'
 import type { AuthChange } from './auth.ts'
+import type { StoreCatalog } from './stores.ts'
 import type { ChangeAnnotation } from './change-metadata.ts'
 
 /** A positive int64 as 16 lower-case hexadecimal digits. The empty string means no lease. */
@@ -295,6 +296,12 @@ export interface AuthCommand extends Retryable {
   readonly changes: readonly AuthChange[]
 }
 
+/** Replaces the catalog of stores. It is rejected unless `catalog.version` directly follows the current version. */
+export interface CatalogCommand {
+  readonly op: 'catalog'
+  readonly catalog: StoreCatalog
+}
+
 /** Removes expired leases and sessions. The leader proposes it, and apply rechecks each expiry against cluster time. */
 export interface ExpireCommand {
   readonly op: 'expire'
@@ -347,5 +354,6 @@ export type ClientCommand =
   | PurgeCommand
   | AdvanceRevisionCommand
   | AuthCommand
+  | CatalogCommand
 
 export type Command = ClientCommand | ExpireCommand | RaiseVersionCommand | BeginLifeCommand

@@ -39,6 +39,7 @@ export const ERRORS = {
   KEY_NOT_FOUND: permanent(404, 'The key does not exist'),
   LEASE_NOT_FOUND: permanent(404, 'The lease does not exist'),
   MEMBER_NOT_FOUND: permanent(404, 'The member does not exist'),
+  STORE_NOT_FOUND: permanent(404, 'The store does not exist'),
   NOT_FOUND: permanent(404, 'Not found'),
   METHOD_NOT_ALLOWED: permanent(405, 'This path does not allow the method'),
   REQUEST_TIMEOUT: permanent(408, 'The request took too long to arrive'),

@@ -133,6 +133,13 @@ export const REJECTIONS = {
     'The request was already executed and is not executed again, but its response contained a purged value and was erased. Read the keys to see the effect.',
   ),
   'too-many-gaps': row(32, 'CONFLICT', 'The revision has already been advanced 256 times, which is the maximum.'),
+  'catalog-outdated': row(33, 'CONFLICT', 'The catalog of stores has changed in the meantime; retry.'),
+  /** `main` cannot enforce accounts while the catalog has a store that does not. */
+  'store-open': row(
+    34,
+    'CONFLICT',
+    'Every store must enforce accounts if main does. Run quorate auth init and quorate auth mode enforce with --store first.',
+  ),
 } as const satisfies Readonly<Record<string, Rejection>>
 
 export type RejectionReason = keyof typeof REJECTIONS

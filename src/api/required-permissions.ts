@@ -34,6 +34,7 @@ export function requiredPermissions(command: ClientCommand): readonly RequiredPe
     case 'compact':
     case 'purge':
     case 'advance-revision':
+    case 'catalog':
       return [onCluster('admin')]
     case 'auth':
       return [{ kind: 'accounts' }]

@@ -16,6 +16,9 @@ export const ELECTION_PREFIX = '/v1/elections/'
 /** The path prefix before a comma-separated list of member names. */
 export const MEMBER_PREFIX = '/v1/members/'
 
+/** The path prefix before the name of a store. */
+export const STORE_PREFIX = '/v1/stores/'
+
 /** The path prefix of the web UI's files. */
 export const PAGE_PREFIX = '/ui/'
 
@@ -33,6 +36,9 @@ export const PROMOTE_ROUTE = '/v1/members/_/promote'
 export const DEMOTE_ROUTE = '/v1/members/_/demote'
 export const REPLACE_ROUTE = '/v1/members/_/replace'
 export const DISTRUST_ROUTE = '/v1/members/_/distrust'
+export const STORE_ROUTE = '/v1/stores/_'
+export const MOVE_STORE_ROUTE = '/v1/stores/_/move'
+export const ADOPT_STORE_ROUTE = '/v1/stores/_/adopt'
 export const PAGE_ROUTE = '/ui/_'
 export const GATEWAY_ROUTE = '/v3/_'
 
@@ -66,6 +72,10 @@ export const ROUTES = {
   [DEMOTE_ROUTE]: ['POST'],
   [REPLACE_ROUTE]: ['POST'],
   [DISTRUST_ROUTE]: ['POST'],
+  '/v1/stores': ['GET', 'HEAD'],
+  [STORE_ROUTE]: ['GET', 'HEAD', 'PUT', 'DELETE'],
+  [MOVE_STORE_ROUTE]: ['POST'],
+  [ADOPT_STORE_ROUTE]: ['POST'],
   '/v1/auth': ['GET', 'HEAD', 'POST'],
   '/v1/auth/init': ['POST'],
   '/v1/auth/self': ['GET', 'HEAD'],
@@ -96,6 +106,9 @@ export const PUBLIC_PATHS = {
   [DEMOTE_ROUTE]: '/v1/members/{names}/demote',
   [REPLACE_ROUTE]: '/v1/members/{name}/replace',
   [DISTRUST_ROUTE]: '/v1/members/{name}/distrust',
+  [STORE_ROUTE]: '/v1/stores/{store}',
+  [MOVE_STORE_ROUTE]: '/v1/stores/{store}/move',
+  [ADOPT_STORE_ROUTE]: '/v1/stores/{store}/adopt',
   [PAGE_ROUTE]: '/ui/{file}',
   [GATEWAY_ROUTE]: '/v3/{call}',
 } as const satisfies Partial<Record<RoutePath, string>>

@@ -1,6 +1,7 @@
 // The catalog of stores: its types, naming rules and encoding. Log entries and the stored row use the same JSON
 // document.
 import { DecodeError } from '../lib/bytes.ts'
+import { Hasher64, hashToHex } from '../lib/hash.ts'
 import { MEMBER_NAME } from './json/members.ts'
 
 /** The store that every cluster has. It holds the catalog and is not listed in it. */
@@ -60,7 +61,7 @@ export interface StoreRow {
   readonly name: string
   /** The catalog version that last changed this row. */
   readonly version: number
-  /** The cluster id of `main`. A restored `main` has a new id, so it ignores the rows that it inherited. */
+  /** See {@link catalogOwner}. */
   readonly owner: string
   readonly phase: StorePhase
   /** Added to the client and peer ports of each machine. */
@@ -84,6 +85,18 @@ export interface StoreCatalog {
 }
 
 export const EMPTY_CATALOG: StoreCatalog = { version: 0, usedOffsets: [], stores: [] }
+
+/**
+ * Identifies one instance of `main`. A restored `main` is a different instance, so it can tell which rows it has merely
+ * inherited. Their stores may belong to a cluster that is still running.
+ */
+export const catalogOwner = ({
+  clusterId,
+  life,
+}: {
+  readonly clusterId: string
+  readonly life: string | null
+}): string => hashToHex(new Hasher64().bytes(Buffer.from(`${clusterId} ${life}`)).finish())
 
 /** Whether the store has been neither dropped nor replaced. */
 export const isLive = ({ phase }: Pick<StoreRow, 'phase'>): boolean => phase === 'bootstrapping' || phase === 'running'

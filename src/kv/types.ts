@@ -5,6 +5,7 @@ import type { ExpireCommand, KeyRange, LeaseId, LockKind, SessionId } from '../a
 import type { CommandResult } from '../api/command-results.ts'
 import type { ChangeMetadata } from '../api/change-metadata.ts'
 import type { PermissionSet } from '../api/permission-set.ts'
+import type { StoreCatalog } from '../api/stores.ts'
 import type { KeyString } from '../lib/bytes.ts'
 import type { Hash64 } from '../lib/hash.ts'
 
@@ -316,6 +317,7 @@ export interface CoordinationState {
   readonly leaseCount: number
   readonly sessionCount: number
   readonly auth: AuthState
+  readonly catalog: StoreCatalog
   /** The earliest expiry of a lease or session, in cluster time. */
   readonly nextExpiryMs: number | undefined
   /**

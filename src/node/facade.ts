@@ -277,6 +277,8 @@ export interface ServingIdentity {
    * cluster version enables membership changes.
    */
   readonly life: string | null
+  /** The name of the store, unless it is `main`. */
+  readonly store?: string | undefined
   /** The lost clusters that this cluster replaces. */
   readonly lostClusters: readonly { readonly clusterId: string; readonly members: StateSummary['members'] }[]
 }

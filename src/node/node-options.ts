@@ -48,6 +48,8 @@ export interface JoinedOptions {
 }
 
 export interface NodeOptions {
+  /** The name of the store, unless it is `main`. */
+  readonly store?: string | undefined
   readonly clusterId: string
   readonly self: MemberInfo
   /** The known members, including this node: the initial members, or those persisted by the previous run. */
@@ -108,6 +110,8 @@ export interface NodePorts {
   /** Undefined disables the audit log. */
   readonly audit?: AuditSink | undefined
   readonly logger: Logger
+  /** Handles a request from another machine's supervisor. Undefined on a node that hosts no stores. */
+  readonly onMachineRequest?: ((request: unknown) => Promise<unknown>) | undefined
   readonly entryObserver?: EntryObserver
 }
 

@@ -1,16 +1,18 @@
 // A node connects the driver, the services, the peer request handlers and the facade that the front ends use. It owns
 // no sockets or files, and reaches them only through ports.
+import type { AuthMode } from '../api/auth.ts'
 import type { ClientCommand, LeaseId, LockCommand, LockKind } from '../api/commands.ts'
 import type { CommandResult } from '../api/command-results.ts'
 import { QuorateError } from '../api/errors.ts'
 import type { MemberRequest, MembersAnswer } from '../api/json/members.ts'
 import type { PurgeStatus } from '../api/json/purge.ts'
 import type { ClusterStatus, HealthReport, NodeStatus } from '../api/json/status.ts'
+import type { StoreCatalog } from '../api/stores.ts'
 import type { KeyString } from '../lib/bytes.ts'
 import { type Deferred, deferred } from '../lib/deferred.ts'
 import { hashToHex } from '../lib/hash.ts'
 import { DIGEST_VERSION } from '../kv/index.ts'
-import type { LogIndex, RoleChange } from '../raft/index.ts'
+import type { LogIndex, NodeId, RoleChange } from '../raft/index.ts'
 import { AccessControl } from './auth/access-control.ts'
 import { describeRole } from './cluster/cluster-view.ts'
 import { ClusterServices } from './cluster/cluster-services.ts'
@@ -22,7 +24,7 @@ import { NodeDriver, TICK_MS } from './driver/node-driver.ts'
 import { raftConfig } from './node-options.ts'
 import type { NodeOptions, NodePorts } from './node-options.ts'
 import { Roster } from './members/roster.ts'
-import type { Timer } from './ports.ts'
+import type { MemberInfo, Timer } from './ports.ts'
 import type { Recovery } from './driver/recovery.ts'
 import { recover } from './driver/recovery.ts'
 import { statesDiffer } from './errors.ts'
@@ -288,9 +290,34 @@ export class QuorateNode implements facade.NodeFacade {
     return this.#cluster.purgeStatus(this.#services.reads, request)
   }
 
+  /** The catalog of stores in this node's state, which may be outdated. */
+  catalog(): StoreCatalog {
+    return this.#driver.applier.coordination.catalog
+  }
+
+  authMode(): AuthMode {
+    return this.#driver.applier.coordination.auth.mode
+  }
+
+  /** The members as far as this node knows them. */
+  members(): readonly MemberInfo[] {
+    return this.#roster.members
+  }
+
+  /** Sends a request to the store supervisor on a member's machine. Resolves with null if that member has none. */
+  askMachine(member: NodeId, request: object, timeoutMs: number): Promise<unknown> {
+    return this.#cluster.control.askMachine(member, request, timeoutMs)
+  }
+
   identity(): facade.ServingIdentity {
-    const { self, clusterId, lostClusters = [] } = this.#options
-    return { name: self.name, clusterId, lostClusters, life: this.#roster.configuration.membership?.life ?? null }
+    const { self, clusterId, store, lostClusters = [] } = this.#options
+    return {
+      name: self.name,
+      clusterId,
+      store,
+      lostClusters,
+      life: this.#roster.configuration.membership?.life ?? null,
+    }
   }
 
   status(): NodeStatus {

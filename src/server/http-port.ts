@@ -13,7 +13,10 @@ import type { Clock } from '../node/ports.ts'
 import type { QuorateNode } from '../node/quorate-node.ts'
 import type { MetricsExporter } from './observability/metrics.ts'
 import type { RequestReporter } from './observability/slow-requests.ts'
-import { fileShares, openFilesLimit } from './open-files.ts'
+import { fileShares, openFilesLimit, RELAY_SHARE } from './open-files.ts'
+import { MainStore } from './stores/main-store.ts'
+import { StoreAdmin } from './stores/store-admin.ts'
+import type { StoreAdminOptions } from './stores/store-admin.ts'
 import { uiAssets } from './ui-assets.ts'
 import type { ListeningAddress } from './running-node.ts'
 import type { Certificates } from './tls/certificates.ts'
@@ -24,6 +27,7 @@ interface HttpDependencies {
   readonly certificates: Certificates | undefined
   readonly reports: RequestReporter
   readonly clock: Clock
+  readonly store: StoreAdminOptions['store']
 }
 
 /** Loads the metrics library on the first scrape. */
@@ -55,7 +59,7 @@ export function appOf(
   dependencies: HttpDependencies,
 ): HttpApp {
   const { advertise, listen, allowedOrigins = [], tls } = config
-  const { scheduler, certificates, reports, clock } = dependencies
+  const { scheduler, certificates, reports, clock, store } = dependencies
   const certifiedOf = (connection: unknown) => {
     const commonName = tls?.clientAccount === 'common-name' ? commonNameOf(connection) : undefined
     return commonName === undefined ? undefined : { commonName }
@@ -65,17 +69,19 @@ export function appOf(
     nodeFor: (credentials, caller, onFault) => node.nodeFor(credentials ?? certifiedOf(caller), caller, onFault),
     backupStatus: () => scheduler?.status,
     metrics: metricsOf(config, node, dependencies),
+    stores: new StoreAdmin(new MainStore(node, clock), { port: listen.port, store }),
     observer: reports,
     protocolHandler: (host) => openEtcd(host, clock),
     log: logger,
     versions: { release: VERSION, node: process.version, etcd: ETCD_VERSION },
     isLoopback: isLoopback(listen.host),
-    allowedHosts: advertise === undefined ? [] : [new URL(advertise).hostname],
+    allowedHosts: ownUrls(config, store !== undefined).map((url) => new URL(url).hostname),
     // Behind a TLS-terminating proxy, the advertised URL is still the node's own origin.
     allowedOrigins: advertise?.startsWith('https:') === true ? [...allowedOrigins, advertise] : allowedOrigins,
     isEmbeddable: allowedOrigins.length > 0,
     findUiFile: uiAssets(),
-    connectionsMax: () => fileShares(openFilesLimit()).clients,
+    connectionsMax: () =>
+      Math.floor(fileShares(openFilesLimit()).clients * (node.catalog().version > 0 ? 1 - RELAY_SHARE : 1)),
     tls: certificates && {
       mode: tls?.mode ?? 'accept',
       needsClientCertificate: tls?.clientCaFile !== undefined,
@@ -85,6 +91,12 @@ export function appOf(
   if (certificates !== undefined) certificates.onChange = (credentials) => app.useCredentials(credentials)
   return app
 }
+
+/** Requests for a store can arrive through the relay of any machine, and then carry that machine's name. */
+const ownUrls = ({ advertise, join }: NodeConfig, isStore: boolean): string[] => [
+  ...(advertise === undefined ? [] : [advertise]),
+  ...(isStore ? join.map((peer) => `http://${peer}`) : []),
+]
 
 export function addressOf({ server }: HttpApp): ListeningAddress {
   const address = server.server.address()

@@ -22,6 +22,9 @@ export function fileShares(limit: number): FileShares {
   return { data, clients: divided - data }
 }
 
+/** Once a cluster has stores, the relay gets this part of the files for clients. It needs two for each connection. */
+export const RELAY_SHARE = 0.5
+
 /** Returns a warning to log, or undefined if the limit is high enough. */
 export function lowFileLimitWarning(limit: number): string | undefined {
   if (limit >= SMALL_LIMIT) return undefined

@@ -1,5 +1,7 @@
 // The composition root: starts a node from its configuration. This is the only module that knows every adapter.
 import { CLUSTER_VERSION_MAX } from '../api/cluster-version.ts'
+import type { BackupStatus } from '../api/json/status.ts'
+import type { StoreList } from '../api/json/stores.ts'
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import type { Logger as PinoLogger } from 'pino'
@@ -17,7 +19,7 @@ import { initialMeta } from '../kv/index.ts'
 import { reasonToStop } from '../node/cluster/lost-cluster-fencing.ts'
 import { LIMITS } from '../node/limits.ts'
 import type { Clock, MemberStore, MemberInfo, PeerHello } from '../node/ports.ts'
-import { type NodeOptions, QuorateNode } from '../node/quorate-node.ts'
+import { type NodeOptions, type NodePorts, QuorateNode } from '../node/quorate-node.ts'
 import type { Boot } from '../raft/index.ts'
 import { RequestReporter } from './observability/slow-requests.ts'
 import { lowFileLimitWarning, fileShares, openFilesLimit } from './open-files.ts'
@@ -51,6 +53,17 @@ export interface StartedNode extends Pick<RunningNode, 'failed' | 'close'> {
   readonly node: QuorateNode
   readonly httpAddress: ListeningAddress | undefined
   readonly peerAddress: ListeningAddress | undefined
+  /** Opens the client port and starts scheduled backups. Call it only on the node of an additional store. */
+  readonly listen: () => Promise<void>
+  readonly backupStatus: () => BackupStatus | undefined
+}
+
+/** The node's part in a cluster with several stores. */
+export interface StoreRole {
+  /** Set for the node of an additional store. Its client port stays closed until `listen` is called. */
+  readonly store?: StoreList['self']
+  /** Set for a node of `main` on a machine that hosts stores. */
+  readonly onMachineRequest?: NodePorts['onMachineRequest']
 }
 
 /** The process's monotonic clock and timers. */
@@ -77,18 +90,23 @@ export async function startNode(given: PartialNodeConfig, logger: PinoLogger): P
   return { failed, close, httpAddress, peerAddress }
 }
 
-export async function startWith(config: NodeConfig, logger: PinoLogger, ports: OpenPorts): Promise<StartedNode> {
+export async function startWith(
+  config: NodeConfig,
+  logger: PinoLogger,
+  ports: OpenPorts,
+  role: StoreRole = {},
+): Promise<StartedNode> {
   const closers: Closers = []
   const undo = async (): Promise<void> => {
     for (const close of closers.reverse()) await close()
   }
   try {
-    return await start(config, logger, ports, closers)
+    return await start(config, logger, { ...ports, ...role }, closers)
   } catch (error) {
     await undo().catch((second: unknown) =>
       logger.warn({ error: String(second) }, 'cleanup after a failed start also failed'),
     )
-    if (await retireUnusableDirectory(config, logger, NETWORK, error)) return startWith(config, logger, ports)
+    if (await retireUnusableDirectory(config, logger, NETWORK, error)) return startWith(config, logger, ports, role)
     throw error
   }
 }
@@ -96,7 +114,7 @@ export async function startWith(config: NodeConfig, logger: PinoLogger, ports: O
 async function start(
   config: NodeConfig,
   logger: PinoLogger,
-  { hasHttp, hasPeers }: OpenPorts,
+  { hasHttp, hasPeers, store, onMachineRequest }: OpenPorts & StoreRole,
   closers: Closers,
 ): Promise<StartedNode> {
   const warning = lowFileLimitWarning(openFilesLimit())
@@ -106,20 +124,16 @@ async function start(
   const target = await findJoinTarget(config, logger, NETWORK)
   const directory = await openDirectory(config, target, logger)
   closers.push(() => directory.close())
-  const { clusterId: cluster, nodeId, members, foundedVersion = 1, joined, lostClusters = [] } = directory.identity
-  const self = { id: nodeId, name: config.name, peer: config.peerAdvertise }
+  const identity = { ...identityOf(config, directory), store: store?.name }
   const { states, log, amnesia } = await openStorage(config, directory, logger, closers)
-  const boot = randomBytes(6).readUIntBE(0, 6)
-  const url = config.advertise ?? ''
   const { incarnations: registry, starts, diskSpace } = directory
-  const hello = peerHelloOf(self, boot, url, directory)
+  const hello = peerHelloOf(identity.self, identity.boot, identity.url, directory)
   const transport = hasPeers ? peerPort(config, hello, directory, logger) : new NoPeers()
   const prng = new Prng(randomBytes(16).toString('hex'))
   const audit = config.auditFile === undefined ? undefined : new AuditFile(config.auditFile, logger)
   if (audit !== undefined) closers.push(() => audit.close())
   const files = { audit, log, states, registry, starts, amnesia, book: bookOf(directory), diskSpace }
   const reports = new RequestReporter(config.slowMs, logger)
-  const identity = { clusterId: cluster, self, members, boot, url, foundedVersion, joined, lostClusters }
   const node = await QuorateNode.open(nodeOptions(config, hasPeers ? identity : { ...identity, ...SINGLE_NODE }), {
     clock: systemClock,
     wallMs: Date.now,
@@ -127,20 +141,26 @@ async function start(
     transport,
     logger,
     entryObserver: reports,
+    onMachineRequest,
     ...files,
   })
   closers.push(() => node.close())
 
   const scheduler = await backupSchedulerOf(config, node, logger)
   const http = hasHttp ? await loadModule(import('./http-port.ts')) : undefined
-  const app = http?.appOf(config, node, logger, { scheduler, certificates, reports, clock: systemClock })
+  const app = http?.appOf(config, node, logger, { scheduler, certificates, reports, clock: systemClock, store })
   closers.push(async () => app?.server.close())
   await node.start()
-  await app?.listen(config.listen)
-  scheduler?.start()
+  const listen = async (): Promise<void> => {
+    await app?.listen(config.listen)
+    scheduler?.start()
+  }
+  if (store === undefined) await listen()
   return {
     node,
-    httpAddress: app && http?.addressOf(app),
+    listen,
+    backupStatus: () => scheduler?.status,
+    httpAddress: store === undefined ? app && http?.addressOf(app) : config.listen,
     peerAddress: transport instanceof TcpTransport ? transport.address : undefined,
     failed: node.failed,
     close: runOnce(() => closeAll({ app, certificates, scheduler, node, audit, directory })),
@@ -273,9 +293,15 @@ async function openStorage(config: NodeConfig, directory: DataDirectory, logger:
 
 type Identity = Pick<
   NodeOptions,
-  'clusterId' | 'self' | 'members' | 'boot' | 'url' | 'joined' | 'lostClusters' | 'replication'
+  'clusterId' | 'self' | 'members' | 'boot' | 'url' | 'joined' | 'lostClusters' | 'replication' | 'store'
 > & {
   readonly foundedVersion: number
+}
+
+function identityOf({ name, peerAdvertise, advertise: url = '' }: NodeConfig, directory: DataDirectory): Identity {
+  const { clusterId, nodeId, members, foundedVersion = 1, joined, lostClusters = [] } = directory.identity
+  const self = { id: nodeId, name, peer: peerAdvertise }
+  return { clusterId, self, members, boot: randomBytes(6).readUIntBE(0, 6), url, foundedVersion, joined, lostClusters }
 }
 
 function nodeOptions(config: NodeConfig, identity: Identity): NodeOptions {

@@ -64,6 +64,9 @@ export interface DataDirectory {
 /** The latest layout version. Directories of initial members use version 1. */
 export const DATA_FORMAT_VERSION = 2
 
+/** The subdirectory for the additional stores of this machine. They outlive the data of `main`. */
+export const STORES_DIRECTORY = 'stores'
+
 const BALLAST_BYTES = 64 * 1024 * 1024
 
 /**
@@ -209,7 +212,7 @@ async function checkNoForeignFiles(fileSystem: FileSystem, path: string): Promis
   const foreign = await findForeignFile(
     fileSystem,
     path,
-    (name) => INITIALISATION_FILES.has(name) || RETIRED.test(name),
+    (name) => INITIALISATION_FILES.has(name) || RETIRED.test(name) || name === STORES_DIRECTORY,
   )
   if (foreign === undefined) return
   throw new DataDirectoryError(

@@ -57,7 +57,9 @@ export function commandArbitraries(samples) {
       made('txn', true, branches(tie('operation'))),
     ),
   }))
-  const alone = Object.keys(OPERATIONS).filter((op) => OPERATIONS[op].place !== 'inside' && op !== 'auth')
+  const alone = Object.keys(OPERATIONS).filter(
+    (op) => OPERATIONS[op].place !== 'inside' && op !== 'auth' && op !== 'catalog',
+  )
   return Object.fromEntries(alone.map((op) => [op, made(op, false, op === 'txn' ? branches(operation) : {})]))
 }
 

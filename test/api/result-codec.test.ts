@@ -47,6 +47,7 @@ const RESULTS: CommandResult[] = [
   { kind: 'refused', revision: 5, reason: 'future-revision' },
   { kind: 'compacted', revision: 5 },
   { kind: 'advanced', revision: 1e9 },
+  { kind: 'catalog-changed', revision: 5 },
   { kind: 'lease', revision: 5, lease: '0000000000000001', ttlMs: 30_000 },
   { kind: 'lease-revoked', revision: 5, count: 7 },
   { kind: 'lock', revision: 5, token: 9, lease: '0000000000000001', isHeld: true },

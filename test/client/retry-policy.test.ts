@@ -80,6 +80,7 @@ const ROWS: readonly Row[] = [
       'FORBIDDEN',
       'PERMISSION_DENIED',
       'MEMBER_NOT_FOUND',
+      'STORE_NOT_FOUND',
       'NOT_FOUND',
       'METHOD_NOT_ALLOWED',
       'REQUEST_TIMEOUT',

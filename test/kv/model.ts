@@ -127,7 +127,8 @@ export class Model {
         this.state.revision = Math.max(this.revision, command.revision)
         return { kind: 'advanced', revision: this.revision }
       case 'auth':
-        throw new Error('permissions are not in this model')
+      case 'catalog':
+        throw new Error('permissions and stores are not in this model')
       case 'begin-life':
       case 'expire':
       case 'lease-grant':
@@ -279,6 +280,7 @@ export class Model {
           | 'purge'
           | 'advance-revision'
           | 'auth'
+          | 'catalog'
       }
     >,
   ): CommandResult {

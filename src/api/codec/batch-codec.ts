@@ -65,6 +65,7 @@ export function decodeBatchRequest(bytes: Uint8Array): BatchItem[] {
 function decodeClientCommand(reader: ByteReader): ClientCommand {
   const command: Command = decodeCommand(reader)
   checkClientCommand(command)
+  if (command.op === 'catalog') throw new DecodeError('a batch cannot change the catalog of stores; use /v1/stores')
   // An idempotency key is scoped to the caller's identity, which only the server may set.
   if ('dedup' in command && command.dedup?.kind === 'key')
     throw new DecodeError('a command in a batch cannot have an idempotency key; use a session')

@@ -166,6 +166,11 @@ export const RESULTS = {
     place: 'alone',
     codec: layout<Of<'auth-changed'>, 'kind'>({ kind: 'auth-changed' }, { revision }),
   },
+  'catalog-changed': {
+    number: 21,
+    place: 'alone',
+    codec: layout<Of<'catalog-changed'>, 'kind'>({ kind: 'catalog-changed' }, { revision }),
+  },
   /** The response to a retried write. It wraps the result of the original execution. */
   replayed: {
     number: 16,

@@ -108,6 +108,11 @@ export const HealthAnswer = Type.Object(
     checks: Type.Record(Type.String(), Type.String(), {
       description: 'The failed checks, or all checks with `verbose`',
     }),
+    stores: Type.Optional(
+      Type.Array(Type.Object({ name: Type.String(), offset: count('Added to the port of this node') }, closed), {
+        description: 'With `verbose`, the additional stores on this machine. They do not affect `ok`',
+      }),
+    ),
   },
   closed,
 )

@@ -15,6 +15,7 @@ export * from './auth-schemas.ts'
 export * from './cluster-schemas.ts'
 export * from './history-schemas.ts'
 export * from './purge-schemas.ts'
+export * from './store-schemas.ts'
 export { Entry }
 
 const INT64 = '^-?[0-9]{1,19}$'

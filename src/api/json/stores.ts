@@ -36,7 +36,7 @@ export type CreatedStore = (StoreLocation | ShardsLocation) & { readonly token: 
  * - `healthy`: the voters are the intended machines, and all of them respond.
  * - `starting`: the store is bootstrapping.
  * - `moving`: the store is available, but its members are not the intended machines yet.
- * - `degraded`: the store is available, but a member is down.
+ * - `degraded`: the store is available, but a member is down, or a machine is not relaying its port.
  * - `unavailable`: no reachable machine leads the store.
  * - `unregistered`: the catalog lacks the store or inherited it through a restore, so it must be adopted or restored.
  */

@@ -1,11 +1,18 @@
 // The rows of the operation table for leases, locks, elections, sessions, expiry and maintenance.
 import { decodeAuthChanges, encodeAuthChanges } from '../auth.ts'
-import { ADVANCE_VERSION, MEMBERSHIP_VERSION, PURGE_VERSION, SECURITY_VERSION } from '../cluster-version.ts'
+import {
+  ADVANCE_VERSION,
+  MEMBERSHIP_VERSION,
+  PURGE_VERSION,
+  SECURITY_VERSION,
+  STORES_VERSION,
+} from '../cluster-version.ts'
 import * as f from '../codec/command-fields.ts'
 import type {
   AdvanceRevisionCommand,
   AuthCommand,
   BeginLifeCommand,
+  CatalogCommand,
   Command,
   CompactCommand,
   ExpireCommand,
@@ -25,6 +32,7 @@ import type {
 import { decodeText, encodeText } from '../codec/primitives.ts'
 import { bit, field, layout } from '../codec/layout.ts'
 import { WIRE_LIMITS } from '../limits.ts'
+import { decodeCatalog, encodeCatalog } from '../stores.ts'
 import { noKeys, SCAN } from './types.ts'
 import type { Operation } from './types.ts'
 
@@ -43,6 +51,12 @@ const changes = field<AuthCommand['changes']>(
   (writer, all) => encodeText(writer, encodeAuthChanges(all)),
   (reader) => decodeAuthChanges(decodeText(reader)),
   (all) => void decodeAuthChanges(encodeAuthChanges(all)),
+)
+
+const catalog = field<CatalogCommand['catalog']>(
+  (writer, value) => encodeText(writer, encodeCatalog(value)),
+  (reader) => decodeCatalog(decodeText(reader)),
+  (value) => void encodeCatalog(value),
 )
 
 export const COORDINATION_OPERATIONS = {
@@ -236,6 +250,16 @@ export const COORDINATION_OPERATIONS = {
     since: SECURITY_VERSION,
     place: 'alone',
     codec: layout<AuthCommand, 'op'>({ op: 'auth' }, { isFirst: bit(1), dedup, changes }),
+    touches: noKeys,
+    isExclusive: false,
+    work: 0,
+    growth: 'keeps',
+  },
+  catalog: {
+    number: 29,
+    since: STORES_VERSION,
+    place: 'alone',
+    codec: layout<CatalogCommand, 'op'>({ op: 'catalog' }, { catalog }),
     touches: noKeys,
     isExclusive: false,
     work: 0,

@@ -26,6 +26,8 @@ export interface Supervision {
     'name' | 'dataDir' | 'listen' | 'peerListen' | 'whenLost' | 'initialCluster' | 'tls'
   >
   readonly start: () => Promise<StoppableNode>
+  /** Stops the machine's additional stores. It runs in parallel with the shutdown of the node. */
+  readonly stopStores?: () => Promise<void>
 }
 
 /** The time limit for a shutdown. It is less than the ten seconds after which container engines send SIGKILL. */
@@ -139,7 +141,7 @@ class Lifecycle {
       CLOSE_DEADLINE_MS,
     )
     try {
-      await node.close()
+      await Promise.all([node.close(), this.#supervision.stopStores?.()])
     } catch (error) {
       this.#exitWithError(error, 'shutdown failed')
       return

@@ -4,8 +4,6 @@ import type { Command } from 'commander'
 import { SETTING_NAMES, settingOf, variableOf } from '../../server/config/settings.ts'
 import type { Setting } from '../../server/config/settings.ts'
 import { showQuantity } from '../../server/config/units.ts'
-import { superviseNode } from './serve-lifecycle.ts'
-import { VERSION } from '../../version.ts'
 
 const EXIT_USAGE = 2
 
@@ -51,6 +49,10 @@ export function registerServe(program: Command): void {
   command.action(async () => {
     await serve(flagsOf(command))
   })
+  program
+    .command('serve-store <store>', { hidden: true })
+    .description('Runs the node of one store. Only quorate serve can start it.')
+    .action(async () => (await import('./serve-machine.ts')).serveStore())
 }
 
 /**
@@ -91,23 +93,6 @@ async function serve(flags: Readonly<Record<string, string>>): Promise<void> {
     return
   }
   const { config, warnings } = loaded
-  const { createLogger } = await import('../../server/observability/logger.ts')
-  const isTerminal = process.stderr.isTTY
-  const nodeLog = createLogger({
-    level: config.logLevel,
-    pretty: config.logFormat === 'pretty' || (config.logFormat === 'auto' && isTerminal),
-    color: isTerminal && !process.env['NO_COLOR'],
-    node: config.name,
-  })
-  for (const warning of warnings) nodeLog.log.warn(warning)
-  superviseNode({
-    nodeLog,
-    host: process,
-    version: VERSION,
-    config,
-    start: async () => {
-      const { startNode } = await import('../../server/start-node.ts')
-      return startNode(config, nodeLog.log)
-    },
-  })
+  const { serveMachine } = await import('./serve-machine.ts')
+  serveMachine(config, warnings)
 }

@@ -1,7 +1,7 @@
 // Executes the commands of one entry in order, in steps. Between steps, the state store prefetches what the next
 // commands will read, and the node can do other work. The common case, an entry of single-key puts and deletes, takes
 // one step.
-import type { Command, CompactCommand, Fence, KeyRange, DedupId } from '../../api/commands.ts'
+import type { AuthCommand, Command, CompactCommand, Fence, KeyRange, DedupId } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import type { EntryBatch } from '../../api/log-entries.ts'
 import {
@@ -347,10 +347,12 @@ export class EntryExecution implements Execution {
         return this.#coordination.openSession(command)
       case 'session-keep-alive':
         return this.#coordination.keepSessionAlive(command.session)
-      case 'auth': {
-        const reason = this.#tables.auth.change(command, this.#before, this.#writer)
+      case 'auth':
+        return this.#changeAuth(command)
+      case 'catalog': {
+        const reason = this.#tables.catalogTable.replace(command.catalog, this.#tables.auth.mode, this.#writer)
         return reason === undefined
-          ? { kind: 'auth-changed', revision: this.#keys.revision }
+          ? { kind: 'catalog-changed', revision: this.#keys.revision }
           : this.#commands.rejected(reason)
       }
       case 'raise-version':
@@ -358,6 +360,17 @@ export class EntryExecution implements Execution {
       default:
         return unreachable(command)
     }
+  }
+
+  #changeAuth(command: AuthCommand): CommandResult {
+    const { auth, catalogTable } = this.#tables
+    const startsEnforcing =
+      auth.mode !== 'enforce' && command.changes.some((change) => change.kind === 'mode' && change.mode === 'enforce')
+    const reason =
+      startsEnforcing && catalogTable.hasOpenStore ? 'store-open' : auth.change(command, this.#before, this.#writer)
+    return reason === undefined
+      ? { kind: 'auth-changed', revision: this.#keys.revision }
+      : this.#commands.rejected(reason)
   }
 
   #compact({ revision, keepsVersions = false }: CompactCommand): CommandResult {

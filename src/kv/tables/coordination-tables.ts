@@ -1,10 +1,12 @@
-// Holds the in-memory tables of leases, locks, sessions, idempotency keys and accounts. They are loaded from stored
-// rows, modified by commands, and read by the node between entries.
+// Holds the in-memory tables of leases, locks, sessions, idempotency keys, accounts and stores. They are loaded from
+// stored rows, modified by commands, and read by the node between entries.
 import type { ExpireCommand, LeaseId, LockKind, SessionId } from '../../api/commands.ts'
+import type { StoreCatalog } from '../../api/stores.ts'
 import { assert, present } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { rowHash } from '../digest.ts'
 import { AuthTable } from './auth-table.ts'
+import { CatalogTable } from './catalog-table.ts'
 import { IdempotencyTable } from './idempotency-table.ts'
 import { LeaseTable } from './lease-table.ts'
 import type { LeaseRecord, QueueEntry } from './lease-table.ts'
@@ -31,6 +33,7 @@ export class CoordinationTables implements CoordinationState {
   readonly sessions = new SessionTable()
   readonly idempotency = new IdempotencyTable()
   readonly auth = new AuthTable()
+  readonly catalogTable = new CatalogTable()
   /** The row of each purged key. */
   readonly purgeRows = new Map<KeyString, TableRow>()
 
@@ -50,6 +53,7 @@ export class CoordinationTables implements CoordinationState {
       ]),
     )
     for (const { parsed, row } of loaded.purge) this.purgeRows.set(parsed.key, row)
+    for (const { row, value } of loaded.catalog) this.catalogTable.load(row, value)
     this.auth.load(loaded.auth.map(({ parsed, row, value }) => ({ row, kind: parsed.what, name: parsed.name, value })))
     for (const place of loaded.place.sort((a, b) => a.parsed.token - b.parsed.token)) this.#loadQueueEntry(place)
   }
@@ -84,6 +88,10 @@ export class CoordinationTables implements CoordinationState {
   session(id: SessionId): { readonly expiresAtMs: number } | undefined {
     const session = this.sessions.get(id)
     return session && { expiresAtMs: session.expiresAtMs }
+  }
+
+  get catalog(): StoreCatalog {
+    return this.catalogTable.content
   }
 
   get leaseCount(): number {
@@ -149,6 +157,7 @@ function sortRows(rows: ReadonlyMap<RowKey, Uint8Array>): Loaded {
     results: [],
     idempotency: [],
     auth: [],
+    catalog: [],
     place: [],
     purge: [],
   }

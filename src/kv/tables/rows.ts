@@ -1,6 +1,6 @@
-// Rows are the stored form of leases, sessions, idempotency keys, lock queues and accounts. ../README.md lists their
-// formats. A row is written with the entry that changes it, and all rows are read when the state is opened. The state
-// store does not interpret them. An unreadable row stops the node.
+// Rows are the stored form of leases, sessions, idempotency keys, lock queues, accounts and the catalog of stores.
+// ../README.md lists their formats. A row is written with the entry that changes it, and all rows are read when the
+// state is opened. The state store does not interpret them. An unreadable row stops the node.
 import type { LeaseId, LockKind, SessionId } from '../../api/commands.ts'
 import { ByteReader, ByteWriter, DecodeError, EMPTY_BYTES } from '../../lib/bytes.ts'
 import type { KeyString } from '../../lib/bytes.ts'
@@ -78,6 +78,8 @@ const AUTH_KINDS = Object.keys(AUTH_PREFIX) as AuthKind[]
 /** Role names, account names and token ids are ASCII. The mode row has an empty name. */
 export const authRow = (kind: AuthKind, name: string): RowKey => AUTH_PREFIX[kind] + name
 
+export const CATALOG_ROW: RowKey = 'sC'
+
 /** The parts of a row's key. */
 export type ParsedRow =
   | { readonly kind: 'lease'; readonly lease: LeaseId }
@@ -86,6 +88,7 @@ export type ParsedRow =
   | { readonly kind: 'results'; readonly session: SessionId; readonly index: number }
   | { readonly kind: 'idempotency'; readonly key: string }
   | { readonly kind: 'purge'; readonly key: KeyString }
+  | { readonly kind: 'catalog' }
   | { readonly kind: 'auth'; readonly what: AuthKind; readonly name: string }
   | { readonly kind: 'place'; readonly lock: LockKind; readonly name: KeyString; readonly token: number }
 
@@ -105,6 +108,8 @@ export function parseRow(row: RowKey): ParsedRow | undefined {
       return { kind: 'idempotency', key: row.slice(2) }
     case PURGE_ROW_PREFIX:
       return { kind: 'purge', key: row.slice(2) }
+    case CATALOG_ROW:
+      return { kind: 'catalog' }
     case 'ql':
     case 'qe': {
       const name = row.slice(4, -ID_UNITS)

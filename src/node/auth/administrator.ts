@@ -22,7 +22,7 @@ export const administrator = (hash: string, note: string, createdAtMs: number): 
 
 interface Store {
   readonly auth: AuthState
-  readonly coordination: Pick<CoordinationState, 'leaseCount' | 'sessionCount'>
+  readonly coordination: Pick<CoordinationState, 'leaseCount' | 'sessionCount' | 'catalog'>
   readonly store: { readonly meta: KvMeta }
 }
 
@@ -75,11 +75,12 @@ export class FirstAdministrator {
     return this.#store.store.meta.clusterVersion >= SECURITY_VERSION
   }
 
-  /** Also checks locks, leases and sessions, because a store can be in use without having any keys. */
+  /** Also checks locks, leases, sessions and the catalog, because a store can be in use without having any keys. */
   get #isUnused(): boolean {
     const { coordination, store } = this.#store
     const { revision, lastToken } = store.meta
-    return revision <= FIRST_REVISION && lastToken === 0 && coordination.leaseCount + coordination.sessionCount === 0
+    const { leaseCount, sessionCount, catalog } = coordination
+    return revision <= FIRST_REVISION && lastToken === 0 && leaseCount + sessionCount + catalog.version === 0
   }
 }
 

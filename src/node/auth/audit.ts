@@ -85,6 +85,11 @@ function describeCommand(command: ClientCommand): { readonly op: string; readonl
   const { op } = command
   if (op === 'auth') return { op, on: command.changes.map(({ kind, ...change }) => nameOf(kind, change)) }
   if (op === 'lease-grant' || op === 'lease-keep-alive' || op === 'lease-revoke') return { op, on: [command.lease] }
+  if (op === 'catalog') {
+    const { stores, version } = command.catalog
+    const changed = stores.filter((store) => store.version === version)
+    return { op, on: changed.map(({ name, phase, machines }) => `${name} ${phase} on ${machines.join(',')}`) }
+  }
   if (op === 'purge') return { op, on: [describeRange(rangeOfKey(command.purgedKey))] }
   return { op, on: requiredPermissions(command).map(describePermission) }
 }

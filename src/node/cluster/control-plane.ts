@@ -13,7 +13,7 @@ import { stateDigests } from '../integrity/state-digests.ts'
 import type { MembershipManager } from '../members/membership-manager.ts'
 import type { Roster } from '../members/roster.ts'
 import type { Eraser } from '../purge/eraser.ts'
-import type { TransferOutcome } from '../../raft/index.ts'
+import type { NodeId, TransferOutcome } from '../../raft/index.ts'
 import { noLeader } from '../errors.ts'
 import type { ControlKind, PeerHello } from '../ports.ts'
 import { MemberRequests, parseJoinRequest, parseMemberRequest } from './member-requests.ts'
@@ -154,13 +154,25 @@ export class ControlPlane {
     return raft.leaderId !== undefined && (await this.#askLeader('backup-duty', {})) === true
   }
 
+  /** Sends a request to the store supervisor on a member's machine. Resolves with null if that member has none. */
+  async askMachine(member: NodeId, request: object, timeoutMs: number): Promise<unknown> {
+    if (member === this.#options.self.id) return this.#serve(request)
+    return valueOf(await this.#ports.transport.control(member, 'cluster', { machine: request }, timeoutMs))
+  }
+
+  async #serve(request: unknown): Promise<unknown> {
+    return (await this.#ports.onMachineRequest?.(request)) ?? null
+  }
+
   /** Handles a control request from a peer. An exception reaches the peer as a failed request. */
   async handle(from: PeerHello, kind: ControlKind, body: unknown): Promise<unknown> {
     switch (kind) {
       case 'register':
         return registerIncarnation(this.#ports.registry, from.id, requiredText(body, 'incarnation'))
-      case 'cluster':
-        return this.#respond(() => Promise.resolve(this.#describe()))
+      case 'cluster': {
+        const { machine } = (body ?? {}) as { readonly machine?: unknown }
+        return this.#respond(() => (machine === undefined ? Promise.resolve(this.#describe()) : this.#serve(machine)))
+      }
       case 'transfer':
         return this.#respond(() => this.#transferAway(optionalText(body, 'to')))
       case 'raise-version':
@@ -292,11 +304,7 @@ export class ControlPlane {
         kind === 'members' ? { outcome: 'unknown' } : {},
       )
     })
-    if (!isControlResponse(response)) throw new QuorateError('INTERNAL', 'The leader sent an invalid response.')
-    if ('ok' in response) return response.ok
-    const code = Object.hasOwn(ERRORS, response.code) ? (response.code as ErrorCode) : 'INTERNAL'
-    // Preserve an unknown outcome, because the former leader may have forwarded the request to a newer one.
-    throw new QuorateError(code, response.detail, response.outcome === 'unknown' ? { outcome: 'unknown' } : {})
+    return valueOf(response)
   }
 
   async #respond(run: () => Promise<unknown>): Promise<ControlResponse> {
@@ -307,6 +315,14 @@ export class ControlPlane {
       throw error
     }
   }
+}
+
+function valueOf(response: unknown): unknown {
+  if (!isControlResponse(response)) throw new QuorateError('INTERNAL', 'Another member sent an invalid response.')
+  if ('ok' in response) return response.ok
+  const code = Object.hasOwn(ERRORS, response.code) ? (response.code as ErrorCode) : 'INTERNAL'
+  // Preserve an unknown outcome, because the former leader may have forwarded the request to a newer one.
+  throw new QuorateError(code, response.detail, response.outcome === 'unknown' ? { outcome: 'unknown' } : {})
 }
 
 function raiseRequest(body: unknown): [to: number | undefined, without: string[]] {

@@ -3,6 +3,9 @@ import type { LeaseId } from '../../api/commands.ts'
 import type { BackupStatus } from '../../api/json/status.ts'
 import {
   DEMOTE_ROUTE,
+  ADOPT_STORE_ROUTE,
+  MOVE_STORE_ROUTE,
+  STORE_ROUTE,
   DISTRUST_ROUTE,
   ELECTION_ROUTE,
   GATEWAY_ROUTE,
@@ -35,6 +38,8 @@ import { gatewayRoute } from './admin/etcd-gateway.ts'
 import { maintenanceRoutes } from './admin/maintenance.ts'
 import { purgeRoutes } from './admin/purge.ts'
 import { memberRoutes } from './admin/members.ts'
+import { storeRoutes } from './admin/stores.ts'
+import type { StoreService } from './store-service.ts'
 import { metricsRoute } from './admin/metrics.ts'
 import type { MetricsSource } from './admin/metrics.ts'
 import { statusRoutes } from './admin/node-status.ts'
@@ -50,6 +55,8 @@ export interface RouteHandlerOptions {
   readonly backupStatus?: () => BackupStatus | undefined
   /** If absent, /metrics responds with 404. */
   readonly metrics?: MetricsSource
+  /** If absent, /v1/stores responds with 404. */
+  readonly stores?: StoreService | undefined
   /** Serves etcd's JSON gateway. */
   readonly gateway?: Pick<ProtocolHandler, 'respond'> | undefined
   /** Provides the files of the web UI. If absent, browsers receive the same JSON as other clients. */
@@ -69,18 +76,15 @@ const NO_UI_FILES: FindUiFile = () => Promise.resolve(undefined)
 /** Returns the handlers for every route. */
 export function handlersOf(
   context: HttpContext,
-  { versions, backupStatus, metrics, gateway, findUiFile = NO_UI_FILES }: RouteHandlerOptions,
+  { versions, backupStatus, metrics, stores, gateway, findUiFile = NO_UI_FILES }: RouteHandlerOptions,
   meter: RequestMeter,
 ): RouteHandlers {
-  const { root, version, openApi, livez, readyz, health, status, cluster } = statusRoutes(
-    context.responder,
-    versions,
-    backupStatus,
-  )
+  const node = statusRoutes(context.responder, versions, backupStatus, stores)
   const leases = leaseRoutes(context)
   const maintenance = maintenanceRoutes(context)
-  const members = memberRoutes(context)
-  const auth = authRoutes(context)
+  const members = memberRoutes(context, stores)
+  const auth = authRoutes(context, stores)
+  const store = storeRoutes(context, stores)
   return {
     [KEY_ROUTE]: keyRoutes(context),
     '/v1/kv': rangeRoutes(context),
@@ -109,20 +113,24 @@ export function handlersOf(
     [DEMOTE_ROUTE]: { post: members.demote },
     [REPLACE_ROUTE]: { post: members.replace },
     [DISTRUST_ROUTE]: { post: members.distrust },
+    '/v1/stores': { get: store.list },
+    [STORE_ROUTE]: { get: store.locate, put: store.create, delete: store.drop },
+    [MOVE_STORE_ROUTE]: { post: store.move },
+    [ADOPT_STORE_ROUTE]: { post: store.adopt },
     '/v1/auth': { get: auth.list, post: auth.change },
     '/v1/auth/init': { post: auth.init },
     '/v1/auth/self': { get: auth.self },
     '/v1/auth/tokens': { post: auth.createToken },
     '/v1/leader/transfer': { post: maintenance.transfer },
-    '/v1/openapi.json': { get: openApi },
-    '/v1/status': { get: status },
-    '/v1/cluster': { get: cluster },
+    '/v1/openapi.json': { get: node.openApi },
+    '/v1/status': { get: node.status },
+    '/v1/cluster': { get: node.cluster },
     '/metrics': { get: metricsRoute(context.responder, metrics && (() => metrics(meter))) },
-    '/livez': { get: livez },
-    '/readyz': { get: readyz },
-    '/health': { get: health },
-    '/version': { get: version },
-    '/': { get: uiIndexOr(context.responder, findUiFile, root) },
+    '/livez': { get: node.livez },
+    '/readyz': { get: node.readyz },
+    '/health': { get: node.health },
+    '/version': { get: node.version },
+    '/': { get: uiIndexOr(context.responder, findUiFile, node.root) },
     [PAGE_ROUTE]: { get: uiFileRoute(context.responder, findUiFile) },
     [GATEWAY_ROUTE]: { post: gatewayRoute(context, gateway) },
   }

@@ -26,6 +26,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
     inside: [
       'lib',
       'api/auth.ts',
+      'api/stores.ts',
       'api/commands.ts',
       'api/command-results.ts',
       'api/log-entries.ts',

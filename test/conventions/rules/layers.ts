@@ -23,7 +23,7 @@ export const LAYERS: Readonly<Record<string, readonly Layer[]>> = {
     ['limits.ts', 'exchange.ts'],
     ['parsing', 'connections'],
     ['responses'],
-    ['context.ts', 'protocol-handler.ts'],
+    ['context.ts', 'protocol-handler.ts', 'store-service.ts'],
     ['commands.ts', 'openapi'],
     ['history'],
     ['keys', 'coordination', 'admin'],

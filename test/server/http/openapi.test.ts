@@ -16,6 +16,9 @@ import {
   GATEWAY_ROUTE,
   PROMOTE_ROUTE,
   REPLACE_ROUTE,
+  ADOPT_STORE_ROUTE,
+  MOVE_STORE_ROUTE,
+  STORE_ROUTE,
 } from '../../../src/api/routes.ts'
 import * as schemas from '../../../src/api/json/schemas.ts'
 import { compactAt, enqueue, grantLease, openApp } from './harness.ts'
@@ -47,6 +50,9 @@ const OUTSIDE: Readonly<Record<string, readonly string[]>> = {
   [DEMOTE_ROUTE]: ['/v1/members/{names}/demote'],
   [REPLACE_ROUTE]: ['/v1/members/{name}/replace'],
   [DISTRUST_ROUTE]: ['/v1/members/{name}/distrust'],
+  [STORE_ROUTE]: ['/v1/stores/{store}'],
+  [MOVE_STORE_ROUTE]: ['/v1/stores/{store}/move'],
+  [ADOPT_STORE_ROUTE]: ['/v1/stores/{store}/adopt'],
 }
 
 const METHODS = ['get', 'head', 'put', 'post', 'delete']
@@ -79,7 +85,8 @@ describe('the OpenAPI description', () => {
     node.changeMembers = async () => ({ voters: 3, tolerance: 1 })
     // Makes a watch terminate.
     await compactAt(node, 2)
-    for (const [path, item] of Object.entries(document.paths))
+    // test/server/stores/routes.test.ts checks the routes of stores, which need a supervisor.
+    for (const [path, item] of Object.entries(document.paths).filter(([one]) => !one.startsWith('/v1/stores')))
       for (const method of methodsOf(item)) {
         const filled = path
           .replace('{key}', 'a')

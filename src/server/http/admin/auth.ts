@@ -13,6 +13,7 @@ import type { JsonObjectReader } from '../parsing/json-object.ts'
 import { parseQuery } from '../parsing/query.ts'
 import { queryOf } from '../parsing/target.ts'
 import type { HttpReply, HttpRequest } from '../exchange.ts'
+import type { StoreService } from '../store-service.ts'
 
 export interface AuthRoutes {
   readonly list: RouteHandler
@@ -29,7 +30,7 @@ const FIRST_ACCOUNT = 'admin'
 const TOKEN_FORMAT = /^qt_[\w-]{43}$/
 const TOKEN_LENGTH_MAX = 256
 
-export function authRoutes(context: HttpContext): AuthRoutes {
+export function authRoutes(context: HttpContext, stores: StoreService | undefined): AuthRoutes {
   const { responder } = context
   return {
     list(request, reply) {
@@ -46,7 +47,7 @@ export function authRoutes(context: HttpContext): AuthRoutes {
     },
 
     change(request, reply) {
-      proposeAuthUpdate(context, request, reply, (document) => ({ changes: changesIn(document), response: {} }))
+      proposeAuthUpdate(context, request, reply, (document) => ({ changes: changesIn(document), response: {} }), stores)
     },
 
     /** Creates the first administrator. Requests without a token remain allowed until permissions are enforced. */
@@ -80,6 +81,7 @@ function proposeAuthUpdate(
   request: HttpRequest,
   reply: HttpReply,
   read: (document: JsonObjectReader) => AuthUpdate,
+  stores?: StoreService,
 ): void {
   const timeout = timeoutOf(request.target)
   withJson(context, request, reply, {}, (document) => {
@@ -87,10 +89,15 @@ function proposeAuthUpdate(
     const command: AuthCommand = { op: 'auth', isFirst, changes }
     document.close()
     checked(document, () => checkClientCommand(command))
-    propose(context.responder, request, reply, command, timeout, (result, extra) => {
-      if (result.kind !== 'auth-changed') throw unexpected(result, command.op)
-      context.responder.json(reply, 200, response, result.revision, extra)
-    })
+    const { responder } = context
+    const submit = (): void =>
+      propose(responder, request, reply, command, timeout, (result, extra) => {
+        if (result.kind !== 'auth-changed') throw unexpected(result, command.op)
+        responder.json(reply, 200, response, result.revision, extra)
+      })
+    const enforces = changes.some((change) => change.kind === 'mode' && change.mode === 'enforce')
+    if (stores === undefined || !enforces) submit()
+    else responder.whenResolved(request, reply, stores.checkAllEnforce(responder.nodeFor(request), timeout), submit)
   })
 }
 

@@ -8,6 +8,7 @@ import type { JsonObjectReader } from '../parsing/json-object.ts'
 import { parseQuery, timeoutMs } from '../parsing/query.ts'
 import type { QueryParameters } from '../parsing/query.ts'
 import { membersIn, queryOf } from '../parsing/target.ts'
+import type { StoreService } from '../store-service.ts'
 
 export interface MemberRoutes {
   readonly remove: RouteHandler
@@ -20,25 +21,26 @@ export interface MemberRoutes {
   readonly cancel: RouteHandler
 }
 
-export function memberRoutes(context: HttpContext): MemberRoutes {
+export function memberRoutes(context: HttpContext, stores: StoreService | undefined): MemberRoutes {
+  const route = memberRoute.bind(undefined, context, stores)
   return {
-    remove: route(context, [], (target) => {
+    remove: route([], (target) => {
       const names = namesIn(membersIn(target, false))
       return () => ({ action: 'remove', names })
     }),
-    removeNamed: route(context, ['names'], (_, parameters) => {
+    removeNamed: route(['names'], (_, parameters) => {
       const names = namesIn(parameters.get('names') ?? '')
       return () => ({ action: 'remove', names })
     }),
-    promote: route(context, [], (target) => {
+    promote: route([], (target) => {
       const names = namesIn(membersIn(target))
       return () => ({ action: 'promote', names })
     }),
-    demote: route(context, [], (target) => {
+    demote: route([], (target) => {
       const names = namesIn(membersIn(target))
       return () => ({ action: 'demote', names })
     }),
-    replace: route(context, [], (target) => {
+    replace: route([], (target) => {
       const name = nameIn(membersIn(target))
       return (body) => {
         const by = body.text('by', 64) ?? name
@@ -46,11 +48,11 @@ export function memberRoutes(context: HttpContext): MemberRoutes {
         return { action: 'replace', names: [name], by }
       }
     }),
-    distrust: route(context, [], (target) => {
+    distrust: route([], (target) => {
       const name = nameIn(membersIn(target))
       return () => ({ action: 'distrust', names: [name] })
     }),
-    cancel: route(context, [], () => () => ({ action: 'cancel', names: [] })),
+    cancel: route([], () => () => ({ action: 'cancel', names: [] })),
   }
 }
 
@@ -71,8 +73,9 @@ function nameIn(text: string): string {
 }
 
 /** Builds a route handler. `read` validates the URL before the body is read, and returns the parser for the body. */
-function route(
+function memberRoute(
   context: HttpContext,
+  stores: StoreService | undefined,
   parameters: readonly string[],
   read: (target: string, parameters: QueryParameters) => (body: JsonObjectReader) => MemberRequest,
 ): RouteHandler {
@@ -85,7 +88,8 @@ function route(
       const change = parseChange(body)
       body.close()
       const node = responder.nodeFor(request)
-      node.changeMembers(change, timeout).then(
+      const changed = stores?.changeMembers(node, change, timeout) ?? node.changeMembers(change, timeout)
+      changed.then(
         ({ voters, tolerance }) =>
           responder.guarded(request, reply, () => responder.json(reply, 200, { voters, tolerance })),
         (error: unknown) => responder.fail(request, reply, error),

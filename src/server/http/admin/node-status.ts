@@ -8,6 +8,7 @@ import type { Responder } from '../responses/responder.ts'
 import { flag, parseQuery } from '../parsing/query.ts'
 import { queryOf } from '../parsing/target.ts'
 import type { HttpReply, HttpRequest } from '../exchange.ts'
+import type { StoreService } from '../store-service.ts'
 
 export interface ServerVersions {
   /** The Quorate release, such as 0.1.0. */
@@ -42,6 +43,7 @@ export function statusRoutes(
   responder: Responder,
   versions: ServerVersions,
   backupStatus: (() => BackupStatus | undefined) | undefined,
+  stores: StoreService | undefined,
 ): StatusRoutes {
   let description: Promise<string> | undefined
   return {
@@ -67,7 +69,7 @@ export function statusRoutes(
     readyz: (request, reply) => {
       const report = responder.node.readiness()
       const checks = { ...report.checks, http: responder.isDraining ? 'shutting down' : 'ok' }
-      sendHealth(responder, request, reply, { ok: report.ok && !responder.isDraining, checks })
+      sendHealth(responder, request, reply, { ok: report.ok && !responder.isDraining, checks }, stores?.hosted())
     },
     health: (request, reply) => sendEtcdHealth(responder, request, reply),
     status: withoutParameters((request, reply) => {
@@ -113,10 +115,20 @@ function sendEtcdHealth(responder: Responder, request: HttpRequest, reply: HttpR
   responder.json(reply, isHealthy ? 200 : 503, { health: String(isHealthy) })
 }
 
-/** Reports the failed checks, or all checks if `verbose` is set. */
-function sendHealth(responder: Responder, request: HttpRequest, reply: HttpReply, report: HealthReport): void {
+/** Reports the failed checks or, if `verbose` is set, all checks and the machine's stores, which do not affect `ok`. */
+function sendHealth(
+  responder: Responder,
+  request: HttpRequest,
+  reply: HttpReply,
+  report: HealthReport,
+  stores: readonly object[] = [],
+): void {
   const isVerbose = flag(parseQuery(queryOf(request.target), ['verbose']), 'verbose')
   const checks = Object.entries(report.checks).filter(([, state]) => isVerbose || state !== 'ok')
-  const document = { ok: report.ok, checks: Object.fromEntries(checks) }
+  const document = {
+    ok: report.ok,
+    checks: Object.fromEntries(checks),
+    ...(isVerbose && stores.length > 0 && { stores }),
+  }
   responder.json(reply, report.ok ? 200 : 503, document, undefined, report.ok ? [] : ['Retry-After', '1'])
 }

@@ -3,6 +3,9 @@
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import {
   DEMOTE_ROUTE,
+  ADOPT_STORE_ROUTE,
+  MOVE_STORE_ROUTE,
+  STORE_ROUTE,
   DISTRUST_ROUTE,
   ELECTION_ROUTE,
   GATEWAY_ROUTE,
@@ -21,6 +24,7 @@ import type { RoutePath } from '../../../api/routes.ts'
 import * as schemas from '../../../api/json/schemas.ts'
 import { authOperations } from './openapi-auth.ts'
 import { purgeOperations } from './openapi-purge.ts'
+import { storeOperations } from './openapi-stores.ts'
 import { batchOperation, keyOperations, rangeOperations, txnOperation, watchOperation } from './openapi-keys.ts'
 import { historyOperations } from './openapi-history.ts'
 import { inPath } from './openapi-common.ts'
@@ -72,6 +76,10 @@ const OPERATIONS: Readonly<Record<RoutePath, Readonly<Record<string, OpenApiObje
   [DEMOTE_ROUTE]: { post: memberOperations.demote },
   [REPLACE_ROUTE]: { post: memberOperations.replace },
   [DISTRUST_ROUTE]: { post: memberOperations.distrust },
+  '/v1/stores': { get: storeOperations.list },
+  [STORE_ROUTE]: { get: storeOperations.get, put: storeOperations.put, delete: storeOperations.delete },
+  [MOVE_STORE_ROUTE]: { post: storeOperations.move },
+  [ADOPT_STORE_ROUTE]: { post: storeOperations.adopt },
   '/v1/auth': {
     get: simpleGet('Read accounts, roles, tokens and the mode', 'AuthAnswer'),
     post: authOperations.change,
@@ -102,6 +110,7 @@ const OPERATIONS: Readonly<Record<RoutePath, Readonly<Record<string, OpenApiObje
 
 const lease = inPath('id', '16 lowercase hexadecimal digits')
 const name = inPath('name', `1 to ${WIRE_LIMITS.lockNameBytesMax} bytes, percent-encoded except for slashes`)
+const store = inPath('store', 'The name of a store, or of one shard, such as events.3')
 const members = inPath('names', 'Member names, separated by commas')
 
 /** Maps internal routes to their public paths and path parameters. */
@@ -126,6 +135,9 @@ const PUBLIC_ROUTES: Partial<
   [PAGE_ROUTE]: [],
   // The gateway is documented by etcd.
   [GATEWAY_ROUTE]: [],
+  [STORE_ROUTE]: [{ path: PUBLIC_PATHS[STORE_ROUTE], parameter: store }],
+  [MOVE_STORE_ROUTE]: [{ path: PUBLIC_PATHS[MOVE_STORE_ROUTE], parameter: store }],
+  [ADOPT_STORE_ROUTE]: [{ path: PUBLIC_PATHS[ADOPT_STORE_ROUTE], parameter: store }],
   [MEMBERS_ROUTE]: [{ path: PUBLIC_PATHS[MEMBERS_ROUTE], parameter: members }],
   [PROMOTE_ROUTE]: [{ path: PUBLIC_PATHS[PROMOTE_ROUTE], parameter: members }],
   [DEMOTE_ROUTE]: [{ path: PUBLIC_PATHS[DEMOTE_ROUTE], parameter: members }],

@@ -22,6 +22,8 @@ import {
   MEMBERS_ROUTE,
   PAGE_PREFIX,
   PAGE_ROUTE,
+  STORE_PREFIX,
+  STORE_ROUTE,
 } from '../../../api/routes.ts'
 import type { LeaseId } from '../../../api/commands.ts'
 import { fromBase64url, keyFromBytes } from '../../../lib/bytes.ts'
@@ -60,7 +62,11 @@ export function routeOf(target: string): string {
   if (path.startsWith(LEASE_PREFIX)) return path.endsWith(KEEP_ALIVE_SUFFIX) ? KEEP_ALIVE_ROUTE : LEASE_ROUTE
   if (path.startsWith(PAGE_PREFIX)) return PAGE_ROUTE
   if (gatewayPathOf(path) !== undefined) return GATEWAY_ROUTE
-  const route = path.startsWith(MEMBER_PREFIX) ? memberRoute(path) : path
+  const route = path.startsWith(MEMBER_PREFIX)
+    ? memberRoute(path)
+    : path.startsWith(STORE_PREFIX)
+      ? storeRoute(path)
+      : path
   return ALLOW.has(route) ? route : UNKNOWN_ROUTE
 }
 
@@ -128,6 +134,16 @@ export function membersIn(target: string, hasAction = true): string {
   const path = pathOf(originForm(target))
   return decodePercent(path.slice(MEMBER_PREFIX.length, hasAction ? path.lastIndexOf('/') : undefined))
 }
+
+/** Routes `/v1/stores/<name>` and `/v1/stores/<name>/<action>`. */
+function storeRoute(path: string): string {
+  const end = path.indexOf('/', STORE_PREFIX.length)
+  return end === -1 ? STORE_ROUTE : STORE_ROUTE + path.slice(end)
+}
+
+/** Extracts the name of a store from a target. */
+export const storeIn = (target: string): string =>
+  decodePercent(pathOf(originForm(target)).slice(STORE_PREFIX.length).split('/')[0]!)
 
 const LEASE_ID = /^(?!0{16})[0-7][0-9a-f]{15}$/
 /** Describes the lease id format in error messages. */

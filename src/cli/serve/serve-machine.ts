@@ -1,0 +1,74 @@
+// The processes of a machine: the one that runs the node of `main` and the store supervisor, and one for each store.
+import type { NodeConfig } from '../../server/config/index.ts'
+import { createLogger } from '../../server/observability/logger.ts'
+import type { NodeLog } from '../../server/observability/logger.ts'
+import { respondTo } from '../../server/stores/calls.ts'
+import type { CallRequest } from '../../server/stores/calls.ts'
+import type { ChildControl, ChildRequest, ChildSetup } from '../../server/stores/child-control.ts'
+import type { MachineRequest } from '../../server/stores/reports.ts'
+import type { StoreSupervisor } from '../../server/stores/supervisor.ts'
+import { VERSION } from '../../version.ts'
+import { EXIT_PERMANENT_FAILURE, superviseNode } from './serve-lifecycle.ts'
+
+const EXIT_USAGE = 2
+
+function logOf({ logLevel, logFormat, name }: NodeConfig): NodeLog {
+  const isTerminal = process.stderr.isTTY
+  return createLogger({
+    level: logLevel,
+    pretty: logFormat === 'pretty' || (logFormat === 'auto' && isTerminal),
+    color: isTerminal && !process.env['NO_COLOR'],
+    node: name,
+  })
+}
+
+/** The server is loaded only after the signal handlers are installed. */
+export function serveMachine(config: NodeConfig, warnings: readonly string[]): void {
+  const nodeLog = logOf(config)
+  const { log } = nodeLog
+  for (const warning of warnings) log.warn(warning)
+  let supervisor: StoreSupervisor | undefined
+  const start = async () => {
+    const { startWith, systemClock } = await import('../../server/start-node.ts')
+    const stores = await import('../../server/stores/supervisor.ts')
+    if (supervisor === undefined) {
+      supervisor = new stores.StoreSupervisor(config, log, {
+        path: process.argv[1]!,
+        permanentFailure: EXIT_PERMANENT_FAILURE,
+      })
+      supervisor.start()
+    }
+    supervisor.attach(undefined)
+    const onMachineRequest = (request: unknown) => supervisor!.handle(request as MachineRequest)
+    const started = await startWith(config, log, { hasHttp: true, hasPeers: true }, { onMachineRequest })
+    supervisor.attach({ node: started.node, clock: systemClock })
+    return { ...started, httpAddress: started.httpAddress!, peerAddress: started.peerAddress! }
+  }
+  superviseNode({ nodeLog, host: process, version: VERSION, config, start, stopStores: async () => supervisor?.stop() })
+}
+
+/** The first message from the supervisor has the configuration, and all later ones are requests. */
+export function serveStore(): void {
+  if (process.send === undefined) {
+    process.stderr.write('error: quorate serve starts this command itself; see quorate store create --help\n')
+    process.exitCode = EXIT_USAGE
+    return
+  }
+  let control: ChildControl | undefined
+  const handle = async (request: ChildRequest): Promise<unknown> => control?.handle(request)
+  const run = (setup: ChildSetup): void => {
+    const { config } = setup
+    const nodeLog = logOf(config)
+    const start = async () => {
+      const module = await import('../../server/stores/child-control.ts')
+      control ??= new module.ChildControl(setup, nodeLog.log)
+      return control.start()
+    }
+    superviseNode({ nodeLog, host: process, version: VERSION, config, start })
+  }
+  process.on('message', (message: ChildSetup | CallRequest<ChildRequest>) => {
+    if ('config' in message) run(message)
+    // If the response cannot be delivered, the supervisor has exited, and `superviseNode` stops this process.
+    else void respondTo(message, handle).then((response) => process.send!(response, () => {}))
+  })
+}

@@ -1,0 +1,99 @@
+// The supervisor's handle on the process of one store's node.
+import { fork } from 'node:child_process'
+import type { ChildProcess } from 'node:child_process'
+import type { Logger } from '../../node/ports.ts'
+import { PendingCalls } from './calls.ts'
+import type { CallResponse } from './calls.ts'
+import type { ChildRequest, ChildSetup } from './child-control.ts'
+import type { ChildReport } from './reports.ts'
+
+const REPORT_TIMEOUT_MS = 1_500
+/** Exceeds the time limits of the operations themselves, so it expires only if the process hangs. */
+const REQUEST_TIMEOUT_MS = 8_000
+/** Shorter than the shutdown deadline of the machine's own node. */
+const KILL_AFTER_MS = 7_000
+const LEADERSHIP_ATTEMPTS = 3
+
+export interface ChildExit {
+  /** Null if the process was killed or could not be started. */
+  readonly code: number | null
+  /** Completes the sentence "The node ...". */
+  readonly description: string
+}
+
+export class Child {
+  readonly exited: Promise<ChildExit>
+  isStopping = false
+  readonly #process: ChildProcess
+  readonly #calls: PendingCalls<ChildRequest>
+  /** At most one report is outstanding, so that requests do not accumulate for a suspended process. */
+  #report: Promise<unknown> | undefined
+  #leadershipAttempts = LEADERSHIP_ATTEMPTS
+
+  /** `program` is the `quorate` executable. */
+  constructor(program: string, setup: ChildSetup) {
+    const execArgv = process.execArgv.filter((flag) => !flag.startsWith('--inspect'))
+    const child = fork(program, ['serve-store', setup.store.name], {
+      execArgv,
+      stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
+    })
+    this.#process = child
+    // A message can only be undeliverable if the process is exiting, which `exited` reports.
+    const send = (message: object): void => void (child.connected && child.send(message, () => {}))
+    this.#calls = new PendingCalls(send)
+    child.on('message', (message) => this.#calls.onResponse(message as CallResponse))
+    this.exited = new Promise<ChildExit>((resolve) => {
+      child.on('error', ({ message }) => resolve({ code: null, description: `could not be started: ${message}` }))
+      child.once('exit', (code, signal) =>
+        resolve({ code, description: signal === null ? `exited with code ${code}` : `was terminated by ${signal}` }),
+      )
+    })
+    void this.exited.then(({ description }) => this.#calls.close(new Error(`the node ${description}`)))
+    send(setup)
+  }
+
+  get pid(): number | undefined {
+    return this.#process.pid
+  }
+
+  /** Resolves with null while the node is starting, and with undefined if the process does not respond. */
+  async report(): Promise<ChildReport | null | undefined> {
+    this.#report ??= this.#calls.call({ kind: 'report' }).finally(() => (this.#report = undefined))
+    return (await within(REPORT_TIMEOUT_MS, this.#report).catch(() => undefined)) as ChildReport | null | undefined
+  }
+
+  async request(request: ChildRequest): Promise<void> {
+    await within(REQUEST_TIMEOUT_MS, this.#calls.call(request))
+  }
+
+  get hasRequestedLeadership(): boolean {
+    return this.#leadershipAttempts === 0
+  }
+
+  /** The transfer only balances the load, so a failure needs no attention. */
+  async requestLeadership(logger: Logger): Promise<void> {
+    try {
+      await this.request({ kind: 'lead' })
+      this.#leadershipAttempts = 0
+    } catch (error) {
+      this.#leadershipAttempts--
+      logger.debug({ childPid: this.pid, error: String(error) }, 'the preferred leader of a store did not take over')
+    }
+  }
+
+  /** Sends only one signal, because a second one would make the node exit without flushing its state. */
+  async stop(): Promise<void> {
+    if (!this.isStopping) this.#process.kill('SIGTERM')
+    this.isStopping = true
+    const timer = setTimeout(() => this.#process.kill('SIGKILL'), KILL_AFTER_MS)
+    await this.exited
+    clearTimeout(timer)
+  }
+}
+
+function within<T>(timeoutMs: number, promise: Promise<T>): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => reject(new Error('the node does not respond')), timeoutMs)
+    void promise.then(resolve, reject).finally(() => clearTimeout(timer))
+  })
+}

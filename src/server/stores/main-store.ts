@@ -1,0 +1,114 @@
+// Access to the store `main` through its local node: the catalog, the members, and the supervisors on their machines.
+import type { CommandResult } from '../../api/command-results.ts'
+import { QuorateError } from '../../api/errors.ts'
+import { REJECTIONS } from '../../api/rejections.ts'
+import { catalogOwner } from '../../api/stores.ts'
+import type { StoreCatalog, StoreRow } from '../../api/stores.ts'
+import type { NodeFacade } from '../../node/facade.ts'
+import type { Clock, MemberInfo } from '../../node/ports.ts'
+import type { QuorateNode } from '../../node/quorate-node.ts'
+import { withRows } from './catalog-changes.ts'
+import type { CatalogView } from './catalog-changes.ts'
+import type { MachineCalls } from './reports.ts'
+
+const MACHINE_TIMEOUT_MS = 2_000
+
+/** Returns the rows to add or replace. It may be called again after its change was applied, and must then return none. */
+export type CatalogPlan = (view: CatalogView) => readonly StoreRow[] | Promise<readonly StoreRow[]>
+
+/** A client's view of the node, so that a change is authorized and audited under that client's account. */
+export type CatalogWriter = Pick<NodeFacade, 'write'>
+
+export class MainStore {
+  readonly node: QuorateNode
+  readonly #clock: Clock
+
+  constructor(node: QuorateNode, clock: Clock) {
+    this.node = node
+    this.#clock = clock
+  }
+
+  /** The catalog in the local state, which may be outdated. */
+  get local(): CatalogView {
+    const { node } = this
+    return { catalog: node.catalog(), owner: catalogOwner(node.identity()) }
+  }
+
+  /** Reads the catalog linearizably. Rejects with a QuorateError. */
+  read(timeoutMs: number): Promise<CatalogView> {
+    const options = { consistency: 'linearizable', maxStaleMs: undefined, minRevision: undefined, timeoutMs } as const
+    return new Promise((resolve, reject) => {
+      this.node.inspect(
+        options,
+        () => this.local,
+        (outcome) => (outcome instanceof QuorateError ? reject(outcome) : resolve(outcome.found)),
+      )
+    })
+  }
+
+  /** Plans a change against the current catalog and applies it, starting over whenever another change comes first. */
+  async update(writer: CatalogWriter, timeoutMs: number, plan: CatalogPlan): Promise<StoreCatalog> {
+    const deadlineMs = this.#clock.now() + timeoutMs
+    const leftMs = (): number => Math.max(1, Math.ceil(deadlineMs - this.#clock.now()))
+    let unknown: QuorateError | undefined
+    for (;;) {
+      let planned: StoreCatalog | undefined
+      try {
+        planned = (await this.read(leftMs())).catalog
+        const rows = await plan({ ...this.local, catalog: planned })
+        if (rows.length === 0) return planned
+        const next = withRows(planned, rows)
+        await write(writer, next, leftMs())
+        return next
+      } catch (error) {
+        if (!(error instanceof QuorateError)) throw error
+        if (error.outcome === 'unknown' && planned !== undefined) unknown = error
+        // A plan can also fail because of a concurrent change, for example on the port of a store that is starting.
+        const isOutdated = planned !== undefined && (await this.#hasChangedSince(planned, leftMs()))
+        const mayRetry = isOutdated || error.code === 'LEADERSHIP_LOST'
+        if (!mayRetry || this.#clock.now() >= deadlineMs) throw unknown ?? error
+      }
+    }
+  }
+
+  /** The members of `main`. During a replacement, two of them can have the same name. */
+  get machines(): readonly MemberInfo[] {
+    return this.node.members()
+  }
+
+  /**
+   * Sends a request to the supervisors of the named machines, by default to all. The result lacks the machines that do
+   * not respond or have no supervisor.
+   */
+  async ask<K extends keyof MachineCalls>(
+    call: K,
+    args: Parameters<MachineCalls[K]>,
+    names?: readonly string[],
+  ): Promise<ReadonlyMap<string, ReturnType<MachineCalls[K]>>> {
+    const responses = new Map<string, ReturnType<MachineCalls[K]>>()
+    const asked = this.machines.filter(({ name }) => names?.includes(name) ?? true)
+    await Promise.allSettled(
+      asked.map(async ({ id, name }) => {
+        const response = await this.node.askMachine(id, { call, args }, MACHINE_TIMEOUT_MS)
+        if (response !== null) responses.set(name, response as ReturnType<MachineCalls[K]>)
+      }),
+    )
+    return responses
+  }
+
+  #hasChangedSince({ version }: StoreCatalog, timeoutMs: number): Promise<boolean> {
+    return this.read(timeoutMs).then(
+      ({ catalog }) => catalog.version !== version,
+      () => false,
+    )
+  }
+}
+
+async function write(writer: CatalogWriter, catalog: StoreCatalog, timeoutMs: number): Promise<void> {
+  const outcome = await new Promise<CommandResult | QuorateError>((resolve) => {
+    writer.write({ op: 'catalog', catalog }, timeoutMs, resolve)
+  })
+  if (outcome instanceof QuorateError) throw outcome
+  if (outcome.kind === 'refused')
+    throw new QuorateError(REJECTIONS[outcome.reason].code, REJECTIONS[outcome.reason].detail)
+}

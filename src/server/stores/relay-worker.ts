@@ -1,0 +1,102 @@
+// The relay's worker thread. It listens on the client ports of stores that other machines host, and pipes each
+// connection to one of their nodes. It parses nothing, so HTTP, gRPC and TLS pass end to end.
+import { connect, createServer } from 'node:net'
+import type { Server, Socket } from 'node:net'
+import { parentPort, workerData } from 'node:worker_threads'
+import type { Address } from '../config/addresses.ts'
+import { respondTo } from './calls.ts'
+import type { CallRequest } from './calls.ts'
+
+const CONNECT_TIMEOUT_MS = 1_000
+/** An address that timed out is tried last for this long, so that a dead machine does not delay every connection. */
+const AVOID_MS = 10_000
+const SOCKET = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 } as const
+
+/** Without `route`, the relay stops listening for the store. Established connections continue. */
+export interface RelayRequest {
+  readonly id: string
+  readonly route: { readonly listen: Address; readonly targets: readonly Address[] } | undefined
+}
+
+interface Listener {
+  readonly server: Server
+  targets: readonly Address[]
+  turn: number
+}
+
+const { connectionsMax } = workerData as { readonly connectionsMax: number }
+const listeners = new Map<string, Listener>()
+const timedOutAtMs = new Map<string, number>()
+let connections = 0
+
+const isAvoided = ({ host }: Address): boolean => performance.now() - (timedOutAtMs.get(host) ?? -Infinity) < AVOID_MS
+
+function accept(listener: Listener, client: Socket): void {
+  // Errors of one side reach the other through `close`.
+  client.on('error', () => {})
+  if (connections >= connectionsMax) return void client.resetAndDestroy()
+  connections++
+  client.once('close', () => connections--)
+  const first = listener.turn++ % Math.max(1, listener.targets.length)
+  const rotated = [...listener.targets.slice(first), ...listener.targets.slice(0, first)]
+  forward(
+    client,
+    rotated.sort((a, b) => Number(isAvoided(a)) - Number(isAvoided(b))),
+  )
+}
+
+/** Nothing is read from the client until a node has accepted, so trying the next node cannot duplicate a request. */
+function forward(client: Socket, [target, ...others]: readonly Address[]): void {
+  if (client.destroyed) return
+  if (target === undefined) return void client.resetAndDestroy()
+  const node = connect({ ...target, ...SOCKET })
+  const timer = setTimeout(() => {
+    timedOutAtMs.set(target.host, performance.now())
+    node.destroy(new Error('the connection timed out'))
+  }, CONNECT_TIMEOUT_MS)
+  const tryNext = (): void => {
+    clearTimeout(timer)
+    forward(client, others)
+  }
+  node.once('error', tryNext)
+  node.once('connect', () => {
+    clearTimeout(timer)
+    node.off('error', tryNext).on('error', () => {})
+    if (client.destroyed) node.destroy()
+    else
+      for (const [from, to] of [
+        [client, node],
+        [node, client],
+      ] as const)
+        link(from, to)
+  })
+}
+
+/** Passes a reset on as a reset, because an orderly close would make a truncated response look complete. */
+function link(from: Socket, to: Socket): void {
+  from.pipe(to)
+  from.once('close', (hadError) => {
+    if (to.destroyed) return
+    if (!hadError) to.destroySoon()
+    else if (to.writableEnded) to.destroy()
+    else to.resetAndDestroy()
+  })
+}
+
+async function handle({ id, route }: RelayRequest): Promise<void> {
+  const known = listeners.get(id)
+  if (route === undefined) {
+    known?.server.close()
+    listeners.delete(id)
+  } else if (known === undefined) {
+    const server = createServer({ ...SOCKET, pauseOnConnect: true }, (client) => accept(listener, client))
+    const listener: Listener = { server, targets: route.targets, turn: 0 }
+    // Later errors concern a single incoming connection, and the server keeps listening.
+    await new Promise<void>((resolve, reject) => server.on('error', reject).listen(route.listen, resolve))
+    listeners.set(id, listener)
+  } else known.targets = route.targets
+}
+
+parentPort!.on('message', (message: CallRequest<RelayRequest>) => {
+  void respondTo(message, handle).then((response) => parentPort!.postMessage(response, []))
+})

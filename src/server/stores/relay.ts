@@ -1,0 +1,51 @@
+// Controls the relay's worker thread, which is started when the first store needs it.
+import { pathToFileURL } from 'node:url'
+import { Worker } from 'node:worker_threads'
+import type { Logger } from '../../node/ports.ts'
+import { packageFile } from '../../package-root.ts'
+import { fileShares, openFilesLimit, RELAY_SHARE } from '../open-files.ts'
+import { PendingCalls } from './calls.ts'
+import type { CallResponse } from './calls.ts'
+import type { RelayRequest } from './relay-worker.ts'
+
+const PROGRAM = 'dist/bundle/relay.js'
+
+export class Relay {
+  readonly #logger: Logger
+  /** The route of each relayed store, as JSON. */
+  readonly #routes = new Map<string, string>()
+  #calls: PendingCalls<RelayRequest> | undefined
+
+  constructor(logger: Logger) {
+    this.#logger = logger
+  }
+
+  has(id: string): boolean {
+    return this.#routes.has(id)
+  }
+
+  /** Opens, updates or closes a store's port. Calls for one store must not overlap. */
+  async set(id: string, route: RelayRequest['route']): Promise<void> {
+    const text = route && JSON.stringify(route)
+    if (this.#routes.get(id) === text) return
+    this.#calls ??= this.#start()
+    await this.#calls.call({ id, route })
+    if (text === undefined) this.#routes.delete(id)
+    else this.#routes.set(id, text)
+  }
+
+  #start(): PendingCalls<RelayRequest> {
+    const workerData = { connectionsMax: (fileShares(openFilesLimit()).clients * RELAY_SHARE) / 2 }
+    const worker = new Worker(pathToFileURL(packageFile(PROGRAM)), { execArgv: [], workerData })
+    const calls = new PendingCalls<RelayRequest>((message) => worker.postMessage(message, []))
+    worker.on('message', (response: CallResponse) => calls.onResponse(response))
+    worker.once('error', (error) => {
+      this.#logger.error({ err: error }, 'the relay failed: restarting it')
+      calls.close(error)
+      // Each store sets its route again at its next step.
+      this.#calls = undefined
+      this.#routes.clear()
+    })
+    return calls
+  }
+}

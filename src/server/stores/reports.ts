@@ -1,0 +1,59 @@
+// The reports that a store's node sends to its supervisor, and that supervisors send to each other.
+import type { AuthMode } from '../../api/auth.ts'
+import type { BackupStatus, ClusterStatus } from '../../api/json/status.ts'
+import type { StoreRow } from '../../api/stores.ts'
+import type { Address } from '../config/index.ts'
+
+export interface ChildReport {
+  /** False until a joining node has received a state that lists it as a member. */
+  readonly isMember: boolean
+  readonly isVoter: boolean
+  readonly isListening: boolean
+  /** The first readiness check that fails, or null if the node is ready. */
+  readonly notReady: string | null
+  readonly term: number
+  readonly revision: number
+  readonly dbBytes: number
+  readonly authMode: AuthMode
+  readonly backup: BackupStatus | null
+  /** The names of all members, as far as this node knows them. */
+  readonly members: readonly string[]
+  /** Null unless this node is the leader. */
+  readonly cluster: ClusterStatus | null
+}
+
+/** What one machine has of one store. */
+export interface LocalStoreReport {
+  readonly id: string
+  readonly name: string
+  /** The row in the store's directory. Null if the machine has no copy, or only a restore that is not registered. */
+  readonly record: StoreRow | null
+  readonly isRelaying: boolean
+  readonly pid: number | null
+  /** Null if the child is not running, is still starting, or does not respond. */
+  readonly child: ChildReport | null
+  /** Why the supervisor's last action failed. */
+  readonly problem: string | null
+}
+
+export interface MachineAddresses {
+  readonly listen: Address
+}
+
+/** Asks whether the ports at `offset` are free. Ports that the store `id` already holds count as free. */
+export interface PortQuery {
+  readonly id: string
+  readonly offset: number
+}
+
+/** The requests between supervisors, each with its response. */
+export interface MachineCalls {
+  addresses(): MachineAddresses
+  report(): readonly LocalStoreReport[]
+  /** Returns one message for each unusable port. */
+  checkPorts(queries: readonly PortQuery[]): readonly string[]
+}
+
+export type MachineRequest = {
+  [K in keyof MachineCalls]: { readonly call: K; readonly args: Parameters<MachineCalls[K]> }
+}[keyof MachineCalls]

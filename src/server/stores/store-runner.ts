@@ -1,0 +1,334 @@
+// Supervises one store on this machine: collects the facts, and executes the decisions in a loop.
+import { isLive, MAIN_STORE } from '../../api/stores.ts'
+import type { StoreRow } from '../../api/stores.ts'
+import { unreachable } from '../../lib/assert.ts'
+import type { Logger } from '../../node/ports.ts'
+import type { Address, NodeConfig } from '../config/index.ts'
+import { planRestore } from './catalog-changes.ts'
+import type { CatalogView, RestoredStore } from './catalog-changes.ts'
+import { Child } from './child.ts'
+import type { ChildExit } from './child.ts'
+import { childConfig } from './child-config.ts'
+import { decide, relayMode } from './decide.ts'
+import type { StoreFacts, SupervisorAction } from './decide.ts'
+import type { MainStore } from './main-store.ts'
+import { shift, shiftPeer } from './ports.ts'
+import type { Relay } from './relay.ts'
+import type { LocalStoreReport } from './reports.ts'
+import * as files from './store-directory.ts'
+
+/** The pause between steps while something is changing, and otherwise. A change to the row ends it early. */
+const BUSY_PAUSE_MS = 200
+const IDLE_PAUSE_MS = 1_000
+const CATALOG_TIMEOUT_MS = 2_000
+const RESTART_DELAY_MS = { min: 250, max: 8_000 }
+/** A child that has run for this long resets the restart delay. */
+const STABLE_MS = 10_000
+/** Errors that a later step is expected to overcome. They are logged only at level debug. */
+const TRANSIENT: ReadonlySet<unknown> = new Set([
+  'NO_LEADER',
+  'TIMEOUT',
+  'LEADERSHIP_LOST',
+  'NOT_READY',
+  'NOT_CAUGHT_UP',
+  'CHANGE_IN_PROGRESS',
+  'SHUTTING_DOWN',
+])
+
+export interface RunnerContext {
+  readonly config: NodeConfig
+  readonly logger: Logger
+  readonly relay: Relay
+  /** The `quorate` executable, and its exit code for a permanent failure. */
+  readonly program: { readonly path: string; readonly permanentFailure: number }
+  /** Undefined while this machine's node of `main` is not running. */
+  readonly main: () => MainStore | undefined
+  /** The client addresses of `main` on these machines, as far as the relay may use them. */
+  relayTargets(machines: readonly string[]): Promise<readonly Address[]>
+  /** Whether a different store still holds the ports at this offset. */
+  readonly isOffsetTaken: (id: string, offset: number) => boolean
+}
+
+export class StoreRunner {
+  readonly #id: string
+  readonly #context: RunnerContext
+  #record: files.StoreRecord | undefined
+  #row: StoreRow | undefined
+  #child: Child | undefined
+  #hasFailed = false
+  #restart = { atMs: 0, delayMs: RESTART_DELAY_MS.min }
+  /** Why the child last exited, until it runs again. */
+  #exitProblem: string | undefined
+  #problem: string | undefined
+  #isStopping = false
+  #wake = (): void => {}
+
+  constructor(id: string, context: RunnerContext) {
+    this.#id = id
+    this.#context = context
+  }
+
+  get isHosting(): boolean {
+    return this.#child !== undefined
+  }
+
+  holds(offset: number): boolean {
+    return this.#row?.offset === offset && (this.isHosting || this.#context.relay.has(this.#id))
+  }
+
+  /** Resolves when nothing is left of the store on this machine, or after `stop`. Never rejects. */
+  async run(): Promise<void> {
+    while (!this.#isStopping) {
+      const woken = new Promise<void>((resolve) => (this.#wake = resolve))
+      const problems: string[] = []
+      const state = await this.#step(problems).catch((error: unknown) => this.#note(error, problems))
+      this.#setProblem(problems[0])
+      if (state === 'finished') return
+      const timer = setTimeout(this.#wake, state === 'busy' ? BUSY_PAUSE_MS : IDLE_PAUSE_MS)
+      await woken
+      clearTimeout(timer)
+    }
+  }
+
+  /** Takes the store's row from the catalog, unless this machine has already seen a newer one. */
+  offer({ catalog, owner }: CatalogView): StoreRow | undefined {
+    const row = catalog.stores.find((one) => one.id === this.#id && one.owner === owner)
+    if (row !== undefined) this.#accept(row)
+    return row
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopping = true
+    this.#wake()
+    await this.#stopChild()
+  }
+
+  async report(): Promise<LocalStoreReport | undefined> {
+    const [record, child] = [this.#record, this.#child]
+    const name = this.#name
+    if (name === undefined) return undefined
+    return {
+      id: this.#id,
+      name,
+      record: record !== undefined && 'row' in record ? record.row : null,
+      isRelaying: this.#context.relay.has(this.#id),
+      pid: child?.pid ?? null,
+      child: (await child?.report()) ?? null,
+      problem: this.#exitProblem ?? this.#problem ?? null,
+    }
+  }
+
+  get #name(): string | undefined {
+    return (
+      this.#row?.name ??
+      (this.#record !== undefined && 'restored' in this.#record ? this.#record.restored.name : undefined)
+    )
+  }
+
+  #accept(row: StoreRow): void {
+    if (this.#row?.owner === row.owner && this.#row.version >= row.version) return
+    this.#row = row
+    this.#wake()
+  }
+
+  async #step(problems: string[]): Promise<'busy' | 'idle' | 'finished'> {
+    const { dataDir } = this.#context.config
+    await this.#loadRecord(problems)
+    if (this.#row === undefined) {
+      if (this.#record !== undefined && 'restored' in this.#record) await this.#register(this.#record.restored)
+      return (await files.hasFiles(dataDir, this.#id)) ? 'idle' : 'finished'
+    }
+    const facts = await this.#observe()
+    const note = (error: unknown): undefined => this.#note(error, problems)
+    // A full disk must not keep the store from running on the record that it has.
+    if (facts.directory !== 'absent') await this.#saveRecord(facts.row).catch(note)
+    await this.#updateRelay(facts).catch(note)
+    let [row, actions] = [facts.row, decide(facts)]
+    if (actions.some(({ kind }) => kind === 'confirm')) {
+      const current = await this.#confirm(facts).catch(note)
+      if (current !== undefined) [row, actions] = [current.row, decide(current)]
+    }
+    for (const action of actions) if (!this.#isStopping) await this.#execute(action, row).catch(note)
+    if (!isLive(row) && !facts.hasFiles) return 'finished'
+    const { child } = facts
+    const isSettling = typeof child === 'object' && (child.report?.notReady !== null || row.phase === 'bootstrapping')
+    return problems.length === 0 && (actions.length > 0 || isSettling || child === 'delayed') ? 'busy' : 'idle'
+  }
+
+  /** A corrupt record is replaced if the catalog has the row. */
+  async #loadRecord(problems: string[]): Promise<void> {
+    const [main, { dataDir }] = [this.#context.main(), this.#context.config]
+    if (this.#record === undefined) {
+      this.#record = await files.readRecord(dataDir, this.#id).catch((error: unknown) => this.#note(error, problems))
+      const recorded = this.#record !== undefined && 'row' in this.#record ? this.#record.row : undefined
+      if (recorded !== undefined && (this.#row === undefined || this.#row.owner === recorded.owner))
+        this.#accept(recorded)
+    }
+    if (main !== undefined) this.offer(main.local)
+  }
+
+  async #observe(): Promise<StoreFacts> {
+    const { config, main, isOffsetTaken } = this.#context
+    const [id, child] = [this.#id, this.#child]
+    const report = await child?.report()
+    const isMember = report?.isMember === true
+    if (isMember) this.#exitProblem = undefined
+    const directory = isMember ? 'used' : await files.inspectStore(config.dataDir, id)
+    const hasFiles = directory !== 'absent' || (await files.hasFiles(config.dataDir, id))
+    const row = this.#row!
+    const isDelayed = performance.now() < this.#restart.atMs || isOffsetTaken(id, row.offset)
+    const stopped = this.#hasFailed ? 'failed' : isDelayed ? 'delayed' : 'stopped'
+    return {
+      machine: config.name,
+      row,
+      confirmation: 'none',
+      directory,
+      hasFiles,
+      child: child === undefined ? stopped : { report, hasRequestedLeadership: child.hasRequestedLeadership },
+      mainVersion: main()?.local.owner === row.owner ? main()!.node.nodeInfo().clusterVersion : 0,
+    }
+  }
+
+  async #confirm(facts: StoreFacts): Promise<StoreFacts | undefined> {
+    const view = await this.#context.main()?.read(CATALOG_TIMEOUT_MS)
+    if (view === undefined) return undefined
+    const row = this.offer(view)
+    return row === undefined ? { ...facts, confirmation: 'missing' } : { ...facts, row, confirmation: 'current' }
+  }
+
+  async #execute(action: SupervisorAction, row: StoreRow): Promise<void> {
+    const { config, logger } = this.#context
+    switch (action.kind) {
+      case 'confirm':
+        return
+      case 'start':
+        return this.#start(row, action.bootstraps)
+      case 'stop':
+        return this.#stopChild()
+      case 'set-aside': {
+        const path = await files.setAside(config.dataDir, this.#id)
+        this.#forgetCopy()
+        if (path === undefined) return
+        return logger.info({ store: row.name }, `this copy of ${row.name} is no longer used: moved it to ${path}`)
+      }
+      case 'delete':
+        await files.deleteStore(config.dataDir, this.#id)
+        this.#forgetCopy()
+        return logger.info({ store: row.name }, `${row.name} was dropped: deleted its data`)
+      case 'mark-running':
+        return this.#markRunning()
+      case 'lead':
+        return this.#child?.requestLeadership(logger)
+      case 'listen':
+        await this.#context.relay.set(this.#id, undefined)
+        return this.#child?.request({ kind: 'listen' })
+      case 'promote':
+      case 'remove':
+      case 'raise-version':
+        return this.#child?.request(action)
+      default:
+        return unreachable(action)
+    }
+  }
+
+  async #start(row: StoreRow, bootstraps: boolean): Promise<void> {
+    const { config, logger, program } = this.#context
+    if (this.#record === undefined || 'restored' in this.#record) await this.#saveRecord(row)
+    if (this.#isStopping) return
+    const { name, offset } = row
+    const setup = {
+      config: childConfig(config, row, { bootstraps, join: this.#joinAddresses(row) }),
+      store: { name, offset },
+    }
+    const [child, startedAtMs] = [new Child(program.path, setup), performance.now()]
+    this.#child = child
+    logger.info({ store: name, childPid: child.pid }, `${bootstraps ? 'bootstrapping' : 'starting'} the store ${name}`)
+    void child.exited.then((exit) => child.isStopping || this.#onExit(exit, performance.now() - startedAtMs))
+  }
+
+  async #stopChild(): Promise<void> {
+    await this.#child?.stop()
+    this.#child = undefined
+  }
+
+  #onExit({ code, description }: ChildExit, uptimeMs: number): void {
+    const { config, logger, program } = this.#context
+    const { min, max } = RESTART_DELAY_MS
+    const delayMs = uptimeMs >= STABLE_MS ? min : this.#restart.delayMs
+    this.#child = undefined
+    this.#hasFailed = code === program.permanentFailure
+    this.#restart = { atMs: performance.now() + delayMs, delayMs: Math.min(max, 2 * delayMs) }
+    const consequence = this.#hasFailed ? 'is not restarted' : 'is being restarted'
+    this.#exitProblem = `the node ${description} and ${consequence}. The machine's log has the reason.`
+    const isExpected = this.#row?.machines.includes(config.name) === false
+    if (!isExpected)
+      logger.warn({ store: this.#name }, `the node of the store ${this.#name} ${description} and ${consequence}`)
+    this.#wake()
+  }
+
+  #forgetCopy(): void {
+    this.#record = undefined
+    this.#hasFailed = false
+    this.#exitProblem = undefined
+    this.#wake()
+  }
+
+  /** Lists every machine, because the store may have moved since the row was read. The others refuse the connection. */
+  #joinAddresses({ offset }: StoreRow): readonly string[] {
+    const machines = this.#context.main()?.machines
+    if (machines !== undefined) return [...new Set(machines.map(({ peer }) => shiftPeer(peer, offset)))].sort()
+    return this.#record !== undefined && 'join' in this.#record ? this.#record.join : []
+  }
+
+  async #saveRecord(row: StoreRow): Promise<void> {
+    const record = { row, join: this.#joinAddresses(row) }
+    if (JSON.stringify(record) === JSON.stringify(this.#record)) return
+    await files.writeRecord(this.#context.config.dataDir, this.#id, record)
+    this.#record = record
+  }
+
+  async #updateRelay(facts: StoreFacts): Promise<void> {
+    const { relay, config } = this.#context
+    const { machines, offset } = facts.row
+    const mode = relayMode(facts)
+    if (mode === 'closed') return relay.set(this.#id, undefined)
+    if (mode === 'unchanged' || this.#context.isOffsetTaken(this.#id, offset)) return
+    const targets = (await this.#context.relayTargets(machines)).map((address) => shift(address, offset))
+    await relay.set(this.#id, { listen: shift(config.listen, offset), targets })
+  }
+
+  async #markRunning(): Promise<void> {
+    const main = this.#context.main()
+    await main?.update(main.node, CATALOG_TIMEOUT_MS, (view) => {
+      const row = this.offer(view)
+      return row?.phase === 'bootstrapping' ? [{ ...row, phase: 'running' }] : []
+    })
+  }
+
+  async #register(restored: RestoredStore): Promise<void> {
+    const [main, { name }] = [this.#context.main(), this.#context.config]
+    await main?.update(main.node, CATALOG_TIMEOUT_MS, (view) => {
+      const members = main.machines.map((member) => member.name)
+      const rows = planRestore(view, restored, name, members)
+      if (rows.length > 0 && restored.isOpen && main.node.authMode() === 'enforce')
+        throw new Error(
+          `the restored data is not used, because it does not enforce accounts although ${MAIN_STORE} does. Delete ${files.storeDirectory(this.#context.config.dataDir, this.#id)}, and restore again with --admin-token-file.`,
+        )
+      return rows
+    })
+  }
+
+  #note(error: unknown, problems: string[]): undefined {
+    const { message, code } = error as NodeJS.ErrnoException
+    if (TRANSIENT.has(code))
+      this.#context.logger.debug({ store: this.#name, error: message }, 'retrying a store action')
+    else problems.push(message)
+    return undefined
+  }
+
+  #setProblem(problem: string | undefined): void {
+    if (problem !== undefined && problem !== this.#problem && !this.#isStopping)
+      this.#context.logger.warn({ store: this.#name }, `store ${this.#name ?? this.#id}: ${problem}`)
+    this.#problem = problem
+  }
+}

@@ -1,0 +1,123 @@
+// Combines the catalog and the reports of the machines into the status of each store.
+import type { StoreHealth, StoreLocation, StoreStatus } from '../../api/json/stores.ts'
+import { isLive, machineOfMember } from '../../api/stores.ts'
+import type { StoreRow } from '../../api/stores.ts'
+import { byStoreName, notRegistered } from './catalog-changes.ts'
+import type { CatalogView } from './catalog-changes.ts'
+import type { ChildReport, LocalStoreReport } from './reports.ts'
+
+/** The reports of the machines that responded, by machine name. */
+export type MachineReports = ReadonlyMap<string, readonly LocalStoreReport[]>
+
+interface Copy extends LocalStoreReport {
+  readonly machine: string
+}
+
+/** A store with everything that the machines report about it. */
+export interface ObservedStore {
+  readonly row: StoreRow
+  readonly isRegistered: boolean
+  readonly copies: readonly Copy[]
+  /** The leader with the highest term. */
+  readonly leader: Copy | undefined
+  /** The report of the leader or, without one, of the member with the latest state. */
+  readonly report: ChildReport | undefined
+}
+
+export const locationOf = ({ name, id, phase, offset }: StoreRow, basePort: number): StoreLocation => ({
+  name,
+  id,
+  phase: phase === 'bootstrapping' ? phase : 'running',
+  offset,
+  port: basePort + offset,
+})
+
+/** Lists the live stores of the catalog, and the stores that only the machines know. */
+export function observeStores({ catalog, owner }: CatalogView, reports: MachineReports): ObservedStore[] {
+  const all = [...reports].flatMap(([machine, stores]) => stores.map((store) => ({ ...store, machine })))
+  const rows = new Map(catalog.stores.filter(isLive).map((row) => [row.id, row]))
+  const own = new Set(catalog.stores.filter((row) => row.owner === owner).map(({ id }) => id))
+  // A record with this owner but without a row comes from a catalog version that this node has not applied yet.
+  for (const { id, record } of all)
+    if (record !== null && !own.has(id) && (record.owner !== owner || record.version <= catalog.version))
+      rows.set(id, record)
+  return [...rows.values()].sort(byStoreName).map((row) => {
+    // A restore that is not registered yet has an id of its own, but concerns the store with its name.
+    const copies = all.filter(({ id, name }) => id === row.id || (name === row.name && !rows.has(id) && !own.has(id)))
+    const members = copies
+      .filter(({ child }) => child?.isMember === true)
+      .sort((a, b) => b.child!.term - a.child!.term || b.child!.revision - a.child!.revision)
+    const leader = members.find(({ child }) => child!.cluster !== null)
+    return { row, isRegistered: own.has(row.id), copies, leader, report: (leader ?? members[0])?.child ?? undefined }
+  })
+}
+
+export function statusOf(store: ObservedStore, reports: MachineReports, basePort: number): StoreStatus {
+  const { row, copies, leader, report } = store
+  const cluster = leader?.child?.cluster ?? undefined
+  const voters = cluster?.members.filter(({ kind }) => kind === 'voter')
+  return {
+    ...locationOf(row, basePort),
+    shards: row.shards,
+    health: healthOf(store, reports),
+    machines: row.machines,
+    voters: voters?.map(({ name }) => machineOfMember(row.name, name)) ?? null,
+    leader: leader?.machine ?? null,
+    tolerance: cluster?.tolerance ?? null,
+    revision: leader?.child?.revision ?? null,
+    dbBytes: leader?.child?.dbBytes ?? null,
+    clusterVersion: cluster?.clusterVersion ?? null,
+    authMode: report?.authMode ?? null,
+    backup: copies.find(({ child }) => child !== null && child.backup !== null)?.child?.backup ?? null,
+    nodes: copies.flatMap(({ machine, pid }) => (pid === null ? [] : [{ machine, pid }])),
+    problems: problemsOf(store, reports),
+  }
+}
+
+const isServing = ({ child }: Copy): boolean => child?.isListening === true && child.notReady === null
+
+/** The reachable machines that should relay the store's port but do not. */
+const missingRelays = ({ row, copies }: ObservedStore, reports: MachineReports): string[] =>
+  [...reports.keys()].filter(
+    (name) => !row.machines.includes(name) && !copies.some(({ machine, isRelaying }) => machine === name && isRelaying),
+  )
+
+function healthOf(store: ObservedStore, reports: MachineReports): StoreHealth {
+  const { row, isRegistered, copies, leader } = store
+  if (!isRegistered) return 'unregistered'
+  if (row.phase === 'bootstrapping') return 'starting'
+  const cluster = leader?.child?.cluster ?? undefined
+  if (cluster === undefined) return 'unavailable'
+  const { members, change } = cluster
+  const isInPlace = members.every(
+    ({ name, kind }) => kind === 'voter' && row.machines.includes(machineOfMember(row.name, name)),
+  )
+  if (!isInPlace || members.length !== row.machines.length || change !== undefined) return 'moving'
+  if (copies.some(({ machine, pid }) => pid !== null && !row.machines.includes(machine))) return 'moving'
+  const hosts = copies.filter(({ machine }) => row.machines.includes(machine))
+  const isComplete =
+    hosts.filter(isServing).length === row.machines.length && missingRelays(store, reports).length === 0
+  return isComplete && members.every(({ reachable }) => reachable) ? 'healthy' : 'degraded'
+}
+
+function problemsOf(store: ObservedStore, reports: MachineReports): string[] {
+  const { row, isRegistered, copies, leader, report } = store
+  const { name, machines, phase } = row
+  const problems = copies.flatMap(({ machine, problem }) => (problem === null ? [] : [`On ${machine}: ${problem}`]))
+  if (!isRegistered) return [notRegistered(name).message, ...problems]
+  for (const machine of machines) {
+    const copy = copies.find((one) => one.machine === machine && one.id === row.id)
+    const child = copy?.child ?? null
+    if (!reports.has(machine))
+      problems.push(`${machine} cannot be reached. Start it or, if it is lost, run quorate member replace ${machine}.`)
+    else if (phase !== 'running' || typeof copy?.problem === 'string') continue
+    else if (child === null) problems.push(`The node on ${machine} is starting, waiting to join, or not responding.`)
+    else if (child.notReady !== null) problems.push(`The node on ${machine} is not ready: ${child.notReady}.`)
+  }
+  if (phase === 'running' && report === undefined && machines.every((machine) => reports.has(machine)))
+    problems.push(`No node of ${name} is serving its data. If the data is lost, run quorate restore --store ${name}.`)
+  if (healthOf(store, reports) === 'degraded')
+    for (const machine of missingRelays(store, reports)) problems.push(`${machine} is not relaying the store's port.`)
+  const difference = leader?.child?.cluster?.difference ?? null
+  return difference === null ? problems : [...problems, `Its members have different states: ${difference}`]
+}
