@@ -3,15 +3,10 @@
 // to KV.Put and KV.Range, and any HTTP/2 request shows that it is ready.
 import { createServer } from 'node:http2'
 import type { ServerHttp2Stream } from 'node:http2'
-import { FRAME_HEADER_BYTES } from '../../src/server/etcd/frames.ts'
+import { FRAME_HEADER_BYTES, withLength } from '../../src/server/etcd/frames.ts'
 import { PutResponse, RangeResponse } from '../../src/server/etcd/messages.ts'
 import { encode } from '../../src/server/etcd/protobuf.ts'
 import { BENCH_VALUE_BYTES, keyName } from './load/requests.ts'
-
-function withLength(frame: Buffer): Buffer {
-  frame.writeUInt32BE(frame.length - FRAME_HEADER_BYTES, 1)
-  return frame
-}
 
 const header = { cluster_id: 'f'.repeat(16), member_id: 'f'.repeat(16), revision: 100_000, raft_term: 1 }
 const entry = {

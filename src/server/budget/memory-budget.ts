@@ -1,5 +1,7 @@
 // The memory budget for the requests and responses of all protocols. README.md explains the rules.
 import { QuorateError } from '../../api/errors.ts'
+import { TransientSet } from '../../lib/transient.ts'
+import type { SlotHolder } from '../../lib/transient.ts'
 import { BUDGET_LIMITS, SMALL_BYTES, SWEEPS, TINY_BYTES } from './limits.ts'
 import type { BudgetLimits } from './limits.ts'
 
@@ -52,11 +54,8 @@ export class MemoryBudget {
   readonly #smallWaiters = new Set<Waiter>()
   readonly #largeWaiters = new Set<Waiter>()
   #waitingUploads = 0
-  /**
-   * Reservations that are waiting for their client to send or read. Each maps to the number of the sweep in which its
-   * client last made progress.
-   */
-  readonly #transfers = new Map<Reservation, number>()
+  /** Reservations that are waiting for their client to send or read. */
+  readonly #transfers = new TransientSet<Reservation>()
   readonly #connectionProgress = new WeakMap<object, number>()
   readonly #shareCounts = new WeakMap<object, number>()
   #sweeps = 0
@@ -142,7 +141,9 @@ export class MemoryBudget {
   }
 
   beginTransfer(reservation: Reservation): void {
-    if (!this.#transfers.has(reservation)) this.#transfers.set(reservation, this.#sweeps)
+    if (this.#transfers.has(reservation)) return
+    this.#transfers.add(reservation)
+    reservation.progressSweep = this.#sweeps
   }
 
   endTransfer(reservation: Reservation): void {
@@ -203,7 +204,10 @@ export class MemoryBudget {
     const [[small], [large]] = [this.#smallWaiters, this.#largeWaiters]
     const waitingSince = Math.min(small?.sinceSweep ?? Infinity, large?.sinceSweep ?? Infinity)
     if (this.#sweeps - waitingSince < SWEEPS.waiting) return
-    for (const [reservation, since] of this.#transfers) {
+    for (const reservation of this.#transfers.values()) {
+      // Disconnecting an earlier client may have closed this reservation.
+      if (reservation.isClosed) continue
+      const since = reservation.progressSweep
       const { connection } = reservation.client
       const connectionSince = (connection && this.#connectionProgress.get(connection)) ?? since
       const isStalled = this.#sweeps - Math.max(since, connectionSince) >= SWEEPS.stalled
@@ -240,9 +244,12 @@ export class MemoryBudget {
 /**
  * The memory that one request holds in the budget. Close it when the response is sent or the client has disconnected.
  */
-export class Reservation {
+export class Reservation implements SlotHolder {
   readonly budget: MemoryBudget
   readonly client: BudgetClient
+  place = -1
+  /** The number of the sweep in which the client last made progress. Only the budget writes it. */
+  progressSweep = 0
   #bytes = 0
   #isClosed = false
   #onClose: Set<() => void> | undefined

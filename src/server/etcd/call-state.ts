@@ -90,12 +90,22 @@ export function asStatus({ host, hasToken, requiresLeader, measured }: CallState
 }
 
 const UNITS: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1_000, m: 1, u: 1e-3, n: 1e-6 }
+const TIMEOUT_DIGITS_MAX = 8
 
-/** Parses the `grpc-timeout` header into milliseconds. */
+/** Parses the `grpc-timeout` header, which has up to eight digits and a unit, into milliseconds. */
 export function timeoutOf(header: string | string[] | undefined): number {
-  const [, digits, unit = ''] = /^(\d{1,8})([HMSmun])$/.exec(String(header)) ?? []
-  if (digits === undefined) return WIRE_LIMITS.timeoutMsDefault
-  return Math.min(WIRE_LIMITS.timeoutMsMax, Math.max(1, Number(digits) * UNITS[unit]!))
+  if (typeof header !== 'string' || header.length < 2 || header.length > TIMEOUT_DIGITS_MAX + 1)
+    return WIRE_LIMITS.timeoutMsDefault
+  // This runs for every call, and a regular expression is several times slower.
+  let amount = 0
+  for (let at = 0; at < header.length - 1; at++) {
+    const digit = header.charCodeAt(at) - 0x30
+    if (digit < 0 || digit > 9) return WIRE_LIMITS.timeoutMsDefault
+    amount = amount * 10 + digit
+  }
+  const unitMs = UNITS[header[header.length - 1]!]
+  if (unitMs === undefined) return WIRE_LIMITS.timeoutMsDefault
+  return Math.min(WIRE_LIMITS.timeoutMsMax, Math.max(1, amount * unitMs))
 }
 
 const LEADERLESS_MS = 3_000

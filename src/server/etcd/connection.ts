@@ -1,13 +1,15 @@
 // A gRPC connection: an HTTP/2 session with its limits, keep-alive pings and graceful shutdown.
 import { performServerHandshake } from 'node:http2'
-import type { IncomingHttpHeaders, ServerHttp2Session } from 'node:http2'
+import type { IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from 'node:http2'
 import type { Socket } from 'node:net'
 import type { QuorateError } from '../../api/errors.ts'
 import type { MemoryBudget, Reservation } from '../budget/memory-budget.ts'
 import type { ProtocolHost, ProtocolConnection } from '../http/protocol-handler.ts'
 import { contained, containEvents } from '../../lib/contain.ts'
 import type { FaultHandler } from '../../lib/contain.ts'
+import { TransientSet } from '../../lib/transient.ts'
 import { serveCall } from './grpc-call.ts'
+import type { OpenCall } from './grpc-call.ts'
 import { RESET_LIMITS, retireBeforeResetLimit } from './cancellations.ts'
 import type { StreamWriter } from './context.ts'
 import { ETCD } from './status.ts'
@@ -44,8 +46,11 @@ export class GrpcConnection {
   readonly #socket: Socket
   readonly #session: ServerHttp2Session
   readonly #streams = new Set<StreamWriter<object>>()
+  readonly #calls = new TransientSet<OpenCall>()
+  readonly #countIfReset: (closed: ServerHttp2Stream) => void
   #pinging: NodeJS.Timeout
-  #calls = 0
+  /** Open HTTP/2 streams, including those that are not gRPC calls. */
+  #openCount = 0
 
   constructor(host: ProtocolHost, store: EtcdServer, socket: Socket, visit: ProtocolConnection) {
     this.#host = host
@@ -59,22 +64,31 @@ export class GrpcConnection {
     socket.allowHalfOpen = false
     this.#session = performServerHandshake(socket, SETTINGS)
     containEvents(this.#session, this.abort)
-    retireBeforeResetLimit(this.#session)
+    this.#countIfReset = retireBeforeResetLimit(this.#session)
     this.#session.setLocalWindowSize(CONNECTION_WINDOW_BYTES)
     this.#session.on('error', () => {})
-    this.#session.on('stream', (stream, headers) => {
-      containEvents(stream, this.abort)
-      this.#calls++
-      this.#visit.used()
-      stream.on('close', () => this.#calls--)
-      serveCall(this, stream, headers)
-    })
+    this.#session.on('stream', (stream, headers) => this.#accept(stream, headers))
     this.#pinging = this.#after(FIRST_PING_MS, () => this.#ping())
     this.#session.on('close', () => clearTimeout(this.#pinging))
   }
 
   get isIdle(): boolean {
-    return this.#calls === 0
+    return this.#openCount === 0
+  }
+
+  #accept(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
+    containEvents(stream, this.abort)
+    this.#openCount++
+    this.#visit.used()
+    const call = serveCall(this, stream, headers)
+    if (call !== undefined) this.#calls.add(call)
+    stream.on('close', () => {
+      this.#openCount--
+      this.#countIfReset(stream)
+      if (call === undefined) return
+      this.#calls.delete(call)
+      call.closed()
+    })
   }
 
   /** Creates the state of a new call. */
@@ -107,10 +121,11 @@ export class GrpcConnection {
     for (const stream of this.#streams) stream.end(ETCD.stopped())
   }
 
-  /** Detects clients that have disappeared without closing the connection. */
+  /** Detects clients that have disappeared without closing the connection, and calls that have stalled. */
   #ping(): void {
     const session = this.#session
     if (session.destroyed) return
+    for (const call of this.#calls.values()) call.startStallTimer()
     this.#pinging = this.#after(PONG_MS, () => session.destroy())
     session.ping((error) => {
       if (error !== null) return

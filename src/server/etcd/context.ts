@@ -39,13 +39,15 @@ export interface RpcContext {
 export const timeLeft = ({ deadlineMs, store }: RpcContext): number =>
   Math.max(1, Math.ceil(deadlineMs - store.clock.now()))
 
-export const linearizable = (context: RpcContext): NodeReadOptions => ({
-  consistency: 'linearizable',
+export const readOptions = (context: RpcContext, consistency: NodeReadOptions['consistency']): NodeReadOptions => ({
+  consistency,
   maxStaleMs: undefined,
   minRevision: undefined,
   honorsFloor: true,
   timeoutMs: timeLeft(context),
 })
+
+export const linearizable = (context: RpcContext): NodeReadOptions => readOptions(context, 'linearizable')
 
 /** Wraps a callback-style method of the node in a promise. */
 export const callNode = <T extends object>(start: (done: (outcome: T | QuorateError) => void) => void): Promise<T> =>

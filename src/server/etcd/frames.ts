@@ -5,6 +5,12 @@ export const FRAME_HEADER_BYTES = 5
 /** Large enough for a value of the maximum size, with its key and the other operations of a transaction. */
 const MESSAGE_BYTES_MAX = 2 * 1_048_576
 
+/** Writes the length into the header of a frame that holds one whole message. */
+export function withLength(frame: Buffer): Buffer {
+  frame.writeUInt32BE(frame.length - FRAME_HEADER_BYTES, 1)
+  return frame
+}
+
 export class FrameReader {
   readonly #bytesMax: number
   #chunks: Buffer[] = []
@@ -25,15 +31,16 @@ export class FrameReader {
       rest = Buffer.concat(this.#chunks, this.#length)
       this.clear()
     }
-    while (rest.length >= FRAME_HEADER_BYTES) {
-      this.#needed = FRAME_HEADER_BYTES + lengthOf(rest, this.#bytesMax)
-      if (rest.length < this.#needed) break
-      const message = rest.subarray(FRAME_HEADER_BYTES, this.#needed)
-      rest = rest.subarray(this.#needed)
+    let at = 0
+    while (rest.length - at >= FRAME_HEADER_BYTES) {
+      this.#needed = FRAME_HEADER_BYTES + lengthAt(rest, at, this.#bytesMax)
+      if (rest.length - at < this.#needed) break
+      const message = rest.subarray(at + FRAME_HEADER_BYTES, at + this.#needed)
+      at += this.#needed
       this.#needed = undefined
       take(message)
     }
-    if (rest.length > 0) this.#keep(rest)
+    if (at < rest.length) this.#keep(rest.subarray(at))
   }
 
   /** Discards buffered data. */
@@ -58,9 +65,9 @@ export class FrameReader {
   }
 }
 
-function lengthOf(head: Buffer, bytesMax: number): number {
-  if (head[0] !== 0) throw unsupported('Compressed messages are not supported. Disable gRPC compression in the client.')
-  const length = head.readUInt32BE(1)
+function lengthAt(bytes: Buffer, at: number, bytesMax: number): number {
+  if (bytes[at] !== 0) throw unsupported('Compressed messages are not supported. Disable gRPC compression in the client.')
+  const length = bytes.readUInt32BE(at + 1)
   if (length > bytesMax)
     throw new GrpcError(CODE.resourceExhausted, `grpc: received message larger than max (${length} vs. ${bytesMax})`)
   return length

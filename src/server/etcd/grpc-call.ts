@@ -5,11 +5,12 @@ import { SLICE_BYTES } from '../budget/limits.ts'
 import { type MemoryBudget, Reservation } from '../budget/memory-budget.ts'
 import { writePieces } from '../budget/output.ts'
 import type { ResponsePieces } from '../budget/output.ts'
-import { decode, encode, encodedLength } from './protobuf.ts'
+import type { SlotHolder } from '../../lib/transient.ts'
+import { decode, encode, encodedLength, encodeWithin } from './protobuf.ts'
 import { MEMORY_WAIT_MS } from './context.ts'
 import type { RpcContext, StreamHandler, StreamWriter } from './context.ts'
-import { FrameReader, FRAME_HEADER_BYTES } from './frames.ts'
-import { enclosed, isLarge, protobufPieces } from './large-messages.ts'
+import { FrameReader, FRAME_HEADER_BYTES, withLength } from './frames.ts'
+import { enclosed, protobufPieces } from './large-messages.ts'
 import { METHODS } from './methods.ts'
 import type { RpcMethod, StreamMethod, UnaryMethod } from './methods.ts'
 import type { Encodable } from './schema.ts'
@@ -21,6 +22,9 @@ import type { CallState } from './call-state.ts'
 
 const OK = { 'grpc-status': '0' }
 const GRPC = 'application/grpc'
+const RESPONSE_HEADERS = { ':status': 200, 'content-type': GRPC }
+/** Node.js copies the options and then sets `endStream`, which is slow unless the property already exists. */
+const RESPONSE_OPTIONS = { endStream: false, waitForTrailers: true, sendDate: false }
 /**
  * A unary call is closed when its client has neither sent nor read for this long. The value exceeds the longest
  * deadline that a call can have.
@@ -43,18 +47,40 @@ export interface CallOwner {
   register(stream: StreamWriter<object>): () => void
 }
 
-export function serveCall(connection: CallOwner, stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
+/** A call whose stream is open, as its connection sees it. */
+export interface OpenCall extends SlotHolder {
+  /**
+   * Starts the stall timer of a unary call, unless a timer is running. The connection calls this periodically, because
+   * most calls end within milliseconds and a timer for each of them would be expensive.
+   */
+  startStallTimer(): void
+  /** Must be called when the stream has closed. */
+  closed(): void
+}
+
+const ignore = (): void => {}
+
+/** Returns undefined if the request is not a gRPC call. */
+export function serveCall(
+  connection: CallOwner,
+  stream: ServerHttp2Stream,
+  headers: IncomingHttpHeaders,
+): OpenCall | undefined {
   // Without a listener, a stream reset by the client would raise an unhandled error. A `close` event follows.
-  stream.on('error', () => {})
+  stream.on('error', ignore)
   const path = headers[':path'] ?? ''
-  if (headers[':method'] !== 'POST' || headers['content-type']?.startsWith(GRPC) !== true) return rejectNonGrpc(stream)
+  if (headers[':method'] !== 'POST' || headers['content-type']?.startsWith(GRPC) !== true) {
+    rejectNonGrpc(stream)
+    return undefined
+  }
   const method = METHODS.get(path)
   const memory = new Reservation(connection.budget, { connection, disconnect: () => reset(stream) })
   const state = connection.begin(method === undefined ? 'other' : path, headers, memory)
   const call = new GrpcCall(connection, stream, state, memory)
-  if (connection.rejection !== undefined) return call.end(new GrpcError(CODE.unavailable, connection.rejection.message))
-  if (method === undefined) return call.end(unsupported(`Unknown method ${path.slice(0, 100)}.`))
-  call.serve(method, headers)
+  if (connection.rejection !== undefined) call.end(new GrpcError(CODE.unavailable, connection.rejection.message))
+  else if (method === undefined) call.end(unsupported(`Unknown method ${path.slice(0, 100)}.`))
+  else call.serve(method, headers)
+  return call
 }
 
 /** After RST_STREAM(NO_ERROR) a stream is closed but not yet destroyed, and it still emits `end`. */
@@ -74,7 +100,8 @@ function rejectNonGrpc(stream: ServerHttp2Stream): void {
   stream.resume()
 }
 
-class GrpcCall implements StreamWriter<object> {
+class GrpcCall implements StreamWriter<object>, OpenCall {
+  place = -1
   readonly #connection: CallOwner
   readonly #stream: ServerHttp2Stream
   readonly #state: CallState
@@ -83,6 +110,9 @@ class GrpcCall implements StreamWriter<object> {
   #queue: SendQueue | undefined
   #method: RpcMethod | undefined
   #handler: StreamHandler<object> | undefined
+  /** Called when the stream of a streaming call has closed. */
+  #onClosed: (() => void) | undefined
+  #needsStallTimer = false
   #hasBegun = false
   #isOver = false
   /** Bytes reserved for the message that is being received. */
@@ -108,16 +138,13 @@ class GrpcCall implements StreamWriter<object> {
   #serveOne(method: UnaryMethod, timeoutMs: number): void {
     const stream = this.#stream
     let request: Buffer | undefined
-    stream.setTimeout(STALLED_MS, () => (this.#hasBegun ? reset(stream) : stream.close()))
-    stream.on('data', (chunk: Buffer) => {
-      this.#guard(() =>
-        this.#receive(chunk, (message) => {
-          // Only the last message is kept.
-          if (request !== undefined) this.#memory.release(REQUEST_COPIES * request.length)
-          request = message
-        }),
-      )
-    })
+    this.#needsStallTimer = true
+    const take = (message: Buffer): void => {
+      // Only the last message is kept.
+      if (request !== undefined) this.#memory.release(REQUEST_COPIES * request.length)
+      request = message
+    }
+    stream.on('data', (chunk: Buffer) => this.#guard(() => this.#receive(chunk, take)))
     stream.on('end', () => {
       if (this.#isOver || isGone(stream)) return
       this.#guard(() => {
@@ -131,24 +158,32 @@ class GrpcCall implements StreamWriter<object> {
         )
       })
     })
-    stream.on('close', () => this.#closed())
+  }
+
+  startStallTimer(): void {
+    const stream = this.#stream
+    if (!this.#needsStallTimer || isGone(stream)) return
+    this.#needsStallTimer = false
+    stream.setTimeout(STALLED_MS, () => (this.#hasBegun ? reset(stream) : stream.close()))
   }
 
   #respond(method: UnaryMethod, response: Encodable<object>): void {
     if (this.#isOver || isGone(this.#stream)) return
-    const pieces = isLarge(method.response, response) ? framePieces(method, response) : undefined
+    const bytes = encodeWithin(method.response, response, FRAME_HEADER_BYTES, SLICE_BYTES)
+    if (bytes === undefined) return this.#respondInPieces(framePieces(method, response))
     this.#begin()
     this.#state.done()
-    if (pieces !== undefined) {
-      writePieces(this.#memory, this.#stream, pieces).then(
-        () => this.#guard(() => this.#endResponse()),
-        (error: unknown) => this.end(error),
-      )
-      return
-    }
-    const bytes = frame(method, response)
     this.#memory.charge(bytes.length - this.#memory.bytes)
-    this.#endResponse(bytes)
+    this.#endResponse(withLength(bytes))
+  }
+
+  #respondInPieces(pieces: ResponsePieces): void {
+    this.#begin()
+    this.#state.done()
+    writePieces(this.#memory, this.#stream, pieces).then(
+      () => this.#guard(() => this.#endResponse()),
+      (error: unknown) => this.end(error),
+    )
   }
 
   #endResponse(bytes?: Buffer): void {
@@ -211,12 +246,11 @@ class GrpcCall implements StreamWriter<object> {
     stream.on('end', () => {
       if (!this.#isOver) handler.ended()
     })
-    stream.on('close', () => {
+    this.#onClosed = () => {
       forget()
       unneeded()
-      this.#closed()
       handler.closed()
-    })
+    }
   }
 
   resume(): void {
@@ -274,7 +308,7 @@ class GrpcCall implements StreamWriter<object> {
     else {
       // A Trailers-Only response: the status is sent in the only header block.
       const identity = { 'grpc-accept-encoding': 'identity' }
-      stream.respond({ ':status': 200, 'content-type': GRPC, ...identity, ...this.#result }, { endStream: true })
+      stream.respond({ ...RESPONSE_HEADERS, ...identity, ...this.#result }, { endStream: true })
     }
     // Discard further input until the client closes the stream or the linger timeout expires.
     stream.resume()
@@ -287,6 +321,7 @@ class GrpcCall implements StreamWriter<object> {
    */
   #closeWhenIdle(): void {
     const stream = this.#stream
+    this.#needsStallTimer = false
     let hasSentStatus = !this.#hasBegun
     const timeoutMs = hasSentStatus || stream.session?.closed === true ? LINGER_MS : STALLED_MS
     stream.setTimeout(timeoutMs, () => (hasSentStatus ? stream.close() : reset(stream)))
@@ -303,7 +338,7 @@ class GrpcCall implements StreamWriter<object> {
     stream.on('wantTrailers', () => {
       if (!isGone(stream)) stream.sendTrailers(this.#result)
     })
-    stream.respond({ ':status': 200, 'content-type': GRPC }, { waitForTrailers: true })
+    stream.respond(RESPONSE_HEADERS, RESPONSE_OPTIONS)
   }
 
   /** Runs `act`, and ends the call if it throws. */
@@ -316,20 +351,18 @@ class GrpcCall implements StreamWriter<object> {
     }
   }
 
-  #closed(): void {
+  closed(): void {
     this.#isOver = true
     this.#frames.clear()
     this.#memory.close()
     this.#state.done()
+    this.#onClosed?.()
   }
 }
 
 /** Encodes a message with its gRPC frame header. */
-function frame({ response }: RpcMethod, message: Encodable<object>): Buffer {
-  const bytes = encode(response, message, FRAME_HEADER_BYTES)
-  bytes.writeUInt32BE(bytes.length - FRAME_HEADER_BYTES, 1)
-  return bytes
-}
+const frame = ({ response }: RpcMethod, message: Encodable<object>): Buffer =>
+  withLength(encode(response, message, FRAME_HEADER_BYTES))
 
 function framePieces({ response }: RpcMethod, message: Encodable<object>): ResponsePieces {
   const length = encodedLength(response, message)

@@ -23,6 +23,7 @@ interface Messages {
 }
 
 export interface UnaryMethod extends Messages {
+  /** May throw or reject. */
   readonly handle: (context: RpcContext, request: object) => Promise<Encodable<object>>
   /** The method is served without a leader even if the caller requires one. */
   readonly ignoresHasLeader?: boolean
@@ -47,7 +48,8 @@ const unary = <Q extends object, A extends object>(
   request,
   response,
   paths: paths.split(' ').filter((path) => path !== ''),
-  handle: async (context, message) => handler(context, message as Q),
+  // An async function would wrap the handler's promise in another one, which costs three more microtasks.
+  handle: (context, message) => Promise.resolve(handler(context, message as Q)),
 })
 
 const stream = <Q extends object, A extends object>(

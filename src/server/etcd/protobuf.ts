@@ -1,5 +1,6 @@
 // Encodes and decodes protobuf messages. Decoding is bounded: malformed input throws a DecodeError, and memory use
 // stays proportional to the input size.
+import { present } from '../../lib/assert.ts'
 import { asBuffer, ByteWriter, DecodeError } from '../../lib/bytes.ts'
 import type { Encodable, ProtoMessage, NamedField } from './schema.ts'
 import { DeferredField, ZERO_ID } from './schema.ts'
@@ -15,8 +16,6 @@ const DEPTH_MAX = 32
 /** Maximum number of nested messages and repeated elements in one message. It is enough for a page of 10,000 keys. */
 const ELEMENTS_MAX = 20_000
 const TWO_32 = 2 ** 32
-
-const isDelimited = ({ kind }: NamedField): boolean => kind === 'bytes' || kind === 'text' || kind === 'message'
 
 // ------------------------------------------------------------------------------------------------------------ decoding
 
@@ -42,7 +41,7 @@ class Decoder {
       const field = byNumber[Math.floor(tag / 8)]
       const wire = tag & 7
       if (field === undefined) this.#skip(wire, end)
-      else if (wire === (isDelimited(field) ? DELIMITED : VARINT)) this.#field(found, field, end, depth)
+      else if (wire === (field.isDelimited ? DELIMITED : VARINT)) this.#field(found, field, end, depth)
       else if (wire === DELIMITED && field.isRepeated) this.#packed(found, field, end)
       else throw new DecodeError(`the field ${field.name} has the wrong wire type`)
     }
@@ -50,7 +49,7 @@ class Decoder {
   }
 
   #field(found: Record<string, unknown>, field: NamedField, end: number, depth: number): void {
-    const value = isDelimited(field) ? this.#delimited(field, end, depth) : this.#scalar(field, end)
+    const value = field.isDelimited ? this.#delimited(field, end, depth) : this.#scalar(field, end)
     if (field.isRepeated) this.#append(found, field, value)
     else found[field.name] = value
   }
@@ -145,84 +144,118 @@ const KEPT_BYTES_MAX = 1_048_576
 /** Maximum size of a tag followed by a length or a varint. */
 const PREFIX_BYTES_MAX = 16
 
+type Fields = Readonly<Record<string, unknown>>
+
+const isDefault = ({ kind }: NamedField, scalar: unknown): boolean =>
+  kind === 'id' ? scalar === ZERO_ID : scalar === 0 || scalar === false
+
+/** Parses the eight hexadecimal digits of an id that start at `from`. */
+function wordOfId(id: string, from: number): number {
+  let word = 0
+  for (let at = from; at < from + 8; at++) {
+    const code = id.charCodeAt(at)
+    word = (word << 4) | ((code & 15) + 9 * (code >> 6))
+  }
+  return word
+}
+
+/** The length of a 64-bit varint, given as two 32-bit words. */
+function pairLength(high: number, low: number): number {
+  const bits = high === 0 ? 32 - Math.clz32(low | 1) : 64 - Math.clz32(high)
+  return ((bits + 6) / 7) | 0
+}
+
 /** Writes the message backwards, so that the length of a nested message is known when its prefix is written. */
 class Encoder {
   #bytes = Buffer.allocUnsafeSlow(START_BYTES)
   /** Offset of the first byte written so far. */
   #at = START_BYTES
+  #lengthMax = Infinity
 
-  /** Returns the encoded message, preceded by `headBytes` zero bytes. */
-  whole(message: ProtoMessage<object>, value: Readonly<Record<string, unknown>>, headBytes: number): Buffer {
+  /**
+   * Returns the encoded message, preceded by `headBytes` zero bytes. Returns undefined, without encoding the rest, if
+   * the message is longer than `lengthMax` or has a deferred field.
+   */
+  whole(message: ProtoMessage<object>, value: Fields, headBytes: number, lengthMax: number): Buffer | undefined {
     this.#at = this.#bytes.length
-    this.#message(message, value)
-    const result = Buffer.allocUnsafe(headBytes + this.#bytes.length - this.#at).fill(0, 0, headBytes)
+    this.#lengthMax = lengthMax
+    if (!this.#message(message, value)) return undefined
+    const result = Buffer.allocUnsafe(headBytes + this.#length)
+    for (let at = 0; at < headBytes; at++) result[at] = 0
     this.#bytes.copy(result, headBytes, this.#at)
     if (this.#bytes.length > KEPT_BYTES_MAX) this.#bytes = Buffer.allocUnsafeSlow(START_BYTES)
     return result
   }
 
-  #message({ fields }: ProtoMessage<object>, value: Readonly<Record<string, unknown>>): void {
+  /** The number of bytes written so far. Unlike an offset, it stays the same when the buffer grows. */
+  get #length(): number {
+    return this.#bytes.length - this.#at
+  }
+
+  // The methods that return a boolean return false if encoding must stop.
+
+  #message({ fields }: ProtoMessage<object>, value: Fields): boolean {
     for (let nth = fields.length - 1; nth >= 0; nth--) {
       const field = fields[nth]!
       const given = value[field.name]
       if (given === undefined) continue
-      if (!field.isRepeated) {
-        this.#field(field, given, field.isOptional)
-        continue
-      }
-      const all = given as readonly unknown[]
-      for (let at = all.length - 1; at >= 0; at--) this.#field(field, all[at], true)
+      if (!(field.isRepeated ? this.#repeated(field, given) : this.#field(field, given, field.isOptional))) return false
     }
+    return true
   }
 
-  #field(field: NamedField, value: unknown, isNeeded: boolean): void {
-    if (isDelimited(field)) {
-      if (!isNeeded && (value as string | Uint8Array).length === 0) return
-      // The position is measured from the end of the buffer, because offsets change when the buffer grows.
-      const behind = this.#bytes.length - this.#at
-      this.#content(field, value)
-      this.#number(this.#bytes.length - this.#at - behind)
-      this.#number(field.number * 8 + DELIMITED)
-      return
-    }
-    if (!isNeeded && (value === 0 || value === false || value === ZERO_ID)) return
-    this.#room(PREFIX_BYTES_MAX)
-    if (field.kind === 'id')
-      this.#pair(parseInt((value as string).slice(0, 8), 16), parseInt((value as string).slice(8), 16))
-    else this.#number(Number(value))
-    this.#number(field.number * 8 + VARINT)
+  #repeated(field: NamedField, all: unknown): boolean {
+    if (!Array.isArray(all)) return false
+    for (let at = all.length - 1; at >= 0; at--) if (!this.#field(field, all[at], true)) return false
+    return true
   }
 
-  #content({ kind, message }: NamedField, value: unknown): void {
-    if (message !== undefined) {
-      this.#message(message(), value as Readonly<Record<string, unknown>>)
+  #field(field: NamedField, value: unknown, isNeeded: boolean): boolean {
+    if (field.isDelimited) {
+      if (!isNeeded && (value as string | Uint8Array).length === 0) return true
+      const before = this.#length
+      if (!this.#content(field, value)) return false
       this.#room(PREFIX_BYTES_MAX)
-      return
+      this.#number(this.#length - before)
+      this.#number(field.number * 8 + DELIMITED)
+    } else {
+      if (!isNeeded && isDefault(field, value)) return true
+      this.#room(PREFIX_BYTES_MAX)
+      if (field.kind === 'id') this.#pair(wordOfId(value as string, 0), wordOfId(value as string, 8))
+      else this.#number(Number(value))
+      this.#number(field.number * 8 + VARINT)
     }
+    return this.#length <= this.#lengthMax
+  }
+
+  #content({ kind, message }: NamedField, value: unknown): boolean {
+    if (message !== undefined) return this.#message(message(), value as Fields)
     const bytes = kind === 'text' ? Buffer.from(value as string) : (value as Uint8Array)
+    if (this.#length + bytes.length > this.#lengthMax) return false
     this.#room(bytes.length + PREFIX_BYTES_MAX)
     this.#at -= bytes.length
     this.#bytes.set(bytes, this.#at)
+    return true
   }
 
   #number(value: number): void {
     if (value >= 0 && value < 0x80) this.#bytes[--this.#at] = value
-    else this.#pair(Math.floor(value / TWO_32) >>> 0, value >>> 0)
+    else this.#pair(Math.floor(value / TWO_32) | 0, value | 0)
   }
 
+  /** Writes a 64-bit varint, given as two 32-bit words. */
   #pair(high: number, low: number): void {
-    let length = 1
-    for (let [h, l] = [high, low]; h !== 0 || l >= 0x80; length++) {
-      l = ((l >>> 7) | (h << 25)) >>> 0
+    const bytes = this.#bytes
+    const last = this.#at - 1
+    this.#at -= pairLength(high, low)
+    let h = high
+    let l = low
+    for (let at = this.#at; at < last; at++) {
+      bytes[at] = l | 0x80
+      l = (l >>> 7) | (h << 25)
       h >>>= 7
     }
-    this.#at -= length
-    let [h, l] = [high, low]
-    for (let at = this.#at; at < this.#at + length; at++) {
-      this.#bytes[at] = (l & 0x7f) | (at < this.#at + length - 1 ? 0x80 : 0)
-      l = ((l >>> 7) | (h << 25)) >>> 0
-      h >>>= 7
-    }
+    bytes[last] = l
   }
 
   #room(length: number): void {
@@ -240,7 +273,15 @@ const encoder = new Encoder()
 
 /** Encodes a message, preceded by `headBytes` zero bytes for a frame header. */
 export const encode = <T extends object>(message: ProtoMessage<T>, value: Encodable<T>, headBytes = 0): Buffer =>
-  encoder.whole(message, value, headBytes)
+  present(encoder.whole(message, value, headBytes, Infinity), 'a message without deferred fields')
+
+/** Like `encode`, but returns undefined if the message is longer than `lengthMax` or has a deferred field. */
+export const encodeWithin = <T extends object>(
+  message: ProtoMessage<T>,
+  value: Encodable<T>,
+  headBytes: number,
+  lengthMax: number,
+): Buffer | undefined => encoder.whole(message, value, headBytes, lengthMax)
 
 // ----------------------------------------------------------------------------------------------------------- measuring
 
@@ -248,7 +289,7 @@ export const encode = <T extends object>(message: ProtoMessage<T>, value: Encoda
 export function encodedLength({ fields }: ProtoMessage<object>, value: object): number {
   let length = 0
   for (const field of fields) {
-    const given = (value as Readonly<Record<string, unknown>>)[field.name]
+    const given = (value as Fields)[field.name]
     if (given === undefined) continue
     if (!field.isRepeated) length += fieldLength(field, given, field.isOptional)
     else if (given instanceof DeferredField) length += given.encodedLength
@@ -260,15 +301,13 @@ export function encodedLength({ fields }: ProtoMessage<object>, value: object): 
 /** The encoded length of one value, including its tag. A default value takes no bytes unless `isNeeded` is set. */
 export function fieldLength(field: NamedField, value: unknown, isNeeded: boolean): number {
   const tagLength = varintLength(field.number * 8)
-  if (isDelimited(field)) {
+  if (field.isDelimited) {
     const length = contentLength(field, value)
     return length === 0 && !isNeeded ? 0 : tagLength + varintLength(length) + length
   }
-  if (!isNeeded && (value === 0 || value === false || value === ZERO_ID)) return 0
+  if (!isNeeded && isDefault(field, value)) return 0
   if (field.kind !== 'id') return tagLength + varintLength(Number(value))
-  const high = parseInt((value as string).slice(0, 8), 16)
-  if (high === 0) return tagLength + varintLength(parseInt((value as string).slice(8), 16))
-  return tagLength + Math.ceil((64 - Math.clz32(high)) / 7)
+  return tagLength + pairLength(wordOfId(value as string, 0), wordOfId(value as string, 8))
 }
 
 function contentLength({ kind, message }: NamedField, value: unknown): number {

@@ -16,7 +16,7 @@ import type {
   NodeReadResult,
   NodeReadOptions,
 } from '../../node/facade.ts'
-import { callNode, keyValue, MEMORY_WAIT_MS, rangeOf, linearizable, timeLeft } from './context.ts'
+import { callNode, keyValue, MEMORY_WAIT_MS, rangeOf, linearizable, readOptions, timeLeft } from './context.ts'
 import type { RpcContext } from './context.ts'
 import { RangeResponse, SORT_ORDER, SORT_TARGET } from './messages.ts'
 import type { KeyValue, RangeRequest } from './messages.ts'
@@ -35,7 +35,15 @@ const KEPT_BYTES_MAX = 8 * MiB
 const SORTED_BYTES_MAX = 128 * MiB
 
 /** The `kvs` of the result may be a `DeferredField`, unless the request sorts by something other than the key. */
-export async function range(context: RpcContext, request: RangeRequest): Promise<RangeResult> {
+export function range(context: RpcContext, request: RangeRequest): Promise<RangeResult> {
+  // Most requests read the latest value of one key. That takes a single step, so it never needs a retry.
+  const isLatestValue = request.key.length > 0 && request.range_end.length === 0 && request.revision <= 0
+  if (isLatestValue && context.memory.bytes < KEPT_BYTES_MAX)
+    return oneKey(context, request, optionsOf(context, request), undefined)
+  return readWithRetries(context, request)
+}
+
+async function readWithRetries(context: RpcContext, request: RangeRequest): Promise<RangeResult> {
   const reservedBytes = context.memory.bytes
   do {
     try {
@@ -63,10 +71,8 @@ async function withCatchUp<T>(request: RangeRequest, attempt: (request: RangeReq
   }
 }
 
-const optionsOf = (context: RpcContext, request: RangeRequest): NodeReadOptions => ({
-  ...linearizable(context),
-  consistency: request.serializable ? 'stale' : 'linearizable',
-})
+const optionsOf = (context: RpcContext, request: RangeRequest): NodeReadOptions =>
+  readOptions(context, request.serializable ? 'stale' : 'linearizable')
 
 const listingOf = (request: RangeRequest): ListRequest => ({
   range: rangeOf(request.key, request.range_end),
@@ -111,8 +117,8 @@ async function oneKey(
   })
   const header = context.store.header(found.revision)
   if (found.entry === undefined) return { header }
-  const kvs = select(request, [keyValue(found.entry, request.keys_only)]).kvs
-  return { header, count: 1, ...(request.count_only ? {} : { kvs }) }
+  const { kvs } = select(request, [keyValue(found.entry, request.keys_only)])
+  return request.count_only ? { header, count: 1 } : { header, count: 1, kvs }
 }
 
 const count = ({ node }: RpcContext, all: ListRequest, options: NodeReadOptions): Promise<NodeListResult> =>

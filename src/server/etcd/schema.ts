@@ -15,13 +15,15 @@ export interface ProtoField<T> {
   readonly isOptional: boolean
   /** The names of an enum's values, indexed by number. */
   readonly names: readonly string[]
-  readonly message?: () => ProtoMessage<object>
+  readonly message?: (() => ProtoMessage<object>) | undefined
   /** A phantom field that carries the type. It is never set. */
   readonly type?: T
 }
 
 export interface NamedField extends ProtoField<unknown> {
   readonly name: string
+  /** Whether the value is encoded with a length prefix. */
+  readonly isDelimited: boolean
 }
 
 export interface ProtoMessage<T extends object> {
@@ -116,8 +118,15 @@ function defaultOf({ isRepeated, isOptional, kind }: ProtoField<unknown>): unkno
   return isOptional ? undefined : DEFAULTS[kind]
 }
 
+/** Gives all fields the same object shape, which makes the codec's property accesses fast. */
+function named(name: string, field: ProtoField<unknown>): NamedField {
+  const { number, kind, isRepeated, isOptional, names } = field
+  const isDelimited = kind === 'bytes' || kind === 'text' || kind === 'message'
+  return { name, number, kind, isRepeated, isOptional, isDelimited, names, message: field.message }
+}
+
 export function message<S extends Shape>(shape: S): ProtoMessage<Fields<S>> {
-  const fields = Object.entries(shape).map(([name, field]): NamedField => Object.assign(field, { name }))
+  const fields = Object.entries(shape).map(([name, field]) => named(name, field))
   const byNumber: (NamedField | undefined)[] = []
   for (const field of fields) byNumber[field.number] = field
   const empty = Object.fromEntries(fields.map((field) => [field.name, defaultOf(field)])) as Fields<S>

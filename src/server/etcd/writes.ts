@@ -18,8 +18,15 @@ import { ETCD, unsupported } from './status.ts'
 export function putCommand({ key, value, lease, prev_kv: wantsPrevious }: PutRequest): PutCommand {
   if (key.length === 0) throw ETCD.keyMissing()
   if (value.length > WIRE_LIMITS.valueBytesMax) throw ETCD.tooLarge()
-  const plain = { key: keyFromBytes(key), value, contentType: '', condition: NO_CONDITION, wantsPrevious }
-  return lease === ZERO_ID ? { op: 'put', ...plain } : { op: 'put', ...plain, lease }
+  const command: PutCommand = {
+    op: 'put',
+    key: keyFromBytes(key),
+    value,
+    contentType: '',
+    condition: NO_CONDITION,
+    wantsPrevious,
+  }
+  return lease === ZERO_ID ? command : { ...command, lease }
 }
 
 /** Translates a put with `ignore_value` or `ignore_lease` inside a transaction. */
