@@ -19,6 +19,16 @@ export const EMPTY_BYTES: Uint8Array = new Uint8Array(0)
 
 export const equalBytes = (a: Uint8Array, b: Uint8Array): boolean => Buffer.compare(a, b) === 0
 
+/** Parses the eight hexadecimal digits that start at `from` into a signed 32-bit integer. They must be valid. */
+export function hexWord(text: string, from: number): number {
+  let word = 0
+  for (let at = from; at < from + 8; at++) {
+    const code = text.charCodeAt(at)
+    word = (word << 4) | ((code & 15) + 9 * (code >> 6))
+  }
+  return word
+}
+
 /** Decodes canonical base64url. Returns undefined for padding, invalid characters or non-zero trailing bits. */
 export function fromBase64url(text: string): Buffer | undefined {
   const bytes = Buffer.from(text, 'base64url')

@@ -33,7 +33,10 @@ function sumOfTerms(input: string): number | undefined {
   const text = input.trim().toLowerCase()
   let sumMs = 0
   let consumed = 0
-  for (const [term, amount = '1', unit] of text.matchAll(TERM)) {
+  // `matchAll` would copy the regular expression, which takes longer than the rest of this function.
+  TERM.lastIndex = 0
+  for (let match = TERM.exec(text); match !== null; match = TERM.exec(text)) {
+    const [term, amount = '1', unit] = match
     const unitMs = UNITS.find(([names]) => names.test(unit!))?.[1]
     if (unitMs === undefined) return undefined
     sumMs += Number(amount) * unitMs

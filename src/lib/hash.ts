@@ -52,10 +52,29 @@ export class HashSum {
 
 export const equalHash = (a: Hash64, b: Hash64): boolean => a.hi === b.hi && a.lo === b.lo
 
-/** 16 hex digits. */
-export const hashToHex = (hash: Hash64): string => wordToHex(hash.hi) + wordToHex(hash.lo)
+/** 16 hex digits. Every put with a TTL calls this, and `toString(16)` is several times slower. */
+export const hashToHex = ({ hi, lo }: Hash64): string =>
+  String.fromCharCode(
+    digit(hi >> 28),
+    digit(hi >> 24),
+    digit(hi >> 20),
+    digit(hi >> 16),
+    digit(hi >> 12),
+    digit(hi >> 8),
+    digit(hi >> 4),
+    digit(hi),
+    digit(lo >> 28),
+    digit(lo >> 24),
+    digit(lo >> 20),
+    digit(lo >> 16),
+    digit(lo >> 12),
+    digit(lo >> 8),
+    digit(lo >> 4),
+    digit(lo),
+  )
 
-const wordToHex = (word: number): string => (word >>> 0).toString(16).padStart(8, '0')
+/** The character code of the hexadecimal digit for the lowest four bits. */
+const digit = (bits: number): number => '0123456789abcdef'.charCodeAt(bits & 15)
 
 /** From this length on, creating a DataView to read whole words pays off. */
 const VIEWED_MIN = 32

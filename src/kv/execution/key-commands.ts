@@ -22,7 +22,7 @@ import { Hasher64, hashToHex } from '../../lib/hash.ts'
 import { AppendBuffer } from './append-buffer.ts'
 import type { CommandAuthorizer } from './command-authorizer.ts'
 import { KeyWriter, unlessTombstone } from './key-writer.ts'
-import type { LeaseTable } from '../tables/lease-table.ts'
+import type { LeaseRecord, LeaseTable } from '../tables/lease-table.ts'
 import { KV_LIMITS } from '../limits.ts'
 import { KEYS_PER_SLICE } from './slices.ts'
 import type { Steps } from './slices.ts'
@@ -80,15 +80,15 @@ export class KeyCommands {
     const last = keys.last(command.key)
     const current = unlessTombstone(last)
     if (!holds(command.condition, current)) return this.#failed(current)
-    let lease: LeaseId = ''
+    let lease: LeaseRecord | undefined
     if (command.lease !== undefined || command.ttlMs !== undefined) {
       const reason = this.#leaseRejection(command)
       if (reason !== undefined) return this.rejected(reason)
       lease = this.#leaseFor(command)
     }
     const previous = command.wantsPrevious && current ? keys.entry(command.key, current) : undefined
-    keys.change(last, command, lease)
-    if (lease !== '' && current !== undefined) this.#noteFirstLease(command.key)
+    keys.change(last, command, lease?.id ?? '')
+    if (lease !== undefined && current !== undefined) this.#noteFirstLease(command.key)
     this.#attach(command.key, lease)
     return { kind: 'put', revision: keys.revision, isCreated: current === undefined, previous }
   }
@@ -155,7 +155,7 @@ export class KeyCommands {
     const content = { key, value: newValue ?? kept?.value, contentType: kept?.contentType ?? '' }
     keys.change(current, content, newLease ?? this.leaseOf(key))
     if (newLease !== undefined && newLease !== '') this.#noteFirstLease(key)
-    if (newLease !== undefined) this.#attach(key, newLease)
+    if (newLease !== undefined) this.#attach(key, this.#leases.get(newLease))
     return { kind: 'put', revision: keys.revision, isCreated: false, previous }
   }
 
@@ -184,7 +184,7 @@ export class KeyCommands {
 
   deleteKey(key: KeyString, current: KeyPointer): void {
     this.writeTombstone(key, current)
-    this.#attach(key, '')
+    this.#attach(key, undefined)
   }
 
   /**
@@ -203,12 +203,8 @@ export class KeyCommands {
     if (this.leaseOf(key) === '') this.keys.noteMayExpire(key)
   }
 
-  #attach(key: KeyString, lease: LeaseId): void {
-    if (lease === '') {
-      if (this.#leases.attachedCount > 0) this.#leases.attach(key, undefined)
-      return
-    }
-    this.#leases.attach(key, this.#leases.get(lease))
+  #attach(key: KeyString, lease: LeaseRecord | undefined): void {
+    if (lease !== undefined || this.#leases.attachedCount > 0) this.#leases.attach(key, lease)
   }
 
   #leaseRejection({ key, lease, ttlMs }: Pick<PutCommand, 'key' | 'lease' | 'ttlMs'>): RejectionReason | undefined {
@@ -222,14 +218,13 @@ export class KeyCommands {
   }
 
   /** Returns the lease that the command names, or creates a private lease for `ttlMs`. */
-  #leaseFor({ lease, ttlMs }: PutCommand): LeaseId {
-    if (ttlMs === undefined) return lease ?? ''
+  #leaseFor({ lease, ttlMs }: PutCommand): LeaseRecord | undefined {
+    if (ttlMs === undefined) return this.#leases.get(lease ?? '')
     const { index, clusterTimeMs } = this.#context
     let id = privateLeaseId(index, this.#privateLeases++)
     while (this.#leases.get(id) !== undefined) id = privateLeaseId(index, this.#privateLeases++)
     const { account } = this.#authorizer
-    this.#leases.create(id, { ttlMs, expiresAtMs: clusterTimeMs + ttlMs, isPrivate: true, account })
-    return id
+    return this.#leases.create(id, { ttlMs, expiresAtMs: clusterTimeMs + ttlMs, isPrivate: true, account })
   }
 }
 

@@ -5,13 +5,15 @@ import type { LeaseId, LockKind } from '../../api/commands.ts'
 import { assert } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { rowHash } from '../digest.ts'
+import { AttachedKeys } from './attached-keys.ts'
 import { ExpiryQueue } from './expiry-queue.ts'
 import type { Expiring } from './expiry-queue.ts'
 import { classOf, LEASE_CLASSES, LeaseQuota, perClass } from './lease-quota.ts'
 import type { LeaseClass } from './lease-quota.ts'
 import { KV_LIMITS } from '../limits.ts'
-import { ATTACHMENT_VALUE, attachmentPrefix, attachmentRow, encodeLease, leaseRow, rowOf } from './rows.ts'
+import { ATTACHMENT_VALUE, attachmentPrefix, encodeLease, isSameLease, leaseRow, rowOf } from './rows.ts'
 import type { LeaseFields, TableRow, RowWriter } from './rows.ts'
+import type { RowKey } from '../types.ts'
 import type { UndoLog } from './undo-log.ts'
 
 export interface LeaseRecord extends Expiring, LeaseFields {
@@ -19,9 +21,11 @@ export interface LeaseRecord extends Expiring, LeaseFields {
   readonly leaseClass: LeaseClass
   account: string
   expiresAtMs: number
-  readonly keys: Set<KeyString>
+  readonly keys: AttachedKeys
   /** The lock queue entry that is removed together with this lease. */
   place: QueueEntry | undefined
+  /** Whether the lease has changed or been removed in this entry. */
+  isDirty: boolean
   readonly row: TableRow
 }
 
@@ -38,19 +42,23 @@ export interface QueueEntry {
   readonly row: TableRow
 }
 
+interface DirtyAttachment {
+  readonly id: LeaseId
+  readonly key: KeyString
+  readonly row: TableRow
+}
+
 export class LeaseTable {
   readonly #leases = new Map<LeaseId, LeaseRecord>()
   readonly #leaseOf = new Map<KeyString, LeaseRecord>()
   readonly #expiries = perClass(() => new ExpiryQueue<LeaseRecord>())
   readonly #quota = new LeaseQuota()
   readonly #undo: UndoLog
+  // These two are replaced for each entry, not cleared (docs/decisions/short-lived-collections.md).
   /** Leases changed or removed in this entry. */
-  readonly #dirty = new Set<LeaseRecord>()
+  #dirty: LeaseRecord[] = []
   /** Attachments changed in this entry. Each `row` reflects the stored state before the entry. */
-  readonly #dirtyAttachments = new Map<
-    string,
-    { readonly id: LeaseId; readonly key: KeyString; readonly row: TableRow }
-  >()
+  #dirtyAttachments = new Map<RowKey, DirtyAttachment>()
 
   constructor(undo: UndoLog) {
     this.#undo = undo
@@ -135,14 +143,15 @@ export class LeaseTable {
   }
 
   create(id: LeaseId, fields: LeaseFields, leaseClass = classOf(fields)): LeaseRecord {
-    const lease = newLease(id, fields, leaseClass)
+    const lease = newLease(id, fields, leaseClass, rowOf(leaseRow(id)))
     this.#insert(lease)
+    this.#markDirty(lease)
     if (this.#undo.isRecording) this.#undo.note(() => this.#drop(lease))
     return lease
   }
 
   remove(lease: LeaseRecord): void {
-    assert(lease.keys.size === 0, `lease ${lease.id} still has ${lease.keys.size} keys`)
+    if (lease.keys.size > 0) assert(false, `lease ${lease.id} still has ${lease.keys.size} keys`)
     this.#drop(lease)
     if (this.#undo.isRecording) this.#undo.note(() => this.#insert(lease))
   }
@@ -151,21 +160,21 @@ export class LeaseTable {
     if (lease.expiresAtMs === expiresAtMs) return
     lease.expiresAtMs = expiresAtMs
     this.#expiries[lease.leaseClass].track(lease)
-    this.#dirty.add(lease)
+    this.#markDirty(lease)
   }
 
   /** Assigns an unowned lease to the first account that renews it. */
   claim(lease: LeaseRecord, account: string): void {
     lease.account = account
-    this.#dirty.add(lease)
+    this.#markDirty(lease)
   }
 
   /** Attaches a key to a lease, or detaches it. A private lease is removed when its last key is detached. */
   attach(key: KeyString, lease: LeaseRecord | undefined): void {
     const current = this.#leaseOf.get(key)
     if (current === lease) return
-    this.#setLease(key, lease)
-    if (this.#undo.isRecording) this.#undo.note(() => this.#setLease(key, current))
+    this.#move(key, current, lease)
+    if (this.#undo.isRecording) this.#undo.note(() => this.#move(key, lease, current))
     if (current?.isPrivate === true && current.keys.size === 0 && current.place === undefined) this.remove(current)
   }
 
@@ -174,7 +183,7 @@ export class LeaseTable {
    * are skipped, because their rows are written at the end of the entry.
    */
   writeDetached(lease: LeaseRecord, keys: readonly KeyString[], writer: RowWriter): void {
-    const prefix = attachmentPrefix(lease.id)
+    const prefix = attachmentPrefix(lease.row.key)
     for (const key of keys) {
       const row = prefix + key
       if (this.#dirtyAttachments.has(row)) continue
@@ -200,25 +209,44 @@ export class LeaseTable {
   /** Writes up to `max` changed attachment rows. Call it only after the last command of the entry. */
   writeAttachments(writer: RowWriter, max: number): void {
     let left = max
-    for (const [rowKey, { id, key, row }] of this.#dirtyAttachments) {
+    for (const attachment of this.#dirtyAttachments.values()) {
       if (left-- === 0) return
-      this.#dirtyAttachments.delete(rowKey)
-      const isAttached = this.leaseOf(key) === id
-      if (isAttached !== (row.share !== undefined)) writer.write(row, isAttached ? ATTACHMENT_VALUE : undefined)
+      this.#dirtyAttachments.delete(attachment.row.key)
+      this.#writeAttachment(attachment, writer)
     }
   }
 
   /** Writes all remaining rows. Called at the end of the entry. */
   writeRows(writer: RowWriter): void {
-    for (const lease of this.#dirty) writer.write(lease.row, lease.isGone ? undefined : encodeLease(lease))
-    this.#dirty.clear()
-    this.writeAttachments(writer, Infinity)
+    if (this.#dirty.length > 0) this.#writeLeases(writer)
+    if (this.#dirtyAttachments.size === 0) return
+    for (const attachment of this.#dirtyAttachments.values()) this.#writeAttachment(attachment, writer)
+    this.#dirtyAttachments = new Map()
+  }
+
+  #writeLeases(writer: RowWriter): void {
+    // The leases that one entry creates often have equal fields, and then share their encoding.
+    let last: { readonly fields: LeaseFields; readonly value: Uint8Array } | undefined
+    for (const lease of this.#dirty) {
+      lease.isDirty = false
+      if (lease.isGone) {
+        writer.write(lease.row, undefined)
+        continue
+      }
+      if (last === undefined || !isSameLease(last.fields, lease)) last = { fields: lease, value: encodeLease(lease) }
+      writer.write(lease.row, last.value)
+    }
+    this.#dirty = []
+  }
+
+  #writeAttachment({ id, key, row }: DirtyAttachment, writer: RowWriter): void {
+    const isAttached = this.leaseOf(key) === id
+    if (isAttached !== (row.share !== undefined)) writer.write(row, isAttached ? ATTACHMENT_VALUE : undefined)
   }
 
   /** Loads a lease from a stored row. */
   load(row: TableRow, id: LeaseId, fields: LeaseFields, leaseClass = classOf(fields)): void {
-    this.#insert({ ...newLease(id, fields, leaseClass), row })
-    this.#dirty.clear()
+    this.#insert(newLease(id, fields, leaseClass, row))
   }
 
   /** Loads an attachment from a stored row. All leases must have been loaded first. */
@@ -232,39 +260,48 @@ export class LeaseTable {
   }
 
   #insert(lease: LeaseRecord): void {
-    assert(!this.#leases.has(lease.id), `lease ${lease.id} already exists`)
+    if (this.#leases.has(lease.id)) assert(false, `lease ${lease.id} already exists`)
     lease.isGone = false
     this.#leases.set(lease.id, lease)
     this.#quota.countLease(lease.leaseClass, 1)
     this.#expiries[lease.leaseClass].track(lease)
-    this.#dirty.add(lease)
+  }
+
+  #markDirty(lease: LeaseRecord): void {
+    if (lease.isDirty) return
+    lease.isDirty = true
+    this.#dirty.push(lease)
   }
 
   #drop(lease: LeaseRecord): void {
     lease.isGone = true
     this.#leases.delete(lease.id)
     this.#quota.countLease(lease.leaseClass, -1)
-    this.#dirty.add(lease)
+    this.#markDirty(lease)
   }
 
-  #setLease(key: KeyString, lease: LeaseRecord | undefined): void {
-    const current = this.#leaseOf.get(key)
-    if (current !== undefined) {
-      this.#touch(current.id, key, true)
-      current.keys.delete(key)
-      this.#leaseOf.delete(key)
-      this.#quota.countKey(current.leaseClass, key, -1)
+  /** Moves a key from its current lease to another one. Either may be undefined. */
+  #move(given: KeyString, from: LeaseRecord | undefined, to: LeaseRecord | undefined): void {
+    // Overwriting the key's entry in `#leaseOf` is faster than deleting and adding it, but keeps the entry's string.
+    // The new lease must then use that string too, or the key would be in memory twice.
+    const kept = to === undefined ? undefined : from?.keys.only
+    const key = kept ?? given
+    if (from !== undefined) {
+      this.#touch(from, key, true)
+      from.keys.delete(key)
+      if (kept === undefined) this.#leaseOf.delete(key)
+      this.#quota.countKey(from.leaseClass, key, -1)
     }
-    if (lease === undefined) return
-    this.#touch(lease.id, key, false)
-    lease.keys.add(key)
-    this.#leaseOf.set(key, lease)
-    this.#quota.countKey(lease.leaseClass, key, 1)
+    if (to === undefined) return
+    this.#touch(to, key, false)
+    to.keys.add(key)
+    this.#leaseOf.set(key, to)
+    this.#quota.countKey(to.leaseClass, key, 1)
   }
 
   /** Marks an attachment as dirty. On its first change in an entry, `isAttached` says whether its row is stored. */
-  #touch(id: LeaseId, key: KeyString, isAttached: boolean): void {
-    const rowKey = attachmentRow(id, key)
+  #touch({ id, row }: LeaseRecord, key: KeyString, isAttached: boolean): void {
+    const rowKey = attachmentPrefix(row.key) + key
     if (this.#dirtyAttachments.has(rowKey)) return
     const share = isAttached ? rowHash(rowKey, ATTACHMENT_VALUE) : undefined
     this.#dirtyAttachments.set(rowKey, { id, key, row: rowOf(rowKey, share) })
@@ -277,6 +314,7 @@ function newLease(
   id: LeaseId,
   { ttlMs, expiresAtMs, isPrivate, account }: LeaseFields,
   leaseClass: LeaseClass,
+  row: TableRow,
 ): LeaseRecord {
   return {
     id,
@@ -285,10 +323,11 @@ function newLease(
     ttlMs,
     expiresAtMs,
     isPrivate,
-    keys: new Set(),
+    keys: new AttachedKeys(),
     place: undefined,
     isGone: false,
+    isDirty: false,
     queuedAtMs: undefined,
-    row: rowOf(leaseRow(id)),
+    row,
   }
 }

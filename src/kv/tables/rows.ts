@@ -2,7 +2,7 @@
 // ../README.md lists their formats. A row is written with the entry that changes it, and all rows are read when the
 // state is opened. The state store does not interpret them. An unreadable row stops the node.
 import type { LeaseId, LockKind, SessionId } from '../../api/commands.ts'
-import { ByteReader, ByteWriter, DecodeError, EMPTY_BYTES } from '../../lib/bytes.ts'
+import { ByteReader, ByteWriter, DecodeError, EMPTY_BYTES, hexWord } from '../../lib/bytes.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { HashSum } from '../../lib/hash.ts'
 import type { Hash64 } from '../../lib/hash.ts'
@@ -44,7 +44,7 @@ export class RowWriter {
 }
 
 /** Converts an id to 8 big-endian bytes, one per code unit, so that row keys sort like the ids and numbers in them. */
-const idUnits = (id: string): string => Buffer.from(id, 'hex').toString('latin1')
+const idUnits = (id: string): string => wordUnits(hexWord(id, 0)) + wordUnits(hexWord(id, 8))
 const unitsId = (units: string): string => Buffer.from(units, 'latin1').toString('hex')
 const numberUnits = (value: number): string => wordUnits(Math.floor(value / 2 ** 32)) + wordUnits(value)
 const wordUnits = (word: number): string =>
@@ -53,9 +53,8 @@ const wordUnits = (word: number): string =>
 const ID_UNITS = 8
 
 export const leaseRow = (lease: LeaseId): RowKey => `ll${idUnits(lease)}`
-/** The common prefix of all attachment rows of a lease. */
-export const attachmentPrefix = (lease: LeaseId): RowKey => `lk${idUnits(lease)}`
-export const attachmentRow = (lease: LeaseId, key: KeyString): RowKey => attachmentPrefix(lease) + key
+/** The common prefix of all attachment rows of a lease, given the key of the lease's row. The attached key follows. */
+export const attachmentPrefix = (ofLease: RowKey): RowKey => `lk${ofLease.slice(2)}`
 export const sessionRow = (session: SessionId): RowKey => `ss${idUnits(session)}`
 /** The row that holds a session's results from one entry. */
 export const resultsRow = (session: SessionId, index: number): RowKey => `sr${idUnits(session)}${numberUnits(index)}`
@@ -145,6 +144,10 @@ export const encodeLease = ({ ttlMs, expiresAtMs, isPrivate, account }: LeaseFie
     .varint(expiresAtMs)
     .latin1(account)
     .finish()
+
+/** Whether two leases have the same encoding. */
+export const isSameLease = (a: LeaseFields, b: LeaseFields): boolean =>
+  a.expiresAtMs === b.expiresAtMs && a.ttlMs === b.ttlMs && a.isPrivate === b.isPrivate && a.account === b.account
 
 export function decodeLease(value: Uint8Array): LeaseFields {
   const reader = new ByteReader(value)

@@ -1,7 +1,7 @@
 // Encodes and decodes protobuf messages. Decoding is bounded: malformed input throws a DecodeError, and memory use
 // stays proportional to the input size.
 import { present } from '../../lib/assert.ts'
-import { asBuffer, ByteWriter, DecodeError } from '../../lib/bytes.ts'
+import { asBuffer, ByteWriter, DecodeError, hexWord } from '../../lib/bytes.ts'
 import type { Encodable, ProtoMessage, NamedField } from './schema.ts'
 import { DeferredField, ZERO_ID } from './schema.ts'
 
@@ -149,16 +149,6 @@ type Fields = Readonly<Record<string, unknown>>
 const isDefault = ({ kind }: NamedField, scalar: unknown): boolean =>
   kind === 'id' ? scalar === ZERO_ID : scalar === 0 || scalar === false
 
-/** Parses the eight hexadecimal digits of an id that start at `from`. */
-function wordOfId(id: string, from: number): number {
-  let word = 0
-  for (let at = from; at < from + 8; at++) {
-    const code = id.charCodeAt(at)
-    word = (word << 4) | ((code & 15) + 9 * (code >> 6))
-  }
-  return word
-}
-
 /** The length of a 64-bit varint, given as two 32-bit words. */
 function pairLength(high: number, low: number): number {
   const bits = high === 0 ? 32 - Math.clz32(low | 1) : 64 - Math.clz32(high)
@@ -221,7 +211,7 @@ class Encoder {
     } else {
       if (!isNeeded && isDefault(field, value)) return true
       this.#room(PREFIX_BYTES_MAX)
-      if (field.kind === 'id') this.#pair(wordOfId(value as string, 0), wordOfId(value as string, 8))
+      if (field.kind === 'id') this.#pair(hexWord(value as string, 0), hexWord(value as string, 8))
       else this.#number(Number(value))
       this.#number(field.number * 8 + VARINT)
     }
@@ -307,7 +297,7 @@ export function fieldLength(field: NamedField, value: unknown, isNeeded: boolean
   }
   if (!isNeeded && isDefault(field, value)) return 0
   if (field.kind !== 'id') return tagLength + varintLength(Number(value))
-  return tagLength + pairLength(wordOfId(value as string, 0), wordOfId(value as string, 8))
+  return tagLength + pairLength(hexWord(value as string, 0), hexWord(value as string, 8))
 }
 
 function contentLength({ kind, message }: NamedField, value: unknown): number {

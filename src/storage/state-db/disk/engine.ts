@@ -7,7 +7,7 @@
 import type { Revision } from '../../../kv/types.ts'
 import type { EngineCallRunner } from './engine-limiter.ts'
 
-/** An atomic group of writes. `put` copies the bytes. */
+/** An atomic group of writes. `put` and `delete` copy the bytes. */
 export interface EngineBatch {
   put(key: Uint8Array, value: Uint8Array): void
   delete(key: Uint8Array): void

@@ -1,6 +1,6 @@
 // Stores the state machine's rows: leases, sessions and locks. Their content is opaque here. The state machine keeps
 // all rows in memory, so they are read once when the state is opened and only written afterwards.
-import type { ByteWriter } from '../../../lib/bytes.ts'
+import { putLatin1 } from '../../../lib/bytes.ts'
 import type { Hash64 } from '../../../lib/hash.ts'
 import type { RowKey, StateRow } from '../../../kv/types.ts'
 import type { EngineCallRunner } from './engine-limiter.ts'
@@ -8,7 +8,7 @@ import { decodeStored } from '../format/decode-stored.ts'
 import { scanRows } from './engine.ts'
 import type { Engine } from './engine.ts'
 import { ROW_KEYSPACES, keyspaceRange, rowKeyOf } from '../format/keys.ts'
-import { beginValue, openValue, sealValue } from '../format/stored-value.ts'
+import { openValue, sealInto, storedLength } from '../format/stored-value.ts'
 
 const ROWS_PER_CALL = 512
 
@@ -69,9 +69,33 @@ export type RowDigest = (key: RowKey, value: Uint8Array) => Hash64
 
 export type StoredRow = readonly [key: RowKey, value: Uint8Array]
 
-export function encodeRow(writer: ByteWriter, key: Buffer, value: Uint8Array): Buffer {
-  beginValue(writer.reset()).bytes(value)
-  return sealValue(writer, key)
+/** Rows up to this size are encoded without allocating. */
+const REUSED_BYTES_MAX = 128
+
+/** Encodes rows for a batch. Each result is valid until the next call of the same method. */
+export class RowEncoder {
+  readonly #keys = new ReusedBuffers()
+  readonly #values = new ReusedBuffers()
+
+  key(key: RowKey): Buffer {
+    const bytes = this.#keys.ofLength(key.length)
+    putLatin1(bytes, 0, key)
+    return bytes
+  }
+
+  value(key: Buffer, value: Uint8Array): Buffer {
+    return sealInto(this.#values.ofLength(storedLength(value)), key, value)
+  }
+}
+
+/** One buffer for each length. The engine takes whole buffers, and even a view costs more than a short row. */
+class ReusedBuffers {
+  readonly #buffers = Array.from<Buffer | undefined>({ length: REUSED_BYTES_MAX + 1 })
+
+  ofLength(length: number): Buffer {
+    if (length > REUSED_BYTES_MAX) return Buffer.allocUnsafe(length)
+    return (this.#buffers[length] ??= Buffer.allocUnsafe(length))
+  }
 }
 
 /** The value is a view of `stored`. */

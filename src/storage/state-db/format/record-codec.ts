@@ -228,8 +228,18 @@ const revisionId = (reader: ByteReader): RevisionId => ({ revision: reader.varin
 
 /** Writes a length-prefixed UTF-8 string. */
 export function writeText(writer: ByteWriter, text: string): void {
+  // Lease ids and content types are short and ASCII, and a loop copies them faster than a native call.
+  if (isShortAscii(text)) return void writer.varint(text.length).latin1(text)
   const bytes = Buffer.from(text, 'utf8')
   writer.varint(bytes.length).bytes(bytes)
+}
+
+const SHORT_TEXT_MAX = 32
+
+function isShortAscii(text: string): boolean {
+  if (text.length > SHORT_TEXT_MAX) return false
+  for (let at = 0; at < text.length; at++) if (text.charCodeAt(at) >= 0x80) return false
+  return true
 }
 
 export const readText = (reader: ByteReader): string => reader.bytes(reader.varint()).toString('utf8')

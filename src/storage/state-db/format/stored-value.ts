@@ -92,6 +92,18 @@ export function sealValue(writer: ByteWriter, key: Uint8Array): Buffer {
   return writer.finish()
 }
 
+/** The length of the stored value with this payload. */
+export const storedLength = (payload: Uint8Array): number => payload.length + ENVELOPE_BYTES
+
+/** Writes a whole stored value into a buffer of exactly its length, and returns that buffer. */
+export function sealInto(stored: Buffer, key: Uint8Array, payload: Uint8Array): Buffer {
+  const end = payloadEnd(stored.length)
+  stored[0] = VALUE_FORMAT
+  stored.set(payload, payloadAt(0))
+  stored.writeUInt32LE(crc32(stored, crc32(key), 0, end), end)
+  return stored
+}
+
 /**
  * Verifies the checksum and format, and returns a reader for the payload. Throws {@link DecodeError} if either is
  * wrong.

@@ -2,10 +2,10 @@
 import { ByteWriter } from '../../../lib/bytes.ts'
 import { writeConfiguration } from '../../../node/configuration-codec.ts'
 import type { EngineBatch, StateBatch } from '../disk/engine.ts'
-import { META_KEY, NODE_KEY, pointerKey, purgeListKey, recordKey, rowKeyBytes } from '../format/keys.ts'
+import { META_KEY, NODE_KEY, pointerKey, purgeListKey, recordKey } from '../format/keys.ts'
 import { stateFormatOf, writeCheckpoints, writeMeta } from '../format/meta-codec.ts'
 import { writeFencedIndex } from '../disk/fence-migration.ts'
-import { encodeRow } from '../disk/rows.ts'
+import { RowEncoder } from '../disk/rows.ts'
 import { beginValue, sealValue } from '../format/stored-value.ts'
 import type { Generation } from './table.ts'
 
@@ -42,14 +42,14 @@ export function* encodeGeneration(generation: Generation, batch: StateBatch): Ge
     if (++operations % OPERATIONS_PER_TURN === 0) yield
   }
   for (const last of purgedLists) batch.delete(purgeListKey(last))
-  const writer = new ByteWriter()
+  const rows = new RowEncoder()
   for (const { row, value } of generation.rows.all()) {
-    const key = rowKeyBytes(row.key)
+    const key = rows.key(row.key)
     if (value === undefined) batch.delete(key)
-    else batch.put(key, encodeRow(writer, key, value))
+    else batch.put(key, rows.value(key, value))
     if (++operations % OPERATIONS_PER_TURN === 0) yield
   }
-  encodeNotes(generation, batch, writer)
+  encodeNotes(generation, batch, new ByteWriter())
 }
 
 function encodeNotes(generation: Generation, batch: EngineBatch, writer: ByteWriter): void {
