@@ -71,6 +71,11 @@ export class MemoryBudget {
     return this.#usedBytes + (this.#exempt?.bytes ?? 0)
   }
 
+  /** Whether more than half of the budget is free. Requests may then hold data that they could also read again. */
+  get isMostlyFree(): boolean {
+    return this.usedBytes < this.#limits.bytesMax / 2
+  }
+
   get waitingCount(): number {
     return this.#smallWaiters.size + this.#largeWaiters.size
   }

@@ -4,18 +4,22 @@ import { SLICE_BYTES } from '../budget/limits.ts'
 import type { ResponsePiece } from '../budget/output.ts'
 import { asBuffer } from '../../lib/bytes.ts'
 import { toJson } from './json.ts'
-import { delimitedPrefix, encode, encodedLength, fieldLength } from './protobuf.ts'
+import { decode, delimitedPrefix, encode, encodedLength, fieldLength } from './protobuf.ts'
 import { DeferredField } from './schema.ts'
 import type { ProtoMessage, NamedField } from './schema.ts'
 
 type Fields = Readonly<Record<string, unknown>>
 
-/** Either several consecutive small elements of a field, or a single large element. */
-type Run = { readonly small: readonly unknown[] } | { readonly large: unknown }
+/** Several consecutive small elements of a field, a single large element, or elements that are already encoded. */
+type Run = { readonly small: readonly unknown[] } | { readonly large: unknown } | { readonly encoded: Uint8Array }
 
 async function* runsOf(field: NamedField, given: unknown): AsyncGenerator<Run> {
   const pages = given instanceof DeferredField ? given.pages() : [field.isRepeated ? (given as unknown[]) : [given]]
   for await (const page of pages) {
+    if (page instanceof Uint8Array) {
+      yield { encoded: page }
+      continue
+    }
     let small: unknown[] = []
     let bytes = 0
     for (const element of page) {
@@ -59,7 +63,8 @@ export async function* protobufPieces(message: ProtoMessage<object>, value: obje
     const given = (value as Fields)[field.name]
     if (given === undefined) continue
     for await (const run of runsOf(field, given)) {
-      if ('small' in run) yield encode(message, only(field, run.small))
+      if ('encoded' in run) yield run.encoded
+      else if ('small' in run) yield encode(message, only(field, run.small))
       else if (field.message === undefined) {
         yield delimitedPrefix(field, (run.large as Uint8Array).length)
         yield run.large as Uint8Array
@@ -80,19 +85,25 @@ export async function* jsonPieces(message: ProtoMessage<object>, value: object):
     const name = `"${field.name}":${field.isRepeated ? '[' : ''}`
     let isOpen = false
     for await (const run of runsOf(field, given)) {
-      const text = 'small' in run ? toJson(message, only(field, run.small)) : undefined
+      const text = jsonOf(message, field, run)
       // Fields with their default value are omitted.
       if (text === '{}') continue
       yield (isOpen ? ',' : beforeField + name) + (text?.slice(1 + name.length, field.isRepeated ? -2 : -1) ?? '')
       isOpen = true
       beforeField = ','
-      if ('small' in run) continue
+      if (!('large' in run)) continue
       if (field.message === undefined) yield* base64Pieces(run.large as Uint8Array)
       else yield* jsonPieces(field.message(), run.large as object)
     }
     if (isOpen && field.isRepeated) yield ']'
   }
   yield beforeField === '{' ? '{}' : '}'
+}
+
+/** The JSON text of a message that has only this run, or undefined if the run is large. */
+function jsonOf(message: ProtoMessage<object>, field: NamedField, run: Run): string | undefined {
+  if ('encoded' in run) return toJson(message, decode(message, run.encoded))
+  return 'small' in run ? toJson(message, only(field, run.small)) : undefined
 }
 
 /** A multiple of three, so that only the last piece is padded. */

@@ -1,10 +1,10 @@
-// KV.Range: reads one key or a range, with etcd's filters and sort orders, at the latest or a past revision. A large
-// range is read twice at the same revision: once to compute the response length, which gRPC sends first, and again
-// while it is sent.
+// KV.Range: reads one key or a range, with etcd's filters and sort orders, at the latest or a past revision. A range
+// that is too large to keep in memory is read twice at the same revision: once to compute the response length, which
+// gRPC sends first, and again while it is sent.
 import { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { isEmptyRange } from '../../api/ranges.ts'
-import { ENTRY_BYTES, SMALL_BYTES } from '../budget/limits.ts'
+import { SMALL_BYTES } from '../budget/limits.ts'
 import { nextPageWithin, readWithinAsync } from '../budget/reads.ts'
 import { pageBytes, readBytes } from '../budget/sizes.ts'
 import { keyFromBytes } from '../../lib/bytes.ts'
@@ -18,19 +18,17 @@ import type {
 } from '../../node/facade.ts'
 import { callNode, keyValue, MEMORY_WAIT_MS, rangeOf, linearizable, readOptions, timeLeft } from './context.ts'
 import type { RpcContext } from './context.ts'
-import { RangeResponse, SORT_ORDER, SORT_TARGET } from './messages.ts'
-import type { KeyValue, RangeRequest } from './messages.ts'
-import { encodedLength } from './protobuf.ts'
+import { KEPT_BYTES_MAX, KeptPages, sizeOf } from './kept-pages.ts'
+import type { KeyValues } from './kept-pages.ts'
+import { SORT_ORDER, SORT_TARGET } from './messages.ts'
+import type { KeyValue, RangeRequest, RangeResponse } from './messages.ts'
 import { DeferredField } from './schema.ts'
 import type { Encodable } from './schema.ts'
 import { CODE, ETCD, GrpcError } from './status.ts'
 
 type RangeResult = Encodable<RangeResponse>
-type KeyValues = readonly Encodable<KeyValue>[]
 
 const MiB = 1_048_576
-/** A call keeps at most this many bytes of entries in memory. A larger result is read again while it is sent. */
-const KEPT_BYTES_MAX = 8 * MiB
 /** Limit on a result that is not sorted by key, because it must be held in memory to be sorted. */
 const SORTED_BYTES_MAX = 128 * MiB
 
@@ -146,11 +144,11 @@ async function onePage(
   return { header: context.store.header(page.revision), kvs, more, count: total }
 }
 
-const keyValues = (items: readonly ListedItem[], isKeyOnly: boolean): Encodable<KeyValue>[] =>
-  items.flatMap((item) => (item.kind === 'entry' ? [keyValue(item.entry, isKeyOnly)] : []))
-
-const sizeOf = (kvs: KeyValues): number =>
-  kvs.reduce((bytes, { key, value }) => bytes + ENTRY_BYTES + key!.length + (value?.length ?? 0), 0)
+function keyValues(items: readonly ListedItem[], isKeyOnly: boolean): Encodable<KeyValue>[] {
+  const kvs: Encodable<KeyValue>[] = []
+  for (const item of items) if (item.kind === 'entry') kvs.push(keyValue(item.entry, isKeyOnly))
+  return kvs
+}
 
 /** Reads the entries of a range in key order at one revision, applying the filters and the limit of a request. */
 class Scan {
@@ -241,37 +239,28 @@ class Scan {
 }
 
 /**
- * Scans a range. The entries are kept in memory if they are small and the budget has room. Otherwise only their encoded
- * length is computed, and they are read again while the response is sent.
+ * Scans a range. The entries are kept in memory if the budget has room. Otherwise only their encoded length is computed,
+ * and they are read again while the response is sent.
  */
 async function scannedRange(context: RpcContext, request: RangeRequest): Promise<RangeResult> {
-  const { memory } = context
   const scan = await Scan.open(context, request)
-  let kept: Encodable<KeyValue>[] | undefined = []
-  let keptBytes = 0
-  let length = 0
+  const kept = new KeptPages(context.memory)
   const take = (kvs: KeyValues | undefined): boolean => {
     if (kvs === undefined) return false
-    length += encodedLength(RangeResponse, { kvs })
-    const bytes = sizeOf(kvs)
-    if (kept !== undefined && memory.bytes + bytes <= KEPT_BYTES_MAX && memory.tryReserve(bytes)) {
-      kept.push(...kvs)
-      keptBytes += bytes
-    } else if (kvs.length > 0) {
-      memory.release(keptBytes)
-      keptBytes = 0
-      kept = undefined
-    }
+    kept.add(kvs)
     return !scan.isPastLimit
   }
   let isDeferred = false
   try {
     while (await scan.next().then(take));
     const summary = await scan.summary()
-    if (kept !== undefined) return { ...summary, kvs: kept }
-    isDeferred = true
-    scan.rewind()
-    return { ...summary, kvs: new DeferredField(length, () => scan.reservedPages()) as unknown as KeyValues }
+    let kvs = kept.take()
+    if (kvs === undefined) {
+      isDeferred = true
+      scan.rewind()
+      kvs = new DeferredField(kept.encodedLength, () => scan.reservedPages())
+    }
+    return { ...summary, kvs: kvs as KeyValues }
   } finally {
     if (!isDeferred) scan.close()
   }

@@ -49,14 +49,17 @@ type EncodableValue<V> = V extends Uint8Array
       ? Encodable<V>
       : V
 
-/** Replaces the array of a repeated field that is too large to hold in memory. Only large-messages.ts can encode it. */
+/** Consecutive elements of a repeated field, or their protobuf encoding with tags. */
+export type FieldPage<T> = readonly T[] | Uint8Array
+
+/** Replaces the array of a repeated field that is too large to hold as objects. Only large-messages.ts can encode it. */
 export class DeferredField<T> {
   /** The protobuf length of the whole field. */
   readonly encodedLength: number
   /** Reads the elements page by page. It may be called only once. */
-  readonly pages: () => AsyncIterable<readonly T[]>
+  readonly pages: () => AsyncIterable<FieldPage<T>> | Iterable<FieldPage<T>>
 
-  constructor(encodedLength: number, pages: () => AsyncIterable<readonly T[]>) {
+  constructor(encodedLength: number, pages: DeferredField<T>['pages']) {
     this.encodedLength = encodedLength
     this.pages = pages
   }

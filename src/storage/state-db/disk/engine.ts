@@ -26,6 +26,8 @@ export interface EngineRange {
   readonly lt: Buffer
   /** Scan in descending order. */
   readonly isReverse?: boolean
+  /** A hint that the keys are probably valid UTF-8, which LevelDB returns faster. It does not affect the result. */
+  readonly expectsText?: boolean
 }
 
 /**

@@ -83,6 +83,14 @@ const FREE_BYTES_MIN = 1024 * MiB
 
 type Database = ClassicLevel<Buffer, Buffer>
 
+/** Returns keys as strings. The bounds of a range need not be UTF-8, so they are passed to the binding as bytes. */
+const TEXT_KEYS = {
+  name: 'text-keys',
+  format: 'utf8',
+  encode: (bound: Buffer | string) => bound as string,
+  decode: (key: string) => key,
+} as const
+
 class LevelDbBatch implements EngineBatch {
   readonly #batch: ReturnType<Database['batch']>
   readonly #where: string
@@ -131,8 +139,23 @@ class LevelDbEngine implements Engine {
     return new LevelDbBatch(this.#db, this.#where)
   }
 
-  async rows({ gte, lt, isReverse = false }: EngineRange, rowsMax: number): Promise<readonly EngineRow[]> {
-    const iterator = this.#db.iterator({
+  async rows(range: EngineRange, rowsMax: number): Promise<readonly EngineRow[]> {
+    if (range.expectsText === true) {
+      // Each buffer that the binding returns has its own allocation, which costs several times as much as a string.
+      // Decoding is lossless unless it has inserted a replacement character.
+      const rows = await this.#read<string>(range, rowsMax, TEXT_KEYS)
+      if (!rows.some(([key]) => key.includes('\uFFFD'))) return rows.map(([key, value]) => [Buffer.from(key), value])
+    }
+    return await this.#read<Buffer>(range, rowsMax, 'buffer')
+  }
+
+  async #read<Key extends Buffer | string>(
+    { gte, lt, isReverse = false }: EngineRange,
+    rowsMax: number,
+    keyEncoding: 'buffer' | typeof TEXT_KEYS,
+  ): Promise<readonly (readonly [Key, Buffer])[]> {
+    const iterator = this.#db.iterator<Buffer | string, Buffer>({
+      keyEncoding,
       gte,
       lt,
       reverse: isReverse,
@@ -140,7 +163,7 @@ class LevelDbEngine implements Engine {
       fillCache: false,
     })
     try {
-      return await iterator.nextv(rowsMax)
+      return (await iterator.nextv(rowsMax)) as [Key, Buffer][]
     } catch (error) {
       throw await withCorruptFile(this.#where, error)
     } finally {

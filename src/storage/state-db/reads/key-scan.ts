@@ -1,6 +1,7 @@
 // Scans a key range in either direction by merging the database with frozen layers of the write-behind table. A layer
 // reflects the time it was frozen, whereas the database is read in chunks and may be newer. The scan can seek past a
 // prefix without reading the keys under it.
+import { isUtf8 } from 'node:buffer'
 import { isEmptyRange } from '../../../api/ranges.ts'
 import type { KeyRange } from '../../../api/commands.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
@@ -196,6 +197,8 @@ class DiskCursor implements Cursor {
   #at = 0
   #isAtEnd: boolean
   #rowsMax = ROWS_MAX
+  /** Whether the last key fetched was valid UTF-8. */
+  #expectsText = false
   head: KeyString | undefined
 
   constructor(source: ScanSource, range: KeyRange, isReverse: boolean) {
@@ -231,13 +234,14 @@ class DiskCursor implements Cursor {
   /** Fetches no more than `rowsWanted`, because the scan may end with the current page. */
   async fetch(rowsWanted: number): Promise<void> {
     const { engine, run } = this.#source
-    const range = { ...this.#rest, isReverse: this.#isReverse }
+    const range = { ...this.#rest, isReverse: this.#isReverse, expectsText: this.#expectsText }
     this.#rows = await run(() => engine.rows(range, Math.min(this.#rowsMax, rowsWanted)))
     this.#rowsMax = Math.min(this.#rowsMax * 2, ROWS_MAX)
     this.#at = 0
     const last = this.#rows.at(-1)?.[0]
     this.#isAtEnd = last === undefined
     if (last !== undefined) {
+      this.#expectsText = isUtf8(last)
       const { gte, lt } = this.#rest
       this.#rest = this.#isReverse ? { gte, lt: last } : { gte: keyAfter(last), lt }
     }
