@@ -155,7 +155,9 @@ function bytesMember(name: string, bytes: Uint8Array): string {
     const text = asBuffer(bytes).toString('latin1')
     if (PLAIN.test(text)) return `"${name}":"${text}"`
   }
-  return jsonMembers(bytesField(name, bytes))
+  const text = textOf(bytes)
+  if (text === undefined) return `"${name}64":"${asBuffer(bytes).toString('base64url')}"`
+  return `"${name}":${JSON.stringify(text)}`
 }
 
 /** Serializes an object without the enclosing braces. */
