@@ -2,7 +2,7 @@
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { Reservation } from '../budget/memory-budget.ts'
 import type { ProtocolHost, RequestMeasurement } from '../http/protocol-handler.ts'
-import type { Caller } from '../../node/facade.ts'
+import type { Caller, NodeFacade } from '../../node/facade.ts'
 import type { RpcContext } from './context.ts'
 import { CODE, errorCodeOf, ETCD, knownStatus, GrpcError } from './status.ts'
 import type { WatchQuota, EtcdServer } from './server.ts'
@@ -27,37 +27,29 @@ export class CallState {
   readonly hasToken: boolean
   readonly requiresLeader: boolean
   readonly measured: RequestMeasurement
-  readonly #base: Omit<RpcContext, 'deadlineMs' | 'hasToken'>
+  readonly #options: CallStateOptions
+  readonly #node: NodeFacade
 
-  constructor({
-    host,
-    store,
-    memory,
-    watches,
-    token,
-    caller,
-    localUrl,
-    authority,
-    measured,
-    requiresLeader,
-  }: CallStateOptions) {
-    this.host = host
-    this.hasToken = token !== undefined
-    this.requiresLeader = requiresLeader
-    this.measured = measured
-    this.#base = { store, memory, watches, localUrl, authority, measured, node: store.nodeFor(token, caller) }
+  constructor(options: CallStateOptions) {
+    this.host = options.host
+    this.hasToken = options.token !== undefined
+    this.requiresLeader = options.requiresLeader
+    this.measured = options.measured
+    this.#options = options
+    this.#node = options.store.nodeFor(options.token, options.caller)
   }
 
   context(timeoutMs: number = WIRE_LIMITS.timeoutMsDefault): RpcContext {
     // This runs for every call, and an object spread is several times slower.
-    const { store, memory, watches, localUrl, authority, measured, node } = this.#base
+    const { store, memory, watches, localUrl, authority, measured } = this.#options
+    const node = this.#node
     const deadlineMs = store.clock.now() + timeoutMs
     return { store, memory, watches, localUrl, authority, measured, node, hasToken: this.hasToken, deadlineMs }
   }
 
   /** Throws if the caller requires a leader and this node knows none. Unary calls check this before they start. */
   checkLeader(): void {
-    if (this.requiresLeader && !this.#base.store.hasLeader) throw ETCD.noLeader()
+    if (this.requiresLeader && !this.#options.store.hasLeader) throw ETCD.noLeader()
   }
 
   /** Marks the call as long-lived, which excludes it from the latency metrics. */

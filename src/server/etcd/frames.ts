@@ -66,7 +66,8 @@ export class FrameReader {
 }
 
 function lengthAt(bytes: Buffer, at: number, bytesMax: number): number {
-  if (bytes[at] !== 0) throw unsupported('Compressed messages are not supported. Disable gRPC compression in the client.')
+  if (bytes[at] !== 0)
+    throw unsupported('Compressed messages are not supported. Disable gRPC compression in the client.')
   const length = bytes.readUInt32BE(at + 1)
   if (length > bytesMax)
     throw new GrpcError(CODE.resourceExhausted, `grpc: received message larger than max (${length} vs. ${bytesMax})`)

@@ -2,7 +2,9 @@
 // clients.
 import { constants } from 'node:http2'
 import { connect } from 'node:net'
-import { beforeAll, expect, it, onTestFinished } from 'vitest'
+import { beforeAll, expect, it, onTestFinished, vi } from 'vitest'
+import { WIRE_LIMITS } from '../../../src/api/limits.ts'
+import { timeoutOf } from '../../../src/server/etcd/call-state.ts'
 import { METHODS } from '../../../src/server/etcd/methods.ts'
 import { bytes, frame, openNode } from './harness.ts'
 
@@ -156,6 +158,37 @@ it('limits the watches of a connection, and releases those of a closed stream', 
   call = greedy.stream('Watch/Watch')
   await expect.poll(() => last(1), { timeout: 20_000 }).toMatchObject({ created: true, canceled: false })
   greedy.close()
+})
+
+it('closes a unary call whose client never finishes its request, and leaves idle streams open', async () => {
+  const client = node.open()
+  const watch = client.stream('Watch/Watch')
+  const call = client.stream('KV/Put')
+  // Streams of the client and the server share this method. The stall timeout of 90 seconds becomes a millisecond.
+  const prototype = Object.getPrototypeOf(Object.getPrototypeOf(call.stream))
+  const real = prototype.setTimeout
+  const spy = vi.spyOn(prototype, 'setTimeout').mockImplementation(function (delayMs, callback) {
+    return real.call(this, delayMs === 90_000 ? 1 : delayMs, callback)
+  })
+  onTestFinished(() => spy.mockRestore())
+  await expect(call.result).rejects.toThrow()
+  watch.send({ create_request: { key: bytes('idle') } })
+  expect(await watch.next()).toMatchObject({ created: true })
+  client.close()
+  await watch.result.catch(() => {})
+})
+
+it.each([
+  ['4999871u', 4_999.871],
+  ['2S', 2_000],
+  ['1n', 1],
+  ['99999999H', WIRE_LIMITS.timeoutMsMax],
+  ...[undefined, '', 'S', '5', '5x', '-5S', '1.5S', '123456789m', ['1S', '2S']].map((header) => [
+    header,
+    WIRE_LIMITS.timeoutMsDefault,
+  ]),
+])('reads the grpc-timeout %j as %d ms', (header, timeoutMs) => {
+  expect(timeoutOf(header)).toBeCloseTo(timeoutMs)
 })
 
 it('releases calls that the client resets, and limits the calls of a connection', async () => {

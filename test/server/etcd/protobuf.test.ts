@@ -4,7 +4,7 @@ import { expect, it } from 'vitest'
 import { DecodeError } from '../../../src/lib/bytes.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import * as m from '../../../src/server/etcd/messages.ts'
-import { decode, encode } from '../../../src/server/etcd/protobuf.ts'
+import { decode, encode, encodedLength, encodeWithin } from '../../../src/server/etcd/protobuf.ts'
 import { ZERO_ID } from '../../../src/server/etcd/schema.ts'
 
 const bytes = (text) => Buffer.from(text)
@@ -127,6 +127,17 @@ it('round-trips random messages', () => {
       const value = randomMessage(prng, message)
       if (!isDeepStrictEqual(decode(message, encode(message, value)), value)) expect.fail(`SEED=${SEED}`)
     }
+  }
+})
+
+it('computes the length of random messages, and encodes them only within a limit', () => {
+  const prng = new Prng(SEED)
+  for (const message of ALL) {
+    const value = randomMessage(prng, message)
+    const whole = encode(message, value)
+    expect(encodedLength(message, value), `SEED=${SEED}`).toBe(whole.length)
+    expect(encodeWithin(message, value, 0, whole.length), `SEED=${SEED}`).toEqual(whole)
+    if (whole.length > 0) expect(encodeWithin(message, value, 0, whole.length - 1), `SEED=${SEED}`).toBeUndefined()
   }
 })
 

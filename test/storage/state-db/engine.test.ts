@@ -50,6 +50,24 @@ async function all(engine: Engine, gte: string, lt: string, isReverse = false): 
 }
 
 describe.each(STORES)('the engine %s', (_name, makeStore) => {
+  it('returns the same rows when it expects text, whatever bytes the keys and bounds have', async () => {
+    const engine = await (await makeStore()).open(1, 'new')
+    // ASCII, NUL, two- and four-byte characters, a byte-order mark, U+FFFD, a surrogate, and two invalid sequences.
+    const keys = ['61', '6100', '61c3', '61c3a4', '61eda080', '61efbbbf', '61efbfbd', '61f09f9880', '61ff', 'efbbbf61']
+    const batch = engine.batch()
+    for (const key of keys) batch.put(Buffer.from(key, 'hex'), b(key))
+    await batch.write()
+    const bounds = [...keys, 'ff'].map((key) => Buffer.from(key, 'hex'))
+    for (const [from, gte] of bounds.entries()) {
+      for (let to = from + 1; to < bounds.length; to++) {
+        const rows = await engine.rows({ gte, lt: bounds[to]!, expectsText: true }, 100)
+        const expected = keys.slice(from, to).map((key) => [key, key])
+        expect(rows.map(([key, value]) => [key.toString('hex'), value.toString()])).toEqual(expected)
+      }
+    }
+    await engine.close()
+  })
+
   it('reads what batches wrote, in order, deletions included', async () => {
     const engine = await (await makeStore()).open(1, 'new')
     await write(engine, { b: '2', a: '1', c: '3', d: '4' })
