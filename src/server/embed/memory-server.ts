@@ -36,6 +36,7 @@ type SharedOptions =
   | 'versions'
   | 'backupStatus'
   | 'metrics'
+  | 'stores'
   | 'nodeFor'
   | 'newLeaseId'
   | 'onAssertionFailure'
