@@ -59,6 +59,7 @@ const QUICK = find(
     'test/node/{failover,reads,writes}.test.ts',
     'test/server/etcd/{range,txn}.test.ts',
     'test/server/http/{conditions,keys,leases,locks,openapi,ranges,readme,txn}.test.ts',
+    'test/server/stores/{catalog-changes,routes}.test.ts',
     'test/storage/state-db/state-db.test.ts',
     'test/system/mutation/patches.test.ts',
   ],

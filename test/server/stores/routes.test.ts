@@ -1,0 +1,111 @@
+// The routes of /v1/stores on a real in-memory node. Only the responses of the other machines are scripted.
+import { Value } from 'typebox/value'
+import { expect, onTestFinished, test } from 'vitest'
+import { QuorateError } from '../../../src/api/errors.ts'
+import * as schemas from '../../../src/api/json/schemas.ts'
+import { systemClock } from '../../../src/server/start-node.ts'
+import { MemoryServer } from '../../../src/server/embed/memory-server.ts'
+import { MainStore } from '../../../src/server/stores/main-store.ts'
+import { StoreAdmin } from '../../../src/server/stores/store-admin.ts'
+import { startObservedNode } from '../../support/observed-node.ts'
+
+const MACHINES = ['n1', 'n2', 'n3', 'n4']
+
+class FourMachines extends MainStore {
+  get machines() {
+    return MACHINES.map((name) => ({ id: name, name, peer: `${name}:7701` }))
+  }
+
+  async ask(call, _, names = MACHINES) {
+    return new Map(names.map((name) => [name, call === 'addresses' ? { listen: { host: '0.0.0.0', port: 7700 } } : []]))
+  }
+}
+
+async function open(options = {}) {
+  const node = await startObservedNode()
+  onTestFinished(() => node.close())
+  await expect.poll(() => node.real.identity().life).not.toBeNull()
+  const stores = new StoreAdmin(new FourMachines(node.real, systemClock), { port: 7700, ...options })
+  const logger = { warn: console.warn, error: console.error }
+  const server = new MemoryServer({ node, nodeFor: () => node, logger, versions: {}, stores })
+  const ask = (method, path, document) =>
+    new Promise((resolve, reject) => {
+      const [chunks, response] = [[], {}]
+      const body = document && Buffer.from(JSON.stringify(document))
+      server.serve(
+        { method, path: `/v1/stores${path}`, headers: {}, body },
+        {
+          onHead: (status) => (response.status = status),
+          onChunk: (bytes) => chunks.push(Buffer.from(bytes)) > 0,
+          onEnd: () => resolve({ ...response, body: JSON.parse(Buffer.concat(chunks).toString()) }),
+          onBreak: () => reject(new Error('the response was cut off')),
+        },
+      )
+    })
+  return { node, ask }
+}
+
+const fits = (schema, { body }) => expect([...Value.Errors(schema, body)]).toEqual([])
+
+test('responses match their schemas', async () => {
+  const { ask } = await open()
+  fits(schemas.CreatedStoreAnswer, await ask('PUT', '/orders'))
+  fits(schemas.CreatedStoreAnswer, await ask('PUT', '/events', { shards: 2 }))
+  for (const name of ['main', 'orders', 'events', 'events.1']) fits(schemas.StoreAnswer, await ask('GET', `/${name}`))
+  fits(schemas.StoreAnswer, await ask('POST', '/orders/adopt'))
+  fits(schemas.StoresAnswer, await ask('GET', ''))
+  fits(schemas.Problem, await ask('POST', '/orders/move', { from: 'n1', to: 'n4' }))
+  expect((await ask('DELETE', '/events')).body).toEqual({ dropped: ['events.0', 'events.1'] })
+})
+
+test('concurrent requests create each store once, on ports of their own', async () => {
+  const { ask } = await open()
+  const responses = await Promise.all(['a', 'b', 'c', 'a', 'b', 'c'].map((name) => ask('PUT', `/${name}`)))
+  expect(responses.map(({ status }) => status).toSorted((a, b) => a - b)).toEqual([201, 201, 201, 409, 409, 409])
+  const { stores } = (await ask('GET', '')).body
+  expect(new Set(stores.map(({ port }) => port))).toEqual(new Set([7800, 7900, 8000]))
+})
+
+test('a change whose outcome was unknown is reported as done', async () => {
+  const { ask, node } = await open()
+  node.lostResults.push(new QuorateError('LEADERSHIP_LOST', 'lost'))
+  expect(await ask('PUT', '/orders')).toMatchObject({ status: 201, body: { port: 7800 } })
+  node.lostResults.push(new QuorateError('LEADERSHIP_LOST', 'lost'))
+  expect(await ask('DELETE', '/orders')).toMatchObject({ status: 200, body: { dropped: ['orders'] } })
+  expect(node.real.catalog().version).toBe(2)
+})
+
+test('invalid requests change nothing', async () => {
+  const { ask, node } = await open()
+  await ask('PUT', '/events', { shards: 2 })
+  const cases = [
+    ['PUT', '/Orders', {}, 'lowercase'],
+    ['PUT', '/a.1', {}, 'lowercase'],
+    ['PUT', '/main', {}, 'always exists'],
+    ['PUT', '/events', {}, 'already exists'],
+    ['PUT', '/a', { on: ['n1', 'n2'] }, 'one, three or five'],
+    ['PUT', '/a', { on: 'n1' }, 'list of member names'],
+    ['PUT', '/a', { on: ['n9'] }, 'no member named n9'],
+    ['PUT', '/a', { port: 7850 }, 'multiple of 100'],
+    ['PUT', '/a', { port: 7900 }, 'belongs to the store events.1'],
+    ['PUT', '/a', { shards: 31 }, 'each shard counts as one'],
+    ['PUT', '/a', { replicas: 3 }, 'unknown field'],
+    ['DELETE', '/main', {}, 'cannot be dropped'],
+    ['DELETE', '/events.0', {}, 'dropped together'],
+    ['DELETE', '/a', {}, 'no store named a'],
+    ['POST', '/events.0/move', { from: 'n1' }, 'to must be the name'],
+    ['POST', '/events.0/move', { from: 'n1', to: 'n4' }, 'still bootstrapping'],
+  ]
+  for (const [method, path, document, text] of cases)
+    expect((await ask(method, path, document)).body).toMatchObject({
+      detail: expect.stringContaining(text),
+      outcome: 'not-applied',
+    })
+  expect(node.real.catalog().version).toBe(1)
+})
+
+test("a store's own port names the store, and refers to main for changes", async () => {
+  const { ask } = await open({ port: 7800, store: { name: 'orders', offset: 100 } })
+  expect((await ask('GET', '')).body).toMatchObject({ self: { name: 'orders', offset: 100 }, stores: [] })
+  expect((await ask('PUT', '/other')).body.detail).toContain('through main, on port 7700')
+})
