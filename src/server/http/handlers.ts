@@ -82,9 +82,7 @@ export function handlersOf(
   const node = statusRoutes(context.responder, versions, backupStatus, stores)
   const leases = leaseRoutes(context)
   const maintenance = maintenanceRoutes(context)
-  const members = memberRoutes(context, stores)
   const auth = authRoutes(context, stores)
-  const store = storeRoutes(context, stores)
   return {
     [KEY_ROUTE]: keyRoutes(context),
     '/v1/kv': rangeRoutes(context),
@@ -106,17 +104,7 @@ export function handlersOf(
     '/v1/digest': { get: maintenance.digest },
     '/v1/backup': { get: backupRoute(context, versions.release) },
     '/v1/cluster/version': { post: maintenance.raiseVersion },
-    '/v1/cluster/change': { delete: members.cancel },
-    '/v1/members': { delete: members.removeNamed },
-    [MEMBERS_ROUTE]: { delete: members.remove },
-    [PROMOTE_ROUTE]: { post: members.promote },
-    [DEMOTE_ROUTE]: { post: members.demote },
-    [REPLACE_ROUTE]: { post: members.replace },
-    [DISTRUST_ROUTE]: { post: members.distrust },
-    '/v1/stores': { get: store.list },
-    [STORE_ROUTE]: { get: store.locate, put: store.create, delete: store.drop },
-    [MOVE_STORE_ROUTE]: { post: store.move },
-    [ADOPT_STORE_ROUTE]: { post: store.adopt },
+    ...placementHandlers(context, stores),
     '/v1/auth': { get: auth.list, post: auth.change },
     '/v1/auth/init': { post: auth.init },
     '/v1/auth/self': { get: auth.self },
@@ -134,4 +122,23 @@ export function handlersOf(
     [PAGE_ROUTE]: { get: uiFileRoute(context.responder, findUiFile) },
     [GATEWAY_ROUTE]: { post: gatewayRoute(context, gateway) },
   }
+}
+
+/** The routes that change members and stores. */
+function placementHandlers(context: HttpContext, stores: StoreService | undefined) {
+  const members = memberRoutes(context, stores)
+  const store = storeRoutes(context, stores)
+  return {
+    '/v1/cluster/change': { delete: members.cancel },
+    '/v1/members': { delete: members.removeNamed },
+    [MEMBERS_ROUTE]: { delete: members.remove },
+    [PROMOTE_ROUTE]: { post: members.promote },
+    [DEMOTE_ROUTE]: { post: members.demote },
+    [REPLACE_ROUTE]: { post: members.replace },
+    [DISTRUST_ROUTE]: { post: members.distrust },
+    '/v1/stores': { get: store.list },
+    [STORE_ROUTE]: { get: store.locate, put: store.create, delete: store.drop },
+    [MOVE_STORE_ROUTE]: { post: store.move },
+    [ADOPT_STORE_ROUTE]: { post: store.adopt },
+  } satisfies Partial<RouteHandlers>
 }

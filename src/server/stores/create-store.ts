@@ -106,7 +106,7 @@ export function checkMemberName(store: string, machine: string): void {
     throw invalid(`The names ${store} and ${machine} together exceed 63 characters. Choose a shorter store name.`)
 }
 
-/** Without an explicit port, no offset is ever used twice, so that a client of a dropped store cannot reach a new one. */
+/** Without an explicit port, no offset is reused, so that a client of a dropped store cannot reach a new one. */
 function chooseOffsets(catalog: StoreCatalog, { ids, port }: NewStore, basePorts: readonly number[]): number[] {
   if (port === undefined) {
     const offsets: number[] = []

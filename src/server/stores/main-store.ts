@@ -13,7 +13,7 @@ import type { MachineCalls } from './reports.ts'
 
 const MACHINE_TIMEOUT_MS = 2_000
 
-/** Returns the rows to add or replace. It may be called again after its change was applied, and must then return none. */
+/** Returns the rows to add or replace. If it is called again after its change was applied, it must return none. */
 export type CatalogPlan = (view: CatalogView) => readonly StoreRow[] | Promise<readonly StoreRow[]>
 
 /** A client's view of the node, so that a change is authorized and audited under that client's account. */
