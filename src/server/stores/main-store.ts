@@ -1,4 +1,5 @@
 // Access to the store `main` through its local node: the catalog, the members, and the supervisors on their machines.
+import { STORES_VERSION } from '../../api/cluster-version.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { REJECTIONS } from '../../api/rejections.ts'
@@ -12,6 +13,8 @@ import type { CatalogView } from './catalog-changes.ts'
 import type { MachineCalls } from './reports.ts'
 
 const MACHINE_TIMEOUT_MS = 2_000
+/** Planning can use up the timeout. The write still gets this long, because its timeout leaves the outcome unknown. */
+const WRITE_TIMEOUT_MS_MIN = 2_000
 
 /** Returns the rows to add or replace. If it is called again after its change was applied, it must return none. */
 export type CatalogPlan = (view: CatalogView) => readonly StoreRow[] | Promise<readonly StoreRow[]>
@@ -58,7 +61,7 @@ export class MainStore {
         const rows = await plan({ ...this.local, catalog: planned })
         if (rows.length === 0) return planned
         const next = withRows(planned, rows)
-        await write(writer, next, leftMs())
+        await write(writer, next, Math.max(leftMs(), WRITE_TIMEOUT_MS_MIN))
         return next
       } catch (error) {
         if (!(error instanceof QuorateError)) throw error
@@ -86,6 +89,8 @@ export class MainStore {
     names?: readonly string[],
   ): Promise<ReadonlyMap<string, ReturnType<MachineCalls[K]>>> {
     const responses = new Map<string, ReturnType<MachineCalls[K]>>()
+    // A member of an older release would mistake the request for one about the cluster's status.
+    if (this.node.nodeInfo().clusterVersion < STORES_VERSION) return responses
     const asked = this.machines.filter(({ name }) => names?.includes(name) ?? true)
     await Promise.allSettled(
       asked.map(async ({ id, name }) => {
