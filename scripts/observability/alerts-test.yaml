@@ -40,3 +40,33 @@ tests:
               summary: Prometheus is not scraping all nodes.
               action: Start the missing node, or add it to the scrape targets.
       - { eval_time: 25m, alertname: QuorateNotScraped }
+
+  - name: one store has no leader, while main and its own nodes can be scraped
+    interval: 1m
+    input_series:
+      - { series: 'up{job="a",store="main",instance="n1:7700"}', values: '1x20' }
+      - { series: 'quorate_has_leader{job="a",store="main",instance="n1:7700"}', values: '1x20' }
+      - { series: 'quorate_is_leader{job="a",store="main",instance="n1:7700"}', values: '1x20' }
+      - { series: 'quorate_voters{job="a",store="main",instance="n1:7700"}', values: '3x20' }
+      - { series: 'quorate_has_leader{job="a",store="main",instance="n2:7700"}', values: '1x20' }
+      - { series: 'quorate_has_leader{job="a",store="orders",instance="n1:7800"}', values: '1x4 0x16' }
+      - { series: 'quorate_is_leader{job="a",store="orders",instance="n1:7800"}', values: '1x4 0x16' }
+      # A store that was dropped is no longer a target.
+      - { series: 'up{job="a",store="old",instance="n1:7900"}', values: '1x2 stale' }
+      - { series: 'quorate_has_leader{job="a",store="old",instance="n1:7900"}', values: '1x2 stale' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: QuorateNoLeader
+        exp_alerts:
+          - exp_labels: { severity: page, job: a, store: orders }
+            exp_annotations:
+              summary: The cluster has no leader, or no node can be scraped.
+              action: Start the nodes that "quorate status" shows as down.
+      # The node of orders does not make up for the missing third node of main.
+      - eval_time: 15m
+        alertname: QuorateNotScraped
+        exp_alerts:
+          - exp_labels: { severity: warning, job: a, store: main }
+            exp_annotations:
+              summary: Prometheus is not scraping all nodes.
+              action: Start the missing node, or add it to the scrape targets.

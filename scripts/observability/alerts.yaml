@@ -1,13 +1,14 @@
 # Prometheus alerting rules. Every alert requires action (see docs/monitoring.md), and a rolling restart triggers none.
 # Alerts with the severity `page` should page the on-call engineer.
+# Each store is evaluated separately, by the label `store` from /v1/stores?format=prometheus. Static targets need no such label.
 groups:
   - name: quorate
     rules:
       - alert: QuorateNoLeader
         # Nodes that are down export no metrics, so a Quorate job is recognized by its metrics of the last 7 days.
         expr: >-
-          max by (job) (quorate_has_leader) == 0
-          or max by (job) (up) == 0 and on (job) count by (job) (count_over_time(quorate_has_leader[7d]))
+          max by (job, store) (quorate_has_leader) == 0
+          or max by (job, store) (up) == 0 and on (job, store) count by (job, store) (count_over_time(quorate_has_leader[7d]))
         for: 1m
         labels: { severity: page }
         annotations:
@@ -15,7 +16,7 @@ groups:
           action: Start the nodes that "quorate status" shows as down.
 
       - alert: QuorateNextFailureIsAnOutage
-        expr: min by (job) (quorate_failure_tolerance) == 0 and max by (job) (quorate_voters) >= 3
+        expr: min by (job, store) (quorate_failure_tolerance) == 0 and max by (job, store) (quorate_voters) >= 3
         for: 10m
         labels: { severity: page }
         annotations:
@@ -24,8 +25,8 @@ groups:
 
       - alert: QuorateWritesFail
         expr: >-
-          sum by (job) (rate(quorate_http_requests_total{method!~"GET|HEAD",code=~"INTERNAL|NO_LEADER|NOT_READY|STATES_DIFFER|LEADERSHIP_LOST|TIMEOUT|NO_SPACE"}[5m]))
-          / sum by (job) (rate(quorate_http_requests_total{method!~"GET|HEAD"}[5m])) > 0.01
+          sum by (job, store) (rate(quorate_http_requests_total{method!~"GET|HEAD",code=~"INTERNAL|NO_LEADER|NOT_READY|STATES_DIFFER|LEADERSHIP_LOST|TIMEOUT|NO_SPACE"}[5m]))
+          / sum by (job, store) (rate(quorate_http_requests_total{method!~"GET|HEAD"}[5m])) > 0.01
         for: 5m
         labels: { severity: page }
         annotations:
@@ -34,7 +35,7 @@ groups:
 
       - alert: QuorateWritesSlow
         expr: >-
-          histogram_quantile(0.99, sum by (job, le)
+          histogram_quantile(0.99, sum by (job, store, le)
           (rate(quorate_http_request_duration_seconds_bucket{method!~"GET|HEAD",route=~"/v1/(kv.*|txn|batch)"}[5m]))) > 0.5
         for: 10m
         labels: { severity: warning }
@@ -52,8 +53,8 @@ groups:
 
       - alert: QuorateBackupStale
         expr: >-
-          time() - max by (job) (quorate_backup_last_verified_timestamp_seconds) > 2 * max by (job) (quorate_backup_interval_seconds)
-          or time() - max by (job) (quorate_backup_last_success_timestamp_seconds) > 3600
+          time() - max by (job, store) (quorate_backup_last_verified_timestamp_seconds) > 2 * max by (job, store) (quorate_backup_interval_seconds)
+          or time() - max by (job, store) (quorate_backup_last_success_timestamp_seconds) > 3600
         for: 15m
         labels: { severity: warning }
         annotations:
@@ -61,7 +62,7 @@ groups:
           action: Check the log of the node that writes the backups.
 
       - alert: QuorateStatesDiffer
-        expr: sum by (job) (increase(quorate_digest_checks_total{outcome=~"wrong|undecided"}[10m])) > 0
+        expr: sum by (job, store) (increase(quorate_digest_checks_total{outcome=~"wrong|undecided"}[10m])) > 0
         labels: { severity: page }
         annotations:
           summary: The members hold different data.
@@ -78,8 +79,8 @@ groups:
       - alert: QuorateNotScraped
         # Only the leader exports the number of voters. If a leader exists but is not among the scraped nodes, it counts as missing.
         expr: >-
-          max by (job) (quorate_voters) > count by (job) (quorate_has_leader)
-          or max by (job) (quorate_has_leader) == 1 unless on (job) quorate_is_leader == 1
+          max by (job, store) (quorate_voters) > count by (job, store) (quorate_has_leader)
+          or max by (job, store) (quorate_has_leader) == 1 unless on (job, store) quorate_is_leader == 1
           or absent(quorate_has_leader)
         for: 10m
         labels: { severity: warning }
@@ -88,7 +89,7 @@ groups:
           action: Start the missing node, or add it to the scrape targets.
 
       - alert: QuorateUpgradeUnfinished
-        expr: min by (job) (quorate_cluster_version_supported) > max by (job) (quorate_cluster_version)
+        expr: min by (job, store) (quorate_cluster_version_supported) > max by (job, store) (quorate_cluster_version)
         for: 7d
         labels: { severity: info }
         annotations:

@@ -45,6 +45,14 @@ it.each([ALERTS, 'scripts/observability/dashboard.json'])('%s uses only existing
   expect([...used].filter((name) => !names.has(name))).toEqual([])
 })
 
+it('alerts and dashboard queries never aggregate over several stores', () => {
+  const groupings = read(ALERTS).match(/\b(?:by|on) \([^)]*\)/g)
+  expect(groupings.filter((grouping) => !/\bstore\b/.test(grouping))).toEqual([])
+  const { panels } = JSON.parse(read('scripts/observability/dashboard.json'))
+  const selectors = panels.flatMap(({ targets }) => targets.flatMap(({ expr }) => expr.match(/\{[^}]*\}/g)))
+  expect(selectors.filter((selector) => !selector.includes('store="$store"'))).toEqual([])
+})
+
 it('the manual mentions only existing metrics and alerts', () => {
   const manual = read('docs/monitoring.md')
   const metrics = new Set([...page.matchAll(/^# TYPE (\w+) /gm)].map(([, name]) => name))
