@@ -16,6 +16,8 @@ export interface Preamble {
    * changes.
    */
   readonly life: string | null
+  /** Absent in backups of `main`. Member names cannot replace it, because machine names may contain dots. */
+  readonly store?: string | undefined
   /** The node that wrote the backup. */
   readonly member: string
   readonly takenAtMs: number

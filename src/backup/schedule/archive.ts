@@ -76,6 +76,19 @@ export class Archive {
     return false
   }
 
+  /** Returns any readable preamble of a cluster, even that of an incomplete base backup. No key is needed. */
+  async anyPreamble(cluster: string): Promise<Preamble | undefined> {
+    for (const base of (await this.listBases(cluster)).toReversed()) {
+      try {
+        if (isComplete(base)) return (await this.manifest(base.name)).preamble
+        return await readPreamble(single(await this.backend.get(chunkName(base.name, 0))))
+      } catch (error) {
+        if (!isBackupDamage(error)) throw error
+      }
+    }
+    return undefined
+  }
+
   /** Returns the complete base backups, oldest first. Those with a damaged manifest are reported and skipped. */
   async bases(cluster: string, onDamage: (error: Error) => void = () => {}): Promise<BaseBackup[]> {
     const listed = await this.listBases(cluster)

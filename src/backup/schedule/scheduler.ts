@@ -285,8 +285,16 @@ export class BackupScheduler {
 
   #preamble(state: StateSummary, log?: Preamble['log']): Preamble {
     const { term, index, revision, clusterVersion, digest, keys, members } = state
-    const { name: member, clusterId, life, lostClusters } = this.#source.identity()
-    const origin = { release: this.#release, clusterVersion, clusterId, life, member, takenAtMs: this.#timeOfDay() }
+    const { name: member, clusterId, life, lostClusters, store } = this.#source.identity()
+    const origin = {
+      release: this.#release,
+      clusterVersion,
+      clusterId,
+      life,
+      store,
+      member,
+      takenAtMs: this.#timeOfDay(),
+    }
     const preamble = preambleOf({ ...origin, term, index, revision, digest, keys, members, lostClusters })
     return log === undefined ? preamble : { ...preamble, log }
   }

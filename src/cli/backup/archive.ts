@@ -1,6 +1,7 @@
 // Commands for scheduled backups: `quorate backup list`, `quorate backup verify`, and restoring from a directory or
 // bucket.
 import { promises as fs } from 'node:fs'
+import { MAIN_STORE, withoutShard } from '../../api/stores.ts'
 import { chainFrom } from '../../backup/schedule/archive.ts'
 import type { Archive, BaseBackup } from '../../backup/schedule/archive.ts'
 import { isBucket, openArchive } from '../../backup/schedule/open-archive.ts'
@@ -19,6 +20,7 @@ import { gapWarning, restoreWarnings, timeText } from './restore-warnings.ts'
 
 export interface ArchiveCommandOptions {
   readonly keyFile?: string
+  readonly store?: string
   readonly cluster?: string
   readonly backupRegion?: string
   readonly backupEndpoint?: string
@@ -41,29 +43,82 @@ export const openArchiveAt = (
   { keyFile, backupRegion, backupEndpoint }: ArchiveCommandOptions,
 ): Promise<Archive> => openArchive({ to, keyFile, region: backupRegion, endpoint: backupEndpoint })
 
-export async function list(io: DataIo, archive: Archive, isJson: boolean): Promise<void> {
-  const clusters = await Promise.all((await archive.clusters()).map((cluster) => contentsOf(archive, cluster)))
-  if (isJson) {
-    await writeJson(io, { clusters })
+interface ArchivedCluster {
+  readonly cluster: string
+  readonly store: string
+}
+
+interface Selection {
+  readonly clusters: readonly ArchivedCluster[]
+  /** The stores whose backups are in the same place but were not selected. */
+  readonly otherStores: readonly string[]
+  /** Says that no cluster matches. */
+  readonly noneText: string
+}
+
+/**
+ * Selects the clusters of a store, or of all its shards, whose id starts with `cluster`. A cluster without a readable
+ * base backup counts as `main`, so that a plain `verify` reports the damage.
+ */
+async function select(archive: Archive, options: ArchiveCommandOptions): Promise<Selection> {
+  const { store: wanted = MAIN_STORE, cluster: idPrefix = '' } = options
+  const all = await Promise.all(
+    (await archive.clusters())
+      .filter((cluster) => cluster.startsWith(idPrefix))
+      .map(async (cluster) => ({ cluster, store: (await archive.anyPreamble(cluster))?.store ?? MAIN_STORE })),
+  )
+  const clusters = all.filter(({ store }) => store === wanted || withoutShard(store) === wanted)
+  const otherStores = [...new Set(all.filter((one) => !clusters.includes(one)).map(({ store }) => store))].sort()
+  const ofStore = wanted === MAIN_STORE && otherStores.length === 0 ? '' : ` of store ${wanted}`
+  const ofCluster = idPrefix === '' ? '' : `${ofStore === '' ? ' of' : ' and'} cluster ${idPrefix}`
+  return { clusters, otherStores, noneText: `${archive.backend.name} has no backups${ofStore}${ofCluster}` }
+}
+
+/** Like {@link select}, but throws if no cluster matches. */
+async function selectSome(archive: Archive, options: ArchiveCommandOptions): Promise<Selection> {
+  const selection = await select(archive, options)
+  const { clusters, otherStores, noneText } = selection
+  if (clusters.length > 0) return selection
+  throw new ArchiveError('NO_BACKUP', otherStores.length === 0 ? noneText : `${noneText}; ${othersText(otherStores)}`)
+}
+
+const othersText = (stores: readonly string[]): string =>
+  `there are backups of other stores, which --store selects: ${stores.join(', ')}`
+
+async function printOthers(io: DataIo, stores: readonly string[]): Promise<void> {
+  if (stores.length > 0) await write(io.stdout, `${printable(othersText(stores))}\n`)
+}
+
+export async function list(io: DataIo, archive: Archive, options: ArchiveCommandOptions): Promise<void> {
+  const { clusters: selected, otherStores, noneText } = await select(archive, options)
+  const clusters = await Promise.all(selected.map((one) => contentsOf(archive, one)))
+  if (options.json === true) {
+    await writeJson(io, { clusters, ...(otherStores.length > 0 && { otherStores }) })
     return
   }
-  if (clusters.length === 0) await write(io.stdout, `${printable(archive.backend.name)} has no backups\n`)
-  for (const { cluster, bases, end, gap } of clusters) {
+  if (clusters.length === 0) await write(io.stdout, `${printable(noneText)}\n`)
+  for (const { cluster, store, bases, end, gap } of clusters) {
     const rows = bases.map(({ takenAt, revision, keys, bytes }) => [takenAt, revision, keys, sizeText(bytes)])
     const coverage =
       end === undefined ? 'no complete backup yet' : `can be restored up to ${end.at}, revision ${end.revision}`
-    await write(io.stdout, `cluster ${cluster}: ${coverage}\n${tableText(['TAKEN', 'REVISION', 'KEYS', 'SIZE'], rows)}`)
+    const label = store === MAIN_STORE && otherStores.length === 0 ? '' : `store ${printable(store)}, `
+    await write(
+      io.stdout,
+      `${label}cluster ${cluster}: ${coverage}\n${tableText(['TAKEN', 'REVISION', 'KEYS', 'SIZE'], rows)}`,
+    )
     await printWarnings(io, gap === undefined ? [] : [gap])
   }
+  await printOthers(io, otherStores)
 }
 
-async function contentsOf(archive: Archive, cluster: string) {
+async function contentsOf(archive: Archive, { cluster, store }: ArchivedCluster) {
   const bases = await archive.bases(cluster)
   const newest = bases.at(-1)
   const last = newest && (await lastRestorablePoint(archive, cluster, newest))
   const gap = last && (await gapWarning(archive, cluster, last.index))
   return {
     cluster,
+    store,
     bases: bases.map(({ name, bytes, preamble }) => {
       const { takenAtMs, revision, keys } = preamble
       return { name, takenAt: timeText(takenAtMs), revision, keys, bytes }
@@ -94,7 +149,8 @@ export async function verifyArchive(io: DataIo, archive: Archive, options: Verif
     }
   }
   let checked = 0
-  for (const cluster of await clustersOf(archive, options.cluster)) {
+  const { clusters, otherStores } = await selectSome(archive, options)
+  for (const { cluster } of clusters) {
     const bases = (await archive.listBases(cluster)).filter(({ parts }) => parts.includes('done'))
     const logs = await archive.logs(cluster)
     for (const { name } of bases) await check(name, archive.readBase(name))
@@ -102,13 +158,15 @@ export async function verifyArchive(io: DataIo, archive: Archive, options: Verif
     checked += bases.length + logs.length
     if (options.quick !== true && damaged.length === 0) await testRestore(io, archive, cluster, damaged)
   }
-  if (options.json === true) await writeJson(io, { ok: damaged.length === 0, checked, damaged })
+  if (options.json === true)
+    await writeJson(io, { ok: damaged.length === 0, checked, damaged, ...(otherStores.length > 0 && { otherStores }) })
   else if (damaged.length === 0) await write(io.stdout, `all ${checked} backups and log segments are intact\n`)
   else
     await write(
       io.stdout,
       `${damaged.length} of ${checked} are damaged:\n${damaged.map((line) => `  ${printable(line)}\n`).join('')}`,
     )
+  if (options.json !== true) await printOthers(io, otherStores)
   return damaged.length === 0
 }
 
@@ -120,16 +178,6 @@ async function testRestore(io: DataIo, archive: Archive, cluster: string, damage
   await dryRunRestore((destination) => restoreArchive(destination, archive, plan, {}, onDamage))
 }
 
-/** Returns the clusters whose id starts with the given text. Throws if there are none. */
-async function clustersOf(archive: Archive, idPrefix = ''): Promise<string[]> {
-  const found = (await archive.clusters()).filter((cluster) => cluster.startsWith(idPrefix))
-  if (found.length > 0) return found
-  throw new ArchiveError(
-    'NO_BACKUP',
-    `${archive.backend.name} has no backups${idPrefix === '' ? '' : ` of cluster ${idPrefix}`}`,
-  )
-}
-
 export interface RestoreTargetOptions extends ArchiveCommandOptions {
   readonly at?: string
   readonly revision?: string
@@ -137,7 +185,7 @@ export interface RestoreTargetOptions extends ArchiveCommandOptions {
 
 export interface ArchivePlan {
   /** The source cluster, as recorded in the backups. */
-  readonly origin: Pick<RestorePlan['base']['preamble'], 'clusterId' | 'members' | 'lostClusters'>
+  readonly origin: Pick<RestorePlan['base']['preamble'], 'clusterId' | 'members' | 'lostClusters' | 'store'>
   restore(destination: RestoreDestination): Promise<RestoreResult & { readonly reached: RecoveryPoint }>
 }
 
@@ -153,12 +201,20 @@ export async function planArchiveRestore(
 ): Promise<ArchivePlan> {
   const goal = parseRestoreTarget(options)
   const archive = await openArchiveAt(source, options)
-  const clusters = await clustersOf(archive, options.cluster)
+  const { store = MAIN_STORE } = options
+  const { clusters: selected } = await selectSome(archive, options)
+  const clusters = selected.filter((one) => one.store === store).map(({ cluster }) => cluster)
+  if (clusters.length === 0)
+    throw new CommandFailure(
+      'SEVERAL_CLUSTERS',
+      EXIT.usage,
+      `${store} is a set of shards; restore them one at a time, as in --store ${selected[0]!.store}`,
+    )
   if (clusters.length > 1)
     throw new CommandFailure(
       'SEVERAL_CLUSTERS',
       EXIT.usage,
-      `${source} has backups of several clusters; choose one with --cluster ${clusters.join(' or ')} (see "quorate backup list")`,
+      `${source} has backups of several clusters; choose one with --cluster ${clusters.join(' or ')} (see "quorate backup list${store === MAIN_STORE ? '' : ` --store ${store}`}")`,
     )
   const warn = ({ message }: Error): void =>
     void write(io.stderr, `warning: ${printable(message)}. Using an earlier backup and the log that follows it\n`)

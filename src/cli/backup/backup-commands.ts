@@ -1,10 +1,13 @@
 // Arguments, options and help of `backup`, `restore` and `recover`. The implementations are loaded on demand.
+import { InvalidArgumentError } from 'commander'
 import type { Command } from 'commander'
+import { STORE_OR_SHARD_NAME } from '../../api/stores.ts'
 import { processIo } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { withCommonOptions } from '../shared/data-options.ts'
 import type { ArchiveCommandOptions, VerifyOptions } from './archive.ts'
 import type { BackupOptions } from './backup.ts'
+import type { RecoverOptions } from './recover.ts'
 import type { RestoreOptions } from './restore.ts'
 
 const BACKUP_HELP = `
@@ -25,16 +28,26 @@ cluster issued, so that watches and caches detect the restore.
 SOURCE is a backup file, a directory or bucket of scheduled backups (quorate serve --backup-to), or the data directory
 of a stopped node (see quorate recover).
 
+With --store, the result replaces that store, and --data-dir and --name are those of one of the cluster's machines,
+which may be running. The store's other machines join automatically.
+
 Examples:
   quorate restore today.backup --data-dir /var/lib/quorate --name n1 --peer-advertise 10.0.0.1:7701 --dead n1,n2,n3
-  quorate restore today.backup --data-dir ./trial --name n1 --copy       while the original cluster is running`
+  quorate restore today.backup --data-dir ./trial --name n1 --copy       while the original cluster is running
+  quorate restore orders.backup --store orders --data-dir /var/lib/quorate --name n1 --replace`
 
 const RECOVER_HELP = `
 Use this command after a majority of the nodes is permanently lost. Copy all surviving data directories to one machine
 and pass them as arguments. They are not modified.
 
-Example:
-  quorate recover /mnt/n1 /mnt/n3`
+Examples:
+  quorate recover /mnt/n1 /mnt/n3
+  quorate recover /mnt/n1 /mnt/n3 --store orders`
+
+function storeName(text: string): string {
+  if (STORE_OR_SHARD_NAME.test(text)) return text
+  throw new InvalidArgumentError('It must be the name of a store, such as orders, or of a shard, such as events.0.')
+}
 
 export function registerBackupCommands(program: Command, io: DataIo = processIo()): void {
   const command = program
@@ -54,6 +67,7 @@ export function registerBackupCommands(program: Command, io: DataIo = processIo(
     .summary('list scheduled backups')
     .description('Lists the scheduled backups in a directory or bucket, and the latest point that can be restored.')
     .argument('<PLACE>', 'the directory or bucket given to quorate serve --backup-to')
+    .option('--store <NAME>', 'list the backups of this store (default: main)', storeName)
     .option('--json', 'print one JSON object')
     .action(async (location: string, options: ArchiveCommandOptions) => {
       const { listBackups } = await import('./backup.ts')
@@ -65,6 +79,7 @@ export function registerBackupCommands(program: Command, io: DataIo = processIo(
       'Verifies the checksums of a backup file, or of all scheduled backups in a directory or bucket, and restores the latest state into a temporary directory.',
     )
     .argument('<SOURCE>', 'a backup file, or a directory or bucket of scheduled backups')
+    .option('--store <NAME>', 'verify the backups of this store (default: main)', storeName)
     .option('--cluster <ID>', 'verify only the scheduled backups of this cluster')
     .option('--key-file <FILE>', 'the key of an encrypted backup')
     .option('--quick', 'verify only the checksums, without a test restore')
@@ -80,14 +95,19 @@ export function registerBackupCommands(program: Command, io: DataIo = processIo(
     visibleOptions: () => create.createHelp().visibleOptions(create),
   })
   registerRestore(program, io)
+  registerRecover(program, io)
+}
+
+function registerRecover(program: Command, io: DataIo): void {
   program
     .command('recover')
     .summary('compare the surviving nodes after a loss of quorum')
     .description('Compares the surviving data directories of a cluster, and recommends the one to restore from.')
     .argument('<DIRECTORY...>', 'data directories of stopped nodes')
+    .option('--store <NAME>', 'compare the data of this store in those directories (default: main)', storeName)
     .option('--json', 'print one JSON object')
     .addHelpText('after', RECOVER_HELP)
-    .action(async (paths: string[], options: { readonly json?: true }) => {
+    .action(async (paths: string[], options: RecoverOptions) => {
       const { recover } = await import('./recover.ts')
       await recover(io, paths, options)
     })
@@ -106,9 +126,15 @@ function registerRestore(program: Command, io: DataIo): void {
       '<SOURCE>',
       'a backup file, a directory or bucket of scheduled backups, or the data directory of a stopped node',
     )
-    .requiredOption('--data-dir <DIR>', 'the new data directory; must be empty or not exist')
+    .requiredOption('--data-dir <DIR>', 'the new data directory; must be empty or not exist, except with --store')
     .requiredOption('--name <NAME>', 'the name of the node that will use it')
     .option('--peer-advertise <HOST:PORT>', 'its peer address, as for quorate serve', '127.0.0.1:7701')
+    .option('--store <NAME>', 'replace this store with the restored data (default: create a new main)', storeName)
+    .option('--from <STORE>', 'the store that SOURCE belongs to, if it is not the one to restore', storeName)
+    .option(
+      '--replace',
+      'with --store: confirm that the store is stopped and its data set aside, even if it is healthy',
+    )
     .option('--key-file <FILE>', 'the key of an encrypted backup')
     .option(
       '--at <TIME>',

@@ -2,6 +2,7 @@
 // existing backup.
 import { createReadStream, promises as fs } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { MAIN_STORE, withoutShard } from '../../api/stores.ts'
 import { ClientError } from '../../client/index.ts'
 import { readBackup, writeBackup } from '../../backup/format/frames.ts'
 import type { OpenedBackup } from '../../backup/format/frames.ts'
@@ -76,7 +77,7 @@ async function reportSaved(
 export async function listBackups(io: DataIo, source: string, options: ArchiveCommandOptions): Promise<void> {
   const isJson = options.json === true
   try {
-    await list(io, await openArchiveAt(source, options), isJson)
+    await list(io, await openArchiveAt(source, options), options)
   } catch (error) {
     await reportFileError(io, error, isJson)
   }
@@ -90,6 +91,13 @@ export async function verify(io: DataIo, file: string, options: VerifyOptions): 
     }
     const key = await readKey(options.keyFile)
     const preamble = await verifyChecksums(io, file, key)
+    const { store = MAIN_STORE } = preamble
+    if (![undefined, store, withoutShard(store)].includes(options.store))
+      throw new CommandFailure(
+        'OTHER_STORE',
+        EXIT.notApplied,
+        `${file} is a backup of the store ${store}, not ${options.store}`,
+      )
     if (options.quick !== true)
       await dryRunRestore(async (destination) =>
         restoreBackup(destination, await openBackup(io, 'test-restored', file, key)),
@@ -97,11 +105,11 @@ export async function verify(io: DataIo, file: string, options: VerifyOptions): 
     const { keys, revision, clusterId, takenAtMs, release, digest, members } = preamble
     const takenAt = new Date(takenAtMs).toISOString()
     if (options.json === true)
-      await writeJson(io, { ok: true, keys, revision, clusterId, takenAt, release, digest, members })
+      await writeJson(io, { ok: true, store, keys, revision, clusterId, takenAt, release, digest, members })
     else
       await write(
         io.stdout,
-        `the backup is intact: ${keys} keys at revision ${revision}, taken ${takenAt} by release ${release}\n`,
+        `the backup${store === MAIN_STORE ? '' : ` of store ${printable(store)}`} is intact: ${keys} keys at revision ${revision}, taken ${takenAt} by release ${release}\n`,
       )
   } catch (error) {
     await reportFileError(io, error, options.json === true)

@@ -1,7 +1,9 @@
 // `quorate recover`: after a permanent loss of quorum, compares the surviving data directories and prints the command
 // that restores the most recent one.
+import { machineOfMember, MAIN_STORE } from '../../api/stores.ts'
 import { createLogger } from '../../server/observability/logger.ts'
-import { checkMembersUnreachable } from '../../server/restore/lost-members.ts'
+import { asMachines, checkMembersUnreachable } from '../../server/restore/lost-members.ts'
+import { resolveSource, storeOfDirectory } from '../../server/restore/store-sources.ts'
 import { mostUpToDate, readSurvivorState } from '../../server/restore/survivors.ts'
 import type { SurvivorState } from '../../server/restore/survivors.ts'
 import { DAMAGE_ADVICE } from '../../storage/errors.ts'
@@ -13,16 +15,26 @@ import { tableText } from '../shared/table.ts'
 
 const HEAD = ['DIRECTORY', 'NODE', 'LAST ENTRY', 'APPLIED', 'REVISION', 'KEYS', 'DIGEST']
 
-export async function recover(io: DataIo, paths: readonly string[], options: { readonly json?: true }): Promise<void> {
+export interface RecoverOptions {
+  readonly store?: string
+  readonly json?: true
+}
+
+const STORE_REMEDY = 'If it has a quorum, use "quorate store move" instead. Otherwise stop these machines first'
+
+export async function recover(io: DataIo, paths: readonly string[], options: RecoverOptions): Promise<void> {
+  const { store: wanted = MAIN_STORE } = options
   try {
     const { log: logger } = createLogger({ level: 'error', pretty: true, color: false, node: 'recover' })
     const all: SurvivorState[] = []
     const damaged: Damaged[] = []
     for (const path of paths) {
-      await readSurvivorState(path, logger).then(
-        (remains) => all.push(remains),
-        (error: unknown) => damaged.push({ path, reason: damageReason(error) }),
-      )
+      await resolveSource(path, wanted)
+        .then((node) => readSurvivorState(node, logger))
+        .then(
+          (remains) => all.push(remains),
+          (error: unknown) => damaged.push({ path, reason: damageReason(error) }),
+        )
     }
     const best = mostUpToDate(all)
     if (best === undefined) throw new CommandFailure('DAMAGED', EXIT.notApplied, damaged.map(describe).join('; '))
@@ -33,8 +45,11 @@ export async function recover(io: DataIo, paths: readonly string[], options: { r
         EXIT.usage,
         `${best.path} and ${foreign.path} belong to different clusters; pass the directories of only one cluster`,
       )
-    await checkMembersUnreachable(best.members)
-    const command = restoreCommand(best)
+    const store = await storeOfDirectory(best.path, wanted)
+    if (options.store !== undefined && store !== wanted)
+      throw new CommandFailure('OTHER_STORE', EXIT.usage, `${best.path} belongs to the store ${store}, not ${wanted}`)
+    await checkMembersUnreachable(asMachines(best.members, store), store === MAIN_STORE ? undefined : STORE_REMEDY)
+    const command = restoreCommand(best, store)
     if (options.json === true) await writeJson(io, { best: best.path, command, directories: all, damaged })
     else
       await write(
@@ -83,10 +98,17 @@ const rowOf = ({
   digest,
 ]
 
-function restoreCommand({ path, name, members }: SurvivorState): string {
+function restoreCommand({ path, name, members }: SurvivorState, store: string): string {
   const peer = members.find((member) => member.name === name)?.peer ?? 'HOST:PORT'
-  const dead = members.map((member) => member.name).join(',')
-  return `quorate restore ${path} --data-dir NEW --name ${name} --peer-advertise ${peer} --dead ${dead} --accept-loss`
+  const dead = asMachines(members, store)
+    .map((member) => member.name)
+    .join(',')
+  const machine = machineOfMember(store, name)
+  const destination =
+    store === MAIN_STORE
+      ? `--data-dir NEW --name ${name} --peer-advertise ${peer}`
+      : `--store ${store} --data-dir DATA_DIR_OF_${machine} --name ${machine}`
+  return `quorate restore ${path} ${destination} --dead ${dead} --accept-loss`
 }
 
 const recoveryAdvice = ({ name, path }: SurvivorState, command: string): string =>

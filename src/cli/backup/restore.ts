@@ -1,17 +1,20 @@
 // `quorate restore`: creates the data directory for the first node of a new cluster, from a backup or from a node of a
 // lost cluster.
 import { promises as fs } from 'node:fs'
+import { machineOfMember, MAIN_STORE } from '../../api/stores.ts'
 import { readAdminToken } from '../../server/config/admin-token.ts'
-import { checkMembersDead, lostClustersOf } from '../../server/restore/lost-members.ts'
+import { asMachines, checkMembersDead, lostClustersOf } from '../../server/restore/lost-members.ts'
 import { restoreBackup } from '../../server/restore/from-backup.ts'
 import { restoreDirectory, readSurvivorIdentity } from '../../server/restore/from-directory.ts'
 import type { RecoveryPoint } from '../../server/restore/from-archive.ts'
 import type { RestoreResult, RestoreDestination } from '../../server/restore/staging-directory.ts'
+import { resolveSource, storeOfDirectory } from '../../server/restore/store-sources.ts'
 import { createLogger } from '../../server/observability/logger.ts'
 import { systemClock } from '../../server/start-node.ts'
 import { isArchive, planArchiveRestore } from './archive.ts'
 import type { ArchivePlan, RestoreTargetOptions } from './archive.ts'
 import { verifyChecksums, openBackup, readKey, reportFileError } from './backup.ts'
+import { restoreStore } from './restore-store.ts'
 import { timeText } from './restore-warnings.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
@@ -26,13 +29,19 @@ export interface RestoreOptions extends RestoreTargetOptions {
   readonly peerAdvertise: string
   readonly dead?: string
   readonly copy?: true
+  readonly from?: string
+  readonly replace?: true
   readonly acceptLoss?: true
   readonly adminTokenFile?: string
 }
 
+const targetStore = ({ store = MAIN_STORE }: RestoreOptions): string => store
+const sourceStore = (options: RestoreOptions): string => options.from ?? targetStore(options)
+
 export async function restore(io: DataIo, source: string, options: RestoreOptions): Promise<void> {
   const isJson = options.json === true
   try {
+    checkConfirmation(options)
     const { log: logger } = createLogger({ level: 'warn', pretty: !isJson, color: false, node: options.name })
     const { dataDir, name, peerAdvertise: peer } = options
     const destination: RestoreDestination = {
@@ -43,10 +52,30 @@ export async function restore(io: DataIo, source: string, options: RestoreOption
       clock: systemClock,
       logger,
     }
-    await report(io, options, await restoreFrom(io, destination, source, options))
+    const store = targetStore(options)
+    const path = await resolveSource(source, sourceStore(options))
+    const into = (node: RestoreDestination): Promise<RestoreSummary> => restoreFrom(io, node, path, options)
+    await report(io, options, await (store === MAIN_STORE ? into(destination) : restoreStore(store, destination, into)))
   } catch (error) {
     await reportFileError(io, error, isJson)
   }
+}
+
+const badOptions = (message: string): CommandFailure => new CommandFailure('BAD_OPTIONS', EXIT.usage, message)
+
+/** A restored store always replaces the store of that name, so it is never an independent copy. */
+function checkConfirmation(options: RestoreOptions): void {
+  const { copy, replace, dead } = options
+  const store = targetStore(options)
+  if (store === MAIN_STORE) {
+    if (replace === true)
+      throw badOptions('--replace requires --store. To replace main, stop all its nodes and pass --dead')
+  } else if (copy === true)
+    throw badOptions(
+      `--store replaces the store ${store}, so it cannot be combined with --copy; confirm that with --replace. ` +
+        `To create an independent node instead, use --from ${sourceStore(options)} --copy without --store`,
+    )
+  else if (replace === true && dead !== undefined) throw badOptions('pass either --dead or --replace, not both')
 }
 
 async function restoreFrom(
@@ -74,7 +103,7 @@ async function fromArchive(
   source: string,
   options: RestoreOptions,
 ): Promise<RestoreSummary> {
-  const plan = await planArchiveRestore(io, source, options)
+  const plan = await planArchiveRestore(io, source, { ...options, store: sourceStore(options) })
   return await plan.restore(await asSuccessorOf(destination, plan.origin, options))
 }
 
@@ -90,15 +119,29 @@ async function fromFile(
 }
 
 /**
- * Adds the ids of the lost clusters that the new cluster replaces. Rejects if the source cluster may still be running.
+ * Adds the ids of the lost clusters that the new cluster replaces. Rejects if the source belongs to an unexpected
+ * store, or if its cluster may still be running.
  */
 async function asSuccessorOf(
   destination: RestoreDestination,
   origin: ArchivePlan['origin'],
   options: RestoreOptions,
 ): Promise<RestoreDestination> {
-  if (options.copy === true) return destination
-  await checkMembersDead(origin.members, parseNames(options.dead))
+  const { store = MAIN_STORE } = origin
+  if (store !== sourceStore(options))
+    throw new CommandFailure(
+      'OTHER_STORE',
+      EXIT.usage,
+      `the source belongs to the store ${store}, not ${sourceStore(options)}. To restore ${store}, pass --store ${store}. ` +
+        `To restore its data as ${targetStore(options)}, pass --from ${store}`,
+    )
+  // With --replace, the catalog stops the old nodes.
+  if (options.copy === true || options.replace === true) return destination
+  const machines = asMachines(origin.members, store)
+  const isMachine = (name: string): boolean => store === MAIN_STORE || machines.some((machine) => machine.name === name)
+  const dead = parseNames(options.dead).map((name) => (isMachine(name) ? name : machineOfMember(store, name)))
+  const remedy = `To stop the store ${targetStore(options)} and discard its later writes, pass --replace instead of --dead`
+  await checkMembersDead(machines, dead, destination.isStore === true ? remedy : undefined)
   return { ...destination, lostClusters: lostClustersOf(origin) }
 }
 
@@ -107,7 +150,8 @@ async function fromDirectory(
   path: string,
   options: RestoreOptions,
 ): Promise<RestoreResult> {
-  const next = await asSuccessorOf(destination, await readSurvivorIdentity(path), options)
+  const origin = { ...(await readSurvivorIdentity(path)), store: await storeOfDirectory(path, sourceStore(options)) }
+  const next = await asSuccessorOf(destination, origin, options)
   if (options.acceptLoss !== true)
     throw new CommandFailure(
       'LOSS_NOT_ACCEPTED',
@@ -127,20 +171,42 @@ function adminTokenHashOf({ adminTokenFile }: RestoreOptions): string | undefine
 
 const parseNames = (list: string | undefined): string[] => (list ?? '').split(',').filter((name) => name !== '')
 
+function nextSteps(options: RestoreOptions, { stores }: RestoreSummary): string {
+  const { name, peerAdvertise } = options
+  const store = targetStore(options)
+  if (store !== MAIN_STORE)
+    return (
+      `While ${name} is running, it replaces the store ${store} with this data, and the store's other machines join it. ` +
+      `Check the result with "quorate store list". If the cluster has no store ${store}, create it with "quorate store create"\n`
+    )
+  const start = `Start ${name} with this --data-dir. Start the other nodes with empty directories and --join ${peerAdvertise}\n`
+  if (stores.length === 0) return start
+  return (
+    `${start}The data of these stores is not included: ${stores.join(', ')}. On each machine, keep the subdirectory "stores" of the data directory. ` +
+    'Once main is running, run "quorate store adopt NAME" for each store that survived, and "quorate restore --store NAME" for the others\n'
+  )
+}
+
 async function report(io: DataIo, options: RestoreOptions, outcome: RestoreSummary): Promise<void> {
   const { dataDir, name } = options
+  const store = targetStore(options)
   if (options.json === true) {
-    await writeJson(io, { dataDir, name, ...outcome })
+    await writeJson(io, { dataDir, name, store, ...outcome })
     return
   }
-  const { clusterId, keys, revision, tokens, reached } = outcome
+  const { clusterId, keys, revision, tokens, isOpen, reached } = outcome
   if (reached !== undefined)
     await write(io.stdout, `reached revision ${reached.revision}, written ${timeText(reached.atMs)}\n`)
   await write(
     io.stdout,
     `restored ${keys} keys into ${printable(dataDir)}: cluster ${clusterId}, continuing from revision ${revision}\n` +
-      `Start ${name} with this --data-dir. Start the other nodes with empty directories and --join ${options.peerAdvertise}\n`,
+      nextSteps(options, outcome),
   )
+  if (store !== MAIN_STORE && isOpen)
+    await write(
+      io.stderr,
+      `warning: the restored store does not enforce accounts. If main does, it will not start: restore it with --admin-token-file\n`,
+    )
   if (tokens > 0 && options.adminTokenFile === undefined)
     await write(
       io.stderr,

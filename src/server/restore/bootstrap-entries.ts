@@ -4,6 +4,7 @@ import { CLUSTER_VERSION_MAX } from '../../api/cluster-version.ts'
 import { encodeCommand, encodeEntry } from '../../api/codec/command-codec.ts'
 import type { AuthChange } from '../../api/auth.ts'
 import type { Command } from '../../api/commands.ts'
+import type { StoreCatalog } from '../../api/stores.ts'
 import { ByteWriter } from '../../lib/bytes.ts'
 import type { AuthState, KvMeta } from '../../kv/types.ts'
 import { administrator } from '../../node/auth/administrator.ts'
@@ -34,12 +35,16 @@ export function firstNumber({ revision, lastToken }: Pick<KvMeta, 'revision' | '
   return byClock > highest ? byClock : highest + LEAP + PER_MS * Math.max(0, nowMs - LEAP_FROM_MS)
 }
 
-/** @param auth Account and token changes to apply as part of the restore. */
+/**
+ * @param auth Account and token changes to apply as part of the restore.
+ * @param catalog Replaces the catalog of stores.
+ */
 export function bootstrapEntries(
   before: KvMeta,
   member: MemberInfo,
   nowMs: number,
   auth: readonly AuthChange[],
+  catalog?: StoreCatalog,
 ): LogEntry[] {
   const number = firstNumber(before, nowMs)
   const normal = (command: Command): EntryContent => ({ kind: 'normal', data: payloadOf(before, member, command) })
@@ -48,17 +53,24 @@ export function bootstrapEntries(
     { kind: 'configuration', data: encodeConfiguration(singleVoterConfiguration(member)) },
     normal({ op: 'begin-life', revision: number, token: number }),
   ]
+  if (catalog !== undefined) parts.push(normal({ op: 'catalog', catalog }))
   if (auth.length > 0) parts.push(normal({ op: 'auth', isFirst: false, changes: auth }))
   const { term, index } = before
   return parts.map(({ kind, data }, at) => ({ term, index: index + 1 + at, kind, data }))
 }
 
 /** Revokes all tokens, because some may have been revoked after the backup, and adds the operator's new admin token. */
-export function newAdministrator({ accounts, tokens }: AuthState, hash: string, nowMs: number): readonly AuthChange[] {
+export function newAdministrator(
+  { accounts, tokens }: AuthState,
+  hash: string,
+  nowMs: number,
+  mustEnforce = false,
+): readonly AuthChange[] {
   const revocations = [...tokens.keys()].map((id): AuthChange => ({ kind: 'token', id, token: null }))
+  const changes = [...revocations, ...administrator(hash, 'restore', nowMs)]
+  if (mustEnforce) return [...changes, { kind: 'mode', mode: 'enforce' }]
   // If there were no accounts, keep accepting clients that have no token yet.
-  const mode: AuthChange[] = accounts.size === 0 ? [{ kind: 'mode', mode: 'permissive' }] : []
-  return [...revocations, ...administrator(hash, 'restore', nowMs), ...mode]
+  return accounts.size === 0 ? [...changes, { kind: 'mode', mode: 'permissive' }] : changes
 }
 
 function payloadOf({ clusterTimeMs }: KvMeta, { id }: MemberInfo, command: Command): Buffer {

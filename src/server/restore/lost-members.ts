@@ -1,6 +1,7 @@
 // Prevents a split brain, in which clients write to both a restored cluster and the original. Every member of the lost
 // cluster must be unreachable, and the operator must declare it dead.
 import { connect } from 'node:net'
+import { machineOfMember, MAIN_STORE } from '../../api/stores.ts'
 import type { LostCluster } from '../../node/ports.ts'
 
 const PROBE_TIMEOUT_MS = 2_000
@@ -26,12 +27,20 @@ export class ClusterRunningError extends Error {
   readonly code = 'CLUSTER_LIVES'
 }
 
-/** Rejects if a member is reachable, or is not listed in `dead`. */
-export async function checkMembersDead(members: readonly FormerMember[], dead: readonly string[]): Promise<void> {
+/** Names the members of a store after their machines, as operators do. */
+export const asMachines = (members: readonly FormerMember[], store: string): readonly FormerMember[] =>
+  store === MAIN_STORE ? members : members.map(({ name, peer }) => ({ name: machineOfMember(store, name), peer }))
+
+/** Rejects if a member is reachable, or is not listed in `dead`. `remedy` is the advice for the first case. */
+export async function checkMembersDead(
+  members: readonly FormerMember[],
+  dead: readonly string[],
+  remedy?: string,
+): Promise<void> {
   const unknown = dead.filter((name) => !members.some((member) => member.name === name))
   if (unknown.length > 0)
     throw new ClusterRunningError(`--dead names ${unknown.join(', ')}, but the members are ${namesOf(members)}`)
-  await checkMembersUnreachable(members)
+  await checkMembersUnreachable(members, remedy)
   const unnamed = members.filter(({ name }) => !dead.includes(name))
   if (unnamed.length > 0)
     throw new ClusterRunningError(
@@ -40,14 +49,16 @@ export async function checkMembersDead(members: readonly FormerMember[], dead: r
     )
 }
 
+const REMEDY =
+  'If it has a quorum, replace lost members with "quorate member replace" instead. Otherwise stop it first. To create an independent copy, or if another cluster now uses these addresses, use --copy'
+
 /** Rejects if any member accepts a connection. */
-export async function checkMembersUnreachable(members: readonly FormerMember[]): Promise<void> {
+export async function checkMembersUnreachable(members: readonly FormerMember[], remedy = REMEDY): Promise<void> {
   const results = await Promise.all(members.map((member) => isListening(member.peer)))
   const reachable = members.filter((_, nth) => results[nth] === true)
   if (reachable.length === 0) return
   throw new ClusterRunningError(
-    `the original cluster is still running: ${namesOf(reachable)} can be reached, so clients could write to two clusters. ` +
-      'If it has a quorum, replace lost members with "quorate member replace" instead. Otherwise stop it first. To create an independent copy, or if another cluster now uses these addresses, use --copy',
+    `the original cluster is still running: ${namesOf(reachable)} can be reached, so clients could write to two clusters. ${remedy}`,
   )
 }
 

@@ -1,4 +1,5 @@
 // Applies log entries to an offline state, exactly as a node would.
+import type { StoreCatalog } from '../../api/stores.ts'
 import { type Deferred, deferred } from '../../lib/deferred.ts'
 import type { AuthState } from '../../kv/types.ts'
 import { Applier } from '../../node/driver/applier.ts'
@@ -25,6 +26,10 @@ export class Replay {
 
   get auth(): AuthState {
     return this.#applier.coordination.auth
+  }
+
+  get catalog(): StoreCatalog {
+    return this.#applier.coordination.catalog
   }
 
   /** Resolves when the entries are applied. They must follow the state without a gap. */

@@ -4,11 +4,12 @@
 import { randomBytes } from 'node:crypto'
 import { promises as fs } from 'node:fs'
 import type { Logger as PinoLogger } from 'pino'
+import { EMPTY_CATALOG, isLive } from '../../api/stores.ts'
 import { recordHash, rowHash } from '../../kv/digest.ts'
 import { initialMeta } from '../../kv/index.ts'
 import type { KvMeta } from '../../kv/types.ts'
 import type { Clock, LostCluster, MemberInfo, StateStorage } from '../../node/ports.ts'
-import { type DataDirectory, openDataDirectory } from '../../storage/data-directory.ts'
+import { type DataDirectory, openDataDirectory, STORES_DIRECTORY } from '../../storage/data-directory.ts'
 import { findForeignFile } from '../../storage/directory-lock.ts'
 import { DataDirectoryError } from '../../storage/errors.ts'
 import { makeDirectories } from '../../storage/make-directories.ts'
@@ -26,6 +27,8 @@ export interface RestoreDestination {
   readonly peer: string
   /** SHA-256 of the only token that will be valid. If undefined, the existing tokens are kept. */
   readonly adminTokenHash?: string | undefined
+  /** Set for a store other than `main`. It has no catalog, and `adminTokenHash` makes it enforce accounts. */
+  readonly isStore?: boolean
   /** The clusters that were declared lost and that the new one replaces. */
   readonly lostClusters?: readonly LostCluster[]
   readonly clock: Clock
@@ -40,6 +43,10 @@ export interface RestoreResult {
   readonly keys: number
   /** Number of valid tokens. Some may have been revoked after the backup was taken. */
   readonly tokens: number
+  /** True if the state does not enforce accounts. */
+  readonly isOpen: boolean
+  /** The names of the stores in the restored catalog. Their data is not part of this state. */
+  readonly stores: readonly string[]
 }
 
 const STAGING = 'restoring'
@@ -115,18 +122,23 @@ export class StagingDirectory {
    */
   async finish(states: StateStorage, replay: Replay): Promise<RestoreResult> {
     const { current } = states
-    const { adminTokenHash: hash } = this.#destination
+    const { adminTokenHash: hash, isStore = false } = this.#destination
     const nowMs = Date.now()
-    const auth = hash === undefined ? [] : newAdministrator(replay.auth, hash, nowMs)
-    await replay.apply(bootstrapEntries(current.meta, this.#member, nowMs, auth))
-    const tokens = replay.auth.tokens.size
+    const auth = hash === undefined ? [] : newAdministrator(replay.auth, hash, nowMs, isStore)
+    // The state of a store has a catalog only if it comes from a backup of `main`.
+    const { version } = replay.catalog
+    const catalog = isStore && version > 0 ? { ...EMPTY_CATALOG, version: version + 1 } : undefined
+    await replay.apply(bootstrapEntries(current.meta, this.#member, nowMs, auth, catalog))
+    const { tokens, mode } = replay.auth
+    const stores = replay.catalog.stores.filter(isLive).map(({ name }) => name)
     await replay.finish()
     await this.#beginLog(current.meta, states)
     await current.close()
     const { clusterId } = this.#directory.identity
     await this.#directory.close()
     await publish(this.#destination.dataDir)
-    return { clusterId, revision: current.meta.revision, keys: current.meta.liveKeys, tokens }
+    const { revision, liveKeys: keys } = current.meta
+    return { clusterId, revision, keys, tokens: tokens.size, isOpen: mode !== 'enforce', stores }
   }
 
   /** Removes everything that this restore created. */
@@ -168,7 +180,7 @@ async function clear(path: string): Promise<void> {
   // A crash may have interrupted the final move. Without `identity`, whatever was moved is a leftover.
   const isOurs = names.includes(STAGING)
   const leftovers = isOurs ? [STAGING, ...CONTENT] : []
-  const known = new Set(['lost+found', ...leftovers])
+  const known = new Set(['lost+found', STORES_DIRECTORY, ...leftovers])
   const foreign = await findForeignFile(nodeFileSystem, path, (name) => known.has(name))
   if (foreign !== undefined)
     throw new DataDirectoryError(

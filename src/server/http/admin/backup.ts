@@ -37,8 +37,8 @@ async function send(
   registration: StreamRegistration,
 ): Promise<void> {
   const { term, index, revision, digest, keys, clusterVersion, members, clusterTimeMs } = copy
-  const { name: member, clusterId, life, lostClusters } = responder.node.identity()
-  const metadata = { release, clusterVersion, clusterId, life, member, takenAtMs: Date.now(), clusterTimeMs }
+  const { name: member, clusterId, life, lostClusters, store } = responder.node.identity()
+  const metadata = { release, clusterVersion, clusterId, life, store, member, takenAtMs: Date.now(), clusterTimeMs }
   const preamble = preambleOf({ ...metadata, term, index, revision, digest, keys, members, lostClusters })
   try {
     const headers = responder.head(revision)
