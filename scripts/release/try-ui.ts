@@ -11,6 +11,7 @@ import { FINDING } from './try-ui/finding.ts'
 import { OUTAGES } from './try-ui/outages.ts'
 import { launchBrowser, UiSession, watchFor } from './try-ui/session.ts'
 import type { Steps } from './try-ui/session.ts'
+import { tryStores } from './try-ui/stores.ts'
 
 const HELP = `npx tsx scripts/release/try-ui.ts [--keys 100000]
 
@@ -65,6 +66,8 @@ try {
   } finally {
     await end()
   }
+  await page.close()
+  await tryStores(browser)
 } finally {
   await browser.close()
   await client.close().catch(() => {})

@@ -12,6 +12,7 @@ import type { ViewName } from './model/route.ts'
 import { pollHealth } from './api-client/health.ts'
 import { pollMetrics } from './api-client/metrics.ts'
 import { isLoginNeeded } from './api-client/request.ts'
+import { pollStores } from './api-client/stores.ts'
 import { Cluster } from './views/cluster.ts'
 import { Metrics } from './views/metrics.ts'
 import { Jump, JumpButton } from './views/jump.ts'
@@ -21,6 +22,7 @@ import { Locks } from './views/locks.ts'
 import { Account, Login } from './views/login.ts'
 import { Shortcuts, useShortcuts } from './views/shortcuts.ts'
 import { Banner, Main, ClusterBadge } from './views/status.ts'
+import { StoreSwitcher } from './views/stores.ts'
 import { toggleTheme } from './components/theme.ts'
 
 const TITLES: Readonly<Record<ViewName, string>> = {
@@ -38,7 +40,7 @@ function App() {
   const [isHelp, setHelp] = useState(false)
   const [isJump, setJump] = useState(false)
   useEffect(() => {
-    const ends = isLogin ? [] : [pollHealth(), pollMetrics()]
+    const ends = isLogin ? [] : [pollHealth(), pollMetrics(), pollStores()]
     return () => ends.forEach((end) => end())
   }, [isLogin])
   useShortcuts({ onHelp: () => setHelp(true), onJump: () => setJump(!isLogin) })
@@ -49,6 +51,7 @@ function App() {
   return html`
     <header class="top">
       <a class="brand" href="#/keys/"><i class="mark"></i>quorate</a>
+      <${StoreSwitcher} />
       <nav aria-label="Views">
         ${VIEWS.map(
           (name) =>

@@ -14,6 +14,8 @@ import type { ClusterAction } from '../model/cluster-actions.ts'
 import { changeText, count, duration, size, roleOf, stateOf, summarize } from '../model/format.ts'
 import { refreshHealth, useHealth } from '../api-client/health.ts'
 import { messageOf, BASE_URL, request, token } from '../api-client/request.ts'
+import { useIsMain } from '../api-client/stores.ts'
+import { StoreTable } from './stores.ts'
 
 async function runAction({ name, method, path, body, effect, isDangerous }: ClusterAction): Promise<void> {
   if (!(await confirmAction({ title: `${name}?`, text: effect, action: name, isDangerous }))) return
@@ -60,7 +62,8 @@ const LastMembers = ({ cluster: { members } }: { cluster: ClusterStatus }) => ht
 function Overview({ cluster, status }: { cluster: ClusterStatus; status: NodeStatus }) {
   const { health: state, text, meaning } = summarize(cluster)
   const { change } = cluster
-  const [upgrade, cancel] = [finishUpgradeAction(cluster), cancelChangeAction(cluster)]
+  const isMain = useIsMain()
+  const [upgrade, cancel] = isMain ? [finishUpgradeAction(cluster), cancelChangeAction(cluster)] : []
   return html`
     <header>
       <h1 class="sentence"><i class=${`dot ${state}`}></i>${text}</h1>
@@ -83,8 +86,9 @@ function Overview({ cluster, status }: { cluster: ClusterStatus; status: NodeSta
     <div class="cards">
       ${cluster.members.map((member) => html`<${Member} key=${member.id} member=${member} cluster=${cluster} own=${status.name} />`)}
     </div>
+    <${StoreTable} />
     <div class="cards">
-      <${AddMember} cluster=${cluster} />
+      ${isMain && html`<${AddMember} cluster=${cluster} />`}
       <${ThisNode} status=${status} />
       <${Backup} status=${status} />
     </div>
@@ -109,7 +113,9 @@ function Member({ member, cluster, own }: MemberProps) {
   const { name, url, version, peer } = member
   const { health: state, text } = stateOf(member)
   const role = roleOf(member)
-  const actions = actionsFor(member, cluster)
+  // The catalog decides the members of a store, and would revert changes made here.
+  const isMain = useIsMain()
+  const actions = actionsFor(member, cluster).filter(({ path }) => isMain || path === '/v1/leader/transfer')
   const { prefix } = useObservable(route)
   return html`
     <article class=${role === 'Leader' ? 'card leader' : 'card'} ...${highlightProps(prefix === name)}>
