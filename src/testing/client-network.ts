@@ -1,4 +1,4 @@
-// The simulated network between the clients and the nodes of a test cluster.
+// The simulated network between the clients and the nodes of a test cluster. The port of an endpoint selects the store.
 import { decodeBatchRequest } from '../api/codec/batch-codec.ts'
 import { memoryClusters } from '../client/network/memory-endpoints.ts'
 import type { MemoryPorts } from '../client/network/memory-endpoints.ts'
@@ -20,42 +20,54 @@ interface ClientLink {
   isIsolated: boolean
 }
 
+/** The endpoints of `main` have the default port of HTTP. */
+const MAIN_PORT = 80
+
 export class ClientNetwork {
   /** The domain of this cluster. A node's host name is its name followed by this domain. */
   readonly #host: string
   readonly #clock: VirtualClock
-  readonly #linkOf: (node: string) => NodeLink | undefined
+  readonly #linkOf: (endpoint: string) => NodeLink | undefined
   readonly #transports = new Set<MemoryHttp>()
   readonly #clientLinks = new WeakMap<object, ClientLink>()
   #isolated: ClientLink[] = []
-  /** Number of upcoming write responses to drop. */
-  #responsesToDrop = 0
+  /** Number of upcoming write responses to drop, by port offset. */
+  readonly #responsesToDrop = new Map<number, number>()
 
-  constructor(host: string, clock: VirtualClock, linkOf: (node: string) => NodeLink | undefined) {
+  constructor(host: string, clock: VirtualClock, linkOf: (node: string, offset: number) => NodeLink | undefined) {
     this.#host = host
     this.#clock = clock
-    this.#linkOf = linkOf
+    this.#linkOf = (endpoint) => linkOf(nodeAt(endpoint), offsetAt(endpoint))
     memoryClusters().set(host, (client) => this.#open(client))
   }
 
-  urlOf(node: string): string {
-    return `http://${node}.${this.#host}`
+  urlOf(node: string, offset: number): string {
+    return `http://${node}.${this.#host}${offset === 0 ? '' : `:${MAIN_PORT + offset}`}`
   }
 
   #open(client: object): MemoryPorts {
     const transport = new MemoryHttp({
-      serverAt: (endpoint) => (link.isIsolated ? undefined : this.#linkOf(nodeAt(endpoint))?.server),
+      serverAt: (endpoint) => (link.isIsolated ? undefined : this.#linkOf(endpoint)?.server),
       deliver: (endpoint, arrive) => {
-        const delayMs = this.#linkOf(nodeAt(endpoint))?.delayMs ?? 0
+        const delayMs = this.#linkOf(endpoint)?.delayMs ?? 0
         if (delayMs > 0) this.#clock.after(delayMs, arrive)
         else this.#clock.soon(arrive)
       },
-      dropsResponse: (request) => this.#responsesToDrop > 0 && writesKeys(request) && this.#responsesToDrop-- > 0,
+      dropsResponse: (request) => this.#dropsResponse(request),
     })
     const link: ClientLink = { transport, isIsolated: false }
     this.#transports.add(transport)
     this.#clientLinks.set(client, link)
     return { transport, clock: clientClock(this.#clock, link) }
+  }
+
+  #dropsResponse(request: TransportRequest): boolean {
+    if (this.#responsesToDrop.size === 0 || !writesKeys(request)) return false
+    const offset = offsetAt(request.endpoint)
+    const count = this.#responsesToDrop.get(offset) ?? 0
+    if (count > 1) this.#responsesToDrop.set(offset, count - 1)
+    else this.#responsesToDrop.delete(offset)
+    return count > 0
   }
 
   /** Partitions a client from all nodes. */
@@ -72,8 +84,8 @@ export class ClientNetwork {
     this.#isolated = []
   }
 
-  loseNextAnswer(): void {
-    this.#responsesToDrop++
+  loseNextAnswer(offset: number): void {
+    this.#responsesToDrop.set(offset, (this.#responsesToDrop.get(offset) ?? 0) + 1)
   }
 
   /** Leaves calls in progress pending forever, as if the clients' process had died. New clients are rejected. */
@@ -84,6 +96,8 @@ export class ClientNetwork {
 }
 
 const nodeAt = (endpoint: string): string => new URL(endpoint).hostname.split('.', 1)[0]!
+export const portOf = (endpoint: string): number => Number(new URL(endpoint).port || MAIN_PORT)
+const offsetAt = (endpoint: string): number => portOf(endpoint) - MAIN_PORT
 
 /** Adapts the cluster's clock for a client. Only the timers of calls in progress keep the process alive. */
 function clientClock(clock: VirtualClock, link: ClientLink): ClientClock {

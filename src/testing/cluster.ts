@@ -1,6 +1,7 @@
 // An in-memory cluster for testing applications that use Quorate. It runs the real node code without ports or files, on
 // a clock that tests can advance. See docs/testing.md.
 import { CLUSTER_VERSION_MAX } from '../api/cluster-version.ts'
+import { MAIN_STORE, STORE_LIMITS, storeMemberName } from '../api/stores.ts'
 import { Client } from '../client/client.ts'
 import { memoryClusters } from '../client/network/memory-endpoints.ts'
 import type { ClientOptions } from '../client/values/options.ts'
@@ -17,6 +18,7 @@ import { MemoryNetwork } from './memory-network.ts'
 import type { Delivery } from './memory-network.ts'
 import { openMember } from './open-member.ts'
 import type { MemberProcess } from './open-member.ts'
+import { registerStores, storeNames } from './test-stores.ts'
 
 /** A connected majority elects a leader within this many milliseconds, unless there is a bug. */
 const LEADER_MS_MAX = 60_000
@@ -28,6 +30,8 @@ let clusters = 0
 
 /** A cluster member, running or not. */
 interface TestMember {
+  /** The name of its machine, such as n1. In a store other than `main`, the member's own name has a prefix. */
+  readonly name: string
   readonly info: MemberInfo
   readonly disk: MemberDisk
   process: MemberProcess | undefined
@@ -35,8 +39,17 @@ interface TestMember {
   delayMs: number
 }
 
+/** An additional store of a test cluster. It is closed together with the cluster. */
+export type TestStore = Omit<TestCluster, 'createStore' | 'createShards' | 'close' | typeof Symbol.asyncDispose>
+
 export class TestCluster implements AsyncDisposable {
-  readonly #clock = new VirtualClock()
+  readonly #clock: VirtualClock
+  /** All stores by port offset, with `main` first. They share this map, the clock and the client network. */
+  readonly #stores: Map<number, TestCluster>
+  readonly #name: string
+  readonly #offset: number
+  /** The names of all machines, including those that only relay this store's port. */
+  readonly #machines: readonly string[]
   readonly #members: ReadonlyMap<string, TestMember>
   readonly #network: MemoryNetwork
   readonly #clientNetwork: ClientNetwork
@@ -47,15 +60,28 @@ export class TestCluster implements AsyncDisposable {
   #isClosed = false
 
   /** @internal */
-  constructor({ nodes = 3, seed = Math.random(), tick, logger = SILENT_LOGGER }: TestClusterOptions) {
+  constructor(options: TestClusterOptions, name = MAIN_STORE, main?: TestCluster) {
+    const { nodes = 3, seed = Math.random(), tick, logger = SILENT_LOGGER } = options
+    this.#clock = main ? main.#clock : new VirtualClock()
+    this.#stores = main ? main.#stores : new Map()
+    this.#name = name
+    this.#offset = this.#stores.size * STORE_LIMITS.offsetStep
+    this.#stores.set(this.#offset, this)
     this.#seed = String(seed)
     this.#tick = tick
     this.#logger = logger
     const names = Array.from({ length: nodes }, (_, at) => `n${at + 1}`)
-    this.#members = new Map(names.map((name, at) => [name, memberOf(name, at + 1)]))
+    this.#machines = main ? main.#machines : names
+    this.#members = new Map(names.map((machine, at) => [machine, memberOf(name, machine, at + 1)]))
     this.#network = this.#newNetwork()
-    const host = `c${++clusters}-${process.pid}.quorate.test`
-    this.#clientNetwork = new ClientNetwork(host, this.#clock, (name) => this.#linkOf(name))
+    this.#clientNetwork = main ? main.#clientNetwork : this.#newClientNetwork()
+  }
+
+  #newClientNetwork(): ClientNetwork {
+    return new ClientNetwork(`c${++clusters}-${process.pid}.quorate.test`, this.#clock, (machine, offset) => {
+      const store = this.#stores.get(offset)
+      return store && store.#linkOf(machine)
+    })
   }
 
   #newNetwork(): MemoryNetwork {
@@ -87,12 +113,12 @@ export class TestCluster implements AsyncDisposable {
    * in this process.
    */
   get endpoints(): string[] {
-    return [...this.#members.keys()].map((name) => this.#clientNetwork.urlOf(name))
+    return this.#machines.map((name) => this.#clientNetwork.urlOf(name, this.#offset))
   }
 
   /** The name of the leader, or undefined if no leader is followed by a majority. */
   get leader(): string | undefined {
-    const running = [...this.#members.values()].filter((member) => member.process !== undefined && !member.isIsolated)
+    const running = [...this.#members.values()].filter(isConnected)
     const leader = running.find(
       ({ process }) => process!.node.status().role === 'leader' && process!.node.readiness().ok,
     )
@@ -102,13 +128,49 @@ export class TestCluster implements AsyncDisposable {
       const vitals = process!.node.nodeInfo()
       return vitals.term === term && vitals.leaderName === leader.info.name
     }
-    return running.filter(isFollowing).length * 2 > this.#members.size ? leader.info.name : undefined
+    return running.filter(isFollowing).length * 2 > this.#members.size ? leader.name : undefined
   }
 
   /** Creates a client of this cluster. */
   client(options: Omit<ClientOptions, 'endpoints'> = {}): Client {
     this.#assertOpen()
     return new Client({ ...options, endpoints: this.endpoints })
+  }
+
+  /** Starts an additional store for `client.store(name)`. It shares the clock of this cluster, but has its own faults. */
+  async createStore(name: string): Promise<TestStore> {
+    return (await this.#createStores(name, undefined))[0]!
+  }
+
+  /** Starts `count` stores for `client.shards(name)`, and resolves with them in the order of their indexes. */
+  createShards(name: string, count: number): Promise<TestStore[]> {
+    return this.#createStores(name, { count })
+  }
+
+  async #createStores(name: string, shards: { readonly count: number } | undefined): Promise<TestStore[]> {
+    this.#assertOpen()
+    const names = storeNames(
+      name,
+      shards,
+      [...this.#stores.values()].map((store) => store.#name),
+    )
+    if (this.leader === undefined) throw new Error('a store cannot be created while main has no leader')
+    if (this.#find('leader').process!.node.authMode() === 'enforce')
+      throw new Error('create the stores of a test cluster before main enforces accounts')
+    const nodes = this.#machines.length < 3 ? 1 : 3
+    const options = { nodes, seed: this.#seed, logger: this.#logger, ...(this.#tick && { tick: this.#tick }) }
+    const stores = names.map((own) => new TestCluster(options, own, this))
+    await Promise.all(stores.map((store) => store.start()))
+    const machines = this.#machines.slice(0, nodes)
+    const rows = stores.map((store) => ({
+      name: store.#name,
+      offset: store.#offset,
+      machines,
+      shards: shards?.count ?? 0,
+    }))
+    await registerStores(this.#find('leader').process!.main, rows)
+    await this.settled()
+    return stores
   }
 
   /**
@@ -124,8 +186,15 @@ export class TestCluster implements AsyncDisposable {
       until: () => this.#isClosed,
       stepMs,
       fakeTimers: fakeTimers(this.#tick),
-      healthyLeader: () => this.#healthyLeader(),
+      healthyLeader: () => this.#healthyLeaders(),
     })
+  }
+
+  /** Time is shared, so it can be skipped only while every store has a healthy leader. */
+  #healthyLeaders(): LeaseSource | undefined {
+    const leaders = [...this.#stores.values()].map((store) => store.#healthyLeader())
+    if (leaders.includes(undefined)) return undefined
+    return { leasesDueWithin: (ms) => leaders.flatMap((leader) => leader!.leasesDueWithin(ms)) }
   }
 
   /** Returns the leader, or undefined if there is none or if any node has been slowed. */
@@ -146,11 +215,11 @@ export class TestCluster implements AsyncDisposable {
   /** Crashes a node, like `kill -9`. Resolves with its name once the remaining majority has a leader. */
   async kill(who: Who): Promise<string> {
     const member = this.#find(who)
-    if (member.process === undefined) throw new Error(`${member.info.name} is not running`)
+    if (member.process === undefined) throw new Error(`${member.name} is not running`)
     member.process.kill()
     member.process = undefined
     await this.#waitForLeader()
-    return member.info.name
+    return member.name
   }
 
   /** Restarts a node with the data on its disk. A running node is killed first. */
@@ -158,7 +227,7 @@ export class TestCluster implements AsyncDisposable {
     const member = this.#find(name as Who)
     member.process?.kill()
     member.process = undefined
-    await this.#start(member.info.name)
+    await this.#start(member.name)
     await this.#waitForLeader()
   }
 
@@ -179,7 +248,7 @@ export class TestCluster implements AsyncDisposable {
       if (info !== member.info) this.#network.setLink(member.info.id, info.id, false)
     member.process?.server.kill()
     await this.#waitForLeader()
-    return member.info.name
+    return member.name
   }
 
   /** Adds this delay to everything that a node sends or receives. */
@@ -203,16 +272,17 @@ export class TestCluster implements AsyncDisposable {
   /** Applies the next write to keys, from any client, but drops the connection before the response is sent. */
   loseNextAnswer(): void {
     this.#assertOpen()
-    this.#clientNetwork.loseNextAnswer()
+    this.#clientNetwork.loseNextAnswer(this.#offset)
   }
 
   /** Stops all nodes. Calls in progress stay pending, as if the process had died; later calls fail immediately. */
   async close(): Promise<void> {
     if (this.#isClosed) return
-    this.#isClosed = true
+    const stores = [...this.#stores.values()]
+    for (const store of stores) store.#isClosed = true
     await this.#clock.settled(2)
     this.#clientNetwork.close()
-    for (const member of this.#members.values()) {
+    for (const member of stores.flatMap((store) => Array.from(store.#members.values()))) {
       member.process?.kill()
       member.process = undefined
     }
@@ -229,16 +299,19 @@ export class TestCluster implements AsyncDisposable {
   }
 
   #linkOf(name: string): NodeLink | undefined {
-    const member = this.#members.get(name)
+    // A machine that does not host this store relays to one that does.
+    const member =
+      this.#members.get(name) ??
+      (this.#machines.includes(name) ? [...this.#members.values()].find(isConnected) : undefined)
     return member && { server: member.isIsolated ? undefined : member.process?.server, delayMs: member.delayMs }
   }
 
   #find(who: Who): TestMember {
     this.#assertOpen()
     const { leader } = this
-    const matches = ({ info, process, isIsolated: isCut }: TestMember): boolean => {
-      if (who === 'follower') return process !== undefined && !isCut && info.name !== leader
-      return info.name === (who === 'leader' ? leader : who)
+    const matches = ({ name, process, isIsolated: isCut }: TestMember): boolean => {
+      if (who === 'follower') return process !== undefined && !isCut && name !== leader
+      return name === (who === 'leader' ? leader : who)
     }
     const found = [...this.#members.values()].find(matches)
     if (found !== undefined) return found
@@ -251,7 +324,8 @@ export class TestCluster implements AsyncDisposable {
     member.process = await openMember({
       self: member.info,
       members: [...this.#members.values()].map(({ info }) => info),
-      url: this.#clientNetwork.urlOf(name),
+      url: this.#clientNetwork.urlOf(name, this.#offset),
+      store: this.#offset === 0 ? undefined : { name: this.#name, offset: this.#offset },
       boot: ++this.#boots,
       seed: this.#seed,
       disk: member.disk,
@@ -260,7 +334,7 @@ export class TestCluster implements AsyncDisposable {
       logger: this.#logger,
     })
     void member.process.node.failed.then((error) =>
-      process.emitWarning(`${name} of a test cluster failed: ${error.stack}`),
+      process.emitWarning(`${member.info.name} of a test cluster failed: ${error.stack}`),
     )
   }
 
@@ -268,7 +342,7 @@ export class TestCluster implements AsyncDisposable {
    * Advances time until all connected nodes are ready. Time does not advance if the connected nodes are not a majority.
    */
   async #waitForLeader(): Promise<void> {
-    const connected = [...this.#members.values()].filter((member) => member.process !== undefined && !member.isIsolated)
+    const connected = [...this.#members.values()].filter(isConnected)
     if (connected.length * 2 <= this.#members.size) return this.#clock.settled()
     const until = (): boolean => this.leader !== undefined && connected.every(isReady)
     if (!(await this.#clock.advance(LEADER_MS_MAX, { until })))
@@ -276,12 +350,19 @@ export class TestCluster implements AsyncDisposable {
   }
 }
 
+const isConnected = ({ process, isIsolated }: TestMember): boolean => process !== undefined && !isIsolated
+
 /** Whether the node is ready and has reached the latest cluster version, so that all features are available. */
 const isReady = ({ process }: TestMember): boolean =>
   process!.node.readiness().ok && process!.states.current.meta.clusterVersion === CLUSTER_VERSION_MAX
 
-const memberOf = (name: string, number: number): TestMember => ({
-  info: { id: number.toString(16).padStart(16, '0'), name, peer: `${name}:7701` },
+const memberOf = (store: string, name: string, number: number): TestMember => ({
+  name,
+  info: {
+    id: number.toString(16).padStart(16, '0'),
+    name: store === MAIN_STORE ? name : storeMemberName(store, name),
+    peer: `${name}:7701`,
+  },
   disk: new MemberDisk(number),
   process: undefined,
   isIsolated: false,

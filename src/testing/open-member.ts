@@ -1,6 +1,9 @@
 // Starts one node of a test cluster: the real node code on an in-memory disk.
 import { CLUSTER_VERSION_MAX } from '../api/cluster-version.ts'
 import { MemoryServer } from '../server/embed/memory-server.ts'
+import { MainStore } from '../server/stores/main-store.ts'
+import { StoreAdmin } from '../server/stores/store-admin.ts'
+import type { StoreAdminOptions } from '../server/stores/store-admin.ts'
 import { recordHash, rowHash } from '../kv/digest.ts'
 import { initialMeta } from '../kv/index.ts'
 import { Prng } from '../lib/prng.ts'
@@ -19,6 +22,7 @@ import { PARTITION_LIMITS } from '../storage/state-db/history/partition-rule.ts'
 import { openStateDirectory } from '../storage/state-db/state-storage.ts'
 import { VERSION } from '../version.ts'
 import type { VirtualClock } from './virtual-clock.ts'
+import { portOf } from './client-network.ts'
 import { ProcessClock } from './memory-member.ts'
 import type { MemberDisk } from './memory-member.ts'
 import type { MemoryNetwork } from './memory-network.ts'
@@ -40,13 +44,15 @@ const HISTORY_RETENTION = { ageMs: 3_600_000, revisions: 1_000_000, bytes: 256 *
 /** One run of a node, from start to crash. */
 export interface MemberProcess {
   readonly node: QuorateNode
+  /** Reads and changes the catalog. Used only on the nodes of `main`. */
+  readonly main: MainStore
   readonly server: MemoryServer
   readonly states: StateStorage
   /** Crashes the node, like `kill -9`. */
   kill(): void
 }
 
-export interface OpenMemberOptions {
+export interface OpenMemberOptions extends Pick<StoreAdminOptions, 'store'> {
   readonly self: MemberInfo
   /** The initial members. */
   readonly members: readonly MemberInfo[]
@@ -80,6 +86,7 @@ export async function openMember(options: OpenMemberOptions): Promise<MemberProc
       members: book.members ?? members,
       boot,
       url,
+      store: options.store?.name,
       version: VERSION,
       pid: process.pid,
       // Cluster time must follow the clock even when a test advances it by hours.
@@ -107,8 +114,10 @@ export async function openMember(options: OpenMemberOptions): Promise<MemberProc
   await node.start()
   const after = clock.after.bind(clock)
   const versions = { release: VERSION, node: process.version }
-  const server = new MemoryServer({ node, logger, after, wallMs: shared.wallMs, versions })
-  return { node, server, states, kill: () => kill(clock, server, transport, disk) }
+  const main = new MainStore(node, clock)
+  const stores = new StoreAdmin(main, { port: portOf(url), store: options.store })
+  const server = new MemoryServer({ node, logger, after, wallMs: shared.wallMs, versions, stores })
+  return { node, main, server, states, kill: () => kill(clock, server, transport, disk) }
 }
 
 const helloOf = ({ self, boot, disk, url }: OpenMemberOptions, start: ProcessStart): PeerHello => ({

@@ -150,7 +150,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
   /** Runs in the browser and uses only the HTTP API. */
   ui: {
     inside: ['lib/lines.ts'],
-    types: ['api/json/status.ts'],
+    types: ['api/json/status.ts', 'api/json/stores.ts'],
     outside: ['preact', 'htm', 'uplot', '@codemirror/*', '@lezer/highlight', 'style-mod'],
   },
   /**
@@ -158,7 +158,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
    * load them.
    */
   testing: {
-    inside: ['lib', 'api', 'kv', 'node', 'storage', 'client', 'server/embed', 'version.ts'],
+    inside: ['lib', 'api', 'kv', 'node', 'storage', 'client', 'server/embed', 'server/stores', 'version.ts'],
     types: ['raft/index.ts'],
     outside: ['node:process', 'node:perf_hooks', 'node:timers'],
   },
