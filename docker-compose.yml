@@ -4,6 +4,7 @@
 #
 # Clients on the host use 127.0.0.1:7700, 7710 and 7720 (7730, 7740). Clients in the Compose network use n1:7700, n2:7700
 # and so on, and the nodes report these addresses to them instead of the advertised loopback addresses.
+# The first three stores (quorate store create) use these ports plus 100, 200 and 300. Add a mapping for each further store.
 #
 # The default peer secret is public, and any node that knows it can join. Except for a trial, set QUORATE_PEER_SECRET to a
 # random string (openssl rand -hex 32).
@@ -42,7 +43,7 @@ services:
       <<: *environment
       QUORATE_NAME: n1
       QUORATE_ADVERTISE: http://127.0.0.1:7700
-    ports: ["127.0.0.1:7700:7700"]
+    ports: ["127.0.0.1:7700:7700", "127.0.0.1:7800:7800", "127.0.0.1:7900:7900", "127.0.0.1:8000:8000"]
     volumes: ["n1:/data"]
 
   n2:
@@ -52,7 +53,7 @@ services:
       <<: *environment
       QUORATE_NAME: n2
       QUORATE_ADVERTISE: http://127.0.0.1:7710
-    ports: ["127.0.0.1:7710:7700"]
+    ports: ["127.0.0.1:7710:7700", "127.0.0.1:7810:7800", "127.0.0.1:7910:7900", "127.0.0.1:8010:8000"]
     volumes: ["n2:/data"]
 
   n3:
@@ -62,7 +63,7 @@ services:
       <<: *environment
       QUORATE_NAME: n3
       QUORATE_ADVERTISE: http://127.0.0.1:7720
-    ports: ["127.0.0.1:7720:7700"]
+    ports: ["127.0.0.1:7720:7700", "127.0.0.1:7820:7800", "127.0.0.1:7920:7900", "127.0.0.1:8020:8000"]
     volumes: ["n3:/data"]
 
   n4:
@@ -75,7 +76,7 @@ services:
       QUORATE_ADVERTISE: http://127.0.0.1:7730
       QUORATE_PEER_ADVERTISE: n4:7701
       QUORATE_JOIN: n1:7701,n2:7701,n3:7701
-    ports: ["127.0.0.1:7730:7700"]
+    ports: ["127.0.0.1:7730:7700", "127.0.0.1:7830:7800", "127.0.0.1:7930:7900", "127.0.0.1:8030:8000"]
     volumes: ["n4:/data"]
 
   n5:
@@ -88,7 +89,7 @@ services:
       QUORATE_ADVERTISE: http://127.0.0.1:7740
       QUORATE_PEER_ADVERTISE: n5:7701
       QUORATE_JOIN: n1:7701,n2:7701,n3:7701
-    ports: ["127.0.0.1:7740:7700"]
+    ports: ["127.0.0.1:7740:7700", "127.0.0.1:7840:7800", "127.0.0.1:7940:7900", "127.0.0.1:8040:8000"]
     volumes: ["n5:/data"]
 
 volumes:

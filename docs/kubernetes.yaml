@@ -19,6 +19,13 @@ spec:
   ports:
     - name: http
       port: 7700
+    # The first three stores (quorate store create). Add a port for each further store.
+    - name: store-1
+      port: 7800
+    - name: store-2
+      port: 7900
+    - name: store-3
+      port: 8000
 ---
 # Gives each pod a DNS name. The nodes must resolve each other before they are ready.
 apiVersion: v1

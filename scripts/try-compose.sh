@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Tests docker-compose.yml with Docker, in a separate project (quorate-trial) with new volumes. It reads and writes
 # through each port, runs clients on the host and in the Compose network, kills the leader's container, grows the cluster
-# from three nodes to five, deletes one node's volume, and shrinks the cluster again. A writer runs throughout, and every
-# acknowledged write must exist at the end. Containers and volumes are always removed.
-# Needs Docker, curl, a built dist/ and the ports 7700, 7710, ... 7740.
+# from three nodes to five, creates a store, deletes one node's volume, and shrinks the cluster again. A writer runs
+# throughout, and every acknowledged write must exist at the end. Containers and volumes are always removed.
+# Needs Docker, curl, a built dist/ and the ports 7700, 7710, ... 7740, each also plus 100, 200 and 300.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -104,12 +104,31 @@ within 90 vote 5 || fail "n4 and n5 did not become voters"
 writes_continue "two nodes joined"
 follow 5
 
+echo "creating a store on n1 to n3, and using it through all five nodes, of which n4 and n5 relay"
+quorate() { node dist/cli/quorate.cjs "$@" --endpoints "$(url $survivor)"; }
+store_url() { echo "http://127.0.0.1:$((7790 + 10 * $1))"; }
+store_has() { [[ $(curl -sf -m 10 "$(store_url "$1")/v1/kv/hello/$2") == "from n$2" ]]; }
+store_ready() { curl -sf -m 2 -o "$work/ready" "$(store_url "$1")/readyz"; }
+store_healthy() { [[ $(curl -sf -m 10 "$(url $survivor)/v1/stores") == *'"health":"healthy"'* ]]; }
+quorate store create orders --on n1,n2,n3 || fail "the store could not be created"
+for through in 1 2 3 4 5; do
+  within 30 store_ready $through || fail "the store's port on n$through is not ready"
+  curl -sSf -m 10 -X PUT --data-binary "from n$through" "$(store_url $through)/v1/kv/hello/$through" ||
+    fail "a write to the store through n$through"
+done
+for through in 1 2 3 4 5; do store_has $through $((through % 5 + 1)) || fail "a read from the store through n$through"; done
+[[ $(quorate get hello/5 --store orders) == "from n5" ]] || fail "the CLI on the host did not read from the store"
+[[ $(compose exec -T n4 quorate get hello/5 --store orders) == "from n5" ]] || fail "the CLI on n4 did not read from the store"
+[[ $(curl -s -m 10 -o "$work/main" -w '%{http_code}' "$(url 1)/v1/kv/hello/5") == 404 ]] || fail "a write to the store reached main"
+
 echo "deleting the volume of n$victim"
 compose rm --stop --force "n$victim" >"$work/rm" 2>&1
 docker volume rm "quorate-trial_n$victim" >"$work/rm"
 compose up -d >"$work/up" 2>&1 || { cat "$work/up" >&2; fail "n$victim could not be started again"; }
 within 120 ready "$victim" || fail "n$victim did not rejoin"
 writes_continue "n$victim was replaced"
+within 120 store_healthy || fail "n$victim did not rejoin the store"
+within 30 store_has "$victim" 5 || fail "a read from the store through n$victim"
 
 echo "shrinking to three nodes"
 compose exec -T n1 quorate member remove n4 n5 --timeout 60s || fail "n4 and n5 could not be removed"

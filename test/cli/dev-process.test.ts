@@ -5,6 +5,8 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { Client } from '../../src/client/index.ts'
+import { claimBlock, until } from '../support/real-cluster.ts'
 import { commandLine, freeBasePort, isAlive, quorate } from './process-harness.ts'
 import type { RunningCli } from './process-harness.ts'
 
@@ -42,6 +44,26 @@ it('runs a cluster that survives a kill, restarts the node, and exits with 0 lea
   expect(pids).toHaveLength(4)
   expect(pids.filter(isAlive)).toEqual([])
 }, 60_000)
+
+it('runs a store with HTTPS and prefixed log lines, restarts it with its node, and stops it', async () => {
+  const basePort = (await claimBlock()) + 1
+  running = quorate(['dev', '--nodes=1', '--tls', `--data-dir=${directory}`, `--base-port=${basePort}`])
+  await running.until(/Quorate is ready/)
+  const tls = { ca: join(directory, 'tls/ca.pem') }
+  await using client = new Client({ endpoints: `https://127.0.0.1:${basePort}`, tls, timeoutMs: 40_000 })
+  await client.stores.create('orders', { on: ['n1'] })
+  const orders = await client.store('orders')
+  await orders.put('a', 'one')
+  await running.until(/^n1\| .*orders\.n1 /m)
+  const { pid: first } = await orders.status()
+
+  process.kill(pidsIn(running.output())[0]!, 'SIGKILL')
+  await until('the child of the killed node has exited', () => !isAlive(first))
+  expect((await orders.get('a'))?.text()).toBe('one')
+  const { pid: second } = await orders.status()
+  running.child.kill('SIGINT')
+  expect([await running.exitCode, isAlive(second)]).toEqual([0, false])
+}, 120_000)
 
 it('children shut down when their parent is killed', async () => {
   running = quorate(['dev', '--nodes=1', `--data-dir=${directory}`, `--base-port=${await freeBasePort(1)}`])
