@@ -1,6 +1,6 @@
 // Holds the pages of a range until its response is sent, so that the range need not be read a second time. The first
-// pages are kept as objects. Later ones are kept in their protobuf encoding, which for small values takes less than half
-// of the memory, and only while the memory budget is mostly free.
+// pages are kept as objects. Later ones are kept in their protobuf encoding, which for small values takes less than
+// half of the memory, and only while the memory budget is mostly free.
 import { ENTRY_BYTES } from '../budget/limits.ts'
 import type { Reservation } from '../budget/memory-budget.ts'
 import { RangeResponse } from './messages.ts'

@@ -239,8 +239,8 @@ class Scan {
 }
 
 /**
- * Scans a range. The entries are kept in memory if the budget has room. Otherwise only their encoded length is computed,
- * and they are read again while the response is sent.
+ * Scans a range. The entries are kept in memory if the budget has room. Otherwise only their encoded length is
+ * computed, and they are read again while the response is sent.
  */
 async function scannedRange(context: RpcContext, request: RangeRequest): Promise<RangeResult> {
   const scan = await Scan.open(context, request)

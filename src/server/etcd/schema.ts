@@ -52,7 +52,7 @@ type EncodableValue<V> = V extends Uint8Array
 /** Consecutive elements of a repeated field, or their protobuf encoding with tags. */
 export type FieldPage<T> = readonly T[] | Uint8Array
 
-/** Replaces the array of a repeated field that is too large to hold as objects. Only large-messages.ts can encode it. */
+/** Replaces the array of a repeated field that is too large to hold whole. Only large-messages.ts can encode it. */
 export class DeferredField<T> {
   /** The protobuf length of the whole field. */
   readonly encodedLength: number

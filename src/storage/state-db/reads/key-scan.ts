@@ -1,7 +1,6 @@
 // Scans a key range in either direction by merging the database with frozen layers of the write-behind table. A layer
 // reflects the time it was frozen, whereas the database is read in chunks and may be newer. The scan can seek past a
 // prefix without reading the keys under it.
-import { isUtf8 } from 'node:buffer'
 import { isEmptyRange } from '../../../api/ranges.ts'
 import type { KeyRange } from '../../../api/commands.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
@@ -241,7 +240,7 @@ class DiskCursor implements Cursor {
     const last = this.#rows.at(-1)?.[0]
     this.#isAtEnd = last === undefined
     if (last !== undefined) {
-      this.#expectsText = isUtf8(last)
+      this.#expectsText = !last.toString('utf8').includes('\uFFFD')
       const { gte, lt } = this.#rest
       this.#rest = this.#isReverse ? { gte, lt: last } : { gte: keyAfter(last), lt }
     }
