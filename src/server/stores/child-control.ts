@@ -1,6 +1,7 @@
 // Runs in the process of a store's node: starts the node and executes the supervisor's requests. They arrive over IPC,
 // so they need no token.
 import type { Logger as PinoLogger } from 'pino'
+import type { ClusterStatus } from '../../api/json/status.ts'
 import type { StoreList } from '../../api/json/stores.ts'
 import { unreachable } from '../../lib/assert.ts'
 import type { NodeConfig } from '../config/index.ts'
@@ -8,7 +9,7 @@ import type { RunningNode } from '../running-node.ts'
 import { startWith } from '../start-node.ts'
 import type { StartedNode } from '../start-node.ts'
 import type { SupervisorAction } from './decide.ts'
-import type { ChildReport } from './reports.ts'
+import type { ChildReport, LeaderView } from './reports.ts'
 
 const CHANGE_TIMEOUT_MS = 5_000
 
@@ -88,7 +89,15 @@ export class ChildControl {
       authMode: node.authMode(),
       backup: backupStatus() ?? null,
       members: members.map(({ name }) => name),
-      cluster: role === 'leader' ? await node.cluster() : null,
+      cluster: role === 'leader' ? leaderViewOf(await node.cluster()) : null,
     }
   }
 }
+
+const leaderViewOf = ({ clusterVersion, tolerance, difference, change, members }: ClusterStatus): LeaderView => ({
+  clusterVersion,
+  tolerance,
+  difference,
+  isChangingVoters: change !== undefined,
+  members: members.map(({ name, kind, reachable, matchIndex }) => ({ name, kind, reachable, matchIndex })),
+})

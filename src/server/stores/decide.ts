@@ -1,8 +1,7 @@
 // Decides what a machine's supervisor does next for one store. The function is pure, so that it can be simulated.
-import type { MemberStatus } from '../../api/json/status.ts'
 import { isLive, storeMemberName } from '../../api/stores.ts'
 import type { StoreRow } from '../../api/stores.ts'
-import type { ChildReport } from './reports.ts'
+import type { ChildReport, LeaderView } from './reports.ts'
 
 export interface RunningChild {
   /** Null while the node is starting or looking for its cluster. Undefined if the process does not respond. */
@@ -106,7 +105,7 @@ function whileRunning(facts: StoreFacts, { report, hasRequestedLeadership }: Run
 /** The next step of a move. It depends only on the row and the members, so any later leader can continue. */
 function nextMemberChange(
   { name: store, machines }: StoreRow,
-  members: readonly MemberStatus[],
+  members: LeaderView['members'],
 ): { readonly kind: 'promote' | 'remove'; readonly names: readonly string[] } | undefined {
   const wanted = machines.map((machine) => storeMemberName(store, machine))
   const isVoter = (name: string): boolean => members.some((member) => member.name === name && member.kind === 'voter')

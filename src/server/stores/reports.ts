@@ -1,8 +1,14 @@
 // The reports that a store's node sends to its supervisor, and that supervisors send to each other.
 import type { AuthMode } from '../../api/auth.ts'
-import type { BackupStatus, ClusterStatus } from '../../api/json/status.ts'
+import type { BackupStatus, ClusterStatus, MemberStatus } from '../../api/json/status.ts'
 import type { StoreRow } from '../../api/stores.ts'
 import type { Address } from '../config/index.ts'
+
+/** Only what supervisors need, because the reports of all stores on a machine must fit into one control message. */
+export interface LeaderView extends Pick<ClusterStatus, 'clusterVersion' | 'tolerance' | 'difference'> {
+  readonly isChangingVoters: boolean
+  readonly members: readonly Pick<MemberStatus, 'name' | 'kind' | 'reachable' | 'matchIndex'>[]
+}
 
 export interface ChildReport {
   /** False until a joining node has received a state that lists it as a member. */
@@ -19,7 +25,7 @@ export interface ChildReport {
   /** The names of all members, as far as this node knows them. */
   readonly members: readonly string[]
   /** Null unless this node is the leader. */
-  readonly cluster: ClusterStatus | null
+  readonly cluster: LeaderView | null
 }
 
 /** What one machine has of one store. */

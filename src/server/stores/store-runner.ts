@@ -106,7 +106,7 @@ export class StoreRunner {
   async report(): Promise<LocalStoreReport | undefined> {
     const [record, child] = [this.#record, this.#child]
     const name = this.#name
-    if (name === undefined) return undefined
+    if (name === undefined || (this.#row !== undefined && !isLive(this.#row))) return undefined
     return {
       id: this.#id,
       name,

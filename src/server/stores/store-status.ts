@@ -88,11 +88,11 @@ function healthOf(store: ObservedStore, reports: MachineReports): StoreHealth {
   if (row.phase === 'bootstrapping') return 'starting'
   const cluster = leader?.child?.cluster ?? undefined
   if (cluster === undefined) return 'unavailable'
-  const { members, change } = cluster
+  const { members, isChangingVoters } = cluster
   const isInPlace = members.every(
     ({ name, kind }) => kind === 'voter' && row.machines.includes(machineOfMember(row.name, name)),
   )
-  if (!isInPlace || members.length !== row.machines.length || change !== undefined) return 'moving'
+  if (!isInPlace || members.length !== row.machines.length || isChangingVoters) return 'moving'
   if (copies.some(({ machine, pid }) => pid !== null && !row.machines.includes(machine))) return 'moving'
   const hosts = copies.filter(({ machine }) => row.machines.includes(machine))
   const isComplete =
