@@ -22,6 +22,7 @@ import {
 import { registerExport, registerImport } from './import-export/import-export-commands.ts'
 import { registerMember } from './cluster/member-commands.ts'
 import { registerAuth } from './auth/auth-commands.ts'
+import { registerStore } from './stores/store-commands.ts'
 import { registerDoctor } from './doctor/doctor-commands.ts'
 import { processIo } from './shared/data-io.ts'
 import type { DataIo } from './shared/data-io.ts'
@@ -45,6 +46,7 @@ export function registerDataCommands(program: Command, io: DataIo = processIo())
   registerStatus(program, io)
   registerCluster(program, io)
   registerMember(program, io)
+  registerStore(program, io)
   registerAuth(program, io)
   registerDoctor(program, io)
   registerTransferLeader(program, io)

@@ -41,8 +41,9 @@ export async function run(args: readonly string[], options: RunOptions = {}): Pr
   let stderr = ''
   let exitCode: number | undefined
   const listeners = new Set<{ signals: readonly StopSignal[]; callback: (signal: StopSignal) => void }>()
+  const stdin = options.stdin instanceof Readable ? options.stdin : Readable.from([Buffer.from(options.stdin ?? '')])
   const io: DataIo = {
-    stdin: options.stdin instanceof Readable ? options.stdin : Readable.from([Buffer.from(options.stdin ?? '')]),
+    stdin: Object.assign(stdin, { isTTY: options.isTTY === true }),
     stdout: options.stdout ?? sink(options.isTTY === true, (chunk) => stdout.push(chunk)),
     stderr: sink(options.isTTY === true, (chunk) => {
       stderr += chunk.toString()

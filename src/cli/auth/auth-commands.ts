@@ -20,6 +20,8 @@ Without accounts, anyone who can reach a node has full access. To enable authent
   quorate auth token shop --output shop.token      create a token for the application
   quorate auth list                                show the requests that would be rejected
   quorate auth mode enforce
+
+Each store has its own accounts. If --store names a sharded store, a change applies to all its shards.
 ${EXIT_CODES}`
 
 const INIT_HELP = `
@@ -74,9 +76,11 @@ ${EXIT_CODES}`
 
 const RESCUE_HELP = `
 Use this command if all admin tokens are lost. It grants no new power: the peer secret already gives full access.
+With --store, --peer must include a machine that hosts the store, or one for each shard. Give the peer ports of main.
 
-Example:
+Examples:
   quorate auth rescue --peer 10.0.0.1:7701 --peer-secret-file secret --output admin.token
+  quorate auth rescue --store events --peer 10.0.0.1:7701,10.0.0.4:7701 --peer-secret-file secret
 
 Exit codes: 0 success, 1 rejected, 2 invalid usage, 5 node unavailable.`
 
@@ -119,13 +123,14 @@ function registerInit(auth: Command, io: DataIo): void {
       const { init } = await import('./auth.ts')
       await init(io, options)
     })
-  auth
+  const command = auth
     .command('rescue')
     .summary('create an admin token with the peer secret')
     .description('Creates a token for the admin account, authenticating with the peer secret.')
-    .requiredOption('--peer <HOST:PORT>', 'peer address of a running node')
+    .requiredOption('--peer <HOST:PORT>', 'peer address of a running node; with --store, a comma-separated list')
     .requiredOption('--peer-secret-file <FILE>', 'file that contains the peer secret')
     .option(...OUTPUT)
+  withCommonOptions(command, 'time limit for looking up --store')
     .addHelpText('after', RESCUE_HELP)
     .action(async (options: RescueOptions) => {
       const { rescue } = await import('./rescue.ts')

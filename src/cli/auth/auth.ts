@@ -2,10 +2,12 @@
 // can be redirected to a file.
 import { ClientError } from '../../client/index.ts'
 import type {
+  Client,
   ClusterRight,
   Grant,
   MissingRight,
   NewToken,
+  NewTokenOptions,
   PermissionChange,
   Permissions,
   Role,
@@ -15,7 +17,9 @@ import type { DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { CommandFailure, EXIT, writeJson } from '../shared/output.ts'
 import { runCommand } from '../shared/run-command.ts'
+import type { CommandContext, SelectedStore } from '../shared/run-command.ts'
 import { tableText } from '../shared/table.ts'
+import { applyToAll } from './all-shards.ts'
 import { restrictToOwner, isEmptyFile, SecretFile } from './secret-file.ts'
 import { backUpToken, restoreToken } from './token-backup.ts'
 
@@ -37,11 +41,15 @@ export interface AccountOptions extends CommonOptions {
   readonly remove?: true
 }
 
+const runOnShards = (io: DataIo, options: CommonOptions, command: (context: CommandContext) => Promise<number>): Promise<void> =>
+  runCommand(io, options, command, { acceptsShards: true })
+
 /**
  * Runs `quorate auth init`. It ignores --token-file, which may name the output file that the shell has just truncated.
  */
 export const init = (io: DataIo, options: TokenOptions): Promise<void> =>
-  runCommand(io, { ...options, tokenFile: undefined }, async ({ client, signal }) => {
+  runOnShards(io, { ...options, tokenFile: undefined }, async (context) => {
+    const { client, signal } = context
     const { file } = io.stdout
     const isAtRisk = options.output === undefined && file !== undefined && isEmptyFile(file)
     const advice = 'requests without a token are allowed until you run "quorate auth mode enforce"'
@@ -50,21 +58,38 @@ export const init = (io: DataIo, options: TokenOptions): Promise<void> =>
       const copy = isAtRisk ? backUpToken(file, issued) : undefined
       if (copy !== undefined)
         await write(io.stderr, `saved a backup in ${copy}, in case the shell truncates the file again\n`)
+      const remedy = `create a token for all shards with quorate auth rescue --store ${options.store}`
+      await shareToken(context, issued, options, remedy, ({ auth }, same) => auth.init(same))
       return EXIT.ok
     } catch (error) {
       const isInitialized = error instanceof ClientError && error.code === 'CONFLICT'
-      const copy = isAtRisk && isInitialized ? await restoreToken(io, file, options) : undefined
+      const copy = isAtRisk && isInitialized ? await restoreToken(context, file, options) : undefined
       if (copy !== undefined) await write(io.stderr, `restored the original token from ${copy}\n`)
       throw error
     }
   })
 
 export const createToken = (io: DataIo, account: string, options: TokenOptions): Promise<void> =>
-  runCommand(io, options, async ({ client, signal }) => {
+  runOnShards(io, options, async (context) => {
+    const { client, signal } = context
     const advice = 'store the token safely; it cannot be retrieved again'
-    await issueToken(io, options, advice, () => client.auth.createToken(account, { ...tokenOptions(options), signal }))
+    const issued = await issueToken(io, options, advice, () => client.auth.createToken(account, { ...tokenOptions(options), signal }))
+    const remedy = `run quorate auth revoke ${issued.id} --store ${options.store}, and create another token`
+    await shareToken(context, issued, options, remedy, ({ auth }, same) => auth.createToken(account, same))
     return EXIT.ok
   })
+
+/** Registers the token that the first shard has issued with all other shards. */
+function shareToken(
+  { shards, signal }: CommandContext,
+  { token }: NewToken,
+  options: TokenOptions,
+  remedy: string,
+  register: (client: Client, same: NewTokenOptions) => Promise<NewToken>,
+): Promise<void> {
+  const same = { ...tokenOptions(options), token, signal }
+  return applyToAll(shards.slice(1), ({ client }) => register(client, same), { applied: shards.slice(0, 1), remedy })
+}
 
 const tokenOptions = ({ ttl, note }: TokenOptions): { ttlMs?: number; note?: string } => ({
   ...(ttl === undefined ? {} : { ttlMs: ttl }),
@@ -97,8 +122,16 @@ export async function issueToken(
 }
 
 export const change = (io: DataIo, what: PermissionChange, done: string, options: CommonOptions): Promise<void> =>
-  runCommand(io, options, async ({ client, signal }) => {
-    await client.auth.change(what, { signal })
+  runOnShards(io, options, async ({ shards, signal }) => {
+    // After a partial failure, a token exists on only some shards. It counts as revoked on the others.
+    const unknownToken: ClientError[] = []
+    const apply = ({ client }: SelectedStore): Promise<void> =>
+      client.auth.change(what, { signal }).catch((error: unknown) => {
+        if (!(error instanceof ClientError) || error.code !== 'NOT_FOUND' || what.revoke?.length !== 1) throw error
+        unknownToken.push(error)
+      })
+    await applyToAll(shards, apply, { remedy: 'run the command again' })
+    if (unknownToken.length === shards.length) throw unknownToken[0]!
     if (options.json === true) await writeJson(io, {})
     else await write(io.stdout, `${done}\n`)
     return EXIT.ok
@@ -148,17 +181,24 @@ export const self = (io: DataIo, options: CommonOptions): Promise<void> =>
   })
 
 export const list = (io: DataIo, options: CommonOptions): Promise<void> =>
-  runCommand(io, options, async ({ client, signal }) => {
-    const all = await Promise.all(
-      options.endpoints.map((endpoint) => client.auth.list(endpoint, { signal }).catch((error: unknown) => error)),
-    )
-    const responses = all.filter((response): response is Permissions => !(response instanceof Error))
-    if (responses.length === 0) throw all[0]
-    const found = { ...responses[0]!, missing: mergeMissingPermissions(responses.flatMap(({ missing }) => missing)) }
-    if (options.json === true) await writeJson(io, found)
-    else await write(io.stdout, describe(found))
+  runOnShards(io, options, async ({ shards, signal }) => {
+    for (const [at, shard] of shards.entries()) {
+      const found = await permissionsOf(shard, signal)
+      const heading = shards.length === 1 ? '' : `${at === 0 ? '' : '\n'}store: ${shard.name}\n`
+      if (options.json === true) await writeJson(io, shards.length === 1 ? found : { store: shard.name, ...found })
+      else await write(io.stdout, heading + describe(found))
+    }
     return EXIT.ok
   })
+
+async function permissionsOf({ client, endpoints }: SelectedStore, signal: AbortSignal): Promise<Permissions> {
+  const all = await Promise.all(
+    endpoints.map((endpoint) => client.auth.list(endpoint, { signal }).catch((error: unknown) => error)),
+  )
+  const responses = all.filter((response): response is Permissions => !(response instanceof Error))
+  if (responses.length === 0) throw all[0]
+  return { ...responses[0]!, missing: mergeMissingPermissions(responses.flatMap(({ missing }) => missing)) }
+}
 
 /** Adds up the counts of all nodes. Each node counts only the requests that it receives. */
 function mergeMissingPermissions(counted: Permissions['missing']): Permissions['missing'] {

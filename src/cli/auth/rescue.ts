@@ -2,37 +2,57 @@
 // the node.
 import { randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
-import type { NewToken } from '../../client/index.ts'
 import { credentialsOf, newToken } from '../../server/http/parsing/credentials.ts'
 import { discoverAsUnregistered, NoResponseError } from '../../transport/discovery.ts'
 import { systemClock } from '../../server/start-node.ts'
 import { VERSION } from '../../version.ts'
-import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
-import { EXIT } from '../shared/output.ts'
+import type { CommonOptions } from '../shared/data-options.ts'
+import { CommandFailure, EXIT } from '../shared/output.ts'
+import { runCommand } from '../shared/run-command.ts'
+import type { CommandContext, SelectedStore } from '../shared/run-command.ts'
+import { applyToAll } from './all-shards.ts'
 import { issueToken } from './auth.ts'
 
 const TIMEOUT_MS = 10_000
 
-export interface RescueOptions {
+export interface RescueOptions extends CommonOptions {
   readonly peer: string
   readonly peerSecretFile: string
   readonly output?: string
 }
 
-export async function rescue(io: DataIo, { peer, peerSecretFile, ...options }: RescueOptions): Promise<void> {
+/** Ignores --token-file, because the token is lost. */
+export const rescue = (io: DataIo, options: RescueOptions): Promise<void> =>
+  runCommand(io, { ...options, tokenFile: undefined }, (context) => run(context, options), {
+    acceptsShards: true,
+    stopSignals: [],
+  })
+
+async function run({ io, shards }: CommandContext, options: RescueOptions): Promise<number> {
   try {
-    const secret = readSecret(peerSecretFile)
-    await issueToken(io, options, 'review "quorate auth list" and revoke any token that may be compromised', () =>
-      requestAdminToken(peer, secret),
-    )
-    io.exitWith(EXIT.ok)
+    const secret = readSecret(options.peerSecretFile)
+    const token = newToken()
+    const { tokenId: id, hash } = credentialsOf(token)
+    const register = ({ offset }: SelectedStore): Promise<void> =>
+      registerAdminToken(options.peer.split(',').map((peer) => peerOf(peer, offset)), secret, hash)
+    await issueToken(io, options, 'review "quorate auth list" and revoke any token that may be compromised', async () => {
+      await register(shards[0]!)
+      return { token, id, account: 'admin', expiresInMs: null }
+    })
+    const remedy = 'add a machine of each shard to --peer, and run the command again'
+    await applyToAll(shards.slice(1), register, { applied: shards.slice(0, 1), remedy })
+    return EXIT.ok
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error)
-    await write(io.stderr, `error: cannot create an admin token: ${reason}\n`)
-    io.exitWith(error instanceof NoResponseError ? EXIT.unavailable : EXIT.notApplied)
+    const message = `cannot create an admin token: ${error instanceof Error ? error.message : String(error)}`
+    if (error instanceof NoResponseError) throw new CommandFailure('UNAVAILABLE', EXIT.unavailable, message)
+    if (error instanceof CommandFailure && error.code !== 'OUTPUT') throw error
+    throw new CommandFailure('REJECTED', EXIT.notApplied, message)
   }
 }
+
+/** A store's peer port is that of `main` plus the store's offset. */
+const peerOf = (peer: string, offset: number): string => peer.replace(/(?<=:)\d+$/, (port) => `${Number(port) + offset}`)
 
 function readSecret(file: string): string {
   const secret = readFileSync(file, 'utf8').trim()
@@ -40,14 +60,17 @@ function readSecret(file: string): string {
   return secret
 }
 
-async function requestAdminToken(peer: string, secret: string): Promise<NewToken> {
-  const token = newToken()
-  const { tokenId: id, hash } = credentialsOf(token)
+/** Tries the peers in order, because only the machines that host a store listen on its peer port. */
+async function registerAdminToken(peers: readonly string[], secret: string, hash: string): Promise<void> {
   const request = { name: 'rescue', rescue: hash, createdAtMs: String(Date.now()) }
-  const response = await discoverAsUnregistered(handshakeOptions(secret), peer, request, TIMEOUT_MS)
-  const rejection = (response as { readonly detail?: unknown }).detail
-  if (typeof rejection === 'string') throw new Error(rejection)
-  return { token, id, account: 'admin', expiresInMs: null }
+  try {
+    const response = await discoverAsUnregistered(handshakeOptions(secret), peers[0]!, request, TIMEOUT_MS)
+    const rejection = (response as { readonly detail?: unknown }).detail
+    if (typeof rejection === 'string') throw new Error(rejection)
+  } catch (error) {
+    if (!(error instanceof NoResponseError) || peers.length === 1) throw error
+    await registerAdminToken(peers.slice(1), secret, hash)
+  }
 }
 
 const handshakeOptions = (secret: string) => ({

@@ -5,10 +5,10 @@ import { readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import type { NewToken } from '../../client/index.ts'
 import { write } from '../shared/data-io.ts'
-import type { DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { writeJson } from '../shared/output.ts'
 import { openClient } from '../shared/run-command.ts'
+import type { CommandContext } from '../shared/run-command.ts'
 
 /** Returns the path of the backup, or undefined if the platform does not expose the path of a file descriptor. */
 export function backUpToken(file: number, { id, token }: NewToken): string | undefined {
@@ -20,14 +20,14 @@ export function backUpToken(file: number, { id, token }: NewToken): string | und
 }
 
 /** Writes a backed-up token to stdout if the cluster still accepts it, and returns the path of that backup. */
-export async function restoreToken(io: DataIo, file: number, options: CommonOptions): Promise<string | undefined> {
+export async function restoreToken({ io, endpoints }: CommandContext, file: number, options: CommonOptions): Promise<string | undefined> {
   const path = pathOf(file)
   if (path === undefined) return undefined
   const directory = dirname(path)
   const isCopy = (name: string): boolean => name.startsWith(`${basename(path)}.`) && name.endsWith('~')
   for (const name of readdirSync(directory).filter(isCopy)) {
     const tokenFile = join(directory, name)
-    const client = openClient({ ...options, tokenFile }, { sessions: false })
+    const client = openClient({ ...options, tokenFile }, { endpoints, sessions: false })
     const { account, tokenId: id } = await client.auth.self()
     await client.close()
     if (account === '') continue

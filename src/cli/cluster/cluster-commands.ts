@@ -7,7 +7,8 @@ import type { CommonOptions, StatusCommandOptions } from '../shared/data-options
 import type { FinishOptions } from './upgrade.ts'
 
 const STATUS_HELP = `
-Queries each endpoint for its own status. Unreachable endpoints are listed too.
+Queries each endpoint for its own status. Unreachable endpoints are listed too. --check covers the node and the stores
+that its machine hosts; with --store, it covers only that store.
 
 Examples:
   quorate status
@@ -31,7 +32,7 @@ Examples:
 
 const UPGRADE_HELP = `
 Install the new release on one node at a time, the leader last. Until you finish the upgrade, new features are rejected
-and every node can be rolled back to the previous release.
+and every node can be rolled back to the previous release. Stores follow main, and finish waits for them.
 
 Examples:
   quorate upgrade status

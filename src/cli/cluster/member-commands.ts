@@ -1,9 +1,7 @@
 // Arguments, options and help of `quorate member`. The implementation is loaded on demand.
-import { InvalidArgumentError } from 'commander'
 import type { Command } from 'commander'
-import { MEMBER_NAME } from '../../api/json/members.ts'
 import type { DataIo } from '../shared/data-io.ts'
-import { withCommonOptions } from '../shared/data-options.ts'
+import { memberName, withClusterOptions, withCommonOptions } from '../shared/data-options.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import type { NewMemberOptions, ReplaceOptions } from './new-member.ts'
 
@@ -46,7 +44,8 @@ Examples:
 Exit codes: 0 success, 1 the name is in use or an upgrade is unfinished, 2 invalid usage, 5 cluster unavailable.`
 
 const REPLACE_HELP = `
-The lost member remains a voter until its replacement has caught up, so the number of voters never drops.
+The lost member remains a voter until its replacement has caught up, so the number of voters never drops. Its stores
+move to the replacement too, and --wait waits for them.
 
 Examples:
   quorate member replace n3                        the new member has the same name
@@ -114,7 +113,7 @@ export function registerMember(program: Command, io: DataIo): void {
     ['demote', 'demote voters to standbys', 'Demotes voters to standbys.', DEMOTE_HELP],
   ] as const
   for (const [action, summary, description, help] of actions)
-    withCommonOptions(
+    withClusterOptions(
       member.command(action).summary(summary).description(description).argument('<NAME...>', 'the members'),
     )
       .addHelpText('after', help)
@@ -194,14 +193,9 @@ function registerCancel(member: Command, io: DataIo): void {
 }
 
 const withNewMemberOptions = (command: Command): Command =>
-  withCommonOptions(
+  withClusterOptions(
     command
       .option('--host <HOST>', 'address of the new machine, used in the printed command')
       .option('--wait', 'wait until the new member has caught up and is a voter or a standby'),
     'time limit for each request; does not apply to --wait',
   )
-
-function memberName(text: string): string {
-  if (MEMBER_NAME.test(text)) return text
-  throw new InvalidArgumentError('It must have 1 to 64 letters, digits, dots, underscores or dashes.')
-}

@@ -1,11 +1,12 @@
 // `quorate member list`, `remove`, `promote`, `demote`, `distrust` and `cancel`.
+import { machineOfMember } from '../../api/stores.ts'
 import type { ClusterStatus, MembersAnswer, MemberStatus } from '../../client/index.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { splitNames } from '../shared/data-options.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { EXIT, writeJson } from '../shared/output.ts'
-import { runCommand } from '../shared/run-command.ts'
+import { isMain, runCommand } from '../shared/run-command.ts'
 import { tableText } from '../shared/table.ts'
 
 const HEAD = ['NAME', 'ROLE', 'ADDRESS', 'LAG', 'ALIVE', 'NOTE']
@@ -23,7 +24,7 @@ export const list = (io: DataIo, options: CommonOptions): Promise<void> =>
       member.peer,
       member.lagEntries,
       member.reachable,
-      memberNote(member, cluster),
+      isMain(options) ? memberNote(member, cluster) : storeMemberNote(member, options.store!),
     ])
     await write(io.stdout, `${summary(cluster)}\n\n${tableText(HEAD, rows)}`)
     if (cluster.change !== undefined) await write(io.stderr, `note: ${cluster.change}\n`)
@@ -102,6 +103,9 @@ function roleOf({ role, kind, standby }: MemberStatus): string {
   if (role === 'leader') return role
   return standby === true ? 'standby' : kind
 }
+
+const storeMemberNote = ({ name, reachable, waitsFor }: MemberStatus, store: string): string | null =>
+  reachable === false ? `check the machine ${machineOfMember(store, name)}` : waitsFor
 
 /** For an unreachable voter, suggests a standby as the replacement, because it already has the data. */
 function memberNote({ name, kind, reachable, waitsFor }: MemberStatus, { members }: ClusterStatus): string | null {

@@ -3,7 +3,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { MEMBERSHIP_VERSION } from '../../api/cluster-version.ts'
 import { ClientError } from '../../client/index.ts'
-import type { Client, ClusterStatus, MemberStatus } from '../../client/index.ts'
+import type { Client, ClusterStatus, MemberStatus, StoreStatus } from '../../client/index.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
@@ -13,6 +13,7 @@ import { toleranceText } from './members.ts'
 import { CommandFailure, EXIT, writeJson } from '../shared/output.ts'
 import { runCommand } from '../shared/run-command.ts'
 import type { CommandContext } from '../shared/run-command.ts'
+import { isPlaced, storesOf, waitForStores } from '../stores/store-health.ts'
 
 export interface NewMemberOptions extends CommonOptions {
   readonly host?: string
@@ -57,8 +58,24 @@ export const replace = (io: DataIo, lostName: string, options: ReplaceOptions): 
     if (!isRunning) await print(context, command, { name, host }, options)
     else if (options.json === true) await writeJson(io, { name, command: null })
     else await write(io.stderr, `${name} is already a member, and takes over once it has caught up\n`)
-    return options.wait === true ? waitFor(context, { name, lostId: lost?.id }, options) : EXIT.ok
+    if (options.wait !== true) return EXIT.ok
+    await waitFor(context, { name, lostId: lost?.id }, options)
+    await waitForItsStores(context, lostName, name, options)
+    return EXIT.ok
   })
+
+/** Waits until the stores of the lost machine are healthy. Those that `name` already hosts move to a third machine. */
+async function waitForItsStores(context: CommandContext, lost: string, name: string, { json }: CommonOptions): Promise<void> {
+  const affected = (stores: readonly StoreStatus[]) =>
+    stores.filter(({ health, machines }) => health === 'moving' || (health !== 'unregistered' && (machines.includes(lost) || machines.includes(name))))
+  if (affected(await storesOf(context)).length === 0) return
+  const isDone = (store: StoreStatus): boolean =>
+    store.health === 'healthy' && isPlaced(store) && (lost === name || !store.machines.includes(lost))
+  const pending = (stores: readonly StoreStatus[]) => affected(stores).filter((store) => !isDone(store))
+  const stores = await waitForStores(context, { pending, goal: 'to become healthy', isCopying: true, json })
+  const names = affected(stores).map((store) => store.name)
+  if (json !== true) await write(context.io.stdout, `healthy stores: ${names.join(', ')}\n`)
+}
 
 const notApplied = (code: string, message: string): CommandFailure => new CommandFailure(code, EXIT.notApplied, message)
 

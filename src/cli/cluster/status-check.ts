@@ -2,7 +2,10 @@
 // imports neither the client nor the table library.
 import { request as requestHttp } from 'node:http'
 import { request as requestHttps } from 'node:https'
+import type { StoreLocation } from '../../api/json/stores.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
+import { MAIN_STORE, storeMemberName } from '../../api/stores.ts'
+import { withPortOffset } from '../../client/network/endpoint-address.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
@@ -19,30 +22,66 @@ interface Readiness {
   /** Either `ready` or the reason why the node is not ready. */
   readonly text: string
   readonly report: unknown
+  /** The name of the node that responded. */
+  readonly node?: string | undefined
   /** How far the node's clock is ahead of the local clock, accurate to about a second. */
   readonly aheadMs?: number
 }
 
+type StoreOffset = Pick<StoreLocation, 'name' | 'offset'>
+
+/**
+ * Checks the node and the stores that its machine hosts. Stores on other machines do not count, so that their failures
+ * cannot mark this machine as unhealthy.
+ */
 export async function checkStatus(io: DataIo, options: CommonOptions): Promise<void> {
-  const [endpoint] = options.endpoints
-  const { isReady, text, report } = await probeReadiness(endpoint!, options.timeout ?? WIRE_LIMITS.timeoutMsDefault)
-  if (options.json === true) await write(io.stdout, `${JSON.stringify(report ?? { ok: false, error: text })}\n`)
+  const { endpoints, store, timeout = WIRE_LIMITS.timeoutMsDefault } = options
+  const endpoint = endpoints[0]!
+  const deadlineMs = performance.now() + timeout
+  const isOneStore = store !== undefined && store !== MAIN_STORE
+  const first = await (isOneStore ? locate(endpoint, store, timeout) : probeReadiness(endpoint, timeout))
+  const document = (first.report ?? {}) as { stores?: StoreOffset[]; shards?: StoreOffset[] }
+  const stores = isOneStore ? (document.shards ?? [document as StoreOffset]) : (document.stores ?? [])
+  const check = async ({ name, offset }: StoreOffset): Promise<readonly string[]> => {
+    const leftMs = Math.max(1, Math.round(deadlineMs - performance.now()))
+    const { isReady, text, node } = await probeReadiness(withPortOffset(endpoint, offset), leftMs)
+    // A machine may relay a store's port until its own node listens.
+    const isRelayed = !isOneStore && node !== undefined && node !== storeMemberName(name, first.node ?? '')
+    return isReady && !isRelayed ? [] : [`store ${name}: ${isRelayed ? 'its node has not started yet' : text}`]
+  }
+  const failures = first.isReady ? (await Promise.all(stores.map(check))).flat() : [first.text]
+  const [isReady, error] = [failures.length === 0, failures.join('; ')]
+  const isSummarized = isOneStore || first.report === undefined || isReady !== first.isReady
+  const report = isSummarized ? { ok: isReady, ...(!isReady && { error }) } : first.report
+  if (options.json === true) await write(io.stdout, `${JSON.stringify(report)}\n`)
   else if (isReady) await write(io.stdout, 'ready\n')
-  else await write(io.stderr, `error: ${endpoint} is not ready: ${printable(text)}\n`)
+  else await write(io.stderr, `error: ${endpoint} is not ready: ${printable(error)}\n`)
   io.exitWith(isReady ? EXIT.ok : EXIT.unavailable)
 }
 
-export function probeReadiness(endpoint: string, timeoutMs: number): Promise<Readiness> {
+/** Looks up a store. The result is ready if the store exists, and its report is the store's location. */
+const locate = (endpoint: string, store: string, timeoutMs: number): Promise<Readiness> =>
+  probe(`${endpoint}/v1/stores/${store}`, timeoutMs, (statusCode, body) => {
+    const report = parse(body)
+    const isReady = statusCode === 200 && (typeof report?.['offset'] === 'number' || Array.isArray(report?.['shards']))
+    const detail = report?.['detail']
+    return { isReady, text: typeof detail === 'string' ? detail : `it responded with status ${statusCode}`, report }
+  })
+
+export const probeReadiness = (endpoint: string, timeoutMs: number): Promise<Readiness> =>
+  probe(`${endpoint}/readyz?verbose`, timeoutMs, readinessOf)
+
+function probe(url: string, timeoutMs: number, read: typeof readinessOf): Promise<Readiness> {
   return new Promise((resolve) => {
     const fail = (error: Error): void =>
       resolve({ isReady: false, text: error.message || String(error), report: undefined })
     const signal = AbortSignal.timeout(timeoutMs)
     signal.addEventListener('abort', () => fail(new Error(`no response within ${timeoutMs} ms`)))
-    const request = endpoint.startsWith('https:') ? requestHttps : requestHttp
+    const request = url.startsWith('https:') ? requestHttps : requestHttp
     // Like kubelet probes, skip certificate verification: the request contains no secret, and the certificate may not
     // cover the node's loopback address.
     const options = { signal, agent: false as const, rejectUnauthorized: false }
-    const probe = request(`${endpoint}/readyz?verbose`, options, (response) => {
+    const pending = request(url, options, (response) => {
       let body = ''
       response.setEncoding('utf8')
       response.on('data', (chunk: string) => {
@@ -51,12 +90,13 @@ export function probeReadiness(endpoint: string, timeoutMs: number): Promise<Rea
       })
       response.on('error', fail)
       const aheadMs = Date.parse(response.headers.date ?? '') + HALF_SECOND_MS - Date.now()
+      const node = response.headers['quorate-node']?.toString()
       response.on('end', () =>
-        resolve({ ...readinessOf(response.statusCode ?? 0, body), ...(!Number.isNaN(aheadMs) && { aheadMs }) }),
+        resolve({ ...read(response.statusCode ?? 0, body), node, ...(!Number.isNaN(aheadMs) && { aheadMs }) }),
       )
     })
-    probe.on('error', fail)
-    probe.end()
+    pending.on('error', fail)
+    pending.end()
   })
 }
 

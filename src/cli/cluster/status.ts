@@ -6,6 +6,8 @@ import type { DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { errorJson, EXIT, exitCodeOf, printable, writeJson } from '../shared/output.ts'
 import { runCommand } from '../shared/run-command.ts'
+import type { CommandContext } from '../shared/run-command.ts'
+import { storesOrError } from '../stores/store-health.ts'
 import { tableText } from '../shared/table.ts'
 import type { Cell } from '../shared/table.ts'
 
@@ -30,7 +32,8 @@ const HEAD = [
 ]
 
 export const status = (io: DataIo, options: CommonOptions): Promise<void> =>
-  runCommand(io, options, async ({ client, signal }) => {
+  runCommand(io, options, async (context) => {
+    const { client, signal } = context
     const statuses = await Promise.all(client.endpoints.map((endpoint) => fetchStatus(client, endpoint, signal)))
     const failures = statuses.flatMap(({ endpoint, result }) =>
       result instanceof ClientError ? [`${endpoint}: ${printable(result.message)}\n`] : [],
@@ -44,9 +47,20 @@ export const status = (io: DataIo, options: CommonOptions): Promise<void> =>
     else {
       await write(io.stdout, tableText(HEAD, statuses.map(row)))
       if (failures.length + notes.length > 0) await write(io.stderr, [...failures, ...notes].join(''))
+      if (failures.length < statuses.length) await mentionStores(context)
     }
     return exitCodeOfAll(statuses)
   })
+
+async function mentionStores(context: CommandContext): Promise<void> {
+  const stores = await storesOrError(context)
+  const say = (text: string) => write(context.io.stderr, `${printable(text)}\n`)
+  if (stores instanceof ClientError) return void (await say(`the stores cannot be listed: ${stores.message}`))
+  if (stores.length === 0) return
+  const unhealthy = stores.filter(({ health }) => health !== 'healthy').map(({ name, health }) => `${name} is ${health}`)
+  const summary = [`${stores.length - unhealthy.length} of ${stores.length} healthy`, ...unhealthy].join(', ')
+  await say(`stores: ${summary} (see quorate store list)`)
+}
 
 /**
  * Returns 0 if any node returned its status. Otherwise, the exit code of a rejection, such as for a missing token,

@@ -1,13 +1,16 @@
 // `quorate upgrade status` and `quorate upgrade finish`.
-import { CLUSTER_VERSION_FEATURES } from '../../api/cluster-version.ts'
+import { CLUSTER_VERSION_FEATURES, STORES_VERSION } from '../../api/cluster-version.ts'
 import type { ClusterStatus, MemberStatus } from '../../api/json/status.ts'
+import type { StoreStatus } from '../../api/json/stores.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { splitNames } from '../shared/data-options.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { EXIT, printable, writeJson } from '../shared/output.ts'
 import { runCommand } from '../shared/run-command.ts'
+import type { CommandContext } from '../shared/run-command.ts'
 import { tableText } from '../shared/table.ts'
+import { storesOf, waitForStores } from '../stores/store-health.ts'
 
 const HEAD = ['NAME', 'ROLE', 'RELEASE', 'SUPPORTS', 'WHAT TO DO']
 
@@ -17,13 +20,15 @@ export interface FinishOptions extends CommonOptions {
 
 /** Exits with 1 if any member does not support the next cluster version. */
 export const status = (io: DataIo, options: CommonOptions): Promise<void> =>
-  runCommand(io, options, async ({ client, signal }) => {
-    const cluster = await client.cluster({ signal })
+  runCommand(io, options, async (context) => {
+    const cluster = await context.client.cluster({ signal: context.signal })
+    const stores = await storesAt(context, cluster.clusterVersion)
     const next = nextVersion(cluster)
     const isReady = next === undefined || cluster.members.every((member) => supportsVersion(member, next))
     if (options.json === true) {
       const members = cluster.members.map(({ name, role, version, supports }) => ({ name, role, version, supports }))
-      await writeJson(io, { clusterVersion: cluster.clusterVersion, next: next ?? null, isReady, members })
+      const versions = stores.length === 0 ? {} : { stores: stores.map(({ name, clusterVersion }) => ({ name, clusterVersion })) }
+      await writeJson(io, { clusterVersion: cluster.clusterVersion, next: next ?? null, isReady, members, ...versions })
     } else {
       const rows = cluster.members.map((member) => [
         member.name,
@@ -33,18 +38,33 @@ export const status = (io: DataIo, options: CommonOptions): Promise<void> =>
         next === undefined ? null : nextStepFor(member, next, cluster.members),
       ])
       await write(io.stdout, `${summary(cluster.clusterVersion, next, isReady)}\n\n${tableText(HEAD, rows)}`)
+      const storeRows = stores.map((store) => [store.name, store.clusterVersion, isBehind(store, cluster.clusterVersion) ? STORE_STEP : null])
+      if (stores.length > 0) await write(io.stdout, `\n${tableText(['STORE', 'CLUSTER VERSION', 'WHAT TO DO'], storeRows)}`)
     }
     return isReady ? EXIT.ok : EXIT.notApplied
   })
 
 export const finish = (io: DataIo, options: FinishOptions): Promise<void> =>
-  runCommand(io, options, async ({ client, signal }) => {
+  runCommand(io, options, async (context) => {
+    const { client, signal } = context
     const without = splitNames(options.without ?? [])
     const clusterVersion = await client.finishUpgrade({ without, signal })
+    const pending = (stores: readonly StoreStatus[]) => stores.filter((store) => isBehind(store, clusterVersion))
+    if (pending(await storesAt(context, clusterVersion)).length > 0)
+      await waitForStores(context, { pending, goal: `to follow main to version ${clusterVersion}`, json: options.json })
     if (options.json === true) await writeJson(io, { clusterVersion })
     else await write(io.stdout, `the upgrade is finished: cluster version ${clusterVersion}\n`)
     return EXIT.ok
   })
+
+const STORE_STEP = 'start or replace its machines; it then follows main'
+
+const storesAt = async (context: CommandContext, clusterVersion: number): Promise<readonly StoreStatus[]> =>
+  clusterVersion < STORES_VERSION ? [] : storesOf(context)
+
+/** A store without a leader reports no version, and counts as behind. */
+const isBehind = ({ clusterVersion, health }: StoreStatus, version: number): boolean =>
+  health !== 'unregistered' && (clusterVersion ?? 0) < version
 
 /** The cluster version that `finish` would activate, or undefined if no upgrade is pending. */
 function nextVersion({ clusterVersion, members }: ClusterStatus): number | undefined {

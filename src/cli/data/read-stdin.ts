@@ -1,4 +1,5 @@
 // Reads standard input into memory. Reading stops at a size limit or on Ctrl-C.
+import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { CommandFailure, EXIT, exitCodeOfSignal } from '../shared/output.ts'
 
@@ -13,8 +14,15 @@ export async function readStdin(io: DataIo, signal: AbortSignal, bytesMax: numbe
   return bytes
 }
 
+/** Asks a question on stderr, and returns whether the first line of standard input is yes. */
+export async function confirm(io: DataIo, signal: AbortSignal, question: string): Promise<boolean> {
+  await write(io.stderr, `${question} [y/N] `)
+  const bytes = await readUntil(io, signal, (chunk) => chunk.includes(0x0a))
+  return /^(?:y|yes)$/i.test(bytes.toString('utf8').split('\n')[0]!.trim())
+}
+
 /** Reads until `isLast` returns true or the input ends. */
-export async function readUntil(
+async function readUntil(
   { stdin }: DataIo,
   signal: AbortSignal,
   isLast: (chunk: Uint8Array) => boolean,

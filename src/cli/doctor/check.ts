@@ -1,6 +1,6 @@
 // The input and output types of the `doctor` checks. Each file in checks/ detects one kind of problem, and findings.ts
 // lists them. Checks are pure functions; doctor.ts queries the nodes.
-import type { ClusterStatus, NodeStatus } from '../../client/index.ts'
+import type { ClusterStatus, NodeStatus, StoreStatus } from '../../client/index.ts'
 import type { MetricSamples } from './samples.ts'
 
 /** Everything that was collected from one endpoint. `quorate support bundle` serializes it. */
@@ -31,6 +31,11 @@ export interface MissingSection {
   readonly reason: string
 }
 
+/** The stores, and whether `main` enforces accounts, or the reason why they could not be listed. */
+export type CatalogReport =
+  | { readonly stores: readonly StoreStatus[]; readonly isEnforced: boolean }
+  | { readonly failure: string }
+
 export interface Finding {
   /** A note is informational and may not require action. */
   readonly level: 'problem' | 'note'
@@ -51,6 +56,8 @@ export interface DiagnosisInput {
   /** The leader's view of the cluster if available, otherwise that of any node. */
   readonly cluster: ClusterStatus | undefined
   readonly nowMs: number
+  /** Undefined if the cluster has no stores. */
+  readonly catalog?: CatalogReport | undefined
 }
 
 export type DoctorCheck = (view: DiagnosisInput) => readonly Finding[]

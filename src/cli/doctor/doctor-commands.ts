@@ -5,8 +5,8 @@ import { withCommonOptions } from '../shared/data-options.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 
 const DOCTOR_HELP = `
-Checks all members, including those not listed in --endpoints. If authentication is enabled, the token needs the
-"status" permission.
+Checks all members, including those not listed in --endpoints, and the health of all stores. With --store, it checks
+the nodes of that store in depth. If authentication is enabled, the token needs the "status" permission.
 
 Exit codes: 0 no problems (there may be notes), 1 problems found, 2 invalid usage, 5 no node responded.`
 

@@ -7,21 +7,45 @@ import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { EXIT, printable, writeJson } from '../shared/output.ts'
-import { runCommand } from '../shared/run-command.ts'
+import { isMain, runCommand } from '../shared/run-command.ts'
+import type { CommandContext } from '../shared/run-command.ts'
+import { storesOf } from '../stores/store-health.ts'
 import { diagnose, isAnyReachable } from './findings.ts'
 import { isSameEndpoint } from './check.ts'
-import type { Finding, NodeReport, MissingSection } from './check.ts'
+import type { CatalogReport, Finding, NodeReport, MissingSection } from './check.ts'
 import { MetricSamples } from './samples.ts'
 
 export const doctor = (io: DataIo, options: CommonOptions): Promise<void> =>
-  runCommand(io, options, async ({ client, signal }) => {
-    const [, reports] = await gatherTwice(client, options.endpoints, signal, SAMPLE_INTERVAL_MS)
-    const findings = diagnose(reports, Date.now())
+  runCommand(io, options, async (context) => {
+    const { client, endpoints, signal } = context
+    const [, reports] = await gatherTwice(client, endpoints, signal, SAMPLE_INTERVAL_MS)
+    const catalog = await gatherCatalog(context, reports)
+    const findings = diagnose(reports, Date.now(), catalog)
     if (options.json === true) await writeJson(io, findings)
-    else await write(io.stdout, describe(findings, reports))
+    else await write(io.stdout, describe(findings, reports, catalog))
+    if (options.json !== true && findings.length > 0 && !isMain(options)) await write(io.stderr, storeHint(options))
     if (!isAnyReachable(reports)) return EXIT.unavailable
     return findings.some(({ level }) => level === 'problem') ? EXIT.notApplied : EXIT.ok
   })
+
+const storeHint = ({ store }: CommonOptions): string =>
+  `hint: add --store ${store} to these commands, except those that add, replace or remove machines. ` +
+  `The member ${store}.NAME runs on the machine NAME\n`
+
+/** Resolves with undefined if there are no stores, or if no node has returned its status. */
+export async function gatherCatalog(context: CommandContext, reports: readonly NodeReport[]): Promise<CatalogReport | undefined> {
+  if (!hasAnyStatus(reports)) return undefined
+  const { client, signal } = context
+  try {
+    const stores = await storesOf(context)
+    if (stores.length === 0) return undefined
+    // Reading the mode needs a majority of main. Its absence is a finding of its own, and must not hide the stores.
+    const self = await client.auth.self({ signal }).catch((error: unknown) => void asClientError(error))
+    return { stores, isEnforced: self?.mode === 'enforce' }
+  } catch (error) {
+    return { failure: asClientError(error).message }
+  }
+}
 
 /** Long enough for a node to record about 40 event loop delay samples. */
 const SAMPLE_INTERVAL_MS = 2_000
@@ -114,9 +138,11 @@ function failedChecks(report: unknown): Record<string, string> {
   return Object.fromEntries(Object.entries(checks).filter(([, line]) => line !== 'ok'))
 }
 
-function describe(findings: readonly Finding[], reports: readonly NodeReport[]): string {
+function describe(findings: readonly Finding[], reports: readonly NodeReport[], catalog?: CatalogReport): string {
+  const count = catalog !== undefined && 'stores' in catalog ? catalog.stores.length : 0
+  const stores = count === 0 ? '' : ` and ${count} ${count === 1 ? 'store' : 'stores'}`
   const nodes = reports.filter(({ status }) => status !== undefined).length
-  if (findings.length === 0) return `checked ${nodes} ${nodes === 1 ? 'node' : 'nodes'}: no problems found\n`
+  if (findings.length === 0) return `checked ${nodes} ${nodes === 1 ? 'node' : 'nodes'}${stores}: no problems found\n`
   return findings
     .map(({ level, what, why, remedy }) => `${level}: ${what}\n  why:  ${why}\n  do:   ${remedy}\n`)
     .map(printableLines)

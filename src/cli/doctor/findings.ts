@@ -1,7 +1,7 @@
 // Runs all `doctor` checks on the node reports. To add a check, create a file in checks/ and add it to CHECKS.
 import type { ClusterStatus } from '../../client/index.ts'
 import { problem } from './check.ts'
-import type { DoctorCheck, Finding, NodeReport } from './check.ts'
+import type { CatalogReport, DoctorCheck, Finding, NodeReport } from './check.ts'
 import { access } from './checks/access.ts'
 import { backups } from './checks/backups.ts'
 import { certificates } from './checks/certificates.ts'
@@ -15,6 +15,7 @@ import { members } from './checks/members.ts'
 import { readiness } from './checks/readiness.ts'
 import { reachability } from './checks/reachability.ts'
 import { divergence } from './checks/divergence.ts'
+import { stores } from './checks/stores.ts'
 import { versions } from './checks/versions.ts'
 
 /** Findings are printed in this order. */
@@ -33,9 +34,10 @@ const CHECKS: readonly DoctorCheck[] = [
   clocks,
   load,
   backups,
+  stores,
 ]
 
-export function diagnose(nodes: readonly NodeReport[], nowMs: number): readonly Finding[] {
+export function diagnose(nodes: readonly NodeReport[], nowMs: number, catalog?: CatalogReport): readonly Finding[] {
   const answering = nodes.filter(({ status }) => status !== undefined)
   if (!isAnyReachable(nodes))
     return [
@@ -45,7 +47,7 @@ export function diagnose(nodes: readonly NodeReport[], nowMs: number): readonly 
         'start the nodes, or select other nodes with --endpoints',
       ),
     ]
-  const view = { nodes, answering, cluster: viewOfLeader(answering), nowMs }
+  const view = { nodes, answering, cluster: viewOfLeader(answering), nowMs, catalog }
   return CHECKS.flatMap((check) => check(view))
 }
 

@@ -12,14 +12,15 @@ import type { CommonOptions } from '../shared/data-options.ts'
 import { CommandFailure, EXIT, writeJson } from '../shared/output.ts'
 import { runCommand } from '../shared/run-command.ts'
 import { access } from './checks/access.ts'
-import { gatherTwice } from './doctor.ts'
+import { gatherCatalog, gatherTwice } from './doctor.ts'
 import { diagnose, isAnyReachable } from './findings.ts'
 
 /** Metrics are sampled twice so that rates can be derived. */
 const SAMPLE_INTERVAL_MS = 5_000
 
 export const bundle = (io: DataIo, file: string, options: CommonOptions): Promise<void> =>
-  runCommand(io, options, async ({ client, signal }) => {
+  runCommand(io, options, async (context) => {
+    const { client, endpoints, signal } = context
     if (options.json !== true)
       await write(io.stderr, `sampling the nodes twice, ${SAMPLE_INTERVAL_MS / 1_000} seconds apart...\n`)
     const lines: object[] = [
@@ -33,11 +34,13 @@ export const bundle = (io: DataIo, file: string, options: CommonOptions): Promis
       },
       { kind: 'size', processors: cpus().length, memoryBytes: totalmem() },
     ]
-    const rounds = await gatherTwice(client, options.endpoints, signal, SAMPLE_INTERVAL_MS)
+    const rounds = await gatherTwice(client, endpoints, signal, SAMPLE_INTERVAL_MS)
     for (const [at, reports] of rounds.entries())
       for (const { samples: _, ...node } of reports) lines.push({ kind: 'node', round: at + 1, ...node })
     const [, reports] = rounds
-    lines.push({ kind: 'findings', findings: diagnose(reports, Date.now()) })
+    const catalog = await gatherCatalog(context, reports)
+    if (catalog !== undefined) lines.push({ kind: 'stores', ...catalog })
+    lines.push({ kind: 'findings', findings: diagnose(reports, Date.now(), catalog) })
     const text = lines.map((line) => `${JSON.stringify(line)}\n`)
     await pipeline(Readable.from(text), createGzip(), createWriteStream(file, { mode: 0o600 })).catch(
       (error: unknown) => {

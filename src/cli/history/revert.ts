@@ -3,7 +3,7 @@
 import { ClientError } from '../../client/index.ts'
 import type { RevertResult } from '../../client/index.ts'
 import { write } from '../shared/data-io.ts'
-import { readUntil } from '../data/read-stdin.ts'
+import { confirm } from '../data/read-stdin.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { CommandFailure, EXIT, keyJson, printable, displayBytes, writeJson } from '../shared/output.ts'
 import { ProgressLine } from '../shared/progress.ts'
@@ -57,7 +57,7 @@ async function run(context: CommandContext, name: string | undefined, options: R
     else await write(io.stdout, `dry run: ${countOf(preview.keys)} would be reverted\n`)
     return EXIT.ok
   }
-  if (json !== true && yes !== true && !(await isConfirmed(context, preview)))
+  if (json !== true && yes !== true && !(await confirm(io, signal, `revert ${countOf(preview.keys)}?`)))
     throw new CommandFailure(
       'ABORTED',
       EXIT.notApplied,
@@ -146,16 +146,4 @@ async function show({ client, io, signal }: CommandContext, { keys, to, revision
         await write(io.stdout, differenceText({ key, before: after, after: before }, paint))
     }
   }
-}
-
-async function isConfirmed({ io, signal }: CommandContext, { keys }: RevertResult): Promise<boolean> {
-  await write(io.stderr, `revert ${countOf(keys)}? [y/N] `)
-  const response = await lineOf(io, signal)
-  return /^(?:y|yes)$/i.test(response.trim())
-}
-
-/** Reads the first line of standard input. */
-async function lineOf(io: DataIo, signal: AbortSignal): Promise<string> {
-  const bytes = await readUntil(io, signal, (chunk) => chunk.includes(0x0a))
-  return bytes.toString('utf8').split('\n')[0]!
 }

@@ -4,7 +4,7 @@ import { watchReader } from './reader-watch.ts'
 import type { StopSignal } from './signals.ts'
 
 export interface DataIo {
-  readonly stdin: AsyncIterable<Uint8Array> & { destroy(): unknown }
+  readonly stdin: AsyncIterable<Uint8Array> & { readonly isTTY?: boolean; destroy(): unknown }
   readonly stdout: OutputStream
   readonly stderr: OutputStream
   /** Handles these signals, suppressing their default action until the returned function is called. */
@@ -17,6 +17,7 @@ export interface DataIo {
 
 export interface OutputStream {
   readonly isTTY?: boolean
+  readonly columns?: number
   /** The file descriptor, if the stream is redirected to a regular file. */
   readonly file?: number
   write(chunk: string | Uint8Array, done: (error?: Error | null) => void): boolean

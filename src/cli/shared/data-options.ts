@@ -2,6 +2,8 @@
 import { InvalidArgumentError, Option } from 'commander'
 import type { Command } from 'commander'
 import { WIRE_LIMITS } from '../../api/limits.ts'
+import { MEMBER_NAME } from '../../api/json/members.ts'
+import { STORE_OR_SHARD_NAME } from '../../api/stores.ts'
 import { ClientError } from '../../client/values/client-error.ts'
 import type { FenceOption } from '../../client/index.ts'
 import { parseEndpoints } from '../../client/network/endpoint-address.ts'
@@ -16,7 +18,9 @@ const DEFAULT_ENDPOINTS = 'http://127.0.0.1:7700,http://127.0.0.1:7710,http://12
 export const TRANSFER_TIMEOUT_MS = 30_000
 
 export interface CommonOptions {
+  /** The endpoints of `main`. Commands use those in their context, which reflect `store`. */
   readonly endpoints: readonly string[]
+  readonly store?: string
   /** `ca`, `cert` and `key` are paths of PEM files for HTTPS. */
   readonly ca?: string
   readonly cert?: string
@@ -109,7 +113,25 @@ const TIMEOUT = 'time limit for the whole command, including retries, such as 50
  * Adds the options common to all data commands. `timeoutOf` is the help text of --timeout. `timeoutMs` only sets the
  * default shown in the help, so a command that overrides it must also pass that timeout to its client calls.
  */
-export const withCommonOptions = (
+export const withCommonOptions = (command: Command, timeoutOf?: string, timeoutMs?: number): Command =>
+  withConnectionOptions(command, timeoutOf, timeoutMs).addOption(
+    withVariable(
+      new Option('--store <NAME>', 'the store, or one shard such as events.3 (default: main)'),
+      'QUORATE_STORE',
+    ).argParser(storeName),
+  )
+
+/** Like {@link withCommonOptions}, for commands that apply to the whole cluster. They ignore QUORATE_STORE. */
+export const withClusterOptions = (command: Command, timeoutOf?: string): Command =>
+  withConnectionOptions(command, timeoutOf).addOption(
+    new Option('--store <NAME>').hideHelp().argParser(() => {
+      throw new InvalidArgumentError(
+        'This command applies to the whole cluster. To change the machines of a store, use quorate store move.',
+      )
+    }),
+  )
+
+const withConnectionOptions = (
   command: Command,
   timeoutOf = TIMEOUT,
   timeoutMs: number = WIRE_LIMITS.timeoutMsDefault,
@@ -212,6 +234,16 @@ export function withPathParsers(command: Command): void {
  */
 export function wholeNumber(text: string): number {
   return valueOf(parseNumber(unquoted(text)))
+}
+
+export function storeName(text: string): string {
+  if (STORE_OR_SHARD_NAME.test(unquoted(text))) return unquoted(text)
+  throw new InvalidArgumentError('It must have up to 32 lowercase letters, digits or dashes, and start with a letter.')
+}
+
+export function memberName(text: string): string {
+  if (MEMBER_NAME.test(text)) return text
+  throw new InvalidArgumentError('It must have 1 to 64 letters, digits, dots, underscores or dashes.')
 }
 
 export function bytes(text: string): number {

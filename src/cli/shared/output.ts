@@ -66,7 +66,8 @@ const NO_NODE =
 const NO_MAJORITY = 'a majority of the nodes must be up; quorate status shows which ones are'
 const LATER = 'try again later, or allow more time with --timeout'
 
-export type Hints = Readonly<Partial<Record<ClientErrorCode, string>>>
+/** Advice by error code. `unknown` applies to every error whose outcome is unknown. */
+export type Hints = Readonly<Partial<Record<ClientErrorCode | 'unknown', string>>>
 
 const HINTS: Hints = {
   COMPACTED: 'this history has been compacted; read the current state and watch from its revision',
@@ -86,7 +87,7 @@ export function hintOf(error: ClientError, hints: Hints = {}): string | undefine
   if (typeof error.details['deleted'] === 'number') return 'run the command again to delete the remaining keys'
   if (typeof error.details['written'] === 'number') return 'run the command again to resume; unchanged keys are skipped'
   if (error.outcome === 'unknown')
-    return 'check the current state (quorate get KEY, or quorate status) before you retry the command'
+    return hints.unknown ?? 'check the current state (quorate get KEY, or quorate status) before you retry the command'
   if (error.code === 'PRECONDITION_FAILED') return hintOfPrecondition(error.details['currentRevision'])
   return hints[error.code] ?? HINTS[error.code]
 }

@@ -1,8 +1,11 @@
 // Runs a data command: creates its client, handles signals, and maps failures to exit codes.
 import { hostname, userInfo } from 'node:os'
 import { ANNOTATION_LIMITS } from '../../api/change-metadata.ts'
+import { MAIN_STORE } from '../../api/stores.ts'
+import { locationsOf } from '../../client/features/client-stores.ts'
 import { Client, ClientError } from '../../client/index.ts'
-import type { ClientOptions, RangeOptions } from '../../client/index.ts'
+import type { ClientOptions, RangeOptions, StoreLocation } from '../../client/index.ts'
+import { withPortOffset } from '../../client/network/endpoint-address.ts'
 import { UndiciTransport } from '../../client/network/undici-transport.ts'
 import { fromBase64url } from '../../lib/bytes.ts'
 import { OutputError } from './data-io.ts'
@@ -14,8 +17,16 @@ import type { Hints } from './output.ts'
 import { SAME_SIGNAL_MS } from './signals.ts'
 import type { StopSignal } from './signals.ts'
 
-export interface CommandContext {
+/** The store or shard that --store selects. */
+export interface SelectedStore extends Pick<StoreLocation, 'name' | 'offset'> {
   readonly client: Client
+  /** The store's URLs on the machines in --endpoints. */
+  readonly endpoints: readonly string[]
+}
+
+export interface CommandContext extends Pick<SelectedStore, 'client' | 'endpoints'> {
+  /** Has several entries only with `acceptsShards`. `client` and `endpoints` are those of the first. */
+  readonly shards: readonly SelectedStore[]
   readonly io: DataIo
   /** Aborted when the command must stop and report the outcome of its write. The reason is the {@link StopSignal}. */
   readonly signal: AbortSignal
@@ -28,6 +39,16 @@ export interface CommandBehavior {
   readonly isStreaming?: boolean
   /** Command-specific hints that override the default ones. */
   readonly hints?: Hints
+  /** --store may name a sharded store, not only one of its shards. */
+  readonly acceptsShards?: boolean
+}
+
+const STORE_HEALTH = 'quorate store list shows the port and the health of the store'
+const STORE_HINTS: Hints = {
+  UNAVAILABLE: `the ports of main and of the store must be reachable; ${STORE_HEALTH}`,
+  NO_LEADER: STORE_HEALTH,
+  NOT_READY: STORE_HEALTH,
+  UNAUTHENTICATED: 'each store has its own accounts, so the tokens of main are not valid for it',
 }
 
 /**
@@ -37,7 +58,7 @@ export async function runCommand(
   io: DataIo,
   options: CommonOptions,
   command: (context: CommandContext) => Promise<number>,
-  { stopSignals: endsAt = ['SIGINT'], isStreaming: isEndless = false, hints }: CommandBehavior = {},
+  { stopSignals: endsAt = ['SIGINT'], isStreaming: isEndless = false, hints, acceptsShards }: CommandBehavior = {},
 ): Promise<void> {
   const controller = new AbortController()
   const unlisten = io.onSignals(endsAt, (signal) => {
@@ -47,22 +68,58 @@ export async function runCommand(
     setTimeout(unlisten, SAME_SIGNAL_MS).unref()
   })
   const unwatch = isEndless ? io.onReaderGone(() => controller.abort()) : undefined
-  let client: Client | undefined
+  const shards: SelectedStore[] = []
   let exitCode: number
   try {
-    client = openClient(options, { sessions: false })
-    exitCode = await command({ client, io, signal: controller.signal })
+    const stores = await locateStore(options, controller.signal)
+    if (stores[0]!.name !== (options.store ?? MAIN_STORE) && acceptsShards !== true) throw needsOneShard(options, stores)
+    for (const { name, offset } of stores) {
+      const endpoints = options.endpoints.map((url) => withPortOffset(url, offset))
+      shards.push({ name, offset, endpoints, client: openClient(options, { endpoints, sessions: false }) })
+    }
+    const { client, endpoints } = shards[0]!
+    exitCode = await command({ client, endpoints, shards, io, signal: controller.signal })
   } catch (error) {
     const failure = error instanceof OutputError ? new CommandFailure('OUTPUT', EXIT.notApplied, error.message) : error
     if (!(failure instanceof ClientError) && !(failure instanceof CommandFailure)) throw failure
-    await reportError(io, failure, options.json === true, hints)
+    await reportError(io, failure, options.json === true, { ...(isMain(options) ? {} : STORE_HINTS), ...hints })
     exitCode = failure instanceof ClientError ? exitCodeOf(failure) : failure.exitCode
   } finally {
     unlisten()
     unwatch?.()
-    await client?.close()
+    await Promise.all(shards.map(({ client }) => client.close()))
   }
   io.exitWith(exitCode)
+}
+
+export const isMain = ({ store = MAIN_STORE }: CommonOptions): boolean => store === MAIN_STORE
+
+type StoreOffset = Pick<StoreLocation, 'name' | 'offset'>
+
+/** Asks `main` for the store in --store, and waits while it is bootstrapping. The store's token is not sent. */
+async function locateStore(options: CommonOptions, signal: AbortSignal): Promise<readonly StoreOffset[]> {
+  if (isMain(options)) return [{ name: MAIN_STORE, offset: 0 }]
+  const main = openClient(options, { endpoints: options.endpoints, sessions: false, isAnonymous: true })
+  try {
+    const stores = locationsOf(await main.stores.locate(options.store!, { signal }))
+    for (const { name, phase } of stores) if (phase !== 'running') await main.store(name, { signal })
+    return stores
+  } finally {
+    await main.close()
+  }
+}
+
+const needsOneShard = ({ store }: CommonOptions, shards: readonly StoreOffset[]): CommandFailure =>
+  new CommandFailure(
+    'BAD_PARAMETER',
+    EXIT.usage,
+    `${store} is sharded, and this command needs one shard: use --store ${shards[0]!.name} to ${shards.at(-1)!.name}`,
+  )
+
+interface ClientChoices {
+  readonly endpoints: readonly string[]
+  readonly sessions: boolean
+  readonly isAnonymous?: true
 }
 
 /**
@@ -72,11 +129,11 @@ export async function runCommand(
  * With an explicit timeout, the client waits for a cluster that is starting. Otherwise it fails immediately if no
  * endpoint accepts connections.
  */
-export function openClient(options: CommonOptions, { sessions }: { sessions: boolean }): Client {
-  const { endpoints, timeout: timeoutMs, ca, cert, key, tokenFile } = options
+export function openClient(options: CommonOptions, { endpoints, sessions, isAnonymous }: ClientChoices): Client {
+  const { timeout: timeoutMs, ca, cert, key, tokenFile } = options
   const tls = { ca, cert, key }
   const ports = timeoutMs === undefined ? { transport: new FailFastTransport(endpoints, new UndiciTransport(tls)) } : {}
-  return new Client({ endpoints, timeoutMs, sessions, tls, ...identityOf(tokenFile) }, ports)
+  return new Client({ endpoints, timeoutMs, sessions, tls, ...(isAnonymous ? {} : identityOf(tokenFile)) }, ports)
 }
 
 /**

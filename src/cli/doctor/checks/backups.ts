@@ -19,12 +19,12 @@ const downgradeToNote = (finding: Finding): Finding =>
     ? finding
     : { ...finding, level: 'note', why: `${finding.why}; however, an unreachable node may know of newer backups` }
 
-const FIRST_BACKUP_SECONDS = 600
+export const FIRST_BACKUP_SECONDS = 600
 /** The log is archived at least once an hour; this adds a margin. */
-const LOG_LATE_SECONDS = 4_500
+export const LOG_LATE_SECONDS = 4_500
 
 /** The start time of the longest-running node, in Unix seconds. */
-const startOf = (nodes: readonly NodeReport[]): number =>
+export const startOf = (nodes: readonly NodeReport[]): number =>
   Math.min(...nodes.map(({ samples }) => samples?.one('process_start_time_seconds') ?? Infinity))
 
 /**
@@ -42,8 +42,11 @@ function unknownBackup(nodes: readonly NodeReport[], nowMs: number): Finding {
       )
 }
 
+export const latestOf = (nodes: readonly NodeReport[], metric: string): number =>
+  Math.max(0, ...nodes.map(({ samples }) => samples?.one(metric) ?? 0))
+
 function ageOf(nodes: readonly NodeReport[], nowMs: number): Finding[] {
-  const latest = (name: string): number => Math.max(0, ...nodes.map(({ samples }) => samples?.one(name) ?? 0))
+  const latest = (name: string): number => latestOf(nodes, name)
   if (nodes.every(({ samples }) => samples === undefined)) return []
   const interval = latest('quorate_backup_interval_seconds')
   if (interval === 0)

@@ -1,0 +1,47 @@
+// Plans the moves that even out the number of stores per machine.
+import type { StoreList, StoreStatus } from '../../api/json/stores.ts'
+import { withoutShard } from '../../api/stores.ts'
+
+export interface StoreMove {
+  readonly store: string
+  readonly from: string
+  readonly to: string
+}
+
+/**
+ * Only healthy stores move, and only between available machines. Each move goes to a machine with at least two stores
+ * fewer, so the plan is finite. Among equally useful moves it prefers those that separate the shards of one store, and
+ * then those that copy the least data.
+ */
+export function planBalance({ machines, stores }: Pick<StoreList, 'machines' | 'stores'>): readonly StoreMove[] {
+  const hosted = new Map(
+    machines
+      .filter(({ available }) => available)
+      .map(({ name }) => [name, new Set(stores.filter((store) => store.machines.includes(name)))]),
+  )
+  const plan: StoreMove[] = []
+  for (;;) {
+    const [best] = candidates(hosted).sort(
+      (a, b) => b.gap - a.gap || b.shardGap - a.shardGap || (a.store.dbBytes ?? 0) - (b.store.dbBytes ?? 0),
+    )
+    if (best === undefined) return plan
+    const { store, from, to } = best
+    hosted.get(from)!.delete(store)
+    hosted.get(to)!.add(store)
+    plan.push({ store: store.name, from, to })
+  }
+}
+
+function candidates(hosted: ReadonlyMap<string, ReadonlySet<StoreStatus>>) {
+  return [...hosted].flatMap(([from, source]) =>
+    [...hosted].flatMap(([to, target]) => {
+      const gap = source.size - target.size
+      return [...source]
+        .filter((store) => gap >= 2 && store.health === 'healthy' && !target.has(store))
+        .map((store) => ({ store, from, to, gap, shardGap: shardsOn(source, store) - shardsOn(target, store) }))
+    }),
+  )
+}
+
+const shardsOn = (machine: ReadonlySet<StoreStatus>, { name }: StoreStatus): number =>
+  [...machine].filter((other) => withoutShard(other.name) === withoutShard(name)).length

@@ -1,0 +1,109 @@
+// `quorate store create`. The admin token is written before the command waits, because it cannot be retrieved again.
+import { setTimeout as pause } from 'node:timers/promises'
+import { locationsOf } from '../../client/features/client-stores.ts'
+import { ClientError } from '../../client/index.ts'
+import type { CreatedStore, StoreLocation } from '../../client/index.ts'
+import { withPortOffset } from '../../client/network/endpoint-address.ts'
+import { isEmptyFile, restrictToOwner, SecretFile } from '../auth/secret-file.ts'
+import { write } from '../shared/data-io.ts'
+import type { DataIo } from '../shared/data-io.ts'
+import { splitNames } from '../shared/data-options.ts'
+import type { CommonOptions } from '../shared/data-options.ts'
+import { EXIT, writeJson } from '../shared/output.ts'
+import { openClient, runCommand } from '../shared/run-command.ts'
+import type { CommandContext } from '../shared/run-command.ts'
+import { waitForStores } from './store-health.ts'
+import { HINTS, named, placementText } from './stores.ts'
+
+export interface CreateStoreCommandOptions extends CommonOptions {
+  readonly on?: string
+  readonly shards?: number
+  readonly port?: number
+  readonly output?: string
+}
+
+/** A machine opens a store's port once it has applied the catalog change, which takes far less than this. */
+const PORT_WAIT_MS = 10_000
+const PROBE_MS = 2_000
+
+export const create = (io: DataIo, name: string, options: CreateStoreCommandOptions): Promise<void> =>
+  runCommand(io, options, (context) => run(context, name, options), { hints: HINTS })
+
+async function run(context: CommandContext, name: string, options: CreateStoreCommandOptions): Promise<number> {
+  const { client, io, signal } = context
+  const { on, shards, port, output, json } = options
+  const secret = output === undefined ? undefined : SecretFile.claim(output)
+  const request = { on: on === undefined ? undefined : splitNames([on]), shards, port, signal }
+  const created = await client.stores.create(name, request).catch((error: unknown) => {
+    secret?.drop()
+    throw error
+  })
+  await saveToken(io, created, secret, options)
+  const stores = await waitForStores(context, {
+    pending: (all) => named(all, name).filter(({ health }) => health !== 'healthy'),
+    goal: 'to become healthy',
+    json,
+  })
+  // If stdout has received the token, it must contain nothing else.
+  const report = created.token !== null && secret === undefined ? io.stderr : io.stdout
+  if (json !== true) await write(report, named(stores, name).map(placementText).join(''))
+  await waitForPorts(context, locationsOf(created), options)
+  return EXIT.ok
+}
+
+async function saveToken(
+  io: DataIo,
+  created: CreatedStore,
+  secret: SecretFile | undefined,
+  { json }: CommonOptions,
+): Promise<void> {
+  const { token, ...location } = created
+  const { file } = io.stdout
+  if (token === null) secret?.drop()
+  else if (secret !== undefined) secret.keep(`${token}\n`)
+  else if (file !== undefined && isEmptyFile(file)) restrictToOwner(file)
+  if (json === true) await writeJson(io, token !== null && secret !== undefined ? location : created)
+  else if (token !== null) {
+    if (secret === undefined) await write(io.stdout, `${token}\n`)
+    const where = secret === undefined ? '' : `, in ${secret.path}`
+    await write(io.stderr, `created the admin token of ${created.name}${where}; it cannot be retrieved again\n`)
+  } else if (secret !== undefined)
+    await write(io.stderr, `note: ${secret.path} was not written, because main does not enforce accounts\n`)
+}
+
+/** Waits until the stores respond at every endpoint at which `main` does. Fails if one of them responds at none. */
+async function waitForPorts(
+  { io, signal, endpoints }: CommandContext,
+  stores: readonly StoreLocation[],
+  options: CommonOptions,
+): Promise<void> {
+  const failureAt = async (url: string): Promise<string | undefined> => {
+    const client = openClient(options, { endpoints: [url], sessions: false })
+    try {
+      await client.version(url, { timeoutMs: PROBE_MS, signal })
+      return undefined
+    } catch (error) {
+      if (!(error instanceof ClientError) || error.code === 'ABORTED') throw error
+      return error.message
+    } finally {
+      await client.close()
+    }
+  }
+  const ofMain = await Promise.all(endpoints.map(failureAt))
+  const live = endpoints.filter((_, at) => ofMain[at] === undefined)
+  const deadlineMs = performance.now() + PORT_WAIT_MS
+  for (const { name, offset } of stores) {
+    let failures: readonly string[]
+    for (;;) {
+      const results = await Promise.all(live.map((url) => failureAt(withPortOffset(url, offset))))
+      failures = results.filter((failure) => failure !== undefined)
+      if (failures.length === 0 || performance.now() > deadlineMs) break
+      await pause(100)
+    }
+    if (failures.length === 0) continue
+    const message = `${name} is healthy, but its port is not reachable from here (${failures[0]}); open or publish the port`
+    if (failures.length === live.length)
+      throw new ClientError('UNAVAILABLE', message, { outcome: 'unknown', retryable: false })
+    if (options.json !== true) await write(io.stderr, `warning: ${message}\n`)
+  }
+}

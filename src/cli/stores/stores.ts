@@ -1,0 +1,102 @@
+// `quorate store list`, `move`, `balance`, `adopt` and `drop`.
+import { withoutShard } from '../../api/stores.ts'
+import { locationsOf } from '../../client/features/client-stores.ts'
+import type { StoreStatus } from '../../client/index.ts'
+import { sizeText } from '../cluster/status.ts'
+import { confirm } from '../data/read-stdin.ts'
+import { write } from '../shared/data-io.ts'
+import type { DataIo } from '../shared/data-io.ts'
+import type { CommonOptions } from '../shared/data-options.ts'
+import { CommandFailure, EXIT, printable, writeJson } from '../shared/output.ts'
+import type { Hints } from '../shared/output.ts'
+import { runCommand } from '../shared/run-command.ts'
+import type { CommandContext } from '../shared/run-command.ts'
+import { tableText } from '../shared/table.ts'
+import { planBalance } from './balance.ts'
+import type { StoreMove } from './balance.ts'
+import { isPlaced, waitForStores } from './store-health.ts'
+
+const CONTINUES = 'a change that the cluster has accepted continues; quorate store list shows its state'
+export const HINTS: Hints = { ABORTED: CONTINUES, unknown: CONTINUES }
+
+const run = (io: DataIo, options: CommonOptions, command: (context: CommandContext) => Promise<void>): Promise<void> =>
+  runCommand(io, options, (context) => command(context).then(() => EXIT.ok), { hints: HINTS })
+
+/** Returns the store with this name, or all its shards. Throws if there is none. */
+export function named(stores: readonly StoreStatus[], name: string): readonly StoreStatus[] {
+  const found = stores.filter((store) => store.name === name || withoutShard(store.name) === name)
+  if (found.length > 0) return found
+  throw new CommandFailure('STORE_NOT_FOUND', EXIT.notFound, `there is no store ${name}; quorate store list shows them`)
+}
+
+export const placementText = ({ name, port, machines }: StoreStatus): string =>
+  `${printable(`${name}: port ${port}, on ${machines.join(', ')}`)}\n`
+
+const HEAD = ['NAME', 'PORT', 'MACHINES', 'LEADER', 'REVISION', 'SIZE', 'ACCOUNTS', 'HEALTH']
+
+export const list = (io: DataIo, options: CommonOptions): Promise<void> =>
+  run(io, options, async ({ client, signal }) => {
+    const response = await client.stores.list({ signal })
+    const { self, current, stores } = response
+    if (self.offset !== 0)
+      throw new CommandFailure('BAD_PARAMETER', EXIT.usage, `--endpoints names the store ${self.name}; use those of main`)
+    if (options.json === true) return void (await writeJson(io, response))
+    const rows = stores.map(({ name, port, machines, leader, revision, dbBytes, authMode, health }) => {
+      return [name, port, machines.join(','), leader, revision, dbBytes && sizeText(dbBytes), authMode, health]
+    })
+    await write(io.stdout, rows.length === 0 ? 'there are no stores besides main\n' : tableText(HEAD, rows))
+    const warnings = stores.flatMap(({ name, problems }) => problems.map((problem) => `${name}: ${problem}`))
+    if (!current) warnings.unshift('main has no majority, so this list may be outdated')
+    for (const warning of warnings) await write(io.stderr, `warning: ${printable(warning)}\n`)
+  })
+
+export const move = (io: DataIo, step: StoreMove, options: CommonOptions): Promise<void> =>
+  run(io, options, async (context) => {
+    const store = await moveAndWait(context, step, options)
+    await (options.json === true ? writeJson(io, store) : write(io.stdout, placementText(store)))
+  })
+
+async function moveAndWait(context: CommandContext, step: StoreMove, { json }: CommonOptions): Promise<StoreStatus> {
+  const { store, from, to } = step
+  await context.client.stores.move(store, from, to, { signal: context.signal })
+  const pending = (all: readonly StoreStatus[]) => named(all, store).filter((status) => !isPlaced(status))
+  const stores = await waitForStores(context, { pending, goal: `to move to ${to}`, isCopying: true, json })
+  return named(stores, store)[0]!
+}
+
+export const balance = (io: DataIo, options: CommonOptions & { readonly apply?: true }): Promise<void> =>
+  run(io, options, async (context) => {
+    const { apply = false, json } = options
+    const response = await context.client.stores.list({ signal: context.signal })
+    const unhealthy = response.stores.filter(({ health }) => health !== 'healthy').map(({ name }) => name)
+    const moves = planBalance(response)
+    for (const step of moves) {
+      if (json !== true) await write(io.stdout, `move ${step.store} from ${step.from} to ${step.to}\n`)
+      if (apply) await moveAndWait(context, step, options)
+    }
+    if (json === true) return void (await writeJson(io, { moves, applied: apply, unhealthy }))
+    if (moves.length === 0) await write(io.stdout, 'no move would improve the balance\n')
+    else if (!apply) await write(io.stderr, 'hint: nothing was moved; add --apply to run this plan\n')
+    if (unhealthy.length > 0) await write(io.stderr, `note: not healthy, so left in place: ${unhealthy.join(', ')}\n`)
+  })
+
+export const adopt = (io: DataIo, name: string, options: CommonOptions): Promise<void> =>
+  run(io, options, async ({ client, signal }) => {
+    const adopted = await client.stores.adopt(name, { signal })
+    const lines = locationsOf(adopted).map((store) => `adopted ${printable(store.name)}: port ${store.port}\n`)
+    await (options.json === true ? writeJson(io, adopted) : write(io.stdout, lines.join('')))
+  })
+
+export const drop = (io: DataIo, name: string, options: CommonOptions & { readonly yes?: true }): Promise<void> =>
+  run(io, options, async ({ client, signal }) => {
+    if (options.yes !== true) {
+      if (options.json === true || io.stdin.isTTY !== true)
+        throw new CommandFailure('BAD_PARAMETER', EXIT.usage, 'cannot ask for confirmation; add --yes to drop the store')
+      const stores = named((await client.stores.list({ signal })).stores, name)
+      await write(io.stderr, stores.map(placementText).join(''))
+      if (!(await confirm(io, signal, `permanently delete ${name} and all its data?`)))
+        throw new CommandFailure('ABORTED', EXIT.notApplied, 'nothing was dropped')
+    }
+    const dropped = await client.stores.drop(name, { signal })
+    await (options.json === true ? writeJson(io, { dropped }) : write(io.stdout, `dropped ${dropped.join(', ')}\n`))
+  })
