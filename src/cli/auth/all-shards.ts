@@ -22,7 +22,8 @@ export async function applyToAll<S extends Named>(
   if (failures.length === 0) return
   const done = [...applied, ...shards].map(({ name }) => name).filter((name) => failures.every((f) => f.name !== name))
   if (done.length === 0)
-    throw (failures.find(({ error }) => error instanceof ClientError && error.outcome === 'unknown') ?? failures[0]!).error
+    throw (failures.find(({ error }) => error instanceof ClientError && error.outcome === 'unknown') ?? failures[0]!)
+      .error
   const rest = failures.map(({ name, error }) => `${name} (${error.message})`).join(', ')
   const message = `the change was applied to ${done.join(', ')}, but failed for ${rest}; ${remedy}`
   throw new CommandFailure('PARTIALLY_APPLIED', EXIT.notApplied, message)

@@ -41,8 +41,11 @@ export interface AccountOptions extends CommonOptions {
   readonly remove?: true
 }
 
-const runOnShards = (io: DataIo, options: CommonOptions, command: (context: CommandContext) => Promise<number>): Promise<void> =>
-  runCommand(io, options, command, { acceptsShards: true })
+const runOnShards = (
+  io: DataIo,
+  options: CommonOptions,
+  command: (context: CommandContext) => Promise<number>,
+): Promise<void> => runCommand(io, options, command, { acceptsShards: true })
 
 /**
  * Runs `quorate auth init`. It ignores --token-file, which may name the output file that the shell has just truncated.
@@ -73,7 +76,9 @@ export const createToken = (io: DataIo, account: string, options: TokenOptions):
   runOnShards(io, options, async (context) => {
     const { client, signal } = context
     const advice = 'store the token safely; it cannot be retrieved again'
-    const issued = await issueToken(io, options, advice, () => client.auth.createToken(account, { ...tokenOptions(options), signal }))
+    const issued = await issueToken(io, options, advice, () =>
+      client.auth.createToken(account, { ...tokenOptions(options), signal }),
+    )
     const remedy = `run quorate auth revoke ${issued.id} --store ${options.store}, and create another token`
     await shareToken(context, issued, options, remedy, ({ auth }, same) => auth.createToken(account, same))
     return EXIT.ok

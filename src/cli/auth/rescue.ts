@@ -35,11 +35,20 @@ async function run({ io, shards }: CommandContext, options: RescueOptions): Prom
     const token = newToken()
     const { tokenId: id, hash } = credentialsOf(token)
     const register = ({ offset }: SelectedStore): Promise<void> =>
-      registerAdminToken(options.peer.split(',').map((peer) => peerOf(peer, offset)), secret, hash)
-    await issueToken(io, options, 'review "quorate auth list" and revoke any token that may be compromised', async () => {
-      await register(shards[0]!)
-      return { token, id, account: 'admin', expiresInMs: null }
-    })
+      registerAdminToken(
+        options.peer.split(',').map((peer) => peerOf(peer, offset)),
+        secret,
+        hash,
+      )
+    await issueToken(
+      io,
+      options,
+      'review "quorate auth list" and revoke any token that may be compromised',
+      async () => {
+        await register(shards[0]!)
+        return { token, id, account: 'admin', expiresInMs: null }
+      },
+    )
     const remedy = 'add a machine of each shard to --peer, and run the command again'
     await applyToAll(shards.slice(1), register, { applied: shards.slice(0, 1), remedy })
     return EXIT.ok
@@ -52,7 +61,8 @@ async function run({ io, shards }: CommandContext, options: RescueOptions): Prom
 }
 
 /** A store's peer port is that of `main` plus the store's offset. */
-const peerOf = (peer: string, offset: number): string => peer.replace(/(?<=:)\d+$/, (port) => `${Number(port) + offset}`)
+const peerOf = (peer: string, offset: number): string =>
+  peer.replace(/(?<=:)\d+$/, (port) => `${Number(port) + offset}`)
 
 function readSecret(file: string): string {
   const secret = readFileSync(file, 'utf8').trim()

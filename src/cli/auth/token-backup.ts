@@ -20,7 +20,11 @@ export function backUpToken(file: number, { id, token }: NewToken): string | und
 }
 
 /** Writes a backed-up token to stdout if the cluster still accepts it, and returns the path of that backup. */
-export async function restoreToken({ io, endpoints }: CommandContext, file: number, options: CommonOptions): Promise<string | undefined> {
+export async function restoreToken(
+  { io, endpoints }: CommandContext,
+  file: number,
+  options: CommonOptions,
+): Promise<string | undefined> {
   const path = pathOf(file)
   if (path === undefined) return undefined
   const directory = dirname(path)

@@ -65,9 +65,17 @@ export const replace = (io: DataIo, lostName: string, options: ReplaceOptions): 
   })
 
 /** Waits until the stores of the lost machine are healthy. Those that `name` already hosts move to a third machine. */
-async function waitForItsStores(context: CommandContext, lost: string, name: string, { json }: CommonOptions): Promise<void> {
+async function waitForItsStores(
+  context: CommandContext,
+  lost: string,
+  name: string,
+  { json }: CommonOptions,
+): Promise<void> {
   const affected = (stores: readonly StoreStatus[]) =>
-    stores.filter(({ health, machines }) => health === 'moving' || (health !== 'unregistered' && (machines.includes(lost) || machines.includes(name))))
+    stores.filter(
+      ({ health, machines }) =>
+        health === 'moving' || (health !== 'unregistered' && (machines.includes(lost) || machines.includes(name))),
+    )
   if (affected(await storesOf(context)).length === 0) return
   const isDone = (store: StoreStatus): boolean =>
     store.health === 'healthy' && isPlaced(store) && (lost === name || !store.machines.includes(lost))

@@ -57,7 +57,9 @@ async function mentionStores(context: CommandContext): Promise<void> {
   const say = (text: string) => write(context.io.stderr, `${printable(text)}\n`)
   if (stores instanceof ClientError) return void (await say(`the stores cannot be listed: ${stores.message}`))
   if (stores.length === 0) return
-  const unhealthy = stores.filter(({ health }) => health !== 'healthy').map(({ name, health }) => `${name} is ${health}`)
+  const unhealthy = stores
+    .filter(({ health }) => health !== 'healthy')
+    .map(({ name, health }) => `${name} is ${health}`)
   const summary = [`${stores.length - unhealthy.length} of ${stores.length} healthy`, ...unhealthy].join(', ')
   await say(`stores: ${summary} (see quorate store list)`)
 }

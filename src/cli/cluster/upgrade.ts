@@ -27,7 +27,8 @@ export const status = (io: DataIo, options: CommonOptions): Promise<void> =>
     const isReady = next === undefined || cluster.members.every((member) => supportsVersion(member, next))
     if (options.json === true) {
       const members = cluster.members.map(({ name, role, version, supports }) => ({ name, role, version, supports }))
-      const versions = stores.length === 0 ? {} : { stores: stores.map(({ name, clusterVersion }) => ({ name, clusterVersion })) }
+      const versions =
+        stores.length === 0 ? {} : { stores: stores.map(({ name, clusterVersion }) => ({ name, clusterVersion })) }
       await writeJson(io, { clusterVersion: cluster.clusterVersion, next: next ?? null, isReady, members, ...versions })
     } else {
       const rows = cluster.members.map((member) => [
@@ -38,8 +39,13 @@ export const status = (io: DataIo, options: CommonOptions): Promise<void> =>
         next === undefined ? null : nextStepFor(member, next, cluster.members),
       ])
       await write(io.stdout, `${summary(cluster.clusterVersion, next, isReady)}\n\n${tableText(HEAD, rows)}`)
-      const storeRows = stores.map((store) => [store.name, store.clusterVersion, isBehind(store, cluster.clusterVersion) ? STORE_STEP : null])
-      if (stores.length > 0) await write(io.stdout, `\n${tableText(['STORE', 'CLUSTER VERSION', 'WHAT TO DO'], storeRows)}`)
+      const storeRows = stores.map((store) => [
+        store.name,
+        store.clusterVersion,
+        isBehind(store, cluster.clusterVersion) ? STORE_STEP : null,
+      ])
+      if (stores.length > 0)
+        await write(io.stdout, `\n${tableText(['STORE', 'CLUSTER VERSION', 'WHAT TO DO'], storeRows)}`)
     }
     return isReady ? EXIT.ok : EXIT.notApplied
   })

@@ -33,7 +33,10 @@ const storeHint = ({ store }: CommonOptions): string =>
   `The member ${store}.NAME runs on the machine NAME\n`
 
 /** Resolves with undefined if there are no stores, or if no node has returned its status. */
-export async function gatherCatalog(context: CommandContext, reports: readonly NodeReport[]): Promise<CatalogReport | undefined> {
+export async function gatherCatalog(
+  context: CommandContext,
+  reports: readonly NodeReport[],
+): Promise<CatalogReport | undefined> {
   if (!hasAnyStatus(reports)) return undefined
   const { client, signal } = context
   try {

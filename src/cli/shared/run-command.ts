@@ -72,7 +72,8 @@ export async function runCommand(
   let exitCode: number
   try {
     const stores = await locateStore(options, controller.signal)
-    if (stores[0]!.name !== (options.store ?? MAIN_STORE) && acceptsShards !== true) throw needsOneShard(options, stores)
+    if (stores[0]!.name !== (options.store ?? MAIN_STORE) && acceptsShards !== true)
+      throw needsOneShard(options, stores)
     for (const { name, offset } of stores) {
       const endpoints = options.endpoints.map((url) => withPortOffset(url, offset))
       shards.push({ name, offset, endpoints, client: openClient(options, { endpoints, sessions: false }) })

@@ -71,6 +71,8 @@ ${EXIT_CODES}`
 
 const TIMEOUT = 'time limit for each request'
 
+const actions = () => import('./stores.ts')
+
 export function registerStore(program: Command, io: DataIo): void {
   const store = program
     .command('store')
@@ -79,7 +81,6 @@ export function registerStore(program: Command, io: DataIo): void {
     .addHelpText('after', HELP)
   const define = (name: string, summary: string, description: string, help: string): Command =>
     store.command(name).summary(summary).description(description).addHelpText('after', help)
-  const actions = () => import('./stores.ts')
 
   define('create', 'create a store', 'Creates a store, and waits until it is healthy.', CREATE_HELP)
     .argument('<NAME>', 'the new store', wholeStore)

@@ -39,8 +39,15 @@ export const list = (io: DataIo, options: CommonOptions): Promise<void> =>
     const response = await client.stores.list({ signal })
     const { self, current, stores } = response
     if (self.offset !== 0)
-      throw new CommandFailure('BAD_PARAMETER', EXIT.usage, `--endpoints names the store ${self.name}; use those of main`)
-    if (options.json === true) return void (await writeJson(io, response))
+      throw new CommandFailure(
+        'BAD_PARAMETER',
+        EXIT.usage,
+        `--endpoints names the store ${self.name}; use those of main`,
+      )
+    if (options.json === true) {
+await writeJson(io, response)
+return
+}
     const rows = stores.map(({ name, port, machines, leader, revision, dbBytes, authMode, health }) => {
       return [name, port, machines.join(','), leader, revision, dbBytes && sizeText(dbBytes), authMode, health]
     })
@@ -74,7 +81,10 @@ export const balance = (io: DataIo, options: CommonOptions & { readonly apply?: 
       if (json !== true) await write(io.stdout, `move ${step.store} from ${step.from} to ${step.to}\n`)
       if (apply) await moveAndWait(context, step, options)
     }
-    if (json === true) return void (await writeJson(io, { moves, applied: apply, unhealthy }))
+    if (json === true) {
+await writeJson(io, { moves, applied: apply, unhealthy })
+return
+}
     if (moves.length === 0) await write(io.stdout, 'no move would improve the balance\n')
     else if (!apply) await write(io.stderr, 'hint: nothing was moved; add --apply to run this plan\n')
     if (unhealthy.length > 0) await write(io.stderr, `note: not healthy, so left in place: ${unhealthy.join(', ')}\n`)
@@ -91,7 +101,11 @@ export const drop = (io: DataIo, name: string, options: CommonOptions & { readon
   run(io, options, async ({ client, signal }) => {
     if (options.yes !== true) {
       if (options.json === true || io.stdin.isTTY !== true)
-        throw new CommandFailure('BAD_PARAMETER', EXIT.usage, 'cannot ask for confirmation; add --yes to drop the store')
+        throw new CommandFailure(
+          'BAD_PARAMETER',
+          EXIT.usage,
+          'cannot ask for confirmation; add --yes to drop the store',
+        )
       const stores = named((await client.stores.list({ signal })).stores, name)
       await write(io.stderr, stores.map(placementText).join(''))
       if (!(await confirm(io, signal, `permanently delete ${name} and all its data?`)))

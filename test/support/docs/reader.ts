@@ -13,11 +13,11 @@ import { checkStatically } from './static-checks.ts'
 const ANSWER_MS = 1_000
 const EVENT_MS = 40_000
 
-/** Pages use ports from 7700 upwards, which are mapped to the test's own ports. */
+/** Pages use the ports 7700 to 7999, which are mapped to the test's own ports. */
 const portsFrom = (basePort: number, text: string): string =>
   text.replaceAll(
-    /(127\.0\.0\.1:|port )77(\d\d)/g,
-    (_, host: string, port: string) => `${host}${basePort + Number(port)}`,
+    /(127\.0\.0\.1:|port )(7[7-9]\d\d)/g,
+    (_, host: string, port: string) => `${host}${basePort + Number(port) - 7_700}`,
   )
 
 export class Reader {

@@ -31,8 +31,8 @@ const TOGETHER = [
 ].map((names) => names.map((name) => `docs/${name}.md`))
 const ALONE = PAGES.filter((page) => !TOGETHER.flat().includes(page)).map((page) => [page])
 
-async function openClone(withCluster: boolean): Promise<Clone> {
-  const clone = new Clone((await claimBlock()) + 10)
+async function openClone(withCluster: boolean, withStores = false): Promise<Clone> {
+  const clone = new Clone((await claimBlock(withStores ? 3 : 1)) + 10)
   try {
     if (withCluster) await clone.startCluster()
     return clone
@@ -54,11 +54,13 @@ async function problemsOf(page: string, clone: Clone): Promise<string> {
 
 describe.each([...TOGETHER, ...ALONE].map((pages) => ({ pages })))('with a clone', ({ pages }) => {
   let clone: Clone | undefined
+  // Each store needs another hundred ports.
+  const withStores = pages.some((path) => readPage(path).includes('quorate store create'))
   afterAll(() => clone?.close())
 
   test.each(pages)('%s runs as documented', async (path) => {
     const page = readPage(path)
-    clone ??= await openClone(!WITHOUT_CLUSTER.has(path) && /^```(?:sh|[jt]s)$/m.test(page))
+    clone ??= await openClone(!WITHOUT_CLUSTER.has(path) && /^```(?:sh|[jt]s)$/m.test(page), withStores)
     expect(await problemsOf(page, clone)).toBe('')
   })
 })

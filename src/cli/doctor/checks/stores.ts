@@ -9,12 +9,9 @@ export const stores: DoctorCheck = (view) => {
   const { catalog } = view
   if (catalog === undefined) return []
   if ('failure' in catalog) return [problem('the stores were not checked', catalog.failure, 'try again')]
-  return catalog.stores.flatMap((store) => [
-    ...healthOf(store),
-    ...(catalog.isEnforced ? accountsOf(store) : []),
-    ...versionOf(store, view),
-    ...backupsOf(store, view),
-  ])
+  return catalog.stores.flatMap((store) =>
+    [healthOf(store), catalog.isEnforced ? accountsOf(store) : [], versionOf(store, view), backupsOf(store, view)].flat(),
+  )
 }
 
 const IMPACT: Readonly<Record<StoreStatus['health'], string>> = {
@@ -41,7 +38,9 @@ function accountsOf({ name, authMode }: StoreStatus): Finding[] {
   if (authMode === null || authMode === 'enforce') return []
   const why = 'anyone who can reach its port has full access, although main requires a token'
   const init = authMode === 'off' ? `quorate auth init --store ${name} unless it has accounts, then ` : ''
-  return [problem(`the store ${name} does not enforce accounts`, why, `${init}quorate auth mode enforce --store ${name}`)]
+  return [
+    problem(`the store ${name} does not enforce accounts`, why, `${init}quorate auth mode enforce --store ${name}`),
+  ]
 }
 
 function versionOf({ name, clusterVersion }: StoreStatus, { cluster }: DiagnosisInput): Finding[] {

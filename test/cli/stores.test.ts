@@ -1,0 +1,201 @@
+// Tests the parts of the CLI that concern stores and need no cluster. test/system/cluster/store-commands.test.ts runs
+// the commands against real processes.
+import fc from 'fast-check'
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest'
+import type { StoreStatus } from '../../src/api/json/stores.ts'
+import { stores as checkStores } from '../../src/cli/doctor/checks/stores.ts'
+import { MetricSamples } from '../../src/cli/doctor/samples.ts'
+import { planBalance } from '../../src/cli/stores/balance.ts'
+import { json, ok, problem, ScriptedCluster } from '../support/scripted-node.ts'
+import type { Step } from '../support/scripted-node.ts'
+import { run } from './data-harness.ts'
+
+const store = (name: string, machines: readonly string[], facts: Partial<StoreStatus> = {}): StoreStatus => ({
+  name,
+  id: 'a',
+  phase: 'running',
+  offset: 100,
+  port: 7800,
+  shards: 0,
+  health: 'healthy',
+  machines,
+  voters: machines,
+  leader: machines[0]!,
+  tolerance: 1,
+  revision: 1,
+  dbBytes: 1_000,
+  clusterVersion: 6,
+  authMode: 'enforce',
+  backup: { baseAgeMs: 1_000, logAgeMs: 1_000 },
+  nodes: [],
+  problems: [],
+  ...facts,
+})
+const machines = (count: number) => Array.from({ length: count }, (_, at) => ({ name: `n${at + 1}`, available: true }))
+const FIRST = ['n1', 'n2', 'n3']
+
+afterEach(() => void vi.restoreAllMocks())
+
+describe('planBalance', () => {
+  test('evens out any placement with valid moves, and then has nothing to do', () => {
+    const names = machines(7).map(({ name }) => name)
+    const placements = fc.array(fc.shuffledSubarray(names, { minLength: 3, maxLength: 3 }), { maxLength: 12 })
+    fc.assert(
+      fc.property(placements, (before) => {
+        const after = before.map((placement) => [...placement])
+        const listOf = () => ({ machines: machines(7), stores: after.map((on, at) => store(`s${at}`, on)) })
+        for (const { store: name, from, to } of planBalance(listOf())) {
+          const placement = after[Number(name.slice(1))]!
+          expect([placement.includes(from), placement.includes(to)]).toEqual([true, false])
+          placement[placement.indexOf(from)] = to
+        }
+        const counts = names.map((name) => after.filter((on) => on.includes(name)).length)
+        expect(Math.max(...counts) - Math.min(...counts)).toBeLessThanOrEqual(1)
+        expect(planBalance(listOf())).toEqual([])
+      }),
+    )
+  })
+
+  test('separates shards first, and otherwise moves the smallest store', () => {
+    const small = store('small', ['n1'], { dbBytes: 1 })
+    const moved = (...stores: StoreStatus[]) => planBalance({ machines: machines(2), stores }).map((one) => one.store)
+    expect(moved(store('large', ['n1']), small)).toEqual(['small'])
+    expect(moved(small, store('events.0', ['n1']), store('events.1', ['n1']))).toEqual(['events.0'])
+  })
+
+  test('uses neither unhealthy stores nor unavailable machines', () => {
+    const stores = [store('a', FIRST), store('b', FIRST)]
+    expect(planBalance({ machines: [...machines(3), { name: 'n4', available: false }], stores })).toEqual([])
+    const degraded = ['a', 'b'].map((name) => store(name, FIRST, { health: 'degraded' }))
+    expect(planBalance({ machines: machines(4), stores: degraded })).toEqual([])
+  })
+})
+
+test.each<[Partial<StoreStatus>, readonly string[]]>([
+  [{}, []],
+  [{ health: 'moving' }, ['note: the store a is moving']],
+  [{ health: 'moving', problems: ['n4 cannot be reached.'] }, ['problem: the store a is moving']],
+  [{ health: 'unregistered' }, ['problem: the store a is unregistered']],
+  [{ health: 'unavailable', leader: null, clusterVersion: null, backup: null }, ['problem: the store a is unavailable']],
+  [{ authMode: 'permissive' }, ['problem: the store a does not enforce accounts']],
+  [{ clusterVersion: 5 }, ['note: the store a is at cluster version 5, and main is at 6']],
+  [{ backup: null }, ['problem: no complete backup of the store a is known']],
+  [{ backup: { baseAgeMs: 7_200_000, logAgeMs: 0 } }, ['problem: the last backup of the store a is too old']],
+])('doctor diagnoses a store with %j', (facts, expected) => {
+  const samples = new MetricSamples('quorate_backup_interval_seconds 3600\nprocess_start_time_seconds 1')
+  const nodes = [{ endpoint: 'http://n1:7700', samples }]
+  const catalog = { stores: [store('a', FIRST, facts)], isEnforced: true }
+  const findings = checkStores({ nodes, answering: nodes, cluster: { clusterVersion: 6 } as never, nowMs: 1e9, catalog })
+  expect(findings.map(({ level, what }) => `${level}: ${what}`)).toEqual(expected)
+})
+
+/** Starts a scripted `main` and two more nodes that act as stores. Requests for other paths succeed. */
+async function scripted(routes: Readonly<Record<string, Step>>) {
+  const cluster = await ScriptedCluster.start(['n1', 'n2', 'n3'])
+  onTestFinished(() => cluster[Symbol.asyncDispose]())
+  const portOf = ({ url }: { url: string }): number => Number(new URL(url).port)
+  const [main, ...others] = cluster.nodes.toSorted((a, b) => portOf(a) - portOf(b))
+  const shards = others.map((node, at) => ({ name: `events.${at}`, phase: 'running', offset: portOf(node) - portOf(main!) }))
+  const all = { '/v1/stores/events': json(200, { name: 'events', shards }), ...routes }
+  main!.step = (request, ...rest) => (all[request.url.split('?')[0]!] ?? ok())(request, ...rest)
+  return { cluster, main: main!, others, shards, quorate: (...args: string[]) => run([...args, '--endpoints', main!.url]) }
+}
+
+const listOf = (...stores: StoreStatus[]): Step =>
+  json(200, { self: { name: 'main', offset: 0 }, current: true, machines: machines(3), stores })
+
+describe('a sharded store', () => {
+  test('is rejected by commands that need one shard', async () => {
+    const { quorate } = await scripted({})
+    expect(await quorate('get', 'a', '--store', 'events')).toMatchObject({
+      exitCode: 2,
+      stderr: expect.stringContaining('use --store events.0 to events.1'),
+    })
+  })
+
+  test('auth exits with 1 and names the shards that failed, and main never sees the token', async () => {
+    vi.stubEnv('QUORATE_TOKEN', 'of-events')
+    onTestFinished(() => void vi.unstubAllEnvs())
+    const { cluster, main, others, quorate } = await scripted({})
+    others[0]!.step = json(200, {})
+    others[1]!.step = problem('PERMISSION_DENIED')
+    expect(await quorate('auth', 'mode', 'enforce', '--store', 'events')).toMatchObject({
+      exitCode: 1,
+      stderr: expect.stringMatching(/applied to events\.0, but failed for events\.1 /),
+    })
+    for (const { node, headers } of cluster.requests)
+      expect(headers.authorization).toBe(node === main.name ? undefined : 'Bearer of-events')
+  })
+
+  test('auth revoke succeeds for a token that only some shards have, but not for an unknown one', async () => {
+    const { others, quorate } = await scripted({})
+    others[0]!.step = json(200, {})
+    others[1]!.step = problem('NOT_FOUND')
+    expect((await quorate('auth', 'revoke', 'a', '--store', 'events')).exitCode).toBe(0)
+    expect((await quorate('auth', 'revoke', 'a', 'b', '--store', 'events')).exitCode).toBe(1)
+    others[0]!.step = problem('NOT_FOUND')
+    expect((await quorate('auth', 'revoke', 'a', '--store', 'events')).exitCode).toBe(3)
+  })
+})
+
+test('status is silent about stores on a release that has none', async () => {
+  const { quorate } = await scripted({ '/v1/stores': problem('NOT_FOUND') })
+  expect(await quorate('status')).toMatchObject({ exitCode: 0, stderr: '' })
+})
+
+test('status --check fails while a store on the machine is not ready, unless only main is checked', async () => {
+  const { main, others, shards, quorate } = await scripted({})
+  main.step = json(200, { ok: true, checks: {}, stores: shards.slice(0, 1) })
+  const respondAs = (name: string, status: number, report: object): void => {
+    others[0]!.step = (request, response, socket) =>
+      json(status, report)(request, response.setHeader('quorate-node', name), socket)
+  }
+  respondAs(`events.0.${main.name}`, 503, { ok: false, checks: { leader: 'none is known' } })
+  expect(await quorate('status', '--check')).toMatchObject({
+    exitCode: 5,
+    stderr: expect.stringContaining('store events.0: leader: none is known'),
+  })
+  expect((await quorate('status', '--check', '--store', 'main')).exitCode).toBe(0)
+  respondAs('events.0.another-machine', 200, { ok: true })
+  expect((await quorate('status', '--check')).exitCode).toBe(5)
+  respondAs(`events.0.${main.name}`, 200, { ok: true })
+  expect((await quorate('status', '--check')).exitCode).toBe(0)
+})
+
+test('upgrade finish waits until the stores have followed main', async () => {
+  let polls = 0
+  const { quorate } = await scripted({
+    '/v1/cluster/version': json(200, { clusterVersion: 7 }),
+    '/v1/stores': (...args) => listOf(store('a', FIRST, { clusterVersion: ++polls < 3 ? 6 : 7 }))(...args),
+  })
+  expect((await quorate('upgrade', 'finish')).exitCode).toBe(0)
+  expect(polls).toBe(3)
+})
+
+test('create prints the token before it waits, and gives up with exit code 6 if the store does not start', async () => {
+  const now = performance.now.bind(performance)
+  let polls = 0
+  const starting = store('a', FIRST, { health: 'starting', leader: null, problems: ['n3 cannot be reached.'] })
+  const { quorate } = await scripted({
+    '/v1/stores/a': json(201, { name: 'a', offset: 100, token: 'qt_secret' }),
+    '/v1/stores': (...args) => {
+      if (++polls === 2) vi.spyOn(performance, 'now').mockImplementation(() => now() + 61_000)
+      listOf(starting)(...args)
+    },
+  })
+  const { stdout, stderr, exitCode } = await quorate('store', 'create', 'a')
+  expect([stdout.toString(), exitCode]).toEqual(['qt_secret\n', 6])
+  expect(stderr).toMatch(/gave up waiting for a \(starting\).*n3 cannot be reached/)
+})
+
+test.each([
+  [['store', 'create', 'Orders'], /lowercase letters/],
+  [['store', 'create', 'main'], /cannot be created or dropped/],
+  [['store', 'drop', 'events.1'], /use the name events/],
+  [['store', 'drop', 'events'], /add --yes/],
+  [['member', 'remove', 'n1', '--store', 'a'], /applies to the whole cluster/],
+])('%j is invalid usage, and sends nothing', async (args, expected) => {
+  const { cluster, quorate } = await scripted({})
+  expect(await quorate(...args)).toMatchObject({ exitCode: 2, stderr: expect.stringMatching(expected) })
+  expect(cluster.requests).toEqual([])
+})

@@ -1,0 +1,121 @@
+// Operates stores through the CLI and the client, on one cluster of four machines that enforces accounts. The tests
+// build on each other.
+import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import { Client } from '../../../src/client/index.ts'
+import { run } from '../../cli/data-harness.ts'
+import type { RunOptions } from '../../cli/data-harness.ts'
+import { StoreCluster } from '../../support/store-cluster.ts'
+
+const TOKEN = 'the-admin-token-of-main-0123456789abcdef'
+const directory = mkdtempSync(join(tmpdir(), 'quorate-store-commands-'))
+const file = (name: string): string => join(directory, name)
+let cluster: StoreCluster
+
+beforeAll(async () => {
+  writeFileSync(file('main'), TOKEN)
+  writeFileSync(file('secret'), 'a-secret-that-the-nodes-share-0123456789')
+  const flags = ['--admin-token-file', file('main'), '--peer-secret-file', file('secret')]
+  cluster = await StoreCluster.start({ nodes: 4, flags, token: TOKEN })
+}, 120_000)
+
+afterAll(async () => {
+  await cluster.close()
+  rmSync(directory, { recursive: true })
+})
+
+const endpoints = (): string => cluster.machines.map(({ url }) => url).join()
+
+/** Runs a command with the token in the named file. */
+async function quorate(tokenFile: string, line: string, options?: RunOptions) {
+  const common = ['--endpoints', endpoints(), '--token-file', file(tokenFile), '--timeout', '30s']
+  const { stdout, stderr, exitCode } = await run([...line.split(' '), ...common], options)
+  return { stdout: stdout.toString(), stderr, exitCode }
+}
+
+async function succeed(tokenFile: string, line: string): Promise<string> {
+  const { stdout, stderr, exitCode } = await quorate(tokenFile, line)
+  expect(exitCode, `${line}: ${stderr}`).toBe(0)
+  return stdout
+}
+
+test('create returns a store that can be used immediately, and only with its own token', async () => {
+  expect(await succeed('main', `store create orders --on n1,n2,n3 --output ${file('orders')}`)).toMatch(
+    /^orders: port \d+, on n1, n2, n3\n$/,
+  )
+  expect(statSync(file('orders')).mode & 0o777).toBe(0o600)
+  await succeed('orders', 'put a 1 --store orders')
+  expect(await succeed('orders', 'get a --store orders')).toBe('1')
+  expect(await quorate('main', 'get a --store orders')).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('its own accounts') })
+  expect((await quorate('main', 'get a')).exitCode).toBe(3)
+  expect((await quorate('main', 'get a --store missing')).exitCode).toBe(3)
+  expect((await quorate('main', 'store create orders')).exitCode).toBe(1)
+}, 120_000)
+
+test('commands with their own clients and endpoints use the store', async () => {
+  await succeed('orders', `export ${file('export.jsonl')} --store orders`)
+  await succeed('orders', 'del a --store orders')
+  await succeed('orders', `import ${file('export.jsonl')} --store orders`)
+  expect(await succeed('orders', 'get a --store orders')).toBe('1')
+  await succeed('orders', `backup ${file('orders.backup')} --store orders`)
+  expect(await succeed('orders', 'member list --store orders')).toContain('orders.n2')
+  expect(await succeed('orders', 'status --store orders')).toContain('orders.n2')
+  expect((await quorate('main', 'status')).stderr).toContain('stores: 1 of 1 healthy')
+  await succeed('main', 'status --check')
+  await succeed('main', 'status --check --store orders')
+  expect(await succeed('main', 'upgrade status')).toMatch(/^orders +\d+ +-$/m)
+}, 120_000)
+
+test('one new token works on all shards, also after a rescue', async () => {
+  writeFileSync(file('events'), await succeed('main', 'store create events --shards 2 --on n1'))
+  await succeed('events', 'auth role writer --write seen/ --read seen/ --store events')
+  await succeed('events', 'auth account app writer --store events')
+  await succeed('events', `auth token app --store events --output ${file('app')}`)
+  await using client = new Client({ endpoints: endpoints(), timeoutMs: 30_000 })
+  const events = await client.shards('events', { token: readFileSync(file('app'), 'utf8').trim() })
+  for (const user of ['a', 'b', 'c', 'd', 'e']) await events.for(user).put(`seen/${user}`, '')
+  expect(await Promise.all(events.all.map((shard) => shard.count({ prefix: 'seen/' })))).toEqual([2, 3])
+
+  const peers = ['n4', 'n1'].map((name) => cluster.machine(name).peer).join()
+  const rescue = `auth rescue --store events --peer ${peers} --peer-secret-file ${file('secret')}`
+  writeFileSync(file('rescued'), await succeed('lost', rescue))
+  for (const shard of ['events.0', 'events.1']) expect(await succeed('rescued', `auth self --store ${shard}`)).toBe('admin: admin\n')
+}, 120_000)
+
+test('balance prints a plan, and moves the stores only with --apply', async () => {
+  const plan = await succeed('main', 'store balance')
+  expect(plan).toMatch(/^move events\.\d from n1 to n4\n$/)
+  expect(await succeed('main', 'store balance --apply')).toBe(plan)
+  expect(await succeed('main', 'store balance')).toBe('no move would improve the balance\n')
+  expect(await succeed('main', 'store move orders n3 n4')).toMatch(/on n1, n2, n4\n$/)
+  expect(await succeed('orders', 'get a --store orders')).toBe('1')
+}, 180_000)
+
+test('doctor reports an open store, and drop deletes it only after confirmation', async () => {
+  await succeed('events', 'auth mode permissive --store events')
+  const { stdout, exitCode } = await quorate('main', 'doctor')
+  expect([stdout, exitCode]).toEqual([expect.stringContaining('the store events.1 does not enforce accounts'), 1])
+  expect((await quorate('main', 'store drop events', { isTTY: true, stdin: '\n' })).exitCode).toBe(1)
+  expect((await quorate('main', 'store drop events', { isTTY: true, stdin: 'y\n' })).stdout).toBe(
+    'dropped events.0, events.1\n',
+  )
+  expect(await succeed('main', 'store list')).not.toContain('events')
+}, 120_000)
+
+test('member replace --wait returns when the stores of the lost machine are healthy again', async () => {
+  await cluster.kill('n2')
+  await cluster.waitFor('orders', ({ health }) => health === 'degraded')
+  expect((await quorate('main', 'store list')).stderr).toContain('n2 cannot be reached')
+  await succeed('main', 'member demote n3')
+  expect(await succeed('main', 'member replace n2 --by n3 --wait')).toContain('healthy stores: orders')
+  expect((await cluster.list()).stores).toMatchObject([{ health: 'healthy', machines: ['n1', 'n3', 'n4'] }])
+}, 180_000)
+
+test('a store can be opened while main has no majority', async () => {
+  await succeed('main', `store create single --on n1 --output ${file('single')}`)
+  await Promise.all(['n3', 'n4'].map((name) => cluster.kill(name)))
+  await succeed('single', 'put a 1 --store single')
+  expect((await quorate('main', 'store list')).stderr).toContain('main has no majority')
+}, 120_000)
