@@ -1,6 +1,6 @@
 // Tests the parts of the CLI that concern stores and need no cluster. test/system/cluster/store-commands.test.ts runs
 // the commands against real processes.
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { StoreStatus } from '../../src/api/json/stores.ts'
 import { stores as checkStores } from '../../src/cli/doctor/checks/stores.ts'
@@ -36,6 +36,8 @@ const FIRST = ['n1', 'n2', 'n3']
 
 afterEach(() => void vi.restoreAllMocks())
 
+const moved = (...stores: StoreStatus[]) => planBalance({ machines: machines(2), stores }).map((one) => one.store)
+
 describe('planBalance', () => {
   test('evens out any placement with valid moves, and then has nothing to do', () => {
     const names = machines(7).map(({ name }) => name)
@@ -58,7 +60,6 @@ describe('planBalance', () => {
 
   test('separates shards first, and otherwise moves the smallest store', () => {
     const small = store('small', ['n1'], { dbBytes: 1 })
-    const moved = (...stores: StoreStatus[]) => planBalance({ machines: machines(2), stores }).map((one) => one.store)
     expect(moved(store('large', ['n1']), small)).toEqual(['small'])
     expect(moved(small, store('events.0', ['n1']), store('events.1', ['n1']))).toEqual(['events.0'])
   })
@@ -76,7 +77,10 @@ test.each<[Partial<StoreStatus>, readonly string[]]>([
   [{ health: 'moving' }, ['note: the store a is moving']],
   [{ health: 'moving', problems: ['n4 cannot be reached.'] }, ['problem: the store a is moving']],
   [{ health: 'unregistered' }, ['problem: the store a is unregistered']],
-  [{ health: 'unavailable', leader: null, clusterVersion: null, backup: null }, ['problem: the store a is unavailable']],
+  [
+    { health: 'unavailable', leader: null, clusterVersion: null, backup: null },
+    ['problem: the store a is unavailable'],
+  ],
   [{ authMode: 'permissive' }, ['problem: the store a does not enforce accounts']],
   [{ clusterVersion: 5 }, ['note: the store a is at cluster version 5, and main is at 6']],
   [{ backup: null }, ['problem: no complete backup of the store a is known']],
@@ -85,20 +89,37 @@ test.each<[Partial<StoreStatus>, readonly string[]]>([
   const samples = new MetricSamples('quorate_backup_interval_seconds 3600\nprocess_start_time_seconds 1')
   const nodes = [{ endpoint: 'http://n1:7700', samples }]
   const catalog = { stores: [store('a', FIRST, facts)], isEnforced: true }
-  const findings = checkStores({ nodes, answering: nodes, cluster: { clusterVersion: 6 } as never, nowMs: 1e9, catalog })
+  const findings = checkStores({
+    nodes,
+    answering: nodes,
+    cluster: { clusterVersion: 6 } as never,
+    nowMs: 1e9,
+    catalog,
+  })
   expect(findings.map(({ level, what }) => `${level}: ${what}`)).toEqual(expected)
 })
+
+const portOf = ({ url }: { url: string }): number => Number(new URL(url).port)
 
 /** Starts a scripted `main` and two more nodes that act as stores. Requests for other paths succeed. */
 async function scripted(routes: Readonly<Record<string, Step>>) {
   const cluster = await ScriptedCluster.start(['n1', 'n2', 'n3'])
   onTestFinished(() => cluster[Symbol.asyncDispose]())
-  const portOf = ({ url }: { url: string }): number => Number(new URL(url).port)
   const [main, ...others] = cluster.nodes.toSorted((a, b) => portOf(a) - portOf(b))
-  const shards = others.map((node, at) => ({ name: `events.${at}`, phase: 'running', offset: portOf(node) - portOf(main!) }))
+  const shards = others.map((node, at) => ({
+    name: `events.${at}`,
+    phase: 'running',
+    offset: portOf(node) - portOf(main!),
+  }))
   const all = { '/v1/stores/events': json(200, { name: 'events', shards }), ...routes }
   main!.step = (request, ...rest) => (all[request.url.split('?')[0]!] ?? ok())(request, ...rest)
-  return { cluster, main: main!, others, shards, quorate: (...args: string[]) => run([...args, '--endpoints', main!.url]) }
+  return {
+    cluster,
+    main: main!,
+    others,
+    shards,
+    quorate: (...args: string[]) => run([...args, '--endpoints', main!.url]),
+  }
 }
 
 const listOf = (...stores: StoreStatus[]): Step =>

@@ -45,9 +45,9 @@ export const list = (io: DataIo, options: CommonOptions): Promise<void> =>
         `--endpoints names the store ${self.name}; use those of main`,
       )
     if (options.json === true) {
-await writeJson(io, response)
-return
-}
+      await writeJson(io, response)
+      return
+    }
     const rows = stores.map(({ name, port, machines, leader, revision, dbBytes, authMode, health }) => {
       return [name, port, machines.join(','), leader, revision, dbBytes && sizeText(dbBytes), authMode, health]
     })
@@ -82,9 +82,9 @@ export const balance = (io: DataIo, options: CommonOptions & { readonly apply?: 
       if (apply) await moveAndWait(context, step, options)
     }
     if (json === true) {
-await writeJson(io, { moves, applied: apply, unhealthy })
-return
-}
+      await writeJson(io, { moves, applied: apply, unhealthy })
+      return
+    }
     if (moves.length === 0) await write(io.stdout, 'no move would improve the balance\n')
     else if (!apply) await write(io.stderr, 'hint: nothing was moved; add --apply to run this plan\n')
     if (unhealthy.length > 0) await write(io.stderr, `note: not healthy, so left in place: ${unhealthy.join(', ')}\n`)

@@ -28,6 +28,8 @@ afterAll(async () => {
 
 const endpoints = (): string => cluster.machines.map(({ url }) => url).join()
 
+const peerOf = (args: readonly string[]): string => args[args.indexOf('--peer-listen') + 1]!
+
 /** Runs a command with the token in the named file. */
 async function quorate(tokenFile: string, line: string, options?: RunOptions) {
   const common = ['--endpoints', endpoints(), '--token-file', file(tokenFile), '--timeout', '30s']
@@ -48,7 +50,10 @@ test('create returns a store that can be used immediately, and only with its own
   expect(statSync(file('orders')).mode & 0o777).toBe(0o600)
   await succeed('orders', 'put a 1 --store orders')
   expect(await succeed('orders', 'get a --store orders')).toBe('1')
-  expect(await quorate('main', 'get a --store orders')).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('its own accounts') })
+  expect(await quorate('main', 'get a --store orders')).toMatchObject({
+    exitCode: 1,
+    stderr: expect.stringContaining('its own accounts'),
+  })
   expect((await quorate('main', 'get a')).exitCode).toBe(3)
   expect((await quorate('main', 'get a --store missing')).exitCode).toBe(3)
   expect((await quorate('main', 'store create orders')).exitCode).toBe(1)
@@ -78,10 +83,11 @@ test('one new token works on all shards, also after a rescue', async () => {
   for (const user of ['a', 'b', 'c', 'd', 'e']) await events.for(user).put(`seen/${user}`, '')
   expect(await Promise.all(events.all.map((shard) => shard.count({ prefix: 'seen/' })))).toEqual([2, 3])
 
-  const peers = ['n4', 'n1'].map((name) => cluster.machine(name).peer).join()
+  const peers = ['n4', 'n1'].map((name) => peerOf(cluster.machine(name).args)).join()
   const rescue = `auth rescue --store events --peer ${peers} --peer-secret-file ${file('secret')}`
   writeFileSync(file('rescued'), await succeed('lost', rescue))
-  for (const shard of ['events.0', 'events.1']) expect(await succeed('rescued', `auth self --store ${shard}`)).toBe('admin: admin\n')
+  for (const shard of ['events.0', 'events.1'])
+    expect(await succeed('rescued', `auth self --store ${shard}`)).toBe('admin: admin\n')
 }, 120_000)
 
 test('balance prints a plan, and moves the stores only with --apply', async () => {

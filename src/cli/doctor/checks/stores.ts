@@ -10,7 +10,12 @@ export const stores: DoctorCheck = (view) => {
   if (catalog === undefined) return []
   if ('failure' in catalog) return [problem('the stores were not checked', catalog.failure, 'try again')]
   return catalog.stores.flatMap((store) =>
-    [healthOf(store), catalog.isEnforced ? accountsOf(store) : [], versionOf(store, view), backupsOf(store, view)].flat(),
+    [
+      healthOf(store),
+      catalog.isEnforced ? accountsOf(store) : [],
+      versionOf(store, view),
+      backupsOf(store, view),
+    ].flat(),
   )
 }
 
