@@ -33,6 +33,8 @@ export interface RpcContext {
   readonly authority: string | undefined
   /** Receives the timing of a write, for metrics and logs. */
   readonly measured: RequestMeasurement
+  /** Set if the response combines several ranges. One of them must then not use the memory that the others need. */
+  readonly hasSeveralRanges?: boolean
 }
 
 /** Milliseconds until the deadline, at least 1. */

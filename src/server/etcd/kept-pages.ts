@@ -22,6 +22,7 @@ export const sizeOf = (kvs: KeyValues): number =>
 
 export class KeptPages {
   readonly #memory: Reservation
+  readonly #mayEncode: boolean
   /** Undefined once a page did not fit. */
   #pages: FieldPage<Encodable<KeyValue>>[] | undefined = []
   #reservedBytes = 0
@@ -29,8 +30,10 @@ export class KeptPages {
   /** The encoded length of all pages that were added, including those that were not kept. */
   encodedLength = 0
 
-  constructor(memory: Reservation) {
+  /** Without `mayEncode`, the reservation never grows beyond KEPT_BYTES_MAX. */
+  constructor(memory: Reservation, { mayEncode }: { readonly mayEncode: boolean }) {
     this.#memory = memory
+    this.#mayEncode = mayEncode
   }
 
   /** Keeps a page. If it does not fit, all pages are dropped. */
@@ -59,7 +62,7 @@ export class KeptPages {
   }
 
   #asBytes(kvs: KeyValues): Uint8Array | undefined {
-    if (!this.#memory.budget.isMostlyFree) return undefined
+    if (!this.#mayEncode || !this.#memory.budget.isMostlyFree) return undefined
     const bytes = encodeWithin(RangeResponse, { kvs }, 0, ENCODED_PAGE_BYTES_MAX)
     if (bytes === undefined || !this.#reserve(bytes.length)) return undefined
     this.#hasEncoded = true

@@ -244,7 +244,7 @@ class Scan {
  */
 async function scannedRange(context: RpcContext, request: RangeRequest): Promise<RangeResult> {
   const scan = await Scan.open(context, request)
-  const kept = new KeptPages(context.memory)
+  const kept = new KeptPages(context.memory, { mayEncode: context.hasSeveralRanges !== true })
   const take = (kvs: KeyValues | undefined): boolean => {
     if (kvs === undefined) return false
     kept.add(kvs)

@@ -103,9 +103,13 @@ function checkSize({ compare, success, failure }: TxnRequest): void {
  */
 async function readOnly(context: RpcContext, reads: readonly RangeRequest[]): Promise<Encodable<TxnResponse>> {
   const serializable = reads.every((read) => read.serializable)
+  const { memory } = context
+  const reservedBytes = memory.bytes
+  const shared = { ...context, hasSeveralRanges: reads.length > 1 }
   do {
-    const response = await readSnapshot(context, reads, serializable)
+    const response = await readSnapshot(shared, reads, serializable)
     if (response !== undefined) return response
+    memory.release(Math.max(0, memory.bytes - reservedBytes))
   } while (timeLeft(context) > 1)
   throw ETCD.timedOut()
 }

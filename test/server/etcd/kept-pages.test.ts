@@ -20,10 +20,10 @@ const WHOLE = { kvs: PAGES.flat(), count: 60 }
 /** Leaves room for two of the pages as objects. */
 const HELD_BYTES = KEPT_BYTES_MAX - 6_000
 
-function open(heldBytes) {
+function open(heldBytes, mayEncode = true) {
   const memory = new Reservation(new MemoryBudget(), { disconnect: () => {} })
   memory.charge(heldBytes)
-  return { memory, kept: new KeptPages(memory) }
+  return { memory, kept: new KeptPages(memory, { mayEncode }) }
 }
 
 async function joined(pieces) {
@@ -50,6 +50,12 @@ it.each([
   expect(memory.bytes).toBeGreaterThan(HELD_BYTES)
   expect(await joined(inPieces(RangeResponse, { ...WHOLE, kvs }))).toEqual(Buffer.from(asWhole(RangeResponse, WHOLE)))
   expect(memory.bytes).toBe(HELD_BYTES)
+})
+
+it('drops all pages instead of encoding them if other ranges of the call need the memory', () => {
+  const { memory, kept } = open(HELD_BYTES, false)
+  for (const page of PAGES) kept.add(page)
+  expect([kept.take(), memory.bytes]).toEqual([undefined, HELD_BYTES])
 })
 
 it('drops all pages when other requests use half of the budget, and still computes their length', () => {
