@@ -1,16 +1,26 @@
 // Runs a cluster of real processes that hosts stores: reserves their ports, creates them and waits for them, and kills
 // or freezes whole machines.
+import { existsSync, readdirSync } from 'node:fs'
+import { join } from 'node:path'
 import { request } from 'undici'
 import type { CreatedStore, CreateStoreOptions, StoreList } from '../../src/api/json/stores.ts'
 import type { StoreLocation, StoreStatus } from '../../src/api/json/stores.ts'
-import { STORE_LIMITS, withoutShard } from '../../src/api/stores.ts'
+import { STORE_LIMITS, storeMemberName, withoutShard } from '../../src/api/stores.ts'
 import { claimBlock, isFree, PORTS_A_BLOCK, RealCluster, until } from './real-cluster.ts'
 import type { ClusterOptions, RealNode } from './real-cluster.ts'
+import { pauseFor } from './scale.ts'
 import { signalAll, type StoreProcess, storeProcesses } from './store-processes.ts'
 
 /** The highest port offset that is reserved. A cluster can therefore create 19 stores in its lifetime. */
 export const OFFSET_MAX = 1_900
 const REQUEST_TIMEOUT_MS = 40_000
+/** A listing involves every process of the cluster, so polling it rapidly would delay what is being waited for. */
+const LIST_PAUSE_MS = 200
+/**
+ * A dozen nodes share a few cores. A membership change needs a response from every member within one election timeout,
+ * so it would stall with the default timeout.
+ */
+const FLAGS = ['--heartbeat-ms', '200', '--election-timeout-ms', '1000', '--log-segment-size', '4MiB']
 
 let blocks: Promise<number> | undefined
 let portsTaken = 0
@@ -63,6 +73,24 @@ export async function call<Body = unknown>(
   return { status, text, headers, json: (isJson ? JSON.parse(text) : undefined) as Body }
 }
 
+/** Like {@link call}, but retries while the port is closed or the store has no leader. */
+export function callWhenAvailable<Body = unknown>(...args: Parameters<typeof call>): Promise<CallResult<Body>> {
+  let last = ''
+  return until(
+    () => `${args[0]} ${args[1]} is served; the last result was ${last}`,
+    async () => {
+      try {
+        const response = await call<Body>(...args)
+        last = `${response.status} ${response.text}`
+        return response.status !== 503 && response.status !== 504 && response
+      } catch (error) {
+        last = String(error)
+        return false
+      }
+    },
+  )
+}
+
 export type ReadyStore = StoreStatus & { readonly token: string | null }
 
 const sorted = (names: readonly string[] | null): string => [...(names ?? [])].sort().join()
@@ -85,8 +113,7 @@ export class StoreCluster {
 
   /** Prepares the machines without starting them. */
   static async create(options: ClusterOptions = {}): Promise<StoreCluster> {
-    // Each store preallocates its log segments.
-    const flags = ['--log-segment-size', '4MiB', ...(options.flags ?? [])]
+    const flags = [...FLAGS, ...(options.flags ?? [])]
     return new StoreCluster(await RealCluster.create({ ...options, flags, ports: portsWithOffsets }))
   }
 
@@ -136,20 +163,12 @@ export class StoreCluster {
   }
 
   /** Like {@link StoreCluster.admin}, but retries during elections and throws unless the request succeeds. */
-  async succeed<Body = unknown>(...args: Parameters<StoreCluster['admin']>): Promise<Body> {
-    const what = `${args[0]} ${args[1]}`
-    let last = ''
-    const { json } = await until(
-      () => `${what} succeeds; it last returned ${last}`,
-      async () => {
-        const response = await this.admin<Body>(...args)
-        last = `${response.status} ${response.text}`
-        if (response.status < 300) return response
-        if (response.status === 503 || response.status === 504) return false
-        throw new Error(`${what} returned ${last}`)
-      },
-    )
-    return json
+  async succeed<Body = unknown>(
+    ...[method, path, body, via = this.responsive[0]!]: Parameters<StoreCluster['admin']>
+  ): Promise<Body> {
+    const response = await callWhenAvailable<Body>(method, `${via.url}${path}`, { body, token: this.token })
+    if (response.status >= 300) throw new Error(`${method} ${path} returned ${response.status} ${response.text}`)
+    return response.json
   }
 
   list(via?: RealNode): Promise<StoreList> {
@@ -161,7 +180,10 @@ export class StoreCluster {
     let list: StoreList | undefined
     return until(
       () => `${what}; the last list was ${JSON.stringify(list)}`,
-      async () => condition((list = await this.list())),
+      async () => {
+        if (list !== undefined) await pauseFor(LIST_PAUSE_MS)
+        return condition((list = await this.list()))
+      },
     )
   }
 
@@ -184,6 +206,13 @@ export class StoreCluster {
     return store
   }
 
+  /** Waits until a machine has led the store. It reads the log, because a later election may choose another leader. */
+  async hasLed(store: string, machine: string): Promise<void> {
+    const marks = [`"node":"${storeMemberName(store, machine)}"`, '"role":"leader"']
+    const isElected = (line: string): boolean => marks.every((mark) => line.includes(mark))
+    await until(`${machine} has led ${store}`, () => this.machine(machine).output.split('\n').some(isElected))
+  }
+
   async createStore(name: string, options: CreateStoreOptions = {}): Promise<ReadyStore> {
     const { token } = await this.succeed<CreatedStore>('PUT', `/v1/stores/${name}`, options)
     return { ...(await this.ready(name)), token }
@@ -195,10 +224,43 @@ export class StoreCluster {
     return Promise.all(Array.from({ length: shards }, (_, index) => shard(index)))
   }
 
+  /** Moves a store, and waits until it is settled on its new machines. */
+  async moveStore(name: string, from: string, to: string): Promise<StoreStatus> {
+    await this.succeed('POST', `/v1/stores/${name}/move`, { from, to })
+    await this.waitFor(name, ({ machines }) => machines.includes(to) && !machines.includes(from))
+    return this.ready(name)
+  }
+
   /** Drops a store or a set of shards, and waits until its processes have exited. */
   async dropStore(name: string): Promise<void> {
     await this.succeed('DELETE', `/v1/stores/${name}`)
     await until(`no process runs ${name}`, () => this.children().every(({ store }) => withoutShard(store) !== name))
+  }
+
+  /** Writes a key through a machine. The write may be retried, and so applied more than once. */
+  async put(store: Pick<StoreLocation, 'offset'>, machine: string, key: string, value: string): Promise<void> {
+    const url = `${this.url(store, machine)}/v1/kv/${key}`
+    const { status, text } = await callWhenAvailable('PUT', url, { body: value })
+    if (status >= 300) throw new Error(`PUT ${url} returned ${status} ${text}`)
+  }
+
+  /** Reads a key through a machine. Resolves with undefined if the key does not exist. */
+  async get(store: Pick<StoreLocation, 'offset'>, machine: string, key: string): Promise<string | undefined> {
+    const url = `${this.url(store, machine)}/v1/kv/${key}`
+    const { status, text } = await callWhenAvailable('GET', url)
+    if (status !== 200 && status !== 404) throw new Error(`GET ${url} returned ${status} ${text}`)
+    return status === 200 ? text : undefined
+  }
+
+  /** The store's directory on a machine. It contains `node` and the copies that were set aside. */
+  directory({ id }: Pick<StoreLocation, 'id'>, machine: string): string {
+    return join(this.machine(machine).dataDir, 'stores', id)
+  }
+
+  /** Lists the store's copies that a machine has set aside. */
+  previousCopies(store: Pick<StoreLocation, 'id'>, machine: string): string[] {
+    const directory = this.directory(store, machine)
+    return existsSync(directory) ? readdirSync(directory).filter((name) => name.startsWith('previous-')) : []
   }
 
   /** Lists the processes that run stores. */
