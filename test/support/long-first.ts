@@ -16,6 +16,8 @@ export const LONG: readonly string[] = [
   'test/storage/state-db/startup-scan.test.ts',
   'test/cli/serve-process.test.ts',
   'test/system/linearizability/brute-force.test.ts',
+  'test/system/cluster/store-machines.test.ts',
+  'test/system/cluster/store-campaign.test.ts',
   'test/system/cluster/docs.test.ts',
   'test/system/cluster/faults.test.ts',
   'test/system/cluster/upgrade.test.ts',

@@ -1,7 +1,7 @@
 // Moves stores, and loses, replaces and removes the machines that host them. The tests run in order on one cluster.
 import { existsSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { run } from '../../cli/data-harness.ts'
 import { until } from '../../support/real-cluster.ts'
 import { call, callWhenAvailable, StoreCluster } from '../../support/store-cluster.ts'
@@ -32,6 +32,7 @@ async function hasLeft(store, machine: string): Promise<void> {
 it('a store moves away from its leader under load, and the old machine keeps its copy and relays', async () => {
   await cluster.hasLed('orders', 'n1')
   const load = new WriteLoad(cluster.urls(orders), 2, 10, { timeoutMs: 30_000 })
+  onTestFinished(() => load.stop())
   const moved = await cluster.moveStore('orders', 'n1', 'n4')
   await hasLeft(orders, 'n1')
   await cluster.hasLed('orders', 'n4')
@@ -121,6 +122,8 @@ it('a machine that is replaced under its own name gets its stores back', async (
   await rm(cluster.machine('n4').dataDir, { recursive: true })
   await until('the replacement is accepted', async () => (await quorate('member', 'replace', 'n4')).exitCode === 0)
   await cluster.startAll()
+  // The store admits the new node 30 s after the old one fell silent, and promotes it 10 s later.
+  await cluster.waitFor('orders', ({ health }) => health === 'moving' || health === 'healthy')
   const { machines } = await cluster.ready('orders')
   expect(machines).toEqual(['n4', 'n1', 'n5'])
   const { headers, text } = await callWhenAvailable('GET', `${cluster.url(orders, 'n4')}/v1/kv/kept?consistency=stale`)

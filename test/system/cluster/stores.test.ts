@@ -41,6 +41,8 @@ async function rejected(method, path, body?) {
   return json
 }
 
+const rejectedAt = (offset: number) => rejected('PUT', 'new', { port: clientPort('n1', offset) })
+
 it('a cluster without stores has no child processes and no directory for them', async () => {
   expect(await cluster.list()).toMatchObject({ self: { name: 'main', offset: 0 }, current: true, stores: [] })
   expect(cluster.children()).toEqual([])
@@ -142,10 +144,12 @@ describe('a store on three of four machines', () => {
   })
 
   it('a port is rejected if a store has it, or if its offset is not a multiple of 100', async () => {
-    const create = (offset) => rejected('PUT', 'new', { port: clientPort('n1', offset) })
-    expect(await create(orders.offset)).toMatchObject({ code: 'CONFLICT', detail: expect.stringContaining('orders') })
-    expect(await create(250)).toMatchObject({ code: 'BAD_PARAMETER' })
-    expect(await create(0)).toMatchObject({ code: 'BAD_PARAMETER' })
+    expect(await rejectedAt(orders.offset)).toMatchObject({
+      code: 'CONFLICT',
+      detail: expect.stringContaining('orders'),
+    })
+    expect(await rejectedAt(250)).toMatchObject({ code: 'BAD_PARAMETER' })
+    expect(await rejectedAt(0)).toMatchObject({ code: 'BAD_PARAMETER' })
   })
 
   it.each([
@@ -175,8 +179,8 @@ describe('a store on three of four machines', () => {
   })
 
   it('of two concurrent requests to create a store, one succeeds', async () => {
-    const create = ({ name, url }) => callWhenAvailable('PUT', `${url}/v1/stores/contended`, { body: { on: [name] } })
-    const responses = await Promise.all(cluster.machines.slice(0, 2).map(create))
+    const urls = cluster.main.urls.slice(0, 2).map((url) => `${url}/v1/stores/contended`)
+    const responses = await Promise.all(urls.map((url) => callWhenAvailable('PUT', url, { body: { on: ['n1'] } })))
     expect(responses.map(({ status }) => status).sort((a, b) => a - b)).toEqual([201, 409])
     const store = await cluster.ready('contended')
     expect(store.id).toBe(responses.find(({ status }) => status === 201).json.id)
