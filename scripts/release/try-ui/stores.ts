@@ -34,6 +34,8 @@ export async function tryStores(browser: Browser): Promise<void> {
     await page.getByRole('link', { name: 'Cluster', exact: true }).click()
     await cluster.kill('n3')
     await row('degraded').waitFor()
+    await page.setViewportSize({ width: 375, height: 700 })
+    assert.equal(await page.evaluate(`document.querySelector('.top').offsetWidth`), 375)
     assert.deepEqual(faults, [])
     console.log('lists stores and switches between them')
   } finally {
