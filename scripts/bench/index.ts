@@ -35,6 +35,9 @@ const SHORT = { rounds: 1, seconds: 1, minutes: 0.2, share: 0.2, faults: 3, keys
 const LATE_FACTOR = 3
 const LATE_SECONDS = 180
 
+/** The largest multiple of three within a cluster's limit of 32 members. */
+const MACHINES_MAX = 30
+
 /** The default output directory, which git ignores. */
 const RESULTS = fileURLToPath(new URL('../../bench-results', import.meta.url))
 
@@ -62,6 +65,7 @@ results, and writes results.md, results.json and charts to a folder. Without opt
   --share N        rate of the long run, as a share of the saturation (${DEFAULT.share})
   --faults N       repetitions of each fault in the failover part (${DEFAULT.faults}); with --all, faults other than kills are less frequent
   --keys N         the highest number of keys in the keys part, a power of ten (${DEFAULT.keys}; 10000000 takes half an hour more)
+  --machines A,B   cluster sizes in the scaling part, multiples of 3 up to ${MACHINES_MAX} (3,6,9)
   --out DIR        folder for the results (a new folder in bench-results/)
 
 Parts:
@@ -85,6 +89,7 @@ const values = parseCommandLine(HELP, {
     share: { type: 'string' },
     faults: { type: 'string' },
     keys: { type: 'string' },
+    machines: { type: 'string', default: '3,6,9' },
     out: { type: 'string' },
     help: { type: 'boolean', short: 'h', default: false },
   },
@@ -152,6 +157,9 @@ async function prepare(): Promise<BenchContext> {
   if (baseline !== undefined && 'absent' in baseline) usage(`--baseline: ${baseline.absent}`)
   if (baseline !== undefined && !parts.includes(requests))
     usage('--baseline applies to the requests part; add it to --only')
+  const machineCounts = values.machines.split(',').map(Number)
+  if (!machineCounts.every((count) => count > 0 && count <= MACHINES_MAX && count % 3 === 0))
+    usage(`--machines must list multiples of 3 up to ${MACHINES_MAX}, such as 3,6,9, not ${values.machines}`)
   const etcd = await findEtcd()
   const hasOthers = parts.includes(otherStores)
   return {
@@ -168,6 +176,7 @@ async function prepare(): Promise<BenchContext> {
     share: number('share'),
     faults: Math.round(number('faults')),
     keysMax: Math.round(number('keys')),
+    machineCounts,
     isShort: values.short,
     isExhaustive: values.all,
     progress,

@@ -36,6 +36,9 @@ function statMicros(path: string): number {
 /** Resident memory, including shared pages and mapped files. */
 export const residentBytes = (pid: number): number => statusBytes(pid, 'VmRSS')
 
+/** Resident memory without mapped files, such as the Node.js binary, which processes share. */
+export const anonymousBytes = (pid: number): number => statusBytes(pid, 'RssAnon')
+
 /** Peak of the resident memory. */
 export const residentPeakBytes = (pid: number): number => statusBytes(pid, 'VmHWM')
 

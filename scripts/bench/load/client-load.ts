@@ -13,9 +13,11 @@ export interface ClientLoadOptions {
   readonly endpoints: readonly string[]
   /**
    * With `txn`, each call is a transaction of `batch` puts. `fill` writes each key from number `from` up to `keys`
-   * once, in transactions, and then exits.
+   * once, in transactions, and then exits. With `sharded-puts`, each call is `batch` concurrent puts to one shard of
+   * `store`, and the shards take turns.
    */
-  readonly kind: 'put' | 'get' | 'txn' | 'fill'
+  readonly kind: 'put' | 'get' | 'txn' | 'fill' | 'sharded-puts'
+  readonly store?: string
   readonly from: number
   /** Concurrent callers of the client. */
   readonly callers: number
@@ -43,8 +45,8 @@ const WARM_UP_MAX_MS = 2_000
 const WARM_UP_CALLERS = 64
 /** Longest time that a due call may wait for a free caller. It exceeds the client's own timeout. */
 const TIMEOUT_MS = 10_000
-/** How long the client retries rejected transactions. */
-const FILL_TIMEOUT_MS = 60_000
+/** How long the client retries while it fills the store or opens its shards. */
+const SETUP_TIMEOUT_MS = 60_000
 
 const options = JSON.parse(argv[2] ?? '') as ClientLoadOptions
 const random = randomFrom(options.seed)
@@ -52,6 +54,9 @@ const values = Array.from({ length: VALUES_PREPARED }, () =>
   Buffer.from(Array.from({ length: options.valueBytes }, () => Math.floor(random() * 256))),
 )
 const client = new Client({ endpoints: options.endpoints, tls: options.tls })
+const shards =
+  options.store === undefined ? [] : (await client.shards(options.store, { timeoutMs: SETUP_TIMEOUT_MS })).all
+let shardTurn = 0
 const latency = newHistogram()
 const lateness = newHistogram()
 const series = new SecondsOfLoad(TIMEOUT_MS)
@@ -69,6 +74,10 @@ const anyValue = (): Buffer => values[Math.floor(random() * VALUES_PREPARED)]!
 function perform(): Promise<unknown> {
   if (options.kind === 'put') return client.put(anyKey(), anyValue())
   if (options.kind === 'get') return client.get(anyKey())
+  if (options.kind === 'sharded-puts') {
+    const shard = shards[shardTurn++ % shards.length]!
+    return Promise.all(Array.from({ length: options.batch }, () => shard.put(anyKey(), anyValue())))
+  }
   const chosen = new Set<string>()
   while (chosen.size < options.batch) chosen.add(anyKey())
   return client
@@ -78,7 +87,7 @@ function perform(): Promise<unknown> {
 }
 
 /** Keys that one call writes or reads. */
-const KEYS_PER_CALL = options.kind === 'txn' ? options.batch : 1
+const KEYS_PER_CALL = options.kind === 'txn' || options.kind === 'sharded-puts' ? options.batch : 1
 
 function fail(reason: string): void {
   errors++
@@ -111,7 +120,7 @@ async function fill(): Promise<void> {
       next = Math.min(options.keys, from + step)
       const puts = Array.from({ length: next - from }, (_, at) => op.put(keyName(from + at), anyValue()))
       const txn = client.txn().then(...puts)
-      await timed(performance.now(), () => txn.commit({ timeoutMs: FILL_TIMEOUT_MS }), puts.length)
+      await timed(performance.now(), () => txn.commit({ timeoutMs: SETUP_TIMEOUT_MS }), puts.length)
     }
   }
   await Promise.all(Array.from({ length: options.callers }, caller))

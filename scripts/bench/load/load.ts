@@ -39,8 +39,8 @@ export interface LoadOptions {
 export interface LoadEvents {
   /** Called when all connections are open and the measurement starts. */
   onStart?(): void
-  /** Called for each successful request, with the current value of `performance.now()`. */
-  onSuccess?(atMs: number): void
+  /** Called for each successful request, with the `performance.now()` of its response and of its sending. */
+  onSuccess?(atMs: number, sentMs: number): void
 }
 
 /** Maximum backlog of due operations, about ten seconds of load on a fast store. Beyond this the run fails. */
@@ -239,7 +239,7 @@ export class Load {
       this.#longestGapMs = Math.max(this.#longestGapMs, nowMs - this.#lastSuccessMs)
       this.#lastSuccessMs = nowMs
       if (this.#options.rate > 0) this.#series.add(operation.dueMs - this.#startMs, nowMs - operation.dueMs)
-      this.#events.onSuccess?.(nowMs)
+      this.#events.onSuccess?.(nowMs, operation.sentMs)
     } else this.#refused(operation, `${status} ${sample}`)
     this.#endIfDone()
   }

@@ -11,11 +11,13 @@ import { otherStores } from './other-stores.ts'
 import type { Part } from './part.ts'
 import { profile } from './profile.ts'
 import { requests } from './requests.ts'
+import { scaling } from './scaling.ts'
 import { throughput } from './throughput.ts'
 import { tls } from './tls.ts'
 import { ycsb } from './ycsb.ts'
 
 export const PARTS: readonly Part[] = [
+  scaling,
   requests,
   ycsb,
   throughput,

@@ -1,7 +1,7 @@
 // Measures GET and PUT throughput with values of 256 KiB.
 import { Results } from './comparison/results.ts'
 import { Comparison, secondsPerTrial } from './comparison/rounds.ts'
-import type { Workload } from './comparison/rounds.ts'
+import type { RoundOptions, Workload } from './comparison/rounds.ts'
 import { Testbed } from './comparison/testbed.ts'
 import type { BenchContext, Part, PartResult } from './part.ts'
 
@@ -9,7 +9,9 @@ const DATA = { keys: 256, valueBytes: 256 * 1024 }
 /** Few callers saturate a store with values of this size. */
 const CALLERS = 16
 /** Estimated time for a store to finish its background work after a run of puts. */
-const SETTLE_SECONDS = 1.5
+const SETTLE_SECONDS = 2
+
+const optionsOf = ({ seconds }: BenchContext): RoundOptions => ({ warmUpSeconds: seconds, hasLeadIn: false })
 
 export const largeValues: Part = {
   name: 'large-values',
@@ -17,7 +19,7 @@ export const largeValues: Part = {
   summary: 'GET and PUT of 256 KiB values',
   estimateSeconds: (context) =>
     (context.etcd ? 2 : 1) *
-    (6 + 2 * secondsPerTrial(context, context.seconds) + (context.rounds + 1) * SETTLE_SECONDS),
+    (10 + 2 * secondsPerTrial(context, optionsOf(context)) + (context.rounds + 1) * SETTLE_SECONDS),
   run,
 }
 
@@ -36,8 +38,8 @@ async function run(context: BenchContext): Promise<PartResult> {
     const [get, put] = [workload('get'), workload('put')]
     const comparison = new Comparison(context, 'large-values', testbed)
     // All reads come first, because the puts leave compactions behind.
-    await comparison.run([get], { warmUpSeconds: context.seconds })
-    await comparison.run([put], { warmUpSeconds: context.seconds, settles: true })
+    await comparison.run([get], optionsOf(context))
+    await comparison.run([put], { ...optionsOf(context), settles: true })
     const table = new Results(comparison.samples).rateTable('Throughput', ['Quorate', 'etcd'], [get, put])
     const notes = [`${DATA.keys} keys and ${CALLERS} callers. Quorate is driven by wrk, etcd by its Go client.`]
     return { title: 'Large values', tables: [table], charts: [], goals: [], ...comparison.summary(notes) }

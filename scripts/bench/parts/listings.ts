@@ -29,6 +29,9 @@ const HISTORY_PAUSE_MS = 50
 const WHAT = ['list', 'list-keys', 'count', 'list-command'] as const
 type What = (typeof WHAT)[number]
 
+/** The CLIs take longer than all other readers together, so only `--all` measures them. */
+const readsOf = ({ isExhaustive }: BenchContext): readonly What[] => (isExhaustive ? WHAT : WHAT.slice(0, -1))
+
 const NAMES: Readonly<Record<What, string>> = {
   list: 'All entries',
   'list-keys': 'Keys only',
@@ -42,14 +45,14 @@ export const listings: Part = {
   name: 'listings',
   runs: 'default',
   summary: `time to read a range of ${KEYS.toLocaleString('en-US')} keys; memory and restart time with them`,
-  estimateSeconds: ({ rounds }) => 35 + rounds * 14,
+  estimateSeconds: ({ rounds, isExhaustive }) => 30 + (rounds + 1) * (isExhaustive ? 15 : 9),
   run,
 }
 
 interface Reading {
   /** Time to read the whole range once. */
   readonly ms: number
-  /** Number of reads. The etcd client repeats the read for one second. */
+  /** Number of reads. The etcd client repeats the read for half a second. */
   readonly times: number
 }
 
@@ -90,11 +93,11 @@ async function run(context: BenchContext): Promise<PartResult> {
     await Promise.all(stores.map(({ system }) => waitUntilIdle(system, IDLE_MS_MAX)))
     const resident = stores.map(({ system }) => residentOf(system))
     for (const store of stores) {
-      const note = await attempts.make(`warm-up of ${store.store}`, () => warmUp(store))
+      const note = await attempts.make(`warm-up of ${store.store}`, () => warmUp(context, store))
       if (note !== undefined) notes.push(note)
     }
     for (let round = 1; round <= context.rounds; round++)
-      for (const what of WHAT)
+      for (const what of readsOf(context))
         for (const store of round % 2 === 1 ? stores : stores.toReversed()) {
           const label = `round ${round}: ${NAMES[what]}, ${store.store}`
           const measured = await attempts.make(label, () => measure(store, what))
@@ -112,17 +115,15 @@ async function run(context: BenchContext): Promise<PartResult> {
     const times = found.filter((one) => one.what === what && one.store === store).map((one) => one[unit])
     return times.length === 0 ? undefined : summarize(times)
   }
-  const rows = WHAT.map((what) => [
-    NAMES[what],
-    ...['Quorate', 'etcd'].flatMap((store) => {
-      const cpu = summaryOf(what, store, 'cpuMs')?.median
-      // The kernel counts CPU time in ticks of 10 ms.
-      return [
-        rangeCell(summaryOf(what, store, 'ms'), whole),
-        cpu === undefined ? '' : cpu <= 10 ? 'up to 10' : whole(cpu),
-      ]
-    }),
-  ])
+  const cellsOf = (what: What, store: string): string[] => {
+    const cpu = summaryOf(what, store, 'cpuMs')?.median
+    // The kernel counts CPU time in ticks of 10 ms.
+    return [
+      rangeCell(summaryOf(what, store, 'ms'), whole),
+      cpu === undefined ? '' : cpu <= 10 ? 'up to 10' : whole(cpu),
+    ]
+  }
+  const rows = readsOf(context).map((what) => [NAMES[what]].concat(cellsOf(what, 'Quorate'), cellsOf(what, 'etcd')))
   const goals = WHAT.flatMap((id) => reached(id, summaryOf(id, 'Quorate', 'ms'), (ms) => `${whole(ms)} ms`))
   const times = { title: 'Time until all has been read, and CPU time of the node that was asked', head: HEAD, rows }
   return {
@@ -137,9 +138,9 @@ async function run(context: BenchContext): Promise<PartResult> {
 }
 
 /** Reads the range once in each way, while other clients record a history. Returns a note about that history. */
-async function warmUp({ store, dialect, system, read }: Filled): Promise<string> {
+async function warmUp(context: BenchContext, { store, dialect, system, read }: Filled): Promise<string> {
   const readAll = async (): Promise<void> => {
-    for (const what of WHAT) await read(what)
+    for (const what of readsOf(context)) await read(what)
   }
   const { operations } = await checkBeside(system.urls, 'listings', readAll(), { dialect, pauseMs: HISTORY_PAUSE_MS })
   await waitUntilIdle(system, IDLE_MS_MAX)
@@ -203,7 +204,7 @@ const theirs =
         ETCDCTL_API: '3',
       })
     if (etcdLoad === undefined) return undefined
-    const load = { endpoints: [url], op: what, clients: 1, seconds: 1, keys: KEYS }
+    const load = { endpoints: [url], op: what, clients: 1, seconds: 0.5, keys: KEYS }
     const { latency, operations } = assertClean(what, await runGoLoad(etcdLoad, load))
     return { ms: latency.p50 / 1_000, times: operations }
   }

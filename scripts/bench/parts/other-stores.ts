@@ -7,7 +7,7 @@ import { ceiling } from '../systems/reference-servers.ts'
 import { ZOOKEEPER_INSTALL } from '../systems/zookeeper.ts'
 import { reached, Results } from './comparison/results.ts'
 import { Comparison, secondsPerTrial } from './comparison/rounds.ts'
-import type { Workload } from './comparison/rounds.ts'
+import type { RoundOptions, Workload } from './comparison/rounds.ts'
 import { Testbed } from './comparison/testbed.ts'
 import type { Trial } from './comparison/testbed.ts'
 import type { BenchContext, Part, PartResult } from './part.ts'
@@ -23,13 +23,18 @@ const INSTALL = { nats: NATS_INSTALL, zookeeper: ZOOKEEPER_INSTALL }
 
 type TrialOf = (kind: (typeof KINDS)[number]) => Trial | undefined
 
+const optionsOf = ({ seconds }: BenchContext): RoundOptions => ({
+  warmUpSeconds: WARM_UP_FACTOR * seconds,
+  hasLeadIn: true,
+})
+
 export const otherStores: Part = {
   name: 'other-stores',
   runs: 'all',
   summary: 'PUT and GET against NATS, ZooKeeper, and Fastify with a Map',
   estimateSeconds: (context) =>
     (2 + [context.nats, context.zookeeper].filter(Boolean).length) *
-    (10 + KINDS.length * secondsPerTrial(context, WARM_UP_FACTOR * context.seconds)),
+    (10 + KINDS.length * secondsPerTrial(context, optionsOf(context))),
   run,
 }
 
@@ -62,7 +67,7 @@ async function run(context: BenchContext): Promise<PartResult> {
       ],
     }))
     const comparison = new Comparison(context, 'other-stores', testbed)
-    await comparison.run(workloads, { warmUpSeconds: WARM_UP_FACTOR * context.seconds })
+    await comparison.run(workloads, optionsOf(context))
     const results = new Results(comparison.samples)
     const tables = [...others.keys()].map((other, at) => {
       const pairs = workloads.map(({ name, trials }) => ({ name, trials: [trials[0], trials[at + 1]] }))

@@ -28,6 +28,8 @@ export interface BenchContext {
   readonly faults: number
   /** Maximum number of keys in the keys part; a power of ten. */
   readonly keysMax: number
+  /** Cluster sizes in the scaling part; multiples of three. */
+  readonly machineCounts: readonly number[]
   /** Whether to run fewer workloads, for a first impression. */
   readonly isShort: boolean
   /** Whether to run the workloads that the published results omit. */

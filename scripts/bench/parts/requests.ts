@@ -8,7 +8,7 @@ import type { WrkOptions } from '../load/wrk.ts'
 import { grpcFloor } from '../systems/reference-servers.ts'
 import { percent, rangeCell, reached, Results, twoPlaces, whole } from './comparison/results.ts'
 import { Comparison, secondsPerTrial } from './comparison/rounds.ts'
-import type { Sample, Workload } from './comparison/rounds.ts'
+import type { RoundOptions, Sample, Workload } from './comparison/rounds.ts'
 import { Testbed } from './comparison/testbed.ts'
 import type { Trial } from './comparison/testbed.ts'
 import type { BenchContext, Part, PartResult, Table } from './part.ts'
@@ -100,7 +100,10 @@ const NOTES = [
 /** The trials are those of Quorate, etcd and the baseline, in this order. */
 type Row = Request & Workload
 
-const warmUpSecondsOf = ({ seconds }: BenchContext): number => Math.floor(1.5 * seconds) || 1
+const optionsOf = ({ seconds }: BenchContext): RoundOptions => ({
+  warmUpSeconds: Math.floor(1.5 * seconds) || 1,
+  hasLeadIn: true,
+})
 
 export const requests: Part = {
   name: 'requests',
@@ -108,7 +111,7 @@ export const requests: Part = {
   summary: `PUT and GET with proxy headers, conditions, TTLs, stale reads and etcd's Go client, ${CALLERS} callers`,
   estimateSeconds(context) {
     const trials = REQUESTS.length * (context.baseline ? 2 : 1) + (context.etcd ? REQUESTS.length - 2 : 0) + 1
-    return 20 + trials * secondsPerTrial(context, warmUpSecondsOf(context))
+    return 28 + trials * secondsPerTrial(context, optionsOf(context))
   },
   run,
 }
@@ -123,7 +126,7 @@ async function run(context: BenchContext): Promise<PartResult> {
       name: "Floor: get through etcd's Go client",
       trials: [testbed.go(await testbed.start(grpcFloor), { ...GET, clients: CALLERS })],
     }
-    await comparison.run([floor, ...ordered], { warmUpSeconds: warmUpSecondsOf(context) })
+    await comparison.run([floor, ...ordered], optionsOf(context))
     const results = new Results(comparison.samples)
     const etcd = `etcd ${context.etcd?.version ?? ''}`.trim()
     const tables = [results.rateTable('Throughput', ['Quorate', etcd], rows), cpuTable(results, rows)]

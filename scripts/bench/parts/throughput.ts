@@ -3,7 +3,7 @@
 import { BENCH_KEYS, BENCH_VALUE_BYTES } from '../load/requests.ts'
 import { medianLatencyMs, rangeCell, reached, Results, twoPlaces, whole } from './comparison/results.ts'
 import { Comparison, secondsPerTrial } from './comparison/rounds.ts'
-import type { Workload } from './comparison/rounds.ts'
+import type { RoundOptions, Workload } from './comparison/rounds.ts'
 import { Testbed } from './comparison/testbed.ts'
 import type { BenchContext, Part, PartResult, Table } from './part.ts'
 
@@ -14,13 +14,18 @@ const TXN_PUTS = 128
 /** Additional time to start the generator with the TypeScript client, and for its longer lead-in. */
 const CLIENT_START_SECONDS = 2
 
+const batchedOptions = ({ seconds }: BenchContext): RoundOptions => ({ warmUpSeconds: seconds, hasLeadIn: true })
+/** A median latency does not depend on the first moments of a run. */
+const singleOptions = ({ seconds }: BenchContext): RoundOptions => ({ warmUpSeconds: seconds, hasLeadIn: false })
+
 export const throughput: Part = {
   name: 'throughput',
   runs: 'default',
   summary: `the TypeScript client with ${whole(CALLERS)} callers, and the latency of a single HTTP client`,
   estimateSeconds: (context) =>
-    8 +
-    (context.etcd ? 10 : 5) * secondsPerTrial(context, context.seconds) +
+    12 +
+    (context.etcd ? 2 : 1) *
+      (3 * secondsPerTrial(context, batchedOptions(context)) + 2 * secondsPerTrial(context, singleOptions(context))) +
     3 * (context.rounds + 1) * CLIENT_START_SECONDS,
   run,
 }
@@ -45,7 +50,8 @@ async function run(context: BenchContext): Promise<PartResult> {
     const txn = batched(`Puts in transactions of ${TXN_PUTS}`, 'txn', TXN_CALLERS)
     const [onePut, oneGet] = [single('put'), single('get')]
     const comparison = new Comparison(context, 'throughput', testbed)
-    await comparison.run([put, txn, get, onePut, oneGet], { warmUpSeconds: context.seconds })
+    await comparison.run([put, txn, get], batchedOptions(context))
+    await comparison.run([onePut, oneGet], singleOptions(context))
     const results = new Results(comparison.samples)
     return {
       title: 'The TypeScript client, and a single client',

@@ -9,7 +9,7 @@ import { childEnvironment } from '../../../src/cli/dev/dev-plan.ts'
 import { Client } from '../../../src/client/index.ts'
 import { VERSION } from '../../../src/version.ts'
 import { freePorts, ServerProcess } from './server-process.ts'
-import { peerAddresses, startedSystem, until } from './system.ts'
+import { peerAddresses, pollMsFor, startedSystem, until } from './system.ts'
 import type { RunningNode, RunningSystem, StartOptions, System } from './system.ts'
 
 /** The environment variables that `quorate dev` and the container image also set. */
@@ -46,7 +46,7 @@ export function baselineIn(checkout: string): System | { readonly absent: string
 }
 
 async function start(dir: string, options: StartOptions): Promise<RunningSystem> {
-  const ports = await freePorts(2 * options.nodes)
+  const ports = options.ports ?? (await freePorts(2 * options.nodes))
   const doors = await peerAddresses(ports, options)
   const members = doors.map((door, at) => `n${at + 1}=127.0.0.1:${door}`).join(',')
   const nodes = doors.map((door, at) => {
@@ -62,22 +62,33 @@ async function start(dir: string, options: StartOptions): Promise<RunningSystem>
     const runtime = options.nodeArguments?.(at) ?? []
     const args = [...runtime, options.bin ?? BIN, 'serve', ...names, ...addresses, ...rest]
     const server = new ServerProcess(execPath, args, ENVIRONMENT)
-    return node(name, `http://${listen}`, dataDir, server.start(), tls && `https://${listen}`)
+    return node(name, `http://${listen}`, dataDir, server.start(), pollMsFor(options.nodes), tls && `https://${listen}`)
   })
   return startedSystem(dir, nodes, async (node) => (await statusOf(node.url))?.role === 'leader')
 }
 
-const node = (name: string, url: string, dataDir: string, process: ServerProcess, secureUrl?: string): RunningNode => ({
+const node = (
+  name: string,
+  url: string,
+  dataDir: string,
+  process: ServerProcess,
+  pollMs: number,
+  secureUrl?: string,
+): RunningNode => ({
   name,
   url,
   secureUrl,
   dataDir,
   process,
   ready: () =>
-    until(`${name} at ${url} to be ready`, async () => {
-      process.assertRunning()
-      return (await answers(`${url}/readyz`)) ? true : undefined
-    }).then(() => undefined),
+    until(
+      `${name} at ${url} to be ready`,
+      async () => {
+        process.assertRunning()
+        return (await answers(`${url}/readyz`)) ? true : undefined
+      },
+      pollMs,
+    ).then(() => undefined),
 })
 
 /** Returns a node's status, or undefined if it does not respond. */

@@ -106,3 +106,24 @@ export async function freePorts(count: number): Promise<number[]> {
   await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))))
   return ports
 }
+
+/** Blocks lie below the ports that the kernel assigns to outgoing connections. */
+const BLOCKS = { first: 23_000, step: 500, count: 6 }
+
+/** Returns consecutive loopback ports that are unused, also when any of the offsets is added to them. */
+export async function freePortBlock(count: number, offsets: readonly number[]): Promise<number[]> {
+  for (let block = 0; block < BLOCKS.count; block++) {
+    const ports = Array.from({ length: count }, (_, at) => BLOCKS.first + block * BLOCKS.step + at)
+    const free = await Promise.all(offsets.flatMap((offset) => ports.map((port) => isFree(port + offset))))
+    if (free.every(Boolean)) return ports
+  }
+  throw new Error(
+    `none of ${BLOCKS.count} blocks of ports from ${BLOCKS.first} is free; stop the programs that use them`,
+  )
+}
+
+const isFree = (port: number): Promise<boolean> =>
+  new Promise((resolve) => {
+    const server = createServer().once('error', () => resolve(false))
+    server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)))
+  })

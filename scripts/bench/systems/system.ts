@@ -11,7 +11,9 @@ export interface TlsFiles {
 }
 
 export interface StartOptions {
-  readonly nodes: 1 | 3 | 5 | 7
+  readonly nodes: number
+  /** For Quorate: a client port and a peer port for each node. By default the kernel chooses them. */
+  readonly ports?: readonly number[]
   /** Additional command-line arguments for each node, in the syntax of the store. */
   readonly flags?: readonly string[]
   /** The executable of a different Quorate build. */
@@ -72,14 +74,17 @@ export interface RunningSystem {
 const WAIT_MS = 300_000
 const POLL_MS = 10
 
+/** Fast polling times a restart precisely, but for many nodes it takes the CPU time that they need to start. */
+export const pollMsFor = (nodes: number): number => (nodes > 3 ? 250 : POLL_MS)
+
 /** Polls until `claim` returns a value. `what` is for the error message. */
-export async function until<T>(what: string, claim: () => Promise<T | undefined>): Promise<T> {
+export async function until<T>(what: string, claim: () => Promise<T | undefined>, pollMs = POLL_MS): Promise<T> {
   const endMs = performance.now() + WAIT_MS
   for (;;) {
     const value = await claim()
     if (value !== undefined) return value
     if (performance.now() > endMs) throw new Error(`timed out after ${WAIT_MS} ms: waited for ${what}`)
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS))
+    await new Promise((resolve) => setTimeout(resolve, pollMs))
   }
 }
 
@@ -136,12 +141,16 @@ async function runningSystem<Node extends RunningNode>(
   stop: () => Promise<void>,
 ): Promise<RunningSystem> {
   const leaderAmong = (list: readonly Node[]): Promise<number> =>
-    until('a leader', async () => {
-      if (!list.some(({ process }) => process.isRunning)) list[0]!.process.assertRunning()
-      const answers = await Promise.all(list.map((node) => isLeader(node)))
-      const at = answers.lastIndexOf(true)
-      return at < 0 ? undefined : at
-    })
+    until(
+      'a leader',
+      async () => {
+        if (!list.some(({ process }) => process.isRunning)) list[0]!.process.assertRunning()
+        const answers = await Promise.all(list.map((node) => isLeader(node)))
+        const at = answers.lastIndexOf(true)
+        return at < 0 ? undefined : at
+      },
+      pollMsFor(list.length),
+    )
   const first = await leaderAmong(nodes)
   const ordered = [nodes[first]!, ...nodes.filter((_, at) => at !== first)]
   return {

@@ -63,7 +63,7 @@ async function compare(rounds: number, ...rows: Trial[][]): Promise<Comparison> 
   onTestFinished(() => testbed.stop())
   const comparison = new Comparison(context, 'test', testbed)
   const workloads = rows.map((trials, at) => ({ name: `row ${at + 1}`, trials }))
-  await comparison.run(workloads, { warmUpSeconds: 5 })
+  await comparison.run(workloads, { warmUpSeconds: 5, hasLeadIn: true })
   return comparison
 }
 

@@ -32,18 +32,29 @@ export type Samples = ReadonlyMap<Trial, readonly Sample[]>
 export interface RoundOptions {
   /** For each workload and store. */
   readonly warmUpSeconds: number
+  /** Whether an unmeasured second precedes each measurement. It lengthens a run by a third. */
+  readonly hasLeadIn: boolean
   /** Whether the load leaves background work that must finish before the next cluster is measured. */
   readonly settles?: boolean
+}
+
+interface Turn {
+  readonly round: number
+  readonly seconds: number
+  readonly hasLeadIn: boolean
 }
 
 /** The pause of the clients that record a history, which keeps their share of the load small. */
 const HISTORY_PAUSE_MS = 10
 const SETTLE_MS_MAX = 3_000
 /** Time to start a generator twice and to query the nodes. */
-const OVERHEAD_SECONDS = 0.3
+const OVERHEAD_SECONDS = 0.2
 
-export const secondsPerTrial = ({ rounds, seconds }: BenchContext, warmUpSeconds: number): number =>
-  warmUpSeconds + OVERHEAD_SECONDS + rounds * (LEAD_IN_SECONDS + seconds + OVERHEAD_SECONDS)
+export const secondsPerTrial = (
+  { rounds, seconds }: BenchContext,
+  { warmUpSeconds, hasLeadIn }: RoundOptions,
+): number =>
+  warmUpSeconds + OVERHEAD_SECONDS + rounds * ((hasLeadIn ? LEAD_IN_SECONDS : 0) + seconds + OVERHEAD_SECONDS)
 
 export class Comparison {
   readonly samples = new Map<Trial, Sample[]>()
@@ -65,7 +76,10 @@ export class Comparison {
    * A trial that several workloads share is warmed up once for each, so every store gets the same warm-up. Every other
    * round runs in reverse order, which cancels a steady drift of the machine's speed.
    */
-  async run(workloads: readonly Workload[], { warmUpSeconds, settles = false }: RoundOptions): Promise<void> {
+  async run(
+    workloads: readonly Workload[],
+    { warmUpSeconds, hasLeadIn, settles = false }: RoundOptions,
+  ): Promise<void> {
     const trials = new Set<Trial>()
     const settle = async ({ subject }: Trial): Promise<void> => {
       if (settles) await waitUntilIdle(subject.system, SETTLE_MS_MAX)
@@ -83,7 +97,9 @@ export class Comparison {
     for (let round = 0; round < this.#context.rounds; round++) {
       for (const trial of round % 2 === 0 ? [...trials] : [...trials].toReversed()) {
         const what = `round ${round + 1}: ${this.#labels.get(trial)!}`
-        await this.#attempts.make(what, () => this.#record(trial, round, what))
+        await this.#attempts.make(what, () =>
+          this.#record(trial, what, { round, seconds: this.#context.seconds, hasLeadIn }),
+        )
         await settle(trial)
       }
     }
@@ -115,16 +131,16 @@ export class Comparison {
   async #warmUp(trial: Trial, label: string, seconds: number): Promise<void> {
     const { name, system, dialect } = trial.subject
     const { urls } = await system.leaderFirst()
-    const load = trial.drive({ urls, seconds, seed: 0 })
+    const load = trial.drive({ urls, seconds, seed: 0, hasLeadIn: false })
     if (dialect === undefined) return void (await load)
     const { operations } = await checkBeside(urls, label, load, { dialect, pauseMs: HISTORY_PAUSE_MS })
     this.#checked.set(name, (this.#checked.get(name) ?? 0) + operations)
   }
 
   /** An invalid measurement is reported and taken again, once. */
-  async #record(trial: Trial, round: number, what: string): Promise<void> {
+  async #record(trial: Trial, what: string, turn: Turn): Promise<void> {
     const others = this.#testbed.subjects.filter((subject) => subject !== trial.subject)
-    const take = (): Promise<Sample> => measure(trial, others, round, this.#context.seconds)
+    const take = (): Promise<Sample> => measure(trial, others, turn)
     const sample = await take().catch((error: unknown) => {
       this.#discarded.push(`Discarded and measured again: ${what}: ${String(error)}`)
       this.#context.progress(this.#discarded.at(-1)!)
@@ -140,7 +156,7 @@ export class Comparison {
 const cpuOf = ({ processes }: RunningSystem): number => processes.reduce((sum, { pid }) => sum + cpuMicros(pid), 0)
 
 /** Throws if a request failed, if the leader changed, or if the store wrote less than the generator counted. */
-async function measure(trial: Trial, others: readonly Subject[], round: number, seconds: number): Promise<Sample> {
+async function measure(trial: Trial, others: readonly Subject[], { round, seconds, hasLeadIn }: Turn): Promise<Sample> {
   const { dialect } = trial.subject
   const system = await trial.subject.system.leaderFirst()
   const revision = async (): Promise<number | undefined> =>
@@ -157,7 +173,7 @@ async function measure(trial: Trial, others: readonly Subject[], round: number, 
     firstRevision = await revision()
     before = counters()
   }
-  const result = await trial.drive({ urls: system.urls, seconds, seed: round + 1, onStart })
+  const result = await trial.drive({ urls: system.urls, seconds, seed: round + 1, hasLeadIn, onStart })
   const after = counters()
   const { operations } = assertClean(trial.generator, result)
   if (operations === 0) throw new Error('no operation completed')

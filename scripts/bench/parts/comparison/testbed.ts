@@ -27,6 +27,8 @@ export interface Pass {
   readonly urls: readonly string[]
   readonly seconds: number
   readonly seed: number
+  /** Whether an unmeasured run comes first. */
+  readonly hasLeadIn: boolean
   /** Given if the pass is measured. Awaited after the lead-in, when the measurement starts. */
   readonly onStart?: () => Promise<void>
 }
@@ -93,9 +95,9 @@ export class Testbed {
   /** The generator with the TypeScript client runs its own lead-in, which also warms up the client's code. */
   client(subject: Subject | undefined, load: Omit<ClientLoadRequest, 'endpoints'>): Trial | undefined {
     if (subject === undefined) return undefined
-    const drive = async ({ urls, seconds, seed, onStart }: Pass): Promise<LoadResult> => {
+    const drive = async ({ urls, seconds, seed, hasLeadIn, onStart }: Pass): Promise<LoadResult> => {
       let started: Promise<void> | undefined
-      const options = { ...this.#data, ...load, endpoints: urls, seconds, seed, warmsUp: onStart !== undefined }
+      const options = { ...this.#data, ...load, endpoints: urls, seconds, seed, warmsUp: hasLeadIn }
       const result = await runClientLoad(options, () => void (started = onStart?.()))
       await started
       return result
@@ -118,10 +120,8 @@ export class Testbed {
 const withLeadIn =
   (load: Trial['drive']): Trial['drive'] =>
   async (pass) => {
-    if (pass.onStart !== undefined) {
-      await load({ ...pass, seconds: LEAD_IN_SECONDS })
-      await pass.onStart()
-    }
+    if (pass.hasLeadIn) await load({ ...pass, seconds: LEAD_IN_SECONDS })
+    await pass.onStart?.()
     return await load(pass)
   }
 

@@ -28,8 +28,8 @@ const CALM_P99_MICROS = 500_000
  */
 const CONNECTIONS = 1_200
 const WRITE_TIMEOUT_MS = 1_000
-/** Allowance for responses that were in flight when the fault occurred. */
-const REMNANT_MS = 100
+/** Allowance for a fault to take effect. */
+const ONSET_MS = 100
 /** The cluster is considered recovered once this many seconds' worth of writes have succeeded. */
 const RECOVERED_SECONDS = 0.1
 /** The range of the random delay before a fault. It covers several heartbeats. */
@@ -42,6 +42,11 @@ export interface Gap {
   readonly ms: number
   /** The leader at the time of the fault. */
   readonly leader: string
+}
+
+interface Success {
+  readonly atMs: number
+  readonly sentMs: number
 }
 
 export interface Series {
@@ -71,18 +76,18 @@ export interface SeriesOptions {
 export async function runSeries(options: SeriesOptions): Promise<Series> {
   const { cluster, fault, rate, seed } = options
   const { system, dialect } = cluster
-  let successes: number[] = []
+  let successes: Success[] = []
   const load = new Load(
     // The load runs until it is stopped.
     { ...loadOptions(cluster), rate, seed, seconds: 86_400 },
-    { onSuccess: (atMs) => void successes.push(atMs) },
+    { onSuccess: (atMs, sentMs) => void successes.push({ atMs, sentMs }) },
   )
   const gate = new HistoryGate(system.urls, fault.name, {
     dialect,
     pauseMs: HISTORY_PAUSE_MS,
     timeoutMs: WRITE_TIMEOUT_MS,
   })
-  const takeSuccesses = (): number[] => {
+  const takeSuccesses = (): Success[] => {
     const taken = successes
     successes = taken.slice(-1)
     return taken
@@ -106,18 +111,19 @@ export async function runSeries(options: SeriesOptions): Promise<Series> {
 
 async function tearGaps(
   { cluster, fault, count, seed, rate }: SeriesOptions,
-  successes: () => readonly number[],
-  takeSuccesses: () => readonly number[],
+  successes: () => readonly Success[],
+  takeSuccesses: () => readonly Success[],
   gate: HistoryGate,
 ): Promise<readonly Gap[]> {
   const { system, dialect, network } = cluster
   const random = randomFrom(seed)
   const gaps: Gap[] = []
   for (let at = 0; at < count; at++) {
-    const leader = system.nodes[await stableLeader(system)]!
+    await stableLeader(system)
     gate.takeFreshKeys()
     // Wait for a random time, because the gap depends on the phase of the heartbeat and election timers.
     await pause(PHASE_MS.min + random() * PHASE_MS.spread)
+    const leader = system.nodes[await system.leader()]!
     takeSuccesses()
     const beganMs = performance.now()
     const undo = await fault.inject({ system, dialect, network, leader })
@@ -149,7 +155,7 @@ export async function steadyRate(cluster: Cluster): Promise<number> {
   const trial = (rate: number): Promise<LoadResult> =>
     new Load({ ...loadOptions(cluster), rate, seconds: TRIAL_SECONDS, timeoutMs: TRIAL_TIMEOUT_MS }).run()
   // Warm up, so that V8 compiles the hot paths.
-  let result = await trial(RATES.at(-1)!)
+  let result = await trial(RATES[1]!)
   for (const rate of RATES) {
     result = await trial(rate)
     if (result.errors === 0 && result.latency.p99 < CALM_P99_MICROS) return rate
@@ -159,16 +165,18 @@ export async function steadyRate(cluster: Cluster): Promise<number> {
   )
 }
 
-const recovered = (successes: readonly number[], beganMs: number, rate: number): boolean =>
-  successes.filter((atMs) => atMs > beganMs + REMNANT_MS).length >= rate * RECOVERED_SECONDS
+/** Only writes that were sent after the fault count: responses to earlier ones can be read long after it. */
+const recovered = (successes: readonly Success[], beganMs: number, rate: number): boolean =>
+  successes.filter(({ sentMs }) => sentMs > beganMs + ONSET_MS).length >= rate * RECOVERED_SECONDS
 
 /**
  * Returns the longest gap between successful writes. The outage may start shortly after the fault: responses in flight
  * still arrive, and a leadership transfer first waits for the new leader to catch up.
  */
-function longestGap(successes: readonly number[]): number {
+function longestGap(successes: readonly Success[]): number {
   let longest = 0
-  for (let at = 1; at < successes.length; at++) longest = Math.max(longest, successes[at]! - successes[at - 1]!)
+  for (let at = 1; at < successes.length; at++)
+    longest = Math.max(longest, successes[at]!.atMs - successes[at - 1]!.atMs)
   return longest
 }
 
