@@ -34,7 +34,7 @@ export type CreatedStore = (StoreLocation | ShardsLocation) & { readonly token: 
 
 /**
  * - `healthy`: the voters are the intended machines, and all of them respond.
- * - `starting`: the store is bootstrapping.
+ * - `starting`: the store is bootstrapping, or a restore is about to replace it.
  * - `moving`: the store is available, but its members are not the intended machines yet.
  * - `degraded`: the store is available, but a member is down, or a machine is not relaying its port.
  * - `unavailable`: no reachable machine leads the store.

@@ -233,7 +233,7 @@ function describe({ mode, accounts, roles, tokens, missing }: Permissions): stri
       tableText(
         ['TOKEN', 'ACCOUNT', 'MADE', 'EXPIRES', 'NOTE'],
         tokens.map(({ id, account, createdAtMs, expiresInMs, note }) => {
-          const issued = new Date(createdAtMs).toISOString().slice(0, 16).replace('T', ' ')
+          const issued = createdAtMs === 0 ? '-' : new Date(createdAtMs).toISOString().slice(0, 16).replace('T', ' ')
           return [id, account, issued, expiryText(expiresInMs), note]
         }),
       ),

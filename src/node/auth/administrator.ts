@@ -29,14 +29,16 @@ interface Store {
 /** Creates the first administrator of a store from a token that the operator supplied. */
 export class FirstAdministrator {
   readonly #hash: string
+  readonly #note: string
   readonly #upgrade: NodeOptions['upgrade']
   readonly #logger: Logger
   readonly #store: Store
   #hasChecked = false
 
-  constructor(hash: string, { upgrade }: Pick<NodeOptions, 'upgrade'>, logger: Logger, store: Store) {
+  constructor(hash: string, options: Pick<NodeOptions, 'upgrade' | 'store'>, logger: Logger, store: Store) {
     this.#hash = hash
-    this.#upgrade = upgrade
+    this.#upgrade = options.upgrade
+    this.#note = options.store === undefined ? 'from --admin-token-file' : 'from quorate store create'
     this.#logger = logger
     this.#store = store
   }
@@ -66,7 +68,7 @@ export class FirstAdministrator {
       propose({
         op: 'auth',
         isFirst: true,
-        changes: [...administrator(this.#hash, 'from --admin-token-file', 0), mode],
+        changes: [...administrator(this.#hash, this.#note, 0), mode],
       })
     }
   }

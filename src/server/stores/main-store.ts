@@ -37,6 +37,12 @@ export class MainStore {
     return { catalog: node.catalog(), owner: catalogOwner(node.identity()) }
   }
 
+  /** Writes as the supervisor, which needs no account. */
+  readonly ownWriter: CatalogWriter = {
+    write: (command, timeoutMs, done) =>
+      this.node.write(command, timeoutMs, done, { account: '', rejection: () => undefined }),
+  }
+
   /** Reads the catalog linearizably. Rejects with a QuorateError. */
   read(timeoutMs: number): Promise<CatalogView> {
     const options = { consistency: 'linearizable', maxStaleMs: undefined, minRevision: undefined, timeoutMs } as const

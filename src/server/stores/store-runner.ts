@@ -24,7 +24,7 @@ const CATALOG_TIMEOUT_MS = 2_000
 const RESTART_DELAY_MS = { min: 250, max: 8_000 }
 /** A child that has run for this long resets the restart delay. */
 const STABLE_MS = 10_000
-/** Errors that a later step is expected to overcome. They are logged only at level debug. */
+/** Errors that a later step is expected to overcome. They are reported only if they last for STABLE_MS. */
 const TRANSIENT: ReadonlySet<unknown> = new Set([
   'NO_LEADER',
   'TIMEOUT',
@@ -60,6 +60,8 @@ export class StoreRunner {
   /** Why the child last exited, until it runs again. */
   #exitProblem: string | undefined
   #problem: string | undefined
+  /** The first and the latest time of a series of transient errors. */
+  #retrying: { readonly sinceMs: number; readonly atMs: number } | undefined
   #isStopping = false
   #wake = (): void => {}
 
@@ -104,6 +106,8 @@ export class StoreRunner {
   }
 
   async report(): Promise<LocalStoreReport | undefined> {
+    // A restore must show as soon as its command has returned.
+    if (this.#row === undefined) await this.#loadRecord([])
     const [record, child] = [this.#record, this.#child]
     const name = this.#name
     if (name === undefined || (this.#row !== undefined && !isLive(this.#row))) return undefined
@@ -159,7 +163,8 @@ export class StoreRunner {
   async #loadRecord(problems: string[]): Promise<void> {
     const [main, { dataDir }] = [this.#context.main(), this.#context.config]
     if (this.#record === undefined) {
-      this.#record = await files.readRecord(dataDir, this.#id).catch((error: unknown) => this.#note(error, problems))
+      const found = await files.readRecord(dataDir, this.#id).catch((error: unknown) => this.#note(error, problems))
+      this.#record ??= found
       const recorded = this.#record !== undefined && 'row' in this.#record ? this.#record.row : undefined
       if (recorded !== undefined && (this.#row === undefined || this.#row.owner === recorded.owner))
         this.#accept(recorded)
@@ -299,7 +304,7 @@ export class StoreRunner {
 
   async #markRunning(): Promise<void> {
     const main = this.#context.main()
-    await main?.update(main.node, CATALOG_TIMEOUT_MS, (view) => {
+    await main?.update(main.ownWriter, CATALOG_TIMEOUT_MS, (view) => {
       const row = this.offer(view)
       return row?.phase === 'bootstrapping' ? [{ ...row, phase: 'running' }] : []
     })
@@ -307,7 +312,7 @@ export class StoreRunner {
 
   async #register(restored: RestoredStore): Promise<void> {
     const [main, { name }] = [this.#context.main(), this.#context.config]
-    await main?.update(main.node, CATALOG_TIMEOUT_MS, (view) => {
+    await main?.update(main.ownWriter, CATALOG_TIMEOUT_MS, (view) => {
       const members = main.machines.map((member) => member.name)
       const rows = planRestore(view, restored, name, members)
       if (rows.length > 0 && restored.isOpen && main.node.authMode() === 'enforce')
@@ -320,9 +325,11 @@ export class StoreRunner {
 
   #note(error: unknown, problems: string[]): undefined {
     const { message, code } = error as NodeJS.ErrnoException
-    if (TRANSIENT.has(code))
-      this.#context.logger.debug({ store: this.#name, error: message }, 'retrying a store action')
-    else problems.push(message)
+    const atMs = performance.now()
+    const isRepeated = this.#retrying !== undefined && atMs - this.#retrying.atMs < STABLE_MS
+    const sinceMs = isRepeated ? this.#retrying!.sinceMs : atMs
+    if (TRANSIENT.has(code)) this.#retrying = { sinceMs, atMs }
+    if (!TRANSIENT.has(code) || atMs - sinceMs >= STABLE_MS) problems.push(message)
     return undefined
   }
 

@@ -85,7 +85,8 @@ const missingRelays = ({ row, copies }: ObservedStore, reports: MachineReports):
 function healthOf(store: ObservedStore, reports: MachineReports): StoreHealth {
   const { row, isRegistered, copies, leader } = store
   if (!isRegistered) return 'unregistered'
-  if (row.phase === 'bootstrapping') return 'starting'
+  const isRestorePending = copies.some(({ id, problem }) => id !== row.id && problem === null)
+  if (row.phase === 'bootstrapping' || isRestorePending) return 'starting'
   const cluster = leader?.child?.cluster ?? undefined
   if (cluster === undefined) return 'unavailable'
   const { members, isChangingVoters } = cluster
@@ -115,7 +116,9 @@ function problemsOf(store: ObservedStore, reports: MachineReports): string[] {
     else if (child.notReady !== null) problems.push(`The node on ${machine} is not ready: ${child.notReady}.`)
   }
   if (phase === 'running' && report === undefined && machines.every((machine) => reports.has(machine)))
-    problems.push(`No node of ${name} is serving its data. If the data is lost, run quorate restore --store ${name}.`)
+    problems.push(
+      `No node of ${name} has started with its data yet. If that lasts and the data is lost, run quorate restore --store ${name}.`,
+    )
   if (healthOf(store, reports) === 'degraded')
     for (const machine of missingRelays(store, reports)) problems.push(`${machine} is not relaying the store's port.`)
   const difference = leader?.child?.cluster?.difference ?? null

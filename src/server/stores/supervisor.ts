@@ -72,6 +72,7 @@ export class StoreSupervisor {
       case 'addresses':
         return { listen }
       case 'report':
+        await this.#scan()
         return (await Promise.all([...this.#runners.values()].map((runner) => runner.report()))).filter(Boolean)
       case 'checkPorts':
         return this.#probes.run(() => this.#checkPorts(...request.args))
