@@ -113,7 +113,7 @@ export function buildApp(options: HttpAppOptions): HttpApp {
   const guard = new RequestGuard(responder, new HostPolicy(options), acceptor)
   const dispatcher = new Dispatcher({ responder, meter, guard, handlers })
   const isLogging = logRequests(server, options.log)
-  serveWithFastify(server, { dispatcher, connections, streams })
+  serveWithFastify(server, { dispatcher, connections, streams, protocolErrors })
   protocolErrors.attach(server.server)
   // The fast path bypasses Fastify's hooks, so it is disabled when requests are logged.
   if (!isLogging && options.usesFastPath !== false) serveOnFastPath({ dispatcher, connections, protocolErrors })

@@ -11,6 +11,8 @@ export const HTTP_LIMITS = {
   requestTimeoutMs: 30_000,
   /** Idle timeout between requests. It exceeds the 60 s of common load balancers, so that they close first. */
   keepAliveTimeoutMs: 72_000,
+  /** As in Node's server, a connection stays open this much longer than advertised, in case a request is in flight. */
+  keepAliveGraceMs: 1_000,
   /** How often the timeouts above are checked. */
   connectionsCheckingIntervalMs: 2_000,
   /** A connection with no traffic is closed after this time. It exceeds the maximum `timeout` parameter. */

@@ -13,6 +13,7 @@ import { RawConnection } from '../../support/raw-http.ts'
 import { listenApp } from './harness.ts'
 import { ALLOWED_ORIGIN, conversationOf } from './request-generator.ts'
 
+/** For a longer run, set QUORATE_DIFFERENTIAL_SEEDS. A failure names its seed. */
 const FIRST_SEED = Number(process.env['QUORATE_DIFFERENTIAL_SEED'] ?? 1)
 const SEEDS = Number(process.env['QUORATE_DIFFERENTIAL_SEEDS'] ?? 400)
 

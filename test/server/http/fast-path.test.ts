@@ -1,6 +1,6 @@
 // The fast path sends exactly the same responses as Node's server, and no bytes are lost when a connection is handed
 // over.
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { BATCH_MEDIA_TYPE, encodeBatchRequest } from '../../../src/api/codec/batch-codec.ts'
 import type { BatchItem } from '../../../src/api/codec/batch-codec.ts'
 import { NO_CONDITION } from '../../../src/api/commands.ts'
@@ -8,7 +8,7 @@ import { QuorateError } from '../../../src/api/errors.ts'
 import { BUDGET_LIMITS } from '../../../src/server/budget/limits.ts'
 import { MemoryBudget, Reservation } from '../../../src/server/budget/memory-budget.ts'
 import { parseRequestHead } from '../../../src/server/http/ingress/request-head.ts'
-import { eventually, expectProblem, listenApp } from './harness.ts'
+import { connectionsOf, eventually, expectProblem, listenApp } from './harness.ts'
 import type { ListeningApp } from './harness.ts'
 
 const HOST = 'Host: localhost\r\n'
@@ -202,7 +202,8 @@ describe('a fast-path connection', () => {
     connection.send(request.slice(-3) + get('a'))
     expect((await connection.answer()).status).toBe(201)
     expect((await connection.answer()).body.toString()).toBe('value')
-    expect([byNode(), budget.usedBytes]).toEqual([0, 0])
+    await eventually(() => budget.usedBytes).toBe(0)
+    expect(byNode()).toBe(0)
   })
 
   it('does not complete an upload until the memory budget has room for it', async () => {
@@ -216,7 +217,8 @@ describe('a fast-path connection', () => {
     expect(node.writes).toEqual([])
     other.close()
     expect((await connection.answer()).status).toBe(201)
-    expect([byNode(), budget.usedBytes]).toEqual([0, 0])
+    await eventually(() => budget.usedBytes).toBe(0)
+    expect(byNode()).toBe(0)
   })
 
   it.each(['end', 'destroy'] as const)('releases the memory of an upload that is cut short by %s', async (how) => {
@@ -274,6 +276,37 @@ describe('a fast-path connection', () => {
     connection.send(get('b').repeat(2_000))
     expect((await connection.closed()).length).toBe(0)
     await eventually(() => node.watches[0].isCancelled).toBe(true)
+  })
+
+  it.each([true, false])('sends no second response to a rejected upload (fast path: %s)', async (usesFastPath) => {
+    const { connect } = await fastPathApp({ usesFastPath })
+    const connection = await connect()
+    connection.send(`PUT /v1/kv/a HTTP/1.1\r\n${HOST}Content-Length: 5000000\r\n\r\nx`)
+    expectProblem(await connection.answer(), 413, 'VALUE_TOO_LARGE')
+    connection.socket.end()
+    expect((await connection.closed()).toString()).toBe('')
+  })
+
+  it('closes after its last response, even if the client keeps sending', async () => {
+    const fixture = await fastPathApp()
+    const connection = await fixture.connect()
+    connection.socket.allowHalfOpen = true
+    connection.send(get('a', `${HOST}Connection: close\r\n`))
+    await connection.answer()
+    const sending = setInterval(() => connection.send('x'), 10)
+    onTestFinished(() => clearInterval(sending))
+    await connectionsOf(fixture).toBe(0)
+  })
+
+  it('cannot switch to HTTP/2 after a request', async () => {
+    const connectHttp2 = vi.fn()
+    const { connect } = await fastPathApp({ protocolHandler: () => ({ connect: connectHttp2, respond: vi.fn() }) })
+    const connection = await connect()
+    connection.send(get('a'))
+    await connection.answer()
+    connection.send('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n')
+    await connection.closed()
+    expect(connectHttp2).not.toHaveBeenCalled()
   })
 
   it('responds to a write before it rejects a malformed request that follows it', async () => {

@@ -159,10 +159,10 @@ export class ClientConnections {
 
   /**
    * Hands over a connection from which `bytes` have been read: to the protocol handler if it uses HTTP/2, and otherwise
-   * to Node's server.
+   * to Node's server. Only the first bytes of a connection can start HTTP/2.
    */
-  handOver(socket: Socket, bytes: Buffer): void {
-    const isHttp2 = this.#options.serveHttp2 === undefined ? false : isHttp2Preface(bytes)
+  handOver(socket: Socket, bytes: Buffer, areFirstBytes: boolean): void {
+    const isHttp2 = areFirstBytes && this.#options.serveHttp2 !== undefined && isHttp2Preface(bytes)
     socket.pause()
     socket.unshift(bytes)
     if (isHttp2 === true) return this.#serveHttp2(socket)

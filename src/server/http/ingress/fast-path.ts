@@ -107,7 +107,8 @@ class FastPathConnection implements TrackedConnection, ReplyOwner {
   #serve(head: RequestHead, body: Uint8Array | BodyStream): void {
     const { dispatcher, connections } = this.#options
     const { method, target, route, fields } = head
-    if (this.#head === undefined && !connections.isClosing) this.socket.setTimeout(connections.server.keepAliveTimeout)
+    if (this.#head === undefined && !connections.isClosing)
+      this.socket.setTimeout(connections.server.keepAliveTimeout + HTTP_LIMITS.keepAliveGraceMs)
     this.#head = head
     this.#isEnding = fields.isLast
     this.lastUse = connections.nextUse()
@@ -139,7 +140,7 @@ class FastPathConnection implements TrackedConnection, ReplyOwner {
 
   #handOver(bytes: Buffer): void {
     this.#leave()
-    this.#options.connections.handOver(this.socket, bytes)
+    this.#options.connections.handOver(this.socket, bytes, this.#head === undefined)
   }
 
   #leave(): void {
@@ -160,8 +161,13 @@ class FastPathConnection implements TrackedConnection, ReplyOwner {
     this.#isLongPoll = false
     this.#isEnding ||= isLast
     // Input is discarded for a while, because closing with unread data could make the client lose the response.
-    if (this.#isEnding) this.socket.end(() => this.socket.setTimeout(HTTP_LIMITS.closingIdleMs))
+    if (this.#isEnding) this.socket.end(() => this.#closeAfter(HTTP_LIMITS.lingerMs))
     this.#advance()
+  }
+
+  #closeAfter(delayMs: number): void {
+    const timer = setTimeout(() => this.socket.destroy(), delayMs).unref()
+    this.socket.once('close', () => clearTimeout(timer))
   }
 
   // ----------------------------------------------------------------------------------------------------- socket events
@@ -182,7 +188,8 @@ class FastPathConnection implements TrackedConnection, ReplyOwner {
 
   /** Gives up an incomplete request. Returns true if an error can be sent, and otherwise closes the connection. */
   #abandonRequest(): boolean {
-    const canRespond = this.socket.writable && this.#reply?.headersSent !== true
+    // A request that was rejected before its body arrived must not get a second response.
+    const canRespond = this.socket.writable && (this.#head === undefined || this.#reply?.headersSent === false)
     this.#leave()
     this.#forgetBody()?.truncate()
     if (!canRespond) this.socket.destroy()

@@ -11,17 +11,19 @@ import type { StreamRegistry } from '../connections/streams.ts'
 import type { RouteHandler } from '../context.ts'
 import type { BodySink, BodyStream, FlatHeaders, HttpReply, HttpRequest } from '../exchange.ts'
 import { HTTP_LIMITS } from '../limits.ts'
+import type { ProtocolErrors } from '../responses/protocol-errors.ts'
 import type { Dispatcher } from './dispatcher.ts'
 
 export interface FastifyAdapterOptions {
   readonly dispatcher: Dispatcher
   readonly connections: ClientConnections
   readonly streams: StreamRegistry
+  readonly protocolErrors: ProtocolErrors
 }
 
 /** Registers all routes with the server. */
 export function serveWithFastify(server: FastifyInstance, options: FastifyAdapterOptions): void {
-  const { dispatcher, connections, streams } = options
+  const { dispatcher, connections, streams, protocolErrors } = options
   const awaitingContinue = new WeakSet<IncomingMessage>()
   // Defer `100 Continue` until all checks have passed, so that an error can be sent instead.
   server.server.on('checkContinue', (message: IncomingMessage, response: ServerResponse) => {
@@ -37,6 +39,7 @@ export function serveWithFastify(server: FastifyInstance, options: FastifyAdapte
     containEvents(message, onFault)
     containEvents(response, onFault)
     connections.used(socket)
+    protocolErrors.track(response)
     // If many requests are pipelined behind a stream, Node stops reading and cannot notice that the client has gone.
     if (streams.isOn(socket) && socket.isPaused()) socket.destroy()
     const body = new NodeBody(message, awaitingContinue.has(message) ? response : undefined)

@@ -97,7 +97,8 @@ export class SocketReply implements HttpReply {
     socket.write(chunk)
     if (this.#isChunked) socket.write('\r\n', 'latin1')
     socket.uncork()
-    return !socket.writableNeedDrain
+    // A large write sets `writableNeedDrain` even if the operating system has taken all of it.
+    return socket.writableLength === 0 || !socket.writableNeedDrain
   }
 
   once(event: 'drain', listener: () => void): void {

@@ -49,6 +49,8 @@ export function writeCondition(headers: ConditionHeaders, cas: number | undefine
 
 function matchCondition(match: string): Condition | AnyRevision {
   if (ANY.test(match)) return { kind: 'exists' }
+  const only = revisionOf(match)
+  if (only !== undefined) return { kind: 'revision', revision: only }
   const tags = tagsOf('If-Match', match)
   if (tags.length === 0) throw invalid('If-Match is empty: specify * or the entity tag that the key must have.')
   const revisions = new Set(tags.flatMap((tag) => revisionOf(tag) ?? []))

@@ -34,6 +34,7 @@ export function parseQuery(query: string | undefined, known: readonly string[]):
 }
 
 function decode(text: string): string {
+  if (!text.includes('%') && !text.includes('+')) return text
   try {
     return decodeURIComponent(text.replaceAll('+', ' '))
   } catch {

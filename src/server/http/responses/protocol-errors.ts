@@ -42,15 +42,32 @@ export class ProtocolErrors {
    * Sockets that have already been sent an error. Their remaining bytes cause further parser errors, which are ignored.
    */
   readonly #rejected = new WeakSet<Socket>()
+  readonly #latestResponses = new WeakMap<Socket, ServerResponse>()
 
   constructor(responder: Responder) {
     this.#responder = responder
   }
 
+  /** Called for each request on Node's server. */
+  track(response: ServerResponse): void {
+    this.#latestResponses.set(response.req.socket, response)
+  }
+
+  /** True if the request that is still arriving already has a response, so that an error would be a second one. */
+  #hasRespondedEarly(socket: Socket): boolean {
+    const response = this.#latestResponses.get(socket)
+    return response !== undefined && response.headersSent && !response.req.complete
+  }
+
   /** Implements Fastify's `clientErrorHandler`. */
   onClientError(error: ParserError, socket: Socket): void {
     if (this.#rejected.has(socket)) return
-    if (error.code === 'ECONNRESET' || !socket.writable || hasPendingResponse(socket)) {
+    if (
+      error.code === 'ECONNRESET' ||
+      !socket.writable ||
+      hasPendingResponse(socket) ||
+      this.#hasRespondedEarly(socket)
+    ) {
       socket.destroy()
       return
     }
@@ -81,6 +98,7 @@ export class ProtocolErrors {
     server.on('checkExpectation', (_request: IncomingMessage, response: ServerResponse) => {
       const rejection = problem('EXPECTATION_FAILED', 'The only supported value of Expect is 100-continue.')
       const headers = this.#headers(rejection)
+      this.track(response)
       response.writeHead(rejection.status, headers).end(rejection.body)
     })
   }

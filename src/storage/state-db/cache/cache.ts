@@ -30,9 +30,9 @@ const SLOTS_MIN = 4
 const ENTRY_SHARE_MAX = 1 / 8
 /**
  * Larger records are not cached. A few hundred would fill the whole cache just when large requests need memory, and
- * the fixed cost of a disk read matters little at this size.
+ * the fixed cost of a disk read matters little at this size. The limit admits a value of 256 KiB with its metadata.
  */
-const RECORD_BYTES_MAX = 256 * 1_024
+const RECORD_BYTES_MAX = (256 + 8) * 1_024
 /** Entry sizes are rounded up to this, so that an entry that grows by a byte can usually be updated in place. */
 const ALIGNMENT_BYTES = ENTRY_ALIGNMENT
 /**
