@@ -433,8 +433,8 @@ export class Client {
   // Stores
 
   /**
-   * Opens a client for another store of this cluster, or for a single shard such as `events.3`. Waits while the store is
-   * bootstrapping, and rejects with STORE_NOT_FOUND if it does not exist. Open it once and share it. It is closed
+   * Opens a client for another store of this cluster, or for a single shard such as `events.3`. Waits while the store
+   * is bootstrapping, and rejects with STORE_NOT_FOUND if it does not exist. Open it once and share it. It is closed
    * together with this client.
    */
   async store(name: string, options: StoreOptions = {}): Promise<Client> {

@@ -1,5 +1,6 @@
 // `quorate doctor`: queries every node and reports each problem with its impact and its remedy.
 import { setTimeout as pause } from 'node:timers/promises'
+import { STORES_VERSION } from '../../api/cluster-version.ts'
 import type { Client } from '../../client/index.ts'
 import { ClientError } from '../../client/index.ts'
 import { probeReadiness } from '../cluster/status-check.ts'
@@ -32,12 +33,12 @@ const storeHint = ({ store }: CommonOptions): string =>
   `hint: add --store ${store} to these commands, except those that add, replace or remove machines. ` +
   `The member ${store}.NAME runs on the machine NAME\n`
 
-/** Resolves with undefined if there are no stores, or if no node has returned its status. */
+/** Resolves with undefined if there are no stores, or if no node has returned the cluster version. */
 export async function gatherCatalog(
   context: CommandContext,
   reports: readonly NodeReport[],
 ): Promise<CatalogReport | undefined> {
-  if (!hasAnyStatus(reports)) return undefined
+  if (!reports.some(({ cluster }) => (cluster?.clusterVersion ?? 0) >= STORES_VERSION)) return undefined
   const { client, signal } = context
   try {
     const stores = await storesOf(context)

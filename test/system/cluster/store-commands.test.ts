@@ -60,7 +60,7 @@ test('create returns a store that can be used immediately, and only with its own
 }, 120_000)
 
 test('commands with their own clients and endpoints use the store', async () => {
-  await succeed('orders', `export ${file('export.jsonl')} --store orders`)
+  writeFileSync(file('export.jsonl'), await succeed('orders', 'export --store orders'))
   await succeed('orders', 'del a --store orders')
   await succeed('orders', `import ${file('export.jsonl')} --store orders`)
   expect(await succeed('orders', 'get a --store orders')).toBe('1')
