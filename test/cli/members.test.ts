@@ -130,7 +130,10 @@ describe('member add', () => {
 
   test('prints a complete command if all members are local', async () => {
     const { stdout, stderr, exitCode } = await quorate(['add', 'n4'])
-    expect([exitCode, stderr]).toEqual([0, 'Start n4 with an empty data directory:\n'])
+    expect([exitCode, stderr]).toEqual([
+      0,
+      'Start n4 with an empty data directory, adding any other options that the members have:\n',
+    ])
     expect(stdout.toString()).toBe(
       `quorate serve --name n4 --data-dir ./data/n4 --listen 127.0.0.1:7730 --peer-listen 127.0.0.1:7731 ${LOCAL}\n`,
     )

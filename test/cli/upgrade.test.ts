@@ -1,6 +1,7 @@
 // Tests the output and exit codes of `quorate upgrade` for various mixes of members.
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { json, problem, ScriptedCluster } from '../support/scripted-node.ts'
+import type { Step } from '../support/scripted-node.ts'
 import { run } from './data-harness.ts'
 import type { Run } from './data-harness.ts'
 
@@ -18,8 +19,9 @@ const LATEST: Member = ['0.2.0', 3]
 const AWAY: Member = [null, null]
 
 /** n1 is the leader. */
-const answerWith = (clusterVersion: number, members: readonly Member[]): void =>
+const answerWith = (clusterVersion: number, members: readonly Member[], ...earlier: Step[]): void =>
   cluster.script(
+    ...earlier,
     json(200, {
       clusterId: '0123456789abcdef',
       clusterVersion,
@@ -103,14 +105,23 @@ describe('upgrade status', () => {
 
 describe('upgrade finish', () => {
   test('prints the new cluster version, and accepts --without names separated by spaces or commas', async () => {
-    cluster.script(json(200, { clusterVersion: 2 }))
+    answerWith(2, [NEW, NEW], json(200, { clusterVersion: 2 }))
     const plain = await upgrade('finish')
     expect(plain).toMatchObject({ exitCode: 0, stderr: '' })
     expect(plain.stdout.toString()).toBe('the upgrade is finished: cluster version 2\n')
+    answerWith(2, [NEW, NEW], json(200, { clusterVersion: 2 }))
     expect((await upgrade('finish', '--without', 'n4', 'n5,n6', '--json')).stdout.toString()).toBe(
       '{"clusterVersion":2}\n',
     )
-    expect(cluster.requests.at(-1)!.body.toString()).toBe('{"without":["n4","n5","n6"]}')
+    expect(cluster.requests[0]!.body.toString()).toBe('{"without":["n4","n5","n6"]}')
+  })
+
+  test('fails if a leader of the old release reports success while other members are ahead', async () => {
+    answerWith(2, [NEW, LATEST, NEW], json(200, { clusterVersion: 2 }))
+    expect(await upgrade('finish')).toMatchObject({
+      exitCode: 1,
+      stderr: expect.stringContaining('upgrade n1, n3 first'),
+    })
   })
 
   test.each([

@@ -16,7 +16,7 @@ import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { CommandFailure, EXIT, writeJson } from '../shared/output.ts'
-import { runCommand } from '../shared/run-command.ts'
+import { isMain, runCommand } from '../shared/run-command.ts'
 import type { CommandContext, SelectedStore } from '../shared/run-command.ts'
 import { tableText } from '../shared/table.ts'
 import { applyToAll } from './all-shards.ts'
@@ -55,7 +55,8 @@ export const init = (io: DataIo, options: TokenOptions): Promise<void> =>
     const { client, signal } = context
     const { file } = io.stdout
     const isAtRisk = options.output === undefined && file !== undefined && isEmptyFile(file)
-    const advice = 'requests without a token are allowed until you run "quorate auth mode enforce"'
+    const flags = isMain(options) ? '' : ` --store ${options.store} --token-file ${options.output ?? 'FILE'}`
+    const advice = `requests without a token are allowed until you run "quorate auth mode enforce${flags}"`
     try {
       const issued = await issueToken(io, options, advice, () => client.auth.init({ ...tokenOptions(options), signal }))
       const copy = isAtRisk ? backUpToken(file, issued) : undefined

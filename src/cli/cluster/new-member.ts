@@ -99,8 +99,8 @@ async function print(
     return
   }
   const instruction = isLocal
-    ? `Start ${name} with an empty data directory:`
-    : `Start ${name} on its machine, with an empty data directory and the peer secret of the other members` +
+    ? `Start ${name} with an empty data directory, adding any other options that the members have:`
+    : `Start ${name} on its machine, with an empty data directory and the peer secret and options of the other members` +
       `${host === undefined ? `. Replace ${UNKNOWN_HOST} with the address of that machine` : ''}:`
   await write(io.stderr, `${instruction}\n`)
   await write(io.stdout, `${commandText(words)}\n`)

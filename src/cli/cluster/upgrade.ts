@@ -1,12 +1,12 @@
 // `quorate upgrade status` and `quorate upgrade finish`.
-import { CLUSTER_VERSION_FEATURES, STORES_VERSION } from '../../api/cluster-version.ts'
+import { CLUSTER_VERSION_FEATURES, CLUSTER_VERSION_MAX, STORES_VERSION } from '../../api/cluster-version.ts'
 import type { ClusterStatus, MemberStatus } from '../../api/json/status.ts'
 import type { StoreStatus } from '../../api/json/stores.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { splitNames } from '../shared/data-options.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
-import { EXIT, printable, writeJson } from '../shared/output.ts'
+import { CommandFailure, EXIT, printable, writeJson } from '../shared/output.ts'
 import { runCommand } from '../shared/run-command.ts'
 import type { CommandContext } from '../shared/run-command.ts'
 import { tableText } from '../shared/table.ts'
@@ -55,6 +55,7 @@ export const finish = (io: DataIo, options: FinishOptions): Promise<void> =>
     const { client, signal } = context
     const without = splitNames(options.without ?? [])
     const clusterVersion = await client.finishUpgrade({ without, signal })
+    if (clusterVersion < CLUSTER_VERSION_MAX) checkFinished(await client.cluster({ signal }), clusterVersion, without)
     const pending = (stores: readonly StoreStatus[]) => stores.filter((store) => isBehind(store, clusterVersion))
     if (pending(await storesAt(context, clusterVersion)).length > 0)
       await waitForStores(context, { pending, goal: `to follow main to version ${clusterVersion}`, json: options.json })
@@ -62,6 +63,19 @@ export const finish = (io: DataIo, options: FinishOptions): Promise<void> =>
     else await write(io.stdout, `the upgrade is finished: cluster version ${clusterVersion}\n`)
     return EXIT.ok
   })
+
+/** A leader that runs the old release reports success for its own version, even if other members are ahead of it. */
+function checkFinished(cluster: ClusterStatus, clusterVersion: number, without: readonly string[]): void {
+  const next = nextVersion({ ...cluster, clusterVersion })
+  if (next === undefined) return
+  const old = cluster.members.filter((member) => !supportsVersion(member, next) && !without.includes(member.name))
+  const remedy = old.length === 0 ? 'try again' : `upgrade ${old.map(({ name }) => name).join(', ')} first`
+  throw new CommandFailure(
+    'CONFLICT',
+    EXIT.notApplied,
+    `the cluster is at version ${clusterVersion}, not ${next}; ${remedy}`,
+  )
+}
 
 const STORE_STEP = 'start or replace its machines; it then follows main'
 

@@ -46,7 +46,7 @@ async function run(context: CommandContext, name: string, options: CreateStoreCo
   })
   // If stdout has received the token, it must contain nothing else.
   const report = created.token !== null && secret === undefined ? io.stderr : io.stdout
-  if (json !== true) await write(report, named(stores, name).map(placementText).join(''))
+  if (json !== true) await write(report, placementText(named(stores, name), options))
   await waitForPorts(context, locationsOf(created), options)
   return EXIT.ok
 }

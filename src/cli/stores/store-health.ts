@@ -7,15 +7,17 @@ import { printable } from '../shared/output.ts'
 import type { CommandContext } from '../shared/run-command.ts'
 
 const POLL_MS = 250
+/** Without a terminal, progress is printed at most this often, and only if it has changed. */
+const LOG_MS = 5_000
 const STALLED_MS = 60_000
 const ERASE = '\r\u001B[K'
 
-/** Lists the stores. Older releases and embedded nodes lack the route, and have none. */
+/** Lists the stores. Older releases and embedded nodes have none; the client reports them as CONFLICT. */
 export async function storesOf({ client, signal }: CommandContext): Promise<readonly StoreStatus[]> {
   try {
     return (await client.stores.list({ signal })).stores
   } catch (error) {
-    if (error instanceof ClientError && error.code === 'NOT_FOUND') return []
+    if (error instanceof ClientError && error.code === 'CONFLICT') return []
     throw error
   }
 }
@@ -48,6 +50,7 @@ export async function waitForStores(context: CommandContext, wait: StoreWait): P
   const { io, signal } = context
   const isShown = io.stderr.isTTY === true && wait.json !== true
   let [fewest, progressAtMs] = [Infinity, performance.now()]
+  let logged = { text: '', atMs: performance.now() }
   try {
     for (;;) {
       const list = await poll(context)
@@ -66,6 +69,10 @@ export async function waitForStores(context: CommandContext, wait: StoreWait): P
       // A line that wraps could not be erased.
       const line = printable([text, ...problems].join(': ')).slice(0, (io.stderr.columns ?? 80) - 1)
       if (isShown) await write(io.stderr, `${ERASE}${line}`)
+      else if (wait.json !== true && text !== logged.text && performance.now() - logged.atMs >= LOG_MS) {
+        logged = { text, atMs: performance.now() }
+        await write(io.stderr, `${printable(text)}\n`)
+      }
       // After an abort, the next poll rejects.
       await pause(POLL_MS, undefined, { signal }).catch(() => {})
     }

@@ -2,6 +2,7 @@
 import { withoutShard } from '../../api/stores.ts'
 import { locationsOf } from '../../client/features/client-stores.ts'
 import type { StoreStatus } from '../../client/index.ts'
+import { withPortOffset } from '../../client/network/endpoint-address.ts'
 import { sizeText } from '../cluster/status.ts'
 import { confirm } from '../data/read-stdin.ts'
 import { write } from '../shared/data-io.ts'
@@ -17,7 +18,11 @@ import type { StoreMove } from './balance.ts'
 import { isPlaced, waitForStores } from './store-health.ts'
 
 const CONTINUES = 'a change that the cluster has accepted continues; quorate store list shows its state'
-export const HINTS: Hints = { ABORTED: CONTINUES, unknown: CONTINUES }
+export const HINTS: Hints = {
+  ABORTED: CONTINUES,
+  unknown: CONTINUES,
+  UNAUTHENTICATED: 'this command needs the endpoints and a token of main; the tokens of other stores are not valid',
+}
 
 const run = (io: DataIo, options: CommonOptions, command: (context: CommandContext) => Promise<void>): Promise<void> =>
   runCommand(io, options, (context) => command(context).then(() => EXIT.ok), { hints: HINTS })
@@ -29,8 +34,14 @@ export function named(stores: readonly StoreStatus[], name: string): readonly St
   throw new CommandFailure('STORE_NOT_FOUND', EXIT.notFound, `there is no store ${name}; quorate store list shows them`)
 }
 
-export const placementText = ({ name, port, machines }: StoreStatus): string =>
-  `${printable(`${name}: port ${port}, on ${machines.join(', ')}`)}\n`
+/** The store's port at the first endpoint. The port in a response depends on which machine has sent it. */
+const portOf = ({ offset }: { readonly offset: number }, { endpoints }: CommonOptions): string =>
+  new URL(withPortOffset(endpoints[0]!, offset)).port
+
+export const placementText = (stores: readonly StoreStatus[], options: CommonOptions): string =>
+  stores
+    .map((store) => `${printable(`${store.name}: port ${portOf(store, options)}, on ${store.machines.join(', ')}`)}\n`)
+    .join('')
 
 const HEAD = ['NAME', 'PORT', 'MACHINES', 'LEADER', 'REVISION', 'SIZE', 'ACCOUNTS', 'HEALTH']
 
@@ -48,7 +59,8 @@ export const list = (io: DataIo, options: CommonOptions): Promise<void> =>
       await writeJson(io, response)
       return
     }
-    const rows = stores.map(({ name, port, machines, leader, revision, dbBytes, authMode, health }) => {
+    const rows = stores.map(({ name, offset, machines, leader, revision, dbBytes, authMode, health }) => {
+      const port = portOf({ offset }, options)
       return [name, port, machines.join(','), leader, revision, dbBytes && sizeText(dbBytes), authMode, health]
     })
     await write(io.stdout, rows.length === 0 ? 'there are no stores besides main\n' : tableText(HEAD, rows))
@@ -60,7 +72,7 @@ export const list = (io: DataIo, options: CommonOptions): Promise<void> =>
 export const move = (io: DataIo, step: StoreMove, options: CommonOptions): Promise<void> =>
   run(io, options, async (context) => {
     const store = await moveAndWait(context, step, options)
-    await (options.json === true ? writeJson(io, store) : write(io.stdout, placementText(store)))
+    await (options.json === true ? writeJson(io, store) : write(io.stdout, placementText([store], options)))
   })
 
 async function moveAndWait(context: CommandContext, step: StoreMove, { json }: CommonOptions): Promise<StoreStatus> {
@@ -93,7 +105,9 @@ export const balance = (io: DataIo, options: CommonOptions & { readonly apply?: 
 export const adopt = (io: DataIo, name: string, options: CommonOptions): Promise<void> =>
   run(io, options, async ({ client, signal }) => {
     const adopted = await client.stores.adopt(name, { signal })
-    const lines = locationsOf(adopted).map((store) => `adopted ${printable(store.name)}: port ${store.port}\n`)
+    const lines = locationsOf(adopted).map(
+      (store) => `${printable(store.name)} is registered: port ${portOf(store, options)}\n`,
+    )
     await (options.json === true ? writeJson(io, adopted) : write(io.stdout, lines.join('')))
   })
 
@@ -107,7 +121,7 @@ export const drop = (io: DataIo, name: string, options: CommonOptions & { readon
           'cannot ask for confirmation; add --yes to drop the store',
         )
       const stores = named((await client.stores.list({ signal })).stores, name)
-      await write(io.stderr, stores.map(placementText).join(''))
+      await write(io.stderr, placementText(stores, options))
       if (!(await confirm(io, signal, `permanently delete ${name} and all its data?`)))
         throw new CommandFailure('ABORTED', EXIT.notApplied, 'nothing was dropped')
     }

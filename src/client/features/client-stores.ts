@@ -122,7 +122,7 @@ function rejectMissingRoute(response: TransportResponse): void {
   const failure = response.status === 404 ? problem(response) : undefined
   if (failure?.code !== 'NOT_FOUND') return
   const message =
-    'the responding node has no catalog of stores: it runs an older release, is embedded, or belongs to a store ' +
-    'other than main; use the endpoints of main'
-  throw new ResponseError({ ...failure, message })
+    'the responding node has no catalog of stores, because it runs an older release or is embedded; ' +
+    'upgrade all members, and then run quorate upgrade finish'
+  throw new ResponseError({ ...failure, kind: 'CONFLICT', code: 'CONFLICT', status: 409, message })
 }
