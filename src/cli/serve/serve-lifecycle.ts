@@ -26,6 +26,8 @@ export interface Supervision {
     'name' | 'dataDir' | 'listen' | 'peerListen' | 'whenLost' | 'initialCluster' | 'tls'
   >
   readonly start: () => Promise<StoppableNode>
+  /** True for the node of an additional store, whose removal is the normal end of a move. */
+  readonly isStore?: true
   /** Stops the machine's additional stores. It runs in parallel with the shutdown of the node. */
   readonly stopStores?: () => Promise<void>
 }
@@ -154,8 +156,10 @@ class Lifecycle {
 
   #exitWithError(error: unknown, message: string): void {
     const code = codeOf(error)
+    const { nodeLog, config, isStore } = this.#supervision
+    if (isStore === true && code === 'REMOVED') nodeLog.log.info(`${config.name} is no longer a member: stopped`)
     // System, disk and data directory errors have a code. Their stack trace is not useful, so it is omitted.
-    this.#supervision.nodeLog.log.fatal(code === undefined ? { err: error } : { code }, message)
+    else nodeLog.log.fatal(code === undefined ? { err: error } : { code }, message)
     this.#exit(PERMANENT_FAILURES.has(code ?? '') ? EXIT_PERMANENT_FAILURE : 1)
   }
 

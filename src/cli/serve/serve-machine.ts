@@ -64,7 +64,7 @@ export function serveStore(): void {
       control ??= new module.ChildControl(setup, nodeLog.log)
       return control.start()
     }
-    superviseNode({ nodeLog, host: process, version: VERSION, config, start })
+    superviseNode({ nodeLog, host: process, version: VERSION, config, start, isStore: true })
   }
   process.on('message', (message: ChildSetup | CallRequest<ChildRequest>) => {
     if ('config' in message) run(message)

@@ -71,7 +71,13 @@ export const list = (io: DataIo, options: CommonOptions): Promise<void> =>
 
 export const move = (io: DataIo, step: StoreMove, options: CommonOptions): Promise<void> =>
   run(io, options, async (context) => {
+    const { stores } = await context.client.stores.list({ signal: context.signal })
     const store = await moveAndWait(context, step, options)
+    if (options.json !== true && named(stores, step.store)[0]?.machines.includes(step.from) === false)
+      await write(
+        io.stderr,
+        `note: no new move was started: ${step.store} is already on ${step.to}, not on ${step.from}\n`,
+      )
     await (options.json === true ? writeJson(io, store) : write(io.stdout, placementText([store], options)))
   })
 

@@ -126,8 +126,10 @@ export class StoreAdmin implements StoreService {
       throw new QuorateError('CONFLICT', `${MAIN_STORE} is on every machine; use quorate member to change them.`)
     const all = await this.#update(writer, timeoutMs, async (view) => {
       const rows = changes.planMove(view, name, from, to)
+      // A store can leave a machine that is no longer a member, but otherwise an unknown name is a mistake.
+      const machine = rows.length === 0 ? from : to
+      checkAvailable(this.#main, machine, [machine])
       if (rows.length === 0) return rows
-      checkAvailable(this.#main, to, [to])
       checkMemberName(name, to)
       await checkPorts(this.#main, rows, [to], 'Free it, or choose another machine.')
       return rows
