@@ -157,7 +157,8 @@ class Lifecycle {
   #exitWithError(error: unknown, message: string): void {
     const code = codeOf(error)
     const { nodeLog, config, isStore } = this.#supervision
-    if (isStore === true && code === 'REMOVED') nodeLog.log.info(`${config.name} is no longer a member: stopped`)
+    if (isStore === true && code === 'REMOVED')
+      nodeLog.log.info({ code }, `${config.name} is no longer a member: stopped`)
     // System, disk and data directory errors have a code. Their stack trace is not useful, so it is omitted.
     else nodeLog.log.fatal(code === undefined ? { err: error } : { code }, message)
     this.#exit(PERMANENT_FAILURES.has(code ?? '') ? EXIT_PERMANENT_FAILURE : 1)
