@@ -20,7 +20,7 @@ import { mebibytes } from './restarts.ts'
 import { microsPerWrite, scalingGoals, scalingTable } from './scaling-report.ts'
 import type { CpuInterval, ScalingPoint } from './scaling-report.ts'
 
-/** Writes per second, in total. Nine machines must sustain it on two slow cores without saturating them. */
+/** Writes per second, in total. Nine machines must sustain it on two slow cores. */
 const RATE = 2_000
 /**
  * Writes are sent in groups of this size, each to one shard. Single writes would be batched better the busier a shard
@@ -44,7 +44,7 @@ const SETTLE_MS = 1_500
 const RELAY_MACHINES = 6
 const RELAY_CONNECTIONS = 64
 /** Estimated time to start a machine and its child. */
-const START_SECONDS = 1.8
+const START_SECONDS = 3
 
 type CostRow = readonly [what: string, result: string]
 
@@ -54,7 +54,7 @@ export const scaling: Part = {
   summary: 'projected write capacity of 3, 6 and 9 machines with shards; cost of an idle store and of the relay',
   estimateSeconds({ rounds, seconds, machineCounts }) {
     const each = (machines: number): number =>
-      machines * START_SECONDS + (machines / MACHINES_PER_SHARD) * WARM_UP_FACTOR * seconds + (rounds + 3) * seconds + 6
+      machines * START_SECONDS + (machines / MACHINES_PER_SHARD) * WARM_UP_FACTOR * seconds + (rounds + 4) * seconds + 6
     return machineCounts.reduce((total, machines) => total + each(machines), (rounds + 4) * seconds + 15)
   },
   run,
@@ -139,7 +139,8 @@ async function underLoad({ rounds, seconds }: BenchContext, cluster: ShardedClus
   const load = { ...loadOn(cluster), rate: RATE / GROUP, seconds: rounds * seconds + 2 * LEAD_IN_SECONDS }
   let onStart!: () => void
   const started = new Promise<void>((resolve) => (onStart = resolve))
-  const running = runClientLoad({ ...load, warmsUp: false }, onStart)
+  // The generator's own warm-up opens its connections and sessions, which would otherwise delay the first writes.
+  const running = runClientLoad(load, onStart)
   const measure = async (): Promise<CpuInterval[]> => {
     await Promise.race([started, running])
     await pause(1_500 * LEAD_IN_SECONDS)
