@@ -138,6 +138,11 @@ export class StoreCluster {
     return this.main.node(name)
   }
 
+  /** Prepares a machine that joins the others when it is started. */
+  newcomer(name: string, flags: readonly string[] = []): Promise<RealNode> {
+    return this.main.newcomer(name, [...FLAGS, ...flags])
+  }
+
   /** The machines that are neither stopped nor frozen. */
   get responsive(): RealNode[] {
     return this.machines.filter((machine) => machine.isRunning && !this.#frozen.has(machine))

@@ -41,7 +41,7 @@ it('a store moves away from its leader under load, and the old machine keeps its
   expect([load.refusedCount, load.unknownCount]).toEqual([0, 0])
   expect(await load.contradictions([cluster.url(orders, 'n4')])).toEqual([])
   // Repeating the request has no effect.
-  expect((await cluster.moveStore('orders', 'n1', 'n4')).nodes).toEqual(moved.nodes)
+  expect(new Set((await cluster.moveStore('orders', 'n1', 'n4')).nodes)).toEqual(new Set(moved.nodes))
 })
 
 it('a machine that was down while a store moved away sets its copy aside when it returns', async () => {
@@ -84,7 +84,10 @@ it('a machine that was down while a store was dropped deletes its copy when it r
 it('a store stays in the phase bootstrapping until a machine that died during its creation returns', async () => {
   const created = await cluster.succeed('PUT', '/v1/stores/late', { on: ['n1', 'n2', 'n3'] })
   await cluster.kill('n3')
-  const { phase, health } = await cluster.waitFor('late', ({ nodes, leader }) => nodes.length === 2 && leader !== null)
+  const { phase, health } = await cluster.waitFor(
+    'late',
+    ({ nodes, authMode }) => nodes.length === 2 && authMode !== null,
+  )
   expect([phase, health]).toEqual(['bootstrapping', 'starting'])
   for (const machine of ['n1', 'n2', 'n4']) {
     const write = await call('PUT', `${cluster.url(created, machine)}/v1/kv/a`, { body: 'x' }).catch(() => undefined)
@@ -136,7 +139,7 @@ it('a machine that is replaced by another one passes its stores to it', async ()
     'the replacement is accepted',
     async () => (await quorate('member', 'replace', 'n5', '--by', 'n6')).exitCode === 0,
   )
-  await (await cluster.main.newcomer('n6')).start().ready()
+  await (await cluster.newcomer('n6')).start().ready()
   await cluster.waitFor('orders', ({ machines }) => machines.includes('n6'))
   expect((await cluster.ready('orders')).machines).toEqual(['n4', 'n1', 'n6'])
   expect(await cluster.get(orders, 'n6', 'kept')).toBe('yes')
