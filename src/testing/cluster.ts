@@ -137,7 +137,7 @@ export class TestCluster implements AsyncDisposable {
     return new Client({ ...options, endpoints: this.endpoints })
   }
 
-  /** Starts an additional store for `client.store(name)`. It shares the clock of this cluster, but has its own faults. */
+  /** Starts an additional store for `client.store(name)`. It shares this cluster's clock, but has its own faults. */
   async createStore(name: string): Promise<TestStore> {
     return (await this.#createStores(name, undefined))[0]!
   }

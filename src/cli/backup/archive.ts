@@ -67,7 +67,9 @@ async function select(archive: Archive, options: ArchiveCommandOptions): Promise
       .filter((cluster) => cluster.startsWith(idPrefix))
       .map(async (cluster) => ({ cluster, store: (await archive.anyPreamble(cluster))?.store ?? MAIN_STORE })),
   )
-  const clusters = all.filter(({ store }) => store === wanted || withoutShard(store) === wanted)
+  const clusters = all
+    .filter(({ store }) => store === wanted || withoutShard(store) === wanted)
+    .sort((a, b) => a.store.localeCompare(b.store, 'en', { numeric: true }))
   const otherStores = [...new Set(all.filter((one) => !clusters.includes(one)).map(({ store }) => store))].sort()
   const ofStore = wanted === MAIN_STORE && otherStores.length === 0 ? '' : ` of store ${wanted}`
   const ofCluster = idPrefix === '' ? '' : `${ofStore === '' ? ' of' : ' and'} cluster ${idPrefix}`
@@ -214,7 +216,7 @@ export async function planArchiveRestore(
     throw new CommandFailure(
       'SEVERAL_CLUSTERS',
       EXIT.usage,
-      `${source} has backups of several clusters; choose one with --cluster ${clusters.join(' or ')} (see "quorate backup list${store === MAIN_STORE ? '' : ` --store ${store}`}")`,
+      `${source} has backups of several clusters; choose one with --cluster ${clusters.join(' or ')} (see "quorate backup list ${source}${store === MAIN_STORE ? '' : ` --store ${store}`}")`,
     )
   const warn = ({ message }: Error): void =>
     void write(io.stderr, `warning: ${printable(message)}. Using an earlier backup and the log that follows it\n`)

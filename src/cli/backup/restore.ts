@@ -20,8 +20,8 @@ import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { CommandFailure, EXIT, printable, writeJson } from '../shared/output.ts'
 
-/** `reached` is the recovery point. It is set only for a restore from scheduled backups. */
-type RestoreSummary = RestoreResult & { readonly reached?: RecoveryPoint }
+/** The recovery point `reached` is set only for scheduled backups, and `id` only for a store other than `main`. */
+type RestoreSummary = RestoreResult & { readonly reached?: RecoveryPoint; readonly id?: string }
 
 export interface RestoreOptions extends RestoreTargetOptions {
   readonly dataDir: string
@@ -140,7 +140,7 @@ async function asSuccessorOf(
   const machines = asMachines(origin.members, store)
   const isMachine = (name: string): boolean => store === MAIN_STORE || machines.some((machine) => machine.name === name)
   const dead = parseNames(options.dead).map((name) => (isMachine(name) ? name : machineOfMember(store, name)))
-  const remedy = `To stop the store ${targetStore(options)} and discard its later writes, pass --replace instead of --dead`
+  const remedy = `To stop the store ${targetStore(options)} and discard its later writes, pass --replace${dead.length > 0 ? ' instead of --dead' : ''}`
   await checkMembersDead(machines, dead, destination.isStore === true ? remedy : undefined)
   return { ...destination, lostClusters: lostClustersOf(origin) }
 }
@@ -171,13 +171,14 @@ function adminTokenHashOf({ adminTokenFile }: RestoreOptions): string | undefine
 
 const parseNames = (list: string | undefined): string[] => (list ?? '').split(',').filter((name) => name !== '')
 
-function nextSteps(options: RestoreOptions, { stores }: RestoreSummary): string {
+function nextSteps(options: RestoreOptions, { stores, id }: RestoreSummary): string {
   const { name, peerAdvertise } = options
   const store = targetStore(options)
   if (store !== MAIN_STORE)
     return (
-      `While ${name} is running, it replaces the store ${store} with this data, and the store's other machines join it. ` +
-      `Check the result with "quorate store list". If the cluster has no store ${store}, create it with "quorate store create"\n`
+      `The restore takes effect within seconds if ${name} is running, and otherwise when it starts. Until then, writes go to the old store and are discarded.\n` +
+      `If ${name} did not host ${store}, it takes the place of one of its machines.\n` +
+      `It is complete when "quorate store list --json" shows ${store} as healthy with the id ${id}. If the cluster has no store ${store}, create it with "quorate store create"\n`
     )
   const start = `Start ${name} with this --data-dir. Start the other nodes with empty directories and --join ${peerAdvertise}\n`
   if (stores.length === 0) return start
@@ -211,6 +212,6 @@ async function report(io: DataIo, options: RestoreOptions, outcome: RestoreSumma
     await write(
       io.stderr,
       `warning: ${tokens === 1 ? 'a token is' : `${tokens} tokens are`} still valid, even if revoked after this state was saved. ` +
-        'Review the tokens with "quorate auth list", or restore with --admin-token-file to revoke all of them\n',
+        `Review the tokens with "quorate auth list${store === MAIN_STORE ? '' : ` --store ${store}`}", or restore with --admin-token-file to revoke all of them\n`,
     )
 }

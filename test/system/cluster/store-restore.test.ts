@@ -1,4 +1,4 @@
-// Backs up and restores stores on real processes: after losing their data, to roll them back, and beside a restored main.
+// Backs up and restores stores on real processes: after data loss, to roll them back, and beside a restored main.
 import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { readdir, rm, writeFile } from 'node:fs/promises'
