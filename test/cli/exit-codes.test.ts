@@ -87,6 +87,14 @@ const CALLS = [
   [['member', 'promote', 'none'], 3],
   [['member', 'cancel'], 0],
   [['member', 'demote', 'none'], 3],
+  [['store', 'list'], 0],
+  [['store', 'balance'], 0],
+  [['store', 'create', 'orders'], 1],
+  [['store', 'create', 'Orders'], 2],
+  [['store', 'move', 'none', 'n1', 'n2'], 3],
+  [['store', 'adopt', 'none'], 3],
+  [['store', 'drop', 'none', '--yes'], 3],
+  [['get', 'a', '--store', 'none'], 3],
   [['auth', 'list'], 0],
   [['auth', 'self'], 0],
   [['auth', 'account', 'a', '--remove'], 3],
@@ -145,7 +153,7 @@ it('every command is covered', () => {
       ? [path.join(' ')]
       : command.commands.flatMap((each) => leaves(each, [...path, each.name()]))
   const called = [...CALLS.map(([words]) => words), ...NEED_A_NODE].map((words) => words.join(' '))
-  const others = ['serve', 'dev', 'auth rescue', 'backup create', 'completion', 'complete']
+  const others = ['serve', 'serve-store', 'dev', 'auth rescue', 'backup create', 'completion', 'complete']
   const missing = leaves(buildProgram()).filter((name) => !called.some((words) => `${words} `.startsWith(`${name} `)))
   expect(missing.sort()).toEqual(others.sort())
 })

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { type ClientCommand, NO_CONDITION, type TxnOperation } from '../../src/api/commands.ts'
 import { ZERO_HASH } from '../../src/lib/hash.ts'
 import { initialMeta, KvStateMachine } from '../../src/kv/index.ts'
-import { ATTACHMENT_VALUE, attachmentRow, encodeLease, leaseRow } from '../../src/kv/tables/rows.ts'
+import { ATTACHMENT_VALUE, attachmentPrefix, encodeLease, leaseRow } from '../../src/kv/tables/rows.ts'
 import type { KvMeta } from '../../src/kv/types.ts'
 import { ClusterClock } from '../../src/node/time/cluster-clock.ts'
 import { LogCompaction } from '../../src/node/driver/log-compaction.ts'
@@ -72,7 +72,10 @@ describe('the summary of a lease', () => {
   it('does not read all of its keys', () => {
     const rows = new Map([
       [leaseRow(lease), encodeLease({ ttlMs: 100, expiresAtMs: 500, isPrivate: false, account: '' })],
-      ...Array.from({ length: 50_000 }, (_, at) => [attachmentRow(lease, `k${at}`), ATTACHMENT_VALUE] as const),
+      ...Array.from(
+        { length: 50_000 },
+        (_, at) => [`${attachmentPrefix(leaseRow(lease))}k${at}`, ATTACHMENT_VALUE] as const,
+      ),
     ])
     const { coordination } = new KvStateMachine(initialMeta(), rows)
     expect(remainingOf(coordination, lease, 100)).toBe(400)

@@ -41,7 +41,8 @@ export async function checkStatus(io: DataIo, options: CommonOptions): Promise<v
   const isOneStore = store !== undefined && store !== MAIN_STORE
   const first = await (isOneStore ? locate(endpoint, store, timeout) : probeReadiness(endpoint, timeout))
   const document = (first.report ?? {}) as { stores?: StoreOffset[]; shards?: StoreOffset[] }
-  const stores = isOneStore ? (document.shards ?? [document as StoreOffset]) : (document.stores ?? [])
+  const hosted = store === MAIN_STORE ? [] : (document.stores ?? [])
+  const stores = isOneStore ? (document.shards ?? [document as StoreOffset]) : hosted
   const check = async ({ name, offset }: StoreOffset): Promise<readonly string[]> => {
     const leftMs = Math.max(1, Math.round(deadlineMs - performance.now()))
     const { isReady, text, node } = await probeReadiness(withPortOffset(endpoint, offset), leftMs)
