@@ -1,4 +1,4 @@
-// Runs the tests in three consecutive groups: unit tests, mutation tests and real clusters. Unit tests use every core,
+// Runs the tests in consecutive groups: unit tests, mutation tests and real clusters. Unit tests use every core,
 // because vitest's default of one fewer would halve a small machine. Cluster tests mostly wait, but only two files run
 // at a time, so that they do not delay each other's elections.
 //
@@ -49,6 +49,9 @@ const ISOLATED =
 
 /** The cluster tests that `npm test` includes. */
 const QUICK_CLUSTERS = ['test/system/cluster/failover.test.ts']
+/** These start a dozen processes each, so they run after the other cluster tests, and the campaign runs alone. */
+const STORES = 'test/system/cluster/store*.test.ts'
+const STORE_CAMPAIGN = 'test/system/cluster/store-campaign.test.ts'
 /** The unit tests that `npm test` includes: the core, except its slowest files, and the basics of each layer. */
 const QUICK = find(
   [
@@ -123,23 +126,30 @@ export default defineConfig(({ mode }) => {
       sequence: { groupOrder: 1 },
     },
   }
-  const clusters = {
+  const withProcesses = (name: string, groupOrder: number, include: string[], exclude: string[]) => ({
     test: {
-      name: 'cluster',
-      include: isQuick ? QUICK_CLUSTERS : ['test/system/cluster/**/*.test.ts'],
-      exclude: isRest ? QUICK_CLUSTERS : [],
+      name,
+      include,
+      exclude,
       maxWorkers: 2,
       // Built files need no transformation.
       server: { deps: { external: [/\/dist\/.*\.js$/] } },
-      sequence: { groupOrder: 2 },
+      sequence: { groupOrder },
       ...TIMEOUTS,
     },
-  }
+  })
+  const clusters = isQuick
+    ? [withProcesses('cluster', 2, QUICK_CLUSTERS, [])]
+    : [
+        withProcesses('cluster', 2, ['test/system/cluster/**/*.test.ts'], [STORES, ...(isRest ? QUICK_CLUSTERS : [])]),
+        withProcesses('stores', 3, [STORES], [STORE_CAMPAIGN]),
+        withProcesses('store-campaign', 4, [STORE_CAMPAIGN], []),
+      ]
   return {
     test: {
       reporters: RESULTS === undefined ? ['default'] : ['default', new Results(RESULTS)],
       sequence: { sequencer: LongFirst },
-      projects: [units, exploration, isolated, ...(isQuick ? [] : [mutations]), clusters].filter(
+      projects: [units, exploration, isolated, ...(isQuick ? [] : [mutations]), ...clusters].filter(
         (project) => project.test.include.length > 0,
       ),
     },

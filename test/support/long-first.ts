@@ -17,7 +17,6 @@ export const LONG: readonly string[] = [
   'test/cli/serve-process.test.ts',
   'test/system/linearizability/brute-force.test.ts',
   'test/system/cluster/store-machines.test.ts',
-  'test/system/cluster/store-campaign.test.ts',
   'test/system/cluster/docs.test.ts',
   'test/system/cluster/faults.test.ts',
   'test/system/cluster/upgrade.test.ts',
