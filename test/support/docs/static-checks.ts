@@ -46,11 +46,13 @@ function checkQuorate(words: readonly string[]): readonly string[] {
   }
   const isKnown = words.length === 0 || command !== program || /^(help|-.*|<.*|…)$/.test(words[0]!)
   const problems = isKnown ? [] : [`there is no command quorate ${words[0]}`]
+  // The help of `quorate backup` shows the options of its default subcommand.
+  const options = [...command.options, ...command.createHelp().visibleOptions(command)]
   const end = words.indexOf('--')
   for (const word of end === -1 ? words : words.slice(0, end)) {
     const flag = /^--[a-z][a-z0-9-]*/.exec(word)?.[0]
     if (flag === undefined || flag === '--help' || flag === '--version') continue
-    if (!command.options.some(({ long }) => long === flag)) problems.push(`quorate ${command.name()} has no ${flag}`)
+    if (!options.some(({ long }) => long === flag)) problems.push(`quorate ${command.name()} has no ${flag}`)
   }
   return [...problems, ...(command.name() === 'serve' ? checkSettings(settingsIn(words)) : [])]
 }
