@@ -53,6 +53,19 @@ describe('the project', () => {
       checkLinks(pages, (path) => existsSync(join(root, path))),
       'Link to an existing file, relative to the page',
     ))
+  test('has no links from the manual to pages that the package omits', () => {
+    const { files } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+    const isBelow = (path, entry) => path === entry || path.startsWith(`${entry}/`)
+    const isPackaged = (path) =>
+      files.some((entry) => isBelow(path, entry)) && !files.some((entry) => isBelow(`!${path}`, entry))
+    const manual = pages.filter(({ path }) => isPackaged(path))
+    expect(manual.length).toBeGreaterThan(5)
+    // The README says that CONTRIBUTING.md is only in the repository.
+    expectNone(
+      checkLinks(manual, (path) => isPackaged(path) || path === 'CONTRIBUTING.md'),
+      'Link only to what "files" in package.json includes',
+    )
+  })
   test('names only existing paths in code spans', () =>
     expectNone(checkPathsInCode(pages, findFiles(root, /./)), 'Correct the path'))
   test('lists every page of the manual once in the README', () =>
