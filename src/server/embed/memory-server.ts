@@ -48,6 +48,9 @@ export interface MemoryServerOptions extends Pick<HttpAppOptions, SharedOptions>
   readonly after?: HttpContext['after']
 }
 
+/** There are no sockets to read first. */
+const afterInput = (callback: () => void): void => callback()
+
 /** Each start of a node creates a new instance. */
 export class MemoryServer {
   readonly #responder: Responder
@@ -61,7 +64,8 @@ export class MemoryServer {
     const nodeFor: NodeFor = options.nodeFor ?? ((credentials, caller) => node.nodeFor(credentials, caller))
     const responder = new Responder({ node, nodeFor, log, onAssertionFailure, budget: new MemoryBudget(after) })
     const meter = new RequestMeter()
-    const handlers = handlersOf({ responder, streams: this.#streams, newLeaseId, after, wallMs }, options, meter)
+    const context = { responder, streams: this.#streams, newLeaseId, after, afterInput, wallMs }
+    const handlers = handlersOf(context, options, meter)
     const guard = new RequestGuard(responder, new HostPolicy({ isLoopback: false, allowedHosts: [] }))
     this.#responder = responder
     this.#dispatcher = new Dispatcher({ responder, meter, guard, handlers })

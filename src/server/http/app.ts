@@ -108,7 +108,7 @@ export function buildApp(options: HttpAppOptions): HttpApp {
     serveHttp2: protocolHandler && ((socket) => connect(protocolHandler, socket, connections, acceptor)),
   })
   const { newLeaseId = randomLeaseId, wallMs = Date.now } = options
-  const context: HttpContext = { responder, streams, newLeaseId, wallMs, after: systemAfter }
+  const context: HttpContext = { responder, streams, newLeaseId, wallMs, after: systemAfter, afterInput: setImmediate }
   const handlers = handlersOf(context, { ...options, gateway: protocolHandler }, meter)
   const guard = new RequestGuard(responder, new HostPolicy(options), acceptor)
   const dispatcher = new Dispatcher({ responder, meter, guard, handlers })

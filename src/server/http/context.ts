@@ -25,6 +25,8 @@ export interface HttpContext {
   readonly wallMs: () => number
   /** Schedules a one-shot timer. */
   readonly after: (delayMs: number, callback: () => void) => { cancel(): void }
+  /** Calls back once all requests that have already arrived are read. */
+  readonly afterInput: (callback: () => void) => void
 }
 
 /** Implements `after` with the system timers. */

@@ -71,11 +71,8 @@ export function keyRoutes(context: HttpContext): KeyRoutes {
       const key = keyOf(target)
       const query = queryOf(target)
       checkReadConditions(request.headers)
-      if (query !== undefined) {
-        readWithParameters(context, request, reply, key, parseQuery(query, GET_PARAMETERS))
-        return
-      }
-      readKey(responder, reply, key, DEFAULT_READ, (found) => sendReadResult(responder, request, reply, found, true))
+      if (query === undefined) readCurrent(responder, request, reply, key, DEFAULT_READ)
+      else readWithParameters(context, request, reply, key, parseQuery(query, GET_PARAMETERS))
     },
 
     put(request, reply) {
@@ -172,9 +169,24 @@ function readWithParameters(
       (error: unknown) => responder.fail(request, reply, error),
     )
   } else if (wait !== undefined) waitForChange(context, request, reply, key, { waitMs: wait, after, options })
-  else if (revision === undefined)
-    readKey(responder, reply, key, options, (found) => sendReadResult(responder, request, reply, found, true))
-  else readAt(responder, request, reply, key, revision, options)
+  else if (revision !== undefined) readAt(responder, request, reply, key, revision, options)
+  else if (options.consistency === 'linearizable') readCurrent(responder, request, reply, key, options)
+  // A stale read completes synchronously. Deferring it makes the responses of a turn leave together, like those of
+  // linearizable reads, which takes less CPU time than alternating between reading and writing sockets.
+  else
+    context.afterInput(() =>
+      responder.guarded(request, reply, () => readCurrent(responder, request, reply, key, options)),
+    )
+}
+
+function readCurrent(
+  responder: Responder,
+  request: HttpRequest,
+  reply: HttpReply,
+  key: KeyString,
+  options: NodeReadOptions,
+): void {
+  readKey(responder, reply, key, options, (found) => sendReadResult(responder, request, reply, found, true))
 }
 
 function readAt(
