@@ -70,6 +70,16 @@ it('the changes in one request are validated by their combined result', async ()
   expect(JSON.parse((await ask('GET', '/v1/auth/self', { token })).text)).toMatchObject({ account: '' })
 })
 
+it('a token can be registered again only for its own account', async () => {
+  const token = await fixture.tokenOf('shop')
+  await change({ mode: 'enforce' })
+  const register = (account, options) => ask('POST', '/v1/auth/tokens', { body: { account, token }, ...options })
+  expect(await register('admin')).toMatchObject({ code: 'CONFLICT', text: expect.stringContaining('account shop') })
+  expect(await register('admin', { token: '' })).toMatchObject({ status: 401 })
+  expect(await register('shop')).toMatchObject({ status: 200 })
+  expect(JSON.parse((await ask('GET', '/v1/auth/self', { token })).text)).toMatchObject({ account: 'shop' })
+})
+
 describe('the audit log', () => {
   it('records every rejection with the client address and token id', async () => {
     const { token, id } = JSON.parse((await ask('POST', '/v1/auth/tokens', { body: { account: 'shop' } })).text)

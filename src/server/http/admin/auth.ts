@@ -1,4 +1,5 @@
-// Routes for accounts, roles and tokens. A token appears only in the response to the request that creates it.
+// Routes for accounts, roles and tokens. Only a token's hash is stored, so the token is returned only by the request
+// that creates or registers it.
 import { ADMIN_ROLE, AUTH_LIMITS, checkAccount, checkMode, checkRole } from '../../../api/auth.ts'
 import type { AuthChange } from '../../../api/auth.ts'
 import { checkClientCommand } from '../../../api/command-validation.ts'
@@ -6,11 +7,13 @@ import type { AuthCommand } from '../../../api/commands.ts'
 import { QuorateError } from '../../../api/errors.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import { DecodeError } from '../../../lib/bytes.ts'
+import type { NodeFacade } from '../../../node/facade.ts'
 import { propose, timeoutOf, unexpected, withJson } from '../commands.ts'
 import type { RouteHandler, HttpContext } from '../context.ts'
 import { credentialsOf, newToken } from '../parsing/credentials.ts'
 import type { JsonObjectReader } from '../parsing/json-object.ts'
 import { parseQuery } from '../parsing/query.ts'
+import { DEFAULT_READ } from '../parsing/read-options.ts'
 import { queryOf } from '../parsing/target.ts'
 import type { HttpReply, HttpRequest } from '../exchange.ts'
 import type { StoreService } from '../store-service.ts'
@@ -26,7 +29,7 @@ export interface AuthRoutes {
 /** The name of the first administrator account. */
 const FIRST_ACCOUNT = 'admin'
 
-/** A request may supply a token, so that one token is valid on all shards. The format rules out passwords. */
+/** A request may supply a token, so that one token is valid on all shards. Only its format is checked. */
 const TOKEN_FORMAT = /^qt_[\w-]{43}$/
 const TOKEN_LENGTH_MAX = 256
 
@@ -64,7 +67,8 @@ export function authRoutes(context: HttpContext, stores: StoreService | undefine
         const account = document.text('account', AUTH_LIMITS.nameLengthMax)
         if (account === undefined) throw document.error('is missing', 'account')
         const { change, response } = tokenFor(account, document)
-        return { changes: [change], response }
+        const isSupplied = document.value('token') !== undefined
+        return { changes: [change], response, supplied: isSupplied ? response : undefined }
       })
     },
   }
@@ -74,6 +78,13 @@ interface AuthUpdate {
   readonly isFirst?: boolean
   readonly changes: readonly AuthChange[]
   readonly response: object
+  /** Set if the request registers an existing token. */
+  readonly supplied?: TokenOwner | undefined
+}
+
+interface TokenOwner {
+  readonly id: string
+  readonly account: string
 }
 
 function proposeAuthUpdate(
@@ -85,7 +96,7 @@ function proposeAuthUpdate(
 ): void {
   const timeout = timeoutOf(request.target)
   withJson(context, request, reply, {}, (document) => {
-    const { isFirst = false, changes, response } = checked(document, () => read(document))
+    const { isFirst = false, changes, response, supplied } = checked(document, () => read(document))
     const command: AuthCommand = { op: 'auth', isFirst, changes }
     document.close()
     checked(document, () => checkClientCommand(command))
@@ -95,10 +106,26 @@ function proposeAuthUpdate(
         if (result.kind !== 'auth-changed') throw unexpected(result, command.op)
         responder.json(reply, 200, response, result.revision, extra)
       })
+    const node = responder.nodeFor(request)
     const enforces = changes.some((change) => change.kind === 'mode' && change.mode === 'enforce')
-    if (stores === undefined || !enforces) submit()
-    else responder.whenResolved(request, reply, stores.checkAllEnforce(responder.nodeFor(request), timeout), submit)
+    if (stores !== undefined && enforces)
+      responder.whenResolved(request, reply, stores.checkAllEnforce(node, timeout), submit)
+    else if (supplied !== undefined) responder.whenResolved(request, reply, checkOwner(node, supplied, timeout), submit)
+    else submit()
   })
+}
+
+/** Registering a token again for another account would give all its holders the permissions of that account. */
+async function checkOwner(node: NodeFacade, { id, account }: TokenOwner, timeoutMs: number): Promise<void> {
+  await node.admit('admin')
+  await new Promise<void>((resolve, reject) => {
+    const done = (outcome: object): void => (outcome instanceof QuorateError ? reject(outcome) : resolve())
+    // This node may not have applied the earlier registration yet.
+    node.inspect({ ...DEFAULT_READ, timeoutMs }, () => undefined, done)
+  })
+  const owner = node.permissions().tokens.find((token) => token.id === id)?.account
+  if (owner !== undefined && owner !== account)
+    throw new QuorateError('CONFLICT', `This token belongs to the account ${owner}. Omit token to create a new one.`)
 }
 
 function checked<T>(document: JsonObjectReader, read: () => T): T {
@@ -143,16 +170,15 @@ function entriesOf(document: JsonObjectReader, name: string): [string, unknown][
   return Object.entries(value)
 }
 
-function tokenFor(account: string, document: JsonObjectReader): { change: AuthChange; response: object } {
+function tokenFor(account: string, document: JsonObjectReader): { change: AuthChange; response: TokenOwner } {
   const note = document.text('note', AUTH_LIMITS.noteLengthMax) ?? ''
   const ttlMs = document.duration('ttl', 1_000, WIRE_LIMITS.ttlMsMax) ?? 0
   const token = document.text('token', TOKEN_LENGTH_MAX) ?? newToken()
-  if (!TOKEN_FORMAT.test(token)) throw document.error('must be a token that Quorate has issued', 'token')
+  if (!TOKEN_FORMAT.test(token))
+    throw document.error('must be qt_ followed by 43 base64url characters, like a generated token', 'token')
   const { tokenId: id, hash } = credentialsOf(token)
   const createdAtMs = Date.now()
   const expiresInMs = ttlMs === 0 ? null : ttlMs
-  return {
-    change: { kind: 'token', id, token: { account, hash, note, createdAtMs, ttlMs } },
-    response: { token, id, account, expiresInMs },
-  }
+  const response = { token, id, account, expiresInMs }
+  return { change: { kind: 'token', id, token: { account, hash, note, createdAtMs, ttlMs } }, response }
 }
