@@ -8,15 +8,13 @@ import { ETCD_VERSION } from './etcd/version.ts'
 import { buildApp } from './http/app.ts'
 import type { HttpApp, HttpAppOptions } from './http/app.ts'
 import { commonNameOf } from './http/connections/client-certificate.ts'
+import type { StoreService } from './http/store-service.ts'
 import { assert } from '../lib/assert.ts'
 import type { Clock } from '../node/ports.ts'
 import type { QuorateNode } from '../node/quorate-node.ts'
 import type { MetricsExporter } from './observability/metrics.ts'
 import type { RequestReporter } from './observability/slow-requests.ts'
 import { fileShares, openFilesLimit, RELAY_SHARE } from './open-files.ts'
-import { MainStore } from './stores/main-store.ts'
-import { StoreAdmin } from './stores/store-admin.ts'
-import type { StoreAdminOptions } from './stores/store-admin.ts'
 import { uiAssets } from './ui-assets.ts'
 import type { ListeningAddress } from './running-node.ts'
 import type { Certificates } from './tls/certificates.ts'
@@ -27,7 +25,9 @@ interface HttpDependencies {
   readonly certificates: Certificates | undefined
   readonly reports: RequestReporter
   readonly clock: Clock
-  readonly store: StoreAdminOptions['store']
+  readonly stores: StoreService
+  /** True for the node of an additional store. */
+  readonly isStore: boolean
 }
 
 /** Loads the metrics library on the first scrape. */
@@ -59,7 +59,7 @@ export function appOf(
   dependencies: HttpDependencies,
 ): HttpApp {
   const { advertise, listen, allowedOrigins = [], tls } = config
-  const { scheduler, certificates, reports, clock, store } = dependencies
+  const { scheduler, certificates, reports, clock, stores, isStore } = dependencies
   const certifiedOf = (connection: unknown) => {
     const commonName = tls?.clientAccount === 'common-name' ? commonNameOf(connection) : undefined
     return commonName === undefined ? undefined : { commonName }
@@ -69,13 +69,13 @@ export function appOf(
     nodeFor: (credentials, caller, onFault) => node.nodeFor(credentials ?? certifiedOf(caller), caller, onFault),
     backupStatus: () => scheduler?.status,
     metrics: metricsOf(config, node, dependencies),
-    stores: new StoreAdmin(new MainStore(node, clock), { port: listen.port, store }),
+    stores,
     observer: reports,
     protocolHandler: (host) => openEtcd(host, clock),
     log: logger,
     versions: { release: VERSION, node: process.version, etcd: ETCD_VERSION },
     isLoopback: isLoopback(listen.host),
-    allowedHosts: ownUrls(config, store !== undefined).map((url) => new URL(url).hostname),
+    allowedHosts: ownUrls(config, isStore).map((url) => new URL(url).hostname),
     // Behind a TLS-terminating proxy, the advertised URL is still the node's own origin.
     allowedOrigins: advertise?.startsWith('https:') === true ? [...allowedOrigins, advertise] : allowedOrigins,
     isEmbeddable: allowedOrigins.length > 0,

@@ -11,7 +11,10 @@ import { findJoinTarget, retireUnusableDirectory } from './bootstrap.ts'
 import { BackupScheduler } from '../backup/schedule/scheduler.ts'
 import { openArchive } from '../backup/schedule/open-archive.ts'
 import type { HttpApp } from './http/app.ts'
+import type { StoreService } from './http/store-service.ts'
 import type { ListeningAddress, RunningNode } from './running-node.ts'
+import { MainStore } from './stores/main-store.ts'
+import { StoreAdmin } from './stores/store-admin.ts'
 import { assert } from '../lib/assert.ts'
 import { Prng } from '../lib/prng.ts'
 import { recordHash, rowHash } from '../kv/digest.ts'
@@ -51,6 +54,7 @@ export interface OpenPorts {
 /** A running node, with access to its internals for code in the same process. */
 export interface StartedNode extends Pick<RunningNode, 'failed' | 'close'> {
   readonly node: QuorateNode
+  readonly stores: StoreService
   readonly httpAddress: ListeningAddress | undefined
   readonly peerAddress: ListeningAddress | undefined
   /** Opens the client port and starts scheduled backups. Call it only on the node of an additional store. */
@@ -148,7 +152,9 @@ async function start(
 
   const scheduler = await backupSchedulerOf(config, node, logger)
   const http = hasHttp ? await loadModule(import('./http-port.ts')) : undefined
-  const app = http?.appOf(config, node, logger, { scheduler, certificates, reports, clock: systemClock, store })
+  const stores = new StoreAdmin(new MainStore(node, systemClock), { port: config.listen.port, store })
+  const services = { scheduler, certificates, reports, stores, clock: systemClock, isStore: store !== undefined }
+  const app = http?.appOf(config, node, logger, services)
   closers.push(async () => app?.server.close())
   await node.start()
   const listen = async (): Promise<void> => {
@@ -158,6 +164,7 @@ async function start(
   if (store === undefined) await listen()
   return {
     node,
+    stores,
     listen,
     backupStatus: () => scheduler?.status,
     httpAddress: store === undefined ? app && http?.addressOf(app) : config.listen,

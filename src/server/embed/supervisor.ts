@@ -31,7 +31,7 @@ export class InProcessSupervisor {
     const started = await startWith(this.#config, this.#log, this.#ports)
     const versions = { release: VERSION, node: process.version }
     this.#started = started
-    this.#server = new MemoryServer({ node: started.node, logger: this.#log, versions })
+    this.#server = new MemoryServer({ node: started.node, stores: started.stores, logger: this.#log, versions })
     void started.failed.then((error) => this.#onStopped(started, error))
   }
 

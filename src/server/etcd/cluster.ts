@@ -45,8 +45,10 @@ async function nameOf({ store }: RpcContext, id: string): Promise<string> {
 export const changeMember =
   (action: Exclude<MemberChange['action'], 'replace'>) =>
   async (context: RpcContext, { ID: id }: Decoded<typeof MemberRequest>) => {
-    const names = [await nameOf(context, id)]
-    await context.node.changeMembers({ action, names }, timeLeft(context))
+    const { node, store } = context
+    const change = { action, names: [await nameOf(context, id)] }
+    const timeoutMs = timeLeft(context)
+    await (store.stores?.changeMembers(node, change, timeoutMs) ?? node.changeMembers(change, timeoutMs))
     return members(context)
   }
 

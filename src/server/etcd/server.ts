@@ -36,6 +36,7 @@ export class EtcdServer {
   readonly node: NodeFacade
   /** The source of time and timers for all services, so that they run in the simulation. */
   readonly clock: Clock
+  readonly stores: ProtocolHost['stores']
   readonly lockQueues: LockQueues
   readonly renewals: RenewalScheduler
   readonly #host: ProtocolHost
@@ -45,6 +46,7 @@ export class EtcdServer {
   constructor(host: ProtocolHost, clock: Clock) {
     this.node = host.node
     this.clock = clock
+    this.stores = host.stores
     this.lockQueues = new LockQueues(host.node)
     this.renewals = new RenewalScheduler(clock)
     this.#host = host

@@ -128,8 +128,9 @@ export function buildApp(options: HttpAppOptions): HttpApp {
   return { server, listen, drain, useCredentials: (credentials) => acceptor?.useCredentials(credentials) }
 }
 
-const protocolHostOf = ({ node }: HttpAppOptions, responder: Responder, meter: RequestMeter): ProtocolHost => ({
+const protocolHostOf = ({ node, stores }: HttpAppOptions, responder: Responder, meter: RequestMeter): ProtocolHost => ({
   node,
+  stores,
   budget: responder.memory.budget,
   nodeFor: (credentials, caller) => responder.nodeOf(credentials, caller),
   measure: (name, traceparent) => {

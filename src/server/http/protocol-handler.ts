@@ -8,6 +8,7 @@ import type { ResponseOutput, ResponsePieces } from '../budget/output.ts'
 import type { Caller, TokenCredentials, NodeFacade } from '../../node/facade.ts'
 import type { RequestRecord } from './responses/request-meter.ts'
 import type { TrackedConnection } from './connections/connections.ts'
+import type { StoreService } from './store-service.ts'
 
 /** The measurements that a protocol handler records for one call. */
 export type RequestMeasurement = Pick<RequestRecord, 'isWaiting' | 'code' | 'timing' | 'responded'>
@@ -17,6 +18,8 @@ export interface ProtocolHost {
   /** The node without permission checks. Use it only for information that every client may see. */
   readonly node: NodeFacade
   readonly budget: MemoryBudget
+  /** If present, membership changes must go through it, because they can affect other stores. */
+  readonly stores?: StoreService | undefined
   /** Applies a client's permissions to the node. If `caller` is a socket, an exception in a node callback closes it. */
   nodeFor(credentials: TokenCredentials | undefined, caller?: Caller): NodeFacade
   /**

@@ -20,10 +20,10 @@ export const LAYERS: Readonly<Record<string, readonly Layer[]>> = {
     ['index.ts'],
   ],
   'server/http': [
-    ['limits.ts', 'exchange.ts'],
+    ['limits.ts', 'exchange.ts', 'store-service.ts'],
     ['parsing', 'connections'],
     ['responses'],
-    ['context.ts', 'protocol-handler.ts', 'store-service.ts'],
+    ['context.ts', 'protocol-handler.ts'],
     ['commands.ts', 'openapi'],
     ['history'],
     ['keys', 'coordination', 'admin'],

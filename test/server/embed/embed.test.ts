@@ -90,6 +90,8 @@ test('three embedded nodes form a cluster and open only their peer ports', async
   expect(servers() - before).toBe(3)
   await nodes[0].client().put('a', '1')
   expect((await nodes[2].client().get('a')).text()).toBe('1')
+  // The same service rejects the removal of a member that hosts stores.
+  expect((await nodes[1].client().stores.list()).machines.map(({ name }) => name)).toEqual(['n1', 'n2', 'n3'])
   await Promise.all(nodes.map((node) => node.close()))
   expect(servers()).toBe(before)
 })

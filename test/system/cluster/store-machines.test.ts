@@ -148,6 +148,13 @@ it('a machine that is replaced by another one passes its stores to it', async ()
 it('a member cannot be removed until its stores have moved', async () => {
   const rejected = await quorate('member', 'remove', 'n3', 'n4')
   expect(rejected).toMatchObject({ exitCode: 1, stderr: expect.stringMatching(/n4.*orders/) })
+  const etcd = (method, request) =>
+    fetch(`${cluster.machine('n2').url}/v3/cluster/member/${method}`, {
+      method: 'POST',
+      body: JSON.stringify(request),
+    }).then((response) => response.json())
+  const { ID } = (await etcd('list', {})).members.find(({ name }) => name === 'n4')
+  expect(await etcd('remove', { ID })).toMatchObject({ code: 9, message: expect.stringContaining('n4 hosts orders') })
   expect((await cluster.list()).machines.map(({ name }) => name)).toEqual(expect.arrayContaining(['n3', 'n4']))
   await cluster.moveStore('orders', 'n4', 'n2')
   expect(await quorate('member', 'remove', 'n3', 'n4')).toMatchObject({ exitCode: 0 })
