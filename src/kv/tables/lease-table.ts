@@ -281,15 +281,15 @@ export class LeaseTable {
   }
 
   /** Moves a key from its current lease to another one. Either may be undefined. */
-  #move(given: KeyString, from: LeaseRecord | undefined, to: LeaseRecord | undefined): void {
+  #move(requestedKey: KeyString, from: LeaseRecord | undefined, to: LeaseRecord | undefined): void {
     // Overwriting the key's entry in `#leaseOf` is faster than deleting and adding it, but keeps the entry's string.
     // The new lease must then use that string too, or the key would be in memory twice.
-    const kept = to === undefined ? undefined : from?.keys.only
-    const key = kept ?? given
+    const storedKey = to === undefined ? undefined : from?.keys.only
+    const key = storedKey ?? requestedKey
     if (from !== undefined) {
       this.#touch(from, key, true)
       from.keys.delete(key)
-      if (kept === undefined) this.#leaseOf.delete(key)
+      if (storedKey === undefined) this.#leaseOf.delete(key)
       this.#quota.countKey(from.leaseClass, key, -1)
     }
     if (to === undefined) return

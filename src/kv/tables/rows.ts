@@ -54,7 +54,7 @@ const ID_UNITS = 8
 
 export const leaseRow = (lease: LeaseId): RowKey => `ll${idUnits(lease)}`
 /** The common prefix of all attachment rows of a lease, given the key of the lease's row. The attached key follows. */
-export const attachmentPrefix = (ofLease: RowKey): RowKey => `lk${ofLease.slice(2)}`
+export const attachmentPrefix = (leaseRowKey: RowKey): RowKey => `lk${leaseRowKey.slice(2)}`
 export const sessionRow = (session: SessionId): RowKey => `ss${idUnits(session)}`
 /** The row that holds a session's results from one entry. */
 export const resultsRow = (session: SessionId, index: number): RowKey => `sr${idUnits(session)}${numberUnits(index)}`

@@ -33,7 +33,7 @@ export interface RpcContext {
   readonly authority: string | undefined
   /** Receives the timing of a write, for metrics and logs. */
   readonly measured: RequestMeasurement
-  /** Set if the response combines several ranges. One of them must then not use the memory that the others need. */
+  /** True if the response combines several ranges. None is then kept encoded, which could starve the others. */
   readonly hasSeveralRanges?: boolean
 }
 

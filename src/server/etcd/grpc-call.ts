@@ -26,8 +26,8 @@ const RESPONSE_HEADERS = { ':status': 200, 'content-type': GRPC }
 /** Node.js copies the options and then sets `endStream`, which is slow unless the property already exists. */
 const RESPONSE_OPTIONS = { endStream: false, waitForTrailers: true, sendDate: false }
 /**
- * A unary call is closed when its client has neither sent nor read for this long. The value exceeds the longest
- * deadline that a call can have.
+ * A unary call is closed when its client has neither sent nor read for this long, counted from the connection's next
+ * ping at the earliest. The value exceeds the longest deadline that a call can have.
  */
 const STALLED_MS = 90_000
 /** After the status is sent, the client has this long to close its side of the stream. */
@@ -50,8 +50,8 @@ export interface CallOwner {
 /** A call whose stream is open, as its connection sees it. */
 export interface OpenCall extends SlotHolder {
   /**
-   * Starts the stall timer of a unary call, unless a timer is running. The connection calls this periodically, because
-   * most calls end within milliseconds and a timer for each of them would be expensive.
+   * Starts the stall timer if this is a unary call without one. The connection calls this periodically, because most
+   * calls end within milliseconds and a timer for each of them would be expensive.
    */
   startStallTimer(): void
   /** Must be called when the stream has closed. */

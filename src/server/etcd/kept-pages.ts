@@ -13,7 +13,7 @@ export type KeyValues = readonly Encodable<KeyValue>[]
 
 /** A call keeps at most this many bytes of entries as objects. */
 export const KEPT_BYTES_MAX = 8 * 1_048_576
-/** A larger page has few entries, so reading it again costs little more than copying it. */
+/** The largest encoded page. A larger one has few entries, so rereading it costs little more than copying it. */
 const ENCODED_PAGE_BYTES_MAX = 512 * 1_024
 
 /** The memory that entries occupy as objects. */

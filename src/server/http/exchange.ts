@@ -45,7 +45,7 @@ export interface IncomingRequest {
   readonly route: string
   readonly headers: RequestHeaders
   readonly connection: HttpConnection
-  /** Handlers read it with `afterBody`, which enforces the size limit and the memory budget. */
+  /** Handlers read it with `afterBody`, which enforces the size limit and reserves memory for a stream. */
   readonly body: Uint8Array | BodyStream
 }
 

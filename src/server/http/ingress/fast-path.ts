@@ -34,9 +34,9 @@ class FastPathConnection implements TrackedConnection, ReplyOwner {
   readonly #options: FastPathOptions
   /** The head of the latest request. */
   #head: RequestHead | undefined
-  /** Set until the socket has accepted the response. */
+  /** The current response, until the socket has accepted it. */
   #reply: SocketReply | undefined
-  /** Set until the whole body has arrived, which can be after an error response. */
+  /** The body that is still arriving, possibly after an error response. */
   #body: SocketBody | undefined
   #bodyTimer: NodeJS.Timeout | undefined
   /** Bytes that follow the request in progress. */
@@ -186,7 +186,7 @@ class FastPathConnection implements TrackedConnection, ReplyOwner {
     if (this.#abandonRequest()) this.#options.protocolErrors.onRequestTimeout(this.socket)
   }
 
-  /** Gives up an incomplete request. Returns true if an error can be sent, and otherwise closes the connection. */
+  /** Abandons an incomplete request. Returns true if an error can still be sent; otherwise closes the connection. */
   #abandonRequest(): boolean {
     // A request that was rejected before its body arrived must not get a second response.
     const canRespond = this.socket.writable && (this.#head === undefined || this.#reply?.headersSent === false)

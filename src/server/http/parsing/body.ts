@@ -1,4 +1,5 @@
-// Reads request bodies of any content type. Each body has a size limit and is charged to the memory budget.
+// Reads request bodies of any content type. Each has a size limit, and one that arrives in several chunks is charged
+// to the memory budget.
 import { QuorateError } from '../../../api/errors.ts'
 import { SLICE_BYTES, SMALL_BYTES } from '../../budget/limits.ts'
 import type { Reservation } from '../../budget/memory-budget.ts'

@@ -87,6 +87,7 @@ export class RequestMeter {
 
 const OTHER = 'other'
 
+/** The measurements of one request. */
 export class RequestRecord implements RequestRecorder {
   readonly #meter: RequestMeter
   #counts: RouteCounts | undefined

@@ -88,7 +88,7 @@ export class RowEncoder {
   }
 }
 
-/** One buffer for each length. The engine takes whole buffers, and even a view costs more than a short row. */
+/** Holds one buffer per length. The engine takes whole buffers, and a view costs more than encoding a short row. */
 class ReusedBuffers {
   readonly #buffers = Array.from<Buffer | undefined>({ length: REUSED_BYTES_MAX + 1 })
 
