@@ -1,5 +1,5 @@
 // Tests the output and exit codes of `quorate member` against a node with scripted membership.
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { json, problem, reset, ScriptedCluster } from '../support/scripted-node.ts'
 import type { Step } from '../support/scripted-node.ts'
 import { run } from './data-harness.ts'
@@ -294,6 +294,16 @@ describe('--wait', () => {
     expect([stdout.toString(), stderr]).toEqual(['n4 is a standby: with 4 voters it would survive no more\n', ''])
     const asJson = await quorate(['add', 'n4', '--wait', '--json'])
     expect(JSON.parse(asJson.stdout.toString())).toMatchObject({ member: { name: 'n4', standby: true }, tolerance: 1 })
+  })
+
+  test('logs its progress without a terminal', async () => {
+    const now = performance.now.bind(performance)
+    const clock = vi.spyOn(performance, 'now').mockImplementation(() => now() + cluster.requests.length * 5_000)
+    onTestFinished(() => clock.mockRestore())
+    const joined = viewOf([...three, learner('n4', 'it lacks 7 entries')])
+    cluster.script(joined, joined, joined, viewOf([...three, member('n4')]))
+    const { stderr } = await quorate(['add', 'n4', '--wait', '--timeout', '1m'])
+    expect(stderr).toBe('n4 has joined: it lacks 7 entries\n')
   })
 
   test('omits the reason for a standby if the leader gives none', async () => {

@@ -6,6 +6,7 @@ import type { StoreStatus } from '../../src/api/json/stores.ts'
 import { stores as checkStores } from '../../src/cli/doctor/checks/stores.ts'
 import { MetricSamples } from '../../src/cli/doctor/samples.ts'
 import { planBalance } from '../../src/cli/stores/balance.ts'
+import { unauthenticated } from '../../src/node/errors.ts'
 import { json, ok, problem, ScriptedCluster } from '../support/scripted-node.ts'
 import type { Step } from '../support/scripted-node.ts'
 import { run } from './data-harness.ts'
@@ -209,12 +210,83 @@ test('create prints the token before it waits, and gives up with exit code 6 if 
   expect(stderr).toMatch(/gave up waiting for a \(starting\).*n3 cannot be reached/)
 })
 
+/** Makes each listing take this long on the clock of the command. */
+function slowListings(stepMs: number, storeAt: (nth: number) => readonly StoreStatus[]): Step {
+  const now = performance.now.bind(performance)
+  let listings = 0
+  vi.spyOn(performance, 'now').mockImplementation(() => now() + listings * stepMs)
+  return (...args) => listOf(...storeAt(++listings))(...args)
+}
+
+const on = (...names: string[]) => names.map((machine) => ({ machine, pid: 1 }))
+const moving = (facts: Partial<StoreStatus>) => store('a', ['n2'], { health: 'moving', voters: ['n1'], ...facts })
+const move = async (listing: Step) => {
+  const { quorate } = await scripted({ '/v1/stores/a/move': json(200, store('a', ['n2'])), '/v1/stores': listing })
+  return quorate('store', 'move', 'a', 'n1', 'n2', '--timeout', '60s')
+}
+
+describe('store move', () => {
+  test('logs each step without a terminal, and waits while data is copied', async () => {
+    const copying = moving({ nodes: on('n1', 'n2') })
+    const steps = [
+      store('a', ['n1']),
+      moving({ nodes: on('n1') }),
+      copying,
+      copying,
+      copying,
+      moving({ nodes: on('n1', 'n2'), voters: ['n2'] }),
+      store('a', ['n2']),
+    ]
+    const { exitCode, stderr } = await move(slowListings(40_000, (nth) => [steps[nth - 1]!]))
+    const lines = ['starting on n2', 'copying to n2', 'leaving n1'].map(
+      (step) => `waiting for a (${step}) to move to n2\n`,
+    )
+    expect([exitCode, stderr]).toEqual([0, lines.join('')])
+  })
+
+  test('gives up if the new node does not run, although its machine does', async () => {
+    const failed = moving({ nodes: on('n1'), problems: ['On n2: the node exited and is not restarted.'] })
+    expect(await move(slowListings(40_000, () => [failed]))).toMatchObject({
+      exitCode: 6,
+      stderr: expect.stringMatching(/gave up .* is not restarted/),
+    })
+  })
+
+  test('says so if the store is dropped in the meantime', async () => {
+    expect(await move(slowListings(0, (nth) => (nth === 1 ? [store('a', ['n1'])] : [])))).toMatchObject({
+      exitCode: 3,
+      stderr: expect.stringContaining('a was dropped while'),
+    })
+  })
+})
+
+test.each(['list', 'balance'])('store %s rejects the endpoints of another store', async (command) => {
+  const list = { self: { name: 'a', offset: 100 }, current: true, machines: [], stores: [] }
+  const { quorate } = await scripted({ '/v1/stores': json(200, list) })
+  expect(await quorate('store', command)).toMatchObject({
+    exitCode: 2,
+    stderr: expect.stringContaining('--endpoints names the store a'),
+  })
+})
+
+test.each([['get', 'a'], ['status'], ['store', 'list']])('%s tells an invalid token from none', async (...args) => {
+  const { main, quorate } = await scripted({})
+  main.step = problem('UNAUTHENTICATED', { detail: unauthenticated().message })
+  expect((await quorate(...args)).stderr).toContain('pass --token-file')
+  vi.stubEnv('QUORATE_TOKEN', 'of-events')
+  onTestFinished(() => void vi.unstubAllEnvs())
+  const { stderr, exitCode } = await quorate(...args)
+  expect([exitCode, stderr]).toEqual([1, expect.stringContaining('the token in QUORATE_TOKEN is not valid')])
+  expect(stderr).not.toMatch(/pass --token-file|of-events/)
+})
+
 test.each([
   [['store', 'create', 'Orders'], /lowercase letters/],
   [['store', 'create', 'main'], /cannot be created or dropped/],
   [['store', 'drop', 'events.1'], /use the name events/],
   [['store', 'drop', 'events'], /add --yes/],
   [['member', 'remove', 'n1', '--store', 'a'], /applies to the whole cluster/],
+  [['upgrade', 'finish', '--store', 'a'], /applies to the whole cluster/],
 ])('%j is invalid usage, and sends nothing', async (args, expected) => {
   const { cluster, quorate } = await scripted({})
   expect(await quorate(...args)).toMatchObject({ exitCode: 2, stderr: expect.stringMatching(expected) })

@@ -76,11 +76,12 @@ ${EXIT_CODES}`
 
 const RESCUE_HELP = `
 Use this command if all admin tokens are lost. It grants no new power: the peer secret already gives full access.
-With --store, --peer must include a machine that hosts the store, or one for each shard. Give the peer ports of main.
+With --store, the store is looked up at --endpoints. In --peer, give the peer address of main on a machine that hosts
+the store, or on one for each shard.
 
 Examples:
   quorate auth rescue --peer 10.0.0.1:7701 --peer-secret-file secret --output admin.token
-  quorate auth rescue --store events --peer 10.0.0.1:7701,10.0.0.4:7701 --peer-secret-file secret
+  quorate auth rescue --store orders --endpoints 10.0.0.1:7700 --peer 10.0.0.4:7701 --peer-secret-file secret
 
 Exit codes: 0 success, 1 rejected, 2 invalid usage, 5 node unavailable.`
 

@@ -16,7 +16,7 @@ import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { CommandFailure, EXIT, writeJson } from '../shared/output.ts'
-import { isMain, runCommand } from '../shared/run-command.ts'
+import { invalidTokenText, isMain, runCommand } from '../shared/run-command.ts'
 import type { CommandContext, SelectedStore } from '../shared/run-command.ts'
 import { tableText } from '../shared/table.ts'
 import { applyToAll } from './all-shards.ts'
@@ -179,7 +179,7 @@ export const self = (io: DataIo, options: CommonOptions): Promise<void> =>
       throw new CommandFailure(
         'UNAUTHENTICATED',
         EXIT.notApplied,
-        'no valid token was given; set --token-file or QUORATE_TOKEN',
+        invalidTokenText(options) ?? 'no token was given; set --token-file or QUORATE_TOKEN',
       )
     else if (found.mode === 'off') await write(io.stdout, 'authentication is off; no token is required\n')
     else await write(io.stdout, `${found.account}: ${found.roles.join(', ') || 'no role'}\n`)

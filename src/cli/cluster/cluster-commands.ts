@@ -2,7 +2,7 @@
 // are loaded on demand.
 import type { Command } from 'commander'
 import type { DataIo } from '../shared/data-io.ts'
-import { wholeNumber, withCommonOptions } from '../shared/data-options.ts'
+import { wholeNumber, withClusterOptions, withCommonOptions } from '../shared/data-options.ts'
 import type { CommonOptions, StatusCommandOptions } from '../shared/data-options.ts'
 import type { FinishOptions } from './upgrade.ts'
 
@@ -107,7 +107,7 @@ export function registerUpgrade(program: Command, io: DataIo): void {
     const { status } = await import('./upgrade.ts')
     await status(io, options)
   })
-  withCommonOptions(
+  withClusterOptions(
     upgrade
       .command('finish')
       .summary('enable the features of the new release')

@@ -13,6 +13,7 @@ import { toleranceText } from './members.ts'
 import { CommandFailure, EXIT, writeJson } from '../shared/output.ts'
 import { runCommand } from '../shared/run-command.ts'
 import type { CommandContext } from '../shared/run-command.ts'
+import { WaitLine } from '../shared/wait-line.ts'
 import { isPlaced, storesOf, waitForStores } from '../stores/store-health.ts'
 
 export interface NewMemberOptions extends CommonOptions {
@@ -118,13 +119,13 @@ async function waitFor(
   expected: ExpectedMember,
   { json }: CommonOptions,
 ): Promise<number> {
-  const isShown = io.stderr.isTTY === true && json !== true
+  const line = new WaitLine(io.stderr, json)
   try {
     for (;;) {
       const cluster = await pollCluster(client, signal)
       const member = cluster && find(cluster, expected)
       if (cluster !== undefined && member !== undefined && isSettled(cluster, expected, member)) {
-        if (isShown) await write(io.stderr, ERASE)
+        await line.end()
         if (json === true) await writeJson(io, { member, tolerance: cluster.tolerance })
         else await write(io.stdout, `${outcome(cluster, member)}\n`)
         return EXIT.ok
@@ -132,17 +133,15 @@ async function waitFor(
       const returned = cluster?.members.find(({ id, reachable }) => id === expected.lostId && reachable === true)
       if (returned !== undefined)
         throw notApplied('CONFLICT', `${returned.name} is reachable again, so it was not replaced`)
-      if (isShown) await write(io.stderr, `${ERASE}${progress(expected.name, cluster, member)}`)
+      await line.show(progress(expected.name, cluster, member))
       // After an abort, the next poll rejects.
       await pause(POLL_MS, undefined, { signal }).catch(() => {})
     }
   } catch (error) {
-    if (isShown) await write(io.stderr, ERASE)
+    await line.end()
     throw error
   }
 }
-
-const ERASE = '\r\u001B[K'
 
 /** Resolves with undefined while no node responds. */
 async function pollCluster(client: Client, signal: AbortSignal): Promise<ClusterStatus | undefined> {
@@ -172,7 +171,6 @@ function outcome({ members, tolerance }: ClusterStatus, { name, kind, waitsFor }
 
 function progress(name: string, cluster: ClusterStatus | undefined, member: MemberStatus | undefined): string {
   if (cluster === undefined) return 'no node responds'
-  if (member === undefined)
-    return `waiting for ${name} to join; if it is running, its log shows the reason for the delay`
+  if (member === undefined) return `waiting for ${name} to join; if it is already running, check its log`
   return `${name} has joined${member.waitsFor === null ? '' : `: ${member.waitsFor}`}`
 }

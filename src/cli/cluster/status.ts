@@ -5,7 +5,7 @@ import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { errorJson, EXIT, exitCodeOf, printable, writeJson } from '../shared/output.ts'
-import { runCommand } from '../shared/run-command.ts'
+import { runCommand, withTokenAdvice } from '../shared/run-command.ts'
 import type { CommandContext } from '../shared/run-command.ts'
 import { storesOrError } from '../stores/store-health.ts'
 import { tableText } from '../shared/table.ts'
@@ -36,7 +36,7 @@ export const status = (io: DataIo, options: CommonOptions): Promise<void> =>
     const { client, signal } = context
     const statuses = await Promise.all(client.endpoints.map((endpoint) => fetchStatus(client, endpoint, signal)))
     const failures = statuses.flatMap(({ endpoint, result }) =>
-      result instanceof ClientError ? [`${endpoint}: ${printable(result.message)}\n`] : [],
+      result instanceof ClientError ? [`${endpoint}: ${printable(withTokenAdvice(result.message, options))}\n`] : [],
     )
     const notes = statuses.flatMap(({ endpoint, result }) =>
       result instanceof ClientError || result.change === undefined

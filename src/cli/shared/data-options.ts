@@ -126,12 +126,12 @@ export const withClusterOptions = (command: Command, timeoutOf?: string): Comman
   withConnectionOptions(command, timeoutOf).addOption(
     new Option('--store <NAME>').hideHelp().argParser(() => {
       throw new InvalidArgumentError(
-        'This command applies to the whole cluster. To change the machines of a store, use quorate store move.',
+        'This command applies to the whole cluster. For the commands that manage stores, see quorate store --help.',
       )
     }),
   )
 
-const withConnectionOptions = (
+export const withConnectionOptions = (
   command: Command,
   timeoutOf = TIMEOUT,
   timeoutMs: number = WIRE_LIMITS.timeoutMsDefault,
@@ -238,7 +238,9 @@ export function wholeNumber(text: string): number {
 
 export function storeName(text: string): string {
   if (STORE_OR_SHARD_NAME.test(unquoted(text))) return unquoted(text)
-  throw new InvalidArgumentError('It must have up to 32 lowercase letters, digits or dashes, and start with a letter.')
+  throw new InvalidArgumentError(
+    'It must have up to 32 lowercase letters, digits or dashes, and start with a letter. A shard is named like events.0.',
+  )
 }
 
 export function memberName(text: string): string {

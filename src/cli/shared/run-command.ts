@@ -8,6 +8,7 @@ import type { ClientOptions, RangeOptions, StoreLocation } from '../../client/in
 import { withPortOffset } from '../../client/network/endpoint-address.ts'
 import { UndiciTransport } from '../../client/network/undici-transport.ts'
 import { fromBase64url } from '../../lib/bytes.ts'
+import { unauthenticated } from '../../node/errors.ts'
 import { OutputError } from './data-io.ts'
 import type { DataIo } from './data-io.ts'
 import type { CommonOptions, RangeCommandOptions } from './data-options.ts'
@@ -83,6 +84,7 @@ export async function runCommand(
   } catch (error) {
     const failure = error instanceof OutputError ? new CommandFailure('OUTPUT', EXIT.notApplied, error.message) : error
     if (!(failure instanceof ClientError) && !(failure instanceof CommandFailure)) throw failure
+    if (options.json !== true) failure.message = withTokenAdvice(failure.message, options)
     await reportError(io, failure, options.json === true, { ...(isMain(options) ? {} : STORE_HINTS), ...hints })
     exitCode = failure instanceof ClientError ? exitCodeOf(failure) : failure.exitCode
   } finally {
@@ -146,6 +148,17 @@ function identityOf(tokenFile: string | undefined): Pick<ClientOptions, 'name' |
   if (tokenFile !== undefined) return { tokenFile }
   return token === '' ? { name: userName() } : { token }
 }
+
+/** Says that the command's token is not valid, and where it came from. Returns undefined if there is no token. */
+export function invalidTokenText({ tokenFile }: CommonOptions): string | undefined {
+  if ('name' in identityOf(tokenFile)) return undefined
+  const reasons = 'it is mistyped, expired or revoked, or belongs to another store or cluster'
+  return `the token in ${tokenFile ?? 'QUORATE_TOKEN'} is not valid: ${reasons}`
+}
+
+/** A node gives the same advice for a missing token and for an invalid one. Replaces it if a token was sent. */
+export const withTokenAdvice = (message: string, options: CommonOptions): string =>
+  message.replace(unauthenticated().message, (advice) => invalidTokenText(options) ?? advice)
 
 /** Returns the user and host name, such as `ada@laptop`. */
 function userName(): string {

@@ -36,7 +36,7 @@ Problems are described on stderr. Use quorate doctor for an exit code that refle
 Example:
   quorate store list
 
-Exit codes: 0 success, 1 rejected, 5 cluster unavailable.`
+Exit codes: 0 success, 1 rejected, 2 invalid usage, 5 cluster unavailable.`
 
 const MOVE_HELP = `
 The store stays available. FROM keeps its vote until TO has caught up. After Ctrl-C, the move continues.

@@ -2,15 +2,20 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { ClientError } from '../../client/index.ts'
 import type { StoreList, StoreStatus } from '../../client/index.ts'
-import { write } from '../shared/data-io.ts'
-import { printable } from '../shared/output.ts'
+import { CommandFailure, EXIT } from '../shared/output.ts'
 import type { CommandContext } from '../shared/run-command.ts'
+import { WaitLine } from '../shared/wait-line.ts'
 
 const POLL_MS = 250
-/** Without a terminal, progress is printed at most this often, and only if it has changed. */
-const LOG_MS = 5_000
 const STALLED_MS = 60_000
-const ERASE = '\r\u001B[K'
+
+/** Reads the catalog. Rejects if the endpoints are those of another store, which would report an empty one. */
+export async function listOfMain({ client, signal }: CommandContext): Promise<StoreList> {
+  const list = await client.stores.list({ signal })
+  if (list.self.offset === 0) return list
+  const message = `--endpoints names the store ${list.self.name}; use those of main`
+  throw new CommandFailure('BAD_PARAMETER', EXIT.usage, message)
+}
 
 /** Lists the stores. Older releases and embedded nodes have none; the client reports them as CONFLICT. */
 export async function storesOf({ client, signal }: CommandContext): Promise<readonly StoreStatus[]> {
@@ -40,7 +45,7 @@ export interface StoreWait {
   readonly pending: (stores: readonly StoreStatus[]) => readonly StoreStatus[]
   /** The expected state, for messages: `to become healthy`. */
   readonly goal: string
-  /** The stores copy data, which may take any time while they have a leader and their machines are up. */
+  /** The stores copy data, which may take any time while they have a leader and a node on each of their machines. */
   readonly isCopying?: true
   readonly json: true | undefined
 }
@@ -48,41 +53,45 @@ export interface StoreWait {
 /** Polls until no store is pending, and returns all stores. Fails after a minute without progress. */
 export async function waitForStores(context: CommandContext, wait: StoreWait): Promise<readonly StoreStatus[]> {
   const { io, signal } = context
-  const isShown = io.stderr.isTTY === true && wait.json !== true
+  const line = new WaitLine(io.stderr, wait.json)
   let [fewest, progressAtMs] = [Infinity, performance.now()]
-  let logged = { text: '', atMs: performance.now() }
   try {
     for (;;) {
       const list = await poll(context)
       const pending = list && wait.pending(list.stores)
       if (list !== undefined && pending?.length === 0) return list.stores
-      const isCopying = wait.isCopying === true && pending?.some((store) => canCopy(store, list!)) === true
+      const isCopying = wait.isCopying === true && pending?.some(canCopy) === true
       if (isCopying || (pending?.length ?? Infinity) < fewest) progressAtMs = performance.now()
       fewest = Math.min(fewest, pending?.length ?? Infinity)
-      const names = pending?.map(({ name, health }) => `${name} (${health})`).join(', ') ?? 'a majority of main'
+      const names = pending?.map((store) => `${store.name} (${stateText(store)})`).join(', ') ?? 'a majority of main'
       const text = `waiting for ${names}${pending === undefined ? '' : ` ${wait.goal}`}`
       const problems = [...new Set(pending?.flatMap((store) => store.problems))]
       if (performance.now() - progressAtMs > STALLED_MS) {
         const message = [`gave up ${text} after ${STALLED_MS / 1_000} s without progress.`, ...problems].join(' ')
         throw new ClientError('TIMEOUT', message, { outcome: 'unknown', retryable: true })
       }
-      // A line that wraps could not be erased.
-      const line = printable([text, ...problems].join(': ')).slice(0, (io.stderr.columns ?? 80) - 1)
-      if (isShown) await write(io.stderr, `${ERASE}${line}`)
-      else if (wait.json !== true && text !== logged.text && performance.now() - logged.atMs >= LOG_MS) {
-        logged = { text, atMs: performance.now() }
-        await write(io.stderr, `${printable(text)}\n`)
-      }
+      await line.show(problems.length === 0 ? text : `${text}: ${problems.join(' ')}`)
       // After an abort, the next poll rejects.
       await pause(POLL_MS, undefined, { signal }).catch(() => {})
     }
   } finally {
-    if (isShown) await write(io.stderr, ERASE)
+    await line.end()
   }
 }
 
-const canCopy = (store: StoreStatus, { machines }: StoreList): boolean =>
-  store.leader !== null && store.machines.every((name) => machines.some((one) => one.name === name && one.available))
+const canCopy = ({ leader, machines, nodes }: StoreStatus): boolean =>
+  leader !== null && machines.every((name) => nodes.some(({ machine }) => machine === name))
+
+/** The health of a store or, while it is moving, the current step. */
+function stateText({ health, machines, voters, nodes }: StoreStatus): string {
+  if (health !== 'moving' || voters === null) return health
+  const running = nodes.map(({ machine }) => machine)
+  const joining = machines.filter((name) => !voters.includes(name))
+  if (joining.length > 0)
+    return `${joining.every((name) => running.includes(name)) ? 'copying to' : 'starting on'} ${joining.join(', ')}`
+  const leaving = [...new Set([...voters, ...running])].filter((name) => !machines.includes(name))
+  return leaving.length === 0 ? health : `leaving ${leaving.join(', ')}`
+}
 
 /** Resolves with undefined while no node returns the current catalog. */
 async function poll({ client, signal }: CommandContext): Promise<StoreList | undefined> {

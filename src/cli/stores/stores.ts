@@ -15,7 +15,7 @@ import type { CommandContext } from '../shared/run-command.ts'
 import { tableText } from '../shared/table.ts'
 import { planBalance } from './balance.ts'
 import type { StoreMove } from './balance.ts'
-import { isPlaced, waitForStores } from './store-health.ts'
+import { isPlaced, listOfMain, waitForStores } from './store-health.ts'
 
 const CONTINUES = 'a change that the cluster has accepted continues; quorate store list shows its state'
 export const HINTS: Hints = {
@@ -27,12 +27,20 @@ export const HINTS: Hints = {
 const run = (io: DataIo, options: CommonOptions, command: (context: CommandContext) => Promise<void>): Promise<void> =>
   runCommand(io, options, (context) => command(context).then(() => EXIT.ok), { hints: HINTS })
 
-/** Returns the store with this name, or all its shards. Throws if there is none. */
-export function named(stores: readonly StoreStatus[], name: string): readonly StoreStatus[] {
+/** Returns the store with this name, or all its shards. Throws with the message `missing` if there is none. */
+export function named(
+  stores: readonly StoreStatus[],
+  name: string,
+  missing = `there is no store ${name}; quorate store list shows the stores`,
+): readonly StoreStatus[] {
   const found = stores.filter((store) => store.name === name || withoutShard(store.name) === name)
   if (found.length > 0) return found
-  throw new CommandFailure('STORE_NOT_FOUND', EXIT.notFound, `there is no store ${name}; quorate store list shows them`)
+  throw new CommandFailure('STORE_NOT_FOUND', EXIT.notFound, missing)
 }
+
+/** Like {@link named}, for a store that existed when the command started to wait. */
+export const awaited = (stores: readonly StoreStatus[], name: string): readonly StoreStatus[] =>
+  named(stores, name, `${name} was dropped while this command was waiting for it`)
 
 /** The store's port at the first endpoint. The port in a response depends on which machine has sent it. */
 const portOf = ({ offset }: { readonly offset: number }, { endpoints }: CommonOptions): string =>
@@ -46,15 +54,9 @@ export const placementText = (stores: readonly StoreStatus[], options: CommonOpt
 const HEAD = ['NAME', 'PORT', 'MACHINES', 'LEADER', 'REVISION', 'SIZE', 'ACCOUNTS', 'HEALTH']
 
 export const list = (io: DataIo, options: CommonOptions): Promise<void> =>
-  run(io, options, async ({ client, signal }) => {
-    const response = await client.stores.list({ signal })
-    const { self, current, stores } = response
-    if (self.offset !== 0)
-      throw new CommandFailure(
-        'BAD_PARAMETER',
-        EXIT.usage,
-        `--endpoints names the store ${self.name}; use those of main`,
-      )
+  run(io, options, async (context) => {
+    const response = await listOfMain(context)
+    const { current, stores } = response
     if (options.json === true) {
       await writeJson(io, response)
       return
@@ -71,7 +73,7 @@ export const list = (io: DataIo, options: CommonOptions): Promise<void> =>
 
 export const move = (io: DataIo, step: StoreMove, options: CommonOptions): Promise<void> =>
   run(io, options, async (context) => {
-    const { stores } = await context.client.stores.list({ signal: context.signal })
+    const { stores } = await listOfMain(context)
     const store = await moveAndWait(context, step, options)
     if (options.json !== true && named(stores, step.store)[0]?.machines.includes(step.from) === false)
       await write(
@@ -84,7 +86,7 @@ export const move = (io: DataIo, step: StoreMove, options: CommonOptions): Promi
 async function moveAndWait(context: CommandContext, step: StoreMove, { json }: CommonOptions): Promise<StoreStatus> {
   const { store, from, to } = step
   await context.client.stores.move(store, from, to, { signal: context.signal })
-  const pending = (all: readonly StoreStatus[]) => named(all, store).filter((status) => !isPlaced(status))
+  const pending = (all: readonly StoreStatus[]) => awaited(all, store).filter((status) => !isPlaced(status))
   const stores = await waitForStores(context, { pending, goal: `to move to ${to}`, isCopying: true, json })
   return named(stores, store)[0]!
 }
@@ -92,7 +94,7 @@ async function moveAndWait(context: CommandContext, step: StoreMove, { json }: C
 export const balance = (io: DataIo, options: CommonOptions & { readonly apply?: true }): Promise<void> =>
   run(io, options, async (context) => {
     const { apply = false, json } = options
-    const response = await context.client.stores.list({ signal: context.signal })
+    const response = await listOfMain(context)
     const unhealthy = response.stores.filter(({ health }) => health !== 'healthy').map(({ name }) => name)
     const moves = planBalance(response)
     for (const step of moves) {
@@ -118,7 +120,8 @@ export const adopt = (io: DataIo, name: string, options: CommonOptions): Promise
   })
 
 export const drop = (io: DataIo, name: string, options: CommonOptions & { readonly yes?: true }): Promise<void> =>
-  run(io, options, async ({ client, signal }) => {
+  run(io, options, async (context) => {
+    const { client, signal } = context
     if (options.yes !== true) {
       if (options.json === true || io.stdin.isTTY !== true)
         throw new CommandFailure(
@@ -126,7 +129,7 @@ export const drop = (io: DataIo, name: string, options: CommonOptions & { readon
           EXIT.usage,
           'cannot ask for confirmation; add --yes to drop the store',
         )
-      const stores = named((await client.stores.list({ signal })).stores, name)
+      const stores = named((await listOfMain(context)).stores, name)
       await write(io.stderr, placementText(stores, options))
       if (!(await confirm(io, signal, `permanently delete ${name} and all its data?`)))
         throw new CommandFailure('ABORTED', EXIT.notApplied, 'nothing was dropped')
