@@ -1,15 +1,17 @@
-// Tests how `backup list`, `backup verify` and `restore` tell stores apart, and what `restore --store` rejects.
-import { createReadStream, existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+// Tests how `backup list`, `backup verify` and `restore` tell stores apart, what `restore --store` rejects, and
+// how it waits.
+import { createReadStream, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pino from 'pino'
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { readBackup, writeBackup } from '../../src/backup/format/frames.ts'
 import { Archive } from '../../src/backup/schedule/archive.ts'
 import { DirectoryBackend } from '../../src/backup/schedule/directory-backend.ts'
 import { loadConfig } from '../../src/server/config/index.ts'
 import { startNode } from '../../src/server/start-node.ts'
+import { json as respond, ScriptedCluster } from '../support/scripted-node.ts'
 import { run } from './data-harness.ts'
 
 /** A machine whose name looks like a member of the store `orders`. */
@@ -35,6 +37,12 @@ beforeAll(async () => {
       return [{ ...preamble, store, clusterId: String(at).repeat(16) }, parts]
     }
     await archive.writeBase(...(await open()))
+    if (store === 'events.1') {
+      const [preamble, parts] = await open()
+      await archive.writeBase({ ...preamble, store: 'twice', clusterId: 'a'.repeat(16), takenAtMs: 2_000 }, parts)
+      const [, again] = await open()
+      await archive.writeBase({ ...preamble, store: 'twice', clusterId: 'b'.repeat(16), takenAtMs: 1_000 }, again)
+    }
     if (store !== undefined) await writeFile(fileOf(store), writeBackup(...(await open()), undefined))
   }
 })
@@ -47,10 +55,20 @@ it('list and verify select main, a store or all shards, and name the other store
   expect(await listed('--store', 'orders')).toEqual(['orders'])
   expect(await listed('--store', 'events')).toEqual(['events.0', 'events.1'])
   expect(String((await run(['backup', 'list', place])).stdout)).toMatch(
-    /^store main, cluster 0+-[^]*: events\.0, events\.1, orders\n$/,
+    /^store main, cluster 0{16}[^]*: events\.0, events\.1, orders, twice\n$/,
   )
   const verified = await json('backup', 'verify', place, '--store', 'events', '--quick')
-  expect(verified).toEqual({ ok: true, checked: 2, damaged: [], otherStores: ['main', 'orders'] })
+  expect(verified).toEqual({ ok: true, checked: 2, damaged: [], otherStores: ['main', 'orders', 'twice'] })
+})
+
+it('verify names each store and cluster, and list says which of several clusters has the latest backup', async () => {
+  expect(String((await run(['backup', 'verify', place, '--store', 'orders', '--quick'])).stdout)).toMatch(
+    /^store orders, cluster 1{16}\S*: can be restored up to \S+, revision \d+\nall 1 /,
+  )
+  expect((await run(['backup', 'list', place, '--store', 'twice'])).stderr).toMatch(
+    /^note: of the 2 clusters of twice, a{16}\S* has the latest base backup\n$/,
+  )
+  expect((await run(['backup', 'list', place, '--store', 'events'])).stderr).toBe('')
 })
 
 it('verify names the store of a file, and fails if it is not the expected one', async () => {
@@ -75,6 +93,8 @@ it.each([
   [[place, '--store=orders', '--copy', ...HERE], 'cannot be combined with --copy'],
   [[place, '--store=orders', '--replace', '--dead=n1', ...HERE], 'either --dead or --replace'],
   [[place, '--replace', '--data-dir', fresh, '--name=n1'], '--replace requires --store'],
+  [[place, '--wait', '--copy', '--data-dir', fresh, '--name=n1'], '--wait requires --store'],
+  [[place, '--store=orders', '--replace', '--token-file=admin.token', ...HERE], '--token-file is used only by --wait'],
 ])('rejected restore %# writes nothing', async (args, message) => {
   expect((await run(['restore', ...args])).stderr).toContain(message)
   expect([existsSync(fresh), existsSync(join(dataDir, 'stores'))]).toEqual([false, false])
@@ -83,4 +103,58 @@ it.each([
 it('restores main from a shared place without --cluster, and another store as a copy with --from', async () => {
   expect(await json('restore', place, ...copy('a'))).toMatchObject({ store: 'main', keys: 0 })
   expect(await json('restore', place, '--from=orders', ...copy('b'))).toMatchObject({ store: 'main', keys: 0 })
+})
+
+describe('restore --wait', () => {
+  const stores = join(dataDir, 'stores')
+  const restoredIds = () => (existsSync(stores) ? readdirSync(stores) : [])
+  const placement = { offset: 100, machines: [MACHINE], voters: null, leader: null, nodes: [], problems: [] }
+  const OLD = { name: 'orders', id: 'old', health: 'healthy', ...placement }
+
+  /** Restores `orders` beside a scripted `main`, which reports the result of `storeAt` for the nth listing. */
+  async function restore({ storeAt = () => OLD, machine = MACHINE, mode = 'off', file = fileOf('orders') }) {
+    const cluster = await ScriptedCluster.start(['n1'])
+    onTestFinished(async () => {
+      await cluster[Symbol.asyncDispose]()
+      rmSync(stores, { recursive: true, force: true })
+    })
+    const [main] = cluster.nodes
+    const list = { self: { name: 'main', offset: 0 }, current: true, machines: [{ name: machine, available: true }] }
+    let listings = 0
+    main.step = (request, ...rest) => {
+      const isList = request.url.startsWith('/v1/stores')
+      const body = isList ? { ...list, stores: [storeAt(++listings)] } : { mode, account: '', tokenId: '', roles: [] }
+      respond(200, body)(request, ...rest)
+    }
+    const result = await run([
+      'restore',
+      file,
+      '--store=orders',
+      '--replace',
+      '--wait',
+      ...HERE,
+      '--endpoints',
+      main.url,
+    ])
+    return { ...result, listings }
+  }
+
+  it('is not satisfied by the healthy old store, nor by the new one until it is healthy', async () => {
+    const { exitCode, stdout, stderr, listings } = await restore({
+      storeAt: (nth) => (nth < 3 ? OLD : { ...OLD, id: restoredIds()[0], health: nth < 5 ? 'moving' : 'healthy' }),
+    })
+    expect([exitCode, listings, stderr]).toEqual([0, 5, ''])
+    expect(String(stdout)).toMatch(/^restored 0 keys .*\norders: port \d+, on orders\.n1\n$/)
+  })
+
+  it.each([
+    [{ storeAt: () => ({ ...OLD, name: 'users' }) }, 3, 'there is no store orders to replace'],
+    [{ storeAt: () => ({ ...OLD, name: 'orders.0' }) }, 2, 'orders is a set of shards'],
+    [{ machine: 'n9' }, 3, `has no machine ${MACHINE}`],
+    [{ mode: 'enforce' }, 1, 'restore it with --admin-token-file'],
+    [{ file: fileOf('missing') }, 1, 'ENOENT'],
+  ])('rejected restore %# leaves nothing behind', async (cluster, exitCode, message) => {
+    expect(await restore(cluster)).toMatchObject({ exitCode, stderr: expect.stringContaining(message) })
+    expect(restoredIds()).toEqual([])
+  })
 })

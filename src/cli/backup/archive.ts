@@ -92,25 +92,49 @@ async function printOthers(io: DataIo, stores: readonly string[]): Promise<void>
 }
 
 export async function list(io: DataIo, archive: Archive, options: ArchiveCommandOptions): Promise<void> {
-  const { clusters: selected, otherStores, noneText } = await select(archive, options)
+  const selection = await select(archive, options)
+  const { clusters: selected, otherStores, noneText } = selection
   const clusters = await Promise.all(selected.map((one) => contentsOf(archive, one)))
   if (options.json === true) {
     await writeJson(io, { clusters, ...(otherStores.length > 0 && { otherStores }) })
     return
   }
   if (clusters.length === 0) await write(io.stdout, `${printable(noneText)}\n`)
-  for (const { cluster, store, bases, end, gap } of clusters) {
+  for (const contents of clusters) {
+    const { bases, gap } = contents
     const rows = bases.map(({ takenAt, revision, keys, bytes }) => [takenAt, revision, keys, sizeText(bytes)])
-    const coverage =
-      end === undefined ? 'no complete backup yet' : `can be restored up to ${end.at}, revision ${end.revision}`
-    const label = store === MAIN_STORE && otherStores.length === 0 ? '' : `store ${printable(store)}, `
-    await write(
-      io.stdout,
-      `${label}cluster ${cluster}: ${coverage}\n${tableText(['TAKEN', 'REVISION', 'KEYS', 'SIZE'], rows)}`,
-    )
+    const heading = coverageText(contents, hasStores(selection))
+    await write(io.stdout, heading + tableText(['TAKEN', 'REVISION', 'KEYS', 'SIZE'], rows))
     await printWarnings(io, gap === undefined ? [] : [gap])
   }
   await printOthers(io, otherStores)
+  await noteLatest(io, clusters)
+}
+
+type ClusterContents = Awaited<ReturnType<typeof contentsOf>>
+
+/** Whether the place has backups of stores besides `main`. Otherwise the output does not mention stores. */
+const hasStores = ({ clusters, otherStores }: Selection): boolean =>
+  otherStores.length > 0 || clusters.some(({ store }) => store !== MAIN_STORE)
+
+function coverageText({ cluster, store, end }: ClusterContents, namesStore: boolean): string {
+  const coverage =
+    end === undefined ? 'no complete backup yet' : `can be restored up to ${end.at}, revision ${end.revision}`
+  return `${namesStore ? `store ${printable(store)}, ` : ''}cluster ${cluster}: ${coverage}\n`
+}
+
+/**
+ * For each store with several clusters, names the one that is most likely in use. A replaced cluster may write a final
+ * log segment after its successor has started, so the base backups are compared.
+ */
+async function noteLatest(io: DataIo, clusters: readonly ClusterContents[]): Promise<void> {
+  const takenAt = ({ bases }: ClusterContents): string => bases.at(-1)?.takenAt ?? ''
+  for (const store of new Set(clusters.map((one) => one.store))) {
+    const own = clusters.filter((one) => one.store === store).sort((a, b) => takenAt(b).localeCompare(takenAt(a)))
+    if (own.length === 1 || takenAt(own[0]!) === '') continue
+    const note = `of the ${own.length} clusters of ${store}, ${own[0]!.cluster} has the latest base backup`
+    await write(io.stderr, `note: ${printable(note)}\n`)
+  }
 }
 
 async function contentsOf(archive: Archive, { cluster, store }: ArchivedCluster) {
@@ -151,7 +175,8 @@ export async function verifyArchive(io: DataIo, archive: Archive, options: Verif
     }
   }
   let checked = 0
-  const { clusters, otherStores } = await selectSome(archive, options)
+  const selection = await selectSome(archive, options)
+  const { clusters, otherStores } = selection
   for (const { cluster } of clusters) {
     const bases = (await archive.listBases(cluster)).filter(({ parts }) => parts.includes('done'))
     const logs = await archive.logs(cluster)
@@ -160,6 +185,8 @@ export async function verifyArchive(io: DataIo, archive: Archive, options: Verif
     checked += bases.length + logs.length
     if (options.quick !== true && damaged.length === 0) await testRestore(io, archive, cluster, damaged)
   }
+  if (options.json !== true && damaged.length === 0 && hasStores(selection))
+    for (const one of clusters) await write(io.stdout, coverageText(await contentsOf(archive, one), true))
   if (options.json === true)
     await writeJson(io, { ok: damaged.length === 0, checked, damaged, ...(otherStores.length > 0 && { otherStores }) })
   else if (damaged.length === 0) await write(io.stdout, `all ${checked} backups and log segments are intact\n`)

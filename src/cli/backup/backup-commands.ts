@@ -1,10 +1,8 @@
 // Arguments, options and help of `backup`, `restore` and `recover`. The implementations are loaded on demand.
-import { InvalidArgumentError } from 'commander'
 import type { Command } from 'commander'
-import { STORE_OR_SHARD_NAME } from '../../api/stores.ts'
 import { processIo } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
-import { withCommonOptions } from '../shared/data-options.ts'
+import { storeName, withCommonOptions, withConnectionOptions } from '../shared/data-options.ts'
 import type { ArchiveCommandOptions, VerifyOptions } from './archive.ts'
 import type { BackupOptions } from './backup.ts'
 import type { RecoverOptions } from './recover.ts'
@@ -29,12 +27,13 @@ SOURCE is a backup file, a directory or bucket of scheduled backups (quorate ser
 of a stopped node (see quorate recover).
 
 With --store, the result replaces that store, and --data-dir and --name are those of one of the cluster's machines,
-which may be running. The store's other machines join automatically.
+which may be running. The store's other machines join automatically. Until the restore takes effect, writes go to the
+old store and are discarded, so use --wait in scripts. It connects to main, and needs a token of main.
 
 Examples:
   quorate restore today.backup --data-dir /var/lib/quorate --name n1 --peer-advertise 10.0.0.1:7701 --dead n1,n2,n3
   quorate restore today.backup --data-dir ./trial --name n1 --copy       while the original cluster is running
-  quorate restore orders.backup --store orders --data-dir /var/lib/quorate --name n1 --replace`
+  quorate restore orders.backup --store orders --data-dir /var/lib/quorate --name n1 --replace --wait`
 
 const RECOVER_HELP = `
 Use this command after a majority of the nodes is permanently lost. Copy all surviving data directories to one machine
@@ -43,11 +42,6 @@ and pass them as arguments. They are not modified.
 Examples:
   quorate recover /mnt/n1 /mnt/n3
   quorate recover /mnt/n1 /mnt/n3 --store orders`
-
-function storeName(text: string): string {
-  if (STORE_OR_SHARD_NAME.test(text)) return text
-  throw new InvalidArgumentError('It must be the name of a store, such as orders, or of a shard, such as events.0.')
-}
 
 export function registerBackupCommands(program: Command, io: DataIo = processIo()): void {
   const command = program
@@ -118,8 +112,17 @@ const withBucketOptions = (command: Command): Command =>
     .option('--backup-region <NAME>', 'region of the bucket (default: AWS_REGION, otherwise us-east-1)')
     .option('--backup-endpoint <URL>', 'URL of the S3-compatible service (default: AWS_ENDPOINT_URL_S3, otherwise AWS)')
 
+/** The flags of `restore` that only --wait uses. Ignoring them would hide a mistake such as --key for --key-file. */
+const WAIT_FLAGS = new Set(['--endpoints', '--timeout', '--ca', '--cert', '--key', '--token-file'])
+
+const givenWaitFlags = (command: Command): string[] =>
+  command.options
+    .filter((option) => command.getOptionValueSource(option.attributeName()) === 'cli')
+    .map(({ long }) => long!)
+    .filter((flag) => WAIT_FLAGS.has(flag))
+
 function registerRestore(program: Command, io: DataIo): void {
-  withBucketOptions(program.command('restore'))
+  const command = withBucketOptions(program.command('restore'))
     .summary('create a new cluster from a backup')
     .description('Creates a new cluster from a backup, or from a surviving node of a lost cluster.')
     .argument(
@@ -131,10 +134,8 @@ function registerRestore(program: Command, io: DataIo): void {
     .option('--peer-advertise <HOST:PORT>', 'its peer address, as for quorate serve', '127.0.0.1:7701')
     .option('--store <NAME>', 'replace this store with the restored data (default: create a new main)', storeName)
     .option('--from <STORE>', 'the store that SOURCE belongs to, if it is not the one to restore', storeName)
-    .option(
-      '--replace',
-      'with --store: confirm that the store is stopped and its data set aside, even if it is healthy',
-    )
+    .option('--replace', 'with --store: confirm that the current data is discarded, even if the store is healthy')
+    .option('--wait', 'with --store: wait until the restored store has replaced the old one and is healthy')
     .option('--key-file <FILE>', 'the key of an encrypted backup')
     .option(
       '--at <TIME>',
@@ -149,10 +150,10 @@ function registerRestore(program: Command, io: DataIo): void {
     .option('--copy', 'create an independent copy; the original cluster may keep running')
     .option('--accept-loss', 'restore from the data directory of one node, which may lack acknowledged writes')
     .option('--admin-token-file <FILE>', 'revoke all tokens, and make the token in this file the admin token')
-    .option('--json', 'print one JSON object')
+  withConnectionOptions(command, 'time limit for each request of --wait')
     .addHelpText('after', RESTORE_HELP)
     .action(async (source: string, options: RestoreOptions) => {
       const { restore } = await import('./restore.ts')
-      await restore(io, source, options)
+      await restore(io, source, options, givenWaitFlags(command))
     })
 }

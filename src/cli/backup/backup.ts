@@ -151,7 +151,7 @@ export async function reportFileError(io: DataIo, error: unknown, isJson: boolea
  * Converts file and backup errors, which have a code and a readable message, to a CommandFailure. Client errors and
  * unexpected errors are returned unchanged.
  */
-function toCommandFailure(error: unknown): unknown {
+export function toCommandFailure(error: unknown): unknown {
   if (error instanceof CommandFailure || error instanceof ClientError || !(error instanceof Error)) return error
   const { code, message } = error as NodeJS.ErrnoException
   const exitCode = code === 'BAD_KEY' ? EXIT.usage : EXIT.notApplied

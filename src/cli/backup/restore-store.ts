@@ -1,7 +1,9 @@
 // `quorate restore --store`: prepares a store's directory on one machine. The supervisor of that machine then replaces
-// the store in the catalog.
+// the store in the catalog, which --wait observes through `main`.
 import { randomBytes } from 'node:crypto'
+import { rm } from 'node:fs/promises'
 import { storeMemberName } from '../../api/stores.ts'
+import type { StoreStatus } from '../../client/index.ts'
 import type { RestoreDestination, RestoreResult } from '../../server/restore/staging-directory.ts'
 import { machineOfDirectory } from '../../server/restore/store-sources.ts'
 import {
@@ -10,13 +12,28 @@ import {
   readStoreDirectories,
   storeDirectory,
 } from '../../server/stores/store-directory.ts'
+import { write } from '../shared/data-io.ts'
+import type { CommonOptions } from '../shared/data-options.ts'
 import { CommandFailure, EXIT, printable } from '../shared/output.ts'
+import type { CommandContext } from '../shared/run-command.ts'
+import { listOfMain, waitForStores } from '../stores/store-health.ts'
+import { awaited, named, placementText } from '../stores/stores.ts'
 
-/** `machine` describes the machine's own node. `restore` is called with the destination for its node in the store. */
+interface StoreRestoreTarget extends CommonOptions {
+  readonly store: string
+  /** The name of the machine. */
+  readonly name: string
+}
+
+/**
+ * `machine` describes the machine's own node. `restore` is called with the destination for its node in the store.
+ * `mustEnforce` is true if `main` is known to enforce accounts, and would therefore reject a store that does not.
+ */
 export async function restoreStore<T extends RestoreResult>(
   store: string,
   machine: RestoreDestination,
   restore: (destination: RestoreDestination) => Promise<T>,
+  mustEnforce: boolean,
 ): Promise<T & { readonly id: string }> {
   const { dataDir, name } = machine
   const owner = await machineOfDirectory(dataDir)
@@ -39,6 +56,37 @@ export async function restoreStore<T extends RestoreResult>(
   const id = randomBytes(8).toString('hex')
   const node = { dataDir: nodeDirectory(dataDir, id), name: storeMemberName(store, name), isStore: true }
   const result = await restore({ ...machine, ...node })
+  if (mustEnforce && result.isOpen) {
+    await rm(storeDirectory(dataDir, id), { recursive: true })
+    const message = 'the restored data does not enforce accounts although main does; restore it with --admin-token-file'
+    throw new CommandFailure('CONFLICT', EXIT.notApplied, message)
+  }
   await markRestored(dataDir, { id, name: store, isOpen: result.isOpen })
   return { ...result, id }
+}
+
+/** Rejects unless the cluster at --endpoints has the store and the machine, before anything is written. */
+export async function checkRestorable(context: CommandContext, { store, name }: StoreRestoreTarget): Promise<void> {
+  const { stores, machines } = await listOfMain(context)
+  const [first] = named(stores, store, `there is no store ${store} to replace; create it with quorate store create`)
+  if (first!.name !== store) {
+    const message = `${store} is a set of shards; restore them one at a time, as in --store ${first!.name}`
+    throw new CommandFailure('BAD_PARAMETER', EXIT.usage, message)
+  }
+  if (machines.some((machine) => machine.name === name)) return
+  const message = `the cluster at --endpoints has no machine ${name}; check --name and --endpoints`
+  throw new CommandFailure('MEMBER_NOT_FOUND', EXIT.notFound, message)
+}
+
+/**
+ * Waits until the restored store is healthy. The new id alone is not enough, because a machine serves the old store
+ * until it has applied the change to the catalog.
+ */
+export async function waitForRestored(context: CommandContext, target: StoreRestoreTarget, id: string): Promise<void> {
+  const { store, name, json } = target
+  const old = (all: readonly StoreStatus[]) => awaited(all, store).filter((one) => one.id !== id)
+  await waitForStores(context, { pending: old, goal: `to be replaced by the data on ${name}`, json })
+  const pending = (all: readonly StoreStatus[]) => awaited(all, store).filter(({ health }) => health !== 'healthy')
+  const stores = await waitForStores(context, { pending, goal: 'to become healthy', isCopying: true, json })
+  if (json !== true) await write(context.io.stdout, placementText(named(stores, store), target))
 }

@@ -13,17 +13,21 @@ import { createLogger } from '../../server/observability/logger.ts'
 import { systemClock } from '../../server/start-node.ts'
 import { isArchive, planArchiveRestore } from './archive.ts'
 import type { ArchivePlan, RestoreTargetOptions } from './archive.ts'
-import { verifyChecksums, openBackup, readKey, reportFileError } from './backup.ts'
-import { restoreStore } from './restore-store.ts'
+import { verifyChecksums, openBackup, readKey, reportFileError, toCommandFailure } from './backup.ts'
+import { checkRestorable, restoreStore, waitForRestored } from './restore-store.ts'
 import { timeText } from './restore-warnings.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
+import type { CommonOptions } from '../shared/data-options.ts'
 import { CommandFailure, EXIT, printable, writeJson } from '../shared/output.ts'
+import { runCommand } from '../shared/run-command.ts'
+import type { CommandContext } from '../shared/run-command.ts'
+import { HINTS } from '../stores/stores.ts'
 
 /** The recovery point `reached` is set only for scheduled backups, and `id` only for a store other than `main`. */
 type RestoreSummary = RestoreResult & { readonly reached?: RecoveryPoint; readonly id?: string }
 
-export interface RestoreOptions extends RestoreTargetOptions {
+export interface RestoreOptions extends RestoreTargetOptions, CommonOptions {
   readonly dataDir: string
   readonly name: string
   readonly peerAdvertise: string
@@ -31,6 +35,7 @@ export interface RestoreOptions extends RestoreTargetOptions {
   readonly copy?: true
   readonly from?: string
   readonly replace?: true
+  readonly wait?: true
   readonly acceptLoss?: true
   readonly adminTokenFile?: string
 }
@@ -38,27 +43,55 @@ export interface RestoreOptions extends RestoreTargetOptions {
 const targetStore = ({ store = MAIN_STORE }: RestoreOptions): string => store
 const sourceStore = (options: RestoreOptions): string => options.from ?? targetStore(options)
 
-export async function restore(io: DataIo, source: string, options: RestoreOptions): Promise<void> {
-  const isJson = options.json === true
+/** `waitFlags` lists the given flags that only --wait uses. */
+export async function restore(
+  io: DataIo,
+  source: string,
+  options: RestoreOptions,
+  waitFlags: readonly string[],
+): Promise<void> {
   try {
     checkConfirmation(options)
-    const { log: logger } = createLogger({ level: 'warn', pretty: !isJson, color: false, node: options.name })
-    const { dataDir, name, peerAdvertise: peer } = options
-    const destination: RestoreDestination = {
-      dataDir,
-      name,
-      peer,
-      adminTokenHash: adminTokenHashOf(options),
-      clock: systemClock,
-      logger,
-    }
-    const store = targetStore(options)
-    const path = await resolveSource(source, sourceStore(options))
-    const into = (node: RestoreDestination): Promise<RestoreSummary> => restoreFrom(io, node, path, options)
-    await report(io, options, await (store === MAIN_STORE ? into(destination) : restoreStore(store, destination, into)))
+    checkWait(options, waitFlags)
+    await (options.wait === true ? restoreAndWait(io, source, options) : restoreAndReport(io, source, options))
   } catch (error) {
-    await reportFileError(io, error, isJson)
+    await reportFileError(io, error, options.json === true)
   }
+}
+
+async function restoreAndReport(
+  io: DataIo,
+  source: string,
+  options: RestoreOptions,
+  mustEnforce = false,
+): Promise<RestoreSummary> {
+  const { dataDir, name, peerAdvertise: peer, json } = options
+  const { log: logger } = createLogger({ level: 'warn', pretty: json !== true, color: false, node: name })
+  const adminTokenHash = adminTokenHashOf(options)
+  const destination: RestoreDestination = { dataDir, name, peer, adminTokenHash, clock: systemClock, logger }
+  const store = targetStore(options)
+  const path = await resolveSource(source, sourceStore(options))
+  const into = (node: RestoreDestination): Promise<RestoreSummary> => restoreFrom(io, node, path, options)
+  const summary = await (store === MAIN_STORE ? into(destination) : restoreStore(store, destination, into, mustEnforce))
+  await report(io, options, summary)
+  return summary
+}
+
+/** Handles no signals, so that Ctrl-C interrupts the restore as it does without --wait. */
+function restoreAndWait(io: DataIo, source: string, options: RestoreOptions): Promise<void> {
+  const target = { ...options, store: targetStore(options) }
+  const run = async (context: CommandContext): Promise<number> => {
+    await checkRestorable(context, target)
+    // This read needs a majority of main, as does the restore.
+    const { mode } = await context.client.auth.self()
+    const { id } = await restoreAndReport(io, source, options, mode === 'enforce').catch((error: unknown) => {
+      throw toCommandFailure(error)
+    })
+    await waitForRestored(context, target, id!)
+    return EXIT.ok
+  }
+  const unknown = `the restore continues while ${options.name} is running, so do not repeat it; see quorate store list`
+  return runCommand(io, { ...options, store: MAIN_STORE }, run, { stopSignals: [], hints: { ...HINTS, unknown } })
 }
 
 const badOptions = (message: string): CommandFailure => new CommandFailure('BAD_OPTIONS', EXIT.usage, message)
@@ -76,6 +109,13 @@ function checkConfirmation(options: RestoreOptions): void {
         `To create an independent node instead, use --from ${sourceStore(options)} --copy without --store`,
     )
   else if (replace === true && dead !== undefined) throw badOptions('pass either --dead or --replace, not both')
+}
+
+function checkWait(options: RestoreOptions, [flag]: readonly string[]): void {
+  if (options.wait !== true && flag !== undefined)
+    throw badOptions(`${flag} is used only by --wait, to connect to the cluster; see quorate restore --help`)
+  if (options.wait === true && targetStore(options) === MAIN_STORE)
+    throw badOptions('--wait requires --store, because a restored main runs only after you start its node')
 }
 
 async function restoreFrom(
@@ -172,8 +212,9 @@ function adminTokenHashOf({ adminTokenFile }: RestoreOptions): string | undefine
 const parseNames = (list: string | undefined): string[] => (list ?? '').split(',').filter((name) => name !== '')
 
 function nextSteps(options: RestoreOptions, { stores, id }: RestoreSummary): string {
-  const { name, peerAdvertise } = options
+  const { name, peerAdvertise, wait } = options
   const store = targetStore(options)
+  if (wait === true) return ''
   if (store !== MAIN_STORE)
     return (
       `The restore takes effect within seconds if ${name} is running, and otherwise when it starts. Until then, writes go to the old store and are discarded.\n` +
@@ -203,7 +244,7 @@ async function report(io: DataIo, options: RestoreOptions, outcome: RestoreSumma
     `restored ${keys} keys into ${printable(dataDir)}: cluster ${clusterId}, continuing from revision ${revision}\n` +
       nextSteps(options, outcome),
   )
-  if (store !== MAIN_STORE && isOpen)
+  if (store !== MAIN_STORE && isOpen && options.wait !== true)
     await write(
       io.stderr,
       `warning: the restored store does not enforce accounts. If main does, it will not start: restore it with --admin-token-file\n`,
@@ -211,7 +252,7 @@ async function report(io: DataIo, options: RestoreOptions, outcome: RestoreSumma
   if (tokens > 0 && options.adminTokenFile === undefined)
     await write(
       io.stderr,
-      `warning: ${tokens === 1 ? 'a token is' : `${tokens} tokens are`} still valid, even if revoked after this state was saved. ` +
+      `warning: the restored state has ${tokens} valid ${tokens === 1 ? 'token' : 'tokens'}, and any later revocations are lost. ` +
         `Review the tokens with "quorate auth list${store === MAIN_STORE ? '' : ` --store ${store}`}", or restore with --admin-token-file to revoke all of them\n`,
     )
 }

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest'
 import { Client } from '../../../src/client/index.ts'
 import { run } from '../../cli/data-harness.ts'
 import type { RunOptions } from '../../cli/data-harness.ts'
-import { StoreCluster } from '../../support/store-cluster.ts'
+import { call, StoreCluster } from '../../support/store-cluster.ts'
 
 const TOKEN = 'the-admin-token-of-main-0123456789abcdef'
 const directory = mkdtempSync(join(tmpdir(), 'quorate-store-commands-'))
@@ -97,6 +97,25 @@ test('balance prints a plan, and moves the stores only with --apply', async () =
   expect(await succeed('main', 'store balance')).toBe('no move would improve the balance\n')
   expect(await succeed('main', 'store move orders n3 n4')).toMatch(/on n1, n2, n4\n$/)
   expect(await succeed('orders', 'get a --store orders')).toBe('1')
+}, 180_000)
+
+test('restore --wait returns when every machine serves the restored data, also to an open client', async () => {
+  await using client = new Client({ endpoints: endpoints(), timeoutMs: 30_000 })
+  const orders = await client.store('orders', { tokenFile: file('orders') })
+  await orders.put('a', 'after the backup')
+  const { dataDir } = cluster.machine('n1')
+  const restore = `restore ${file('orders.backup')} --store orders --data-dir ${dataDir} --name n1 --replace --wait`
+  expect(await quorate('orders', restore)).toMatchObject({
+    exitCode: 1,
+    stderr: expect.stringMatching(/the token in \S+orders is not valid[^]*a token of main/),
+  })
+  expect(await succeed('main', restore)).toMatch(/\norders: port \d+, on n1, n2, n4\n$/)
+  const token = readFileSync(file('orders'), 'utf8').trim()
+  for (const url of cluster.urls((await cluster.list()).stores.find(({ name }) => name === 'orders')!))
+    expect((await call('GET', `${url}/v1/kv/a`, { token })).text).toBe('1')
+  expect((await orders.get('a'))?.text()).toBe('1')
+  await expect(orders.put('b', '1')).rejects.toMatchObject({ code: 'SESSION_EXPIRED' })
+  await orders.put('b', '1')
 }, 180_000)
 
 test('doctor reports an open store, and drop deletes it only after confirmation', async () => {
