@@ -87,7 +87,7 @@ export class NodeServices implements DriverListener {
     this.#expiry = new Expiry(view, this.proposer)
     const { adminTokenHash } = options
     if (adminTokenHash !== undefined)
-      this.#firstAdministrator = new FirstAdministrator(adminTokenHash, options, ports.logger, view)
+      this.#firstAdministrator = new FirstAdministrator(adminTokenHash, options, ports, view)
     const { meta } = states.current
     this.audit = ports.audit && new AuditLog(ports.audit, clock, meta.index)
     this.shares = {

@@ -1,6 +1,7 @@
 // Administrators that the node's operator creates: the first one, and a rescue token when all others are lost.
 import { describe, expect, it } from 'vitest'
 import { rescue } from '../../src/node/auth/administrator.ts'
+import { WALL_MS } from '../../src/testing/memory-member.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 import { WriteFixture } from './write-fixture.ts'
 
@@ -51,6 +52,18 @@ describe('the token in --admin-token-file', () => {
     expect(cluster.node('n1').permissions()).toMatchObject({ mode: 'enforce', accounts: [{ name: 'admin' }] })
     expect(await ask(cluster, credentials, put)).toBe('put')
   })
+})
+
+it('the first token of an additional store has its origin and creation time', async () => {
+  const cluster = await MemoryCluster.started(1, {
+    isNew: true,
+    adminTokenHash: HASH,
+    settingsOf: () => ({ store: 'orders' }),
+  })
+  await cluster.until(() => cluster.node('n1').permissions().tokens.length > 0)
+  const [{ note, createdAtMs }] = cluster.node('n1').permissions().tokens
+  expect(note).toBe('from quorate store create')
+  expect(createdAtMs).toBeGreaterThanOrEqual(WALL_MS)
 })
 
 describe('a store that is already in use when the file is configured', () => {

@@ -147,3 +147,18 @@ it('a member can be demoted, promoted and demoted again', async () => {
     ['voter', false],
   ])
 })
+
+it('no change is made while round trips exceed the election timeout, and the error names the remedy', async () => {
+  const remove = { action: 'remove', names: [other] }
+  // A gradual increase leaves no gap between heartbeats, so the leader stays in place.
+  for (; 2 * cluster.latencyMs <= ELECTION_TIMEOUT_MS + 20; cluster.latencyMs += 10) await cluster.advance(500)
+  const { term } = cluster.node(leader).status()
+  expect(await cluster.settled(given(remove, 20_000))).toMatchObject({
+    code: 'CHANGE_IN_PROGRESS',
+    message: expect.stringContaining('--election-timeout-ms'),
+  })
+  expect(cluster.node(leader).status()).toMatchObject({ role: 'leader', term })
+  await cluster.mustPut(leader, 'key', 'writes continue')
+  for (; cluster.latencyMs > 10; cluster.latencyMs -= 10) await cluster.advance(500)
+  expect(await order(remove)).toMatchObject({ voters: 2 })
+})

@@ -8,8 +8,7 @@ import { QuorateError } from '../../api/errors.ts'
 import { REJECTIONS } from '../../api/rejections.ts'
 import { initialMeta } from '../../kv/index.ts'
 import type { AuthState, CoordinationState, KvMeta } from '../../kv/index.ts'
-import type { NodeOptions } from '../node-options.ts'
-import type { Logger } from '../ports.ts'
+import type { NodeOptions, NodePorts } from '../node-options.ts'
 import type { Writes } from '../writes/writes.ts'
 
 const NAME = 'admin'
@@ -29,17 +28,22 @@ interface Store {
 /** Creates the first administrator of a store from a token that the operator supplied. */
 export class FirstAdministrator {
   readonly #hash: string
-  readonly #note: string
+  readonly #isAdditionalStore: boolean
   readonly #upgrade: NodeOptions['upgrade']
-  readonly #logger: Logger
+  readonly #ports: Pick<NodePorts, 'logger' | 'wallMs'>
   readonly #store: Store
   #hasChecked = false
 
-  constructor(hash: string, options: Pick<NodeOptions, 'upgrade' | 'store'>, logger: Logger, store: Store) {
+  constructor(
+    hash: string,
+    options: Pick<NodeOptions, 'upgrade' | 'store'>,
+    ports: Pick<NodePorts, 'logger' | 'wallMs'>,
+    store: Store,
+  ) {
     this.#hash = hash
     this.#upgrade = options.upgrade
-    this.#note = options.store === undefined ? 'from --admin-token-file' : 'from quorate store create'
-    this.#logger = logger
+    this.#isAdditionalStore = options.store !== undefined
+    this.#ports = ports
     this.#store = store
   }
 
@@ -61,15 +65,15 @@ export class FirstAdministrator {
     const { accounts, tokens } = this.#store.auth
     if (accounts.size > 0) {
       if (!this.#hasChecked && [...tokens.values()].every(({ hash }) => hash !== this.#hash))
-        this.#logger.warn({}, TOKEN_IGNORED)
+        this.#ports.logger.warn({}, TOKEN_IGNORED)
       this.#hasChecked = true
     } else if (this.#canBeCreated) {
       const mode: AuthChange = { kind: 'mode', mode: this.#isUnused ? 'enforce' : 'permissive' }
-      propose({
-        op: 'auth',
-        isFirst: true,
-        changes: [...administrator(this.#hash, this.#note, 0), mode],
-      })
+      // The creation time of a token in a file is unknown.
+      const account = this.#isAdditionalStore
+        ? administrator(this.#hash, 'from quorate store create', this.#ports.wallMs())
+        : administrator(this.#hash, 'from --admin-token-file', 0)
+      propose({ op: 'auth', isFirst: true, changes: [...account, mode] })
     }
   }
 

@@ -1,6 +1,7 @@
 // Decides which member writes the scheduled backups. Members with a backup schedule poll the leader, which prefers a
 // follower because followers have less load. After a leader change, two members may briefly write at the same time.
-// That is harmless, because their objects have different names.
+// That is harmless, because their objects have different names. It is common in a new additional store, whose preferred
+// leader takes over just as the backups start, so that two members write a first base backup.
 import type { Clock, MemberInfo } from '../ports.ts'
 import type { NodeId } from '../../raft/index.ts'
 

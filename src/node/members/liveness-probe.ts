@@ -49,7 +49,7 @@ export class LivenessProbe {
     const isAwaited = (id: NodeId): boolean => !responded.has(id) && (health.isAlive(id) || health.isNewLeader)
     if (memberIds(raft.confState).some(isAwaited)) return undefined
     // If the round is old, start a new one. Either it waited for a member that has failed, so the other responses are
-    // outdated, or it is left over from an abandoned request.
+    // outdated, or it is left over from an abandoned request. No change is made while every round takes this long.
     const ageMs = clock.now() - round.askedMs
     if (ageMs > limits.electionTimeoutMs) return this.#ask(ROUNDS_MAX)
     if (ageMs > limits.electionTimeoutMs / 2 && round.roundsLeft > 0) return this.#ask(round.roundsLeft)

@@ -215,7 +215,7 @@ export class MembershipManager {
       if (clock.now() >= endMs)
         throw new QuorateError(
           'UNREACHABLE_ADDRESS',
-          `The leader cannot reach ${name} at its advertised address ${peer}. Set --peer-advertise to an address that the other members can reach.`,
+          `The leader cannot reach ${name} at its advertised address ${peer}. If this persists, check the firewall, or set --peer-advertise to an address that the other members can reach.`,
         )
       await new Promise<void>((resolve) => void clock.after(DIAL_BACK_POLL_MS, resolve))
     }
@@ -395,5 +395,5 @@ const unfinished = (): QuorateError =>
 const changeInProgress = (): QuorateError =>
   new QuorateError(
     'CHANGE_IN_PROGRESS',
-    'Nothing was changed: another membership change is in progress, or the leader is still probing the members. Retry later.',
+    'Nothing was changed: another membership change is in progress, or the members respond too slowly. Retry later. If this persists, reduce the load or raise --election-timeout-ms.',
   )
