@@ -10,6 +10,8 @@ import type { CallRequest } from './calls.ts'
 const CONNECT_TIMEOUT_MS = 1_000
 /** An address that timed out is tried last for this long, so that a dead machine does not delay every connection. */
 const AVOID_MS = 10_000
+/** After a node has closed a connection, an idle client has this long to close its side. */
+const HALF_CLOSED_MS = 5_000
 const SOCKET = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 } as const
 
 /** Without `route`, the relay stops listening for the store. Established connections continue. */
@@ -37,6 +39,8 @@ function accept(listener: Listener, client: Socket): void {
   if (connections >= connectionsMax) return void client.resetAndDestroy()
   connections++
   client.once('close', () => connections--)
+  // The node's own timeouts only end its side. A client that ignores that would keep its slot indefinitely.
+  client.once('finish', () => client.setTimeout(HALF_CLOSED_MS, () => client.destroy()))
   const first = listener.turn++ % Math.max(1, listener.targets.length)
   const rotated = [...listener.targets.slice(first), ...listener.targets.slice(0, first)]
   forward(
@@ -91,8 +95,10 @@ async function handle({ id, route }: RelayRequest): Promise<void> {
   } else if (known === undefined) {
     const server = createServer({ ...SOCKET, pauseOnConnect: true }, (client) => accept(listener, client))
     const listener: Listener = { server, targets: route.targets, turn: 0 }
+    // A node always binds 127.0.0.1 for `localhost`, whereas the resolver may return only ::1.
+    const address = route.listen.host === 'localhost' ? { ...route.listen, host: '127.0.0.1' } : route.listen
     // Later errors concern a single incoming connection, and the server keeps listening.
-    await new Promise<void>((resolve, reject) => server.on('error', reject).listen(route.listen, resolve))
+    await new Promise<void>((resolve, reject) => server.on('error', reject).listen(address, resolve))
     listeners.set(id, listener)
   } else known.targets = route.targets
 }

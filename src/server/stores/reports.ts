@@ -28,13 +28,15 @@ export interface ChildReport {
   readonly cluster: LeaderView | null
 }
 
-/** What one machine has of one store. */
+/** The state of one store on one machine. */
 export interface LocalStoreReport {
   readonly id: string
   readonly name: string
   /** The row in the store's directory. Null if the machine has no copy, or only a restore that is not registered. */
   readonly record: StoreRow | null
   readonly isRelaying: boolean
+  /** True from the time a restore is found until its node leads, is ready or exits. */
+  readonly isRestoring: boolean
   readonly pid: number | null
   /** Null if the child is not running, is still starting, or does not respond. */
   readonly child: ChildReport | null

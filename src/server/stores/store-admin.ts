@@ -47,7 +47,7 @@ export class StoreAdmin implements StoreService {
       self: { name: MAIN_STORE, offset: 0 },
       current: isCurrent,
       machines: this.#machineNames.map((name) => ({ name, available: reports.has(name) })),
-      stores: observeStores(view, reports).map((observed) => statusOf(observed, reports, port)),
+      stores: observeStores(view, reports).map((observed) => statusOf(observed, reports, this.#machineNames, port)),
     }
   }
 
@@ -105,11 +105,12 @@ export class StoreAdmin implements StoreService {
     if (name === MAIN_STORE) throw new QuorateError('CONFLICT', `The store ${MAIN_STORE} cannot be dropped.`)
     let targets: readonly StoreRow[] | undefined
     await this.#update(writer, timeoutMs, (view) => {
-      const rows = changes.rowsNamed(view.catalog, name)
+      const isDropped = ({ id }: StoreRow): boolean =>
+        view.catalog.stores.some((row) => row.id === id && row.phase === 'dropped')
       // A later attempt must not drop a new store that has taken the name in the meantime.
-      if (targets !== undefined && !rows.some((row) => targets!.some(({ id }) => id === row.id))) return []
+      if (targets?.every(isDropped) === true) return []
       const dropped = changes.planDrop(view, name)
-      targets = rows
+      targets = changes.rowsNamed(view.catalog, name)
       return dropped
     })
     return targets!.map((row) => row.name)

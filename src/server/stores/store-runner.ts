@@ -17,14 +17,14 @@ import type { Relay } from './relay.ts'
 import type { LocalStoreReport } from './reports.ts'
 import * as files from './store-directory.ts'
 
-/** The pause between steps while something is changing, and otherwise. A change to the row ends it early. */
+/** The pause between steps, for a store that is changing and for an idle one. A change to the row ends it early. */
 const BUSY_PAUSE_MS = 200
 const IDLE_PAUSE_MS = 1_000
 const CATALOG_TIMEOUT_MS = 2_000
 const RESTART_DELAY_MS = { min: 250, max: 8_000 }
 /** A child that has run for this long resets the restart delay. */
 const STABLE_MS = 10_000
-/** Errors that a later step is expected to overcome. They are reported only if they last for STABLE_MS. */
+/** Errors that a retry is expected to resolve. They are reported only if they persist for STABLE_MS. */
 const TRANSIENT: ReadonlySet<unknown> = new Set([
   'NO_LEADER',
   'TIMEOUT',
@@ -56,6 +56,7 @@ export class StoreRunner {
   #row: StoreRow | undefined
   #child: Child | undefined
   #hasFailed = false
+  #isRestoring = false
   #restart = { atMs: 0, delayMs: RESTART_DELAY_MS.min }
   /** Why the child last exited, until it runs again. */
   #exitProblem: string | undefined
@@ -116,6 +117,7 @@ export class StoreRunner {
       name,
       record: record !== undefined && 'row' in record ? record.row : null,
       isRelaying: this.#context.relay.has(this.#id),
+      isRestoring: this.#isRestoring,
       pid: child?.pid ?? null,
       child: (await child?.report()) ?? null,
       problem: this.#exitProblem ?? this.#problem ?? null,
@@ -159,12 +161,18 @@ export class StoreRunner {
     return problems.length === 0 && (actions.length > 0 || isSettling || child === 'delayed') ? 'busy' : 'idle'
   }
 
-  /** A corrupt record is replaced if the catalog has the row. */
+  /**
+   * A corrupt record is replaced if the catalog has the row. The record of a pending restore is read every time, because
+   * an operator discards such a restore by deleting its directory.
+   */
   async #loadRecord(problems: string[]): Promise<void> {
     const [main, { dataDir }] = [this.#context.main(), this.#context.config]
-    if (this.#record === undefined) {
+    const known = this.#record
+    if (known === undefined || 'restored' in known) {
       const found = await files.readRecord(dataDir, this.#id).catch((error: unknown) => this.#note(error, problems))
-      this.#record ??= found
+      // A concurrent call may have stored a newer record.
+      if (this.#record === known) this.#record = found
+      if (this.#record !== undefined && 'restored' in this.#record) this.#isRestoring = true
       const recorded = this.#record !== undefined && 'row' in this.#record ? this.#record.row : undefined
       if (recorded !== undefined && (this.#row === undefined || this.#row.owner === recorded.owner))
         this.#accept(recorded)
@@ -178,6 +186,7 @@ export class StoreRunner {
     const report = await child?.report()
     const isMember = report?.isMember === true
     if (isMember) this.#exitProblem = undefined
+    if (isMember && (report.cluster !== null || report.notReady === null)) this.#isRestoring = false
     const directory = isMember ? 'used' : await files.inspectStore(config.dataDir, id)
     const hasFiles = directory !== 'absent' || (await files.hasFiles(config.dataDir, id))
     const row = this.#row!
@@ -261,10 +270,11 @@ export class StoreRunner {
     const { min, max } = RESTART_DELAY_MS
     const delayMs = uptimeMs >= STABLE_MS ? min : this.#restart.delayMs
     this.#child = undefined
+    this.#isRestoring = false
     this.#hasFailed = code === program.permanentFailure
     this.#restart = { atMs: performance.now() + delayMs, delayMs: Math.min(max, 2 * delayMs) }
     const consequence = this.#hasFailed ? 'is not restarted' : 'is being restarted'
-    this.#exitProblem = `the node ${description} and ${consequence}. The machine's log has the reason.`
+    this.#exitProblem = `the node ${description} and ${consequence}. See that machine's log for the reason.`
     const isExpected = this.#row?.machines.includes(config.name) === false
     if (!isExpected)
       logger.warn({ store: this.#name }, `the node of the store ${this.#name} ${description} and ${consequence}`)
@@ -311,13 +321,18 @@ export class StoreRunner {
   }
 
   async #register(restored: RestoredStore): Promise<void> {
-    const [main, { name }] = [this.#context.main(), this.#context.config]
-    await main?.update(main.ownWriter, CATALOG_TIMEOUT_MS, (view) => {
+    const [main, { name, dataDir }] = [this.#context.main(), this.#context.config]
+    const remedy = `Delete ${files.storeDirectory(dataDir, this.#id)}, and restore again`
+    await main?.update(main.ownWriter, CATALOG_TIMEOUT_MS, async (view) => {
       const members = main.machines.map((member) => member.name)
       const rows = planRestore(view, restored, name, members)
-      if (rows.length > 0 && restored.isOpen && main.node.authMode() === 'enforce')
+      // Without its data, the restored store would replace the running one and never start.
+      const directory = await files.inspectStore(dataDir, this.#id)
+      if (rows.length === 0 || directory === 'absent') return []
+      if (directory !== 'used') throw new Error(`the restored data is missing. ${remedy}.`)
+      if (restored.isOpen && main.node.authMode() === 'enforce')
         throw new Error(
-          `the restored data is not used, because it does not enforce accounts although ${MAIN_STORE} does. Delete ${files.storeDirectory(this.#context.config.dataDir, this.#id)}, and restore again with --admin-token-file.`,
+          `the restored data is not used, because it does not enforce accounts although ${MAIN_STORE} does. ${remedy} with --admin-token-file.`,
         )
       return rows
     })
@@ -329,12 +344,15 @@ export class StoreRunner {
     const isRepeated = this.#retrying !== undefined && atMs - this.#retrying.atMs < STABLE_MS
     const sinceMs = isRepeated ? this.#retrying!.sinceMs : atMs
     if (TRANSIENT.has(code)) this.#retrying = { sinceMs, atMs }
-    if (!TRANSIENT.has(code) || atMs - sinceMs >= STABLE_MS) problems.push(message)
+    if (!TRANSIENT.has(code)) problems.push(message)
+    else if (atMs - sinceMs >= STABLE_MS) problems.push(`a step is being retried automatically. Last error: ${message}`)
     return undefined
   }
 
+  /** A problem is not logged again if only its numbers change, such as the lag of a new member. */
   #setProblem(problem: string | undefined): void {
-    if (problem !== undefined && problem !== this.#problem && !this.#isStopping)
+    const [before, now] = [this.#problem, problem].map((text) => text?.replace(/\d+/g, ''))
+    if (now !== undefined && now !== before && !this.#isStopping)
       this.#context.logger.warn({ store: this.#name }, `store ${this.#name ?? this.#id}: ${problem}`)
     this.#problem = problem
   }

@@ -32,7 +32,7 @@ export const locationOf = ({ name, id, phase, offset }: StoreRow, basePort: numb
   port: basePort + offset,
 })
 
-/** Lists the live stores of the catalog, and the stores that only the machines know. */
+/** Lists the live stores of the catalog, and the stores that exist only on the machines. */
 export function observeStores({ catalog, owner }: CatalogView, reports: MachineReports): ObservedStore[] {
   const all = [...reports].flatMap(([machine, stores]) => stores.map((store) => ({ ...store, machine })))
   const rows = new Map(catalog.stores.filter(isLive).map((row) => [row.id, row]))
@@ -52,7 +52,13 @@ export function observeStores({ catalog, owner }: CatalogView, reports: MachineR
   })
 }
 
-export function statusOf(store: ObservedStore, reports: MachineReports, basePort: number): StoreStatus {
+/** `members` has the names of all machines, including those that did not respond. */
+export function statusOf(
+  store: ObservedStore,
+  reports: MachineReports,
+  members: readonly string[],
+  basePort: number,
+): StoreStatus {
   const { row, copies, leader, report } = store
   const cluster = leader?.child?.cluster ?? undefined
   const voters = cluster?.members.filter(({ kind }) => kind === 'voter')
@@ -70,7 +76,7 @@ export function statusOf(store: ObservedStore, reports: MachineReports, basePort
     authMode: report?.authMode ?? null,
     backup: copies.find(({ child }) => child !== null && child.backup !== null)?.child?.backup ?? null,
     nodes: copies.flatMap(({ machine, pid }) => (pid === null ? [] : [{ machine, pid }])),
-    problems: problemsOf(store, reports),
+    problems: problemsOf(store, reports, members),
   }
 }
 
@@ -82,11 +88,14 @@ const missingRelays = ({ row, copies }: ObservedStore, reports: MachineReports):
     (name) => !row.machines.includes(name) && !copies.some(({ machine, isRelaying }) => machine === name && isRelaying),
   )
 
+/** Whether a restore is about to replace the store, or has replaced it and is still starting. */
+const isBeingRestored = ({ row, copies }: ObservedStore): boolean =>
+  copies.some(({ id, isRestoring, problem }) => (id !== row.id || isRestoring) && problem === null)
+
 function healthOf(store: ObservedStore, reports: MachineReports): StoreHealth {
   const { row, isRegistered, copies, leader } = store
   if (!isRegistered) return 'unregistered'
-  const isRestorePending = copies.some(({ id, problem }) => id !== row.id && problem === null)
-  if (row.phase === 'bootstrapping' || isRestorePending) return 'starting'
+  if (row.phase === 'bootstrapping' || isBeingRestored(store)) return 'starting'
   const cluster = leader?.child?.cluster ?? undefined
   if (cluster === undefined) return 'unavailable'
   const { members, isChangingVoters } = cluster
@@ -101,7 +110,7 @@ function healthOf(store: ObservedStore, reports: MachineReports): StoreHealth {
   return isComplete && members.every(({ reachable }) => reachable) ? 'healthy' : 'degraded'
 }
 
-function problemsOf(store: ObservedStore, reports: MachineReports): string[] {
+function problemsOf(store: ObservedStore, reports: MachineReports, members: readonly string[]): string[] {
   const { row, isRegistered, copies, leader, report } = store
   const { name, machines, phase } = row
   const problems = copies.flatMap(({ machine, problem }) => (problem === null ? [] : [`On ${machine}: ${problem}`]))
@@ -109,15 +118,19 @@ function problemsOf(store: ObservedStore, reports: MachineReports): string[] {
   for (const machine of machines) {
     const copy = copies.find((one) => one.machine === machine && one.id === row.id)
     const child = copy?.child ?? null
-    if (!reports.has(machine))
+    if (!members.includes(machine))
+      problems.push(`${machine} is not a member. Add it, or run quorate store move ${name} ${machine} MACHINE.`)
+    else if (!reports.has(machine))
       problems.push(`${machine} cannot be reached. Start it or, if it is lost, run quorate member replace ${machine}.`)
     else if (phase !== 'running' || typeof copy?.problem === 'string') continue
     else if (child === null) problems.push(`The node on ${machine} is starting, waiting to join, or not responding.`)
-    else if (child.notReady !== null) problems.push(`The node on ${machine} is not ready: ${child.notReady}.`)
+    else if (child.notReady !== null)
+      problems.push(`The node on ${machine} is not ready: ${child.notReady.replace(/\.$/, '')}.`)
   }
-  if (phase === 'running' && report === undefined && machines.every((machine) => reports.has(machine)))
+  const mayBeLost = phase === 'running' && report === undefined && !isBeingRestored(store)
+  if (mayBeLost && machines.every((machine) => reports.has(machine)))
     problems.push(
-      `No node of ${name} has started with its data yet. If that lasts and the data is lost, run quorate restore --store ${name}.`,
+      `No node of ${name} has started with its data yet. If this persists and the data is lost, run quorate restore --store ${name}.`,
     )
   if (healthOf(store, reports) === 'degraded')
     for (const machine of missingRelays(store, reports)) problems.push(`${machine} is not relaying the store's port.`)

@@ -1,7 +1,6 @@
 // The part of `quorate serve` that runs the stores placed on this machine and relays the ports of all others. It
 // outlives the node of `main`, so that stores keep running while that node starts, rejoins or has no majority.
 import { isLive } from '../../api/stores.ts'
-import { unreachable } from '../../lib/assert.ts'
 import { ConcurrencyLimiter } from '../../lib/concurrency-limiter.ts'
 import type { Clock, Logger } from '../../node/ports.ts'
 import type { QuorateNode } from '../../node/quorate-node.ts'
@@ -64,7 +63,10 @@ export class StoreSupervisor {
     await Promise.all([...this.#runners.values()].map((runner) => runner.stop()))
   }
 
-  /** Handles a request from a member of `main`. Returns null if this machine cannot host stores. */
+  /**
+   * Handles a request from a member of `main`. Returns null if this machine cannot host stores, or if only a later
+   * release knows the request.
+   */
   async handle(request: MachineRequest): Promise<unknown> {
     const { listen, peerListen } = this.#context.config
     if (listen.port === 0 || peerListen.port === 0) return null
@@ -77,7 +79,7 @@ export class StoreSupervisor {
       case 'checkPorts':
         return this.#probes.run(() => this.#checkPorts(...request.args))
       default:
-        return unreachable(request)
+        return null
     }
   }
 

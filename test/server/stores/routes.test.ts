@@ -5,9 +5,11 @@ import { QuorateError } from '../../../src/api/errors.ts'
 import * as schemas from '../../../src/api/json/schemas.ts'
 import { systemClock } from '../../../src/server/start-node.ts'
 import { MemoryServer } from '../../../src/server/embed/memory-server.ts'
+import { planRestore } from '../../../src/server/stores/catalog-changes.ts'
 import { MainStore } from '../../../src/server/stores/main-store.ts'
 import { StoreAdmin } from '../../../src/server/stores/store-admin.ts'
 import { startObservedNode } from '../../support/observed-node.ts'
+import { storeRow } from './rows.ts'
 
 const MACHINES = ['n1', 'n2', 'n3', 'n4']
 
@@ -25,7 +27,8 @@ async function open(options = {}) {
   const node = await startObservedNode()
   onTestFinished(() => node.close())
   await expect.poll(() => node.real.identity().life).not.toBeNull()
-  const stores = new StoreAdmin(new FourMachines(node.real, systemClock), { port: 7700, ...options })
+  const main = new FourMachines(node.real, systemClock)
+  const stores = new StoreAdmin(main, { port: 7700, ...options })
   const logger = { warn: console.warn, error: console.error }
   const server = new MemoryServer({ node, nodeFor: () => node, logger, versions: {}, stores })
   const ask = (method, path, document) =>
@@ -42,7 +45,7 @@ async function open(options = {}) {
         },
       )
     })
-  return { node, ask }
+  return { node, ask, main, stores }
 }
 
 const fits = (schema, { body }) => expect([...Value.Errors(schema, body)]).toEqual([])
@@ -73,6 +76,23 @@ test('a change whose outcome was unknown is reported as done', async () => {
   node.lostResults.push(new QuorateError('LEADERSHIP_LOST', 'lost'))
   expect(await ask('DELETE', '/orders')).toMatchObject({ status: 200, body: { dropped: ['orders'] } })
   expect(node.real.catalog().version).toBe(2)
+})
+
+test('a drop also removes the store that a concurrent restore has put in its place', async () => {
+  const { ask, main, stores } = await open()
+  await ask('PUT', '/orders')
+  const restored = { id: storeRow(9).id, name: 'orders', isOpen: true }
+  const restore = () => main.update(main.ownWriter, 60_000, (view) => planRestore(view, restored, 'n1', MACHINES))
+  const writer = { write: (...args) => void restore().then(() => main.ownWriter.write(...args)) }
+  expect(await stores.drop(writer, 'orders', 60_000)).toEqual(['orders'])
+  expect(main.local.catalog.stores.map(({ phase }) => phase)).toEqual(['dropped', 'dropped'])
+})
+
+test('a store on a machine that is not a member has a remedy that works', async () => {
+  const { ask, main } = await open()
+  await main.update(main.ownWriter, 60_000, ({ owner }) => [storeRow(1, { owner, machines: ['n1', 'n2', 'n9'] })])
+  expect((await ask('GET', '')).body.stores[0].problems).toContainEqual(expect.stringContaining('store move s1 n9'))
+  expect((await ask('POST', '/s1/move', { from: 'n9', to: 'n4' })).status).toBe(200)
 })
 
 test('invalid requests change nothing', async () => {

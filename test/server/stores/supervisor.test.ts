@@ -1,0 +1,108 @@
+// The supervisor of one machine, with real directories and a real in-memory node of `main`. Its children are scripted.
+import { mkdir, rm, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { expect, onTestFinished, test } from 'vitest'
+import { systemClock } from '../../../src/server/start-node.ts'
+import { MainStore } from '../../../src/server/stores/main-store.ts'
+import { markRestored, nodeDirectory, storeDirectory } from '../../../src/server/stores/store-directory.ts'
+import { observeStores, statusOf } from '../../../src/server/stores/store-status.ts'
+import { StoreSupervisor } from '../../../src/server/stores/supervisor.ts'
+import { nodeFileSystem } from '../../../src/storage/node-file-system.ts'
+import { replaceSmallFile } from '../../../src/storage/small-file.ts'
+import { temporaryDirectory } from '../../backup/schedule/test-source.ts'
+import { startObservedNode } from '../../support/observed-node.ts'
+import { storeRow } from './rows.ts'
+
+const RESTORED = { id: storeRow(9).id, name: 's1', isOpen: true }
+
+/** A node that never finishes starting. */
+const STARTING = '() => ({ value: null })'
+/** A leader that rejects each promotion with a different lag. */
+const PROMOTING = `({ kind }, number) => {
+  if (kind === 'promote') return { error: 's1.n2 is still ' + number + ' log entries behind.', code: 'NOT_CAUGHT_UP' }
+  const members = [{ name: 's1.n1', kind: 'voter' }, { name: 's1.n2', kind: 'learner', reachable: true }]
+  return { value: { isMember: true, isListening: true, notReady: null, cluster: { clusterVersion: 99, members } } }
+}`
+
+async function open(respond = STARTING) {
+  const [dataDir, node, warnings] = [temporaryDirectory(), await startObservedNode(), []]
+  await expect.poll(() => node.real.identity().life).not.toBeNull()
+  const path = join(dataDir, 'child.mjs')
+  const listener = `({ number, request }) => request && process.send({ number, ...(${respond})(request, number) })`
+  await writeFile(path, `process.on('message', ${listener})`)
+  const [listen, peerListen] = [7700, 7701].map((port) => ({ host: '127.0.0.1', port }))
+  const config = { name: 'n1', dataDir, listen, peerListen, peerAdvertise: '127.0.0.1:7701' }
+  const logger = { debug() {}, info() {}, warn: (_, text) => warnings.push(text) }
+  const supervisor = new StoreSupervisor(config, logger, { path, permanentFailure: 7 })
+  const main = new MainStore(node.real, systemClock)
+  // The in-memory node has no peer address.
+  const members = () => [{ id: 'n1', name: 'n1', peer: config.peerAdvertise }]
+  supervisor.start()
+  supervisor.attach({ node: Object.assign(node.real, { members }), clock: systemClock })
+  onTestFinished(async () => {
+    await supervisor.stop()
+    await node.close()
+  })
+  const report = () => supervisor.handle({ call: 'report', args: [] })
+  return {
+    supervisor,
+    dataDir,
+    warnings,
+    report,
+    rows: () => main.local.catalog.stores.map(({ id, phase }) => `${Number(id)} ${phase}`),
+    create: (machines = ['n1']) =>
+      main.update(main.ownWriter, 60_000, ({ owner }) => [storeRow(1, { owner, machines })]),
+    restore: async () => {
+      await mkdir(nodeDirectory(dataDir, RESTORED.id), { recursive: true })
+      await replaceSmallFile(nodeFileSystem, join(nodeDirectory(dataDir, RESTORED.id), 'identity'), { founders: [] })
+      await markRestored(dataDir, RESTORED)
+    },
+    status: async () => {
+      const reports = new Map([['n1', await report()]])
+      return statusOf(observeStores(main.local, reports)[0], reports, ['n1'], 7700)
+    },
+  }
+}
+
+test('a pending restore whose directory was deleted never replaces the store', async () => {
+  const { dataDir, report, rows, create, restore } = await open()
+  await restore()
+  await expect.poll(report).toMatchObject([{ problem: expect.stringContaining('create it first') }])
+  await rm(storeDirectory(dataDir, RESTORED.id), { recursive: true })
+  await create()
+  await expect.poll(report).toMatchObject([{ id: storeRow(1).id, pid: expect.any(Number) }])
+  expect(rows()).toEqual(['1 running'])
+})
+
+test('a restore without its data is rejected', async () => {
+  const { dataDir, rows, create, status } = await open()
+  await create()
+  await markRestored(dataDir, RESTORED)
+  await expect.poll(async () => (await status()).problems.join()).toContain('the restored data is missing')
+  expect(rows()).toEqual(['1 running'])
+})
+
+test('a restored store is reported as starting, without the advice to restore it', async () => {
+  const { rows, create, restore, status } = await open()
+  await create()
+  expect(await status()).toMatchObject({ health: 'unavailable' })
+  expect((await status()).problems.join()).toContain('quorate restore')
+  await restore()
+  await expect.poll(status).toMatchObject({ id: RESTORED.id, nodes: [{ machine: 'n1' }] })
+  expect(rows()).toEqual(['1 replaced', '9 running'])
+  expect(await status()).toMatchObject({ health: 'starting' })
+  expect((await status()).problems.join()).not.toContain('quorate restore')
+})
+
+test('a step that keeps failing is reported with its latest error, and logged once', async () => {
+  const { report, create, warnings } = await open(PROMOTING)
+  await create(['n1', 'n2', 'n3'])
+  const problems = new Set()
+  await expect.poll(async () => problems.add((await report())[0]?.problem ?? null).size).toBeGreaterThan(2)
+  expect(warnings).toEqual([expect.stringMatching(/retried automatically.*entries behind/)])
+})
+
+test('a request from a later release gets an empty response', async () => {
+  const { supervisor } = await open()
+  expect(await supervisor.handle({ call: 'unknown', args: [] })).toBeNull()
+})
