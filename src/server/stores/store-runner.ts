@@ -2,6 +2,7 @@
 import { isLive, MAIN_STORE } from '../../api/stores.ts'
 import type { StoreRow } from '../../api/stores.ts'
 import { unreachable } from '../../lib/assert.ts'
+import type { ConcurrencyLimiter } from '../../lib/concurrency-limiter.ts'
 import type { Logger } from '../../node/ports.ts'
 import type { Address, NodeConfig } from '../config/index.ts'
 import { planRestore } from './catalog-changes.ts'
@@ -22,6 +23,8 @@ const BUSY_PAUSE_MS = 200
 const IDLE_PAUSE_MS = 1_000
 const CATALOG_TIMEOUT_MS = 2_000
 const RESTART_DELAY_MS = { min: 250, max: 8_000 }
+/** A child counts as starting for at most this long, because it may be waiting for its cluster. */
+const STARTING_MS_MAX = 10_000
 /** A child that has run for this long resets the restart delay. */
 const STABLE_MS = 10_000
 /** Errors that a retry is expected to resolve. They are reported only if they persist for STABLE_MS. */
@@ -47,6 +50,10 @@ export interface RunnerContext {
   relayTargets(machines: readonly string[]): Promise<readonly Address[]>
   /** Whether a different store still holds the ports at this offset. */
   readonly isOffsetTaken: (id: string, offset: number) => boolean
+  /** False while too many other children are starting. */
+  readonly mayStart: () => boolean
+  /** Serializes the completion of bootstraps, because concurrent changes to the catalog conflict with each other. */
+  readonly bootstraps: ConcurrencyLimiter
 }
 
 export class StoreRunner {
@@ -55,6 +62,7 @@ export class StoreRunner {
   #record: files.StoreRecord | undefined
   #row: StoreRow | undefined
   #child: Child | undefined
+  #startingUntilMs = 0
   #hasFailed = false
   #isRestoring = false
   #restart = { atMs: 0, delayMs: RESTART_DELAY_MS.min }
@@ -73,6 +81,10 @@ export class StoreRunner {
 
   get isHosting(): boolean {
     return this.#child !== undefined
+  }
+
+  get isStarting(): boolean {
+    return this.isHosting && performance.now() < this.#startingUntilMs
   }
 
   holds(offset: number): boolean {
@@ -181,16 +193,17 @@ export class StoreRunner {
   }
 
   async #observe(): Promise<StoreFacts> {
-    const { config, main, isOffsetTaken } = this.#context
+    const { config, main, isOffsetTaken, mayStart } = this.#context
     const [id, child] = [this.#id, this.#child]
     const report = await child?.report()
     const isMember = report?.isMember === true
     if (isMember) this.#exitProblem = undefined
+    if (report !== undefined && report !== null) this.#startingUntilMs = 0
     if (isMember && (report.cluster !== null || report.notReady === null)) this.#isRestoring = false
     const directory = isMember ? 'used' : await files.inspectStore(config.dataDir, id)
     const hasFiles = directory !== 'absent' || (await files.hasFiles(config.dataDir, id))
     const row = this.#row!
-    const isDelayed = performance.now() < this.#restart.atMs || isOffsetTaken(id, row.offset)
+    const isDelayed = performance.now() < this.#restart.atMs || isOffsetTaken(id, row.offset) || !mayStart()
     const stopped = this.#hasFailed ? 'failed' : isDelayed ? 'delayed' : 'stopped'
     return {
       machine: config.name,
@@ -230,7 +243,7 @@ export class StoreRunner {
         this.#forgetCopy()
         return logger.info({ store: row.name }, `${row.name} was dropped: deleted its data`)
       case 'mark-running':
-        return this.#markRunning()
+        return this.#context.bootstraps.run(() => this.#markRunning())
       case 'lead':
         return this.#child?.requestLeadership(logger)
       case 'listen':
@@ -248,7 +261,8 @@ export class StoreRunner {
   async #start(row: StoreRow, bootstraps: boolean): Promise<void> {
     const { config, logger, program } = this.#context
     if (this.#record === undefined || 'restored' in this.#record) await this.#saveRecord(row)
-    if (this.#isStopping) return
+    // Other children may have started since the facts were collected.
+    if (this.#isStopping || !this.#context.mayStart()) return
     const { name, offset } = row
     const setup = {
       config: childConfig(config, row, { bootstraps, join: this.#joinAddresses(row) }),
@@ -256,6 +270,7 @@ export class StoreRunner {
     }
     const [child, startedAtMs] = [new Child(program.path, setup), performance.now()]
     this.#child = child
+    this.#startingUntilMs = startedAtMs + STARTING_MS_MAX
     logger.info({ store: name, childPid: child.pid }, `${bootstraps ? 'bootstrapping' : 'starting'} the store ${name}`)
     void child.exited.then((exit) => child.isStopping || this.#onExit(exit, performance.now() - startedAtMs))
   }

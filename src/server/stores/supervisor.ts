@@ -18,6 +18,8 @@ const CATALOG_POLL_MS = 100
 const SCAN_MS = 1_000
 /** How long the relay uses the addresses of other machines before it asks for them again. */
 const ADDRESSES_TTL_MS = 5_000
+/** Starting a child is CPU-bound. Starting all at once would starve `main` and the stores that are already running. */
+export const STARTING_CHILDREN_MAX = 4
 
 export class StoreSupervisor {
   readonly #context: RunnerContext
@@ -41,6 +43,8 @@ export class StoreSupervisor {
       main: () => this.#main,
       relayTargets: (machines) => this.#relayTargets(machines),
       isOffsetTaken: (id, offset) => [...this.#runners].some(([other, runner]) => other !== id && runner.holds(offset)),
+      mayStart: () => [...this.#runners.values()].filter(({ isStarting }) => isStarting).length < STARTING_CHILDREN_MAX,
+      bootstraps: new ConcurrencyLimiter(1),
     }
   }
 

@@ -6,7 +6,7 @@ import { systemClock } from '../../../src/server/start-node.ts'
 import { MainStore } from '../../../src/server/stores/main-store.ts'
 import { markRestored, nodeDirectory, storeDirectory } from '../../../src/server/stores/store-directory.ts'
 import { observeStores, statusOf } from '../../../src/server/stores/store-status.ts'
-import { StoreSupervisor } from '../../../src/server/stores/supervisor.ts'
+import { STARTING_CHILDREN_MAX, StoreSupervisor } from '../../../src/server/stores/supervisor.ts'
 import { nodeFileSystem } from '../../../src/storage/node-file-system.ts'
 import { replaceSmallFile } from '../../../src/storage/small-file.ts'
 import { temporaryDirectory } from '../../backup/schedule/test-source.ts'
@@ -32,7 +32,12 @@ async function open(respond = STARTING) {
   await writeFile(path, `process.on('message', ${listener})`)
   const [listen, peerListen] = [7700, 7701].map((port) => ({ host: '127.0.0.1', port }))
   const config = { name: 'n1', dataDir, listen, peerListen, peerAdvertise: '127.0.0.1:7701' }
-  const logger = { debug() {}, info() {}, warn: (_, text) => warnings.push(text) }
+  const startedAtMs = []
+  const logger = {
+    debug() {},
+    info: ({ childPid }) => childPid && startedAtMs.push(performance.now()),
+    warn: (_, text) => warnings.push(text),
+  }
   const supervisor = new StoreSupervisor(config, logger, { path, permanentFailure: 7 })
   const main = new MainStore(node.real, systemClock)
   // The in-memory node has no peer address.
@@ -46,6 +51,8 @@ async function open(respond = STARTING) {
   const report = () => supervisor.handle({ call: 'report', args: [] })
   return {
     supervisor,
+    main,
+    startedAtMs,
     dataDir,
     warnings,
     report,
@@ -100,6 +107,14 @@ test('a step that keeps failing is reported with its latest error, and logged on
   const problems = new Set()
   await expect.poll(async () => problems.add((await report())[0]?.problem ?? null).size).toBeGreaterThan(2)
   expect(warnings).toEqual([expect.stringMatching(/retried automatically.*entries behind/)])
+})
+
+test('only a few children start at a time, and those that keep waiting do not block the others', async () => {
+  const { main, startedAtMs } = await open()
+  const numbers = Array.from({ length: STARTING_CHILDREN_MAX + 1 }, (_, index) => index + 1)
+  await main.update(main.ownWriter, 60_000, ({ owner }) => numbers.map((n) => storeRow(n, { owner, machines: ['n1'] })))
+  await expect.poll(() => startedAtMs).toHaveLength(numbers.length)
+  expect(startedAtMs.at(-1) - startedAtMs[0]).toBeGreaterThan(5_000)
 })
 
 test('a request from a later release gets an empty response', async () => {
