@@ -151,16 +151,16 @@ export function planRestore(
 /** Registers stores that exist on the machines. They take the place of inherited rows with the same name. */
 export function planAdoption({ catalog, owner }: CatalogView, found: readonly StoreRow[]): readonly StoreRow[] {
   return found.flatMap((store) => {
-    const rivals = catalog.stores.filter(
+    const conflicting = catalog.stores.filter(
       (row) => isLive(row) && row.id !== store.id && (row.name === store.name || row.offset === store.offset),
     )
-    const own = rivals.find((row) => row.owner === owner)
+    const own = conflicting.find((row) => row.owner === owner)
     if (own !== undefined)
       throw new QuorateError(
         'CONFLICT',
         `${store.name} cannot be adopted, because the newer store ${own.name} has its name or port. Drop that store first.`,
       )
-    const replaced = rivals.map((row) => retired(row, owner, 'replaced'))
+    const replaced = conflicting.map((row) => retired(row, owner, 'replaced'))
     return [...replaced, { ...store, owner, phase: 'running' }]
   })
 }

@@ -24,7 +24,7 @@ export function childConfig(
     clusterToken: id,
     initialCluster: bootstraps ? initialMembers(row) : [],
     join,
-    // The reason for `stop` is an unmounted disk, but the supervisor has just written the record to this one.
+    // `stop` protects against an unmounted disk. That cannot apply here, because the store's record is on this disk.
     whenLost: 'rejoin',
     // The supervisor raises the version when `main` does.
     upgrade: 'manual',

@@ -45,7 +45,7 @@ export type SupervisorAction =
 export function decide(facts: StoreFacts): readonly SupervisorAction[] {
   const { row, child, directory, hasFiles } = facts
   if (isLive(row)) return typeof child === 'object' ? whileRunning(facts, child) : whileStopped(facts)
-  // Neither phase can be left, so even an outdated row is enough to stop the child.
+  // Both remaining phases are final, so even an outdated row is enough to stop the child.
   if (typeof child === 'object') return [{ kind: 'stop' }]
   if (row.phase === 'dropped') return hasFiles ? confirmed(facts, { kind: 'delete' }) : []
   return directory === 'absent' ? [] : confirmed(facts, { kind: 'set-aside' })
@@ -60,7 +60,7 @@ export function relayMode({ row, machine, directory }: StoreFacts): 'open' | 'un
   return !row.machines.includes(machine) && directory === 'absent' ? 'open' : 'unchanged'
 }
 
-/** Guards an action that would do harm if the row were outdated. */
+/** Guards an action that would be unsafe if the row were outdated. */
 function confirmed({ confirmation }: StoreFacts, action: SupervisorAction): SupervisorAction[] {
   if (confirmation === 'none') return [{ kind: 'confirm' }]
   return confirmation === 'current' ? [action] : []
@@ -83,7 +83,8 @@ function whileStopped(facts: StoreFacts): SupervisorAction[] {
 function whileRunning(facts: StoreFacts, { report, hasRequestedLeadership }: RunningChild): SupervisorAction[] {
   const { row, machine, mainVersion } = facts
   if (report === undefined) return []
-  // A node that is no longer wanted and has not found the store yet would wait forever. Any other joins and is removed.
+  // If the row no longer lists this machine, a node that has not found the store yet could wait forever, so it is
+  // stopped. A node that has found it completes its join, and the leader then removes it.
   if (report?.isMember !== true)
     return !row.machines.includes(machine) && facts.directory === 'empty' ? [{ kind: 'stop' }] : []
   const { cluster, term } = report

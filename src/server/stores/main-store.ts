@@ -55,7 +55,7 @@ export class MainStore {
     })
   }
 
-  /** Plans a change against the current catalog and applies it, starting over whenever another change comes first. */
+  /** Plans a change against the current catalog and applies it, retrying after any concurrent change. */
   async update(writer: CatalogWriter, timeoutMs: number, plan: CatalogPlan): Promise<StoreCatalog> {
     const deadlineMs = this.#clock.now() + timeoutMs
     const leftMs = (): number => Math.max(1, Math.ceil(deadlineMs - this.#clock.now()))

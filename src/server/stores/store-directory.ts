@@ -83,7 +83,7 @@ export async function setAside(dataDir: string, id: string): Promise<string | un
   return target
 }
 
-/** The record goes last. It says that the store was dropped, so an interrupted deletion continues at the next start. */
+/** Deletes the record last. It marks the store as dropped, so an interrupted deletion resumes at the next start. */
 export async function deleteStore(dataDir: string, id: string): Promise<void> {
   const directory = storeDirectory(dataDir, id)
   const options = { recursive: true, force: true, maxRetries: 3 }

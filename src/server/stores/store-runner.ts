@@ -174,8 +174,8 @@ export class StoreRunner {
   }
 
   /**
-   * A corrupt record is replaced if the catalog has the row. The record of a pending restore is read every time, because
-   * an operator discards such a restore by deleting its directory.
+   * A corrupt record is replaced if the catalog has the row. The record of a pending restore is read every time,
+   * because an operator discards such a restore by deleting its directory.
    */
   async #loadRecord(problems: string[]): Promise<void> {
     const [main, { dataDir }] = [this.#context.main(), this.#context.config]
