@@ -2,6 +2,7 @@
 // the store in the catalog, which --wait observes through `main`.
 import { randomBytes } from 'node:crypto'
 import { rm } from 'node:fs/promises'
+import { MEMBER_NAME } from '../../api/json/members.ts'
 import { storeMemberName } from '../../api/stores.ts'
 import type { StoreStatus } from '../../client/index.ts'
 import type { RestoreDestination, RestoreResult } from '../../server/restore/staging-directory.ts'
@@ -45,6 +46,10 @@ export async function restoreStore<T extends RestoreResult>(
         ? `${printable(dataDir)} is not the data directory of a machine. With --store, pass the --data-dir of quorate serve, after main has been started or restored there`
         : `${printable(dataDir)} belongs to the machine ${owner}, not ${printable(name)}. Pass --name ${owner}, or another --data-dir`,
     )
+  if (!MEMBER_NAME.test(storeMemberName(store, name))) {
+    const message = `the names ${store} and ${name} together exceed 63 characters; restore on another machine`
+    throw new CommandFailure('BAD_PARAMETER', EXIT.usage, message)
+  }
   // An earlier restore that is still waiting could later replace this one.
   const pending = (await readStoreDirectories(dataDir)).find((one) => one.name === store && 'restored' in one.record)
   if (pending !== undefined)

@@ -103,7 +103,9 @@ export function checkAvailable(main: MainStore, machine: string, available: read
 
 export function checkMemberName(store: string, machine: string): void {
   if (!MEMBER_NAME.test(storeMemberName(store, machine)))
-    throw invalid(`The names ${store} and ${machine} together exceed 63 characters. Choose a shorter store name.`)
+    throw invalid(
+      `The names ${store} and ${machine} together exceed 63 characters. Use a store or a machine with a shorter name.`,
+    )
 }
 
 /** Without an explicit port, no offset is reused, so that a client of a dropped store cannot reach a new one. */

@@ -173,6 +173,9 @@ export class StoreAdmin implements StoreService {
       await node.admit('admin')
       await this.#checkRemovable(request.names, timeoutMs)
     }
+    if (request.action === 'replace')
+      for (const { name, machines } of changes.ownRows(this.#main.local))
+        if (machines.includes(request.names[0])) checkMemberName(name, request.by)
     const response = await node.changeMembers(request, timeoutMs)
     if (request.action !== 'replace' || request.by === request.names[0]) return response
     await this.#update(node, timeoutMs, async (view) => {

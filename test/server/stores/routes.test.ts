@@ -61,6 +61,13 @@ test('responses match their schemas', async () => {
   expect((await ask('DELETE', '/events')).body).toEqual({ dropped: ['events.0', 'events.1'] })
 })
 
+test('a replacement is rejected if its name is too long for a store that it would host', async () => {
+  const { ask, node, stores } = await open()
+  await ask('PUT', '/orders', { on: ['n1', 'n2', 'n3'] })
+  const request = { action: 'replace', names: ['n3'], by: 'm'.repeat(58) }
+  await expect(stores.changeMembers(node, request, 1_000)).rejects.toThrow('together exceed 63 characters')
+})
+
 test('concurrent requests create each store once, on ports of their own', async () => {
   const { ask } = await open()
   const responses = await Promise.all(['a', 'b', 'c', 'a', 'b', 'c'].map((name) => ask('PUT', `/${name}`)))
