@@ -92,6 +92,11 @@ describe('a membership command', () => {
     expect(stderr).toBe('note: there is no member named n8\n')
   })
 
+  test('names the standby that takes the place of a removed voter', async () => {
+    cluster.script(viewOf([...three, learner('n4', 'it is a standby', true)]), done(2, 0))
+    expect((await quorate(['remove', 'n3'])).stderr).toContain('hint: the standby n4 is promoted automatically')
+  })
+
   test('warns if the cluster tolerates no further failure', async () => {
     cluster.script(viewOf(three), done(2, 0))
     const { stdout, stderr } = await quorate(['remove', 'n3'])

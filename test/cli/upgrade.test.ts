@@ -122,6 +122,7 @@ describe('upgrade finish', () => {
       exitCode: 1,
       stderr: expect.stringContaining('upgrade n1, n3 first'),
     })
+    expect((await upgrade('finish', '--without', 'n1,n3')).stderr).toContain('upgrade n1 first')
   })
 
   test.each([

@@ -90,7 +90,7 @@ function restoreAndWait(io: DataIo, source: string, options: RestoreOptions): Pr
     await waitForRestored(context, target, id!)
     return EXIT.ok
   }
-  const unknown = `the restore continues while ${options.name} is running, so do not repeat it; see quorate store list`
+  const unknown = `do not repeat the restore: it continues whenever ${options.name} is running. Until it takes effect, writes go to the old store and are discarded; see quorate store list`
   return runCommand(io, { ...options, store: MAIN_STORE }, run, { stopSignals: [], hints: { ...HINTS, unknown } })
 }
 

@@ -53,7 +53,8 @@ export const changeMembership = (
     if (unknown.length > 0) await write(io.stderr, `note: there is no member named ${unknown.join(' or ')}\n`)
     const done = known.length === 0 ? 'nothing to do' : `${known.join(' and ')} ${DONE[action]}`
     await write(io.stdout, `${done}: ${toleranceText(response)}\n`)
-    await warnIfNoTolerance(io, response)
+    const standbys = members.filter(({ name, standby }) => standby === true && !names.includes(name))
+    await warnIfNoTolerance(io, response, standbys[0]?.name)
     return EXIT.ok
   })
 
@@ -77,13 +78,18 @@ export const cancel = (io: DataIo, options: CommonOptions): Promise<void> =>
     return EXIT.ok
   })
 
-async function warnIfNoTolerance(io: DataIo, { voters, tolerance }: MembersAnswer): Promise<void> {
+async function warnIfNoTolerance(
+  io: DataIo,
+  { voters, tolerance }: MembersAnswer,
+  standby: string | undefined,
+): Promise<void> {
   if (tolerance > 0) return
   const what = voters === 1 ? 'the only voter' : 'one more voter'
-  await write(
-    io.stderr,
-    `warning: if ${what} fails, writes are unavailable until it returns\nhint: add a member with "quorate member add NAME"\n`,
-  )
+  const hint =
+    standby === undefined || voters % 2 === 1
+      ? 'add a member with "quorate member add NAME"'
+      : `the standby ${standby} is promoted automatically unless it was demoted; see "quorate member list"`
+  await write(io.stderr, `warning: if ${what} fails, writes are unavailable until it returns\nhint: ${hint}\n`)
 }
 
 const votersText = (count: number): string => `${count} ${count === 1 ? 'voter' : 'voters'}`

@@ -68,7 +68,9 @@ export const finish = (io: DataIo, options: FinishOptions): Promise<void> =>
 function checkFinished(cluster: ClusterStatus, clusterVersion: number, without: readonly string[]): void {
   const next = nextVersion({ ...cluster, clusterVersion })
   if (next === undefined) return
-  const old = cluster.members.filter((member) => !supportsVersion(member, next) && !without.includes(member.name))
+  // --without cannot exclude the leader, because the leader raises the version.
+  const isExcluded = ({ name, role }: MemberStatus): boolean => without.includes(name) && role !== 'leader'
+  const old = cluster.members.filter((member) => !supportsVersion(member, next) && !isExcluded(member))
   const remedy = old.length === 0 ? 'try again' : `upgrade ${old.map(({ name }) => name).join(', ')} first`
   throw new CommandFailure(
     'CONFLICT',

@@ -115,7 +115,10 @@ function proposeAuthUpdate(
   })
 }
 
-/** Registering a token again for another account would give all its holders the permissions of that account. */
+/**
+ * Registering a token again for another account would give all its holders the permissions of that account. The check
+ * guards against mistakes and is not atomic with the write.
+ */
 async function checkOwner(node: NodeFacade, { id, account }: TokenOwner, timeoutMs: number): Promise<void> {
   await node.admit('admin')
   await new Promise<void>((resolve, reject) => {
