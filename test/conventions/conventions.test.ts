@@ -19,6 +19,8 @@ const root = fileURLToPath(new URL('../..', import.meta.url))
 const sources = readSources(root)
 const pages = findFiles(root, /\.md$/).map((path) => ({ path, text: readFileSync(join(root, path), 'utf8') }))
 
+const isBelow = (path, entry) => path === entry || path.startsWith(`${entry}/`)
+
 /** The failure message starts with the remedy and lists each violation as file:line: rule. */
 const expectNone = (violations: readonly Violation[], remedy: string): void => {
   expect(violations.map(describeViolation).join('\n'), remedy).toBe('')
@@ -55,7 +57,6 @@ describe('the project', () => {
     ))
   test('has no links from the manual to pages that the package omits', () => {
     const { files } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
-    const isBelow = (path, entry) => path === entry || path.startsWith(`${entry}/`)
     const isPackaged = (path) =>
       files.some((entry) => isBelow(path, entry)) && !files.some((entry) => isBelow(`!${path}`, entry))
     const manual = pages.filter(({ path }) => isPackaged(path))

@@ -53,8 +53,8 @@ export const changeMembership = (
     if (unknown.length > 0) await write(io.stderr, `note: there is no member named ${unknown.join(' or ')}\n`)
     const done = known.length === 0 ? 'nothing to do' : `${known.join(' and ')} ${DONE[action]}`
     await write(io.stdout, `${done}: ${toleranceText(response)}\n`)
-    const standbys = members.filter(({ name, standby }) => standby === true && !names.includes(name))
-    await warnIfNoTolerance(io, response, standbys[0]?.name)
+    const standby = members.find((member) => member.standby === true && !names.includes(member.name))
+    await warnIfNoTolerance(io, response, standby?.name)
     return EXIT.ok
   })
 
