@@ -1,11 +1,12 @@
 // The Auth service. An etcd user is an account, and its password is one of the account's tokens. Users and roles are
 // read-only here and are changed with `quorate auth`. Tokens are looked up by their hash alone, so a password chosen by
 // a user would be a guessable token.
+import { callNode } from '../../api/call-node.ts'
 import type { Grant } from '../../api/auth.ts'
 import { rangeOfKey, rangeOfPrefix } from '../../api/ranges.ts'
 import { EMPTY_BYTES, keyToBytes } from '../../lib/bytes.ts'
 import type { AuthReport } from '../../node/facade.ts'
-import { callNode, linearizable } from './context.ts'
+import { linearizable } from './context.ts'
 import type { RpcContext } from './context.ts'
 import type { AuthenticateRequest, RoleGetRequest, UserGetRequest } from './messages.ts'
 import type { Decoded } from './schema.ts'

@@ -1,8 +1,8 @@
 // The context that service handlers receive, and helpers for calling the node.
+import { callNode } from '../../api/call-node.ts'
 import { checkClientCommand } from '../../api/command-validation.ts'
 import type { ClientCommand } from '../../api/commands.ts'
 import type { CommandResult, KeyEntry } from '../../api/command-results.ts'
-import { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { returnsEntries } from '../../api/operations/table.ts'
 import type { Reservation } from '../budget/memory-budget.ts'
@@ -50,12 +50,6 @@ export const readOptions = (context: RpcContext, consistency: NodeReadOptions['c
 })
 
 export const linearizable = (context: RpcContext): NodeReadOptions => readOptions(context, 'linearizable')
-
-/** Wraps a callback-style method of the node in a promise. */
-export const callNode = <T extends object>(start: (done: (outcome: T | QuorateError) => void) => void): Promise<T> =>
-  new Promise((resolve, reject) => {
-    start((outcome) => (outcome instanceof QuorateError ? reject(outcome) : resolve(outcome)))
-  })
 
 /**
  * Maximum time to wait for the memory budget. A client with a shorter deadline cancels its call, which ends the wait.

@@ -1,5 +1,6 @@
 // The Lock and Election services. They use the same keys as the client-side recipes of etcd's libraries, so both kinds
 // of client wait in the same queue.
+import { callNode } from '../../api/call-node.ts'
 import { NO_CONDITION } from '../../api/commands.ts'
 import type { TxnOperation } from '../../api/commands.ts'
 import type { KeyEntry } from '../../api/command-results.ts'
@@ -8,7 +9,7 @@ import { present } from '../../lib/assert.ts'
 import { EMPTY_BYTES, keyFromBytes, keyToBytes } from '../../lib/bytes.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import type { Freshness } from '../../node/facade.ts'
-import { callNode, keyValue, linearizable, write } from './context.ts'
+import { keyValue, linearizable, write } from './context.ts'
 import type { RpcContext, StreamHandler, StreamWriter } from './context.ts'
 import { grant } from './leases.ts'
 import type { QueueSubscription } from './lock-queues.ts'

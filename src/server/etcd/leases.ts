@@ -1,10 +1,11 @@
 // The Lease service. TTLs are in seconds in etcd's API, and in milliseconds in the node.
+import { callNode } from '../../api/call-node.ts'
 import { randomBytes } from 'node:crypto'
 import type { LeaseId } from '../../api/commands.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { keyToBytes } from '../../lib/bytes.ts'
 import type { CoordinationView, Freshness, NodeLeaseSummary } from '../../node/facade.ts'
-import { callNode, linearizable, write } from './context.ts'
+import { linearizable, write } from './context.ts'
 import type { RpcContext } from './context.ts'
 import type { LeaseGrantRequest, LeaseRequest, LeaseTimeToLiveRequest } from './messages.ts'
 import type { Decoded } from './schema.ts'

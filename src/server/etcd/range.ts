@@ -1,6 +1,7 @@
 // KV.Range: reads one key or a range, with etcd's filters and sort orders, at the latest or a past revision. A range
 // that is too large to keep in memory is read twice at the same revision: once to compute the response length, which
 // gRPC sends first, and again while it is sent.
+import { callNode } from '../../api/call-node.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { isEmptyRange } from '../../api/ranges.ts'
@@ -16,7 +17,7 @@ import type {
   NodeReadResult,
   NodeReadOptions,
 } from '../../node/facade.ts'
-import { callNode, keyValue, MEMORY_WAIT_MS, rangeOf, linearizable, readOptions, timeLeft } from './context.ts'
+import { keyValue, MEMORY_WAIT_MS, rangeOf, linearizable, readOptions, timeLeft } from './context.ts'
 import type { RpcContext } from './context.ts'
 import { KEPT_BYTES_MAX, KeptPages, sizeOf } from './kept-pages.ts'
 import type { KeyValues } from './kept-pages.ts'

@@ -1,5 +1,6 @@
 // KV.Txn and KV.DeleteRange. Each etcd operation is translated into one or two operations of a native transaction, and
 // their results are combined into its response.
+import { callNode } from '../../api/call-node.ts'
 import { NO_CONDITION } from '../../api/commands.ts'
 import type {
   Compare as Comparison,
@@ -17,7 +18,7 @@ import { isEmptyRange } from '../../api/ranges.ts'
 import { assert } from '../../lib/assert.ts'
 import { EMPTY_BYTES } from '../../lib/bytes.ts'
 import type { NodeListResult } from '../../node/facade.ts'
-import { callNode, keyValue, rangeOf, linearizable, timeLeft, write } from './context.ts'
+import { keyValue, rangeOf, linearizable, timeLeft, write } from './context.ts'
 import type { RpcContext } from './context.ts'
 import { SORT_ORDER } from './messages.ts'
 import type {

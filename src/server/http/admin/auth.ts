@@ -1,5 +1,6 @@
 // Routes for accounts, roles and tokens. Only a token's hash is stored, so the token is returned only by the request
 // that creates or registers it.
+import { callNode } from '../../../api/call-node.ts'
 import { ADMIN_ROLE, AUTH_LIMITS, checkAccount, checkMode, checkRole } from '../../../api/auth.ts'
 import type { AuthChange } from '../../../api/auth.ts'
 import { checkClientCommand } from '../../../api/command-validation.ts'
@@ -121,11 +122,8 @@ function proposeAuthUpdate(
  */
 async function checkOwner(node: NodeFacade, { id, account }: TokenOwner, timeoutMs: number): Promise<void> {
   await node.admit('admin')
-  await new Promise<void>((resolve, reject) => {
-    const done = (outcome: object): void => (outcome instanceof QuorateError ? reject(outcome) : resolve())
-    // This node may not have applied the earlier registration yet.
-    node.inspect({ ...DEFAULT_READ, timeoutMs }, () => undefined, done)
-  })
+  // This node may not have applied the earlier registration yet.
+  await callNode((done) => node.inspect({ ...DEFAULT_READ, timeoutMs }, () => undefined, done))
   const owner = node.permissions().tokens.find((token) => token.id === id)?.account
   if (owner !== undefined && owner !== account)
     throw new QuorateError('CONFLICT', `This token belongs to the account ${owner}. Omit token to create a new one.`)

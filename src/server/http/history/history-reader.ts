@@ -1,5 +1,5 @@
 // Promise-based access to the node for the history, diff and revert routes.
-import { QuorateError } from '../../../api/errors.ts'
+import { callNode } from '../../../api/call-node.ts'
 import type { ClientCommand, KeyRange } from '../../../api/commands.ts'
 import type { CommandResult, KeyEntry } from '../../../api/command-results.ts'
 import type { Reservation } from '../../budget/memory-budget.ts'
@@ -35,7 +35,7 @@ export class HistoryReader {
   }
 
   changedKeys(query: ChangedKeysQuery): Promise<ChangedKeysResult> {
-    return toPromise((done) => this.#node.changedKeys(query, this.#options, done))
+    return callNode((done) => this.#node.changedKeys(query, this.#options, done))
   }
 
   admitWrites(ranges: readonly KeyRange[]): Promise<void> {
@@ -43,12 +43,12 @@ export class HistoryReader {
   }
 
   revisionAt(atMs: number): Promise<Freshness & RevisionAtTime> {
-    return toPromise((done) => this.#node.revisionAt(atMs, this.#options, done))
+    return callNode((done) => this.#node.revisionAt(atMs, this.#options, done))
   }
 
   /** Returns the latest revision. */
   async now(): Promise<{ readonly revision: number }> {
-    return toPromise<Freshness>((done) => this.#node.inspect(this.#options, () => undefined, done))
+    return callNode<Freshness>((done) => this.#node.inspect(this.#options, () => undefined, done))
   }
 
   async entryAt(key: KeyString, revision: number): Promise<KeyEntry | undefined> {
@@ -60,17 +60,11 @@ export class HistoryReader {
   }
 
   write(command: ClientCommand): Promise<CommandResult> {
-    return toPromise((done) => this.#node.write(command, this.#options.timeoutMs, done))
+    return callNode((done) => this.#node.write(command, this.#options.timeoutMs, done))
   }
 
   #read<T>(start: BudgetedRead<T>['start'], sizeOf: (result: T) => number): Promise<T> {
-    if (this.#memory === undefined) return toPromise(start)
+    if (this.#memory === undefined) return callNode(start)
     return readWithinAsync(this.#memory, { timeoutMs: this.#options.timeoutMs, start, sizeOf })
   }
-}
-
-function toPromise<T>(start: (done: (outcome: T | QuorateError) => void) => void): Promise<T> {
-  return new Promise((resolve, reject) => {
-    start((outcome) => (outcome instanceof QuorateError ? reject(outcome) : resolve(outcome)))
-  })
 }
