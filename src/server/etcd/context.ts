@@ -33,7 +33,7 @@ export interface RpcContext {
   readonly authority: string | undefined
   /** Receives the timing of a write, for metrics and logs. */
   readonly measured: RequestMeasurement
-  /** True if the response combines several ranges. None is then kept encoded, which could starve the others. */
+  /** True if the response combines several ranges. They are not kept encoded, because one could starve the rest. */
   readonly hasSeveralRanges?: boolean
 }
 

@@ -171,8 +171,8 @@ function readWithParameters(
   } else if (wait !== undefined) waitForChange(context, request, reply, key, { waitMs: wait, after, options })
   else if (revision !== undefined) readAt(responder, request, reply, key, revision, options)
   else if (options.consistency === 'linearizable') readCurrent(responder, request, reply, key, options)
-  // A stale read completes synchronously. Deferring it makes the responses of a turn leave together, like those of
-  // linearizable reads, which takes less CPU time than alternating between reading and writing sockets.
+  // A stale read completes synchronously. It is deferred so that all responses of one event loop turn are written
+  // together, which takes less CPU time than alternating between socket reads and writes.
   else
     context.afterInput(() =>
       responder.guarded(request, reply, () => readCurrent(responder, request, reply, key, options)),
