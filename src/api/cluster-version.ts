@@ -3,7 +3,7 @@
 // to the older release.
 
 /** The highest cluster version that this release supports. All lower versions are supported too. */
-export const CLUSTER_VERSION_MAX = 6
+export const CLUSTER_VERSION_MAX = 7
 
 /** Enables membership changes. */
 export const MEMBERSHIP_VERSION = 3
@@ -38,6 +38,9 @@ export const RETAINED_DELETIONS_VERSION = 6
 /** Enables the catalog of stores. */
 export const STORES_VERSION = 6
 
+/** Enables lock waiters whose TTL does not restart when they acquire the lock. */
+export const RENEWED_WAITER_VERSION = 7
+
 /** The features of each version, as shown by `quorate upgrade status`. */
 export const CLUSTER_VERSION_FEATURES: Readonly<Record<number, string>> = {
   2: 'the append operation',
@@ -45,4 +48,5 @@ export const CLUSTER_VERSION_FEATURES: Readonly<Record<number, string>> = {
   4: 'encrypted connections between members, accounts and permissions',
   5: 'time, author and note of each change; retained versions of each key; stricter rules for the last administrator and for leases; sorted ranges in etcd transactions',
   6: 'stores; values of up to 1.5 MiB; purge; reverts of deleted keys after compaction; fencing with elections; separate limits for locks and keys with a TTL',
+  7: 'waiters of dead processes expire within one TTL',
 }
