@@ -3,7 +3,7 @@
 // CONTRIBUTING.md describes how to open a new one.
 import { expect, test } from 'vitest'
 import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
-import { OPERATIONS } from '../../src/api/operations/table.ts'
+import { OPERATIONS, versionNeededBy } from '../../src/api/operations/table.ts'
 import { KV_LIMITS } from '../../src/kv/limits.ts'
 
 /** Each operation's number, name, place and fields with their flag bits, by the version that introduced it. */
@@ -35,6 +35,11 @@ const RELEASED_OPERATIONS = {
     '25 find inside: range order createdFrom createdTo modifiedFrom modifiedTo limit descending/1 keysOnly/2',
     '26 revise inside: key newValue/1 newLease/32 wantsPrevious/4',
   ],
+  '6': [
+    '27 purge alone: dedup/16 purgedKey',
+    '28 advance-revision alone: dedup/16 revision',
+    '29 catalog alone: catalog',
+  ],
 }
 const RELEASED_LIMITS = {
   commandKeysMax: 50_000,
@@ -59,22 +64,37 @@ const RELEASED_LIMITS = {
   shortLivedBytesMax: 4_194_304,
   busyKeyChanges: 1000,
   valueBytesMaxV5: 1_048_576,
+  valueBytesMax: 1_572_864,
+  attachedBytesMax: 134_217_728,
+  reservedLeases: 10_000,
+  reservedKeyBytes: 4_194_304,
+  shortLeaseMsMax: 60_000,
+  reservedResultBytes: 16_777_216,
+  reservedIdempotencyKeys: 10_000,
+  deletionsBytesMax: 67_108_864,
 }
 const LATEST_RELEASED = Math.max(...Object.keys(RELEASED_OPERATIONS).map(Number))
 
-const fieldsOf = ({ fields }) =>
-  Object.entries(fields).map(([name, { flags }]) => (flags === 0 ? name : `${name}/${flags}`))
+/** A released operation may gain a flag, if a command that sets the flag needs the unreleased version. */
+const isUnreleased = (op, flag) => versionNeededBy({ op, success: [], failure: [], [flag]: true }) > LATEST_RELEASED
+
+const fieldsOf = (op, { fields }) =>
+  Object.entries(fields)
+    .filter(([name, { flags }]) => flags === 0 || !isUnreleased(op, name))
+    .map(([name, { flags }]) => (flags === 0 ? name : `${name}/${flags}`))
 
 const operationsOf = (version) =>
   Object.entries(OPERATIONS)
     .filter(([, { since }]) => since === version)
     .sort(([, a], [, b]) => a.number - b.number)
-    .map(([name, { number, place, codec }]) => `${number} ${name} ${place}: ${fieldsOf(codec).join(' ')}`)
+    .map(([name, { number, place, codec }]) => `${number} ${name} ${place}: ${fieldsOf(name, codec).join(' ')}`)
 
 test.each(Object.entries(RELEASED_OPERATIONS))(
   'the operations of cluster version %s are frozen',
   (version, released) => {
-    expect(operationsOf(Number(version)), `a new operation needs version ${LATEST_RELEASED + 1}`).toEqual(released)
+    expect(operationsOf(Number(version)), `a new operation or flag needs version ${LATEST_RELEASED + 1}`).toEqual(
+      released,
+    )
   },
 )
 
