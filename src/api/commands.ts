@@ -218,7 +218,7 @@ export interface LockCommand extends Retryable {
   readonly ttlMs: number
   /**
    * How long to stay in the queue while another client holds the lock. With 0, the command is rejected instead of
-   * queuing.
+   * queuing. With `WAIT_WHILE_RENEWED_MS`, from cluster version 7, the TTL does not restart when the lock is acquired.
    */
   readonly waitMs: number
   readonly owner: string

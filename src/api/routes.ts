@@ -123,3 +123,6 @@ export const ALLOW_ANYWHERE = 'GET, HEAD, PUT, POST, DELETE, OPTIONS'
 export const ALLOW: ReadonlyMap<string, string> = new Map(
   Object.entries(ROUTES).map(([path, methods]) => [path, [...methods, 'OPTIONS'].join(', ')]),
 )
+
+/** With the value `true`, a node that has lost contact with the leader rejects or ends a stream with NO_LEADER. */
+export const REQUIRE_LEADER_HEADER = 'Quorate-Require-Leader'

@@ -19,15 +19,19 @@ import type { Change, DiffResult, PastKeys, RevertResult } from './features/hist
 import { Election } from './features/election.ts'
 import type { Entry, GetResult } from './values/entry.ts'
 import type { Key } from './values/keys.ts'
-import { grantLease, keepAlive } from './features/lease.ts'
+import { grantLease } from './features/lease.ts'
+import { keepAlive } from './features/lease-renewal.ts'
 import type { Lease, LeaseOptions } from './features/lease.ts'
 import { allLeases, leaseRequest } from './features/lease-info.ts'
 import type { LeaseInfo, LeaseSummary } from './features/lease-info.ts'
 import { countRequest, listEntries, pageRequest } from './features/listing.ts'
 import type { Page } from './features/listing.ts'
-import { acquire, Lock, lockInfoRequest, runLocked } from './features/lock.ts'
-import type { LockInfo, LockOptions } from './features/lock.ts'
+import { acquire } from './features/lock-queue.ts'
+import type { LockOptions } from './features/lock-queue.ts'
+import { Lock, lockInfoRequest, runLocked } from './features/lock.ts'
+import type { LockInfo } from './features/lock.ts'
 import { Mirror } from './features/mirror.ts'
+import type { MirrorOptions } from './features/mirror.ts'
 import { openCore, storePorts } from './open-core.ts'
 import type { ClientPorts } from './open-core.ts'
 import * as requests from './network/requests.ts'
@@ -58,6 +62,8 @@ import type {
 } from './values/options.ts'
 import { Counter } from './recipes/counter.ts'
 import { ReadWriteLock } from './recipes/read-write-lock.ts'
+import { Registration } from './recipes/registration.ts'
+import type { RegistrationOptions } from './recipes/registration.ts'
 import { Semaphore } from './recipes/semaphore.ts'
 import { type Defaults, Settings, type SettingsOptions } from './recipes/settings.ts'
 import type { AddResult, DeleteRangeResult } from './features/results.ts'
@@ -343,7 +349,7 @@ export class Client {
   }
 
   /** Maintains an in-memory copy of all entries under a prefix. */
-  mirror(prefix: Key, options: Omit<CallOptions, 'revision'> = {}): Mirror {
+  mirror(prefix: Key, options: MirrorOptions = {}): Mirror {
     return new Mirror(this.#core, prefix, options)
   }
 
@@ -358,6 +364,14 @@ export class Client {
   /** Grants a lease. The client keeps it alive until it is revoked or the client is closed. */
   async lease(options: LeaseOptions): Promise<Lease> {
     return grantLease(this.#core, options)
+  }
+
+  /**
+   * Writes a key with a lease, and keeps it in the store until the registration is closed or the process dies. If the
+   * lease is lost, the key is written again.
+   */
+  keepRegistered(key: Key, value: string | Uint8Array, options: RegistrationOptions = {}): Registration {
+    return new Registration(this.#core, key, value, options)
   }
 
   /** Lists all leases in the store, including those of other clients. */
@@ -581,9 +595,11 @@ export class Client {
   }
 
   /**
-   * Closes the client. Calls in flight reject with CLOSED, and `for await` loops over watches end normally. Leases and
-   * locks are not released; they expire after their TTL. The clients that `store` and `shards` returned are closed too.
-   * Closing twice has no effect.
+   * Closes the client, and the clients that `store` and `shards` returned. Closing twice has no effect.
+   * - Pending calls reject with CLOSED. A write that was already sent may still be applied, so await writes first.
+   * - `for await` loops over watches end normally.
+   * - Waiters, registrations and candidates are removed from the store, for which it waits up to one second.
+   * - Leases and held locks are not released; they expire after their TTL.
    */
   async close(): Promise<void> {
     this.#events.close()

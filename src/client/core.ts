@@ -15,6 +15,7 @@ import { ClientError, argumentError } from './values/client-error.ts'
 import type { Discovery } from './network/discovery.ts'
 import type { Endpoint } from './network/endpoints.ts'
 import { endpointUrl } from './network/endpoint-address.ts'
+import { pause } from './network/pause.ts'
 import { isTooLarge, writeInTwoPhases } from './batches/large-results.ts'
 import type { ClientRequest } from './network/requests.ts'
 import type { GetResult } from './values/entry.ts'
@@ -56,6 +57,9 @@ export class ClientCore implements CallHost {
   sessions: SessionWriter | undefined
   readonly metadata: ChangeMetadataSource
   #isClosed = false
+  /** Work that removes something from the store when the client is closed. */
+  readonly #finishing = new Set<Promise<void>>()
+  readonly #closed = new AbortController()
 
   constructor(context: CallContext, prng: Prng, settings: ClientCoreSettings) {
     this.context = context
@@ -222,6 +226,32 @@ export class ClientCore implements CallHost {
     return () => this.#resources.delete(resource)
   }
 
+  /** Aborted when `close` no longer waits for the work that was passed to `finishBeforeClosing`. */
+  get closed(): AbortSignal {
+    return this.#closed.signal
+  }
+
+  /** Makes `close` wait briefly for `work`. The result of `work` remains the caller's responsibility. */
+  finishBeforeClosing(work: Promise<unknown>): void {
+    const forget = (): void => void this.#finishing.delete(finished)
+    const finished = work.then(forget, forget)
+    this.#finishing.add(finished)
+  }
+
+  /** Executes an idempotent command for such work, bypassing the call queue. */
+  async writeWhileClosing(command: ClientCommand, name: string, timeoutMs: number): Promise<void> {
+    const attempts = { count: 0 }
+    const request = commandRequest(command, { name, kind: 'repeatable', attempts, isUrgent: true })
+    const result = await new Call(this.context, request, { timeoutMs, signal: this.closed }).run()
+    this.answer(name, { result, attempts: attempts.count })
+  }
+
+  async #finish(): Promise<void> {
+    const finished = Promise.all(this.#finishing).then(() => this.#closed.abort())
+    if (this.#finishing.size > 0) await Promise.race([finished, pause(this.context, FINISH_MS_MAX, this.closed)])
+    this.#closed.abort()
+  }
+
   /** `others` are the clients that are closing and may still need the transport. */
   async close(others: readonly Promise<void>[] = []): Promise<void> {
     if (this.#isClosed) return
@@ -232,7 +262,7 @@ export class ClientCore implements CallHost {
     this.sessions?.end()
     this.#reads.end()
     for (const call of this.#calls.values()) call.close()
-    await this.sessions?.leave()
+    await Promise.all([this.sessions?.leave(), this.#finish()])
     if (others.length > 0) await Promise.all(others)
     await this.context.transport.close()
   }
@@ -251,8 +281,11 @@ export class ClientCore implements CallHost {
  */
 const RESOURCES_MAX = 1_000
 
+/** How long `close` waits for waiters, registrations and candidates to be removed from the store. */
+const FINISH_MS_MAX = 1_000
+
 /** Builds a batch request that contains a single command. */
-function commandRequest(
+export function commandRequest(
   command: ClientCommand,
   options: WriteCallOptions & { readonly kind: RequestKind; readonly attempts: { count: number } },
 ): ClientRequest<CommandResult> {

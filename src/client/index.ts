@@ -20,12 +20,18 @@ export { op, when } from './features/txn-steps.ts'
 export type { Comparison, TxnPutOptions, TxnRangeOptions, TxnStep } from './features/txn-steps.ts'
 export type { CommitOptions, ResultsOf, Txn, TxnOutcome } from './features/txn.ts'
 export type { Transaction, TransactionOptions } from './features/transaction.ts'
-export type { Watcher, WatchEvent, WatchOptions } from './features/watch.ts'
-export type { Mirror, MirrorChange } from './features/mirror.ts'
+export type { Watcher, WatchOptions } from './features/watch.ts'
+export type { WatchEvent } from './features/change-feed.ts'
+export type { RecoveryState } from './network/supervisor.ts'
+export type { Mirror, MirrorChange, MirrorOptions } from './features/mirror.ts'
 export type { Lease, LeaseOptions } from './features/lease.ts'
 export type { LeaseInfo, LeaseSummary } from './features/lease-info.ts'
-export type { Leader, Lock, LockInfo, LockOptions, LockPlace } from './features/lock.ts'
-export type { CampaignOptions, Election, Leadership } from './features/election.ts'
+export type { Leader, Lock, LockInfo, LockPlace } from './features/lock.ts'
+export type { LockOptions } from './features/lock-queue.ts'
+export type { CampaignOptions, Election } from './features/election.ts'
+export type { Leadership } from './features/leadership.ts'
+export type { Candidate, LeadOptions } from './features/candidate.ts'
+export type { Registration, RegistrationOptions } from './recipes/registration.ts'
 export type { Counter } from './recipes/counter.ts'
 export type { Hold, LineOptions } from './recipes/wait-queue.ts'
 export type { ReadWriteLock } from './recipes/read-write-lock.ts'
@@ -55,6 +61,7 @@ export type {
   PutOptions,
   RangeOptions,
   ReadOptions,
+  RecoveryOptions,
   ReplaceMemberOptions,
   RevertOptions,
   ScanOptions,

@@ -28,12 +28,13 @@ export function openCore(options: ClientOptions, given: ClientPorts, client: obj
   const urls = parseEndpoints(options.endpoints)
   const ports = given.transport === undefined ? { ...memoryPorts(urls, client), ...given } : given
   const prng = ports.prng ?? new Prng(randomSeed())
+  const clock = ports.clock ?? SYSTEM_CLOCK
   let lastRevision = 0
   const context = {
     transport: withToken(ports.transport ?? new LazyTransport(options.tls), options),
-    clock: ports.clock ?? SYSTEM_CLOCK,
+    clock,
     prng: prng.fork('pauses'),
-    endpoints: new Endpoints(urls, prng.fork('endpoints')),
+    endpoints: new Endpoints(urls, prng.fork('endpoints'), () => clock.now()),
     readFrom: options.readFrom ?? DEFAULTS.readFrom,
     processName: ports.processName ?? processName(),
     abortListeners: new AbortListeners(),

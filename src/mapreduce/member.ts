@@ -1,5 +1,7 @@
 // Joins a process to a pool: it mirrors the pool's state, runs tasks, and campaigns to be master.
 import { hostname } from 'node:os'
+import { isOutage } from '../client/network/supervisor.ts'
+import { deferred } from '../lib/deferred.ts'
 import { ChangeNotifier } from './notifier.ts'
 import { LocalOutputs, prepareLocalDirectory } from './local-outputs.ts'
 import { campaign } from './master.ts'
@@ -42,7 +44,11 @@ export async function joinPool(
   { slots, local }: PoolMemberOptions,
   signal: AbortSignal,
 ): Promise<PoolMember> {
-  const mirror = pool.client.mirror(namesOf(pool).prefix)
+  // A member that cannot follow the pool must fail, unless the cause is an outage.
+  const broken = deferred<never>()
+  broken.promise.catch(() => {})
+  const onProblem = ({ cause }: Error): void => void (isOutage(cause) || broken.reject(cause as Error))
+  const mirror = pool.client.mirror(namesOf(pool).prefix, { onProblem })
   const state = new PoolState(pool)
   const changes = new ChangeNotifier()
   await mirror.ready
@@ -55,7 +61,7 @@ export async function joinPool(
   const parts = [campaign(pool, view, until), ...(slots > 0 ? [work(pool, view, record, until)] : [])]
   const ended = (async () => {
     try {
-      await Promise.race([Promise.all(parts), mirror.ended])
+      await Promise.race([Promise.all(parts), mirror.ended, broken.promise])
     } catch (error) {
       if (!signal.aborted) throw error
     } finally {

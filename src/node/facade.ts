@@ -262,6 +262,8 @@ export interface NodeInfo {
   readonly clusterVersion: number
   readonly term: number
   readonly leaderName: string | undefined
+  /** No leader is known, or none has confirmed for a few seconds that this node's state is current. */
+  readonly lacksLeader: boolean
 }
 
 type Done<T> = (outcome: T | QuorateError) => void

@@ -125,7 +125,8 @@ export class Locks {
     listeners.observers.add(observer)
     this.#clock.soon(() => {
       this.#port.betweenEntries((isComplete) => {
-        if (isComplete && listeners.observers.has(observer) && observer.isNew) this.#notify(listeners, observer)
+        if (isComplete && listeners.observers.has(observer) && observer.isNew)
+          this.#notify(observer, this.#holderOf(listeners))
       })
     })
     return {
@@ -258,17 +259,21 @@ export class Locks {
   }
 
   #update(listeners: LockListeners): void {
-    const holder = this.#port.coordination.lock(listeners.kind, listeners.name).holder
+    const holder = this.#holderOf(listeners)
     for (const waiter of listeners.waiters) if (waiter.token === holder?.token) this.#resolveHeld(waiter)
     for (const observer of listeners.observers) {
-      if (observer.isNew || !isSame(observer.last, holder)) this.#notify(listeners, observer)
+      if (observer.isNew || !isSame(observer.last, holder)) this.#notify(observer, holder)
     }
   }
 
-  #notify({ kind, name }: LockListeners, observer: Observer): void {
+  #holderOf({ kind, name }: LockListeners): LockQueueEntry | undefined {
+    return this.#port.coordination.lock(kind, name).holder
+  }
+
+  #notify(observer: Observer, holder: LockQueueEntry | undefined): void {
     observer.isNew = false
-    observer.last = this.#port.coordination.lock(kind, name).holder
-    observer.onHolder(observer.last, this.#port.revision)
+    observer.last = holder
+    observer.onHolder(holder, this.#port.revision)
   }
 
   #isHolder({ command, token }: Waiter): boolean {

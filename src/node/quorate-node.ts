@@ -164,7 +164,9 @@ export class QuorateNode implements facade.NodeFacade {
   nodeInfo(): facade.NodeInfo {
     const { revision, clusterVersion } = this.#ports.states.current.meta
     const { name } = this.#options.self
-    return { name, revision, clusterVersion, term: this.#driver.raft.term, leaderName: this.#leaderName }
+    const { term, leaderId } = this.#driver.raft
+    const lacksLeader = leaderId === undefined || this.#services.reads.isUnconfirmed
+    return { name, revision, clusterVersion, term, leaderName: this.#leaderName, lacksLeader }
   }
 
   /** Returns a view of the node that enforces this client's permissions. Call it once per request. */

@@ -1,9 +1,8 @@
 // `quorate/unstorage`: a driver for unstorage, which Nitro and Nuxt use. It is structurally typed, so unstorage is not
 // a dependency.
 import { Client } from '../index.ts'
-import type { ClientOptions } from '../index.ts'
+import type { ClientOptions, Mirror } from '../index.ts'
 import { deletePrefix } from './delete-prefix.ts'
-import { KeyChanges } from './key-changes.ts'
 
 interface CommonOptions {
   /** Prefix for all keys in the store. Default: `storage/`. */
@@ -65,7 +64,7 @@ export function quorateDriver(options: StorageDriverOptions | StorageDriverSetti
     throw new TypeError(`The option ttl must be a number of seconds, not ${JSON.stringify(defaultTtl)}.`)
   const prefix = root + (namespace === '' ? '' : namespace.replace(/:?$/, ':'))
   const client = clientOf(rest)
-  const watches = new Set<KeyChanges>()
+  const watches = new Set<Mirror>()
   const put = async (key: string, value: string | Uint8Array, item?: SetItemOptions): Promise<void> => {
     const ttl = item?.ttl ?? defaultTtl
     await client.put(prefix + key, value, ttl === undefined || ttl <= 0 ? {} : { ttlMs: Math.ceil(ttl * 1_000) })
@@ -86,16 +85,18 @@ export function quorateDriver(options: StorageDriverOptions | StorageDriverSetti
     },
     clear: (base = '') => deletePrefix(client, prefix + base),
     watch: async (callback) => {
-      const changes = new KeyChanges(client, prefix, callback, onError)
-      await changes.start()
-      watches.add(changes)
+      // The mirror finds the keys that changed while its watch could not resume.
+      const keys = client.mirror(prefix, { keysOnly: true, onProblem: (problem) => onError(problem.cause ?? problem) })
+      await keys.ready
+      keys.onChange(({ key, entry }) => callback(entry === undefined ? 'remove' : 'update', ownKey(key)))
+      watches.add(keys)
       return () => {
-        watches.delete(changes)
-        return changes.stop()
+        watches.delete(keys)
+        return keys.close()
       }
     },
     dispose: async () => {
-      await Promise.all([...watches].map((changes) => changes.stop()))
+      await Promise.all([...watches].map((keys) => keys.close()))
       if (!('client' in rest)) await client.close()
     },
   }

@@ -1,60 +1,22 @@
 // Leader elections. Candidates wait in a queue; the first one is the leader and publishes a value to observers.
+import { argumentError } from '../values/client-error.ts'
 import { valueBytes } from '../values/commands.ts'
 import type { ClientCore } from '../core.ts'
-import { keyString, nameTarget } from '../values/keys.ts'
+import { keyString, keyText } from '../values/keys.ts'
 import type { Key } from '../values/keys.ts'
-import { acquire, leaderOf, leaderRequest, leaveQueue } from './lock.ts'
-import type { HeldLock, Leader, LockOptions } from './lock.ts'
+import { Candidate } from './candidate.ts'
+import type { LeadOptions } from './candidate.ts'
+import { Leadership } from './leadership.ts'
+import { leaderOf, leaderRequest } from './lock.ts'
+import type { Leader } from './lock.ts'
+import { acquire, pathOf } from './lock-queue.ts'
+import type { LockOptions } from './lock-queue.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
-import type { CallOptions } from '../values/options.ts'
-import { streamDocuments, StreamLifetime } from '../network/streams.ts'
+import type { CallOptions, RecoveryOptions } from '../values/options.ts'
+import { readDocuments, streamEnded } from '../network/attempts.ts'
+import { retryTransient, retryUntilTimeout, Supervisor } from '../network/supervisor.ts'
 
 export type CampaignOptions = LockOptions
-
-/**
- * The leadership of an election. The client keeps it alive until `resign`. Pass it as `fence` to the writes that only
- * the leader may make.
- */
-export class Leadership {
-  readonly name: Key
-  /** The fencing token. Each leader has a higher token than the previous one. */
-  readonly token: number
-  readonly #core: ClientCore
-  readonly #held: HeldLock
-
-  constructor(core: ClientCore, name: Key, held: HeldLock) {
-    this.#core = core
-    this.name = name
-    this.token = held.token
-    this.#held = held
-  }
-
-  /**
-   * This signal is aborted after `resign`, or when leadership may have been lost. It is aborted before another
-   * candidate can take over. Stop acting as the leader when this happens.
-   */
-  get signal(): AbortSignal {
-    return this.#held.lease.signal
-  }
-
-  /** Changes the value that observers see. Rejects with NOT_FOUND if the leadership is lost. */
-  async proclaim(value: string | Uint8Array, options: CallOptions = {}): Promise<void> {
-    checkOptions(options, ALLOWED.call)
-    const { name, token } = this
-    const command = { op: 'proclaim', name: keyString(name), token, value: valueBytes(value) } as const
-    await this.#core.write(command, { ...options, name: 'proclaim' })
-  }
-
-  /** Gives up leadership. Succeeds even if it was already lost. */
-  async resign(options: CallOptions = {}): Promise<void> {
-    checkOptions(options, ALLOWED.call)
-    await leaveQueue(this.#core, { kind: 'election', name: this.name, held: this }, this.#held.lease, options)
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.resign()
-  }
-}
 
 /** An election, identified by its name. */
 export class Election {
@@ -78,6 +40,18 @@ export class Election {
     return new Leadership(this.#core, this.name, held)
   }
 
+  /**
+   * Campaigns until the candidate is closed, also after the leadership was lost. `work` is called each time that this
+   * candidate is elected, and must stop when `leadership.signal` is aborted. If `work` throws, the candidate reports
+   * the error, resigns and campaigns again. If `work` returns, it remains the leader.
+   */
+  lead(value: string | Uint8Array, work: (leadership: Leadership) => unknown, options: LeadOptions = {}): Candidate {
+    checkOptions(options, ALLOWED.lead)
+    if (typeof work !== 'function')
+      throw argumentError('BAD_PARAMETER', 'the second argument must be a function: lead(value, work, options)')
+    return new Candidate(this.#core, this.name, work, { ...options, value: valueBytes(value) })
+  }
+
   /** Reads the current leader (linearizably). Resolves with undefined if there is none. */
   async leader(options: CallOptions = {}): Promise<Leader | undefined> {
     checkOptions(options, ALLOWED.call)
@@ -89,18 +63,18 @@ export class Election {
    * consumer receives only the latest state. The iterator survives node failures and never goes back to an earlier
    * leader.
    */
-  async *observe(options: CallOptions = {}): AsyncGenerator<Leader | undefined, void> {
-    checkOptions(options, ALLOWED.call)
-    const { signal, timeoutMs = this.#core.timeoutMs } = options
-    const end = new StreamLifetime(this.#core, signal)
-    const path = `/v1/elections/${nameTarget(this.name)}`
-    const request = { name: 'observe', path, query: () => ['watch'], signal: end.signal, timeoutMs }
+  async *observe(options: RecoveryOptions = {}): AsyncGenerator<Leader | undefined, void> {
+    checkOptions(options, ALLOWED.observe)
+    const subject = `the observer of the election ${JSON.stringify(keyText(this.name))}`
+    const supervisor = new Supervisor(this.#core, { ...options, name: 'observe', subject })
+    const request = { path: pathOf({ kind: 'election', name: this.name }), query: ['watch'] }
     let last: Leader | undefined
     let hasYielded = false
     let highest = 0
-    try {
-      for await (const { event, leader } of streamDocuments(this.#core, request)) {
+    async function* attempt(): AsyncGenerator<Leader | undefined, never> {
+      for await (const { event, leader } of readDocuments(supervisor, request)) {
         if (event !== 'leader') continue
+        supervisor.markLive()
         const next = leader === null ? undefined : leaderOf(leader)
         // After a reconnect, the new node may lag behind the previous one.
         if (next !== undefined && next.token < highest) continue
@@ -110,10 +84,9 @@ export class Election {
         hasYielded = true
         yield next
       }
-    } finally {
-      end.leave()
+      throw streamEnded()
     }
-    end.check('observe')
+    yield* supervisor.stream(attempt, (failure) => (hasYielded ? retryTransient : retryUntilTimeout)(failure))
   }
 }
 

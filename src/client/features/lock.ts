@@ -1,48 +1,20 @@
-// Acquires locks and election leadership. A queue position is tied to the request's connection, and the node removes it
-// when that connection closes. If the node fails, the position may be orphaned; the client then finds it by its unique
-// owner name and releases it.
+// Held locks, and the holders and waiters of locks and elections as other clients see them. lock-queue.ts acquires them.
 import { isObject } from '../../lib/objects.ts'
-import { WIRE_LIMITS } from '../../api/limits.ts'
-import type { LockKind } from '../../api/commands.ts'
-import { asBuffer } from '../../lib/bytes.ts'
 import { successfulJson, unexpected } from '../network/responses.ts'
-import { ClientError, argumentError } from '../values/client-error.ts'
 import type { ClientCore } from '../core.ts'
 import { decodeText } from '../values/entry.ts'
 import { isCount, valueOfJson } from '../values/json.ts'
-import { keyString, keyText, nameTarget } from '../values/keys.ts'
+import { keyString, keyText } from '../values/keys.ts'
 import type { Key } from '../values/keys.ts'
-import { heldLease, keepAlive } from './lease.ts'
-import type { GrantedLease, Lease } from './lease.ts'
+import type { Lease } from './lease.ts'
+import { pathOf } from './lock-queue.ts'
+import type { HeldLock, LockQueue } from './lock-queue.ts'
 import { readRequest } from '../network/requests.ts'
 import type { ClientRequest } from '../network/requests.ts'
 import type { CallOptions } from '../values/options.ts'
-import { pause } from '../network/pause.ts'
-import { randomId } from '../values/random-id.ts'
-import { backoffMs } from '../network/retry-policy.ts'
+import { hasCode } from '../network/supervisor.ts'
 import type { TransportResponse } from '../network/transport.ts'
 import { warn } from '../values/warning.ts'
-
-export interface LockOptions extends CallOptions {
-  /** TTL in milliseconds. The lock is lost if the client cannot renew it within this time. Default: 15,000. */
-  readonly ttlMs?: number | undefined
-  /**
-   * Maximum time to wait in the queue in milliseconds, in addition to `timeoutMs`. With 0, the call rejects with LOCKED
-   * immediately if the lock is held. Default: one day.
-   */
-  readonly waitMs?: number | undefined
-  /** Identifies the holder in `lockInfo` and the CLI, up to 200 bytes. Default: the host name and process ID. */
-  readonly owner?: string | undefined
-}
-
-export const LOCK_TTL_MS_DEFAULT = 15_000
-const OWNER_BYTES_MAX = 200
-
-/** The head of a queue, which holds the lock. */
-export interface HeldLock {
-  readonly token: number
-  readonly lease: Lease
-}
 
 /**
  * A held lock. The client keeps it alive until `release` is called. Pass it as `fence` to the writes that it protects.
@@ -95,136 +67,18 @@ export async function runLocked<T>(
   }
 }
 
-interface Queue {
-  readonly kind: LockKind
-  readonly name: Key
-}
-
 export async function leaveQueue(
   core: ClientCore,
-  { kind, name, held }: Queue & { readonly held: { readonly token: number } },
+  { kind, name, held }: LockQueue & { readonly held: { readonly token: number } },
   lease: Lease,
   options: CallOptions,
 ): Promise<void> {
   lease.abandon(`the ${kind} was released`)
-  await unlock(core, { kind, name }, held.token, options)
-}
-
-async function unlock(core: ClientCore, { kind, name }: Queue, token: number, options: CallOptions): Promise<void> {
   try {
-    const command = { op: 'unlock', kind, name: keyString(name), token } as const
+    const command = { op: 'unlock', kind, name: keyString(name), token: held.token } as const
     await core.write(command, { ...options, name: 'release', isRepeatable: true })
   } catch (error) {
-    if (!(error instanceof ClientError) || error.code !== 'NOT_FOUND') throw error
-  }
-}
-
-type QueueOptions = LockOptions & { readonly value?: Uint8Array }
-
-/** Joins the queue and waits to reach its head. Rejects with LOCKED after `waitMs`. */
-export async function acquire(core: ClientCore, queue: Queue, options: QueueOptions): Promise<HeldLock> {
-  // Reserve the resource slot first, so that an acquired lock cannot exceed the client's limit.
-  const releaseSlot = core.register({ close: () => {} })
-  try {
-    return await enqueue(core, queue, { ...options, releaseSlot })
-  } finally {
-    releaseSlot()
-  }
-}
-
-async function enqueue(
-  core: ClientCore,
-  queue: Queue,
-  options: QueueOptions & Pick<GrantedLease, 'releaseSlot'>,
-): Promise<HeldLock> {
-  const { clock, prng } = core.context
-  const { ttlMs = LOCK_TTL_MS_DEFAULT, waitMs = WIRE_LIMITS.waitMsMax, timeoutMs = core.timeoutMs, signal } = options
-  if (Buffer.byteLength(options.owner ?? '') > OWNER_BYTES_MAX)
-    throw argumentError('BAD_PARAMETER', `the option owner must have at most ${OWNER_BYTES_MAX} bytes`)
-  const untilMs = clock.now() + waitMs
-  for (let attempt = 0; ; attempt++) {
-    // Each attempt has a unique owner name, which identifies its queue position if it is orphaned.
-    const owner = `${options.owner ?? core.context.processName}/${randomId(core.prng)}`
-    const leftMs = Math.max(0, Math.ceil(untilMs - clock.now()))
-    const sentAtMs = clock.now()
-    try {
-      const request = lockRequest(queue, { ttlMs, waitMs: leftMs, owner, timeoutMs, value: options.value })
-      const { token, lease } = await core.run(request, { timeoutMs: leftMs + timeoutMs, signal })
-      return await held(core, { token, lease, ttlMs, sentAtMs, releaseSlot: options.releaseSlot })
-    } catch (error) {
-      if (!(error instanceof ClientError) || error.outcome !== 'unknown' || signal?.aborted === true) throw error
-      if (!error.retryable && error.code !== 'UNEXPECTED_ANSWER' && error.code !== 'LEASE_NOT_FOUND') throw error
-      const isPastDeadline = clock.now() >= untilMs
-      // Once `waitMs` has passed, only the rest of `timeoutMs` is available for cleanup.
-      const releaseMs = isPastDeadline ? Math.floor(sentAtMs + leftMs + timeoutMs - clock.now()) : timeoutMs
-      if (releaseMs > 0) await releaseOwn(core, queue, owner, { timeoutMs: releaseMs, signal })
-      if (isPastDeadline) throw error
-      await pause(core.context, backoffMs(attempt, 0, prng), signal)
-    }
-  }
-}
-
-/** Starts the keep-alives. After a long wait the remaining TTL is unknown, so an immediate keep-alive resets it. */
-async function held(core: ClientCore, facts: GrantedLease & { readonly token: number }): Promise<HeldLock> {
-  const { token, lease, ttlMs } = facts
-  const { clock } = core.context
-  let { sentAtMs } = facts
-  if (clock.now() - sentAtMs > ttlMs / 3) {
-    sentAtMs = clock.now()
-    try {
-      await keepAlive(core, lease, { timeoutMs: Math.max(1, Math.min(core.timeoutMs, Math.floor(ttlMs))) })
-    } catch (error) {
-      if (!(error instanceof ClientError) || error.code !== 'LEASE_NOT_FOUND') throw error
-      // The lock expired before it was returned to the caller. This error causes another attempt.
-      throw new ClientError('LEASE_NOT_FOUND', 'the lock expired before the response arrived; use a longer ttlMs', {
-        outcome: 'unknown',
-        retryable: true,
-        cause: error,
-      })
-    }
-  }
-  return { token, lease: heldLease(core, { ...facts, sentAtMs }) }
-}
-
-const pathOf = ({ kind, name }: Queue): string => `/v1/${kind === 'lock' ? 'locks' : 'elections'}/${nameTarget(name)}`
-
-interface LockFacts {
-  readonly ttlMs: number
-  readonly waitMs: number
-  readonly owner: string
-  readonly timeoutMs: number
-  readonly value: Uint8Array | undefined
-}
-
-function lockRequest(queue: Queue, facts: LockFacts): ClientRequest<{ token: number; lease: string }> {
-  const { ttlMs, waitMs, owner, timeoutMs, value } = facts
-  const body = { ttl: `${ttlMs}ms`, wait: `${waitMs}ms`, owner, ...(value === undefined ? {} : valueField(value)) }
-  return {
-    name: queue.kind === 'lock' ? 'lock' : 'campaign',
-    kind: 'write',
-    method: 'POST',
-    path: pathOf(queue),
-    // `timeout` limits the time to join the queue. `wait`, in the body, limits the time spent in it.
-    query: [`timeout=${timeoutMs}ms`],
-    headers: { 'content-type': 'application/json' },
-    body: () => Buffer.from(JSON.stringify(body)),
-    takesTimeout: false,
-    isApart: true,
-    parse: (response) => {
-      const { token, lease } = successfulJson(response)
-      if (!isCount(token) || typeof lease !== 'string')
-        throw unexpected(response, 'the body has no "token" or no "lease"')
-      return { token, lease }
-    },
-  }
-}
-
-/** Encodes a value as a JSON field: text if it is valid UTF-8, and base64url otherwise. */
-function valueField(value: Uint8Array): { value: string } | { value64: string } {
-  try {
-    return { value: decodeText(value) }
-  } catch {
-    return { value64: asBuffer(value).toString('base64url') }
+    if (!hasCode(error, 'NOT_FOUND')) throw error
   }
 }
 
@@ -308,27 +162,4 @@ export function leaderOf(value: unknown): Leader | undefined {
   const waiter = waiterOf(value)
   const proclaimed = isObject(value) ? valueOfJson(value) : undefined
   return waiter === undefined || proclaimed === undefined ? undefined : new ElectionLeader(waiter, proclaimed)
-}
-
-/**
- * Releases the queue position of an attempt whose response was lost. If that fails, the position expires after its TTL.
- */
-async function releaseOwn(core: ClientCore, queue: Queue, owner: string, options: CallOptions): Promise<void> {
-  try {
-    const waiters =
-      queue.kind === 'lock' ? await lockWaiters(core, queue.name, options) : await leaders(core, queue.name, options)
-    for (const waiter of waiters) if (waiter.owner === owner) await unlock(core, queue, waiter.token, options)
-  } catch (error) {
-    if (!(error instanceof ClientError)) throw error
-  }
-}
-
-async function lockWaiters(core: ClientCore, name: Key, options: CallOptions): Promise<readonly LockPlace[]> {
-  const { holder, queue } = await core.run(lockInfoRequest(name), options)
-  return holder === undefined ? queue : [holder, ...queue]
-}
-
-async function leaders(core: ClientCore, name: Key, options: CallOptions): Promise<readonly Leader[]> {
-  const leader = await core.run(leaderRequest(name), options)
-  return leader === undefined ? [] : [leader]
 }

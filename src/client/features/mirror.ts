@@ -1,16 +1,22 @@
-// An in-memory copy of a prefix, updated by a watch. If the watch fails with COMPACTED, the mirror lists the prefix
+// An in-memory copy of a prefix, updated by a watch. If the watch cannot resume, the mirror lists the prefix
 // again and reports the differences to its listeners.
 import { boundString, keyString, keyText } from '../values/keys.ts'
 import type { Key } from '../values/keys.ts'
 import type { KeyString } from '../../lib/bytes.ts'
-import { ClientError } from '../values/client-error.ts'
 import type { ClientCore } from '../core.ts'
+import { retryAll, retryTransient, retryUntilTimeout, Supervisor } from '../network/supervisor.ts'
+import type { ErrorPolicy, RecoveryState } from '../network/supervisor.ts'
 import type { Entry } from '../values/entry.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
-import type { CallOptions } from '../values/options.ts'
-import { pause } from '../network/pause.ts'
-import { backoffMs } from '../network/retry-policy.ts'
-import { Watcher } from './watch.ts'
+import type { RecoveryOptions } from '../values/options.ts'
+import { follow } from './change-feed.ts'
+
+export interface MirrorOptions extends RecoveryOptions {
+  /** If true and the cluster is unavailable at startup, `ready` stays pending instead of rejecting after `timeoutMs`. */
+  readonly waitForCluster?: boolean | undefined
+  /** If true, every entry has an empty value, so the mirror needs memory only for the keys. */
+  readonly keysOnly?: boolean | undefined
+}
 
 export interface MirrorChange {
   readonly key: Key
@@ -22,49 +28,43 @@ export interface MirrorChange {
   readonly previous: Entry | undefined
 }
 
-type Listener = (change: MirrorChange) => void
+type Listener = (change: MirrorChange) => unknown
 
 /** An in-memory copy of all entries under a prefix. The values are shared, so do not modify them. */
 export class Mirror implements Iterable<readonly [Key, Entry]> {
-  readonly #core: ClientCore
-  readonly #prefix: Key
-  readonly #timeoutMs: number | undefined
+  readonly #supervisor: Supervisor
   readonly #entries = new Map<KeyString, Entry>()
   readonly #listeners = new Set<Listener>()
-  readonly #controller = new AbortController()
-  readonly #ready: Promise<void>
   readonly #ended: Promise<void>
   #revision = 0
-  #onReady: () => void = () => {}
-  #onFailure: (error: unknown) => void = () => {}
 
-  constructor(core: ClientCore, prefix: Key, options: CallOptions) {
+  constructor(core: ClientCore, prefix: Key, options: MirrorOptions) {
     checkOptions(options, ALLOWED.mirror)
     boundString(prefix)
-    this.#core = core
-    this.#prefix = prefix
-    this.#timeoutMs = options.timeoutMs
-    const { signal } = options
-    const unlisten = signal && core.context.abortListeners.add(signal, () => this.#controller.abort(signal.reason))
-    if (signal?.aborted === true) this.#controller.abort(signal.reason)
-    this.#ready = new Promise((resolve, reject) => {
-      this.#onReady = resolve
-      this.#onFailure = reject
-    })
-    this.#ended = this.#run().finally(() => unlisten?.())
-    // Callers need not await these promises, so a failure must not become an unhandled rejection.
-    this.#ready.catch(() => {})
+    const subject = `the mirror of ${JSON.stringify(keyText(prefix))}`
+    this.#supervisor = new Supervisor(core, { ...options, name: 'mirror', subject })
+    this.#ended = this.#run(core, prefix, options)
+    // Callers need not await this promise, so a failure must not become an unhandled rejection.
     this.#ended.catch(() => {})
   }
 
   /** Resolves when the initial listing has been loaded. Rejects if loading fails. */
   get ready(): Promise<void> {
-    return this.#ready
+    return this.#supervisor.ready
   }
 
-  /** Resolves when the mirror is closed. Rejects if it can no longer be updated. */
+  /** Resolves when the mirror is closed. Rejects if the first load fails or the client is closed. */
   get ended(): Promise<void> {
     return this.#ended
+  }
+
+  /** Whether the mirror is following a node that has a leader. It can take 12 seconds to notice a silent node. */
+  get isCurrent(): boolean {
+    return this.state === 'live'
+  }
+
+  get state(): RecoveryState {
+    return this.#supervisor.state
   }
 
   /** The store revision that the mirror reflects. 0 until it is ready. */
@@ -95,8 +95,8 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
   }
 
   /**
-   * Calls `listener` after each change, including once for each entry in the initial listing. Returns a function that
-   * removes the listener.
+   * Calls `listener` after each change, including once for each entry in the initial listing. If it throws or
+   * rejects, the error goes to `onProblem`. Returns a function that removes the listener.
    */
   onChange(listener: Listener): () => void {
     this.#listeners.add(listener)
@@ -105,7 +105,7 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
 
   /** Stops the updates. The entries remain readable. */
   async close(): Promise<void> {
-    this.#controller.abort()
+    this.#supervisor.close()
     await this.#ended.catch(() => {})
   }
 
@@ -113,53 +113,35 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
     await this.close()
   }
 
-  async #run(): Promise<void> {
-    const { context } = this.#core
-    const { signal } = this.#controller
-    let pauses = 0
-    try {
-      for (;;) {
-        try {
-          await this.#follow(() => (pauses = 0))
-        } catch (error) {
-          if (!(error instanceof ClientError)) throw error
-          if (error.code === 'COMPACTED') continue
-          // Once ready, a mirror must survive any outage, including one that occurs while it is listing the prefix
-          // again.
-          if (this.#revision === 0 || !error.retryable || signal.aborted) throw error
-          await pause(context, backoffMs(pauses++, 0, context.prng), signal)
-        }
-      }
-    } catch (error) {
-      this.#onFailure(error)
-      const isClosed = error instanceof ClientError && error.code === 'ABORTED' && this.#controller.signal.aborted
-      if (!isClosed) throw error
-    }
-  }
-
-  async #follow(onComplete: () => void): Promise<void> {
-    const { signal } = this.#controller
-    const options = { prefix: this.#prefix, initial: true, timeoutMs: this.#timeoutMs, signal }
-    /**
-     * The keys seen in the current listing. When the listing ends, all other keys are removed from the mirror and
-     * `seen` becomes undefined.
-     */
-    let seen: Set<KeyString> | undefined = new Set()
-    for await (const event of new Watcher(this.#core, options).untilClosed) {
-      if (event.kind === 'sync') {
-        for (const key of this.#entries.keys()) if (!seen!.has(key)) this.#change(key, undefined)
-        seen = undefined
-        this.#onReady()
-        onComplete()
-      } else {
-        const key = keyString(event.key)
-        seen?.add(key)
-        const entry = event.kind === 'put' ? event.entry : undefined
-        if (entry === undefined || this.#entries.get(key)?.revision !== entry.revision)
-          this.#change(key, entry, event.key)
-      }
-      if (seen === undefined) this.#revision = Math.max(this.#revision, event.revision)
-    }
+  async #run(core: ClientCore, prefix: Key, { waitForCluster, keysOnly }: MirrorOptions): Promise<void> {
+    const whileOpening = waitForCluster === true ? retryTransient : retryUntilTimeout
+    const supervisor = this.#supervisor
+    const policy: ErrorPolicy = (failure) => (supervisor.hasBeenLive ? retryAll : whileOpening)(failure)
+    /** The keys in the current listing. When it ends, all other keys are removed and `listed` becomes undefined. */
+    let listed: Set<KeyString> | undefined
+    const following = follow(
+      core,
+      supervisor,
+      { prefix, keysOnly, policy },
+      {
+        restart: () => void (listed = new Set()),
+        apply: (event) => {
+          if (event.kind === 'sync') {
+            for (const key of this.#entries.keys()) if (!listed!.has(key)) this.#change(key, undefined)
+            listed = undefined
+          } else {
+            const key = keyString(event.key)
+            listed?.add(key)
+            const entry = event.kind === 'put' ? event.entry : undefined
+            if (entry === undefined || this.#entries.get(key)?.revision !== entry.revision)
+              this.#change(key, entry, event.key)
+          }
+          if (listed === undefined) this.#revision = Math.max(this.#revision, event.revision)
+        },
+      },
+    )
+    await supervisor.endAfter(following)
+    if (supervisor.ending === 'client closed') throw supervisor.cancellation()
   }
 
   #change(name: KeyString, entry: Entry | undefined, key?: Key): void {
@@ -168,6 +150,6 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
     else this.#entries.set(name, entry)
     const changed = key ?? previous!.key
     const change = { key: changed, keyText: keyText(changed), entry, previous }
-    for (const listener of this.#listeners) listener(change)
+    for (const listener of this.#listeners) this.#supervisor.notify(listener, change)
   }
 }

@@ -11,7 +11,11 @@ import { keyString } from '../values/keys.ts'
 import { keyParameter, rangeQuery } from './listing.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
 import type { ScanOptions } from '../values/options.ts'
-import { NEW_CONNECTION, StreamLifetime, streamDocuments } from '../network/streams.ts'
+import { readDocuments } from '../network/attempts.ts'
+import { retryUntilTimeout, Supervisor } from '../network/supervisor.ts'
+
+/** A node sends no progress events in a listing, and may have to wait for its memory budget. */
+const SILENCE_MS_MAX = 16_000
 
 /** The entries of a range at one revision, in key byte order. Consume it with a single `for await` loop. */
 export class Scan implements AsyncIterable<Entry> {
@@ -35,40 +39,32 @@ export class Scan implements AsyncIterable<Entry> {
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<Entry, void, undefined> {
-    const { signal, timeoutMs = this.#core.timeoutMs } = this.#options
-    const end = new StreamLifetime(this.#core, signal)
+    const supervisor = new Supervisor(this.#core, { ...this.#options, name: 'scan' })
+    yield* supervisor.stream(() => this.#read(supervisor), retryUntilTimeout)
+  }
+
+  async *#read(supervisor: Supervisor): AsyncGenerator<Entry, void> {
     const request = {
-      name: 'scan',
       path: '/v1/kv',
-      query: () => this.#query(),
-      signal: end.signal,
-      timeoutMs,
-      isFinite: true,
+      query: this.#query(),
+      silenceMsMax: SILENCE_MS_MAX,
       onHead: (head: Parameters<typeof storeRevision>[0]) => {
         if (this.#last === undefined) this.#revision = this.#options.revision ?? storeRevision(head)
       },
     }
     /** True if the next entry duplicates the last one from the previous connection. */
-    let isRepeated = false
-    try {
-      for await (const document of streamDocuments(this.#core, request)) {
-        if (document === NEW_CONNECTION) {
-          isRepeated = this.#last !== undefined
-          continue
-        }
-        if (isRepeated) {
-          isRepeated = false
-          continue
-        }
-        const entry = entryOfJson(document)
-        if (entry === undefined) throw unreadable()
-        this.#last = entry
-        yield entry
+    let isRepeated = this.#last !== undefined
+    for await (const document of readDocuments(supervisor, request)) {
+      if (isRepeated) {
+        isRepeated = false
+        continue
       }
-    } finally {
-      end.leave()
+      const entry = entryOfJson(document)
+      if (entry === undefined) throw unreadable()
+      supervisor.markLive()
+      this.#last = entry
+      yield entry
     }
-    end.check('scan')
   }
 
   /**

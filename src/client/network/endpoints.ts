@@ -40,6 +40,8 @@ const LIMITS = {
    * attempt may cost a full timeout.
    */
   unnamedDownMsMax: 60_000,
+  /** For this long after a node has named the leader, other nodes that know of none are ignored. */
+  leaderConfirmedMs: 3_000,
 } as const
 
 /** The result of the attempt that last changed the client's connection state. */
@@ -49,8 +51,10 @@ export type EndpointConnectivity =
 
 export class Endpoints {
   readonly #prng: Prng
+  readonly #now: () => number
   #all: readonly Endpoint[]
   #leaderName: string | undefined
+  #leaderNamedAtMs = -Infinity
   #term = -1
   /**
    * Called when a node responds for the first time, when an endpoint starts failing, and when the leader has no known
@@ -64,9 +68,10 @@ export class Endpoints {
   readonly #failed = new Set<Endpoint>()
   #responses = 0
 
-  constructor(urls: readonly string[], prng: Prng) {
+  constructor(urls: readonly string[], prng: Prng, now: () => number) {
     assert(urls.length > 0, 'a client without endpoints')
     this.#prng = prng
+    this.#now = now
     this.#all = urls.map((url) => newEndpoint(url))
   }
 
@@ -143,8 +148,11 @@ export class Endpoints {
     const isLeaderItself = formerName !== undefined && formerName === formerLeader
     endpoint.name = headers.name
     if (headers.term >= this.#term || isLeaderItself) {
-      if (headers.term > this.#term || isLeaderItself || headers.leaderName !== undefined) {
+      // A node without a leader may be the only one that is partitioned, so a recent confirmation outweighs it.
+      const isConfirmed = this.#now() - this.#leaderNamedAtMs < LIMITS.leaderConfirmedMs
+      if (headers.term > this.#term || isLeaderItself || headers.leaderName !== undefined || !isConfirmed) {
         this.#leaderName = headers.leaderName
+        this.#leaderNamedAtMs = this.#now()
       }
       this.#term = headers.term
     }
@@ -171,8 +179,9 @@ export class Endpoints {
     if (endpoint.failuresInRow === 1 || endpoint.isProvisional) this.onChange?.()
     if (this.#connection?.isConnected === false) return
     this.#failed.add(endpoint)
-    if (!this.hasUntried(this.#failed, nowMs))
-      this.#setConnection({ isConnected: false, endpoint: endpoint.url, reason })
+    if (this.hasUntried(this.#failed, nowMs)) return
+    this.#leaderName = undefined
+    this.#setConnection({ isConnected: false, endpoint: endpoint.url, reason })
   }
 
   #setConnection(connection: EndpointConnectivity): void {

@@ -1,6 +1,6 @@
 // A fair read-write lock: readers do not overtake a waiting writer.
 import type { ClientCore } from '../core.ts'
-import { waitInQueue } from './wait-queue.ts'
+import { acquireHold } from './wait-queue.ts'
 import type { Hold, LineOptions } from './wait-queue.ts'
 
 /** A lock that admits many readers or one writer, in FIFO order. Its keys are stored under `<name>/`. */
@@ -17,12 +17,12 @@ export class ReadWriteLock {
   read(options: LineOptions = {}): Promise<Hold> {
     const writers = `${this.name}/write/`
     const mayProceed = (before: readonly string[]): boolean => !before.some((key) => key.startsWith(writers))
-    return waitInQueue(this.#core, { prefix: `${this.name}/`, kind: 'read', mayProceed }, options)
+    return acquireHold(this.#core, { prefix: `${this.name}/`, kind: 'read', mayProceed }, options)
   }
 
   /** Acquires the exclusive write lock. */
   write(options: LineOptions = {}): Promise<Hold> {
-    return waitInQueue(
+    return acquireHold(
       this.#core,
       { prefix: `${this.name}/`, kind: 'write', mayProceed: (before) => before.length === 0 },
       options,

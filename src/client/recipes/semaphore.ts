@@ -1,7 +1,7 @@
 // A distributed counting semaphore.
 import { argumentError } from '../values/client-error.ts'
 import type { ClientCore } from '../core.ts'
-import { waitInQueue } from './wait-queue.ts'
+import { acquireHold } from './wait-queue.ts'
 import type { Hold, LineOptions } from './wait-queue.ts'
 
 /** A semaphore with a fixed number of permits, granted in FIFO order. Its keys are stored under `<name>/`. */
@@ -22,6 +22,6 @@ export class Semaphore {
   /** Waits for a free permit and acquires it. Pass a `signal` to limit the wait. */
   acquire(options: LineOptions = {}): Promise<Hold> {
     const mayProceed = (before: readonly string[]): boolean => before.length < this.permits
-    return waitInQueue(this.#core, { prefix: `${this.name}/`, kind: 'permit', mayProceed }, options)
+    return acquireHold(this.#core, { prefix: `${this.name}/`, kind: 'permit', mayProceed }, options)
   }
 }

@@ -1,14 +1,16 @@
 // Typed application settings stored under a prefix and kept up to date by a watch. Invalid values are reported and
 // ignored.
+import { deferred } from '../../lib/deferred.ts'
 import type { JsonObject } from '../../lib/objects.ts'
 import type { ClientCore } from '../core.ts'
 import { Txn } from '../features/txn.ts'
 import { op } from '../features/txn-steps.ts'
-import { Watcher } from '../features/watch.ts'
-import type { WatchEvent } from '../features/watch.ts'
+import { follow } from '../features/change-feed.ts'
+import type { WatchEvent } from '../features/change-feed.ts'
 import { getRequest } from '../network/requests.ts'
 import { pause } from '../network/pause.ts'
-import { backoffMs } from '../network/retry-policy.ts'
+import { retryAll, retryUntilTimeout, Supervisor } from '../network/supervisor.ts'
+import type { ErrorPolicy, RecoveryState } from '../network/supervisor.ts'
 import { inBackground } from '../network/transport.ts'
 import { ClientError, argumentError } from '../values/client-error.ts'
 import type { Entry } from '../values/entry.ts'
@@ -23,7 +25,6 @@ import type {
   SettingValues,
   StoredSetting,
 } from './setting-values.ts'
-import { warn } from '../values/warning.ts'
 import { UnknownSettings } from './unknown-settings.ts'
 
 /** Maximum number of consecutive invalid values to skip when searching the history for the last valid one. */
@@ -71,16 +72,13 @@ export class Settings<D extends object> implements AsyncDisposable {
   readonly #settings: readonly SettingDefinition[]
   readonly #keys: ReadonlySet<string>
   readonly #unknown: UnknownSettings | undefined
-  readonly #controller = new AbortController()
+  readonly #supervisor: Supervisor
   readonly #listeners = new Set<Listener<D>>()
   /** Calls to `set` that are waiting for `values` to reach a revision. */
   readonly #waiting = new Map<AbortController, number>()
   #states: ReadonlyMap<SettingDefinition, State> = new Map()
   #values: SettingValues<D> | undefined
   #revision = -1
-  /** Number of consecutive failures. */
-  #failures = 0
-  #isFailureReported = false
   /**
    * Problems that have not been reported yet. A set removes duplicates, because one stored value can be invalid for
    * several settings.
@@ -103,6 +101,9 @@ export class Settings<D extends object> implements AsyncDisposable {
     this.#settings = settingsOf(this.#group)
     this.#keys = new Set(this.#settings.flatMap(({ keys }) => keys))
     if (options.ignoreUnknownKeys !== true) this.#unknown = new UnknownSettings(this.#group, this.#prefix)
+    const subject = `the settings under ${this.#prefix}`
+    const clock = inBackground(core.context.clock)
+    this.#supervisor = new Supervisor(core, { ...options, name: 'settings', subject, clock })
   }
 
   /** @internal */
@@ -113,15 +114,7 @@ export class Settings<D extends object> implements AsyncDisposable {
     options: SettingsOptions = {},
   ): Promise<Settings<D>> {
     const settings = new Settings(core, prefix, definitions, options)
-    const { signal } = options
-    const unlisten = signal && core.context.abortListeners.add(signal, () => settings.#controller.abort(signal.reason))
-    if (signal?.aborted === true) settings.#controller.abort(signal.reason)
-    await new Promise<void>((resolve, reject) => {
-      settings.#ended = settings.#run(resolve).then(unlisten, (error: unknown) => {
-        unlisten?.()
-        reject(error)
-      })
-    })
+    await settings.#open()
     return settings
   }
 
@@ -133,6 +126,15 @@ export class Settings<D extends object> implements AsyncDisposable {
   /** False while `fallbackToDefaults` is in effect and nothing has been read from the store yet. */
   get isLoaded(): boolean {
     return this.#revision >= 0
+  }
+
+  /** Whether the settings are following a node that has a leader. It can take 12 seconds to notice a silent node. */
+  get isCurrent(): boolean {
+    return this.state === 'live'
+  }
+
+  get state(): RecoveryState {
+    return this.#supervisor.state
   }
 
   /**
@@ -163,7 +165,7 @@ export class Settings<D extends object> implements AsyncDisposable {
 
   /** Stops the updates. The values remain readable. */
   async close(): Promise<void> {
-    this.#controller.abort()
+    this.#supervisor.close()
     await this.#ended
   }
 
@@ -174,7 +176,7 @@ export class Settings<D extends object> implements AsyncDisposable {
   /** Resolves when `values` reaches the revision, or at `endMs` at the latest. */
   async #waitForRevision(revision: number, endMs: number, signal: AbortSignal | undefined): Promise<void> {
     const { context } = this.#core
-    if (this.#revision >= revision || this.#controller.signal.aborted || signal?.aborted === true) return
+    if (this.#revision >= revision || this.#supervisor.signal.aborted || signal?.aborted === true) return
     const applied = new AbortController()
     this.#waiting.set(applied, revision)
     const unlisten = signal && context.abortListeners.add(signal, () => applied.abort())
@@ -187,81 +189,77 @@ export class Settings<D extends object> implements AsyncDisposable {
     for (const [applied, awaited] of this.#waiting) if (awaited <= revision) applied.abort()
   }
 
-  /**
-   * Rejects if the initial load fails. After that, it retries every failure until the settings or the client are
-   * closed.
-   */
-  async #run(onOpen: () => void): Promise<void> {
-    const { context } = this.#core
-    const { signal } = this.#controller
-    const background = { ...context, clock: inBackground(context.clock) }
-    for (;;) {
-      try {
-        await this.#follow(onOpen)
-      } catch (error) {
-        const { code, retryable } = error instanceof ClientError ? error : { code: undefined, retryable: false }
-        if (this.#values === undefined && code !== 'COMPACTED') {
-          // A proxy in front of an unavailable store responds with its own error page.
-          const isOutage = retryable || code === 'UNEXPECTED_ANSWER'
-          if (this.#options.fallbackToDefaults !== true || !isOutage || !(await this.#useDefaults())) throw error
-          this.#report(`using the defaults for the settings under ${this.#prefix} until the store is available`, error)
-          this.#isFailureReported = !retryable
-          onOpen()
-        }
-        if (signal.aborted || code === 'CLOSED') break
-        if (!retryable && code !== 'COMPACTED' && !this.#isFailureReported) {
-          this.#isFailureReported = true
-          this.#report(`the settings under ${this.#prefix} cannot be updated until this error is resolved`, error)
-        }
-        await pause(background, backoffMs(this.#failures++, 0, context.prng), signal)
-      }
+  /** Rejects if the initial load fails. After that, every failure is retried until the settings are closed. */
+  async #open(): Promise<void> {
+    const supervisor = this.#supervisor
+    let defaults: ReadonlyMap<SettingDefinition, State> | undefined
+    const fallback = deferred<void>()
+    const policy: ErrorPolicy = (failure) => {
+      if (this.#values !== undefined) return retryAll(failure)
+      if (defaults === undefined || !failure.isTransient) return retryUntilTimeout(failure)
+      this.#states = defaults
+      this.#values = valuesOf(this.#group, defaults, undefined) as SettingValues<D>
+      const message = `using the defaults for the settings under ${this.#prefix} until the store is available`
+      supervisor.degrade(failure.error, message)
+      fallback.resolve()
+      return 'retry'
     }
-    this.#wake(Infinity)
+    const run = async (): Promise<void> => {
+      if (this.#options.fallbackToDefaults === true) defaults = await this.#defaults()
+      await this.#follow(policy)
+    }
+    // Only the initial load can fail, and `ready` then rejects with the same error.
+    this.#ended = supervisor
+      .endAfter(run())
+      .catch(() => {})
+      .then(() => this.#wake(Infinity))
+    await Promise.race([supervisor.ready, fallback.promise])
   }
 
-  /** Sets `values` to the defaults. Returns false if a setting has none. */
-  async #useDefaults(): Promise<boolean> {
+  /** Returns undefined if a setting has no default. */
+  async #defaults(): Promise<ReadonlyMap<SettingDefinition, State> | undefined> {
     const states = new Map<SettingDefinition, State>()
     for (const setting of this.#settings) {
       const found = await firstValid(setting, [undefined])
-      if (!('value' in found)) return false
+      if (!('value' in found)) return undefined
       states.set(setting, { ...found, source: undefined })
     }
-    this.#states = states
-    this.#values = valuesOf(this.#group, states, undefined) as SettingValues<D>
-    return true
+    return states
   }
 
-  async #follow(onOpen: () => void): Promise<void> {
+  #follow(policy: ErrorPolicy): Promise<void> {
     const entries = new Map<string, Entry>()
-    const { signal } = this.#controller
-    const options = { prefix: this.#prefix, initial: true, timeoutMs: this.#options.timeoutMs, signal }
-    const watch = new Watcher(this.#core, options, { isBackground: true })
-    this.#unknown?.startListing()
-    for await (const event of watch.untilClosed) {
-      if (event.kind === 'delete') {
-        entries.delete(event.keyText)
-        this.#unknown?.delete(event.keyText)
-      } else if (event.kind === 'put') {
-        if (this.#keys.has(event.keyText)) entries.set(event.keyText, event.entry)
-        this.#unknown?.put(event.entry)
-      }
-      // Apply the initial listing, and all changes in a transaction, as one update.
-      if ((watch.revision ?? -1) < event.revision) continue
-      await this.#apply(entries, event)
-      onOpen()
-      this.#failures = 0
-      this.#isFailureReported = false
-    }
+    return follow(
+      this.#core,
+      this.#supervisor,
+      { prefix: this.#prefix, isBackground: true, policy },
+      {
+        restart: () => {
+          entries.clear()
+          this.#unknown?.startListing()
+        },
+        apply: async (event, isComplete) => {
+          if (event.kind === 'delete') {
+            entries.delete(event.keyText)
+            this.#unknown?.delete(event.keyText)
+          } else if (event.kind === 'put') {
+            if (this.#keys.has(event.keyText)) entries.set(event.keyText, event.entry)
+            this.#unknown?.put(event.entry)
+          }
+          // Apply the initial listing, and all changes in a transaction, as one update.
+          if (isComplete) await this.#apply(entries, event)
+        },
+      },
+    )
   }
 
   async #apply(entries: ReadonlyMap<string, Entry>, { kind, revision }: WatchEvent): Promise<void> {
     // Unknown keys are reported first, because a typo may be the reason that a required setting is missing.
     const unknown = this.#unknown?.takeReport()
-    if (unknown !== undefined) this.#report(unknown)
+    if (unknown !== undefined) this.#supervisor.report(unknown)
     const states = new Map<SettingDefinition, State>()
     for (const setting of this.#settings) states.set(setting, await this.#stateOf(setting, entries, kind === 'sync'))
-    for (const problem of this.#problems) this.#report(problem)
+    for (const problem of this.#problems) this.#supervisor.report(problem)
     this.#problems.clear()
     const previous = this.#values
     const values = valuesOf(this.#group, states, previous as JsonObject | undefined) as SettingValues<D>
@@ -269,16 +267,8 @@ export class Settings<D extends object> implements AsyncDisposable {
     this.#values = values
     this.#revision = revision
     if (previous !== undefined && values !== previous)
-      for (const listener of this.#listeners) void this.#call(listener, values, previous)
+      for (const listener of this.#listeners) this.#supervisor.notify(listener, values, previous)
     this.#wake(revision)
-  }
-
-  async #call(listener: Listener<D>, values: SettingValues<D>, previous: SettingValues<D>): Promise<void> {
-    try {
-      await listener(values, previous)
-    } catch (error) {
-      this.#report(`a listener for the settings under ${this.#prefix} failed`, error)
-    }
   }
 
   /** `isListed` is true after a full listing, when changes (including the last valid value) may have been missed. */
@@ -304,7 +294,7 @@ export class Settings<D extends object> implements AsyncDisposable {
    * current value, then to the default.
    */
   async #lastValid(setting: SettingDefinition, invalid: StoredSetting | undefined): Promise<ParsedSetting | undefined> {
-    const { signal } = this.#controller
+    const { signal } = this.#supervisor
     let stored = invalid
     for (let steps = 0; steps < LOOK_BACK_MAX && stored !== undefined && stored.revision > 1; steps++) {
       const revision = stored.revision - 1
@@ -323,18 +313,6 @@ export class Settings<D extends object> implements AsyncDisposable {
     if (known !== undefined) return known
     const fallback = await firstValid(setting, [undefined])
     return 'value' in fallback ? fallback : undefined
-  }
-
-  #report(message: string, cause?: unknown): void {
-    const reason = cause instanceof Error ? `: ${cause.message}` : ''
-    const problem = new Error(message + reason, cause === undefined ? undefined : { cause })
-    try {
-      const { onProblem = warn } = this.#options
-      onProblem(problem)
-    } catch (error) {
-      warn(problem)
-      warn(error)
-    }
   }
 }
 

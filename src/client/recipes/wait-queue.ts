@@ -1,17 +1,19 @@
 // The queue that implements semaphores and read-write locks. Each client creates a leased key under a common prefix,
 // and the keys are ordered by creation revision. A client watches the prefix and uses the keys ahead of its own to
 // decide when it may proceed.
-import { ClientError } from '../values/client-error.ts'
-import { putCommand } from '../values/commands.ts'
 import type { ClientCore } from '../core.ts'
-import { grantLease } from '../features/lease.ts'
+import { follow } from '../features/change-feed.ts'
 import type { Lease } from '../features/lease.ts'
-import { LOCK_TTL_MS_DEFAULT } from '../features/lock.ts'
+import { grant } from '../features/lease-renewal.ts'
+import { waitInQueue } from '../features/waiter.ts'
+import type { WaiterEntry } from '../features/waiter.ts'
+import { hasCode, retryTransient } from '../network/supervisor.ts'
+import type { Supervisor } from '../network/supervisor.ts'
+import { putCommand } from '../values/commands.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
-import type { CallOptions } from '../values/options.ts'
-import { Watcher } from '../features/watch.ts'
+import type { CallOptions, RecoveryOptions } from '../values/options.ts'
 
-export interface LineOptions extends CallOptions {
+export interface LineOptions extends RecoveryOptions {
   /**
    * TTL in milliseconds. The permit or queue position is lost if the client cannot renew it within this time. Default:
    * 15,000.
@@ -58,94 +60,61 @@ export type MayProceed = (before: readonly string[]) => boolean
  */
 const WAITER_KEY = /^(?:permit|read|write)\/[0-9a-f]{16}$/
 
-/** Creates a key under `prefix` and waits until `mayProceed` returns true. */
-export async function waitInQueue(
-  core: ClientCore,
-  waiter: { readonly prefix: string; readonly kind: string; readonly mayProceed: MayProceed },
-  options: LineOptions,
-): Promise<Hold> {
-  checkOptions(options, ALLOWED.line)
-  const { ttlMs = LOCK_TTL_MS_DEFAULT, timeoutMs, signal } = options
-  const lease = await grantLease(core, { ttlMs, timeoutMs, signal })
-  try {
-    const key = `${waiter.prefix}${waiter.kind}/${lease.id}`
-    // The write needs no session, because a retry does not change the key's position and the key cannot outlive the
-    // lease.
-    await core.write(putCommand(key, '', { lease: lease.id }), { name: 'put', isRepeatable: true, timeoutMs, signal })
-    await waitForTurn(core, { ...waiter, key, lease }, options)
-    return new Hold(lease)
-  } catch (error) {
-    // The caller gets no Hold to release, so clean up here. If revoking fails, the lease expires.
-    await lease.revoke({ timeoutMs }).catch(() => lease.abandon('the client left the queue'))
-    throw error
-  }
-}
-
-interface Waiter {
+interface KeyQueue {
   readonly prefix: string
-  readonly key: string
+  readonly kind: string
   readonly mayProceed: MayProceed
 }
 
-async function waitForTurn(core: ClientCore, waiter: Waiter & { lease: Lease }, options: LineOptions): Promise<void> {
-  const { lease } = waiter
-  const controller = new AbortController()
-  const { abortListeners } = core.context
-  const stop = (): void => controller.abort()
-  const unlisten = [lease.signal, options.signal].map((signal) => signal && abortListeners.add(signal, stop))
-  if (options.signal?.aborted === true || lease.signal.aborted) stop()
-  try {
-    while (!(await watchQueue(core, waiter, { timeoutMs: options.timeoutMs, signal: controller.signal })));
-  } catch (error) {
-    if (!lease.signal.aborted || options.signal?.aborted === true) throw error
-    throw lostPosition(lease.signal.reason)
-  } finally {
-    for (const end of unlisten) end?.()
+/** Creates a key under `prefix` and waits until `mayProceed` returns true. */
+export async function acquireHold(core: ClientCore, queue: KeyQueue, options: LineOptions): Promise<Hold> {
+  checkOptions(options, ALLOWED.line)
+  const keyOf = ({ id }: WaiterEntry): string => `${queue.prefix}${queue.kind}/${id}`
+  const join = async ({ timeoutMs, signal }: Supervisor, entry: WaiterEntry): Promise<undefined> => {
+    const put = putCommand(keyOf(entry), '', { lease: entry.id })
+    entry.mayExist = true
+    await grant(core, entry, { timeoutMs, signal })
+    // The write needs no session, because a retry does not change the key's position and the key cannot outlive the
+    // lease. If the lease has already expired, `awaitTurn` finds no key.
+    await core.write(put, { name: 'put', isRepeatable: true, timeoutMs, signal }).catch((error: unknown) => {
+      if (!hasCode(error, 'LEASE_NOT_FOUND')) throw error
+    })
   }
+  const awaitTurn = async (supervisor: Supervisor, entry: WaiterEntry): Promise<true | undefined> =>
+    (await watchQueue(core, supervisor, queue, keyOf(entry))) || undefined
+  const protocol = {
+    name: 'acquire',
+    subject: `the wait under ${JSON.stringify(queue.prefix)}`,
+    join,
+    awaitTurn,
+    endsIfRemoved: true,
+  }
+  return new Hold((await waitInQueue(core, protocol, options)).lease)
 }
 
-/**
- * Resolves with true when the client may proceed, or with false if the watch was compacted and the queue must be listed
- * again.
- */
-async function watchQueue(
-  core: ClientCore,
-  { prefix, key, mayProceed }: Waiter,
-  options: CallOptions,
-): Promise<boolean> {
+/** Resolves with true when the client may proceed, or with false if its key does not exist. */
+async function watchQueue(core: ClientCore, supervisor: Supervisor, queue: KeyQueue, key: string): Promise<boolean> {
+  const { prefix, mayProceed } = queue
   /** Maps each waiter's key to its creation revision. */
-  const queue = new Map<string, number>()
-  let isComplete = false
-  try {
-    const watcher = new Watcher(core, { prefix, initial: true, ...options })
-    for await (const event of watcher.untilClosed) {
-      if (event.kind === 'sync') isComplete = true
-      else {
-        const name = String(event.key)
-        if (event.kind === 'delete') queue.delete(name)
-        else if (WAITER_KEY.test(name.slice(prefix.length))) queue.set(name, event.entry.createRevision)
-      }
-      // The revision that deletes the predecessor's key may delete this client's key, too.
-      if (!isComplete || (watcher.revision ?? 0) < event.revision) continue
-      const mine = queue.get(key)
-      // The key was deleted, although the lease may still exist.
-      if (mine === undefined) throw lostPosition(undefined)
-      const before = [...queue].filter(([, revision]) => revision < mine).sort(([, a], [, b]) => a - b)
-      if (mayProceed(before.map(([other]) => other))) return true
-    }
-  } catch (error) {
-    if (!(error instanceof ClientError) || error.code !== 'COMPACTED') throw error
-  }
-  return false
-}
-
-const lostPosition = (cause: unknown): ClientError =>
-  new ClientError(
-    'LEASE_NOT_FOUND',
-    'the queue position was lost while waiting, because its lease expired or its key was deleted',
+  const waiters = new Map<string, number>()
+  await follow(
+    core,
+    supervisor,
+    { prefix, policy: retryTransient },
     {
-      outcome: 'not-applied',
-      retryable: true,
-      cause,
+      restart: () => waiters.clear(),
+      apply: (event, isComplete) => {
+        if (event.kind === 'delete') waiters.delete(event.keyText)
+        else if (event.kind === 'put' && WAITER_KEY.test(event.keyText.slice(prefix.length)))
+          waiters.set(event.keyText, event.entry.createRevision)
+        // The revision that deletes the predecessor's key may delete this client's key, too.
+        if (!isComplete) return false
+        const mine = waiters.get(key)
+        if (mine === undefined) return true
+        const before = [...waiters].filter(([, revision]) => revision < mine).sort(([, a], [, b]) => a - b)
+        return mayProceed(before.map(([other]) => other))
+      },
     },
   )
+  return waiters.has(key)
+}

@@ -7,6 +7,7 @@ import type { Lifetime, ReadOptions, WriteConditions } from './options.ts'
 import { isSchema } from './schema.ts'
 
 const CALL = ['timeoutMs', 'signal'] as const
+const RECOVERY = [...CALL, 'onProblem'] as const
 const READ = [...CALL, 'consistency', 'maxStaleMs', 'minRevision'] as const
 const RANGE = ['prefix', 'from', 'to'] as const
 const PAGE = [...READ, ...RANGE, 'revision', 'limit', 'cursor', 'reverse', 'keysOnly', 'separator'] as const
@@ -56,12 +57,14 @@ export const ALLOWED = {
   commit: new Set<string>([...CALL, 'fence', 'note']),
   transaction: new Set<string>([...CALL, 'attempts', 'fence', 'note']),
   lease: new Set<string>([...CALL, 'ttlMs']),
-  watch: new Set<string>([...RANGE, 'key', 'revision', 'initial', 'prev', 'timeoutMs', 'signal']),
-  mirror: new Set<string>(['timeoutMs', 'signal']),
-  settings: new Set<string>([...CALL, 'onProblem', 'ignoreUnknownKeys', 'fallbackToDefaults']),
-  lock: new Set<string>([...CALL, 'ttlMs', 'waitMs', 'owner']),
-  line: new Set<string>([...CALL, 'ttlMs']),
-  campaign: new Set<string>([...CALL, 'ttlMs', 'waitMs', 'owner']),
+  watch: new Set<string>([...RANGE, 'key', 'revision', 'initial', 'prev', ...RECOVERY]),
+  mirror: new Set<string>([...RECOVERY, 'waitForCluster', 'keysOnly']),
+  observe: new Set<string>(RECOVERY),
+  settings: new Set<string>([...RECOVERY, 'ignoreUnknownKeys', 'fallbackToDefaults']),
+  lock: new Set<string>([...RECOVERY, 'ttlMs', 'waitMs', 'owner']),
+  line: new Set<string>([...RECOVERY, 'ttlMs']),
+  campaign: new Set<string>([...RECOVERY, 'ttlMs', 'waitMs', 'owner']),
+  lead: new Set<string>([...RECOVERY, 'ttlMs', 'owner']),
 } as const
 
 /** The default for `options` parameters. It is recognized by identity, so calls without options skip validation. */
@@ -108,6 +111,7 @@ const BOOLEAN_OPTIONS: ReadonlySet<string> = new Set([
   'dryRun',
   'ignoreUnknownKeys',
   'fallbackToDefaults',
+  'waitForCluster',
 ])
 
 const STRING_OPTIONS: ReadonlySet<string> = new Set([

@@ -13,6 +13,15 @@ export interface CallOptions {
   readonly signal?: AbortSignal | undefined
 }
 
+/** Options of objects that outlive failures, such as watches, mirrors and waiters. */
+export interface RecoveryOptions extends CallOptions {
+  /**
+   * Called when the object has been unable to recover for eight seconds, when it keeps retrying an error that needs
+   * intervention, and when a listener throws. The original error is the `cause`. Default: emit a process warning.
+   */
+  readonly onProblem?: ((problem: Error) => void) | undefined
+}
+
 /** Options that control the consistency of a read. */
 export interface ReadOptions extends CallOptions {
   /**

@@ -1,4 +1,5 @@
 // Executes lease, lock, election and session commands, and expiry.
+import { RENEWED_WAITER_VERSION } from '../../api/cluster-version.ts'
 import type {
   BeginLifeCommand,
   ExpireCommand,
@@ -11,6 +12,7 @@ import type {
   UnlockCommand,
 } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
+import { WAIT_WHILE_RENEWED_MS } from '../../api/limits.ts'
 import type { CommandAuthorizer } from './command-authorizer.ts'
 import type { KeyCommands, ApplyContext } from './key-commands.ts'
 import { classOf } from '../tables/lease-quota.ts'
@@ -94,9 +96,11 @@ export class CoordinationCommands {
     if (length >= KV_LIMITS.lockQueueMax) return this.#commands.rejected('queue-full')
     if (!leaseTable.admits(kind, this.#context.clusterVersion)) return this.#commands.rejected('too-many-leases')
     const expiresAtMs = this.#nowMs + ttlMs + (length > 0 ? waitMs : 0)
+    const keepsExpiry =
+      length > 0 && waitMs === WAIT_WHILE_RENEWED_MS && this.#context.clusterVersion >= RENEWED_WAITER_VERSION
     const lease = leaseTable.create(
       id,
-      { ttlMs, expiresAtMs, isPrivate: false, account: this.#authorizer.account },
+      { ttlMs, expiresAtMs, isPrivate: false, keepsExpiry, account: this.#authorizer.account },
       kind,
     )
     const token = ++this.#lastToken

@@ -134,10 +134,11 @@ export class CoordinationTables implements CoordinationState {
     if (place !== undefined) this.leave(place, nowMs)
   }
 
-  /** Removes a queue entry. If the lock passes to a waiter, the new holder's TTL restarts. */
+  /** Removes a queue entry. If the lock passes to a waiter, the new holder's TTL restarts unless it renews its lease. */
   leave(place: QueueEntry, nowMs: number): void {
     const promoted = this.locks.leave(place)
-    if (promoted !== undefined) this.leaseTable.setExpiry(promoted.lease, nowMs + promoted.lease.ttlMs)
+    if (promoted !== undefined && promoted.lease.keepsExpiry !== true)
+      this.leaseTable.setExpiry(promoted.lease, nowMs + promoted.lease.ttlMs)
   }
 
   #loadQueueEntry({ parsed, row, value }: LoadedRow<'place'>): void {

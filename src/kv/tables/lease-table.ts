@@ -312,7 +312,7 @@ const byId = (a: LeaseRecord, b: LeaseRecord): number => (a.id < b.id ? -1 : 1)
 
 function newLease(
   id: LeaseId,
-  { ttlMs, expiresAtMs, isPrivate, account }: LeaseFields,
+  { ttlMs, expiresAtMs, isPrivate, keepsExpiry = false, account }: LeaseFields,
   leaseClass: LeaseClass,
   row: TableRow,
 ): LeaseRecord {
@@ -323,6 +323,7 @@ function newLease(
     ttlMs,
     expiresAtMs,
     isPrivate,
+    keepsExpiry,
     keys: new AttachedKeys(),
     place: undefined,
     isGone: false,

@@ -127,19 +127,22 @@ export function parseRow(row: RowKey): ParsedRow | undefined {
 export const ATTACHMENT_VALUE = EMPTY_BYTES
 
 const IS_PRIVATE = 1
+const KEEPS_EXPIRY = 2
 
 export interface LeaseFields {
   readonly ttlMs: number
   readonly expiresAtMs: number
   readonly isPrivate: boolean
+  /** The lease of a waiter that renews it. Its TTL does not restart when the waiter acquires the lock. */
+  readonly keepsExpiry?: boolean
   /** The account that owns the lease, or ''. */
   readonly account: string
 }
 
 /** The account takes up the rest of the row, so an unowned lease needs no extra bytes. */
-export const encodeLease = ({ ttlMs, expiresAtMs, isPrivate, account }: LeaseFields): Buffer =>
+export const encodeLease = ({ ttlMs, expiresAtMs, isPrivate, keepsExpiry, account }: LeaseFields): Buffer =>
   new ByteWriter(17 + account.length)
-    .uint8(isPrivate ? IS_PRIVATE : 0)
+    .uint8((isPrivate ? IS_PRIVATE : 0) | (keepsExpiry === true ? KEEPS_EXPIRY : 0))
     .varint(ttlMs)
     .varint(expiresAtMs)
     .latin1(account)
@@ -147,13 +150,17 @@ export const encodeLease = ({ ttlMs, expiresAtMs, isPrivate, account }: LeaseFie
 
 /** Whether two leases have the same encoding. */
 export const isSameLease = (a: LeaseFields, b: LeaseFields): boolean =>
-  a.expiresAtMs === b.expiresAtMs && a.ttlMs === b.ttlMs && a.isPrivate === b.isPrivate && a.account === b.account
+  a.expiresAtMs === b.expiresAtMs &&
+  a.ttlMs === b.ttlMs &&
+  a.isPrivate === b.isPrivate &&
+  a.keepsExpiry === b.keepsExpiry &&
+  a.account === b.account
 
 export function decodeLease(value: Uint8Array): LeaseFields {
   const reader = new ByteReader(value)
-  const isPrivate = reader.uint8() === IS_PRIVATE
-  const fields = { ttlMs: reader.varint(), expiresAtMs: reader.varint(), isPrivate }
-  return { ...fields, account: reader.latin1(reader.remaining) }
+  const flags = reader.uint8()
+  const fields = { ttlMs: reader.varint(), expiresAtMs: reader.varint(), isPrivate: flags === IS_PRIVATE }
+  return { ...fields, ...(flags === KEEPS_EXPIRY && { keepsExpiry: true }), account: reader.latin1(reader.remaining) }
 }
 
 const AUTH_LAYOUT = 1

@@ -88,6 +88,8 @@ class ReadTiming implements RequestTiming {
 const ROUND_RETRY_MS = 500
 /** While apply is behind, up to this many confirmed rounds with no waiting reads are kept as freshness probes. */
 const IDLE_ROUNDS_MAX = 64
+/** About three seconds. Probes are counted instead of time, so that a stall of this process is not a failure. */
+const FAILED_PROBES_MAX = 12
 
 /**
  * The maximum number of concurrent value reads from disk. The size of a value is unknown until it is read, so this
@@ -118,6 +120,7 @@ export class Reads {
   readonly #waiting = new TransientSet<PendingRead>()
   /** When the latest confirmed and applied round was requested. */
   #freshAtMs: number | undefined
+  #probesSinceFresh = 0
   /** The number of value reads in progress. */
   #findsRunning = 0
   /** The size of the largest recently read value. It decays with each read. */
@@ -140,6 +143,11 @@ export class Reads {
   /** The latest time, on the monotonic clock, at which this node's state is known to have been current. */
   get freshAtMs(): number | undefined {
     return this.#freshAtMs
+  }
+
+  /** Whether the recent probes have all failed. This also detects a link to the leader that works in one direction. */
+  get isUnconfirmed(): boolean {
+    return this.#probesSinceFresh > FAILED_PROBES_MAX
   }
 
   read(key: KeyString, options: NodeReadOptions, done: ReadCallback): void {
@@ -186,6 +194,7 @@ export class Reads {
 
   /** Starts a ReadIndex round even if no read is waiting, to measure how stale the local state is. */
   probe(): void {
+    this.#probesSinceFresh++
     this.#isProbeDue = true
     this.#requestRound()
   }
@@ -370,6 +379,7 @@ export class Reads {
   }
 
   #noteFreshness(askedAtMs: number): void {
+    this.#probesSinceFresh = 0
     this.#freshAtMs = Math.max(this.#freshAtMs ?? askedAtMs, askedAtMs)
   }
 

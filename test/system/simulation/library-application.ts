@@ -2,7 +2,7 @@
 // automatically renewed leases. Everything that the library reports is checked against the model.
 import { ClientError } from '../../../src/client/values/client-error.ts'
 import type { Client } from '../../../src/client/client.ts'
-import type { WatchEvent, Watcher } from '../../../src/client/features/watch.ts'
+import type { WatchEvent, Watcher } from '../../../src/client/index.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
 import type { ModelChange } from '../../kv/model-state.ts'
 import type { SimulatedCluster } from './cluster.ts'

@@ -1,6 +1,7 @@
 // Tracks all long-lived responses: watches, election observers, streamed listings and long polls. It allows one per
 // connection, and ends them at shutdown.
 import { QuorateError } from '../../../api/errors.ts'
+import { REQUIRE_LEADER_HEADER } from '../../../api/routes.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import { microtask } from '../../../lib/microtask.ts'
 import type { HttpConnection, HttpReply, HttpRequest } from '../exchange.ts'
@@ -73,3 +74,8 @@ export function allowIdle(reply: HttpReply, waitMs: number): void {
   reply.request.record.isWaiting = true
   reply.allowIdle(Math.max(HTTP_LIMITS.idleTimeoutMs, waitMs + HTTP_LIMITS.waitGraceMs))
 }
+
+/** Whether the client wants NO_LEADER instead of a stream that has fallen silent. */
+export const requiresLeader = ({ headers }: HttpRequest): boolean => headers[REQUIRE_LEADER] === 'true'
+
+const REQUIRE_LEADER = REQUIRE_LEADER_HEADER.toLowerCase()

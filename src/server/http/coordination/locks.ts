@@ -17,6 +17,7 @@ import { contenderDocument, leaderDocument, nameField } from './lock-json.ts'
 import { inspect } from './inspection.ts'
 import type { JsonObjectReader } from '../parsing/json-object.ts'
 import { HTTP_LIMITS } from '../limits.ts'
+import { withTurnPoll } from './turn-poll.ts'
 import { observeElection } from './observe.ts'
 import { checkIdempotencyKey, dedupOf } from '../parsing/idempotency.ts'
 import { flag, parseQuery, timeoutMs, token } from '../parsing/query.ts'
@@ -34,17 +35,21 @@ export interface LockRoutes {
 
 export function lockRoutes(context: HttpContext): LockRoutes {
   return {
-    get: inspect(context, (target) => {
-      const name = nameOf(target)
-      return (facts) => {
-        const { holder, queue } = facts.lock('lock', name)
-        return {
-          ...nameField(name),
-          holder: holder === undefined ? null : contenderDocument(holder),
-          queue: queue.map(contenderDocument),
+    get: withTurnPoll(
+      context,
+      'lock',
+      inspect(context, (target) => {
+        const name = nameOf(target)
+        return (facts) => {
+          const { holder, queue } = facts.lock('lock', name)
+          return {
+            ...nameField(name),
+            holder: holder === undefined ? null : contenderDocument(holder),
+            queue: queue.map(contenderDocument),
+          }
         }
-      }
-    }),
+      }),
+    ),
     post(request, reply) {
       const name = nameOf(request.target)
       const timeout = timeoutOf(request.target)
@@ -70,13 +75,13 @@ export function electionRoutes(context: HttpContext): LockRoutes {
     ['watch'],
   )
   return {
-    get(request, reply) {
+    get: withTurnPoll(context, 'election', (request, reply) => {
       const query = queryOf(request.target)
       const parameters = query === undefined ? undefined : parseQuery(query, [...READ_PARAMETERS, 'watch'])
       if (parameters !== undefined && flag(parameters, 'watch') && request.method === 'GET')
         observeElection(context, request, reply, readOptions(parameters))
       else get(request, reply)
-    },
+    }),
     post(request, reply) {
       const query = parseQuery(queryOf(request.target), ['timeout', 'token'])
       const name = nameOf(request.target)

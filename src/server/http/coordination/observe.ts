@@ -1,5 +1,8 @@
 // Streams election events: every new leader and every proclaimed value. Events are not queued; a slow observer receives
 // only the latest one.
+import type { QuorateError } from '../../../api/errors.ts'
+import { noLeader } from '../../../node/errors.ts'
+import { requiresLeader } from '../connections/streams.ts'
 import type { LockQueueEntry, NodeFacade, NodeReadOptions } from '../../../node/facade.ts'
 import { EVENT_STREAM, NDJSON, preferredType } from '../parsing/accept.ts'
 import type { HttpContext } from '../context.ts'
@@ -80,7 +83,7 @@ class ElectionStream {
         'election',
         name,
         (holder, revision) => this.#onLeader(holder, revision),
-        (error) => this.#end(this.#text.event('problem', problemOf(error, true).body)),
+        (error) => this.#fail(error),
       )
     } catch (error) {
       this.#stop()
@@ -95,10 +98,10 @@ class ElectionStream {
   }
 
   #sendProgress(): void {
-    const { responder } = this.#context
-    if (this.#reply.headersSent)
-      this.#latest ??= () =>
-        this.#text.event('progress', JSON.stringify({ revision: responder.node.nodeInfo().revision }))
+    if (!this.#reply.headersSent) return
+    const { revision, lacksLeader } = this.#context.responder.node.nodeInfo()
+    if (!lacksLeader) this.#latest ??= () => this.#text.event('progress', JSON.stringify({ revision }))
+    else if (requiresLeader(this.#request)) return this.#fail(noLeader())
     this.#flush()
   }
 
@@ -116,6 +119,10 @@ class ElectionStream {
       this.#isBlocked = false
       this.#flush()
     })
+  }
+
+  #fail(error: QuorateError): void {
+    this.#end(this.#text.event('problem', problemOf(error, true).body))
   }
 
   #end(text = ''): void {

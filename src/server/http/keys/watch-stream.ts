@@ -7,6 +7,8 @@ import type { Reservation } from '../../budget/memory-budget.ts'
 import { drained, writePieces } from '../../budget/output.ts'
 import { microtask } from '../../../lib/microtask.ts'
 import type { NodeWatchEvent, WatchHandle, NodeWatchRequest, WatchSink } from '../../../node/facade.ts'
+import { noLeader } from '../../../node/errors.ts'
+import { requiresLeader } from '../connections/streams.ts'
 import type { HttpContext } from '../context.ts'
 import { type EncodedEvents, type EventEncoder, LazyEvents } from '../responses/event-encoder.ts'
 import { problemOf } from '../responses/problems.ts'
@@ -111,7 +113,10 @@ export class WatchStream implements WatchSink {
   onProgress(revision: number): boolean {
     if (this.#isSyncing) return this.#write('')
     this.#through = revision
-    return this.#write(this.#text.mark('progress', revision))
+    if (!this.#context.responder.node.nodeInfo().lacksLeader) return this.#write(this.#text.mark('progress', revision))
+    // Without a leader, this node cannot know that nothing has changed. Silence makes other clients move elsewhere.
+    if (requiresLeader(this.#request)) this.onFailure(noLeader())
+    return this.#write('')
   }
 
   onCompacted(compactRevision: number): void {

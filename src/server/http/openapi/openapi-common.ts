@@ -1,4 +1,5 @@
 // Shared parts of the OpenAPI description: references, common parameters and errors.
+import { REQUIRE_LEADER_HEADER } from '../../../api/routes.ts'
 import { ERRORS } from '../../../api/errors.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import type * as schemas from '../../../api/json/schemas.ts'
@@ -133,3 +134,8 @@ export const READ_PROBLEMS = [400, 401, 403, 429, 500, 503, 504]
 export const WRITE_PROBLEMS = [400, 401, 403, 410, 422, 429, 500, 503, 504, 507]
 /** Additional error statuses for requests with a body. */
 export const BODY_PROBLEMS = [408, 413, 415]
+
+export const requireLeader = header(
+  REQUIRE_LEADER_HEADER,
+  'With true, a node without a leader rejects or ends the stream with NO_LEADER',
+)

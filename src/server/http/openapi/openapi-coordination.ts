@@ -5,6 +5,7 @@ import { EVENT_STREAM, NDJSON } from '../parsing/accept.ts'
 import {
   BODY_PROBLEMS,
   digits,
+  durations,
   flags,
   readParameters,
   idempotencyKey,
@@ -15,6 +16,7 @@ import {
   READ_PROBLEMS,
   ref,
   required,
+  requireLeader,
   text,
   timeout,
   tokenParameter,
@@ -89,8 +91,25 @@ export const leaseOperations = {
 
 export const lockListOperation = list('List the locks and elections that are currently held', 'LocksAnswer')
 
+const turnParameters = [
+  query('lease', 'Report only whether the queue entry with this lease is the holder; 404 if there is none', {
+    type: 'string',
+  }),
+  query('wait', 'With lease: wait up to this long for the entry to become the holder', durations),
+]
+const stillWaiting = ok('With lease: the entry is still waiting')
+const orTurn = (name: SchemaName): OpenApiObject => json({ anyOf: [ref(name), ref('LockAnswer')] })
+
 export const lockOperations: Readonly<Record<string, OpenApiObject>> = {
-  get: read('Read the holder and the queue of a lock', 'LockInfoAnswer'),
+  get: {
+    summary: 'Read the holder and the queue of a lock',
+    parameters: [...readParameters, ...turnParameters],
+    responses: {
+      200: ok('The holder and the queue or, with lease, the token', orTurn('LockInfoAnswer')),
+      204: stillWaiting,
+      ...problems(404, ...READ_PROBLEMS),
+    },
+  },
   post: write({
     summary: 'Acquire a lock, waiting in its queue',
     request: 'LockRequest',
@@ -110,14 +129,15 @@ const observe = query('watch', 'Stream an event for each new leader and each pro
 export const electionOperations: Readonly<Record<string, OpenApiObject>> = {
   get: {
     summary: 'Read or watch the leader of an election',
-    parameters: [...readParameters, observe],
+    parameters: [...readParameters, observe, requireLeader, ...turnParameters],
     responses: {
       200: ok('The leader, or null if there is none', {
-        ...json(ref('ElectionInfoAnswer')),
+        ...orTurn('ElectionInfoAnswer'),
         ...text(EVENT_STREAM),
         ...text(NDJSON),
       }),
-      ...problems(...READ_PROBLEMS),
+      204: stillWaiting,
+      ...problems(404, ...READ_PROBLEMS),
     },
   },
   post: write({

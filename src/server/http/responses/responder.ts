@@ -183,6 +183,8 @@ export class Responder {
   beginEvents(reply: HttpReply, type: string): void {
     const headers = this.head(undefined)
     headers.push('Content-Type', type, 'Cache-Control', 'no-store', 'X-Content-Type-Options', 'nosniff')
+    // nginx would otherwise hold the events back until its buffer is full.
+    headers.push('X-Accel-Buffering', 'no')
     reply.request.record.responded()
     reply.writeHead(200, headers)
     reply.flushHeaders()

@@ -1,0 +1,54 @@
+// The leadership of an election, as its holder sees it.
+import type { ClientCore } from '../core.ts'
+import { valueBytes } from '../values/commands.ts'
+import { keyString } from '../values/keys.ts'
+import type { Key } from '../values/keys.ts'
+import { ALLOWED, checkOptions } from '../values/option-checks.ts'
+import type { CallOptions } from '../values/options.ts'
+import { leaveQueue } from './lock.ts'
+import type { HeldLock } from './lock-queue.ts'
+
+/**
+ * The leadership of an election. The client keeps it alive until `resign`. Pass it as `fence` to the writes that only
+ * the leader may make.
+ */
+export class Leadership {
+  readonly name: Key
+  /** The fencing token. Each leader has a higher token than the previous one. */
+  readonly token: number
+  readonly #core: ClientCore
+  readonly #held: HeldLock
+
+  constructor(core: ClientCore, name: Key, held: HeldLock) {
+    this.#core = core
+    this.name = name
+    this.token = held.token
+    this.#held = held
+  }
+
+  /**
+   * This signal is aborted after `resign`, or when leadership may have been lost. It is aborted before another
+   * candidate can take over. Stop acting as the leader when this happens.
+   */
+  get signal(): AbortSignal {
+    return this.#held.lease.signal
+  }
+
+  /** Changes the value that observers see. Rejects with NOT_FOUND if the leadership is lost. */
+  async proclaim(value: string | Uint8Array, options: CallOptions = {}): Promise<void> {
+    checkOptions(options, ALLOWED.call)
+    const { name, token } = this
+    const command = { op: 'proclaim', name: keyString(name), token, value: valueBytes(value) } as const
+    await this.#core.write(command, { ...options, name: 'proclaim' })
+  }
+
+  /** Gives up leadership. Succeeds even if it was already lost. */
+  async resign(options: CallOptions = {}): Promise<void> {
+    checkOptions(options, ALLOWED.call)
+    await leaveQueue(this.#core, { kind: 'election', name: this.name, held: this }, this.#held.lease, options)
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.resign()
+  }
+}

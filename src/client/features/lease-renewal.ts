@@ -1,0 +1,116 @@
+// The requests that grant, renew and revoke a lease. Leases, waiters, registrations and candidates share them.
+import { WIRE_LIMITS } from '../../api/limits.ts'
+import type { AcceptedResult, ClientCore } from '../core.ts'
+import { pause } from '../network/pause.ts'
+import { hasCode, isOutage, retryTransient, Supervisor } from '../network/supervisor.ts'
+import { inBackground } from '../network/transport.ts'
+import type { ClientClock } from '../network/transport.ts'
+import { ClientError } from '../values/client-error.ts'
+import type { CallOptions } from '../values/options.ts'
+import { unexpectedResultError } from '../values/result-errors.ts'
+
+/** The default TTL of locks, permits and registrations. */
+export const TTL_MS_DEFAULT = 15_000
+
+/** Maximum interval between keep-alives. It prevents timer overflow and ensures that a lost lease is detected. */
+export const KEEP_ALIVE_MS_MAX = 600_000
+
+/** What the client knows about one of its leases. */
+export interface LeaseTerm {
+  readonly id: string
+  readonly ttlMs: number
+  /** When the last request that granted or renewed the lease was sent. The store counts the TTL from a later time. */
+  renewedAtMs: number
+}
+
+/** The client relies on a lease for 90% of its TTL, so it gives the lease up before the store can expire it. */
+export const validUntilMs = ({ renewedAtMs, ttlMs }: LeaseTerm): number => renewedAtMs + ttlMs * 0.9
+
+export const renewalDueMs = ({ renewedAtMs, ttlMs }: LeaseTerm): number =>
+  renewedAtMs + Math.min(ttlMs / 3, KEEP_ALIVE_MS_MAX)
+
+/** Wraps a clock for the timers of a lease that the application holds. */
+export const whileHeld = (clock: ClientClock): ClientClock => ({
+  now: () => clock.now(),
+  after: (...timer) => clock.whileHeld?.(...timer) ?? clock.after(...timer),
+})
+
+/** Grants a lease. Returns false if its ID was already in use at the first attempt. */
+export async function grant(core: ClientCore, { id, ttlMs }: LeaseTerm, options: CallOptions): Promise<boolean> {
+  const { timeoutMs, signal } = options
+  try {
+    await core.write({ op: 'lease-grant', lease: id, ttlMs }, { name: 'lease', isRepeatable: true, timeoutMs, signal })
+    return true
+  } catch (error) {
+    if (!hasCode(error, 'CONFLICT')) throw error
+    // After a retry, the conflict is with the earlier attempt.
+    return error.attempts > 1
+  }
+}
+
+/**
+ * Renews a lease. Keep-alives are idempotent, so they need no session. They bypass the call queue, where the lease
+ * could expire.
+ */
+export async function keepAlive(
+  core: ClientCore,
+  lease: string,
+  options: CallOptions,
+): Promise<Extract<AcceptedResult, { kind: 'lease' }>> {
+  const result = await core.write(
+    { op: 'lease-keep-alive', lease },
+    { ...options, name: 'keepAlive', isRepeatable: true, isUrgent: true },
+  )
+  if (result.kind !== 'lease') throw unexpectedResultError('keepAlive', result)
+  return result
+}
+
+/** Renews a lease once, and records it in `term`. */
+export async function renew(core: ClientCore, term: LeaseTerm, signal: AbortSignal): Promise<void> {
+  const { clock, endpoints } = core.context
+  const sentAtMs = clock.now()
+  const leftMs = validUntilMs(term) - sentAtMs
+  // A call with a single endpoint makes one attempt, so leave time for another. A proxy may choose a different node.
+  const shareMs = endpoints.all.length === 1 ? Math.max(leftMs / 2, Math.min(leftMs, 1_000)) : leftMs
+  const timeoutMs = leftMs > 0 ? Math.min(WIRE_LIMITS.timeoutMsMax, Math.ceil(shareMs)) : WIRE_LIMITS.timeoutMsDefault
+  await keepAlive(core, term.id, { timeoutMs, signal })
+  term.renewedAtMs = Math.max(term.renewedAtMs, sentAtMs)
+}
+
+/** An attempt for a supervisor: renews the lease whenever that is due, and ends only by throwing. */
+export async function keepRenewing(core: ClientCore, supervisor: Supervisor, term: LeaseTerm): Promise<never> {
+  const { context, signal } = supervisor
+  for (;;) {
+    const dueInMs = renewalDueMs(term) - context.clock.now()
+    if (dueInMs > 0) await pause(context, dueInMs, signal, { renews: term.id })
+    if (signal.aborted) throw supervisor.cancellation()
+    await renew(core, term, signal)
+    supervisor.markLive()
+  }
+}
+
+/**
+ * Revokes a lease that the application has no handle for. It also works while the client is closing. If the cluster is
+ * unavailable for `timeoutMs`, it resolves with the error and keeps trying in the background until the client is closed.
+ */
+export async function discardLease(core: ClientCore, id: string, timeoutMs: number): Promise<ClientError | undefined> {
+  const revoke = async (limitMs: number): Promise<void> => {
+    await core.writeWhileClosing({ op: 'lease-revoke', lease: id }, 'revoke', limitMs).catch((error: unknown) => {
+      if (!hasCode(error, 'LEASE_NOT_FOUND')) throw error
+    })
+  }
+  try {
+    await revoke(timeoutMs)
+    return undefined
+  } catch (error) {
+    if (!(error instanceof ClientError)) throw error
+    const retry = async (): Promise<void> => {
+      const clock = inBackground(core.context.clock)
+      const supervisor = new Supervisor(core, { name: 'revoke', clock })
+      await supervisor.endAfter(supervisor.run(() => revoke(core.timeoutMs), retryTransient))
+    }
+    // If this fails too, or the client is closed, the lease expires. The caller already has the error.
+    if (isOutage(error)) retry().catch(() => {})
+    return error
+  }
+}

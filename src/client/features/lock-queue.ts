@@ -1,0 +1,155 @@
+// The queues of locks and elections, as a protocol for waiter.ts. A command joins the queue, and a long poll waits for
+// the entry to reach its head.
+import type { LockCommand, LockKind } from '../../api/commands.ts'
+import { WAIT_WHILE_RENEWED_MS, WIRE_LIMITS } from '../../api/limits.ts'
+import { EMPTY_BYTES } from '../../lib/bytes.ts'
+import { isObject } from '../../lib/objects.ts'
+import { commandRequest } from '../core.ts'
+import type { ClientCore } from '../core.ts'
+import { sendOnce } from '../network/attempts.ts'
+import { pause } from '../network/pause.ts'
+import { readRequest } from '../network/requests.ts'
+import type { ClientRequest } from '../network/requests.ts'
+import { successfulJson } from '../network/responses.ts'
+import { attemptFailureOf } from '../network/supervisor.ts'
+import type { Supervisor } from '../network/supervisor.ts'
+import { argumentError } from '../values/client-error.ts'
+import { isCount } from '../values/json.ts'
+import { keyString, keyText, nameTarget } from '../values/keys.ts'
+import type { Key } from '../values/keys.ts'
+import type { RecoveryOptions } from '../values/options.ts'
+import { randomId } from '../values/random-id.ts'
+import { rejectionError, unexpectedResultError } from '../values/result-errors.ts'
+import type { Lease } from './lease.ts'
+import { waitInQueue } from './waiter.ts'
+import type { QueueProtocol, WaiterEntry } from './waiter.ts'
+
+export interface LockOptions extends RecoveryOptions {
+  /** TTL in milliseconds. The lock is lost if the client cannot renew it within this time. Default: 15,000. */
+  readonly ttlMs?: number | undefined
+  /**
+   * Maximum time to wait in the queue in milliseconds, in addition to `timeoutMs`. With 0, the call rejects with LOCKED
+   * immediately if the lock is held. Default: one day.
+   */
+  readonly waitMs?: number | undefined
+  /** Identifies the holder in `lockInfo` and the CLI, up to 200 bytes. Default: the host name and process ID. */
+  readonly owner?: string | undefined
+}
+
+const OWNER_BYTES_MAX = 200
+
+const POLL = {
+  /** The length of one long poll. It bounds the time to notice a silent node, and is far below the timeouts of proxies. */
+  waitMs: 5_000,
+  /** The interval of plain reads at a node of 0.4.0 or earlier, which has no long poll. */
+  fallbackMs: 100,
+} as const
+
+export interface LockQueue {
+  readonly kind: LockKind
+  readonly name: Key
+}
+
+/** The head of a queue, which holds the lock. */
+export interface HeldLock {
+  readonly token: number
+  readonly lease: Lease
+}
+
+export const pathOf = ({ kind, name }: LockQueue): string =>
+  `/v1/${kind === 'lock' ? 'locks' : 'elections'}/${nameTarget(name)}`
+
+type QueueOptions = LockOptions & { readonly value?: Uint8Array }
+
+/** Joins the queue and waits to reach its head. Rejects with LOCKED after `waitMs`. */
+export async function acquire(core: ClientCore, queue: LockQueue, options: QueueOptions): Promise<HeldLock> {
+  const untilMs = core.context.clock.now() + (options.waitMs ?? WIRE_LIMITS.waitMsMax)
+  const { turn, lease } = await waitInQueue(core, new LockProtocol(core, queue, options, untilMs), {
+    ...options,
+    untilMs,
+  })
+  return { token: turn, lease }
+}
+
+/** The turn is the fencing token. */
+class LockProtocol implements QueueProtocol<number> {
+  readonly name: string
+  readonly subject: string
+  readonly #core: ClientCore
+  readonly #path: string
+  readonly #command: Omit<LockCommand, 'lease' | 'ttlMs' | 'waitMs'>
+  readonly #untilMs: number
+  readonly #joins = { count: 0 }
+
+  constructor(core: ClientCore, queue: LockQueue, options: QueueOptions, untilMs: number) {
+    const { kind, name } = queue
+    if (Buffer.byteLength(options.owner ?? '') > OWNER_BYTES_MAX)
+      throw argumentError('BAD_PARAMETER', `the option owner must have at most ${OWNER_BYTES_MAX} bytes`)
+    const owner = `${options.owner ?? core.context.processName}/${randomId(core.prng)}`
+    this.name = kind === 'lock' ? 'lock' : 'campaign'
+    this.subject = `the wait for the ${kind} ${JSON.stringify(keyText(name))}`
+    this.#core = core
+    this.#path = pathOf(queue)
+    this.#command = { op: 'lock', kind, name: keyString(name), owner, value: options.value ?? EMPTY_BYTES }
+    this.#untilMs = untilMs
+  }
+
+  async join(supervisor: Supervisor, entry: WaiterEntry): Promise<number | undefined> {
+    const waitMs = this.#leftMs > 0 ? WAIT_WHILE_RENEWED_MS : 0
+    const command = { ...this.#command, lease: entry.id, ttlMs: entry.ttlMs, waitMs }
+    const request = commandRequest(command, { name: this.name, kind: 'repeatable', attempts: this.#joins })
+    const mayHaveExisted = entry.mayExist
+    entry.mayExist = true
+    // An abort does not cancel this request. The revocation could otherwise overtake it and leave the entry behind.
+    const result = await sendOnce(supervisor, request, { signal: this.#core.closed }).catch((error: unknown) => {
+      if (attemptFailureOf(error)?.outcome === 'not-applied') entry.mayExist = mayHaveExisted
+      throw error
+    })
+    if (result.kind === 'refused') {
+      // An earlier attempt has created the entry.
+      if (result.reason === 'lease-exists') return undefined
+      entry.mayExist = mayHaveExisted
+    }
+    const joined = this.#core.answer(this.name, { result, attempts: this.#joins.count })
+    if (joined.kind !== 'lock') throw unexpectedResultError(this.name, joined)
+    return joined.isHeld ? joined.token : undefined
+  }
+
+  async awaitTurn(supervisor: Supervisor, entry: WaiterEntry): Promise<number | undefined> {
+    let hasLongPoll = true
+    while (!entry.isGone) {
+      // After a failure, the next node must respond immediately, so that a second silent node costs little time.
+      const waitMs = supervisor.state === 'live' && hasLongPoll ? Math.min(POLL.waitMs, this.#leftMs) : 0
+      const query = hasLongPoll ? [`lease=${entry.id}`, `wait=${waitMs}ms`] : []
+      try {
+        const token = await sendOnce(supervisor, this.#pollRequest(entry.id, query), { waitMs })
+        if (token !== undefined) return token
+      } catch (error) {
+        const code = attemptFailureOf(error)?.code
+        if (code === 'LEASE_NOT_FOUND') break
+        if (code !== 'BAD_PARAMETER' || !hasLongPoll) throw error
+        hasLongPoll = false
+        continue
+      }
+      supervisor.markLive()
+      if (this.#leftMs === 0) throw rejectionError(this.name, 'locked', this.#joins.count)
+      if (!hasLongPoll) await pause(supervisor.context, POLL.fallbackMs, supervisor.signal)
+    }
+    return undefined
+  }
+
+  /** Resolves with the token if the lease holds the lock. */
+  #pollRequest(lease: string, query: readonly string[]): ClientRequest<number | undefined> {
+    const parse: ClientRequest<number | undefined>['parse'] = (response) => {
+      if (response.status === 204) return undefined
+      const document = successfulJson(response)
+      const head = document['holder'] ?? document['leader'] ?? document
+      return isObject(head) && head['lease'] === lease && isCount(head['token']) ? head['token'] : undefined
+    }
+    return readRequest(this.name, this.#path, parse, { query })
+  }
+
+  get #leftMs(): number {
+    return Math.max(0, Math.ceil(this.#untilMs - this.#core.context.clock.now()))
+  }
+}

@@ -1,0 +1,165 @@
+// Waits in the queue of a lock, an election, a semaphore or a read-write lock. A waiter is identified by the ID of its
+// lease, which the client chooses and keeps alive. It therefore keeps its position across any failure of a connection
+// or node, and a waiter whose process has died expires after its TTL.
+import type { ClientCore } from '../core.ts'
+import { pause } from '../network/pause.ts'
+import { hasCode, Supervisor } from '../network/supervisor.ts'
+import type { ErrorPolicy, Failure } from '../network/supervisor.ts'
+import { ClientError } from '../values/client-error.ts'
+import type { RecoveryOptions } from '../values/options.ts'
+import { randomId } from '../values/random-id.ts'
+import { Lease, leaseTooShort } from './lease.ts'
+import { discardLease, keepRenewing, renew, renewalDueMs, TTL_MS_DEFAULT, validUntilMs } from './lease-renewal.ts'
+import type { LeaseTerm } from './lease-renewal.ts'
+
+/** After an abort, the call waits at most this long for its queue entry to be removed before it rejects. */
+const ABORT_MS_MAX = 1_000
+
+/** One queue entry of a waiter. If the entry expires, the waiter joins again with a new one. */
+export interface WaiterEntry extends LeaseTerm {
+  /** False as long as no request can have created the entry. */
+  mayExist: boolean
+  /** A keep-alive has found that the entry's lease no longer exists. */
+  isGone: boolean
+}
+
+/** How to wait in one kind of queue. `T` describes the waiter's turn, for example with a fencing token. */
+export interface QueueProtocol<T> {
+  /** The method name used in error messages. */
+  readonly name: string
+  readonly subject: string
+  /** If the entry is removed although its lease cannot have expired, the wait fails instead of joining again. */
+  readonly endsIfRemoved?: boolean
+  /** Creates the entry, and must be safe to retry. Returns the turn if the queue was empty. */
+  join(supervisor: Supervisor, entry: WaiterEntry): Promise<T | undefined>
+  /** Resolves when the entry may proceed, or with undefined if it no longer exists. */
+  awaitTurn(supervisor: Supervisor, entry: WaiterEntry): Promise<T | undefined>
+}
+
+export interface WaiterOptions extends RecoveryOptions {
+  readonly ttlMs?: number | undefined
+  /** When to give up, on the client's clock. Joining and leaving the queue may take another `timeoutMs`. */
+  readonly untilMs?: number
+}
+
+/** Resolves with the turn and the lease that holds it. If it rejects, the entry is removed. */
+export async function waitInQueue<T>(
+  core: ClientCore,
+  protocol: QueueProtocol<T>,
+  options: WaiterOptions,
+): Promise<{ turn: T; lease: Lease }> {
+  const supervisor = new Supervisor(core, { ...options, name: protocol.name, subject: protocol.subject })
+  const waiting = new Waiter(core, supervisor, protocol, options).run()
+  core.finishBeforeClosing(waiting)
+  const settled = new AbortController()
+  const rejectAfterAbort = async (): Promise<never> => {
+    await supervisor.whenEnded()
+    if (supervisor.ending === 'closed') return waiting as Promise<never>
+    await pause(core.context, ABORT_MS_MAX, settled.signal)
+    throw withUnknownOutcome(supervisor.cancellation())
+  }
+  return Promise.race([waiting, rejectAfterAbort()]).finally(() => settled.abort())
+}
+
+class Waiter<T> {
+  readonly #core: ClientCore
+  readonly #supervisor: Supervisor
+  readonly #protocol: QueueProtocol<T>
+  readonly #ttlMs: number
+  readonly #untilMs: number
+  #entry: WaiterEntry | undefined
+  /** Keeps the entry alive. Undefined until the entry is known to exist. */
+  #renewal: Supervisor | undefined
+  #turn: T | undefined
+  #wasRemoved = false
+
+  constructor(core: ClientCore, supervisor: Supervisor, protocol: QueueProtocol<T>, options: WaiterOptions) {
+    this.#core = core
+    this.#supervisor = supervisor
+    this.#protocol = protocol
+    this.#ttlMs = options.ttlMs ?? TTL_MS_DEFAULT
+    this.#untilMs = options.untilMs ?? Infinity
+  }
+
+  async run(): Promise<{ turn: T; lease: Lease }> {
+    const supervisor = this.#supervisor
+    try {
+      const { turn, entry } = await supervisor.run(() => this.#attempt(), this.#policy)
+      // An abort wins over a concurrent grant.
+      if (supervisor.signal.aborted) throw supervisor.cancellation()
+      // The lease takes over the waiter's slot.
+      supervisor.close()
+      return { turn, lease: new Lease(this.#core, entry) }
+    } catch (error) {
+      supervisor.close()
+      if (this.#entry?.mayExist !== true) throw error
+      const leftMs = Math.min(supervisor.timeoutMs, this.#untilMs + supervisor.timeoutMs - this.#nowMs)
+      const failure = await discardLease(this.#core, this.#entry.id, Math.max(1, Math.floor(leftMs)))
+      throw failure !== undefined && error instanceof ClientError ? withUnknownOutcome(error) : error
+    }
+  }
+
+  async #attempt(): Promise<{ turn: T; entry: WaiterEntry }> {
+    const supervisor = this.#supervisor
+    const entry = (this.#entry ??= this.#newEntry())
+    if (this.#renewal === undefined) {
+      if (!entry.mayExist) entry.renewedAtMs = this.#nowMs
+      this.#turn = await this.#protocol.join(supervisor, entry)
+      supervisor.markLive()
+      this.#renewal = this.#startRenewal(entry)
+    }
+    const turn = (this.#turn ??= await this.#protocol.awaitTurn(supervisor, entry))
+    if (turn === undefined) {
+      this.#wasRemoved = this.#protocol.endsIfRemoved === true && this.#nowMs < validUntilMs(entry)
+      throw this.#wasRemoved ? lostPosition() : this.#forgetEntry()
+    }
+    if (this.#nowMs > renewalDueMs(entry))
+      await renew(this.#core, entry, supervisor.signal).catch((error: unknown) => {
+        throw hasCode(error, 'LEASE_NOT_FOUND') ? this.#forgetEntry() : error
+      })
+    if (this.#nowMs >= validUntilMs(entry)) throw leaseTooShort()
+    return { turn, entry }
+  }
+
+  readonly #policy: ErrorPolicy = ({ isTransient }: Failure) => {
+    const graceMs = this.#renewal === undefined ? this.#supervisor.timeoutMs - this.#supervisor.attemptMs : 0
+    return isTransient && !this.#wasRemoved && this.#nowMs < this.#untilMs + graceMs ? 'retry' : 'end'
+  }
+
+  #newEntry(): WaiterEntry {
+    return { id: randomId(this.#core.prng), ttlMs: this.#ttlMs, renewedAtMs: 0, mayExist: false, isGone: false }
+  }
+
+  /** Unlike a holder, a waiter keeps renewing after its TTL, because leases do not expire during an outage. */
+  #startRenewal(entry: WaiterEntry): Supervisor {
+    const renewal = new Supervisor(this.#core, { name: 'keepAlive', signal: this.#supervisor.signal, isNested: true })
+    const policy: ErrorPolicy = ({ error }) => (hasCode(error, 'LEASE_NOT_FOUND') ? 'end' : 'retry')
+    const renewing = renewal.run(() => keepRenewing(this.#core, renewal, entry), policy)
+    renewal.endAfter(renewing).catch(() => (entry.isGone = true))
+    return renewal
+  }
+
+  /** Makes the next attempt join the queue again, and returns the error that ends this one. */
+  #forgetEntry(): ClientError {
+    this.#renewal?.close()
+    this.#entry = this.#renewal = this.#turn = undefined
+    return lostPosition()
+  }
+
+  get #nowMs(): number {
+    return this.#core.context.clock.now()
+  }
+}
+
+const lostPosition = (): ClientError =>
+  new ClientError(
+    'LEASE_NOT_FOUND',
+    'the queue position was lost while waiting, because its lease expired or its key was deleted',
+    { outcome: 'not-applied', retryable: true },
+  )
+
+function withUnknownOutcome({ code, message, retryable, status, details, attempts, cause }: ClientError): ClientError {
+  const hint = 'the request may still be in the queue, where it expires after its TTL'
+  const facts = { outcome: 'unknown', retryable, status, details, attempts, cause } as const
+  return new ClientError(code, `${message}; ${hint}`, facts)
+}

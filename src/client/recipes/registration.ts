@@ -1,0 +1,92 @@
+// A key that exists as long as its process runs. If its lease is lost, the key is written again with a new one.
+import type { ClientCore } from '../core.ts'
+import { discardLease, grant, keepRenewing, TTL_MS_DEFAULT, whileHeld } from '../features/lease-renewal.ts'
+import type { LeaseTerm } from '../features/lease-renewal.ts'
+import { hasCode, retryAll, retryTransient, Supervisor } from '../network/supervisor.ts'
+import type { ErrorPolicy } from '../network/supervisor.ts'
+import { putCommand } from '../values/commands.ts'
+import { keyText } from '../values/keys.ts'
+import type { Key } from '../values/keys.ts'
+import { ALLOWED, checkOptions } from '../values/option-checks.ts'
+import type { RecoveryOptions } from '../values/options.ts'
+import { randomId } from '../values/random-id.ts'
+
+export interface RegistrationOptions extends RecoveryOptions {
+  /** How long the key outlives a process that has died, in milliseconds. Default: 15,000. */
+  readonly ttlMs?: number | undefined
+}
+
+/** A registered key. It is deleted when the registration is closed, its `signal` is aborted or the client is closed. */
+export class Registration implements AsyncDisposable {
+  readonly #core: ClientCore
+  readonly #supervisor: Supervisor
+  readonly #subject: string
+  readonly #ended: Promise<void>
+  #term: LeaseTerm | undefined
+
+  constructor(core: ClientCore, key: Key, value: string | Uint8Array, options: RegistrationOptions) {
+    checkOptions(options, ALLOWED.line)
+    const put = putCommand(key, value, {})
+    this.#core = core
+    this.#subject = `the registration of ${JSON.stringify(keyText(key))}`
+    const clock = whileHeld(core.context.clock)
+    const supervisor = new Supervisor(core, { ...options, name: 'keepRegistered', subject: this.#subject, clock })
+    this.#supervisor = supervisor
+    const { timeoutMs, signal } = supervisor
+    let registered: LeaseTerm | undefined
+    const attempt = async (): Promise<never> => {
+      this.#term ??= { id: randomId(core.prng), ttlMs: options.ttlMs ?? TTL_MS_DEFAULT, renewedAtMs: clock.now() }
+      const term = this.#term
+      if (registered !== term) {
+        await grant(core, term, { timeoutMs, signal })
+        // The write needs no session, because a duplicate is rejected once its lease is gone.
+        await core.write({ ...put, lease: term.id }, { name: 'put', isRepeatable: true, timeoutMs, signal })
+        registered = term
+        supervisor.markLive()
+      }
+      return keepRenewing(core, supervisor, term)
+    }
+    this.#ended = this.#run(supervisor.run(attempt, this.#policy))
+    core.finishBeforeClosing(this.#ended)
+  }
+
+  /**
+   * Resolves when the key has been written, however long the cluster is unavailable. Rejects if the first write fails
+   * for another reason, such as a missing permission; the registration has then ended.
+   */
+  get ready(): Promise<void> {
+    return this.#supervisor.ready
+  }
+
+  /** Whether the key has been written and the last renewal of its lease succeeded. */
+  get isRegistered(): boolean {
+    return this.#supervisor.state === 'live'
+  }
+
+  /** Deletes the key. During an outage, it reports a problem and resolves after `timeoutMs`. */
+  async close(): Promise<void> {
+    this.#supervisor.close()
+    await this.#ended
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.close()
+  }
+
+  readonly #policy: ErrorPolicy = (failure) => {
+    if (!hasCode(failure.error, 'LEASE_NOT_FOUND'))
+      return (this.#supervisor.hasBeenLive ? retryAll : retryTransient)(failure)
+    this.#term = undefined
+    return 'retry'
+  }
+
+  async #run(registering: Promise<never>): Promise<void> {
+    const supervisor = this.#supervisor
+    await supervisor
+      .endAfter(registering)
+      .catch((error: unknown) => supervisor.report(`${this.#subject} failed`, error))
+    const failure = this.#term && (await discardLease(this.#core, this.#term.id, supervisor.timeoutMs))
+    if (failure !== undefined)
+      supervisor.report(`${this.#subject} has ended, but the key may remain for its TTL`, failure)
+  }
+}

@@ -1,0 +1,97 @@
+// A long poll that waits until the queue entry of a lease holds its lock. It only reads, so the entry is unaffected if
+// the request fails, and the client can continue on any node.
+import type { LeaseId, LockKind } from '../../../api/commands.ts'
+import { QuorateError } from '../../../api/errors.ts'
+import type { KeyString } from '../../../lib/bytes.ts'
+import { noLeader } from '../../../node/errors.ts'
+import type { CoordinationView, LockQueueEntry } from '../../../node/facade.ts'
+import { allowIdle } from '../connections/streams.ts'
+import type { HttpContext, RouteHandler } from '../context.ts'
+import type { HttpReply, HttpRequest } from '../exchange.ts'
+import { parseQuery, timeoutMs, waitMs } from '../parsing/query.ts'
+import { DEFAULT_READ } from '../parsing/read-options.ts'
+import { isLeaseId, LEASE_ID_FORM, nameOf, queryOf } from '../parsing/target.ts'
+import { isQuorateError } from '../responses/responder.ts'
+
+interface Turn {
+  readonly kind: LockKind
+  readonly name: KeyString
+  readonly lease: LeaseId
+  readonly waitMs: number
+}
+
+const HAS_LEASE = /(?:^|&)lease(?:[=&]|$)/
+
+/** Handles the requests that have the parameter `lease`, and passes all others to `read`. */
+export function withTurnPoll(context: HttpContext, kind: LockKind, read: RouteHandler): RouteHandler {
+  const { responder } = context
+  return (request, reply) => {
+    const query = queryOf(request.target)
+    if (!HAS_LEASE.test(query ?? '')) return read(request, reply)
+    const parameters = parseQuery(query, ['lease', 'wait', 'timeout'])
+    const lease = parameters.get('lease') ?? ''
+    if (!isLeaseId(lease)) throw new QuorateError('BAD_PARAMETER', `The parameter lease must be ${LEASE_ID_FORM}.`)
+    const turn = { kind, name: nameOf(request.target), lease, waitMs: waitMs(parameters) ?? 0 }
+    const find = (view: CoordinationView): LockQueueEntry | boolean => {
+      const { holder, queue } = view.lock(kind, turn.name)
+      return holder?.lease === lease ? holder : queue.some((entry) => entry.lease === lease)
+    }
+    responder.nodeFor(request).inspect({ ...DEFAULT_READ, timeoutMs: timeoutMs(parameters) }, find, (outcome) => {
+      responder.guarded(request, reply, () => {
+        if (isQuorateError(outcome)) throw outcome
+        const { found, revision } = outcome
+        if (found === false) throw new QuorateError('LEASE_NOT_FOUND', `This lease is not in the queue of the ${kind}.`)
+        if (found !== true) sendHeld(context, reply, found, revision)
+        else if (turn.waitMs === 0) sendWaiting(context, reply, revision)
+        else awaitTurn(context, request, reply, turn)
+      })
+    })
+  }
+}
+
+function awaitTurn(context: HttpContext, request: HttpRequest, reply: HttpReply, turn: Turn): void {
+  const { responder, streams } = context
+  let observation: { cancel(): void } | undefined
+  let isOver = false
+  const finish = (respond: () => void): void => {
+    if (isOver) return
+    isOver = true
+    registration.leave()
+    timer.cancel()
+    observation?.cancel()
+    responder.guarded(request, reply, respond)
+  }
+  const fail = (error: unknown): void =>
+    finish(() => {
+      throw error
+    })
+  const onEnd = (): void => {
+    const { lacksLeader, revision } = responder.node.nodeInfo()
+    if (lacksLeader) fail(noLeader())
+    else finish(() => sendWaiting(context, reply, revision))
+  }
+  const onHolder = (holder: LockQueueEntry | undefined, revision: number): void => {
+    if (holder?.lease === turn.lease) finish(() => sendHeld(context, reply, holder, revision))
+  }
+  const registration = streams.register(request, { onGone: () => finish(() => {}), onDrain: onEnd })
+  const timer = context.after(turn.waitMs, onEnd)
+  allowIdle(reply, turn.waitMs)
+  try {
+    observation = responder.nodeFor(request).observe(turn.kind, turn.name, onHolder, fail)
+  } catch (error) {
+    fail(error)
+  }
+}
+
+function sendHeld(
+  { responder }: HttpContext,
+  reply: HttpReply,
+  { token, lease }: LockQueueEntry,
+  revision: number,
+): void {
+  responder.json(reply, 200, { token, lease }, revision)
+}
+
+function sendWaiting({ responder }: HttpContext, reply: HttpReply, revision: number): void {
+  responder.finish(reply, 204, [...responder.head(revision), 'Cache-Control', 'no-store'], undefined)
+}
