@@ -207,6 +207,12 @@ export interface LeaseRevokeCommand extends Retryable {
 /** Locks and elections use the same mechanism in separate namespaces. */
 export type LockKind = 'lock' | 'election'
 
+/**
+ * The wait time of a waiter that keeps its queue entry by renewing its lease. Every release accepts such a command, and
+ * removes the entry one TTL after the last renewal.
+ */
+export const WAIT_WHILE_RENEWED_MS = 1
+
 /** Joins the queue of a lock. The first entry in the queue holds the lock. */
 export interface LockCommand extends Retryable {
   readonly op: 'lock'

@@ -53,9 +53,3 @@ export const WIRE_LIMITS = {
   /** Size of an election's value, such as an address. All of these values are held in memory. */
   proclaimedBytesMax: 4_096,
 } as const
-
-/**
- * The wait time of a waiter that keeps its queue entry by renewing its lease. Every release accepts such a command, and
- * removes the entry one TTL after the last renewal.
- */
-export const WAIT_WHILE_RENEWED_MS = 1

@@ -1,6 +1,6 @@
 // Joins a process to a pool: it mirrors the pool's state, runs tasks, and campaigns to be master.
 import { hostname } from 'node:os'
-import { isOutage } from '../client/network/supervisor.ts'
+import { ClientError } from '../client/index.ts'
 import { deferred } from '../lib/deferred.ts'
 import { ChangeNotifier } from './notifier.ts'
 import { LocalOutputs, prepareLocalDirectory } from './local-outputs.ts'
@@ -47,7 +47,10 @@ export async function joinPool(
   // A member that cannot follow the pool must fail, unless the cause is an outage.
   const broken = deferred<never>()
   broken.promise.catch(() => {})
-  const onProblem = ({ cause }: Error): void => void (isOutage(cause) || broken.reject(cause as Error))
+  const onProblem = ({ cause }: Error): void => {
+    const isOutage = cause instanceof ClientError && (cause.retryable || cause.code === 'UNEXPECTED_ANSWER')
+    if (!isOutage) broken.reject(cause as Error)
+  }
   const mirror = pool.client.mirror(namesOf(pool).prefix, { onProblem })
   const state = new PoolState(pool)
   const changes = new ChangeNotifier()

@@ -160,39 +160,48 @@ describe('a lock', () => {
 
   test('does not wait behind its own request after a lost response', async () => {
     let asked = 0
-    cluster.fate = ({ path }) => (path.startsWith('/v1/locks') && asked++ === 0 ? 'lost answer' : 'answered')
+    cluster.fate = ({ path }) => (path.startsWith('/v1/batch') && asked++ === 0 ? 'lost answer' : 'answered')
     await using lock = await client.lock('deploy', { waitMs: 10_000 })
     expect(await cluster.node.lock('deploy')).toMatchObject({ holder: { token: lock.token }, queue: [] })
   })
 
-  test('is not left orphaned when the response to a try-lock is lost', async () => {
-    cluster.fate = ({ path, method }) =>
-      path.startsWith('/v1/locks/') && method === 'POST' ? 'lost answer' : 'answered'
-    const tried = client.lock('l', { waitMs: 0, ttlMs: 60_000 })
-    await expect(tried).rejects.toMatchObject({ outcome: 'unknown' })
-    cluster.fate = () => 'answered'
-    await (await client.lock('l', { waitMs: 0 })).release()
+  test('is acquired when the response to a try-lock is lost', async () => {
+    let asked = 0
+    cluster.fate = ({ path }) => (path.startsWith('/v1/batch') && asked++ === 0 ? 'lost answer' : 'answered')
+    await using lock = await client.lock('l', { waitMs: 0, ttlMs: 60_000 })
+    expect(await cluster.node.lock('l')).toMatchObject({ holder: { token: lock.token }, queue: [] })
   })
 
-  test('counts its TTL after a long wait from when the keep-alive was sent', async () => {
+  test('is not left orphaned when every response is lost until the timeout', async () => {
+    cluster.fate = () => 'lost answer'
+    const tried = client.lock('l', { waitMs: 0, ttlMs: 3_600_000, timeoutMs: 300 })
+    await expect(tried).rejects.toMatchObject({ outcome: 'unknown' })
+    cluster.fate = () => 'answered'
+    await expect.poll(async () => (await cluster.node.lock('l')).holder).toBeUndefined()
+  })
+
+  test('counts its TTL after a long wait from when the last keep-alive was sent', async () => {
     const clock = new VirtualClock()
     const after = (ms: number): Promise<void> => new Promise((resolve) => void clock.after(ms, resolve))
-    const held = { token: 7, lease: '00000000000000aa' }
     const headers = { 'quorate-node': 'a', 'quorate-term': '1' }
-    let keepAlives = 0
+    const respond = (result) => ({
+      status: 200,
+      headers: { ...headers, 'content-type': 'application/vnd.quorate.batch' },
+      body: encodeBatchResponse([{ kind: 'result', result: { revision: 1, ...result } }]),
+    })
+    let lease
     const node: FakeEndpoint = async ({ path, body, cancellation }) => {
       if (path.startsWith('/v1/locks')) {
-        await after(60_000)
+        await after(4_500)
         const json = { ...headers, 'content-type': 'application/json' }
-        return { status: 200, headers: json, body: Buffer.from(JSON.stringify(held)) }
+        return { status: 200, headers: json, body: Buffer.from(JSON.stringify({ token: 7, lease })) }
       }
       const [command] = decodeBatchRequest(body!)
-      expect(command).toMatchObject({ op: 'lease-keep-alive', lease: held.lease })
-      if (keepAlives++ > 0) return neverResponds({ cancellation } as TransportRequest)
-      await after(4_000)
-      const result = { kind: 'lease', revision: 1, lease: held.lease, ttlMs: 9_000 } as const
-      const batch = { ...headers, 'content-type': 'application/vnd.quorate.batch' }
-      return { status: 200, headers: batch, body: encodeBatchResponse([{ kind: 'result', result }]) }
+      lease = command.lease
+      if (command.op === 'lock') return respond({ kind: 'lock', token: 7, lease, isHeld: false })
+      if (clock.now() > 3_000) return neverResponds({ cancellation } as TransportRequest)
+      await after(1_000)
+      return respond({ kind: 'lease', lease, ttlMs: 9_000 })
     }
     const transport = new FakeTransport({ 'http://a:1': node })
     await using own = new Client({ endpoints: 'http://a:1' }, { transport, clock })
@@ -202,11 +211,10 @@ describe('a lock', () => {
       clock.advance(ms)
       await clock.drain()
     }
-    await pass(60_000)
-    await pass(4_000)
+    for (const ms of [3_000, 1_000, 500]) await pass(ms)
     const { signal } = await locking
-    // 90% of 9,000 ms from the send time, of which 4,000 ms have passed.
-    await pass(4_099)
+    // The keep-alive was sent at 3,000 ms, and is relied on for 90% of 9,000 ms.
+    await pass(3_000 + 8_100 - 4_500 - 1)
     expect(signal.aborted).toBe(false)
     await pass(1)
     expect(signal.aborted).toBe(true)

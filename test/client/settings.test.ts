@@ -259,7 +259,10 @@ test('the last valid value is found after changes were compacted during an outag
   await cluster.heal()
   await cluster.advance('20s')
   expect(settings.values).toEqual({ n: 2, m: 0 })
-  expect(problems).toEqual(['the setting app/n is not a number; using the last valid value'])
+  expect(problems).toEqual([
+    expect.stringContaining('could not recover the settings under app/ within 8 s; still retrying: '),
+    'the setting app/n is not a number; using the last valid value',
+  ])
 })
 
 test('settings keep their values while permission is revoked, and resume when it is restored', async () => {
@@ -279,7 +282,7 @@ test('settings keep their values while permission is revoked, and resume when it
   await cluster.settled()
   expect(settings.values.n).toBe(0)
   expect(problems).toEqual([
-    expect.stringContaining('the settings under app/ cannot be updated until this error is resolved: '),
+    expect.stringContaining('cannot recover the settings under app/ until this error is resolved: '),
   ])
   await may('read')
   await cluster.advance('5s')

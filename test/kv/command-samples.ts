@@ -103,7 +103,7 @@ const SAMPLES = {
   ttlMs,
   value,
   version: fc.integer({ min: 2, max: CLUSTER_VERSION_MAX }),
-  waitMs: fc.constantFrom(0, 20, 60),
+  waitMs: fc.constantFrom(0, 1, 20, 60),
   wantsPrevious: fc.boolean(),
 }
 

@@ -340,7 +340,8 @@ export class Model {
       if (!isHeld && waitMs === 0) throw new Rejection('locked')
       this.#grant(lease, ttlMs, isHeld ? ttlMs : waitMs + ttlMs)
       const token = ++state.lastToken
-      state.places = [...state.places, { token, lock: lockOf(command.kind, command.name), lease, owner, value }]
+      const isRenewed = waitMs === 1 && state.version >= 7
+      state.places = [...state.places, { token, lock: lockOf(command.kind, command.name), lease, owner, value, isRenewed }]
       return { kind: 'lock', revision, token, lease, isHeld }
     }
     const place = queue.find(({ token }) => token === command.token)
@@ -406,7 +407,7 @@ export class Model {
     const wasFirst = this.state.places.find(({ lock }) => lock === place.lock) === place
     this.state.places = this.state.places.filter((other) => other !== place)
     const next = this.state.places.find(({ lock }) => lock === place.lock)
-    if (wasFirst && next) this.#setExpiry(next.lease, this.#nowMs + this.#lease(next.lease).ttlMs)
+    if (wasFirst && next && !next.isRenewed) this.#setExpiry(next.lease, this.#nowMs + this.#lease(next.lease).ttlMs)
     return keys.length
   }
 }

@@ -12,7 +12,7 @@ export const watch = (io: DataIo, key: string | undefined, options: WatchCommand
   runCommand(io, options, (context) => printChanges(context, key, options), { isStreaming: true })
 
 async function printChanges(
-  { client, io, signal }: CommandContext,
+  { client, io, signal, onProblem }: CommandContext,
   key: string | undefined,
   options: WatchCommandOptions,
 ): Promise<number> {
@@ -22,7 +22,7 @@ async function printChanges(
   if (initial === true && revision !== undefined)
     throw new CommandFailure('BAD_PARAMETER', EXIT.usage, '--initial cannot be combined with --revision')
   const one = key === undefined ? {} : { key: argumentBytes(key, options.key64, 'KEY') }
-  const watcher = client.watch({ ...one, ...boundsOf(options), revision, initial, prev, signal })
+  const watcher = client.watch({ ...one, ...boundsOf(options), revision, initial, prev, signal, onProblem })
   const line = options.json === true ? jsonLine : prettyLine
   try {
     for await (const event of watcher) if (!(await write(io.stdout, line(event)))) break

@@ -45,8 +45,8 @@ export const lock = (io: DataIo, name: string, words: readonly string[], options
     options,
     async (context) => {
       const { ttl: ttlMs, wait: waitMs, owner } = options
-      const { signal } = context
-      const held = await awaitAcquisition(signal, context.client.lock(name, { ttlMs, waitMs, owner, signal }))
+      const { signal, onProblem } = context
+      const held = await awaitAcquisition(signal, context.client.lock(name, { ttlMs, waitMs, owner, signal, onProblem }))
       const giveBack = (callOptions: CallOptions): Promise<void> => held.release(callOptions)
       return hold(context, {
         what: 'lock',
@@ -69,8 +69,8 @@ export function elect(io: DataIo, name: string, words: readonly string[], option
     options,
     async (context) => {
       const { ttl: ttlMs, wait: waitMs, owner, value = '' } = options
-      const { signal } = context
-      const campaign = context.client.election(name).campaign(value, { ttlMs, waitMs, owner, signal })
+      const { signal, onProblem } = context
+      const campaign = context.client.election(name).campaign(value, { ttlMs, waitMs, owner, signal, onProblem })
       const leadership = await awaitAcquisition(signal, campaign)
       const giveBack = (callOptions: CallOptions): Promise<void> => leadership.resign(callOptions)
       return hold(context, {
@@ -87,7 +87,7 @@ export function elect(io: DataIo, name: string, words: readonly string[], option
   )
 }
 
-/** Reports an interrupted wait as not applied, because the waiter leaves the queue when its connection closes. */
+/** Reports an interrupted wait as not applied, because the waiter's entry is removed or expires. */
 async function awaitAcquisition<T>(signal: AbortSignal, acquisition: Promise<T>): Promise<T> {
   try {
     return await acquisition
@@ -98,13 +98,13 @@ async function awaitAcquisition<T>(signal: AbortSignal, acquisition: Promise<T>)
 }
 
 async function observe(
-  { client, io, signal }: CommandContext,
+  { client, io, signal, onProblem }: CommandContext,
   name: string,
   options: ElectCommandOptions,
 ): Promise<number> {
   const line = options.json === true ? leaderJson : leaderLine
   try {
-    for await (const leader of client.election(name).observe({ signal }))
+    for await (const leader of client.election(name).observe({ signal, onProblem }))
       if (!(await write(io.stdout, line(leader)))) break
   } catch (error) {
     if (!(error instanceof ClientError) || error.code !== 'ABORTED') throw error
@@ -139,7 +139,7 @@ async function hold(context: CommandContext, held: HeldLock): Promise<number> {
       )
     return exitCode
   } finally {
-    await giveBack(io, held, signal.aborted ? { timeoutMs: RELEASE_TIMEOUT_MS } : {})
+    await giveBack(context, held, signal.aborted ? { timeoutMs: RELEASE_TIMEOUT_MS } : {})
   }
 }
 
@@ -163,7 +163,7 @@ async function holdUntilSignal(
 
 /** A failed release is only a warning, because the command has already run. */
 async function giveBack(
-  io: DataIo,
+  { onProblem }: CommandContext,
   { what, name, options, release: giveBack }: HeldLock,
   callOptions: CallOptions,
 ): Promise<void> {
@@ -171,7 +171,6 @@ async function giveBack(
     await giveBack(callOptions)
   } catch (error) {
     if (!(error instanceof ClientError)) throw error
-    const text = `the ${what} ${name} could not be released and expires within ${options.ttl} ms: ${printable(error.message)}`
-    await write(io.stderr, options.json === true ? `${JSON.stringify({ warning: text })}\n` : `warning: ${text}\n`)
+    await onProblem(new Error(`the ${what} ${name} could not be released and expires within ${options.ttl} ms: ${error.message}`))
   }
 }

@@ -9,11 +9,11 @@ import { withPortOffset } from '../../client/network/endpoint-address.ts'
 import { UndiciTransport } from '../../client/network/undici-transport.ts'
 import { fromBase64url } from '../../lib/bytes.ts'
 import { unauthenticated } from '../../node/errors.ts'
-import { OutputError } from './data-io.ts'
+import { OutputError, write } from './data-io.ts'
 import type { DataIo } from './data-io.ts'
 import type { CommonOptions, RangeCommandOptions } from './data-options.ts'
 import { FailFastTransport } from './fail-fast-transport.ts'
-import { CommandFailure, EXIT, exitCodeOf, reportError } from './output.ts'
+import { CommandFailure, EXIT, exitCodeOf, printable, reportError } from './output.ts'
 import type { Hints } from './output.ts'
 import { SAME_SIGNAL_MS } from './signals.ts'
 import type { StopSignal } from './signals.ts'
@@ -31,6 +31,8 @@ export interface CommandContext extends Pick<SelectedStore, 'client' | 'endpoint
   readonly io: DataIo
   /** Aborted when the command must stop and report the outcome of its write. The reason is the {@link StopSignal}. */
   readonly signal: AbortSignal
+  /** Prints a warning. Pass it to watches and waits. */
+  readonly onProblem: (problem: Error) => Promise<unknown>
 }
 
 export interface CommandBehavior {
@@ -80,7 +82,9 @@ export async function runCommand(
       shards.push({ name, offset, endpoints, client: openClient(options, { endpoints, sessions: false }) })
     }
     const { client, endpoints } = shards[0]!
-    exitCode = await command({ client, endpoints, shards, io, signal: controller.signal })
+    const onProblem = ({ message }: Error): Promise<unknown> =>
+      write(io.stderr, options.json === true ? `${JSON.stringify({ warning: message })}\n` : `warning: ${printable(message)}\n`)
+    exitCode = await command({ client, endpoints, shards, io, signal: controller.signal, onProblem })
   } catch (error) {
     const failure = error instanceof OutputError ? new CommandFailure('OUTPUT', EXIT.notApplied, error.message) : error
     if (!(failure instanceof ClientError) && !(failure instanceof CommandFailure)) throw failure

@@ -4,8 +4,8 @@ import { valueBytes } from '../values/commands.ts'
 import type { ClientCore } from '../core.ts'
 import { keyString, keyText } from '../values/keys.ts'
 import type { Key } from '../values/keys.ts'
-import { Candidate } from './candidate.ts'
-import type { LeadOptions } from './candidate.ts'
+import { Candidacy } from './candidacy.ts'
+import type { LeadOptions } from './candidacy.ts'
 import { Leadership } from './leadership.ts'
 import { leaderOf, leaderRequest } from './lock.ts'
 import type { Leader } from './lock.ts'
@@ -45,11 +45,11 @@ export class Election {
    * candidate is elected, and must stop when `leadership.signal` is aborted. If `work` throws, the candidate reports
    * the error, resigns and campaigns again. If `work` returns, it remains the leader.
    */
-  lead(value: string | Uint8Array, work: (leadership: Leadership) => unknown, options: LeadOptions = {}): Candidate {
+  lead(value: string | Uint8Array, work: (leadership: Leadership) => unknown, options: LeadOptions = {}): Candidacy {
     checkOptions(options, ALLOWED.lead)
     if (typeof work !== 'function')
       throw argumentError('BAD_PARAMETER', 'the second argument must be a function: lead(value, work, options)')
-    return new Candidate(this.#core, this.name, work, { ...options, value: valueBytes(value) })
+    return new Candidacy(this.#core, this.name, work, { ...options, value: valueBytes(value) })
   }
 
   /** Reads the current leader (linearizably). Resolves with undefined if there is none. */

@@ -91,7 +91,7 @@ export async function keepRenewing(core: ClientCore, supervisor: Supervisor, ter
 
 /**
  * Revokes a lease that the application has no handle for. It also works while the client is closing. If the cluster is
- * unavailable for `timeoutMs`, it resolves with the error and keeps trying in the background until the client is closed.
+ * unavailable for `timeoutMs`, it resolves with the error and retries in the background until the client is closed.
  */
 export async function discardLease(core: ClientCore, id: string, timeoutMs: number): Promise<ClientError | undefined> {
   const revoke = async (limitMs: number): Promise<void> => {

@@ -1,7 +1,8 @@
 // The queues of locks and elections, as a protocol for waiter.ts. A command joins the queue, and a long poll waits for
 // the entry to reach its head.
 import type { LockCommand, LockKind } from '../../api/commands.ts'
-import { WAIT_WHILE_RENEWED_MS, WIRE_LIMITS } from '../../api/limits.ts'
+import { WAIT_WHILE_RENEWED_MS } from '../../api/commands.ts'
+import { WIRE_LIMITS } from '../../api/limits.ts'
 import { EMPTY_BYTES } from '../../lib/bytes.ts'
 import { isObject } from '../../lib/objects.ts'
 import { commandRequest } from '../core.ts'
@@ -39,13 +40,13 @@ export interface LockOptions extends RecoveryOptions {
 const OWNER_BYTES_MAX = 200
 
 const POLL = {
-  /** The length of one long poll. It bounds the time to notice a silent node, and is far below the timeouts of proxies. */
+  /** The length of one long poll. It bounds the time to notice a silent node, and trips no proxy's timeout. */
   waitMs: 5_000,
   /** The interval of plain reads at a node of 0.4.0 or earlier, which has no long poll. */
   fallbackMs: 100,
 } as const
 
-export interface LockQueue {
+export interface LockIdentity {
   readonly kind: LockKind
   readonly name: Key
 }
@@ -56,18 +57,17 @@ export interface HeldLock {
   readonly lease: Lease
 }
 
-export const pathOf = ({ kind, name }: LockQueue): string =>
+export const pathOf = ({ kind, name }: LockIdentity): string =>
   `/v1/${kind === 'lock' ? 'locks' : 'elections'}/${nameTarget(name)}`
 
 type QueueOptions = LockOptions & { readonly value?: Uint8Array }
 
 /** Joins the queue and waits to reach its head. Rejects with LOCKED after `waitMs`. */
-export async function acquire(core: ClientCore, queue: LockQueue, options: QueueOptions): Promise<HeldLock> {
+export async function acquire(core: ClientCore, queue: LockIdentity, options: QueueOptions): Promise<HeldLock> {
   const untilMs = core.context.clock.now() + (options.waitMs ?? WIRE_LIMITS.waitMsMax)
-  const { turn, lease } = await waitInQueue(core, new LockProtocol(core, queue, options, untilMs), {
-    ...options,
-    untilMs,
-  })
+  const deadlineMs = untilMs + (options.timeoutMs ?? core.timeoutMs)
+  const protocol = new LockProtocol(core, queue, options, untilMs)
+  const { turn, lease } = await waitInQueue(core, protocol, { ...options, deadlineMs })
   return { token: turn, lease }
 }
 
@@ -81,7 +81,7 @@ class LockProtocol implements QueueProtocol<number> {
   readonly #untilMs: number
   readonly #joins = { count: 0 }
 
-  constructor(core: ClientCore, queue: LockQueue, options: QueueOptions, untilMs: number) {
+  constructor(core: ClientCore, queue: LockIdentity, options: QueueOptions, untilMs: number) {
     const { kind, name } = queue
     if (Buffer.byteLength(options.owner ?? '') > OWNER_BYTES_MAX)
       throw argumentError('BAD_PARAMETER', `the option owner must have at most ${OWNER_BYTES_MAX} bytes`)

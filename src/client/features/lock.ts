@@ -1,4 +1,4 @@
-// Held locks, and the holders and waiters of locks and elections as other clients see them. lock-queue.ts acquires them.
+// Held locks, and the holders and waiters of locks and elections as others see them. lock-queue.ts acquires them.
 import { isObject } from '../../lib/objects.ts'
 import { successfulJson, unexpected } from '../network/responses.ts'
 import type { ClientCore } from '../core.ts'
@@ -8,7 +8,7 @@ import { keyString, keyText } from '../values/keys.ts'
 import type { Key } from '../values/keys.ts'
 import type { Lease } from './lease.ts'
 import { pathOf } from './lock-queue.ts'
-import type { HeldLock, LockQueue } from './lock-queue.ts'
+import type { HeldLock, LockIdentity } from './lock-queue.ts'
 import { readRequest } from '../network/requests.ts'
 import type { ClientRequest } from '../network/requests.ts'
 import type { CallOptions } from '../values/options.ts'
@@ -69,7 +69,7 @@ export async function runLocked<T>(
 
 export async function leaveQueue(
   core: ClientCore,
-  { kind, name, held }: LockQueue & { readonly held: { readonly token: number } },
+  { kind, name, held }: LockIdentity & { readonly held: { readonly token: number } },
   lease: Lease,
   options: CallOptions,
 ): Promise<void> {

@@ -12,7 +12,7 @@ import type { RecoveryOptions } from '../values/options.ts'
 import { follow } from './change-feed.ts'
 
 export interface MirrorOptions extends RecoveryOptions {
-  /** If true and the cluster is unavailable at startup, `ready` stays pending instead of rejecting after `timeoutMs`. */
+  /** If true, `ready` stays pending during an outage at startup, instead of rejecting after `timeoutMs`. */
   readonly waitForCluster?: boolean | undefined
   /** If true, every entry has an empty value, so the mirror needs memory only for the keys. */
   readonly keysOnly?: boolean | undefined

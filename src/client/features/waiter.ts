@@ -3,8 +3,8 @@
 // or node, and a waiter whose process has died expires after its TTL.
 import type { ClientCore } from '../core.ts'
 import { pause } from '../network/pause.ts'
-import { hasCode, Supervisor } from '../network/supervisor.ts'
-import type { ErrorPolicy, Failure } from '../network/supervisor.ts'
+import { hasCode, retryTransient, retryUntilTimeout, Supervisor } from '../network/supervisor.ts'
+import type { ErrorPolicy } from '../network/supervisor.ts'
 import { ClientError } from '../values/client-error.ts'
 import type { RecoveryOptions } from '../values/options.ts'
 import { randomId } from '../values/random-id.ts'
@@ -38,8 +38,10 @@ export interface QueueProtocol<T> {
 
 export interface WaiterOptions extends RecoveryOptions {
   readonly ttlMs?: number | undefined
-  /** When to give up, on the client's clock. Joining and leaving the queue may take another `timeoutMs`. */
-  readonly untilMs?: number
+  /** Limits the whole call, including the removal of the entry. On the client's clock. */
+  readonly deadlineMs?: number
+  /** If true, the call rejects if it cannot join the queue within `timeoutMs`. */
+  readonly limitsJoin?: boolean
 }
 
 /** Resolves with the turn and the lease that holds it. If it rejects, the entry is removed. */
@@ -65,8 +67,7 @@ class Waiter<T> {
   readonly #core: ClientCore
   readonly #supervisor: Supervisor
   readonly #protocol: QueueProtocol<T>
-  readonly #ttlMs: number
-  readonly #untilMs: number
+  readonly #options: WaiterOptions
   #entry: WaiterEntry | undefined
   /** Keeps the entry alive. Undefined until the entry is known to exist. */
   #renewal: Supervisor | undefined
@@ -77,8 +78,7 @@ class Waiter<T> {
     this.#core = core
     this.#supervisor = supervisor
     this.#protocol = protocol
-    this.#ttlMs = options.ttlMs ?? TTL_MS_DEFAULT
-    this.#untilMs = options.untilMs ?? Infinity
+    this.#options = options
   }
 
   async run(): Promise<{ turn: T; lease: Lease }> {
@@ -93,7 +93,7 @@ class Waiter<T> {
     } catch (error) {
       supervisor.close()
       if (this.#entry?.mayExist !== true) throw error
-      const leftMs = Math.min(supervisor.timeoutMs, this.#untilMs + supervisor.timeoutMs - this.#nowMs)
+      const leftMs = Math.min(supervisor.timeoutMs, (this.#options.deadlineMs ?? Infinity) - this.#nowMs)
       const failure = await discardLease(this.#core, this.#entry.id, Math.max(1, Math.floor(leftMs)))
       throw failure !== undefined && error instanceof ClientError ? withUnknownOutcome(error) : error
     }
@@ -121,13 +121,15 @@ class Waiter<T> {
     return { turn, entry }
   }
 
-  readonly #policy: ErrorPolicy = ({ isTransient }: Failure) => {
-    const graceMs = this.#renewal === undefined ? this.#supervisor.timeoutMs - this.#supervisor.attemptMs : 0
-    return isTransient && !this.#wasRemoved && this.#nowMs < this.#untilMs + graceMs ? 'retry' : 'end'
+  readonly #policy: ErrorPolicy = (failure) => {
+    if (this.#wasRemoved) return 'end'
+    const isLimited = this.#options.limitsJoin === true && !this.#supervisor.hasBeenLive
+    return (isLimited ? retryUntilTimeout : retryTransient)(failure)
   }
 
   #newEntry(): WaiterEntry {
-    return { id: randomId(this.#core.prng), ttlMs: this.#ttlMs, renewedAtMs: 0, mayExist: false, isGone: false }
+    const { ttlMs = TTL_MS_DEFAULT } = this.#options
+    return { id: randomId(this.#core.prng), ttlMs, renewedAtMs: 0, mayExist: false, isGone: false }
   }
 
   /** Unlike a holder, a waiter keeps renewing after its TTL, because leases do not expire during an outage. */

@@ -34,9 +34,11 @@ const RECOVERY = {
   reportAfterMs: 8_000,
   /** The backoff is reset only after this long without a failure, so that a flapping node causes no busy loop. */
   stableMs: 1_000,
-  /** Bounds on the timeout of one attempt, which is a third of `timeoutMs` if there is another endpoint to try. */
+  /** Bounds on the timeout of one attempt. */
   attemptMsMin: 500,
   attemptMsMax: 5_000,
+  /** An attempt needs at least this much time before the deadline. */
+  leftMsMin: 50,
 } as const
 
 export interface Failure {
@@ -61,11 +63,13 @@ export const retryUntilTimeout: ErrorPolicy = ({ isTransient, isOverdue }) =>
 export const retryTransient: ErrorPolicy = ({ isTransient }) => (isTransient ? 'retry' : 'end')
 export const retryAll: ErrorPolicy = ({ isTransient }) => (isTransient ? 'retry' : 'report')
 
-export interface SupervisorOptions extends RecoveryOptions {
+export interface SupervisedObject extends RecoveryOptions {
   /** The method name used in error messages, such as `watch`. */
   readonly name: string
   /** Names the object in reports, such as `the mirror of "config/"`. Omit it if failures reach the caller otherwise. */
   readonly subject?: string
+  /** No attempt starts or continues after this time on the client's clock. */
+  readonly deadlineMs?: number
   /** Replaces the client's clock for the supervisor's timers. */
   readonly clock?: ClientClock
   /** The work is part of another supervised object, whose `signal` ends it. It takes no slot of its own. */
@@ -78,7 +82,7 @@ export class Supervisor {
   readonly context: CallContext
   readonly name: string
   readonly timeoutMs: number
-  readonly #options: SupervisorOptions
+  readonly #options: SupervisedObject
   readonly #controller = new AbortController()
   readonly #ready = deferred<void>()
   readonly #unregister: (() => void) | undefined
@@ -99,7 +103,7 @@ export class Supervisor {
   #reportTimer: { cancel(): void } | undefined
 
   /** Throws OVERLOADED if the client has no free slot, and CLOSED if it is closed. */
-  constructor(host: CallHost, options: SupervisorOptions) {
+  constructor(host: CallHost, options: SupervisedObject) {
     const { name, signal, clock, timeoutMs = host.timeoutMs } = options
     this.context = clock === undefined ? host.context : { ...host.context, clock }
     this.name = name
@@ -140,10 +144,18 @@ export class Supervisor {
     return this.#lastError
   }
 
-  /** How long an attempt waits for a node to respond. */
+  /**
+   * How long an attempt waits for a node to respond: a third of `timeoutMs`, which leaves time for other nodes. It is
+   * longer if there is no other node, or if all have failed once and may merely be slow.
+   */
   get attemptMs(): number {
-    const share = this.context.endpoints.all.length === 1 ? this.timeoutMs : this.timeoutMs / 3
-    return Math.min(this.timeoutMs, Math.max(RECOVERY.attemptMsMin, Math.min(RECOVERY.attemptMsMax, share)))
+    const isPatient = this.context.endpoints.all.length === 1 || (this.#hasBeenLive && this.#pauses > 0)
+    const shareMs = isPatient ? this.timeoutMs : Math.max(RECOVERY.attemptMsMin, this.timeoutMs / 3)
+    return Math.max(1, Math.min(shareMs, this.timeoutMs, RECOVERY.attemptMsMax, this.#leftMs))
+  }
+
+  get #leftMs(): number {
+    return (this.#options.deadlineMs ?? Infinity) - this.context.clock.now()
   }
 
   /** Returns the node for the current attempt. */
@@ -238,7 +250,7 @@ export class Supervisor {
   }
 
   /** Reports a failure that is being retried. Each error code is reported once until the object is live again. */
-  degrade(error: unknown, message = `${this.#options.subject} cannot be updated, and keeps retrying`): void {
+  degrade(error: unknown, message: string): void {
     const code = error instanceof ClientError ? error.code : undefined
     if (this.#state === 'ended' || this.#options.subject === undefined || this.#reported.has(code)) return
     this.#state = 'degraded'
@@ -282,14 +294,16 @@ export class Supervisor {
     // A ClientError comes from a call, which has already been retried until its timeout.
     const isOverdue = failure === undefined || clock.now() - this.#sinceMs >= this.timeoutMs
     const verdict = policy({ error, isTransient: decision ? decision !== 'fail' : isOutage(error), isOverdue })
-    if (verdict === 'end') throw error
-    if (verdict === 'report') this.degrade(error)
-    if (this.signal.aborted) return
-    if (verdict === 'retry')
+    const isImmediate = decision === 'elsewhere' && endpoints.hasUntried(this.#tried, clock.now())
+    const pauseMs = isImmediate ? 0 : backoffMs(this.#pauses++, failure?.retryAfterMs ?? 0, prng)
+    if (verdict === 'end' || pauseMs + RECOVERY.leftMsMin > this.#leftMs) throw error
+    // The policy may have called `onProblem`, which may have closed the object.
+    if (verdict === 'retry' && !this.signal.aborted)
       this.#reportTimer ??= inBackground(clock).after(RECOVERY.reportAfterMs, () => this.#reportDelay())
-    if (decision === 'elsewhere' && endpoints.hasUntried(this.#tried, clock.now())) return
+    if (verdict === 'report') this.degrade(error, `cannot recover ${this.#options.subject} until this error is resolved`)
+    if (isImmediate) return
     this.#tried.clear()
-    await pause(this.context, backoffMs(this.#pauses++, failure?.retryAfterMs ?? 0, prng), this.signal)
+    await pause(this.context, pauseMs, this.signal)
   }
 
   #recordFailure(error: unknown, failure: AttemptFailure | undefined): void {
@@ -311,7 +325,8 @@ export class Supervisor {
   }
 
   #reportDelay(): void {
-    if (this.#state !== 'degraded') this.degrade(this.#lastError)
+    const message = `could not recover ${this.#options.subject} within ${RECOVERY.reportAfterMs / 1_000} s; still retrying`
+    if (this.#state !== 'degraded') this.degrade(this.#lastError, message)
   }
 }
 

@@ -9,6 +9,7 @@ import { waitInQueue } from '../features/waiter.ts'
 import type { WaiterEntry } from '../features/waiter.ts'
 import { hasCode, retryTransient } from '../network/supervisor.ts'
 import type { Supervisor } from '../network/supervisor.ts'
+import { ClientError } from '../values/client-error.ts'
 import { putCommand } from '../values/commands.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
 import type { CallOptions, RecoveryOptions } from '../values/options.ts'
@@ -20,7 +21,8 @@ export interface LineOptions extends RecoveryOptions {
    */
   readonly ttlMs?: number | undefined
   /**
-   * Timeout for each request. To limit the wait in the queue, pass a `signal` such as `AbortSignal.timeout(10_000)`.
+   * If set, the call rejects if it cannot join the queue within this time. To limit the whole wait, pass
+   * a `signal` such as `AbortSignal.timeout(10_000)`.
    */
   readonly timeoutMs?: number | undefined
 }
@@ -72,8 +74,11 @@ export async function acquireHold(core: ClientCore, queue: KeyQueue, options: Li
   const keyOf = ({ id }: WaiterEntry): string => `${queue.prefix}${queue.kind}/${id}`
   const join = async ({ timeoutMs, signal }: Supervisor, entry: WaiterEntry): Promise<undefined> => {
     const put = putCommand(keyOf(entry), '', { lease: entry.id })
+    await grant(core, entry, { timeoutMs, signal }).catch((error: unknown) => {
+      entry.mayExist ||= error instanceof ClientError && error.outcome === 'unknown'
+      throw error
+    })
     entry.mayExist = true
-    await grant(core, entry, { timeoutMs, signal })
     // The write needs no session, because a retry does not change the key's position and the key cannot outlive the
     // lease. If the lease has already expired, `awaitTurn` finds no key.
     await core.write(put, { name: 'put', isRepeatable: true, timeoutMs, signal }).catch((error: unknown) => {
@@ -89,7 +94,8 @@ export async function acquireHold(core: ClientCore, queue: KeyQueue, options: Li
     awaitTurn,
     endsIfRemoved: true,
   }
-  return new Hold((await waitInQueue(core, protocol, options)).lease)
+  const { lease } = await waitInQueue(core, protocol, { ...options, limitsJoin: options.timeoutMs !== undefined })
+  return new Hold(lease)
 }
 
 /** Resolves with true when the client may proceed, or with false if its key does not exist. */

@@ -12,7 +12,7 @@ import type {
   UnlockCommand,
 } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
-import { WAIT_WHILE_RENEWED_MS } from '../../api/limits.ts'
+import { WAIT_WHILE_RENEWED_MS } from '../../api/commands.ts'
 import type { CommandAuthorizer } from './command-authorizer.ts'
 import type { KeyCommands, ApplyContext } from './key-commands.ts'
 import { classOf } from '../tables/lease-quota.ts'

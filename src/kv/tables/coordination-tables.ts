@@ -134,7 +134,7 @@ export class CoordinationTables implements CoordinationState {
     if (place !== undefined) this.leave(place, nowMs)
   }
 
-  /** Removes a queue entry. If the lock passes to a waiter, the new holder's TTL restarts unless it renews its lease. */
+  /** Removes a queue entry. If the lock passes to a waiter, its TTL restarts, unless it renews its lease. */
   leave(place: QueueEntry, nowMs: number): void {
     const promoted = this.locks.leave(place)
     if (promoted !== undefined && promoted.lease.keepsExpiry !== true)

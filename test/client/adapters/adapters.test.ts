@@ -162,6 +162,6 @@ test('a watch reports changes that were compacted, and survives a failing listen
   await cluster.advance('30s')
   await client.put('w/later', '1')
   await cluster.advance('5s')
-  expect([seen, errors]).toEqual([['remove gone', 'update new', 'update later'], ['listener']])
+  expect([seen, errors]).toEqual([['update new', 'remove gone', 'update later'], ['listener']])
   await storage.dispose()
 })

@@ -79,3 +79,6 @@ export function allowIdle(reply: HttpReply, waitMs: number): void {
 export const requiresLeader = ({ headers }: HttpRequest): boolean => headers[REQUIRE_LEADER] === 'true'
 
 const REQUIRE_LEADER = REQUIRE_LEADER_HEADER.toLowerCase()
+
+export const lostLeader = (): QuorateError =>
+  new QuorateError('NO_LEADER', 'This node has no contact with a leader, so its state may be stale. Try another node.')

@@ -1,8 +1,7 @@
 // Streams election events: every new leader and every proclaimed value. Events are not queued; a slow observer receives
 // only the latest one.
 import type { QuorateError } from '../../../api/errors.ts'
-import { noLeader } from '../../../node/errors.ts'
-import { requiresLeader } from '../connections/streams.ts'
+import { lostLeader, requiresLeader } from '../connections/streams.ts'
 import type { LockQueueEntry, NodeFacade, NodeReadOptions } from '../../../node/facade.ts'
 import { EVENT_STREAM, NDJSON, preferredType } from '../parsing/accept.ts'
 import type { HttpContext } from '../context.ts'
@@ -101,7 +100,7 @@ class ElectionStream {
     if (!this.#reply.headersSent) return
     const { revision, lacksLeader } = this.#context.responder.node.nodeInfo()
     if (!lacksLeader) this.#latest ??= () => this.#text.event('progress', JSON.stringify({ revision }))
-    else if (requiresLeader(this.#request)) return this.#fail(noLeader())
+    else if (requiresLeader(this.#request)) return this.#fail(lostLeader())
     this.#flush()
   }
 

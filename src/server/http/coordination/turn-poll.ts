@@ -3,9 +3,8 @@
 import type { LeaseId, LockKind } from '../../../api/commands.ts'
 import { QuorateError } from '../../../api/errors.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
-import { noLeader } from '../../../node/errors.ts'
 import type { CoordinationView, LockQueueEntry } from '../../../node/facade.ts'
-import { allowIdle } from '../connections/streams.ts'
+import { allowIdle, lostLeader } from '../connections/streams.ts'
 import type { HttpContext, RouteHandler } from '../context.ts'
 import type { HttpReply, HttpRequest } from '../exchange.ts'
 import { parseQuery, timeoutMs, waitMs } from '../parsing/query.ts'
@@ -67,7 +66,7 @@ function awaitTurn(context: HttpContext, request: HttpRequest, reply: HttpReply,
     })
   const onEnd = (): void => {
     const { lacksLeader, revision } = responder.node.nodeInfo()
-    if (lacksLeader) fail(noLeader())
+    if (lacksLeader) fail(lostLeader())
     else finish(() => sendWaiting(context, reply, revision))
   }
   const onHolder = (holder: LockQueueEntry | undefined, revision: number): void => {

@@ -7,8 +7,7 @@ import type { Reservation } from '../../budget/memory-budget.ts'
 import { drained, writePieces } from '../../budget/output.ts'
 import { microtask } from '../../../lib/microtask.ts'
 import type { NodeWatchEvent, WatchHandle, NodeWatchRequest, WatchSink } from '../../../node/facade.ts'
-import { noLeader } from '../../../node/errors.ts'
-import { requiresLeader } from '../connections/streams.ts'
+import { lostLeader, requiresLeader } from '../connections/streams.ts'
 import type { HttpContext } from '../context.ts'
 import { type EncodedEvents, type EventEncoder, LazyEvents } from '../responses/event-encoder.ts'
 import { problemOf } from '../responses/problems.ts'
@@ -115,7 +114,7 @@ export class WatchStream implements WatchSink {
     this.#through = revision
     if (!this.#context.responder.node.nodeInfo().lacksLeader) return this.#write(this.#text.mark('progress', revision))
     // Without a leader, this node cannot know that nothing has changed. Silence makes other clients move elsewhere.
-    if (requiresLeader(this.#request)) this.onFailure(noLeader())
+    if (requiresLeader(this.#request)) this.onFailure(lostLeader())
     return this.#write('')
   }
 

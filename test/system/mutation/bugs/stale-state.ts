@@ -57,9 +57,9 @@ export const STALE_STATE_BUGS: readonly Bug[] = [
     what: 'a client measures its lease from a late keepalive response, and continues after it has expired',
     patches: [
       src(
-        'client/features/lease.ts',
-        'Math.max(this.#expiresMs, sentAtMs + result.ttlMs * 0.9)',
-        'Math.max(this.#expiresMs, clock.now() + result.ttlMs * 0.9)',
+        'client/features/lease-renewal.ts',
+        'Math.max(term.renewedAtMs, sentAtMs)',
+        'Math.max(term.renewedAtMs, clock.now())',
       ),
     ],
     suites: ['test/client/remaining-time.test.ts'],

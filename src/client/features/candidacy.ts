@@ -13,8 +13,8 @@ export type LeadOptions = Omit<LockOptions, 'waitMs'>
 
 type Work = (leadership: Leadership) => unknown
 
-/** A standing candidacy in an election. It lasts until it is closed, its `signal` is aborted or the client is closed. */
-export class Candidate implements AsyncDisposable {
+/** A candidacy in an election. It lasts until it is closed, its `signal` is aborted or the client is closed. */
+export class Candidacy implements AsyncDisposable {
   readonly #core: ClientCore
   readonly #supervisor: Supervisor
   readonly #subject: string
