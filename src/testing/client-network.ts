@@ -3,16 +3,30 @@ import { decodeBatchRequest } from '../api/codec/batch-codec.ts'
 import { memoryClusters } from '../client/network/memory-endpoints.ts'
 import type { MemoryPorts } from '../client/network/memory-endpoints.ts'
 import type { ClientClock, RoutineTimer, TransportRequest } from '../client/network/transport.ts'
+import { Prng } from '../lib/prng.ts'
 import type { MemoryServer } from '../server/embed/memory-server.ts'
 import { MemoryHttp } from '../server/embed/memory-http.ts'
+import { ClientConnection } from './client-connection.ts'
+import type { ServingProcess } from './client-connection.ts'
+import type { LostCall } from './cluster-options.ts'
 import type { VirtualClock, VirtualTimerOptions } from './virtual-clock.ts'
 
 /** The link from clients to one node. */
 export interface NodeLink {
-  /** The node's server. Undefined while the node is down or isolated. */
-  readonly server: MemoryServer | undefined
+  /** Undefined while the node is down or isolated. */
+  readonly process: ServingProcess | undefined
   /** One-way delay in milliseconds. */
   readonly delayMs: number
+}
+
+export interface ClientNetworkOptions {
+  /** The domain of this cluster. A node's host name is its name followed by this domain. */
+  readonly host: string
+  readonly clock: VirtualClock
+  readonly seed: string
+  /** If set, the default owner of a client's locks is the client's number instead of the host name and process ID. */
+  readonly numbersClients: boolean
+  readonly linkOf: (node: string, offset: number) => NodeLink | undefined
 }
 
 interface ClientLink {
@@ -24,21 +38,24 @@ interface ClientLink {
 const MAIN_PORT = 80
 
 export class ClientNetwork {
-  /** The domain of this cluster. A node's host name is its name followed by this domain. */
   readonly #host: string
   readonly #clock: VirtualClock
   readonly #linkOf: (endpoint: string) => NodeLink | undefined
   readonly #transports = new Set<MemoryHttp>()
   readonly #clientLinks = new WeakMap<object, ClientLink>()
   #isolated: ClientLink[] = []
-  /** Number of upcoming write responses to drop, by port offset. */
-  readonly #responsesToDrop = new Map<number, number>()
+  readonly #connections = new Map<ClientConnection, { readonly client: ClientLink; readonly process: ServingProcess }>()
+  /** Each item drops one response of the store with that port offset. */
+  readonly #responsesToDrop: { readonly offset: number; readonly call: LostCall }[] = []
 
-  constructor(host: string, clock: VirtualClock, linkOf: (node: string, offset: number) => NodeLink | undefined) {
+  constructor({ host, clock, seed, numbersClients, linkOf }: ClientNetworkOptions) {
     this.#host = host
     this.#clock = clock
     this.#linkOf = (endpoint) => linkOf(nodeAt(endpoint), offsetAt(endpoint))
-    memoryClusters().set(host, (client) => this.#open(client))
+    memoryClusters().set(host, (client) => {
+      const name = `client ${this.#transports.size + 1}`
+      return { ...this.#open(client), prng: new Prng(`${seed}/${name}`), ...(numbersClients && { processName: name }) }
+    })
   }
 
   urlOf(node: string, offset: number): string {
@@ -47,7 +64,7 @@ export class ClientNetwork {
 
   #open(client: object): MemoryPorts {
     const transport = new MemoryHttp({
-      serverAt: (endpoint) => (link.isIsolated ? undefined : this.#linkOf(endpoint)?.server),
+      serverAt: (endpoint) => this.#serverAt(endpoint, link),
       deliver: (endpoint, arrive) => {
         const delayMs = this.#linkOf(endpoint)?.delayMs ?? 0
         if (delayMs > 0) this.#clock.after(delayMs, arrive)
@@ -61,19 +78,38 @@ export class ClientNetwork {
     return { transport, clock: clientClock(this.#clock, link) }
   }
 
+  #serverAt(endpoint: string, client: ClientLink): Pick<MemoryServer, 'serve'> | undefined {
+    const process = client.isIsolated ? undefined : this.#linkOf(endpoint)?.process
+    if (process === undefined) return undefined
+    return {
+      serve: (request, sink) => {
+        const connection: ClientConnection = new ClientConnection(process, sink, () =>
+          this.#connections.delete(connection),
+        )
+        this.#connections.set(connection, { client, process })
+        connection.send(request)
+        return connection
+      },
+    }
+  }
+
   #dropsResponse(request: TransportRequest): boolean {
-    if (this.#responsesToDrop.size === 0 || !writesKeys(request)) return false
-    const offset = offsetAt(request.endpoint)
-    const count = this.#responsesToDrop.get(offset) ?? 0
-    if (count > 1) this.#responsesToDrop.set(offset, count - 1)
-    else this.#responsesToDrop.delete(offset)
-    return count > 0
+    const at = this.#responsesToDrop.findIndex(
+      ({ offset, call }) => offset === offsetAt(request.endpoint) && isCall(call, request),
+    )
+    if (at >= 0) this.#responsesToDrop.splice(at, 1)
+    return at >= 0
+  }
+
+  #clientLinkOf(client: object): ClientLink {
+    const link = this.#clientLinks.get(client)
+    if (link === undefined) throw new TypeError('this client belongs to another cluster')
+    return link
   }
 
   /** Partitions a client from all nodes. */
   isolate(client: object): void {
-    const link = this.#clientLinks.get(client)
-    if (link === undefined) throw new TypeError('this client belongs to another cluster')
+    const link = this.#clientLinkOf(client)
     link.isIsolated = true
     this.#isolated.push(link)
     link.transport.abortAll()
@@ -84,14 +120,32 @@ export class ClientNetwork {
     this.#isolated = []
   }
 
-  loseNextAnswer(offset: number): void {
-    this.#responsesToDrop.set(offset, (this.#responsesToDrop.get(offset) ?? 0) + 1)
+  /** Whether a client is waiting on a silent connection. */
+  get hasSilentConnection(): boolean {
+    return [...this.#connections.keys()].some(({ isSilent }) => isSilent)
+  }
+
+  silenceClient(client: object): void {
+    const link = this.#clientLinkOf(client)
+    for (const [connection, ends] of this.#connections) if (ends.client === link) connection.silence()
+  }
+
+  /** Returns the open connections of a node's process. */
+  connectionsOf(process: ServingProcess | undefined): ClientConnection[] {
+    return [...this.#connections].filter(([, ends]) => ends.process === process).map(([connection]) => connection)
+  }
+
+  loseNextAnswer(offset: number, call: LostCall): void {
+    if (!Object.hasOwn(CALLS, call))
+      throw new TypeError(`loseNextAnswer takes one of ${Object.keys(CALLS).join(', ')}, not ${JSON.stringify(call)}`)
+    this.#responsesToDrop.push({ offset, call })
   }
 
   /** Leaves calls in progress pending forever, as if the clients' process had died. New clients are rejected. */
   close(): void {
     memoryClusters().delete(this.#host)
     for (const transport of this.#transports) transport.abandonAll()
+    this.#connections.clear()
   }
 }
 
@@ -115,10 +169,15 @@ function clientClock(clock: VirtualClock, link: ClientLink): ClientClock {
   }
 }
 
-const KEY_WRITES: ReadonlySet<string> = new Set(['put', 'delete', 'delete-range', 'add', 'append', 'txn'])
+/** The batch operations and the routes of each kind of call. Session requests and reads belong to none. */
+const CALLS: Readonly<Record<LostCall, { readonly ops: readonly string[]; readonly route: RegExp }>> = {
+  write: { ops: ['put', 'delete', 'delete-range', 'add', 'append', 'txn'], route: /^\/v1\/(?:kv|txn)/ },
+  lock: { ops: ['lock', 'unlock', 'proclaim'], route: /^\/v1\/(?:locks|elections)/ },
+  lease: { ops: ['lease-grant', 'lease-keep-alive', 'lease-revoke'], route: /^\/v1\/leases/ },
+}
 
-/** True for writes to keys. Session and keep-alive requests do not count as the "next write" of a test. */
-function writesKeys({ path, method, body }: TransportRequest): boolean {
-  if (!path.startsWith('/v1/batch')) return method !== 'GET' && /^\/v1\/(?:kv|txn)/.test(path)
-  return decodeBatchRequest(Buffer.from(body ?? [])).some(({ op }) => KEY_WRITES.has(op))
+function isCall(call: LostCall, { path, method, body }: TransportRequest): boolean {
+  const { ops, route } = CALLS[call]
+  if (!path.startsWith('/v1/batch')) return method !== 'GET' && route.test(path)
+  return decodeBatchRequest(Buffer.from(body ?? [])).some(({ op }) => ops.includes(op))
 }

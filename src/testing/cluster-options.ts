@@ -5,8 +5,13 @@ import type { Logger } from '../node/ports.ts'
 export interface TestClusterOptions {
   /** Number of nodes, 1 to 7. Default: 3. */
   readonly nodes?: number
-  /** Makes elections reproducible: the same seed elects the same leaders. Random by default. */
+  /** Determines the random choices of all nodes and clients, such as who is elected. Random by default. */
   readonly seed?: string | number
+  /**
+   * If false, time starts at a fixed date and passes only during `advance` and while a fault waits for a leader. A test
+   * with a `seed` then replays exactly. Default: true.
+   */
+  readonly realTime?: boolean
   /** Advances fake timers that `advance` cannot detect. For node:test, use `(ms) => t.mock.timers.tick(ms)`. */
   readonly tick?: (ms: number) => unknown
   /** Receives the log records of all nodes. By default, they are discarded. */
@@ -19,8 +24,11 @@ export type Duration = number | `${number}${'ms' | 's' | 'm' | 'h' | 'd'}`
 /** Selects a node by name or by its current role. */
 export type Who = 'leader' | 'follower' | `n${number}`
 
+/** The calls whose response `loseNextAnswer` can drop. */
+export type LostCall = 'write' | 'lock' | 'lease'
+
 const NODES_MAX = 7
-const OPTIONS: ReadonlySet<string> = new Set(['nodes', 'seed', 'tick', 'logger'])
+const OPTIONS: ReadonlySet<string> = new Set(['nodes', 'seed', 'realTime', 'tick', 'logger'])
 
 export function checkOptions(options: TestClusterOptions): void {
   if (typeof options !== 'object' || options === null)
@@ -28,9 +36,10 @@ export function checkOptions(options: TestClusterOptions): void {
   const unknown = Object.keys(options).find((name) => !OPTIONS.has(name))
   if (unknown !== undefined)
     throw new TypeError(`testCluster has no option ${unknown}; its options are ${[...OPTIONS].join(', ')}`)
-  const { nodes = 1, tick } = options
+  const { nodes = 1, realTime = true, tick } = options
   if (!Number.isInteger(nodes) || nodes < 1 || nodes > NODES_MAX)
     throw new TypeError(`the option nodes must be a whole number from 1 to ${NODES_MAX}, not ${String(nodes)}`)
+  if (typeof realTime !== 'boolean') throw new TypeError('the option realTime must be true or false')
   if (tick !== undefined && typeof tick !== 'function')
     throw new TypeError('the option tick must be a function that takes milliseconds')
 }

@@ -9,11 +9,11 @@ import type { Logger, MemberInfo } from '../node/ports.ts'
 import { ClientNetwork } from './client-network.ts'
 import type { NodeLink } from './client-network.ts'
 import { checkOptions, millisecondsOf } from './cluster-options.ts'
-import type { Duration, TestClusterOptions, Who } from './cluster-options.ts'
+import type { Duration, LostCall, TestClusterOptions, Who } from './cluster-options.ts'
 import { fakeTimers } from './fake-timers.ts'
 import { VirtualClock } from './virtual-clock.ts'
 import type { LeaseSource } from './virtual-clock.ts'
-import { MemberDisk } from './memory-member.ts'
+import { MemberDisk, WALL_MS } from './memory-member.ts'
 import { MemoryNetwork } from './memory-network.ts'
 import type { Delivery } from './memory-network.ts'
 import { openMember } from './open-member.ts'
@@ -35,12 +35,18 @@ interface TestMember {
   readonly info: MemberInfo
   readonly disk: MemberDisk
   process: MemberProcess | undefined
-  isIsolated: boolean
+  /** Whom the node has lost: its peers after `partition`, and also its clients after `isolate`. */
+  cutFrom: 'nobody' | 'peers' | 'everybody'
+  /** Set while the process is frozen. Holds the deliveries to and from its peers. */
+  frozen: (() => void)[] | undefined
   delayMs: number
 }
 
 /** An additional store of a test cluster. It is closed together with the cluster. */
-export type TestStore = Omit<TestCluster, 'createStore' | 'createShards' | 'close' | typeof Symbol.asyncDispose>
+export type CreatedTestStore = Omit<TestCluster, 'createStore' | 'createShards' | 'close' | typeof Symbol.asyncDispose>
+
+/** The basic members of a store. Applications may implement this type, so it gets no new members. */
+export type TestStore = Omit<CreatedTestStore, 'freeze' | 'thaw' | 'partition' | 'silence'>
 
 export class TestCluster implements AsyncDisposable {
   readonly #clock: VirtualClock
@@ -61,8 +67,8 @@ export class TestCluster implements AsyncDisposable {
 
   /** @internal */
   constructor(options: TestClusterOptions, name = MAIN_STORE, main?: TestCluster) {
-    const { nodes = 3, seed = Math.random(), tick, logger = SILENT_LOGGER } = options
-    this.#clock = main ? main.#clock : new VirtualClock()
+    const { nodes = 3, seed = Math.random(), realTime = true, tick, logger = SILENT_LOGGER } = options
+    this.#clock = main ? main.#clock : new VirtualClock(realTime ? undefined : WALL_MS)
     this.#stores = main ? main.#stores : new Map()
     this.#name = name
     this.#offset = this.#stores.size * STORE_LIMITS.offsetStep
@@ -74,18 +80,24 @@ export class TestCluster implements AsyncDisposable {
     this.#machines = main ? main.#machines : names
     this.#members = new Map(names.map((machine, at) => [machine, memberOf(name, machine, at + 1)]))
     this.#network = this.#newNetwork()
-    this.#clientNetwork = main ? main.#clientNetwork : this.#newClientNetwork()
+    this.#clientNetwork = main ? main.#clientNetwork : this.#newClientNetwork(!realTime)
   }
 
-  #newClientNetwork(): ClientNetwork {
-    return new ClientNetwork(`c${++clusters}-${process.pid}.quorate.test`, this.#clock, (machine, offset) => {
-      const store = this.#stores.get(offset)
-      return store && store.#linkOf(machine)
+  #newClientNetwork(numbersClients: boolean): ClientNetwork {
+    return new ClientNetwork({
+      host: `c${++clusters}-${process.pid}.quorate.test`,
+      clock: this.#clock,
+      seed: this.#seed,
+      numbersClients,
+      linkOf: (machine, offset) => {
+        const store = this.#stores.get(offset)
+        return store && store.#linkOf(machine)
+      },
     })
   }
 
   #newNetwork(): MemoryNetwork {
-    const delayOf = (id: string): number => [...this.#members.values()].find(({ info }) => info.id === id)?.delayMs ?? 0
+    const byId = new Map([...this.#members.values()].map((member) => [member.info.id, member]))
     const lanes = new Map<string, Delivery[]>()
     return new MemoryNetwork({
       // Deliveries between two nodes stay in order, even when the delay decreases.
@@ -93,8 +105,13 @@ export class TestCluster implements AsyncDisposable {
         const lane = lanes.get(`${delivery.from}/${delivery.to}`) ?? []
         lanes.set(`${delivery.from}/${delivery.to}`, lane)
         lane.push(delivery)
-        const arrive = (): void => lane.shift()?.deliver()
-        const delayMs = delayOf(delivery.from) + delayOf(delivery.to)
+        const [from, to] = [byId.get(delivery.from), byId.get(delivery.to)]
+        const arrive = (): void => {
+          const held = from?.frozen ?? to?.frozen
+          if (held === undefined) lane.shift()?.deliver()
+          else held.push(arrive)
+        }
+        const delayMs = (from?.delayMs ?? 0) + (to?.delayMs ?? 0)
         if (delayMs > 0) this.#clock.after(delayMs, arrive)
         else this.#clock.soon(arrive)
       },
@@ -138,16 +155,16 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /** Starts an additional store for `client.store(name)`. It shares this cluster's clock, but has its own faults. */
-  async createStore(name: string): Promise<TestStore> {
+  async createStore(name: string): Promise<CreatedTestStore> {
     return (await this.#createStores(name, undefined))[0]!
   }
 
   /** Starts `count` stores for `client.shards(name)`, and resolves with them in the order of their indexes. */
-  createShards(name: string, count: number): Promise<TestStore[]> {
+  createShards(name: string, count: number): Promise<CreatedTestStore[]> {
     return this.#createStores(name, { count })
   }
 
-  async #createStores(name: string, shards: { readonly count: number } | undefined): Promise<TestStore[]> {
+  async #createStores(name: string, shards: { readonly count: number } | undefined): Promise<CreatedTestStore[]> {
     this.#assertOpen()
     const names = storeNames(
       name,
@@ -193,13 +210,13 @@ export class TestCluster implements AsyncDisposable {
   /** Time is shared, so it can be skipped only while every store has a healthy leader. */
   #healthyLeaders(): LeaseSource | undefined {
     const leaders = [...this.#stores.values()].map((store) => store.#healthyLeader())
-    if (leaders.includes(undefined)) return undefined
+    if (leaders.includes(undefined) || this.#clientNetwork.hasSilentConnection) return undefined
     return { leasesDueWithin: (ms) => leaders.flatMap((leader) => leader!.leasesDueWithin(ms)) }
   }
 
-  /** Returns the leader, or undefined if there is none or if any node has been slowed. */
+  /** Returns the leader, or undefined if there is none or if a node may delay the requests that it accepts. */
   #healthyLeader(): LeaseSource | undefined {
-    if ([...this.#members.values()].some(({ delayMs }) => delayMs > 0)) return undefined
+    if ([...this.#members.values()].some(delaysRequests)) return undefined
     return this.#members.get(this.leader ?? '')?.process?.node
   }
 
@@ -216,8 +233,7 @@ export class TestCluster implements AsyncDisposable {
   async kill(who: Who): Promise<string> {
     const member = this.#find(who)
     if (member.process === undefined) throw new Error(`${member.name} is not running`)
-    member.process.kill()
-    member.process = undefined
+    this.#stop(member)
     await this.#waitForLeader()
     return member.name
   }
@@ -225,8 +241,7 @@ export class TestCluster implements AsyncDisposable {
   /** Restarts a node with the data on its disk. A running node is killed first. */
   async restart(name: string): Promise<void> {
     const member = this.#find(name as Who)
-    member.process?.kill()
-    member.process = undefined
+    this.#stop(member)
     await this.#start(member.name)
     await this.#waitForLeader()
   }
@@ -243,12 +258,51 @@ export class TestCluster implements AsyncDisposable {
       return undefined
     }
     const member = this.#find(who)
-    member.isIsolated = true
-    for (const { info } of this.#members.values())
-      if (info !== member.info) this.#network.setLink(member.info.id, info.id, false)
-    member.process?.server.kill()
+    member.cutFrom = 'everybody'
+    this.#setPeerLinks(member, false)
+    this.#resetConnections(member)
     await this.#waitForLeader()
     return member.name
+  }
+
+  /** Partitions a node from all other nodes. Clients can still reach it. Resolves with its name. */
+  async partition(who: Who): Promise<string> {
+    const member = this.#find(who)
+    if (member.cutFrom === 'nobody') member.cutFrom = 'peers'
+    this.#setPeerLinks(member, false)
+    await this.#waitForLeader()
+    return member.name
+  }
+
+  /**
+   * Suspends a node, like SIGSTOP. Its timers stop, and its connections stay open but silent. It still accepts new
+   * connections. Resolves with its name.
+   */
+  async freeze(who: Who): Promise<string> {
+    const member = this.#find(who)
+    if (member.process === undefined) throw new Error(`${member.name} is not running`)
+    member.frozen ??= []
+    member.process.clock.suspend()
+    await this.#waitForLeader()
+    return member.name
+  }
+
+  /** Continues a frozen node, like SIGCONT. It then processes the requests and peer messages that it has received. */
+  async thaw(name: string): Promise<void> {
+    const member = this.#find(name as Who)
+    if (member.frozen === undefined) throw new Error(`${member.name} is not frozen`)
+    this.#thaw(member)
+    await this.#waitForLeader()
+  }
+
+  /**
+   * Makes the open client connections of a node, or those of a client, permanently drop everything without a reset, as
+   * when a firewall forgets them. New connections work.
+   */
+  silence(who: Who | Client): void {
+    this.#assertOpen()
+    if (typeof who !== 'string') return this.#clientNetwork.silenceClient(who)
+    for (const connection of this.#clientNetwork.connectionsOf(this.#find(who).process)) connection.silence()
   }
 
   /** Adds this delay to everything that a node sends or receives. */
@@ -256,23 +310,26 @@ export class TestCluster implements AsyncDisposable {
     this.#find(who).delayMs = millisecondsOf(duration)
   }
 
-  /** Reverts `isolate` and `slow`. Resolves when there is a leader. */
+  /** Reverts `isolate`, `partition`, `freeze` and `slow`. Resolves when there is a leader. */
   async heal(): Promise<void> {
     this.#assertOpen()
-    const members = [...this.#members.values()]
-    for (const member of members) {
-      if (member.isIsolated)
-        for (const { info } of members) if (info !== member.info) this.#network.setLink(member.info.id, info.id, true)
-      Object.assign(member, { isIsolated: false, delayMs: 0 })
+    for (const member of this.#members.values()) {
+      if (member.cutFrom !== 'nobody') this.#setPeerLinks(member, true)
+      member.cutFrom = 'nobody'
+      member.delayMs = 0
+      this.#thaw(member)
     }
     this.#clientNetwork.heal()
     await this.#waitForLeader()
   }
 
-  /** Applies the next write to keys, from any client, but drops the connection before the response is sent. */
-  loseNextAnswer(): void {
+  /**
+   * Applies the next write to keys, from any client, but drops the connection before the response is sent. With 'lock'
+   * or 'lease', does this to the next request that changes a lock or election, or a lease.
+   */
+  loseNextAnswer(call: LostCall = 'write'): void {
     this.#assertOpen()
-    this.#clientNetwork.loseNextAnswer(this.#offset)
+    this.#clientNetwork.loseNextAnswer(this.#offset, call)
   }
 
   /** Stops all nodes. Calls in progress stay pending, as if the process had died; later calls fail immediately. */
@@ -282,10 +339,7 @@ export class TestCluster implements AsyncDisposable {
     for (const store of stores) store.#isClosed = true
     await this.#clock.settled(2)
     this.#clientNetwork.close()
-    for (const member of stores.flatMap((store) => Array.from(store.#members.values()))) {
-      member.process?.kill()
-      member.process = undefined
-    }
+    for (const store of stores) for (const member of store.#members.values()) store.#stop(member)
     await this.#clock.settled()
     this.#clock.close()
   }
@@ -298,20 +352,43 @@ export class TestCluster implements AsyncDisposable {
     if (this.#isClosed) throw new Error('this test cluster is closed')
   }
 
+  #stop(member: TestMember): void {
+    member.process?.kill()
+    this.#resetConnections(member)
+    member.process = undefined
+    this.#thaw(member)
+  }
+
+  #thaw(member: TestMember): void {
+    const held = member.frozen ?? []
+    member.frozen = undefined
+    member.process?.clock.continue()
+    for (const arrive of held) this.#clock.soon(arrive)
+  }
+
+  #resetConnections({ process }: TestMember): void {
+    for (const connection of this.#clientNetwork.connectionsOf(process)) connection.reset()
+  }
+
+  #setPeerLinks(member: TestMember, isUp: boolean): void {
+    for (const { info } of this.#members.values())
+      if (info !== member.info) this.#network.setLink(member.info.id, info.id, isUp)
+  }
+
   #linkOf(name: string): NodeLink | undefined {
     // A machine that does not host this store relays to one that does.
     const member =
       this.#members.get(name) ??
       (this.#machines.includes(name) ? [...this.#members.values()].find(isConnected) : undefined)
-    return member && { server: member.isIsolated ? undefined : member.process?.server, delayMs: member.delayMs }
+    return member && { process: member.cutFrom === 'everybody' ? undefined : member.process, delayMs: member.delayMs }
   }
 
   #find(who: Who): TestMember {
     this.#assertOpen()
     const { leader } = this
-    const matches = ({ name, process, isIsolated: isCut }: TestMember): boolean => {
-      if (who === 'follower') return process !== undefined && !isCut && name !== leader
-      return name === (who === 'leader' ? leader : who)
+    const matches = (member: TestMember): boolean => {
+      if (who === 'follower') return isConnected(member) && member.name !== leader
+      return member.name === (who === 'leader' ? leader : who)
     }
     const found = [...this.#members.values()].find(matches)
     if (found !== undefined) return found
@@ -350,7 +427,11 @@ export class TestCluster implements AsyncDisposable {
   }
 }
 
-const isConnected = ({ process, isIsolated }: TestMember): boolean => process !== undefined && !isIsolated
+const isConnected = ({ process, cutFrom, frozen }: TestMember): boolean =>
+  process !== undefined && cutFrom === 'nobody' && frozen === undefined
+
+const delaysRequests = ({ process, cutFrom, frozen, delayMs }: TestMember): boolean =>
+  delayMs > 0 || frozen !== undefined || (process !== undefined && cutFrom === 'peers')
 
 /** Whether the node is ready and has reached the latest cluster version, so that all features are available. */
 const isReady = ({ process }: TestMember): boolean =>
@@ -365,7 +446,8 @@ const memberOf = (store: string, name: string, number: number): TestMember => ({
   },
   disk: new MemberDisk(number),
   process: undefined,
-  isIsolated: false,
+  cutFrom: 'nobody',
+  frozen: undefined,
   delayMs: 0,
 })
 

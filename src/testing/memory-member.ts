@@ -144,13 +144,18 @@ export class ProcessClock implements Clock {
   }
 
   after(delayMs: number, callback: () => void): Timer {
+    // A timer that became due during a suspension can still be cancelled.
+    let isCancelled = false
     const timer = this.#clock.after(delayMs, () => {
       this.timers.delete(timer)
-      this.#run(callback)
+      this.run(() => {
+        if (!isCancelled) callback()
+      })
     })
     this.timers.add(timer)
     return {
       cancel: () => {
+        isCancelled = true
         this.timers.delete(timer)
         timer.cancel()
       },
@@ -158,7 +163,7 @@ export class ProcessClock implements Clock {
   }
 
   soon(callback: () => void): void {
-    this.#clock.soon(() => this.#run(callback))
+    this.#clock.soon(() => this.run(callback))
   }
 
   /** Resolves after `delayMs`, or never if the process dies first. */
@@ -173,10 +178,11 @@ export class ProcessClock implements Clock {
   continue(): void {
     const due = this.#suspended ?? []
     this.#suspended = undefined
-    for (const callback of due) this.#run(callback)
+    for (const callback of due) this.run(callback)
   }
 
-  #run(callback: () => void): void {
+  /** Calls `callback` immediately, or when the process continues, or never if it is dead. */
+  run(callback: () => void): void {
     if (this.isDead) return
     if (this.#suspended === undefined) callback()
     else this.#suspended.push(callback)

@@ -1,5 +1,6 @@
 // Starts one node of a test cluster: the real node code on an in-memory disk.
 import { CLUSTER_VERSION_MAX } from '../api/cluster-version.ts'
+import { randomId } from '../client/values/random-id.ts'
 import { MemoryServer } from '../server/embed/memory-server.ts'
 import { MainStore } from '../server/stores/main-store.ts'
 import { StoreAdmin } from '../server/stores/store-admin.ts'
@@ -22,6 +23,7 @@ import { PARTITION_LIMITS } from '../storage/state-db/history/partition-rule.ts'
 import { openStateDirectory } from '../storage/state-db/state-storage.ts'
 import { VERSION } from '../version.ts'
 import type { VirtualClock } from './virtual-clock.ts'
+import type { ServingProcess } from './client-connection.ts'
 import { portOf } from './client-network.ts'
 import { ProcessClock } from './memory-member.ts'
 import type { MemberDisk } from './memory-member.ts'
@@ -42,12 +44,12 @@ const LOG_RETENTION = { retainBytes: 8 * MiB, retainEntries: 1_000 }
 const HISTORY_RETENTION = { ageMs: 3_600_000, revisions: 1_000_000, bytes: 256 * MiB }
 
 /** One run of a node, from start to crash. */
-export interface MemberProcess {
+export interface MemberProcess extends ServingProcess {
   readonly node: QuorateNode
   /** Reads and changes the catalog. Used only on the nodes of `main`. */
   readonly main: MainStore
-  readonly server: MemoryServer
   readonly states: StateStorage
+  readonly clock: ProcessClock
   /** Crashes the node, like `kill -9`. */
   kill(): void
 }
@@ -116,8 +118,11 @@ export async function openMember(options: OpenMemberOptions): Promise<MemberProc
   const versions = { release: VERSION, node: process.version }
   const main = new MainStore(node, clock)
   const stores = new StoreAdmin(main, { port: portOf(url), store: options.store })
-  const server = new MemoryServer({ node, logger, after, wallMs: shared.wallMs, versions, stores })
-  return { node, main, server, states, kill: () => kill(clock, server, transport, disk) }
+  const leaseIds = new Prng(`${options.seed}/${self.name}/${boot}/leases`)
+  const newLeaseId = (): string => randomId(leaseIds)
+  const server = new MemoryServer({ node, logger, after, wallMs: shared.wallMs, versions, stores, newLeaseId })
+  const run = clock.run.bind(clock)
+  return { node, main, server, states, clock, run, kill: () => kill(clock, server, transport, disk) }
 }
 
 const helloOf = ({ self, boot, disk, url }: OpenMemberOptions, start: ProcessStart): PeerHello => ({

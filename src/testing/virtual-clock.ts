@@ -76,7 +76,8 @@ export interface FakeTimers {
 
 export class VirtualClock {
   #nowMs = 1_000
-  readonly #epochMs = Date.now() - this.#nowMs
+  readonly #epochMs: number
+  readonly #followsRealTime: boolean
   #polledAtMs = realNow()
   #isAdvancing = false
   #isClosed = false
@@ -87,10 +88,16 @@ export class VirtualClock {
   #underWay = 0
   #poll: { readonly timer: NodeJS.Timeout; readonly atMs: number } | undefined
 
+  /** With `fixedStartMs`, the clock starts at that wall-clock time and moves only during `advance`. */
+  constructor(fixedStartMs?: number) {
+    this.#epochMs = (fixedStartMs ?? Date.now()) - this.#nowMs
+    this.#followsRealTime = fixedStartMs === undefined
+  }
+
   readonly now = (): number => this.#nowMs
 
   /**
-   * Wall-clock time in milliseconds since the Unix epoch: the real time at creation plus the elapsed simulated time.
+   * Wall-clock time in milliseconds since the Unix epoch: the time at creation plus the elapsed simulated time.
    */
   readonly wallMs = (): number => this.#epochMs + this.#nowMs
 
@@ -142,6 +149,7 @@ export class VirtualClock {
 
   /** Schedules the next poll of real time. */
   #schedulePoll(): void {
+    if (!this.#followsRealTime) return
     const [next] = this.#timers
     if (this.#isAdvancing || next === undefined || (this.#poll !== undefined && this.#poll.atMs <= next.atMs)) return
     clearTimeout(this.#poll?.timer)

@@ -1,14 +1,17 @@
 // Connects clients to in-process `quorate/testing` clusters. Their host names end in `.quorate.test`, which DNS never
 // resolves.
+import type { Prng } from '../../lib/prng.ts'
 import { argumentError } from '../values/client-error.ts'
 import type { ClientClock, Transport } from './transport.ts'
 
 const DOMAIN = /\.?([^.]+\.quorate\.test)$/i
 
-/** Replaces the network and the system clock for a client of a test cluster. */
+/** Replaces the network, the system clock and the random numbers for a client of a test cluster. */
 export interface MemoryPorts {
   readonly transport: Transport
   readonly clock: ClientClock
+  readonly prng?: Prng
+  readonly processName?: string
 }
 
 /** Creates the ports for a new client. */

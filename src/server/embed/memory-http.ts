@@ -12,7 +12,7 @@ import type { ResponseSink, MemoryServer, ServedRequest } from './memory-server.
 /** The in-memory network between clients and nodes. */
 export interface MemoryHttpNetwork {
   /** Returns undefined if no server is listening at the endpoint. */
-  serverAt(endpoint: string): MemoryServer | undefined
+  serverAt(endpoint: string): Pick<MemoryServer, 'serve'> | undefined
   /** Schedules the delivery of a request or of part of a response. Calls `arrive` asynchronously. */
   deliver(endpoint: string, arrive: () => void): void
   /** Returns true to drop the response to this successful request. */
