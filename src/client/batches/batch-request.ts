@@ -12,7 +12,6 @@ import { WIRE_LIMITS } from '../../api/limits.ts'
 import { DecodeError } from '../../lib/bytes.ts'
 import { expectStatus, header, unexpected } from '../network/responses.ts'
 import type { AttemptFailure } from '../network/responses.ts'
-import type { InFlightBatch } from './pending-call.ts'
 import { argumentError } from '../values/client-error.ts'
 import { decide } from '../network/retry-policy.ts'
 import type { ClientRequest } from '../network/requests.ts'
@@ -47,11 +46,6 @@ export const batchRequest = <T>({
   onFailure,
   isApart,
 })
-
-/**
- * Maximum total size of the commands in one request, matching the limit on a log entry. A single command may be larger.
- */
-export const BATCH_BYTES_MAX = 1_048_576
 
 /** Applies the node's validation to a command before it is sent. Returns its encoded length. */
 export function checkCommand(command: ClientCommand): number {
@@ -126,15 +120,4 @@ export function worseOf(
 ): AttemptFailure | undefined {
   if (a === undefined || b === undefined) return a ?? b
   return decide(kind, a.kind, a.outcome) === 'later' ? a : b
-}
-
-/** Counts the unsettled calls in a batch, and calls `close` to cancel the request when none remain. */
-export function trackBatch(calls: number, close: () => void): InFlightBatch {
-  let left = calls
-  return {
-    settled: () => {
-      left--
-      if (left === 0) close()
-    },
-  }
 }

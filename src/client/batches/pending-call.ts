@@ -72,6 +72,8 @@ export abstract class PendingCall<T> {
     else this.#unlisten = abortListeners.add(signal, () => this.interrupt('ABORTED'))
   }
 
+  /** An upper bound on the size of the call in a request body. */
+  abstract readonly bytes: number
   protected abstract readonly kind: RequestKind
   /** The outcome if the call failed now. */
   protected abstract get outcome(): Outcome

@@ -15,8 +15,12 @@ export interface BatchedReadOptions extends GetOptions {
   readonly onRevision?: (revision: number) => void
 }
 
+/** Maximum size of a read apart from its key: the operation, the flags, the key's length and two varints. */
+const OVERHEAD_BYTES_MAX = 1 + 1 + 2 + 2 * 8
+
 export class PendingRead extends PendingCall<GetResult | undefined> {
   readonly item: BatchRead
+  readonly bytes: number
   protected readonly kind = 'read'
   protected readonly outcome = 'not-applied'
   readonly #key: Key
@@ -42,6 +46,7 @@ export class PendingRead extends PendingCall<GetResult | undefined> {
       maxStaleMs,
       minRevision,
     }
+    this.bytes = this.item.key.length + OVERHEAD_BYTES_MAX
     this.listen(context)
   }
 

@@ -15,6 +15,9 @@ export interface WriteOutcome {
   readonly attempts: number
 }
 
+/** Maximum session overhead per command: a tag byte, an ID and two varints. */
+const NUMBER_BYTES_MAX = 1 + 8 + 2 * 8
+
 export class PendingWrite extends PendingCall<WriteOutcome> {
   readonly bytes: number
   protected readonly kind = 'repeatable'
@@ -30,7 +33,7 @@ export class PendingWrite extends PendingCall<WriteOutcome> {
   constructor(command: ClientCommand, options: PendingOptions & { readonly bytes: number }, context: CallContext) {
     super(options, context)
     this.#command = command
-    this.bytes = options.bytes
+    this.bytes = options.bytes + NUMBER_BYTES_MAX
     this.listen(context)
   }
 

@@ -4,17 +4,9 @@ import { encodeBatchRequest } from '../../api/codec/batch-codec.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { ResponseError } from '../network/responses.ts'
 import type { AttemptFailure } from '../network/responses.ts'
-import {
-  BATCH_BYTES_MAX,
-  batchRequest,
-  trackBatch,
-  failureOfItem,
-  parseReadOutcomes,
-  worseOf,
-} from './batch-request.ts'
+import { batchRequest, failureOfItem, parseReadOutcomes, worseOf } from './batch-request.ts'
 import type { BatchReadOutcome } from './batch-request.ts'
-import { Call } from '../network/call.ts'
-import { ClientError } from '../values/client-error.ts'
+import { BATCH_BYTES_MAX, BatchSender } from './batch-sender.ts'
 import type { CallHost } from '../network/call-host.ts'
 import { Deadlines } from '../network/deadlines.ts'
 import type { GetResult } from '../values/entry.ts'
@@ -39,12 +31,14 @@ const QUEUES_KEPT = 16
 export class ReadBatcher {
   readonly #host: CallHost
   readonly #all: Deadlines<PendingRead>
+  readonly #sender: BatchSender
   /** Keyed by consistency and timeout. */
   readonly #queues = new Map<string | number, ReadQueue>()
 
   constructor(host: CallHost) {
     this.#host = host
     this.#all = new Deadlines(host.context.clock)
+    this.#sender = new BatchSender(host)
   }
 
   /** Number of unsettled reads. */
@@ -90,7 +84,7 @@ export class ReadBatcher {
     let queue = this.#queues.get(name)
     if (queue === undefined) {
       if (this.#queues.size >= QUEUES_KEPT) this.#dropIdleQueues()
-      queue = new ReadQueue(this.#host, this.#all)
+      queue = new ReadQueue(this.#host, this.#all, this.#sender)
       this.#queues.set(name, queue)
     }
     return queue
@@ -106,6 +100,7 @@ class ReadQueue implements Batcher<PendingRead> {
   readonly #host: CallHost
   /** The unsettled reads of all queues. */
   readonly #all: Deadlines<PendingRead>
+  readonly #sender: BatchSender
   readonly #limiter: BatchLimiter
   #queue: PendingRead[] = []
   /** True if the queue contains settled reads. */
@@ -114,9 +109,10 @@ class ReadQueue implements Batcher<PendingRead> {
   /** The current limit on reads per batch; see `#adaptBatchSize`. */
   #readsMax: number = WIRE_LIMITS.batchCommandsMax
 
-  constructor(host: CallHost, all: Deadlines<PendingRead>) {
+  constructor(host: CallHost, all: Deadlines<PendingRead>, sender: BatchSender) {
     this.#host = host
     this.#all = all
+    this.#sender = sender
     this.#limiter = new BatchLimiter(host.context.clock, REQUESTS_MAX, () => this.#schedule())
   }
 
@@ -155,8 +151,8 @@ class ReadQueue implements Batcher<PendingRead> {
   #takeBatch(): PendingRead[] {
     let bytes = 0
     let count = 0
-    for (const { item } of this.#queue) {
-      bytes += item.key.length
+    for (const pending of this.#queue) {
+      bytes += pending.bytes
       if (count > 0 && (bytes > BATCH_BYTES_MAX || count === this.#readsMax)) break
       count++
     }
@@ -177,21 +173,8 @@ class ReadQueue implements Batcher<PendingRead> {
   }
 
   async #sendBatch(batch: readonly PendingRead[]): Promise<void> {
-    const { context } = this.#host
-    // The last read does not always have the latest deadline, because reads omitted from a full response are requeued
-    // behind newer ones.
-    let deadlineMs = 0
-    for (const { callerDeadlineMs } of batch) deadlineMs = Math.max(deadlineMs, callerDeadlineMs)
-    const timeoutMs = deadlineMs - context.clock.now()
-    const batchInFlight = trackBatch(batch.length, () => call.close())
-    const request = this.#request(batch, batchInFlight)
-    const call = new Call(context, request, { timeoutMs: Math.max(1, timeoutMs), signal: undefined })
-    for (const pending of batch) pending.batchInFlight = batchInFlight
     try {
-      await this.#host.track(call)
-    } catch (error) {
-      if (!(error instanceof ClientError)) throw error
-      for (const pending of batch) if (pending.batchInFlight === batchInFlight) pending.fail(error)
+      await this.#sender.send(batch, (part, batchInFlight) => this.#request(part, batchInFlight))
     } finally {
       this.#limiter.leave()
     }

@@ -9,16 +9,8 @@ import type { CommandResult } from '../../api/command-results.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { ResponseError } from '../network/responses.ts'
 import type { AttemptFailure } from '../network/responses.ts'
-import {
-  BATCH_BYTES_MAX,
-  batchRequest,
-  trackBatch,
-  checkCommand,
-  parseCommandOutcomes,
-  failureOfItem,
-  worseOf,
-} from './batch-request.ts'
-import { Call } from '../network/call.ts'
+import { batchRequest, checkCommand, parseCommandOutcomes, failureOfItem, worseOf } from './batch-request.ts'
+import { BATCH_BYTES_MAX, BatchSender } from './batch-sender.ts'
 import { ClientError } from '../values/client-error.ts'
 import type { CallHost, WriteCallOptions } from '../network/call-host.ts'
 import { Deadlines } from '../network/deadlines.ts'
@@ -33,12 +25,11 @@ import type { ClientSession } from './session.ts'
 import { microtask } from '../../lib/microtask.ts'
 
 const REQUESTS_MAX = 8
-/** Maximum session overhead per command: a tag byte, an ID and two varints. */
-const NUMBER_BYTES_MAX = 1 + 8 + 2 * 8
 
 export class SessionWriter implements Batcher<PendingWrite> {
   readonly #host: CallHost
   readonly #opener: SessionOpener
+  readonly #sender: BatchSender
   /** Writes that have not been sent, in order. */
   #queue: PendingWrite[] = []
   /** True if the queue contains settled writes. */
@@ -50,6 +41,7 @@ export class SessionWriter implements Batcher<PendingWrite> {
   constructor(host: CallHost) {
     this.#host = host
     this.#opener = new SessionOpener(host, (rejection) => this.#onFull(rejection))
+    this.#sender = new BatchSender(host)
     this.#all = new Deadlines(host.context.clock)
     this.#limiter = new BatchLimiter(host.context.clock, REQUESTS_MAX, () => this.#schedule())
   }
@@ -154,18 +146,8 @@ export class SessionWriter implements Batcher<PendingWrite> {
   }
 
   async #sendBatch(session: ClientSession, batch: readonly PendingWrite[]): Promise<void> {
-    const { context } = this.#host
-    let deadlineMs = 0
-    for (const { callerDeadlineMs } of batch) deadlineMs = Math.max(deadlineMs, callerDeadlineMs)
-    const timeoutMs = deadlineMs - context.clock.now()
-    const call = new Call(context, this.#request(session, batch), { timeoutMs, signal: undefined })
-    const batchInFlight = trackBatch(batch.length, () => call.close())
-    for (const pending of batch) pending.batchInFlight = batchInFlight
     try {
-      await this.#host.track(call)
-    } catch (error) {
-      if (!(error instanceof ClientError)) throw error
-      for (const pending of batch) pending.fail(error)
+      await this.#sender.send(batch, (part) => this.#request(session, part))
     } finally {
       this.#limiter.leave()
     }
@@ -184,7 +166,7 @@ export class SessionWriter implements Batcher<PendingWrite> {
         sentAtMs = clock.now()
         const { id, acknowledgedBelow } = session
         let bytes = 1
-        for (const pending of sent) bytes += pending.bytes + NUMBER_BYTES_MAX
+        for (const pending of sent) bytes += pending.bytes
         return encodeBatchRequest(
           sent.map((pending) => pending.numbered(id, acknowledgedBelow)),
           bytes,

@@ -191,18 +191,18 @@ function previousOf(response: TransportResponse, body: JsonObject, key: Key): En
 
 // Error responses
 
-/** Parses an error response. Nodes send application/problem+json; anything else is an unexpected response. */
+/** Parses an error response. Nodes send application/problem+json; anything else comes from a proxy. */
 export function problem(response: TransportResponse): AttemptFailure {
   const type = header(response, 'content-type') ?? ''
   const body = /^application\/problem\+json(\s*;|$)/i.test(type) ? parseJson(response.body) : undefined
-  if (!isObject(body)) return unexpected(response, 'the error body is not problem+json').failure
+  if (!isObject(body)) return proxyFailure(response, 'the error body is not problem+json')
   const { code, outcome, retryable, detail, title } = body
   if (
     typeof code !== 'string' ||
     (outcome !== 'not-applied' && outcome !== 'unknown') ||
     typeof retryable !== 'boolean'
   )
-    return unexpected(response, 'the problem+json body lacks code, outcome or retryable').failure
+    return proxyFailure(response, 'the problem+json body lacks code, outcome or retryable')
 
   const details = Object.fromEntries(Object.entries(body).filter(([name]) => !COMMON_FIELDS.has(name)))
   const isKnown = isErrorCode(code)
@@ -215,6 +215,20 @@ export function problem(response: TransportResponse): AttemptFailure {
     status: response.status,
     retryAfterMs: isCount(details['retryAfterMs']) ? details['retryAfterMs'] : undefined,
     details: isKnown ? details : { ...details, code },
+  }
+}
+
+/** Only a 413 has a known outcome: the proxy has not forwarded the whole body, so no node can have executed it. */
+function proxyFailure(response: TransportResponse, why: string): AttemptFailure {
+  if (response.status !== 413) return unexpected(response, why).failure
+  return {
+    kind: 'VALUE_TOO_LARGE',
+    code: 'VALUE_TOO_LARGE',
+    outcome: 'not-applied',
+    retryable: false,
+    message:
+      "a proxy rejected the request as too large (status 413); send less data, or raise the proxy's limit on request bodies, such as client_max_body_size in nginx",
+    status: response.status,
   }
 }
 

@@ -49,6 +49,8 @@ const RETRY_TABLE: Readonly<Record<FailureKind, Row>> = {
   SHUTTING_DOWN: ['elsewhere', 'elsewhere', 'elsewhere'],
   TOO_STALE: ['elsewhere', 'elsewhere', 'elsewhere'],
   TIMEOUT: ['elsewhere', 'elsewhere', 'elsewhere'],
+  // The request did not arrive in time, for example because the node or the network stalled.
+  REQUEST_TIMEOUT: ['elsewhere', 'elsewhere', 'elsewhere'],
 
   // All nodes forward to the same leader, so an immediate retry elsewhere would only add to its load.
   OVERLOADED: ['later', 'later', 'later'],
@@ -73,7 +75,6 @@ const RETRY_TABLE: Readonly<Record<FailureKind, Row>> = {
   STORE_NOT_FOUND: FAIL,
   NOT_FOUND: FAIL,
   METHOD_NOT_ALLOWED: FAIL,
-  REQUEST_TIMEOUT: FAIL,
   CONFLICT: FAIL,
   LEASE_FULL: FAIL,
   NOT_A_NUMBER: FAIL,
