@@ -61,6 +61,9 @@ const ATTEMPT = {
   marginMsMax: 250,
 } as const
 
+/** The number of addresses of each endpoint's host name, as last reported by the transport. */
+const addressCounts = new WeakMap<Endpoint, number>()
+
 interface FailedAttempt {
   readonly endpoint: Endpoint
   readonly failure: AttemptFailure
@@ -84,6 +87,8 @@ export class Call<T> implements SlotHolder {
   readonly #tried = new Set<Endpoint>()
   #attempts = 0
   #pauses = 0
+  /** Number of attempts that timed out. */
+  #timeouts = 0
   #outcome: Outcome = 'not-applied'
   #interruption: Interruption | undefined
   /** Cancels the current attempt or backoff. */
@@ -170,20 +175,43 @@ export class Call<T> implements SlotHolder {
   async #attempt(endpoint: Endpoint): Promise<{ value: T } | FailedAttempt> {
     const { transport, clock, endpoints } = this.#context
     const { method, headers, isApart } = this.#request
-    const budgetMs = this.#attemptBudgetMs()
     const cancellation = new Cancellation()
     let isTimedOut = false
-    const timer = clock.after(budgetMs, () => {
+    const onTimeout = (): void => {
       isTimedOut = true
+      this.#timeouts++
       cancellation.cancel()
-    })
-    this.#interrupt = () => cancellation.cancel()
+    }
+    let budgetMs = this.#attemptBudgetMs(endpoint)
+    let timer: { cancel(): void } | undefined = clock.after(budgetMs, onTimeout)
+    const hadAlternative = this.#hasAlternative(endpoint)
+    // The first request to a host name learns only after it has started that there are other addresses to try.
+    const onAddressCount = (count: number): void => {
+      addressCounts.set(endpoint, count)
+      if (timer === undefined || hadAlternative || !this.#hasAlternative(endpoint)) return
+      timer.cancel()
+      budgetMs = this.#attemptBudgetMs(endpoint)
+      timer = clock.after(budgetMs, onTimeout)
+    }
+    // V8 allocates a closure that is assigned to a property in the old generation, and this scope refers to the call.
+    this.#interrupt = cancellation.cancel.bind(cancellation)
     this.#attempts++
     try {
       const path = endpoint.basePath + this.#target(budgetMs)
       const body = this.#request.body?.()
       const isAnonymous = path === `${endpoint.basePath}/version`
-      const request = { endpoint: endpoint.origin, method, path, headers, body, cancellation, isApart, isAnonymous }
+      const { origin } = endpoint
+      const request = {
+        endpoint: origin,
+        method,
+        path,
+        headers,
+        body,
+        cancellation,
+        isApart,
+        isAnonymous,
+        onAddressCount,
+      }
       const response = await transport.send(request)
       // Parsing settles the batched calls, which may close this call. There is nothing left to cancel by then.
       this.#interrupt = undefined
@@ -200,14 +228,27 @@ export class Call<T> implements SlotHolder {
       return { endpoint, failure, isCutOffUnsent: isTimedOut && failure.kind === 'not-sent' }
     } finally {
       timer.cancel()
+      timer = undefined
     }
   }
 
-  #attemptBudgetMs(): number {
+  /**
+   * Returns whether a retry could reach another node. The last untried address of a name gets all the remaining time,
+   * because the request may just be slow, and the addresses may belong to one node, like those of `localhost`.
+   * Keep-alives are never slow, so they continue to alternate.
+   */
+  #hasAlternative(endpoint: Endpoint): boolean {
+    const { only, isProbe } = this.#settings
+    if (only !== undefined) return false
+    if (this.#context.endpoints.all.length > 1) return true
+    const silent = this.#request.isApart === true ? 0 : this.#timeouts
+    return isProbe !== true && (addressCounts.get(endpoint) ?? 1) - silent > 1
+  }
+
+  #attemptBudgetMs(endpoint: Endpoint): number {
     const leftMs = Math.max(1, this.#deadlineMs - this.#context.clock.now())
-    const isOnlyChance = this.#settings.only !== undefined || this.#context.endpoints.all.length === 1
     const { kind } = this.#request
-    if (kind === 'write' || kind === 'admin' || isOnlyChance) return leftMs
+    if (kind === 'write' || kind === 'admin' || !this.#hasAlternative(endpoint)) return leftMs
     const third = this.#settings.timeoutMs / 3
     return Math.min(leftMs, Math.max(ATTEMPT.readMsMin, Math.min(ATTEMPT.readMsMax, third)))
   }

@@ -53,6 +53,11 @@ export interface TransportRequest {
   readonly isAnonymous?: boolean | undefined
   /** If set for a stream, its connection must not keep the process alive. */
   readonly isBackground?: boolean | undefined
+  /**
+   * A transport that resolves host names may call this with the number of the endpoint's addresses. If it reports
+   * several, it must use the next one after an attempt was cancelled without a response.
+   */
+  readonly onAddressCount?: ((count: number) => void) | undefined
 }
 
 /** A complete HTTP response. */

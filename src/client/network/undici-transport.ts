@@ -3,8 +3,15 @@
 //
 // The transport enforces the connection limit and queues excess requests itself, so it knows which requests were
 // definitely not sent.
+//
+// If a host name has several addresses, the transport tells HostAddresses which requests got no response, and replaces
+// its connections when that class moves on to the next address.
+import { isIP } from 'node:net'
+import type { Socket } from 'node:net'
 import { buildConnector, errors, Pool } from 'undici'
 import type { Dispatcher } from 'undici'
+import { HostAddresses } from './host-addresses.ts'
+import type { AddressReport } from './host-addresses.ts'
 import { ClientTls } from './tls.ts'
 import type { Connect } from './tls.ts'
 import type { TlsClientOptions } from '../values/options.ts'
@@ -34,13 +41,9 @@ const LIMITS = {
 export class UndiciTransport implements Transport {
   readonly #allPools = new Map<string, EndpointPools>()
   readonly #tls: ClientTls
-  readonly #connect: Connect
 
   constructor(tls: TlsClientOptions | ClientTls = {}) {
     this.#tls = tls instanceof ClientTls ? tls : new ClientTls(tls)
-    this.#connect = this.#tls.connector((secureContext) =>
-      buildConnector({ timeout: LIMITS.connectMsMax, ...(secureContext === undefined ? {} : { secureContext }) }),
-    )
   }
 
   send(request: TransportRequest): Promise<TransportResponse> {
@@ -56,8 +59,7 @@ export class UndiciTransport implements Transport {
 
   #pools(endpoint: string): EndpointPools {
     let pools = this.#allPools.get(endpoint)
-    if (pools === undefined)
-      this.#allPools.set(endpoint, (pools = new EndpointPools(endpoint, this.#tls, this.#connect)))
+    if (pools === undefined) this.#allPools.set(endpoint, (pools = new EndpointPools(endpoint, this.#tls)))
     return pools
   }
 
@@ -71,6 +73,15 @@ export class UndiciTransport implements Transport {
 /** The path may have a gateway's prefix and a query. */
 const isBatch = ({ method, path }: TransportRequest): boolean => method === 'POST' && path.includes('/v1/batch')
 
+/** What the pools of one endpoint share. */
+interface PoolTarget {
+  readonly origin: string
+  readonly tls: ClientTls
+  readonly connect: Connect
+  /** Undefined if the host is an IP address. */
+  readonly addresses: HostAddresses | undefined
+}
+
 /** The connection pools for one endpoint. */
 class EndpointPools {
   /**
@@ -79,19 +90,19 @@ class EndpointPools {
    */
   readonly batches: SocketPool
   readonly calls: SocketPool
-  readonly #origin: string
-  readonly #tls: ClientTls
-  readonly #connect: Connect
+  readonly #target: PoolTarget
   #unlimited: SocketPool | undefined
   #background: SocketPool | undefined
 
-  constructor(origin: string, tls: ClientTls, connect: Connect) {
-    this.#origin = origin
-    this.#tls = tls
-    this.#connect = connect
+  constructor(origin: string, tls: ClientTls) {
+    const isName = isIP(new URL(origin).hostname.replaceAll(/[[\]]/g, '')) === 0
+    const addresses = isName
+      ? new HostAddresses(() => this.#all.forEach((pool) => pool.replaceConnections()))
+      : undefined
+    this.#target = { origin, tls, connect: connector(tls, addresses), addresses }
     const limits = { max: LIMITS.connectionsMax, maxResponseSize: LIMITS.responseBytesMax }
-    this.batches = new SocketPool(origin, tls, connect, limits)
-    this.calls = new SocketPool(origin, tls, connect, limits)
+    this.batches = new SocketPool(this.#target, limits)
+    this.calls = new SocketPool(this.#target, limits)
   }
 
   /**
@@ -99,20 +110,37 @@ class EndpointPools {
    * lock waits, and a stream can be of any length.
    */
   get apart(): SocketPool {
-    this.#unlimited ??= new SocketPool(this.#origin, this.#tls, this.#connect, { max: Infinity })
+    this.#unlimited ??= new SocketPool(this.#target, { max: Infinity })
     return this.#unlimited
   }
 
   /** An unlimited pool whose connections do not keep the process alive. */
   get background(): SocketPool {
-    this.#background ??= new SocketPool(this.#origin, this.#tls, unreferenced(this.#connect), { max: Infinity })
+    this.#background ??= new SocketPool(
+      { ...this.#target, connect: unreferenced(this.#target.connect) },
+      { max: Infinity },
+    )
     return this.#background
   }
 
+  get #all(): SocketPool[] {
+    return [this.batches, this.calls, this.#unlimited, this.#background].filter((pool) => pool !== undefined)
+  }
+
   async close(): Promise<void> {
-    await Promise.all([this.batches.close(), this.calls.close(), this.#unlimited?.close(), this.#background?.close()])
+    await Promise.all(this.#all.map((pool) => pool.close()))
   }
 }
+
+const connector = (tls: ClientTls, addresses: HostAddresses | undefined): Connect =>
+  tls.connector((secureContext) => {
+    const options = { timeout: LIMITS.connectMsMax, ...(secureContext && { secureContext }) }
+    if (addresses === undefined) return buildConnector(options)
+    // The connector returns its socket, although its type omits that. The callback would not reveal the address of a
+    // node that never completes the TLS handshake.
+    const connect = buildConnector({ ...options, lookup: addresses.lookup }) as (...args: Parameters<Connect>) => Socket
+    return (target, callback) => addresses.follow(connect(target, callback))
+  })
 
 /** undici calls `ref` on a socket for each request, so `ref` has to be disabled. */
 const unreferenced =
@@ -128,8 +156,12 @@ const unreferenced =
     })
 
 class SocketPool {
-  readonly #pool: Pool
-  readonly #tls: ClientTls
+  readonly #target: PoolTarget
+  readonly #options: Pool.Options
+  /** Created on demand. */
+  #pool: Pool | undefined
+  /** Replaced pools that still have requests in flight. */
+  readonly #draining = new Set<Pool>()
   readonly #slots: Slots
   readonly #openingStreams = new Slots(LIMITS.openingStreamsMax)
   /**
@@ -138,37 +170,36 @@ class SocketPool {
    */
   #connects = 0
 
-  constructor(
-    origin: string,
-    tls: ClientTls,
-    connect: Connect,
-    limits: { readonly max: number; readonly maxResponseSize?: number },
-  ) {
+  constructor(target: PoolTarget, limits: { readonly max: number; readonly maxResponseSize?: number }) {
     const { max, maxResponseSize } = limits
-    this.#tls = tls
+    this.#target = target
     this.#slots = new Slots(max)
-    this.#pool = new Pool(origin, {
+    this.#options = {
       ...(max === Infinity ? {} : { connections: max }),
       pipelining: 1,
       // The client sets the deadlines.
       headersTimeout: 0,
       bodyTimeout: 0,
-      connect,
+      connect: target.connect,
       ...(maxResponseSize === undefined ? {} : { maxResponseSize }),
-    })
-    this.#pool.on('connect', () => this.#connects++)
+    }
   }
 
   async send(request: TransportRequest): Promise<TransportResponse> {
     if (!(await this.#slots.take(request.cancellation))) throw neverSent(request.endpoint)
 
+    const pool = this.#currentPool()
     const connects = this.#connects
-    const wasConnected = this.#pool.stats.connected > 0
+    const wasConnected = pool.stats.connected > 0
+    const report = this.#target.addresses?.begin(request)
     try {
-      return await this.#exchange(request)
+      const response = await this.#exchange(pool, request)
+      report?.responded(response)
+      return response
     } catch (error) {
-      const isCertain = (!wasConnected && this.#connects === connects) || this.#isConnectFailure(error)
-      throw transportError(error, isCertain, request.endpoint)
+      const isConnectFailure = this.#isConnectFailure(error)
+      report?.failed(isConnectFailure)
+      throw transportError(error, isConnectFailure || (!wasConnected && this.#connects === connects), request.endpoint)
     }
   }
 
@@ -176,41 +207,61 @@ class SocketPool {
    * Only connect failures are reported as `not-sent`. Streams have no side effects, so a finer distinction is
    * unnecessary.
    */
-  async stream({ method, path, headers, body, cancellation, endpoint }: TransportRequest): Promise<TransportStream> {
+  async stream(request: TransportRequest): Promise<TransportStream> {
+    const { method, path, headers, body, cancellation, endpoint } = request
     if (!(await this.#openingStreams.take(cancellation))) throw neverSent(endpoint)
     const controller = new AbortController()
     cancellation.onCancel = () => controller.abort()
     if (cancellation.isCancelled) controller.abort()
     const { signal } = controller
+    const report = this.#target.addresses?.begin(request)
     try {
-      const request = this.#pool.request({ method, path, headers, body: body ?? null, signal })
-      const response = await orAborted(request, signal)
+      const opening = this.#currentPool().request({ method, path, headers, body: body ?? null, signal })
+      const response = await orAborted(opening, signal)
       const stream = response.body
       // The reader receives errors through the iterator. Without this listener, an error after the reader has stopped
       // would crash the process.
       stream.on('error', ignore)
       const { statusCode: status, headers: responseHeaders } = response
-      return { status, headers: responseHeaders, body: chunksOf(stream, endpoint), close: () => void stream.destroy() }
+      const chunks = chunksOf(stream, endpoint, report)
+      const opened = { status, headers: responseHeaders, body: chunks, close: () => void stream.destroy() }
+      report?.responded(opened)
+      return opened
     } catch (error) {
-      throw transportError(error, this.#isConnectFailure(error), endpoint)
+      const isConnectFailure = this.#isConnectFailure(error)
+      report?.failed(isConnectFailure)
+      throw transportError(error, isConnectFailure, endpoint)
     } finally {
       this.#openingStreams.release()
     }
   }
 
-  close(): Promise<void> {
-    return this.#pool.destroy()
+  /** Later requests use new connections. Requests in flight continue, because the node may only be slow. */
+  replaceConnections(): void {
+    const pool = this.#pool
+    if (pool === undefined || pool.destroyed) return
+    this.#pool = undefined
+    this.#draining.add(pool)
+    pool.close(() => this.#draining.delete(pool))
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.#currentPool(), ...this.#draining].map((pool) => pool.destroy()))
+  }
+
+  #currentPool(): Pool {
+    return (this.#pool ??= new Pool(this.#target.origin, this.#options).on('connect', () => this.#connects++))
   }
 
   /** TLS handshake errors cannot be distinguished from later errors by their code, so ClientTls records them. */
   #isConnectFailure(error: unknown): boolean {
-    return this.#tls.hasFailedToConnect(error) || isConnectFailure(error)
+    return this.#target.tls.hasFailedToConnect(error) || isConnectFailure(error)
   }
 
-  #exchange({ method, path, headers, body, cancellation }: TransportRequest): Promise<TransportResponse> {
+  #exchange(pool: Pool, { method, path, headers, body, cancellation }: TransportRequest): Promise<TransportResponse> {
     return new Promise((resolve, reject) => {
       const exchange = new Exchange(cancellation, { resolve, reject, onDone: () => this.#slots.release() })
-      this.#pool.dispatch({ method, path, headers, body: body ?? null }, exchange)
+      pool.dispatch({ method, path, headers, body: body ?? null }, exchange)
     })
   }
 }
@@ -333,10 +384,18 @@ function joined(chunks: readonly Uint8Array[]): Uint8Array {
 
 const ignore = (): void => {}
 
-async function* chunksOf(stream: AsyncIterable<Uint8Array>, endpoint: string): AsyncGenerator<Uint8Array> {
+async function* chunksOf(
+  stream: AsyncIterable<Uint8Array>,
+  endpoint: string,
+  report: AddressReport | undefined,
+): AsyncGenerator<Uint8Array> {
   try {
-    for await (const chunk of stream) yield chunk
+    for await (const chunk of stream) {
+      yield chunk
+      report?.awaitChunk()
+    }
   } catch (error) {
+    report?.failed(false)
     throw transportError(error, false, endpoint)
   }
 }

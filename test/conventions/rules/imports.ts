@@ -117,7 +117,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
   'server/tls': { inside: [], outside: ['pino', 'node:crypto', 'node:fs/promises', 'node:net', 'node:tls'] },
   client: {
     inside: ['lib', 'api'],
-    outside: ['undici', 'node:fs', 'node:os', 'node:perf_hooks', 'node:timers', 'node:tls'],
+    outside: ['undici', 'node:dns', 'node:fs', 'node:net', 'node:os', 'node:perf_hooks', 'node:timers', 'node:tls'],
   },
   /** An application that accesses the store only through the public client. */
   mapreduce: {
