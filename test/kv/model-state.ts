@@ -23,6 +23,8 @@ export interface ModelLease {
 }
 
 export interface ModelQueueEntry {
+  /** The waiter renews its lease, so its TTL does not restart when it acquires the lock. */
+  readonly isRenewed: boolean
   readonly token: number
   readonly lock: string
   readonly lease: string

@@ -341,7 +341,10 @@ export class Model {
       this.#grant(lease, ttlMs, isHeld ? ttlMs : waitMs + ttlMs)
       const token = ++state.lastToken
       const isRenewed = waitMs === 1 && state.version >= 7
-      state.places = [...state.places, { token, lock: lockOf(command.kind, command.name), lease, owner, value, isRenewed }]
+      state.places = [
+        ...state.places,
+        { token, lock: lockOf(command.kind, command.name), lease, owner, value, isRenewed },
+      ]
       return { kind: 'lock', revision, token, lease, isHeld }
     }
     const place = queue.find(({ token }) => token === command.token)

@@ -205,3 +205,17 @@ describe('the leases in a confirmed read', () => {
     }
   })
 })
+
+it('a follower that hears the leader but cannot reach it knows that it lacks a leader', async () => {
+  cluster = await MemoryCluster.started(3)
+  const [follower] = cluster.followers
+  const info = () => cluster.node(follower).nodeInfo()
+  await cluster.advance(5_000)
+  expect(info().lacksLeader).toBe(false)
+  cluster.isHeld = ({ from }) => from === cluster.idOf(follower)
+  await cluster.until(() => info().lacksLeader, 3_500)
+  expect(info().leaderName).toBe(cluster.leader)
+  cluster.isHeld = () => false
+  cluster.release()
+  await cluster.until(() => !info().lacksLeader, 2_000)
+})

@@ -46,7 +46,10 @@ export const lock = (io: DataIo, name: string, words: readonly string[], options
     async (context) => {
       const { ttl: ttlMs, wait: waitMs, owner } = options
       const { signal, onProblem } = context
-      const held = await awaitAcquisition(signal, context.client.lock(name, { ttlMs, waitMs, owner, signal, onProblem }))
+      const held = await awaitAcquisition(
+        signal,
+        context.client.lock(name, { ttlMs, waitMs, owner, signal, onProblem }),
+      )
       const giveBack = (callOptions: CallOptions): Promise<void> => held.release(callOptions)
       return hold(context, {
         what: 'lock',
@@ -171,6 +174,8 @@ async function giveBack(
     await giveBack(callOptions)
   } catch (error) {
     if (!(error instanceof ClientError)) throw error
-    await onProblem(new Error(`the ${what} ${name} could not be released and expires within ${options.ttl} ms: ${error.message}`))
+    await onProblem(
+      new Error(`the ${what} ${name} could not be released and expires within ${options.ttl} ms: ${error.message}`),
+    )
   }
 }

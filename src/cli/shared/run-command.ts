@@ -83,7 +83,10 @@ export async function runCommand(
     }
     const { client, endpoints } = shards[0]!
     const onProblem = ({ message }: Error): Promise<unknown> =>
-      write(io.stderr, options.json === true ? `${JSON.stringify({ warning: message })}\n` : `warning: ${printable(message)}\n`)
+      write(
+        io.stderr,
+        options.json === true ? `${JSON.stringify({ warning: message })}\n` : `warning: ${printable(message)}\n`,
+      )
     exitCode = await command({ client, endpoints, shards, io, signal: controller.signal, onProblem })
   } catch (error) {
     const failure = error instanceof OutputError ? new CommandFailure('OUTPUT', EXIT.notApplied, error.message) : error

@@ -300,7 +300,8 @@ export class Supervisor {
     // The policy may have called `onProblem`, which may have closed the object.
     if (verdict === 'retry' && !this.signal.aborted)
       this.#reportTimer ??= inBackground(clock).after(RECOVERY.reportAfterMs, () => this.#reportDelay())
-    if (verdict === 'report') this.degrade(error, `cannot recover ${this.#options.subject} until this error is resolved`)
+    if (verdict === 'report')
+      this.degrade(error, `cannot recover ${this.#options.subject} until this error is resolved`)
     if (isImmediate) return
     this.#tried.clear()
     await pause(this.context, pauseMs, this.signal)

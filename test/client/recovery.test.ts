@@ -1,0 +1,369 @@
+// How each long-lived object behaves during and after a fault. test/system/recovery combines them at random.
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { testCluster } from '../../src/testing/index.ts'
+
+/** Changes to accounts wait for timers, so their tests need `realTime`. */
+async function open({ nodes = 3, realTime = false } = {}) {
+  const cluster = await testCluster({ nodes, seed: 1, realTime })
+  onTestFinished(() => cluster.close())
+  const problems = []
+  const onProblem = (problem) => void problems.push(problem)
+  /** Advances in short steps, so that the timers of the nodes stay accurate. */
+  const pass = async (seconds) => {
+    for (let second = 0; second < seconds; second++) await cluster.advance('1s')
+  }
+  const outage = async (seconds, during = () => {}) => {
+    for (const name of ['n1', 'n2']) await cluster.kill(name)
+    during()
+    await pass(seconds)
+    for (const name of ['n1', 'n2']) await cluster.restart(name)
+  }
+  return { cluster, client: cluster.client(), problems, onProblem, pass, outage }
+}
+
+function track(promise) {
+  const tracked = { state: 'pending', value: undefined }
+  promise.then(
+    (value) => Object.assign(tracked, { state: 'resolved', value }),
+    (error) => Object.assign(tracked, { state: error.code, value: error }),
+  )
+  return tracked
+}
+
+const tokensOf = ({ holder, queue }) => [holder, ...queue].map((entry) => entry?.token)
+
+describe('a mirror', () => {
+  test.each([
+    ['partition', 10],
+    ['freeze', 14],
+    ['silence', 14],
+  ])('moves away from a node after %s, within %i s', async (fault, seconds) => {
+    const { cluster, client, problems, onProblem, pass } = await open()
+    const mirrors = Array.from({ length: 12 }, () => client.mirror('a/', { onProblem }))
+    await pass(1)
+    await cluster[fault]('leader')
+    const written = cluster.client({ timeoutMs: 10_000 }).put('a/1', 'new')
+    await pass(seconds)
+    await written
+    expect(mirrors.map((mirror) => [mirror.get('a/1')?.text(), mirror.state])).toEqual(
+      mirrors.map(() => ['new', 'live']),
+    )
+    expect(problems).toEqual([])
+  })
+
+  test('shows and reports once that there is no quorum', async () => {
+    const { cluster, client, problems, onProblem, pass } = await open()
+    const mirror = client.mirror('a/', { onProblem })
+    const states = [mirror.state]
+    await mirror.ready
+    for (const name of ['n1', 'n2']) await cluster.partition(name)
+    for (let second = 0; second < 60; second++) {
+      if (states.at(-1) !== mirror.state) states.push(mirror.state)
+      if (second === 20) expect(problems).toHaveLength(1)
+      if (second === 50) await cluster.heal()
+      await pass(1)
+    }
+    expect(states).toEqual(['opening', 'live', 'recovering', 'degraded', 'live'])
+    expect(problems.map(({ cause }) => cause.code)).toEqual(['NO_LEADER'])
+    await mirror.close()
+    expect([mirror.state, mirror.isCurrent, await mirror.ended]).toEqual(['ended', false, undefined])
+  })
+
+  test('reports listeners that throw or reject, and continues', async () => {
+    const { cluster, client, problems, onProblem } = await open()
+    const mirror = client.mirror('a/', { onProblem })
+    const seen = []
+    mirror.onChange(() => JSON.parse('{'))
+    mirror.onChange(() => Promise.reject(new RangeError('async')))
+    mirror.onChange(({ keyText }) => seen.push(keyText))
+    await mirror.ready
+    for (const key of ['a/1', 'a/2']) await client.put(key, '')
+    await cluster.settled()
+    expect(seen).toEqual(['a/1', 'a/2'])
+    expect(problems.map(({ cause }) => cause.name)).toEqual(['SyntaxError', 'RangeError', 'SyntaxError', 'RangeError'])
+  })
+
+  test('reports a missing permission once, and catches up when it is restored', async () => {
+    const { cluster, client, problems, onProblem, pass } = await open({ realTime: true })
+    const admin = cluster.client({ token: (await client.auth.init()).token })
+    const may = (...allow) => admin.auth.change({ roles: { reader: { grants: [{ prefix: 'a/', allow }] } } })
+    await may('read')
+    await admin.auth.change({ mode: 'enforce', accounts: { shop: { roles: ['reader'] } } })
+    const mirror = cluster.client({ token: (await admin.auth.createToken('shop')).token }).mirror('a/', { onProblem })
+    await mirror.ready
+    await may()
+    await admin.put('a/1', 'new')
+    await pass(15)
+    expect([mirror.state, problems.map(({ cause }) => cause.code)]).toEqual(['degraded', ['PERMISSION_DENIED']])
+    await may('read')
+    await pass(2)
+    expect([mirror.state, mirror.get('a/1').text()]).toEqual(['live', 'new'])
+  })
+
+  test('fails to start during an outage, unless it waits for the cluster', async () => {
+    const { client, onProblem, pass, outage } = await open()
+    await client.put('a/1', 'value')
+    let [plain, patient] = []
+    await outage(20, () => {
+      plain = client.mirror('a/', { onProblem })
+      patient = client.mirror('a/', { waitForCluster: true, keysOnly: true, onProblem })
+    })
+    await expect(plain.ready).rejects.toMatchObject({ retryable: true })
+    await expect(plain.ended).rejects.toMatchObject({ retryable: true })
+    await pass(6)
+    await patient.ready
+    await client.put('a/2', 'value')
+    await pass(1)
+    expect([...patient].map(([key, entry]) => [key, entry.text()])).toEqual([
+      ['a/1', ''],
+      ['a/2', ''],
+    ])
+  })
+})
+
+describe('a watch', () => {
+  test('frees its slot when it is closed or aborted, even if it has unread events', async () => {
+    const { cluster, client } = await open({ nodes: 1 })
+    await client.put('a', '1')
+    for (let round = 0; round < 22; round++) {
+      const aborting = new AbortController()
+      const closed = Array.from({ length: 50 }, () => client.watch({ key: 'a', initial: true }))
+      for (let count = 0; count < 50; count++) client.watch({ key: 'a', initial: true, signal: aborting.signal })
+      await cluster.settled()
+      for (const watch of closed) watch.close()
+      aborting.abort()
+    }
+    await (await client.lock('l')).release()
+  })
+
+  test('continues its initial listing after an outage, without a duplicate', async () => {
+    const { cluster, client, onProblem, pass } = await open()
+    const keys = Array.from({ length: 1_200 }, (_, at) => `a/${1_000 + at}`)
+    await Promise.all(keys.slice(0, 600).map((key) => client.put(key, '')))
+    await Promise.all(keys.slice(600).map((key) => client.put(key, '')))
+    const watch = client.watch({ prefix: 'a/', initial: true, onProblem })
+    const seen = [(await watch.next()).value.keyText]
+    const read = async () => {
+      for await (const event of watch) {
+        if (event.kind === 'sync') return
+        seen.push(event.keyText)
+      }
+    }
+    await cluster.isolate(client)
+    const reading = track(read())
+    await pass(20)
+    expect(reading.state).toBe('pending')
+    await cluster.heal()
+    await pass(6)
+    expect([reading.state, seen]).toEqual(['resolved', keys])
+  })
+})
+
+describe('a waiter', () => {
+  test.each(['kill', 'freeze', 'partition', 'silence'])('keeps its position through %s of each node', async (fault) => {
+    const { cluster, client, pass } = await open()
+    const held = await client.lock('l', { ttlMs: 600_000 })
+    const waiters = [1, 2, 3].map(() => track(cluster.client().lock('l')))
+    await pass(1)
+    const tokens = tokensOf(await client.lockInfo('l'))
+    for (const name of ['n1', 'n2', 'n3']) {
+      await cluster[fault](name)
+      await pass(20)
+      await (fault === 'kill' ? cluster.restart(name) : cluster.heal())
+    }
+    const other = cluster.client()
+    expect(tokensOf(await other.lockInfo('l'))).toEqual(tokens)
+    void held.release()
+    await pass(5)
+    expect(waiters.map(({ value }) => value?.token).filter(Boolean)).toEqual([tokens[1]])
+  })
+
+  test('keeps its position through an outage that is longer than its TTL', async () => {
+    const { cluster, client, onProblem, pass, outage } = await open()
+    const held = [
+      await client.lock('l', { ttlMs: 600_000 }),
+      await client.semaphore('s', 1).acquire({ ttlMs: 600_000 }),
+    ]
+    const waiters = [
+      track(cluster.client().lock('l', { onProblem })),
+      track(cluster.client().semaphore('s', 1).acquire({ onProblem })),
+    ]
+    await pass(1)
+    const entries = async () => [await client.lockInfo('l'), (await client.page({ prefix: 's/' })).entries.map(({ key }) => key)]
+    const before = await entries()
+    await outage(40)
+    await pass(20)
+    expect(await entries()).toEqual(before)
+    for (const one of held) await one.release()
+    await pass(1)
+    expect(waiters.map(({ state }) => state)).toEqual(['resolved', 'resolved'])
+  })
+
+  test('joins again after its entry has expired', async () => {
+    const { cluster, client, onProblem, pass } = await open()
+    const held = [await client.lock('l'), await client.semaphore('s', 1).acquire()]
+    const far = cluster.client()
+    const waiters = [track(far.lock('l', { onProblem })), track(far.semaphore('s', 1).acquire({ onProblem }))]
+    await pass(1)
+    await cluster.isolate(far)
+    await pass(20)
+    expect([(await client.lockInfo('l')).queue, await client.count({ prefix: 's/' })]).toEqual([[], 1])
+    await cluster.heal()
+    await pass(5)
+    for (const one of held) await one.release()
+    await pass(1)
+    expect(waiters.map(({ state }) => state)).toEqual(['resolved', 'resolved'])
+  })
+
+  test('is behind dead waiters for one TTL, however many there are', async () => {
+    const { cluster, client, pass } = await open()
+    const held = await client.lock('l')
+    const dead = cluster.client()
+    for (let count = 0; count < 5; count++) track(dead.lock('l', { onProblem: () => {} }))
+    await pass(1)
+    const live = track(client.lock('l'))
+    await cluster.isolate(dead)
+    await pass(10)
+    await held.release()
+    await pass(5)
+    expect(live.state).toBe('resolved')
+  })
+
+  test('leaves nothing behind, whenever it is aborted or its client is closed', async () => {
+    const { cluster, client } = await open()
+    for (let turns = 0; turns < 60; turns++)
+      for (const how of ['abort', 'close']) {
+        const held = await client.lock('l')
+        const [own, aborting] = [cluster.client(), new AbortController()]
+        const waiting = own.lock('l', { signal: aborting.signal }).catch((error) => error)
+        const releasing = held.release()
+        for (let turn = 0; turn < turns; turn++) await new Promise((resolve) => setImmediate(resolve))
+        if (how === 'abort') aborting.abort()
+        else await own.close()
+        const [outcome] = await Promise.all([waiting, releasing])
+        if (outcome instanceof Error) expect(outcome.outcome).toBe('not-applied')
+        else await client.revokeLease((await client.lockInfo('l')).holder.lease)
+        expect(await client.leases(), `${how} after ${turns} turns`).toEqual([])
+        await own.close()
+      }
+  })
+
+  test('that is aborted during an outage is removed afterwards', async () => {
+    const { client, pass, outage } = await open()
+    await client.lock('l', { ttlMs: 600_000 })
+    const aborting = new AbortController()
+    const waiting = track(client.lock('l', { ttlMs: 600_000, signal: aborting.signal }))
+    await pass(1)
+    await outage(20, () => aborting.abort())
+    expect([waiting.state, waiting.value.outcome]).toEqual(['ABORTED', 'unknown'])
+    await pass(6)
+    expect((await client.lockInfo('l')).queue).toEqual([])
+  })
+
+  test('gives up after waitMs, and is then no longer in the queue', async () => {
+    const { client, pass } = await open()
+    await client.lock('l')
+    const waiting = track(client.lock('l', { waitMs: 7_500 }))
+    await pass(7)
+    expect(waiting.state).toBe('pending')
+    await pass(1)
+    expect([waiting.state, waiting.value.outcome]).toEqual(['LOCKED', 'not-applied'])
+    expect((await client.lockInfo('l')).queue).toEqual([])
+  })
+
+  test('keeps its position while the test kit skips half a day', async () => {
+    const { cluster, client } = await open()
+    await client.lock('l')
+    track(cluster.client().lock('l'))
+    await cluster.settled()
+    const before = await client.lockInfo('l')
+    const { commitIndex } = await client.status()
+    await cluster.advance('12h')
+    expect(await client.lockInfo('l')).toEqual(before)
+    expect((await client.status()).commitIndex - commitIndex).toBeLessThan(200)
+  })
+})
+
+describe('a registration', () => {
+  test('starts during an outage, replaces a lost lease, and is deleted by close', async () => {
+    const { client, onProblem, pass, outage } = await open()
+    let registration
+    await outage(20, () => (registration = client.keepRegistered('s/1', 'here', { onProblem })))
+    await pass(6)
+    await registration.ready
+    const { lease } = await client.get('s/1')
+    await outage(30)
+    await pass(20)
+    expect([(await client.get('s/1')).lease, registration.isRegistered]).toEqual([lease, true])
+    await client.revokeLease(lease)
+    await pass(6)
+    expect((await client.get('s/1')).text()).toBe('here')
+    await registration.close()
+    expect([await client.get('s/1'), await client.leases(), registration.isRegistered]).toEqual([undefined, [], false])
+  })
+
+  test('reports and ends if its first write is not permitted', async () => {
+    const { cluster, client, problems, onProblem } = await open({ realTime: true })
+    const admin = cluster.client({ token: (await client.auth.init()).token })
+    await admin.auth.change({ mode: 'enforce' })
+    const registration = client.keepRegistered('s/1', '', { onProblem })
+    await expect(registration.ready).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
+    await registration.close()
+    expect(problems.map(({ cause }) => cause.code)).toEqual(['UNAUTHENTICATED'])
+  })
+})
+
+describe('a candidacy', () => {
+  test('leads again soon after an outage', async () => {
+    const { client, onProblem, pass, outage } = await open()
+    const terms = []
+    const candidacy = client.election('e').lead('me', (leadership) => terms.push(leadership), { onProblem })
+    await pass(1)
+    await outage(20)
+    expect(candidacy.isLeader).toBe(false)
+    await pass(6)
+    expect([candidacy.isLeader, ...terms.map(({ signal }) => signal.aborted)]).toEqual([true, true, false])
+    await candidacy.close()
+    expect([terms[1].signal.aborted, await client.election('e').leader()]).toEqual([true, undefined])
+  })
+
+  test('whose function throws reports it and lets the next candidate lead', async () => {
+    const { cluster, client, problems, onProblem, pass } = await open()
+    const failing = client.election('e').lead('bad', () => Promise.reject(new Error('bug')), { onProblem })
+    await pass(3)
+    expect(problems.length, 'it backs off').toBeLessThan(12)
+    const other = cluster
+      .client()
+      .election('e')
+      .lead('good', () => {})
+    await pass(30)
+    expect([failing.isLeader, other.isLeader]).toEqual([false, true])
+    expect(new Set(problems.map(({ cause }) => cause.message))).toEqual(new Set(['bug']))
+  })
+})
+
+test('closing a client removes its waiters, registrations and candidacies', async () => {
+  const { cluster, client, problems, onProblem, pass } = await open()
+  const held = [await client.lock('l'), await client.semaphore('s', 1).acquire()]
+  const own = cluster.client()
+  const waiters = [track(own.lock('l')), track(own.semaphore('s', 1).acquire())]
+  own.keepRegistered('r', '', { onProblem })
+  for (const value of ['leader', 'standby']) own.election('e').lead(value, () => {}, { onProblem })
+  await pass(1)
+  expect(await client.leases()).toHaveLength(7)
+  await own.close()
+  for (const one of held) await one.release()
+  expect([await client.leases(), waiters.map(({ state }) => state), problems]).toEqual([[], ['CLOSED', 'CLOSED'], []])
+})
+
+test('the client reports that there is no leader when the quorum is lost', async () => {
+  const { cluster, client, pass } = await open()
+  const names = []
+  client.on('leader', ({ name }) => names.push(name))
+  await pass(2)
+  const { leader } = cluster
+  await cluster.kill('follower')
+  await cluster.kill(leader)
+  await pass(10)
+  expect([names, client.leaderName, client.isConnected]).toEqual([[leader, undefined], undefined, true])
+})
