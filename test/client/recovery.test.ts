@@ -189,7 +189,10 @@ describe('a waiter', () => {
       track(cluster.client().semaphore('s', 1).acquire({ onProblem })),
     ]
     await pass(1)
-    const entries = async () => [await client.lockInfo('l'), (await client.page({ prefix: 's/' })).entries.map(({ key }) => key)]
+    const entries = async () => [
+      await client.lockInfo('l'),
+      (await client.page({ prefix: 's/' })).entries.map(({ key }) => key),
+    ]
     const before = await entries()
     await outage(40)
     await pass(20)

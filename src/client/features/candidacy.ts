@@ -13,6 +13,10 @@ export type LeadOptions = Omit<LockOptions, 'waitMs'>
 
 type Work = (leadership: Leadership) => unknown
 
+/** A lost leadership, a failure of `work` and the end of the longest wait all lead to another campaign. */
+const policy: ErrorPolicy = (failure) =>
+  hasCode(failure.error, 'LEASE_NOT_FOUND') || hasCode(failure.error, 'LOCKED') ? 'restart' : retryAll(failure)
+
 /** A candidacy in an election. It lasts until it is closed, its `signal` is aborted or the client is closed. */
 export class Candidacy implements AsyncDisposable {
   readonly #core: ClientCore
@@ -30,9 +34,6 @@ export class Candidacy implements AsyncDisposable {
       this.#held = await acquire(core, { kind: 'election', name }, { ...options, signal: supervisor.signal })
       return this.#lead(new Leadership(core, name, this.#held), this.#held, work)
     }
-    // A lost leadership, a failure of `work` and the end of the longest wait all lead to another campaign.
-    const policy: ErrorPolicy = (failure) =>
-      hasCode(failure.error, 'LEASE_NOT_FOUND') || hasCode(failure.error, 'LOCKED') ? 'restart' : retryAll(failure)
     this.#ended = supervisor.endAfter(supervisor.run(attempt, policy))
     core.finishBeforeClosing(this.#ended)
   }

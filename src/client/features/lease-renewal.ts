@@ -3,14 +3,16 @@ import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { AcceptedResult, ClientCore } from '../core.ts'
 import { pause } from '../network/pause.ts'
 import { hasCode, isOutage, retryTransient, Supervisor } from '../network/supervisor.ts'
+import type { ErrorPolicy } from '../network/supervisor.ts'
 import { inBackground } from '../network/transport.ts'
 import type { ClientClock } from '../network/transport.ts'
 import { ClientError } from '../values/client-error.ts'
 import type { CallOptions } from '../values/options.ts'
+import { randomId } from '../values/random-id.ts'
 import { unexpectedResultError } from '../values/result-errors.ts'
 
 /** The default TTL of locks, permits and registrations. */
-export const TTL_MS_DEFAULT = 15_000
+const TTL_MS_DEFAULT = 15_000
 
 /** Maximum interval between keep-alives. It prevents timer overflow and ensures that a lost lease is detected. */
 export const KEEP_ALIVE_MS_MAX = 600_000
@@ -21,7 +23,17 @@ export interface LeaseTerm {
   readonly ttlMs: number
   /** When the last request that granted or renewed the lease was sent. The store counts the TTL from a later time. */
   renewedAtMs: number
+  /** False as long as no request can have created the lease. */
+  mayExist: boolean
 }
+
+/** Chooses the ID of a lease that is about to be granted. */
+export const newTerm = (core: ClientCore, ttlMs = TTL_MS_DEFAULT): LeaseTerm => ({
+  id: randomId(core.prng),
+  ttlMs,
+  renewedAtMs: core.context.clock.now(),
+  mayExist: false,
+})
 
 /** The client relies on a lease for 90% of its TTL, so it gives the lease up before the store can expire it. */
 export const validUntilMs = ({ renewedAtMs, ttlMs }: LeaseTerm): number => renewedAtMs + ttlMs * 0.9
@@ -36,15 +48,17 @@ export const whileHeld = (clock: ClientClock): ClientClock => ({
 })
 
 /** Grants a lease. Returns false if its ID was already in use at the first attempt. */
-export async function grant(core: ClientCore, { id, ttlMs }: LeaseTerm, options: CallOptions): Promise<boolean> {
-  const { timeoutMs, signal } = options
+export async function grant(core: ClientCore, term: LeaseTerm, { timeoutMs, signal }: CallOptions): Promise<boolean> {
+  const { id: lease, ttlMs, mayExist } = term
+  term.mayExist = true
   try {
-    await core.write({ op: 'lease-grant', lease: id, ttlMs }, { name: 'lease', isRepeatable: true, timeoutMs, signal })
+    await core.write({ op: 'lease-grant', lease, ttlMs }, { name: 'lease', isRepeatable: true, timeoutMs, signal })
     return true
   } catch (error) {
-    if (!hasCode(error, 'CONFLICT')) throw error
-    // After a retry, the conflict is with the earlier attempt.
-    return error.attempts > 1
+    // After a retry, a conflict is with the earlier attempt.
+    if (hasCode(error, 'CONFLICT')) return error.attempts > 1
+    if (error instanceof ClientError && error.outcome === 'not-applied') term.mayExist = mayExist
+    throw error
   }
 }
 
@@ -76,6 +90,8 @@ export async function renew(core: ClientCore, term: LeaseTerm, signal: AbortSign
   await keepAlive(core, term.id, { timeoutMs, signal })
   term.renewedAtMs = Math.max(term.renewedAtMs, sentAtMs)
 }
+
+export const retryUntilGone: ErrorPolicy = ({ error }) => (hasCode(error, 'LEASE_NOT_FOUND') ? 'end' : 'retry')
 
 /** An attempt for a supervisor: renews the lease whenever that is due, and ends only by throwing. */
 export async function keepRenewing(core: ClientCore, supervisor: Supervisor, term: LeaseTerm): Promise<never> {

@@ -2,12 +2,10 @@
 // successful request was sent, so the lease's signal is aborted before the store can expire it.
 import type { ClientCore } from '../core.ts'
 import { hasCode, Supervisor } from '../network/supervisor.ts'
-import type { ErrorPolicy } from '../network/supervisor.ts'
 import { ClientError, argumentError } from '../values/client-error.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
 import type { CallOptions } from '../values/options.ts'
-import { randomId } from '../values/random-id.ts'
-import { grant, KEEP_ALIVE_MS_MAX, keepRenewing, validUntilMs, whileHeld } from './lease-renewal.ts'
+import { grant, KEEP_ALIVE_MS_MAX, keepRenewing, newTerm, retryUntilGone, validUntilMs, whileHeld } from './lease-renewal.ts'
 import type { LeaseTerm } from './lease-renewal.ts'
 
 export interface LeaseOptions extends CallOptions {
@@ -40,9 +38,8 @@ export class Lease {
       this.#end('the client was closed; the lease will expire after its TTL')
     })
     this.#checkExpiry()
-    const policy: ErrorPolicy = ({ error }) => (hasCode(error, 'LEASE_NOT_FOUND') ? 'end' : 'retry')
     supervisor
-      .run(() => keepRenewing(core, supervisor, term), policy)
+      .run(() => keepRenewing(core, supervisor, term), retryUntilGone)
       .catch((error: unknown) => this.#end('the lease no longer exists', error))
   }
 
@@ -104,7 +101,7 @@ export async function grantLease(core: ClientCore, options: LeaseOptions): Promi
   const releaseSlot = core.register({ close: () => {} })
   let term: LeaseTerm
   try {
-    do term = { id: randomId(core.prng), ttlMs, renewedAtMs: core.context.clock.now() }
+    do term = newTerm(core, ttlMs)
     while (!(await grant(core, term, options)))
   } finally {
     releaseSlot()

@@ -7,9 +7,8 @@ import { hasCode, retryTransient, retryUntilTimeout, Supervisor } from '../netwo
 import type { ErrorPolicy } from '../network/supervisor.ts'
 import { ClientError } from '../values/client-error.ts'
 import type { RecoveryOptions } from '../values/options.ts'
-import { randomId } from '../values/random-id.ts'
 import { Lease, leaseTooShort } from './lease.ts'
-import { discardLease, keepRenewing, renew, renewalDueMs, TTL_MS_DEFAULT, validUntilMs } from './lease-renewal.ts'
+import { discardLease, keepRenewing, newTerm, renew, renewalDueMs, retryUntilGone, validUntilMs } from './lease-renewal.ts'
 import type { LeaseTerm } from './lease-renewal.ts'
 
 /** After an abort, the call waits at most this long for its queue entry to be removed before it rejects. */
@@ -17,8 +16,6 @@ const ABORT_MS_MAX = 1_000
 
 /** One queue entry of a waiter. If the entry expires, the waiter joins again with a new one. */
 export interface WaiterEntry extends LeaseTerm {
-  /** False as long as no request can have created the entry. */
-  mayExist: boolean
   /** A keep-alive has found that the entry's lease no longer exists. */
   isGone: boolean
 }
@@ -101,7 +98,7 @@ class Waiter<T> {
 
   async #attempt(): Promise<{ turn: T; entry: WaiterEntry }> {
     const supervisor = this.#supervisor
-    const entry = (this.#entry ??= this.#newEntry())
+    const entry = (this.#entry ??= { ...newTerm(this.#core, this.#options.ttlMs), isGone: false })
     if (this.#renewal === undefined) {
       if (!entry.mayExist) entry.renewedAtMs = this.#nowMs
       this.#turn = await this.#protocol.join(supervisor, entry)
@@ -127,16 +124,10 @@ class Waiter<T> {
     return (isLimited ? retryUntilTimeout : retryTransient)(failure)
   }
 
-  #newEntry(): WaiterEntry {
-    const { ttlMs = TTL_MS_DEFAULT } = this.#options
-    return { id: randomId(this.#core.prng), ttlMs, renewedAtMs: 0, mayExist: false, isGone: false }
-  }
-
   /** Unlike a holder, a waiter keeps renewing after its TTL, because leases do not expire during an outage. */
   #startRenewal(entry: WaiterEntry): Supervisor {
     const renewal = new Supervisor(this.#core, { name: 'keepAlive', signal: this.#supervisor.signal, isNested: true })
-    const policy: ErrorPolicy = ({ error }) => (hasCode(error, 'LEASE_NOT_FOUND') ? 'end' : 'retry')
-    const renewing = renewal.run(() => keepRenewing(this.#core, renewal, entry), policy)
+    const renewing = renewal.run(() => keepRenewing(this.#core, renewal, entry), retryUntilGone)
     renewal.endAfter(renewing).catch(() => (entry.isGone = true))
     return renewal
   }

@@ -1,6 +1,6 @@
 // A key that exists as long as its process runs. If its lease is lost, the key is written again with a new one.
 import type { ClientCore } from '../core.ts'
-import { discardLease, grant, keepRenewing, TTL_MS_DEFAULT, whileHeld } from '../features/lease-renewal.ts'
+import { discardLease, grant, keepRenewing, newTerm, whileHeld } from '../features/lease-renewal.ts'
 import type { LeaseTerm } from '../features/lease-renewal.ts'
 import { hasCode, retryAll, retryTransient, Supervisor } from '../network/supervisor.ts'
 import type { ErrorPolicy } from '../network/supervisor.ts'
@@ -9,7 +9,6 @@ import { keyText } from '../values/keys.ts'
 import type { Key } from '../values/keys.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
 import type { RecoveryOptions } from '../values/options.ts'
-import { randomId } from '../values/random-id.ts'
 
 export interface RegistrationOptions extends RecoveryOptions {
   /** How long the key outlives a process that has died, in milliseconds. Default: 15,000. */
@@ -35,8 +34,7 @@ export class Registration implements AsyncDisposable {
     const { timeoutMs, signal } = supervisor
     let registered: LeaseTerm | undefined
     const attempt = async (): Promise<never> => {
-      this.#term ??= { id: randomId(core.prng), ttlMs: options.ttlMs ?? TTL_MS_DEFAULT, renewedAtMs: clock.now() }
-      const term = this.#term
+      const term = (this.#term ??= newTerm(core, options.ttlMs))
       if (registered !== term) {
         await grant(core, term, { timeoutMs, signal })
         // The write needs no session, because a duplicate is rejected once its lease is gone.
@@ -85,7 +83,8 @@ export class Registration implements AsyncDisposable {
     await supervisor
       .endAfter(registering)
       .catch((error: unknown) => supervisor.report(`${this.#subject} failed`, error))
-    const failure = this.#term && (await discardLease(this.#core, this.#term.id, supervisor.timeoutMs))
+    if (this.#term?.mayExist !== true) return
+    const failure = await discardLease(this.#core, this.#term.id, supervisor.timeoutMs)
     if (failure !== undefined)
       supervisor.report(`${this.#subject} has ended, but the key may remain for its TTL`, failure)
   }

@@ -9,7 +9,6 @@ import { waitInQueue } from '../features/waiter.ts'
 import type { WaiterEntry } from '../features/waiter.ts'
 import { hasCode, retryTransient } from '../network/supervisor.ts'
 import type { Supervisor } from '../network/supervisor.ts'
-import { ClientError } from '../values/client-error.ts'
 import { putCommand } from '../values/commands.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
 import type { CallOptions, RecoveryOptions } from '../values/options.ts'
@@ -74,11 +73,7 @@ export async function acquireHold(core: ClientCore, queue: KeyQueue, options: Li
   const keyOf = ({ id }: WaiterEntry): string => `${queue.prefix}${queue.kind}/${id}`
   const join = async ({ timeoutMs, signal }: Supervisor, entry: WaiterEntry): Promise<undefined> => {
     const put = putCommand(keyOf(entry), '', { lease: entry.id })
-    await grant(core, entry, { timeoutMs, signal }).catch((error: unknown) => {
-      entry.mayExist ||= error instanceof ClientError && error.outcome === 'unknown'
-      throw error
-    })
-    entry.mayExist = true
+    await grant(core, entry, { timeoutMs, signal })
     // The write needs no session, because a retry does not change the key's position and the key cannot outlive the
     // lease. If the lease has already expired, `awaitTurn` finds no key.
     await core.write(put, { name: 'put', isRepeatable: true, timeoutMs, signal }).catch((error: unknown) => {

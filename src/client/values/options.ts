@@ -19,7 +19,7 @@ export interface RecoveryOptions extends CallOptions {
    * Called when the object has been unable to recover for eight seconds, when it keeps retrying an error that needs
    * intervention, and when a listener throws. The original error is the `cause`. Default: emit a process warning.
    */
-  readonly onProblem?: ((problem: Error) => void) | undefined
+  readonly onProblem?: ((problem: Error) => unknown) | undefined
 }
 
 /** Options that control the consistency of a read. */

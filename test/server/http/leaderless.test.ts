@@ -8,7 +8,12 @@ const setLeaderless = ({ node }, lacksLeader) => (node.nodeInfo = () => ({ ...no
 
 async function open(fixture, target, ...headers) {
   const connection = await fixture.connect()
-  const lines = [`GET ${target} HTTP/1.1`, `Host: localhost:${fixture.port}`, 'Accept: application/x-ndjson', ...headers]
+  const lines = [
+    `GET ${target} HTTP/1.1`,
+    `Host: localhost:${fixture.port}`,
+    'Accept: application/x-ndjson',
+    ...headers,
+  ]
   connection.send(`${lines.join('\r\n')}\r\n\r\n`)
   return { connection, head: await connection.head() }
 }
@@ -17,7 +22,7 @@ describe('a watch on a node without a leader', () => {
   it('sends no progress until there is one again', async () => {
     const fixture = await listenApp()
     const { connection, head } = await open(fixture, '/v1/watch?key=a')
-    expect(head.headers['x-accel-buffering']).toBe('no')
+    expect(head.headers.get('x-accel-buffering')).toBe('no')
     const { sink } = fixture.node.watches[0]
     setLeaderless(fixture, true)
     sink.onProgress(777)
