@@ -162,6 +162,14 @@ describe('the leader raises the version automatically', () => {
     expect(fixture.proposed).toEqual(isRaised ? [RAISE] : [])
   })
 
+  it('not in an existing cluster whose members were all replaced during an upgrade', () => {
+    fixture.options = { mode: 'manual', foundedVersion: CLUSTER_VERSION_MAX }
+    fixture.meta.clusterVersion = CLUSTER_VERSION_MAX - 1
+    for (const name of ['n2', 'n3']) fixture.runs(name, FOUNDED_NEW)
+    sweep(fixture.upgrade())
+    expect(fixture.proposed).toEqual([])
+  })
+
   it('again if the proposal was not appended', () => {
     fixture.options = { mode: 'auto', foundedVersion: 1 }
     const upgrade = fixture.upgrade()

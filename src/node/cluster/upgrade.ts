@@ -24,8 +24,8 @@ const BOOTSTRAP_WAIT_MS = 5_000
 export interface UpgradeParts {
   readonly roster: Pick<Roster, 'self' | 'members'>
   /**
-   * In `manual` mode, the leader raises the version automatically only if every data directory was created by a release
-   * that supports it.
+   * In `manual` mode, the leader raises the version automatically only in a new cluster: it is at version 1, and every
+   * data directory was created by a release that supports the new version.
    */
   readonly options: UpgradeOptions | undefined
   readonly raft: RaftNode
@@ -184,7 +184,7 @@ export class Upgrade {
         ? this.#newMembers.has(id)
         : supportOf(hello) >= CLUSTER_VERSION_MAX && (mode === 'auto' || isNew(hello.foundedVersion)),
     )
-    return isReady && (mode === 'auto' || isNew(foundedVersion))
+    return isReady && (mode === 'auto' || (this.version === 1 && isNew(foundedVersion)))
   }
 
   #checkMembers(to: number, without: readonly string[]): void {
