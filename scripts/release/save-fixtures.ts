@@ -1,12 +1,16 @@
-// Saves a release as a fixture for upgrade tests. The fixture holds the release's package, data directories that the
-// release wrote, and the contents that the release reads from those directories.
+// Saves a release as a fixture for upgrade tests. The fixture holds the release's package and type declarations, data
+// directories that the release wrote, and the contents that the release reads from those directories.
 import { mkdir, mkdtemp, readFile, readdir, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { join, resolve } from 'node:path'
+import { dirname, join, resolve } from 'node:path'
 import { argv } from 'node:process'
+import { pathToFileURL } from 'node:url'
+import { glob } from 'tinyglobby'
+import { HISTORY_VERSION, PURGE_VERSION, STORES_VERSION } from '../../src/api/cluster-version.ts'
 import { Client, op } from '../../src/client/index.ts'
 import { RealCluster, until } from '../../test/support/real-cluster.ts'
-import { FIXTURE_FLAGS, ROOT, contentOf, run } from '../../test/support/releases.ts'
+import { FIXTURE_FLAGS, FIXTURES, RELEASES, contentOf, run } from '../../test/support/releases.ts'
+import { StoreCluster } from '../../test/support/store-cluster.ts'
 import { WriteLoad } from '../../test/support/write-load.ts'
 
 const HELP = `npx tsx scripts/release/save-fixtures.ts CHECKOUT
@@ -20,8 +24,11 @@ if (checkout === undefined || checkout.startsWith('-')) {
 }
 const release = resolve(checkout)
 const { version } = JSON.parse(await readFile(join(release, 'package.json'), 'utf8')) as { version: string }
-const target = join(ROOT, 'test', 'system', 'compatibility', version)
+const target = join(FIXTURES, version)
 const bin = join(release, 'dist', 'cli', 'quorate.cjs')
+const { CLUSTER_VERSION_MAX: clusterVersion } = (await import(
+  pathToFileURL(join(release, 'dist', 'api', 'cluster-version.js')).href
+)) as { CLUSTER_VERSION_MAX: number }
 const scratch = await mkdtemp(join(tmpdir(), 'quorate-release-'))
 
 async function pack(name: string, folder: string, ...members: string[]): Promise<void> {
@@ -33,21 +40,36 @@ async function pack(name: string, folder: string, ...members: string[]): Promise
 async function keepPackage(): Promise<void> {
   const options = ['--ignore-scripts', '--pack-destination', scratch]
   await run('npm', ['pack', ...options], { cwd: release })
-  // The server needs neither documentation, the web UI nor type declarations.
-  const unneeded = ['--exclude=*.d.ts', '--exclude=*.md', '--exclude=docs', '--exclude=dist/ui', '--exclude=*.map']
-  await run('tar', ['-xzf', join(scratch, `quorate-${version}.tgz`), '-C', scratch, ...unneeded])
-  await pack('package', scratch, 'package')
+  await run('tar', ['-xzf', join(scratch, `quorate-${version}.tgz`), '-C', scratch])
+  const select = async (...patterns: string[]): Promise<string[]> =>
+    (await glob(patterns, { cwd: join(scratch, 'package') })).sort().map((file) => `package/${file}`)
+  // Of the library, the server needs only the relay for stores and the files that it imports.
+  const relay = new Set(await select('dist/bundle/relay.js'))
+  for (const file of relay)
+    for (const [, path] of (await readFile(join(scratch, file), 'utf8')).matchAll(/(?:import|from) "(\..+)"/g))
+      relay.add(join(dirname(file), path!))
+  await pack('package', scratch, ...(await select('package.json', 'LICENSE', 'dist/cli/**', '!**/*.map')), ...relay)
+  await pack('types', scratch, ...(await select('package.json', 'dist/**/*.d.ts')))
 }
 
-/** Writes keys with history, a deleted key, leases, a lock, an election and a client session. */
+/** Writes keys with history, a deleted key, leases, a lock, an election, a client session and what later versions added. */
 async function fill(endpoints: string[]): Promise<void> {
   await using client = new Client({ endpoints, timeoutMs: 60_000 })
+  await until('the cluster version is raised', async () => (await client.cluster()).clusterVersion === clusterVersion)
   for (let at = 0; at < 60; at++) await client.put(`key/${at % 20}`, `value ${at}`)
   await client.put('text', 'hello', { contentType: 'text/plain' })
   await client.put('bytes', Uint8Array.of(0, 255, 128))
   await client.put('empty', '')
   await client.delete('key/7')
   await client.txn().then(op.put('txn', 'x'), op.add('counter', 7)).commit()
+  if (clusterVersion >= HISTORY_VERSION) {
+    await client.put('noted', 'x', { note: 'why' })
+    for (const value of ['secret', 'replaced']) await client.put('purged', value)
+  }
+  if (clusterVersion >= PURGE_VERSION) {
+    await client.purge('purged')
+    await client.advanceRevision(client.lastRevision + 10)
+  }
   const post = async (path: string, body: object): Promise<Record<string, unknown>> => {
     const response = await fetch(`${endpoints[0]}${path}`, {
       method: 'POST',
@@ -89,9 +111,31 @@ async function keepData(name: 'one-killed' | 'three-stopped', nodes: number): Pr
   }
 }
 
+/** Saves a machine that hosts the store `orders`, and the content of that store. */
+async function keepStore(name: 'store-killed'): Promise<void> {
+  const folder = join(scratch, name)
+  const dataDir = (node: string): string => join(folder, node)
+  const cluster = await StoreCluster.start({ bin, nodes: 1, dataDir, flags: FIXTURE_FLAGS })
+  try {
+    const url = cluster.url(await cluster.createStore('orders', { on: ['n1'] }), 'n1')
+    await fill([url])
+    await cluster.kill('n1')
+    await pack(name, folder, 'n1')
+    await cluster.startAll()
+    await cluster.ready('orders')
+    await writeFile(join(target, `${name}.json`), `${JSON.stringify(await contentOf({ url }))}\n`)
+  } finally {
+    await cluster.close()
+  }
+}
+
 await rm(target, { recursive: true, force: true })
 await mkdir(target, { recursive: true })
 await keepPackage()
 await keepData('one-killed', 1)
 await keepData('three-stopped', 3)
+if (clusterVersion >= STORES_VERSION) await keepStore('store-killed')
+// Only the last release's declarations are tested.
+for (const earlier of RELEASES.filter((some) => some !== version))
+  await rm(join(FIXTURES, earlier, 'types.tgz'), { force: true })
 await rm(scratch, { recursive: true })

@@ -1,15 +1,25 @@
 // Loads the fixtures in test/system/compatibility: each earlier release's package, its data directories, and the
 // content that it read from them.
 import { execFile } from 'node:child_process'
+import { readdirSync } from 'node:fs'
 import { mkdir, readFile, readdir, symlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import type { ClusterOptions, RealNode } from './real-cluster.ts'
+import { request } from 'undici'
+import { HISTORY_VERSION } from '../../src/api/cluster-version.ts'
+import type { ClusterOptions } from './real-cluster.ts'
 
 export const run = promisify(execFile)
 export const ROOT = fileURLToPath(new URL('../..', import.meta.url))
-const pathOf = (release: string, file: string): string => join(ROOT, 'test', 'system', 'compatibility', release, file)
+export const FIXTURES = join(ROOT, 'test', 'system', 'compatibility')
+const pathOf = (release: string, file: string): string => join(FIXTURES, release, file)
+
+/** The releases that have fixtures, oldest first. */
+export const RELEASES = readdirSync(FIXTURES)
+  .filter((name) => /^\d+\.\d+\.\d+$/.test(name))
+  .sort((a, b) => a.localeCompare(b, 'en', { numeric: true }))
+export const LAST_RELEASE = RELEASES.at(-1)!
 
 /**
  * The settings with which the directories were written and must be opened. The cluster token lets a member change its
@@ -27,6 +37,12 @@ export async function unpackRelease(release: string, folder: string): Promise<st
   return join(folder, 'package', 'dist', 'cli', 'quorate.cjs')
 }
 
+/** Unpacks the manifest and the type declarations into an existing directory, and resolves with the package's path. */
+export async function unpackTypes(release: string, folder: string): Promise<string> {
+  await run('tar', ['-xzf', pathOf(release, 'types.tgz'), '-C', folder])
+  return join(folder, 'package')
+}
+
 /** Unpacks a cluster's data directories into a new directory, and resolves with the options to run nodes on them. */
 export async function unpackData(release: string, name: string, folder: string): Promise<ClusterOptions> {
   await mkdir(folder)
@@ -42,11 +58,13 @@ export const savedContent = async (release: string, name: string): Promise<unkno
 const withoutTimes = (name: string, value: unknown): unknown => (name === 'ttlMs' ? undefined : value)
 
 /** Reads all parts of the state that do not change with time. */
-export async function contentOf(node: RealNode): Promise<unknown> {
+export async function contentOf({ url }: { readonly url: string }): Promise<unknown> {
   const read = async (path: string): Promise<Record<string, unknown>> => {
-    const response = await node.http('GET', path)
-    if (response.status !== 200) throw new Error(`GET ${path}: ${response.status} ${response.text}`)
-    return JSON.parse(response.text, withoutTimes) as Record<string, unknown>
+    const { statusCode, body } = await request(`${url}${path}`)
+    const text = await body.text()
+    if (statusCode === 410 && text.includes('purgedBelow')) return { isPurged: true }
+    if (statusCode !== 200) throw new Error(`GET ${path}: ${statusCode} ${text}`)
+    return JSON.parse(text, withoutTimes) as Record<string, unknown>
   }
   const now = await read('/v1/kv')
   const past = []
@@ -55,7 +73,12 @@ export async function contentOf(node: RealNode): Promise<unknown> {
   const { leases } = (await read('/v1/leases')) as { leases: { id: string; keyCount: number }[] }
   // The digest also covers what no route exposes: sessions and results stored for retries.
   const { digest } = await read('/v1/digest')
+  const { clusterVersion } = await read('/v1/cluster')
+  const history = []
+  if (Number(clusterVersion) >= HISTORY_VERSION)
+    for (const key of ['key/7', 'noted', 'purged']) history.push((await read(`/v1/history?key=${key}`))['changes'])
   return {
+    ...(history.length === 0 ? {} : { history }),
     now,
     past,
     leases: leases.map(({ id, keyCount }) => ({ id, keyCount })),

@@ -1,0 +1,79 @@
+// Tests the upgrade of a cluster with stores from the last release, and the stores in the directories of releases.
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, afterEach, beforeAll, expect, it } from 'vitest'
+import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
+import { BIN } from '../../support/real-cluster.ts'
+import {
+  LAST_RELEASE,
+  RELEASES,
+  contentOf,
+  run,
+  savedContent,
+  unpackData,
+  unpackRelease,
+} from '../../support/releases.ts'
+import { callWhenAvailable, StoreCluster } from '../../support/store-cluster.ts'
+
+let folder: string
+let oldBin: string
+let cluster: StoreCluster
+beforeAll(async () => {
+  folder = await mkdtemp(join(tmpdir(), 'quorate-store-upgrade-'))
+  oldBin = await unpackRelease(LAST_RELEASE, folder)
+})
+afterEach(() => cluster.close())
+afterAll(() => rm(folder, { recursive: true, force: true }))
+
+/** Restarts a machine with another executable, and waits until its stores run again. */
+async function replace(name: string, bin: string): Promise<void> {
+  const machine = cluster.machine(name)
+  expect(await machine.stop('SIGTERM')).toBe(0)
+  machine.bin = bin
+  await cluster.startAll()
+  for (const store of (await cluster.list()).stores) await cluster.ready(store.name)
+}
+
+const versionOf = async (store): Promise<number> =>
+  (await callWhenAvailable('GET', `${cluster.url(store, 'n1')}/v1/cluster`)).json.clusterVersion
+
+it('stores keep their version and can roll back until the upgrade is finished, and then follow main', async () => {
+  cluster = await StoreCluster.start({ bin: oldBin })
+  const orders = await cluster.createStore('orders')
+  const single = await cluster.createStore('single', { on: ['n1'] })
+  const oldVersion = await versionOf({ offset: 0 })
+  const written: string[] = []
+  const step = async (name: string, bin: string): Promise<void> => {
+    await replace(name, bin)
+    const key = `step/${written.length}`
+    written.push(key)
+    for (const store of [orders, single]) {
+      await cluster.put(store, name, key, name)
+      expect(await versionOf(store)).toBe(oldVersion)
+    }
+  }
+
+  for (const name of ['n1', 'n2', 'n3']) await step(name, BIN)
+  expect((await cluster.admin('PUT', '/v1/stores/events', {})).json).toMatchObject({ code: 'UPGRADE_PENDING' })
+  // After the move, the store's only directory is one that this release created.
+  await cluster.moveStore('single', 'n1', 'n2')
+  await step('n2', oldBin)
+  await step('n2', BIN)
+
+  await run(process.execPath, [BIN, 'upgrade', 'finish', '--endpoints', cluster.machine('n1').url])
+  for (const store of [orders, single]) {
+    expect(await versionOf(store)).toBe(CLUSTER_VERSION_MAX)
+    for (const key of written) expect(await cluster.get(store, 'n3', key)).toBeDefined()
+  }
+})
+
+it.each(RELEASES.slice(RELEASES.indexOf('0.4.0')))(
+  'a store of release %s opens intact after kill -9',
+  async (release) => {
+    cluster = await StoreCluster.create(await unpackData(release, 'store-killed', join(folder, release)))
+    await cluster.startAll()
+    const url = cluster.url(await cluster.ready('orders'), 'n1')
+    expect(await contentOf({ url })).toEqual(await savedContent(release, 'store-killed'))
+  },
+)

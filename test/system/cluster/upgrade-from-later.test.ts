@@ -1,0 +1,89 @@
+// Tests upgrades from 0.3.0 and every later release that has fixtures: a mixed cluster, rollback, finishing the upgrade,
+// and the release's data directories.
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
+import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
+import { BIN, RealCluster, until } from '../../support/real-cluster.ts'
+import { RELEASES, contentOf, savedContent, unpackData, unpackRelease } from '../../support/releases.ts'
+import { callWhenAvailable } from '../../support/store-cluster.ts'
+import { WriteLoad } from '../../support/write-load.ts'
+
+let cluster
+afterEach(() => cluster.close())
+
+async function replace(node, bin) {
+  expect(await node.stop('SIGTERM')).toBe(0)
+  node.bin = bin
+  await node.start().ready()
+}
+
+const lead = (node) =>
+  until(`${node.name} leads`, async () => {
+    await node.http('POST', '/v1/leader/transfer', JSON.stringify({ to: node.name }))
+    return (await cluster.leader()) === node
+  })
+
+const versionOf = async (node) => (await callWhenAvailable('GET', `${node.url}/v1/cluster`)).json.clusterVersion
+const finish = (node) => callWhenAvailable('POST', `${node.url}/v1/cluster/version`, { body: {} })
+
+describe.each(RELEASES.slice(RELEASES.indexOf('0.3.0')))('release %s', (release) => {
+  let folder
+  let oldBin
+  beforeAll(async () => {
+    folder = await mkdtemp(join(tmpdir(), 'quorate-upgrade-'))
+    oldBin = await unpackRelease(release, folder)
+  })
+  afterAll(() => rm(folder, { recursive: true, force: true }))
+
+  it('serves together with this release under either leader, and can return until the upgrade is finished', async () => {
+    cluster = await RealCluster.start({ bin: oldBin })
+    const [n1, n2, n3] = cluster.nodes
+    await until('the new cluster has raised its version', async () => (await versionOf(n1)) > 1)
+    const oldVersion = await versionOf(n1)
+    const load = new WriteLoad(cluster.urls, 2, 10)
+
+    await replace(n1, BIN)
+    for (const leader of [n2, n1]) {
+      await lead(leader)
+      const before = load.acknowledgedCount
+      await until(`writes succeed under ${leader.name}`, () => load.acknowledgedCount > before + 20)
+    }
+    expect((await finish(n1)).json).toMatchObject({
+      code: 'CONFLICT',
+      detail: expect.stringContaining(`n2 runs release ${release}`),
+    })
+
+    for (const node of [n2, n3]) await replace(node, BIN)
+    await replace(n1, oldBin)
+    expect(await versionOf(n1)).toBe(oldVersion)
+    await replace(n1, BIN)
+
+    await until('the upgrade is finished', async () => (await finish(n1)).status === 200)
+    expect(await versionOf(n3)).toBe(CLUSTER_VERSION_MAX)
+    await load.stop()
+    await cluster.converged()
+    for (const node of cluster.nodes) expect(await load.contradictions([node.url])).toEqual([])
+    expect([load.refusedCount, load.unknownCount]).toEqual([0, 0])
+
+    await n3.stop('SIGTERM')
+    n3.bin = oldBin
+    expect(await n3.start().exit()).toBe(1)
+    expect(n3.output).toMatch(/was written by a newer release/)
+  })
+
+  it.each(['one-killed', 'three-stopped'])(
+    'has directories of %s that open intact, and again after a rollback',
+    async (name) => {
+      cluster = await RealCluster.create(await unpackData(release, name, join(folder, name)))
+      const saved = await savedContent(release, name)
+      for (const bin of [BIN, oldBin]) {
+        for (const node of cluster.nodes) node.bin = bin
+        await cluster.whole()
+        for (const node of cluster.nodes) expect(await contentOf(node)).toEqual(saved)
+        await Promise.all(cluster.nodes.map((node) => node.stop('SIGTERM')))
+      }
+    },
+  )
+})
