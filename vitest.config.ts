@@ -42,6 +42,8 @@ const ISOLATED =
         'test/server/http/without-fast-path.test.ts',
         'test/server/observability/metrics.test.ts',
         'test/storage/state-db/unmapped-files.test.ts',
+        // This runs the compiler.
+        'test/system/compatibility/public-types.test.ts',
         // This waits for a five-second timer.
         'test/server/restore/returning-members.test.ts',
       ]
