@@ -1,0 +1,69 @@
+// Routes the peer connections of a real cluster through relays, so that a test can partition a node from its peers
+// while its clients still reach it.
+import { connect } from 'node:net'
+import type { Server, Socket } from 'node:net'
+import { present } from '../../src/lib/assert.ts'
+import { decodeHello } from '../../src/transport/handshake-codec.ts'
+import { claimBlock, listen, RealNode, stopListening } from './real-cluster.ts'
+import type { RealCluster } from './real-cluster.ts'
+
+/** A connection starts with the magic and the fixed fields of the hello frame. The last is the header's length. */
+const HELLO_OFFSET = 4 + 12
+
+export class PeerRelays {
+  /** The name of the node whose peer traffic is dropped silently, in both directions. */
+  partitioned: string | undefined
+  readonly #servers: Server[] = []
+  readonly #sockets = new Set<Socket>()
+
+  /** Takes over the peer addresses of a cluster that has not been started. */
+  static async insert(cluster: RealCluster): Promise<PeerRelays> {
+    const relays = new PeerRelays()
+    const firstPort = (await claimBlock()) + 1
+    const nodes: RealNode[] = []
+    for (const [at, { name, url, dataDir, args, bin }] of cluster.nodes.entries()) {
+      const valueAt = args.indexOf('--peer-listen') + 1
+      const server = present(await listen(Number(args[valueAt]!.split(':')[1])), `the peer port of ${name}`)
+      relays.#servers.push(server.on('connection', (socket) => relays.#relay(socket, name, firstPort + at)))
+      const moved = args.map((arg, index) => (index === valueAt ? `127.0.0.1:${firstPort + at}` : arg))
+      nodes.push(new RealNode(name, url, dataDir, moved, bin))
+    }
+    cluster.nodes = nodes
+    return relays
+  }
+
+  async close(): Promise<void> {
+    for (const socket of this.#sockets) socket.destroy()
+    await Promise.all(this.#servers.map(stopListening))
+  }
+
+  #relay(caller: Socket, calleeName: string, port: number): void {
+    const callee = connect(port, '127.0.0.1')
+    let start = Buffer.alloc(0)
+    let callerName: string | undefined
+    caller.on('data', (bytes: Buffer) => {
+      if (callerName === undefined) callerName = callerIn((start = Buffer.concat([start, bytes])))
+    })
+    const forward = (from: Socket, to: Socket): void => {
+      this.#sockets.add(from.setNoDelay())
+      from.on('data', (bytes: Buffer) => {
+        const { partitioned } = this
+        if (partitioned === undefined || (partitioned !== calleeName && partitioned !== callerName)) to.write(bytes)
+      })
+      from.on('error', () => to.destroy())
+      from.on('close', () => {
+        this.#sockets.delete(from)
+        to.destroy()
+      })
+    }
+    forward(caller, callee)
+    forward(callee, caller)
+  }
+}
+
+/** Returns undefined until the hello is complete. */
+function callerIn(start: Buffer): string | undefined {
+  if (start.length < HELLO_OFFSET) return undefined
+  const end = HELLO_OFFSET + start.readUInt32LE(HELLO_OFFSET - 4)
+  return start.length < end ? undefined : decodeHello(start.subarray(HELLO_OFFSET, end)).caller.name
+}
