@@ -5,7 +5,15 @@ import { hasCode, Supervisor } from '../network/supervisor.ts'
 import { ClientError, argumentError } from '../values/client-error.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
 import type { CallOptions } from '../values/options.ts'
-import { grant, KEEP_ALIVE_MS_MAX, keepRenewing, newTerm, retryUntilGone, validUntilMs, whileHeld } from './lease-renewal.ts'
+import {
+  grant,
+  KEEP_ALIVE_MS_MAX,
+  keepRenewing,
+  newTerm,
+  retryUntilGone,
+  validUntilMs,
+  whileHeld,
+} from './lease-renewal.ts'
 import type { LeaseTerm } from './lease-renewal.ts'
 
 export interface LeaseOptions extends CallOptions {
@@ -62,7 +70,7 @@ export class Lease {
     try {
       await this.#core.write({ op: 'lease-revoke', lease: this.id }, { ...options, name: 'revoke', isRepeatable: true })
     } catch (error) {
-      if (!(error instanceof ClientError) || error.code !== 'LEASE_NOT_FOUND') throw error
+      if (!hasCode(error, 'LEASE_NOT_FOUND')) throw error
     }
   }
 

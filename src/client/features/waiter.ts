@@ -8,7 +8,15 @@ import type { ErrorPolicy } from '../network/supervisor.ts'
 import { ClientError } from '../values/client-error.ts'
 import type { RecoveryOptions } from '../values/options.ts'
 import { Lease, leaseTooShort } from './lease.ts'
-import { discardLease, keepRenewing, newTerm, renew, renewalDueMs, retryUntilGone, validUntilMs } from './lease-renewal.ts'
+import {
+  discardLease,
+  keepRenewing,
+  newTerm,
+  renew,
+  renewalDueMs,
+  retryUntilGone,
+  validUntilMs,
+} from './lease-renewal.ts'
 import type { LeaseTerm } from './lease-renewal.ts'
 
 /** After an abort, the call waits at most this long for its queue entry to be removed before it rejects. */
