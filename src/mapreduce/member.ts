@@ -39,17 +39,20 @@ export interface LocalOutputOptions {
   readonly url?: string | undefined
 }
 
+/** The error page of a proxy during an outage, and a compaction, after which the mirror lists the pool again. */
+const RECOVERED: ReadonlySet<string> = new Set(['UNEXPECTED_ANSWER', 'COMPACTED'])
+
 export async function joinPool(
   pool: WorkerPool,
   { slots, local }: PoolMemberOptions,
   signal: AbortSignal,
 ): Promise<PoolMember> {
-  // A member that cannot follow the pool must fail, unless the cause is an outage.
+  // A member that cannot follow the pool must fail, unless the mirror recovers without help.
   const broken = deferred<never>()
   broken.promise.catch(() => {})
   const onProblem = ({ cause }: Error): void => {
-    const isOutage = cause instanceof ClientError && (cause.retryable || cause.code === 'UNEXPECTED_ANSWER')
-    if (!isOutage) broken.reject(cause as Error)
+    const recovers = cause instanceof ClientError && (cause.retryable || RECOVERED.has(cause.code))
+    if (!recovers) broken.reject(cause as Error)
   }
   const mirror = pool.client.mirror(namesOf(pool).prefix, { onProblem })
   const state = new PoolState(pool)

@@ -8,6 +8,7 @@ import { FakeTransport, neverResponds } from '../support/fake-transport.ts'
 import type { FakeEndpoint } from '../support/fake-transport.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 import { decodeBatchRequest, encodeBatchResponse } from '../../src/api/codec/batch-codec.ts'
+import { SYSTEM_CLOCK } from '../../src/client/network/transport.ts'
 import { ModelCluster } from './model-cluster.ts'
 
 let cluster: ModelCluster
@@ -218,6 +219,34 @@ describe('a lock', () => {
     expect(signal.aborted).toBe(false)
     await pass(1)
     expect(signal.aborted).toBe(true)
+  })
+
+  test('is not trusted if its lease expired and a delayed duplicate of the request created it again', async () => {
+    const other = cluster.client()
+    let isCutOff = false
+    let join
+    cluster.fate = (request) => {
+      const [command] = request.path.startsWith('/v1/batch') ? decodeBatchRequest(request.body) : []
+      if (command?.op === 'lock') join ??= command
+      return isCutOff && command?.op === 'lease-keep-alive' && command.lease === join.lease ? 'not sent' : 'answered'
+    }
+    // Each response to this client seems to take so long that the lock must be renewed before it is returned.
+    let skewMs = 0
+    const clock = { ...SYSTEM_CLOCK, now: () => SYSTEM_CLOCK.now() + skewMs }
+    await using slow = cluster.client({}, { clock })
+    const locking = slow.lock('l', { ttlMs: 60_000 })
+    isCutOff = true
+    skewMs = 58_000
+    await expect.poll(async () => (await cluster.node.lock('l')).holder?.token).toBe(1)
+    await other.revokeLease(join.lease)
+    const held = await other.lock('l')
+    await cluster.node.apply(join)
+    const polls = () => cluster.requests.filter(({ path }) => path.includes(`lease=${join.lease}`)).length
+    isCutOff = false
+    await expect.poll(polls).toBeGreaterThan(0)
+    await held.release()
+    expect((await locking).token).toBeGreaterThan(held.token)
+    await other.close()
   })
 
   test('fences writes', async () => {

@@ -100,6 +100,13 @@ describe('a mirror', () => {
     expect([mirror.state, mirror.get('a/1').text()]).toEqual(['live', 'new'])
   })
 
+  test('of a closed client rejects instead of throwing', async () => {
+    const { client } = await open({ nodes: 1 })
+    await client.close()
+    const mirror = client.mirror('a/')
+    for (const promise of [mirror.ready, mirror.ended]) await expect(promise).rejects.toMatchObject({ code: 'CLOSED' })
+  })
+
   test('fails to start during an outage, unless it waits for the cluster', async () => {
     const { client, onProblem, pass, outage } = await open()
     await client.put('a/1', 'value')
@@ -134,6 +141,19 @@ describe('a watch', () => {
       aborting.abort()
     }
     await (await client.lock('l')).release()
+  })
+
+  test('that is closed within a revision can be resumed without a gap', async () => {
+    const { client } = await open({ nodes: 1 })
+    for (const key of ['a/1', 'a/2']) await client.put(key, '')
+    const { revision } = await client.deleteRange({ prefix: 'a/' })
+    const watch = client.watch({ prefix: 'a/', revision })
+    const seen = []
+    for await (const { keyText } of watch) {
+      seen.push(keyText)
+      watch.close()
+    }
+    expect([seen, watch.revision]).toEqual([['a/1'], revision - 1])
   })
 
   test('continues its initial listing after an outage, without a duplicate', async () => {
@@ -261,6 +281,31 @@ describe('a waiter', () => {
     expect([waiting.state, waiting.value.outcome]).toEqual(['ABORTED', 'unknown'])
     await pass(6)
     expect((await client.lockInfo('l')).queue).toEqual([])
+  })
+
+  test('acquires the lock on a cluster that needs most of timeoutMs for each request', async () => {
+    const { cluster, client, onProblem, pass } = await open()
+    for (const name of ['n1', 'n2', 'n3']) cluster.slow(name, 100)
+    const waiting = track(client.lock('l', { timeoutMs: 1_000, onProblem }))
+    await pass(6)
+    expect(waiting.value).toMatchObject({ token: 1 })
+  })
+
+  test('reports a TTL that is too short for the cluster', async () => {
+    const { cluster, client, problems, onProblem, pass } = await open()
+    for (const name of ['n1', 'n2', 'n3']) cluster.slow(name, 5)
+    track(client.semaphore('s', 1).acquire({ ttlMs: 20, onProblem }))
+    await pass(10)
+    expect(problems.map(({ message }) => message)).toEqual([expect.stringContaining('try a longer ttlMs')])
+  })
+
+  test('that has failed during an outage holds no slot while its entry is being removed', async () => {
+    const { cluster, client, pass } = await open()
+    for (const name of ['n1', 'n2', 'n3']) await cluster.freeze(name)
+    const calls = Array.from({ length: 1_000 }, (_, at) => track(client.lock(`l${at}`, { waitMs: 0, timeoutMs: 300 })))
+    await pass(1)
+    expect(new Set(calls.map(({ value }) => value.outcome))).toEqual(new Set(['unknown']))
+    client.watch({ key: 'k' }).close()
   })
 
   test('gives up after waitMs, and is then no longer in the queue', async () => {

@@ -68,7 +68,7 @@ export class Candidacy implements AsyncDisposable {
     }
     unlisten()
     // The entry may have outlived the client's trust in it, and would delay the next leader by its TTL.
-    const failure = await discardLease(this.#core, lease.id, supervisor.timeoutMs)
+    const failure = await discardLease(this.#core, lease, supervisor.timeoutMs)
     if (failure !== undefined) supervisor.report(`${this.#subject} has stopped leading, but could not resign`, failure)
     throw lease.signal.reason
   }

@@ -7,6 +7,7 @@ import { isObject } from '../../lib/objects.ts'
 import type { JsonObject } from '../../lib/objects.ts'
 import type { ClientCore } from '../core.ts'
 import { readDocuments, streamEnded } from '../network/attempts.ts'
+import { ResponseError } from '../network/responses.ts'
 import { hasCode } from '../network/supervisor.ts'
 import type { ErrorPolicy, Supervisor } from '../network/supervisor.ts'
 import { ClientError } from '../values/client-error.ts'
@@ -93,9 +94,10 @@ export class ChangeFeed {
     for await (const document of readDocuments(this.#supervisor, { path: '/v1/watch', query, isBackground, onHead })) {
       const { event, revision } = document
       if (event === 'compacted') throw compacted(document)
-      this.#supervisor.markLive()
-      if (event === 'progress' || event === 'sync') this.#completeThrough(requireRevision(revision))
-      else if (event === 'put' || event === 'delete') {
+      if (event === 'progress' || event === 'sync') {
+        this.#completeThrough(requireRevision(revision))
+        this.#supervisor.markLive()
+      } else if (event === 'put' || event === 'delete') {
         const number = requireRevision(revision)
         at = number === at.revision ? { revision: number, count: at.count + 1 } : { revision: number, count: 1 }
         if (!this.#isNew(at)) continue
@@ -107,6 +109,7 @@ export class ChangeFeed {
         )
         // Advance before yielding, because a consumer that leaves the loop has still received this event.
         this.#advance(at, document['id'] === number)
+        this.#supervisor.markLive()
         yield change
       }
       // After `lagging`, the node closes the stream. Unknown events are ignored.
@@ -219,10 +222,14 @@ function requireRevision(revision: unknown): number {
   throw unreadable('an event without a revision')
 }
 
-const unreadable = (why: string): ClientError =>
-  new ClientError('UNEXPECTED_ANSWER', `watch failed: the stream has ${why}`, {
+/** Not transient, because every node would send the same event. */
+const unreadable = (why: string): ResponseError =>
+  new ResponseError({
+    kind: 'unknown-code',
+    code: 'UNEXPECTED_ANSWER',
     outcome: 'not-applied',
     retryable: false,
+    message: `the stream has ${why}`,
   })
 
 const compacted = ({ compactRevision }: JsonObject): ClientError =>

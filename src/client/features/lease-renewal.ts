@@ -17,6 +17,9 @@ const TTL_MS_DEFAULT = 15_000
 /** Maximum interval between keep-alives. It prevents timer overflow and ensures that a lost lease is detected. */
 export const KEEP_ALIVE_MS_MAX = 600_000
 
+/** A revocation is retried for the TTL of its lease, but at least this long. The limit bounds the number of retries. */
+const DISCARD_MS_MIN = 60_000
+
 /** What the client knows about one of its leases. */
 export interface LeaseTerm {
   readonly id: string
@@ -25,6 +28,11 @@ export interface LeaseTerm {
   renewedAtMs: number
   /** False as long as no request can have created the lease. */
   mayExist: boolean
+  /**
+   * Counts the renewals that succeeded after `validUntilMs`. Such a renewal does not prove that the lease has existed all
+   * the time: it may have expired, and a delayed duplicate of the first request may have created it again.
+   */
+  lapses: number
 }
 
 /** Chooses the ID of a lease that is about to be granted. */
@@ -33,6 +41,7 @@ export const newTerm = (core: ClientCore, ttlMs = TTL_MS_DEFAULT): LeaseTerm => 
   ttlMs,
   renewedAtMs: core.context.clock.now(),
   mayExist: false,
+  lapses: 0,
 })
 
 /** The client relies on a lease for 90% of its TTL, so it gives the lease up before the store can expire it. */
@@ -88,28 +97,40 @@ export async function renew(core: ClientCore, term: LeaseTerm, signal: AbortSign
   const shareMs = endpoints.all.length === 1 ? Math.max(leftMs / 2, Math.min(leftMs, 1_000)) : leftMs
   const timeoutMs = leftMs > 0 ? Math.min(WIRE_LIMITS.timeoutMsMax, Math.ceil(shareMs)) : WIRE_LIMITS.timeoutMsDefault
   await keepAlive(core, term.id, { timeoutMs, signal })
+  if (clock.now() >= validUntilMs(term)) term.lapses++
   term.renewedAtMs = Math.max(term.renewedAtMs, sentAtMs)
 }
 
-export const retryUntilGone: ErrorPolicy = ({ error }) => (hasCode(error, 'LEASE_NOT_FOUND') ? 'end' : 'retry')
+const retryUntilGone: ErrorPolicy = ({ error }) => (hasCode(error, 'LEASE_NOT_FOUND') ? 'end' : 'retry')
 
-/** An attempt for a supervisor: renews the lease whenever that is due, and ends only by throwing. */
-export async function keepRenewing(core: ClientCore, supervisor: Supervisor, term: LeaseTerm): Promise<never> {
+export async function renewWhenDue(core: ClientCore, supervisor: Supervisor, term: LeaseTerm): Promise<void> {
   const { context, signal } = supervisor
-  for (;;) {
-    const dueInMs = renewalDueMs(term) - context.clock.now()
-    if (dueInMs > 0) await pause(context, dueInMs, signal, { renews: term.id })
-    if (signal.aborted) throw supervisor.cancellation()
-    await renew(core, term, signal)
-    supervisor.markLive()
+  const dueInMs = renewalDueMs(term) - context.clock.now()
+  if (dueInMs > 0) await pause(context, dueInMs, signal, { renews: term.id })
+  if (signal.aborted) throw supervisor.cancellation()
+  await renew(core, term, signal)
+}
+
+/** Renews a lease until the supervisor ends or the lease no longer exists. Rejects with the reason. */
+export function keepRenewing(core: ClientCore, supervisor: Supervisor, term: LeaseTerm): Promise<never> {
+  const attempt = async (): Promise<never> => {
+    for (;;) {
+      await renewWhenDue(core, supervisor, term)
+      supervisor.markLive()
+    }
   }
+  return supervisor.run(attempt, retryUntilGone)
 }
 
 /**
  * Revokes a lease that the application has no handle for. It also works while the client is closing. If the cluster is
- * unavailable for `timeoutMs`, it resolves with the error and retries in the background until the client is closed.
+ * unavailable for `timeoutMs`, it resolves with the error and retries in the background for a limited time.
  */
-export async function discardLease(core: ClientCore, id: string, timeoutMs: number): Promise<ClientError | undefined> {
+export async function discardLease(
+  core: ClientCore,
+  { id, ttlMs }: Pick<LeaseTerm, 'id' | 'ttlMs'>,
+  timeoutMs: number,
+): Promise<ClientError | undefined> {
   const revoke = async (limitMs: number): Promise<void> => {
     await core.writeWhileClosing({ op: 'lease-revoke', lease: id }, 'revoke', limitMs).catch((error: unknown) => {
       if (!hasCode(error, 'LEASE_NOT_FOUND')) throw error
@@ -122,7 +143,14 @@ export async function discardLease(core: ClientCore, id: string, timeoutMs: numb
     if (!(error instanceof ClientError)) throw error
     const retry = async (): Promise<void> => {
       const clock = inBackground(core.context.clock)
-      const supervisor = new Supervisor(core, { name: 'revoke', clock })
+      const deadlineMs = clock.now() + Math.max(ttlMs, DISCARD_MS_MIN)
+      const supervisor = new Supervisor(core, {
+        name: 'revoke',
+        clock,
+        deadlineMs,
+        signal: core.closed,
+        isNested: true,
+      })
       await supervisor.endAfter(supervisor.run(() => revoke(core.timeoutMs), retryTransient))
     }
     // If this fails too, or the client is closed, the lease expires. The caller already has the error.

@@ -5,15 +5,7 @@ import { hasCode, Supervisor } from '../network/supervisor.ts'
 import { ClientError, argumentError } from '../values/client-error.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
 import type { CallOptions } from '../values/options.ts'
-import {
-  grant,
-  KEEP_ALIVE_MS_MAX,
-  keepRenewing,
-  newTerm,
-  retryUntilGone,
-  validUntilMs,
-  whileHeld,
-} from './lease-renewal.ts'
+import { grant, KEEP_ALIVE_MS_MAX, keepRenewing, newTerm, validUntilMs, whileHeld } from './lease-renewal.ts'
 import type { LeaseTerm } from './lease-renewal.ts'
 
 export interface LeaseOptions extends CallOptions {
@@ -46,9 +38,7 @@ export class Lease {
       this.#end('the client was closed; the lease will expire after its TTL')
     })
     this.#checkExpiry()
-    supervisor
-      .run(() => keepRenewing(core, supervisor, term), retryUntilGone)
-      .catch((error: unknown) => this.#end('the lease no longer exists', error))
+    keepRenewing(core, supervisor, term).catch((error: unknown) => this.#end('the lease no longer exists', error))
   }
 
   /**

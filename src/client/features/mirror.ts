@@ -42,8 +42,15 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
     checkOptions(options, ALLOWED.mirror)
     boundString(prefix)
     const subject = `the mirror of ${JSON.stringify(keyText(prefix))}`
-    this.#supervisor = new Supervisor(core, { ...options, name: 'mirror', subject })
-    this.#ended = this.#run(core, prefix, options)
+    const object = { ...options, name: 'mirror', subject }
+    try {
+      this.#supervisor = new Supervisor(core, object)
+      this.#ended = this.#run(core, prefix, options)
+    } catch (error) {
+      // If the client is closed or has no free slot, the mirror fails like one that cannot be loaded.
+      this.#supervisor = new Supervisor(core, { ...object, isNested: true })
+      this.#ended = this.#supervisor.endAfter(Promise.reject(error as Error))
+    }
     // Callers need not await this promise, so a failure must not become an unhandled rejection.
     this.#ended.catch(() => {})
   }

@@ -8,19 +8,13 @@ import type { ErrorPolicy } from '../network/supervisor.ts'
 import { ClientError } from '../values/client-error.ts'
 import type { RecoveryOptions } from '../values/options.ts'
 import { Lease, leaseTooShort } from './lease.ts'
-import {
-  discardLease,
-  keepRenewing,
-  newTerm,
-  renew,
-  renewalDueMs,
-  retryUntilGone,
-  validUntilMs,
-} from './lease-renewal.ts'
+import { discardLease, keepRenewing, newTerm, renew, renewalDueMs, validUntilMs } from './lease-renewal.ts'
 import type { LeaseTerm } from './lease-renewal.ts'
 
 /** After an abort, the call waits at most this long for its queue entry to be removed before it rejects. */
 const ABORT_MS_MAX = 1_000
+/** One outage can cause two expiries: of the entry, and of the turn. */
+const EXPIRIES_REPORTED = 5
 
 /** One queue entry of a waiter. If the entry expires, the waiter joins again with a new one. */
 export interface WaiterEntry extends LeaseTerm {
@@ -76,7 +70,8 @@ class Waiter<T> {
   #entry: WaiterEntry | undefined
   /** Keeps the entry alive. Undefined until the entry is known to exist. */
   #renewal: Supervisor | undefined
-  #turn: T | undefined
+  /** How often the entry has expired, or may have. */
+  #expiries = 0
   #wasRemoved = false
 
   constructor(core: ClientCore, supervisor: Supervisor, protocol: QueueProtocol<T>, options: WaiterOptions) {
@@ -99,7 +94,7 @@ class Waiter<T> {
       supervisor.close()
       if (this.#entry?.mayExist !== true) throw error
       const leftMs = Math.min(supervisor.timeoutMs, (this.#options.deadlineMs ?? Infinity) - this.#nowMs)
-      const failure = await discardLease(this.#core, this.#entry.id, Math.max(1, Math.floor(leftMs)))
+      const failure = await discardLease(this.#core, this.#entry, Math.max(1, Math.floor(leftMs)))
       throw failure !== undefined && error instanceof ClientError ? withUnknownOutcome(error) : error
     }
   }
@@ -107,13 +102,15 @@ class Waiter<T> {
   async #attempt(): Promise<{ turn: T; entry: WaiterEntry }> {
     const supervisor = this.#supervisor
     const entry = (this.#entry ??= { ...newTerm(this.#core, this.#options.ttlMs), isGone: false })
+    const { lapses } = entry
+    let turn: T | undefined
     if (this.#renewal === undefined) {
       if (!entry.mayExist) entry.renewedAtMs = this.#nowMs
-      this.#turn = await this.#protocol.join(supervisor, entry)
+      turn = await this.#protocol.join(supervisor, entry)
       supervisor.markLive()
       this.#renewal = this.#startRenewal(entry)
     }
-    const turn = (this.#turn ??= await this.#protocol.awaitTurn(supervisor, entry))
+    turn ??= await this.#protocol.awaitTurn(supervisor, entry)
     if (turn === undefined) {
       this.#wasRemoved = this.#protocol.endsIfRemoved === true && this.#nowMs < validUntilMs(entry)
       throw this.#wasRemoved ? lostPosition() : this.#forgetEntry()
@@ -122,7 +119,8 @@ class Waiter<T> {
       await renew(this.#core, entry, supervisor.signal).catch((error: unknown) => {
         throw hasCode(error, 'LEASE_NOT_FOUND') ? this.#forgetEntry() : error
       })
-    if (this.#nowMs >= validUntilMs(entry)) throw leaseTooShort()
+    // The turn counts only if the lease has been valid ever since it was requested. Otherwise, ask for it again.
+    if (entry.lapses !== lapses || this.#nowMs >= validUntilMs(entry)) throw this.#expired(leaseTooShort())
     return { turn, entry }
   }
 
@@ -135,16 +133,25 @@ class Waiter<T> {
   /** Unlike a holder, a waiter keeps renewing after its TTL, because leases do not expire during an outage. */
   #startRenewal(entry: WaiterEntry): Supervisor {
     const renewal = new Supervisor(this.#core, { name: 'keepAlive', signal: this.#supervisor.signal, isNested: true })
-    const renewing = renewal.run(() => keepRenewing(this.#core, renewal, entry), retryUntilGone)
-    renewal.endAfter(renewing).catch(() => (entry.isGone = true))
+    renewal.endAfter(keepRenewing(this.#core, renewal, entry)).catch(() => (entry.isGone = true))
     return renewal
   }
 
   /** Makes the next attempt join the queue again, and returns the error that ends this one. */
   #forgetEntry(): ClientError {
     this.#renewal?.close()
-    this.#entry = this.#renewal = this.#turn = undefined
-    return lostPosition()
+    this.#entry = this.#renewal = undefined
+    return this.#expired(lostPosition())
+  }
+
+  /** Each attempt may succeed in part, so the supervisor would not notice that the waiter makes no progress. */
+  #expired(error: ClientError): ClientError {
+    if (++this.#expiries === EXPIRIES_REPORTED)
+      this.#supervisor.report(
+        `${this.#protocol.subject} repeatedly fails to renew its lease; try a longer ttlMs`,
+        error,
+      )
+    return error
   }
 
   get #nowMs(): number {

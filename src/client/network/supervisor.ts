@@ -32,7 +32,7 @@ export type RecoveryState = 'opening' | 'live' | 'recovering' | 'degraded' | 'en
 const RECOVERY = {
   /** Transient failures are reported after this time. Added to a stream's limit on silence, it makes 20 s. */
   reportAfterMs: 8_000,
-  /** The backoff is reset only after this long without a failure, so that a flapping node causes no busy loop. */
+  /** An object is stable after this long without a failure. Only then are its backoff and its reports reset. */
   stableMs: 1_000,
   /** Bounds on the timeout of one attempt. */
   attemptMsMin: 500,
@@ -98,7 +98,7 @@ export class Supervisor {
   readonly #tried = new Set<Endpoint>()
   #pauses = 0
   #lastError: unknown
-  /** The codes of the errors that have been reported since the object was last live. */
+  /** The codes of the errors that have been reported since the object was last stable. */
   readonly #reported = new Set<string | undefined>()
   #reportTimer: { cancel(): void } | undefined
 
@@ -149,9 +149,13 @@ export class Supervisor {
    * longer if there is no other node, or if all have failed once and may merely be slow.
    */
   get attemptMs(): number {
-    const isPatient = this.context.endpoints.all.length === 1 || (this.#hasBeenLive && this.#pauses > 0)
-    const shareMs = isPatient ? this.timeoutMs : Math.max(RECOVERY.attemptMsMin, this.timeoutMs / 3)
-    return Math.max(1, Math.min(shareMs, this.timeoutMs, RECOVERY.attemptMsMax, this.#leftMs))
+    const { timeoutMs, context } = this
+    const shortMs = Math.max(RECOVERY.attemptMsMin, timeoutMs / 3)
+    // The time to open may be limited to `timeoutMs`, so a long attempt does not cross that point.
+    const openingMs = this.#hasBeenLive ? 0 : this.#sinceMs + timeoutMs - context.clock.now()
+    const longMs = openingMs > 0 ? Math.max(shortMs, openingMs) : timeoutMs
+    const isPatient = context.endpoints.all.length === 1 || this.#pauses > 0
+    return Math.max(1, Math.min(isPatient ? longMs : shortMs, timeoutMs, RECOVERY.attemptMsMax, this.#leftMs))
   }
 
   get #leftMs(): number {
@@ -171,7 +175,6 @@ export class Supervisor {
     this.#hasBeenLive = true
     this.#sinceMs = this.context.clock.now()
     this.#lastError = undefined
-    this.#reported.clear()
     this.#reportTimer?.cancel()
     this.#reportTimer = undefined
     this.#ready.resolve()
@@ -195,8 +198,9 @@ export class Supervisor {
       while (!this.signal.aborted) {
         try {
           for await (const item of attempt()) {
-            if (this.signal.aborted) break
+            // The attempt's cursor has already passed this item, so it is delivered even if the object has ended.
             yield item
+            if (this.signal.aborted) break
           }
           break
         } catch (error) {
@@ -249,11 +253,12 @@ export class Supervisor {
     )
   }
 
-  /** Reports a failure that is being retried. Each error code is reported once until the object is live again. */
+  /** Reports a failure that is being retried. Each error code is reported once until the object is stable again. */
   degrade(error: unknown, message: string): void {
     const code = error instanceof ClientError ? error.code : undefined
-    if (this.#state === 'ended' || this.#options.subject === undefined || this.#reported.has(code)) return
+    if (this.#state === 'ended' || this.#options.subject === undefined) return
     this.#state = 'degraded'
+    if (this.#reported.has(code)) return
     this.#reported.add(code)
     this.report(message, error)
   }
@@ -312,6 +317,7 @@ export class Supervisor {
     if (this.#state === 'live') {
       if (nowMs - this.#sinceMs >= RECOVERY.stableMs) {
         this.#pauses = 0
+        this.#reported.clear()
         this.#tried.clear()
       }
       this.#state = 'recovering'

@@ -1,6 +1,7 @@
 // A key that exists as long as its process runs. If its lease is lost, the key is written again with a new one.
+import type { Condition, PutCommand } from '../../api/commands.ts'
 import type { ClientCore } from '../core.ts'
-import { discardLease, grant, keepRenewing, newTerm, whileHeld } from '../features/lease-renewal.ts'
+import { discardLease, grant, newTerm, renewWhenDue, whileHeld } from '../features/lease-renewal.ts'
 import type { LeaseTerm } from '../features/lease-renewal.ts'
 import { hasCode, retryAll, retryTransient, Supervisor } from '../network/supervisor.ts'
 import type { ErrorPolicy } from '../network/supervisor.ts'
@@ -14,6 +15,8 @@ export interface RegistrationOptions extends RecoveryOptions {
   /** How long the key outlives a process that has died, in milliseconds. Default: 15,000. */
   readonly ttlMs?: number | undefined
 }
+
+const IF_ABSENT: Condition = { kind: 'revision', revision: 0 }
 
 /** A registered key. It is deleted when the registration is closed, its `signal` is aborted or the client is closed. */
 export class Registration implements AsyncDisposable {
@@ -32,17 +35,25 @@ export class Registration implements AsyncDisposable {
     const supervisor = new Supervisor(core, { ...options, name: 'keepRegistered', subject: this.#subject, clock })
     this.#supervisor = supervisor
     const { timeoutMs, signal } = supervisor
-    let registered: LeaseTerm | undefined
+    // The write needs no session, because a duplicate is rejected once its lease is gone.
+    const write = (command: PutCommand) => core.write(command, { name: 'put', isRepeatable: true, timeoutMs, signal })
+    /** The lease with which the key was written, and its lapses at that time. */
+    let written: Pick<LeaseTerm, 'id' | 'lapses'> | undefined
     const attempt = async (): Promise<never> => {
       const term = (this.#term ??= newTerm(core, options.ttlMs))
-      if (registered !== term) {
-        await grant(core, term, { timeoutMs, signal })
-        // The write needs no session, because a duplicate is rejected once its lease is gone.
-        await core.write({ ...put, lease: term.id }, { name: 'put', isRepeatable: true, timeoutMs, signal })
-        registered = term
+      for (;;) {
+        if (written?.id !== term.id) {
+          await grant(core, term, { timeoutMs, signal })
+          await write({ ...put, lease: term.id })
+        } else await renewWhenDue(core, supervisor, term)
+        // After a lapse, the lease may exist without its key.
+        if (written?.id === term.id && written.lapses !== term.lapses)
+          await write({ ...put, lease: term.id, condition: IF_ABSENT }).catch((error: unknown) => {
+            if (!hasCode(error, 'PRECONDITION_FAILED')) throw error
+          })
+        written = { id: term.id, lapses: term.lapses }
         supervisor.markLive()
       }
-      return keepRenewing(core, supervisor, term)
     }
     this.#ended = this.#run(supervisor.run(attempt, this.#policy))
     core.finishBeforeClosing(this.#ended)
@@ -84,7 +95,7 @@ export class Registration implements AsyncDisposable {
       .endAfter(registering)
       .catch((error: unknown) => supervisor.report(`${this.#subject} failed`, error))
     if (this.#term?.mayExist !== true) return
-    const failure = await discardLease(this.#core, this.#term.id, supervisor.timeoutMs)
+    const failure = await discardLease(this.#core, this.#term, supervisor.timeoutMs)
     if (failure !== undefined)
       supervisor.report(`${this.#subject} has ended, but the key may remain for its TTL`, failure)
   }
