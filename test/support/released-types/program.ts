@@ -89,6 +89,16 @@ import { ${publicName} as ${name}$Today } from '${entryPoint}';
 export declare class ${name}$Subclass${parameters} extends ${name}$Today${argumentsOf(declaration)} {\n${visible.join('')}}\n`
 }
 
+/** Refers to a released declaration from any file. */
+const referenceTo = ({ file, name }: Declaration): string => `import('${file.replace(/\.d\.ts$/, '.js')}').${name}`
+
+/** A type such as `Omit<Client, 'close'>` has no private members, so it must keep the members that were released. */
+const withReleasedMembers = (text: string, exports: readonly Export[]): string =>
+  text.replaceAll(/(?<=\b(?:Omit<|Pick<|Partial<|Required<|Readonly<|keyof ))\w+/g, (name) => {
+    const found = exports.find(({ declaration }) => declaration.name === name && isNominal(declaration))
+    return found === undefined ? name : `${referenceTo(found.declaration)}$Instance`
+  })
+
 function rewrite(declaration: Declaration, exported: PublicExport | undefined): string {
   const { kind, name, text } = declaration
   if (kind === 'interface') {
@@ -109,11 +119,8 @@ function checksOf(
   nominalNames: ReadonlySet<string>,
 ): Record<string, readonly [string, string]> {
   const { declaration, entryPoint, name, isTypeOnly } = exported
-  const { kind, file, text } = declaration
-  const [todayName, releasedName] = [
-    `${aliasOf(entryPoint)}.${name}`,
-    `import('${file.replace(/\.d\.ts$/, '.js')}').${declaration.name}`,
-  ]
+  const { kind, text } = declaration
+  const [todayName, releasedName] = [`${aliasOf(entryPoint)}.${name}`, referenceTo(declaration)]
   if (kind === 'function' || kind === 'const') return { use: [`typeof ${todayName}`, `typeof ${releasedName}`] }
   const instantiate = [`typeof ${todayName}`, `${releasedName}$Constructor`] as const
   // In CommonJS, a default export is only a value.
@@ -153,7 +160,7 @@ export function deriveProgram(directory: string): string {
         exports.find((some) => isSame(some.declaration)),
       )
     })
-    writeFileSync(file, statements.join(''))
+    writeFileSync(file, withReleasedMembers(statements.join(''), exports))
   }
   // Otherwise `quorate` would mean the released package itself within its files.
   writeFileSync(join(directory, 'package.json'), '{ "type": "module" }')

@@ -26,11 +26,12 @@ beforeAll(async () => {
 afterEach(() => cluster.close())
 afterAll(() => rm(folder, { recursive: true, force: true }))
 
-/** Restarts a machine with another executable, and waits until its stores run again. */
-async function replace(name: string, bin: string): Promise<void> {
-  const machine = cluster.machine(name)
-  expect(await machine.stop('SIGTERM')).toBe(0)
-  machine.bin = bin
+/** Restarts machines with another executable, and waits until all stores run again. */
+async function replace(names: readonly string[], bin: string): Promise<void> {
+  for (const machine of names.map((name) => cluster.machine(name))) {
+    expect(await machine.stop('SIGTERM')).toBe(0)
+    machine.bin = bin
+  }
   await cluster.startAll()
   for (const store of (await cluster.list()).stores) await cluster.ready(store.name)
 }
@@ -44,27 +45,28 @@ it('stores keep their version and can roll back until the upgrade is finished, a
   const single = await cluster.createStore('single', { on: ['n1'] })
   const oldVersion = await versionOf({ offset: 0 })
   const written: string[] = []
-  const step = async (name: string, bin: string): Promise<void> => {
-    await replace(name, bin)
+  const step = async (names: readonly string[], bin: string): Promise<void> => {
+    await replace(names, bin)
     const key = `step/${written.length}`
     written.push(key)
     for (const store of [orders, single]) {
-      await cluster.put(store, name, key, name)
+      await cluster.put(store, 'n2', key, 'x')
       expect(await versionOf(store)).toBe(oldVersion)
     }
   }
 
-  for (const name of ['n1', 'n2', 'n3']) await step(name, BIN)
-  expect((await cluster.admin('PUT', '/v1/stores/events', {})).json).toMatchObject({ code: 'UPGRADE_PENDING' })
+  await step(['n2'], BIN)
   // After the move, the store's only directory is one that this release created.
   await cluster.moveStore('single', 'n1', 'n2')
-  await step('n2', oldBin)
-  await step('n2', BIN)
+  await step(['n2'], oldBin)
+  await step(['n1', 'n2', 'n3'], BIN)
+  const creation = await callWhenAvailable('PUT', `${cluster.machine('n1').url}/v1/stores/events`, { body: {} })
+  expect(creation.json).toMatchObject({ code: 'UPGRADE_PENDING' })
 
   await run(process.execPath, [BIN, 'upgrade', 'finish', '--endpoints', cluster.machine('n1').url])
   for (const store of [orders, single]) {
     expect(await versionOf(store)).toBe(CLUSTER_VERSION_MAX)
-    for (const key of written) expect(await cluster.get(store, 'n3', key)).toBeDefined()
+    for (const key of written) expect(await cluster.get(store, 'n3', key)).toBe('x')
   }
 })
 

@@ -84,6 +84,13 @@ test.each([
     'construct$quorate$Entry:',
   ],
   ['a required option', 'interface TestClusterOptions ', BODY, '{ added: 1\n', 'use$quorate_testing$testCluster:'],
+  [
+    'a member of a type derived from a class',
+    'class TestCluster ',
+    BODY,
+    '{ added: 1\n',
+    'construct$quorate_testing$TestStore:',
+  ],
   ['a removed option', 'interface LockOptions ', /readonly owner\?.*/, '', 'members$quorate$LockOptions:'],
   ['a narrower parameter', 'class Mirror ', /has\(key: Key/, 'has(key: string', 'use$quorate$Mirror:'],
   ['an overload that subclasses lack', 'class Client ', / delete\(/, ' delete(id: 1): 1\n$&', 'Client$Subclass'],
