@@ -52,7 +52,7 @@ async function keepPackage(): Promise<void> {
   await pack('types', scratch, ...(await select('package.json', 'dist/**/*.d.ts')))
 }
 
-/** Writes keys with history, a deleted key, leases, a lock, an election, a client session and what later versions added. */
+/** Writes keys with history, a deleted key, leases, a lock, an election, a session, a note and a purged value. */
 async function fill(endpoints: string[]): Promise<void> {
   await using client = new Client({ endpoints, timeoutMs: 60_000 })
   await until('the cluster version is raised', async () => (await client.cluster()).clusterVersion === clusterVersion)

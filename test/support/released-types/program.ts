@@ -40,7 +40,7 @@ function publicExportsOf(directory: string): PublicExport[] {
     const types = conditions.types ?? conditions.default?.types
     if (types === undefined) return []
     const entryPoint = posix.join('quorate', path)
-    return exportsOf(join(directory, types)).map((some) => ({ ...some, entryPoint }))
+    return exportsOf(join(directory, types)).map((some) => Object.assign(some, { entryPoint }))
   })
 }
 

@@ -1,5 +1,5 @@
-// Tests upgrades from 0.3.0 and every later release that has fixtures: a mixed cluster, rollback, finishing the upgrade,
-// and the release's data directories.
+// Tests upgrades from 0.3.0 and every later release that has fixtures: a mixed cluster, rollback, finishing the
+// upgrade, and the release's data directories.
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

@@ -61,7 +61,9 @@ async function compileWith(head: string, pattern: RegExp, replacement: string): 
     if (start === -1) continue
     expect(original.slice(start)).toMatch(pattern)
     await writeFile(file, original.slice(0, start) + original.slice(start).replace(pattern, replacement))
-    return compile('program.mts').finally(() => writeFile(file, original))
+    const errors = await compile('program.mts')
+    await writeFile(file, original)
+    return errors
   }
   throw new Error(`no declaration starts with ${head}`)
 }
