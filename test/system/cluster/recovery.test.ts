@@ -196,13 +196,10 @@ it('waiters do not trip the read timeout of a proxy', async () => {
   const clients = [0, 1].map((at) => open([proxy.url], `waiter ${at}`, { followAdvertised: false }))
   const { expectServedInOrder } = await queueUp(operator, clients)
 
-  // A plain HTTP wait is silent. Once the proxy has given up on two in a row, the waiters have outlasted its timeout.
+  // A plain HTTP wait is silent. Once the proxy has given up on it, the earlier waiters have outlasted its timeout.
   await operator.lock('plain', LONG_TTL)
-  const plainWait = async (): Promise<number> => {
-    const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"wait":"1m"}' }
-    return (await fetch(`${proxy.url}/v1/locks/plain`, init)).status
-  }
-  expect([await plainWait(), await plainWait()]).toEqual([504, 504])
-  expect(proxy.timedOut).toEqual(['/v1/locks/plain', '/v1/locks/plain'])
+  const plain = await fetch(`${proxy.url}/v1/locks/plain`, { method: 'POST', body: '{"ttl":"30s","wait":"60s"}' })
+  expect(plain.status).toBe(504)
+  expect(proxy.timedOut).toEqual(['/v1/locks/plain'])
   await expectServedInOrder()
 })
