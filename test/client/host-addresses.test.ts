@@ -16,6 +16,10 @@ const authority = new CertificateAuthority('Servers')
 
 const NO_LEADER = JSON.stringify({ code: 'NO_LEADER', outcome: 'not-applied', retryable: true })
 
+const STREAM_WITHOUT_LEADER =
+  'HTTP/1.1 200 OK\r\ncontent-type: application/x-ndjson\r\nquorate-node: n2\r\nquorate-term: 1\r\nconnection: close\r\n\r\n' +
+  '{"event":"problem","code":"NO_LEADER","retryable":true}\n'
+
 class Relay {
   readonly address: string
   state: 'up' | 'silent' | 'leaderless' = 'up'
@@ -36,7 +40,8 @@ class Relay {
     const node = connect(this.#nodePort, '127.0.0.1')
     socket.on('data', (bytes) => {
       if (this.state === 'up') node.write(bytes)
-      if (this.state === 'leaderless')
+      else if (this.state === 'leaderless' && bytes.includes('/v1/watch')) socket.end(STREAM_WITHOUT_LEADER)
+      else if (this.state === 'leaderless')
         socket.write(
           `HTTP/1.1 503 No\r\ncontent-type: application/problem+json\r\ncontent-length: ${NO_LEADER.length}\r\n\r\n${NO_LEADER}`,
         )
@@ -135,10 +140,10 @@ test('a keep-alive reaches the next address before the lease is lost', async () 
   expect(lease.signal.aborted).toBe(false)
 })
 
-test('a new watch skips a silent address', async () => {
+test.each(['silent', 'leaderless'] as const)('a new watch skips a %s address', async (state) => {
   const { relays, open } = await serve(2)
   const { revision } = await open().put('key', 'value')
-  relays[0].state = 'silent'
+  relays[0].state = state
   await using watch = open().watch({ key: 'key', revision })
   expect((await watch.next()).value).toMatchObject({ key: 'key' })
 })

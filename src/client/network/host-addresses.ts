@@ -75,12 +75,11 @@ export class HostAddresses {
     let sinceMs = now()
     let silentMs: number = SILENT_MS.response
     return {
-      responded: ({ status }) => {
+      responded: (head) => {
         sinceMs = now()
         silentMs = SILENT_MS.chunk
         if (turn === this.#turn) this.#respondedAtMs = sinceMs
-        // The node has no leader, or is starting or stopping.
-        if (status === 503 && this.#queue.length > 1) this.#giveUp(turn)
+        if (this.#queue.length > 1 && isUnavailable(head)) this.#giveUp(turn)
       },
       awaitChunk: () => void (sinceMs = now()),
       failed: (isConnectFailure) => {
@@ -98,6 +97,10 @@ export class HostAddresses {
     this.#onTurn()
   }
 }
+
+/** Whether the node has no leader, or is starting or stopping. A stream has status 200 even without a leader. */
+const isUnavailable = ({ status, headers }: Pick<TransportResponse, 'status' | 'headers'>): boolean =>
+  status === 503 || (headers['quorate-node'] !== undefined && headers['quorate-leader'] === undefined)
 
 const includes = (list: readonly LookupAddress[], address: string): boolean =>
   list.some((other) => other.address === address)
