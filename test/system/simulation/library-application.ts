@@ -2,13 +2,12 @@
 // automatically renewed leases. Everything that the library reports is checked against the model.
 import { ClientError } from '../../../src/client/values/client-error.ts'
 import type { Client } from '../../../src/client/client.ts'
-import type { WatchEvent, Watcher } from '../../../src/client/index.ts'
+import type { WatchEvent } from '../../../src/client/index.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
 import type { ModelChange } from '../../kv/model-state.ts'
 import type { SimulatedCluster } from './cluster.ts'
 import { simulatedClient } from './library-client.ts'
 import { drawMs } from './links.ts'
-import type { Member } from './member.ts'
 import { SimulatedHttp } from './simulated-http.ts'
 
 const PREFIXES = ['', 'k', 'x'] as const
@@ -22,10 +21,8 @@ export class LibraryApplication {
   readonly #cluster: SimulatedCluster
   readonly #prng: Prng
   readonly #name: string
-  readonly #http: SimulatedHttp
   readonly #client: Client
   readonly #prefix: string
-  #watcher: Watcher | undefined
   /** The next change that the watch must tell of: a revision, and how many of its changes were told. */
   #at: { revision: number; told: number } | undefined
   /** No two writes are of the same words. */
@@ -36,8 +33,7 @@ export class LibraryApplication {
     this.#cluster = cluster
     this.#prng = prng
     this.#name = name
-    this.#http = new SimulatedHttp(cluster, prng.fork('http'))
-    this.#client = simulatedClient(cluster, prng, this.#http)
+    this.#client = simulatedClient(cluster, prng, new SimulatedHttp(cluster, prng.fork('http')))
     this.#prefix = prng.pick(PREFIXES)
   }
 
@@ -49,12 +45,6 @@ export class LibraryApplication {
   /** No new locks and leases. */
   stop(): void {
     this.#isStopped = true
-  }
-
-  /** Restricts the reachable nodes; the watch resumes on one of them. */
-  move(among: readonly Member[]): void {
-    this.#http.reachOnly(among)
-    this.#watcher?.close()
   }
 
   /** The watch has delivered all changes up to here. */
@@ -86,7 +76,7 @@ export class LibraryApplication {
 
   // ---------------------------------------------------------------------------------------------------------- watching
 
-  /** For as long as the world goes on; begins anew where history was compacted, and where it was moved or refused. */
+  /** For as long as the world goes on; begins anew where history was compacted, and where it was refused. */
   async #watch(): Promise<void> {
     const { situations } = this.#cluster
     for (;;) {
@@ -114,7 +104,6 @@ export class LibraryApplication {
     const at = this.#at
     const start = at === undefined ? { initial: true } : { revision: at.revision }
     const watcher = this.#client.watch({ prefix: this.#prefix, timeoutMs: 5_000, ...start })
-    this.#watcher = watcher
     // A watch that resumes at a revision gets all events of that revision again.
     if (at !== undefined) this.#at = { revision: at.revision, told: 0 }
     for await (const event of watcher) {

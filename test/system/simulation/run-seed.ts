@@ -140,7 +140,7 @@ async function runNativeClients(
   await finishUpgrade(cluster, healed)
   const core = await settleMembers(cluster, healed)
   for (const each of [...readers, ...programs]) each.stop()
-  await settle(cluster, core, [...watchers, ...programs], observers)
+  await settle(cluster, core, { watchers, observers, programs })
   if (swarm.load.isLong) await outlive(cluster, workload)
 }
 
@@ -215,18 +215,23 @@ async function settleMembers(cluster: SimulatedCluster, core: readonly Member[])
   return staying()
 }
 
-type Listener = Pick<Watcher, 'move' | 'hasReached' | 'where'>
+interface Listeners {
+  readonly watchers: readonly Watcher[]
+  readonly observers: readonly ElectionObserver[]
+  readonly programs: readonly LibraryApplication[]
+}
 
 /** Leases that are not kept alive expire, and each watch receives every event. */
 async function settle(
   cluster: SimulatedCluster,
   core: readonly Member[],
-  watchers: readonly Listener[],
-  observers: readonly ElectionObserver[],
+  { watchers: direct, observers, programs }: Listeners,
 ): Promise<void> {
   const { world, observer } = cluster
   const { model } = observer.oracle
-  for (const each of [...watchers, ...observers]) each.move(core)
+  // These call one node directly. The client library must leave a partitioned node without help.
+  for (const each of [...direct, ...observers]) each.move(core)
+  const watchers = [...direct, ...programs]
   if (!(await world.run(EXPIRE_WITHIN_MS, () => model.state.leases.size === 0)))
     world.violate(
       `leases did not expire within ${EXPIRE_WITHIN_MS} simulated ms: ${[...model.state.leases.keys()].join(' ')}`,

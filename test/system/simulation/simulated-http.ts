@@ -26,23 +26,15 @@ export class SimulatedHttp implements Transport {
   readonly #cluster: SimulatedCluster
   readonly #prng: Prng
   readonly #servers = new WeakMap<QuorateNode, MemoryServer>()
-  /** Only these are within reach. Undefined: all members. */
-  #among: readonly Member[] | undefined
 
   constructor(cluster: SimulatedCluster, prng: Prng) {
     this.#cluster = cluster
     this.#prng = prng
   }
 
-  /** Restricts the reachable nodes. Streams from the others have to be ended by their readers. */
-  reachOnly(among: readonly Member[]): void {
-    this.#among = among
-  }
-
   /** While a member is replaced, the lost one and the new one have the same name. */
   #memberAt(endpoint: string): Member | undefined {
-    const among = this.#among ?? this.#cluster.members
-    return among.findLast(({ name }) => `http://${name}` === endpoint)
+    return this.#cluster.members.findLast(({ name }) => `http://${name}` === endpoint)
   }
 
   #serverOf({ name }: Member, host: Host, node: QuorateNode): MemoryServer {
