@@ -149,8 +149,8 @@ export class ClientNetwork {
   }
 }
 
-const nodeAt = (endpoint: string): string => new URL(endpoint).hostname.split('.', 1)[0]!
-export const portOf = (endpoint: string): number => Number(new URL(endpoint).port || MAIN_PORT)
+const nodeAt = (endpoint: string): string => endpoint.slice(endpoint.indexOf('//') + 2, endpoint.indexOf('.'))
+export const portOf = (endpoint: string): number => Number(/:(\d+)$/.exec(endpoint)?.[1] ?? MAIN_PORT)
 const offsetAt = (endpoint: string): number => portOf(endpoint) - MAIN_PORT
 
 /** Adapts the cluster's clock for a client. Only the timers of calls in progress keep the process alive. */
@@ -169,15 +169,19 @@ function clientClock(clock: VirtualClock, link: ClientLink): ClientClock {
   }
 }
 
-/** The batch operations and the routes of each kind of call. Session requests and reads belong to none. */
+/** The batch operations and the routes of each kind of call. Session requests belong to none. */
 const CALLS: Readonly<Record<LostCall, { readonly ops: readonly string[]; readonly route: RegExp }>> = {
   write: { ops: ['put', 'delete', 'delete-range', 'add', 'append', 'txn'], route: /^\/v1\/(?:kv|txn)/ },
   lock: { ops: ['lock', 'unlock', 'proclaim'], route: /^\/v1\/(?:locks|elections)/ },
   lease: { ops: ['lease-grant', 'lease-keep-alive', 'lease-revoke'], route: /^\/v1\/leases/ },
 }
 
+/** The only read that counts: a waiter learns from it that it holds the lock. */
+const TURN_POLL = /[?&]lease=/
+
 function isCall(call: LostCall, { path, method, body }: TransportRequest): boolean {
   const { ops, route } = CALLS[call]
-  if (!path.startsWith('/v1/batch')) return method !== 'GET' && route.test(path)
+  if (!path.startsWith('/v1/batch'))
+    return route.test(path) && (method !== 'GET' || (call === 'lock' && TURN_POLL.test(path)))
   return decodeBatchRequest(Buffer.from(body ?? [])).some(({ op }) => ops.includes(op))
 }

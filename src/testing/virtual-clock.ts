@@ -115,7 +115,7 @@ export class VirtualClock {
   }
 
   after(delayMs: number, callback: () => void, options: VirtualTimerOptions = {}): Timer {
-    const scheduled = { ...options, atMs: this.#nowMs + Math.max(0, delayMs), order: this.#order++, callback }
+    const scheduled = { atMs: this.#nowMs + Math.max(0, delayMs), order: this.#order++, callback, ...options }
     if (this.#isClosed && scheduled.isAwaited !== true) return { cancel: () => {} }
     this.#timers.splice(this.#indexOf(scheduled), 0, scheduled)
     if (scheduled.isAwaited === true && ++this.#awaited === 1) this.#poll?.timer.ref()

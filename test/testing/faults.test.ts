@@ -157,6 +157,21 @@ test.each([
   expect(await client.leases()).toHaveLength(4)
 })
 
+test('drops the response that tells a waiter that it holds the lock', async () => {
+  await using cluster = await startCluster(1)
+  const [holder, waiter] = [cluster.client(), cluster.client()]
+  const { token } = await holder.lock('a')
+  let lock
+  void waiter.lock('a').then((granted) => (lock = granted))
+  await cluster.settled()
+  cluster.loseNextAnswer('lock')
+  await holder.revokeLease((await holder.lockInfo('a')).holder.lease)
+  await cluster.settled()
+  expect(lock).toBeUndefined()
+  await cluster.advance('1s')
+  expect(lock.token).toBeGreaterThan(token)
+})
+
 test('drops the response to a lease call of the client', async () => {
   await using cluster = await startCluster(1)
   const client = cluster.client()
