@@ -32,6 +32,7 @@ const ISOLATED =
           'cli',
           'server/embed',
           'server/etcd',
+          'system/recovery',
           'system/simulation',
           'system/crash-sweep',
           'testing',

@@ -1,0 +1,172 @@
+// The objects that hold something in the store: leases, registrations, locks, leadership, permits and read-write locks.
+import { ClientError } from '../../../src/client/index.ts'
+import type { Leadership } from '../../../src/client/index.ts'
+import type { Application } from './application.ts'
+import { ELECTION } from './referee.ts'
+
+export const MEMBERS = 'members/'
+export const LOCK = 'mutex'
+const PERMITS = 2
+
+/** What an application has acquired. */
+export interface Grant {
+  readonly signal: AbortSignal
+  readonly token?: number
+}
+
+/** Checks that a resource never has more holders than it allows. A grant counts until its signal is aborted. */
+class Exclusion {
+  readonly #capacity: number
+  #holders: { readonly name: string; readonly grant: Grant; readonly weight: number }[] = []
+  #token = 0
+
+  constructor(capacity: number) {
+    this.#capacity = capacity
+  }
+
+  enter(app: Application, kind: string, grant: Grant, weight: number): void {
+    app.world.note('granted', app.name, kind, grant.token ?? '')
+    this.#holders = [...this.#holders, { name: app.name, grant, weight }].filter((one) => !one.grant.signal.aborted)
+    if (this.#holders.reduce((sum, one) => sum + one.weight, 0) > this.#capacity)
+      app.violate(`shares its ${kind}: the holders are ${this.#holders.map(({ name }) => name).join(', ')}`)
+    if (grant.token === undefined) return
+    if (grant.token <= this.#token) app.violate(`got token ${grant.token} for its ${kind} after ${this.#token}`)
+    this.#token = grant.token
+  }
+}
+
+/** A writer counts as this many readers. */
+const READERS_MAX = 1_000
+
+/** The resources for which all applications of a run compete. */
+export const newResources = () => ({
+  lock: new Exclusion(1),
+  election: new Exclusion(1),
+  semaphore: new Exclusion(PERMITS),
+  readWrite: new Exclusion(READERS_MAX),
+  // These belong to the recipes.
+  cron: new Exclusion(1),
+  accounts: new Exclusion(1),
+  daysDone: new Set<string>(),
+  candidacies: [] as { readonly isLeader: boolean }[],
+})
+export type Resources = ReturnType<typeof newResources>
+
+/** A dead holder blocks the others for its TTL, so the TTLs are well below the time that recovery may take. */
+const optionsOf = (app: Application) => ({ ttlMs: app.prng.pick([4_000, 6_000, 9_000]), signal: app.signal })
+
+/** Returns a function that holds a grant for a while. The object has recovered once it is granted after the faults. */
+function holding(app: Application, kind: string, exclusion: Exclusion) {
+  const { world, prng } = app
+  let grantedAtMs = -1
+  app.probes.set(kind, () => (grantedAtMs >= world.lastFaultMs ? undefined : 'is still waiting'))
+  return async (grant: Grant, weight = 1): Promise<void> => {
+    exclusion.enter(app, kind, grant, weight)
+    grantedAtMs = world.nowMs
+    // During the faults, some grants last long enough for the waiters to renew their entries.
+    let turns = prng.chance(1, 3) ? prng.between(10, 40) : 1
+    do await app.sleep(prng.between(100, 500), grant.signal)
+    while (--turns > 0 && !world.calm.aborted && app.isRunning && !grant.signal.aborted)
+  }
+}
+
+interface Contest<G> {
+  readonly exclusion: Exclusion
+  readonly weight?: number
+  acquire(options: ReturnType<typeof optionsOf>): Promise<G>
+  release(grant: G): Promise<void>
+}
+
+/** Acquires, holds and releases in a loop. A wait outlasts any outage, so it ends only if it is aborted. */
+function contend<G extends Grant>(app: Application, kind: string, contest: Contest<G>): void {
+  const hold = holding(app, kind, contest.exclusion)
+  const acquire = async (): Promise<G | undefined> => {
+    const impatience = new AbortController()
+    const signal = AbortSignal.any([app.signal, impatience.signal])
+    // With a delay of 0, the abort is concurrent with the request and its grant.
+    if (!app.world.calm.aborted && app.prng.chance(1, 4))
+      void app.sleep(app.prng.pick([0, app.prng.below(8_000)])).then(() => impatience.abort())
+    try {
+      return await contest.acquire({ ...optionsOf(app), ...app.reporting(kind), signal })
+    } catch (error) {
+      if (error instanceof ClientError && error.code === 'ABORTED' && impatience.signal.aborted) return undefined
+      throw error
+    }
+  }
+  app.loop(kind, async () => {
+    const grant = await acquire()
+    if (grant === undefined) return
+    const grantedAtMs = app.world.nowMs
+    await hold(grant, contest.weight)
+    await app.attempt(kind, () => contest.release(grant))
+    // Once it has been granted after the faults, it only has to keep working, which needs fewer rounds.
+    await app.sleep(grantedAtMs >= app.world.lastFaultMs ? 8_000 : app.prng.below(2_000))
+  })
+}
+
+const release = (grant: { release(): Promise<void> }): Promise<void> => grant.release()
+
+function contenders(app: Application, resources: Resources): void {
+  const { client, name } = app
+  const [semaphore, readWrite] = [client.semaphore('permits', PERMITS), client.readWriteLock('document')]
+  contend(app, 'lock', { exclusion: resources.lock, acquire: (options) => client.lock(LOCK, options), release })
+  contend(app, 'campaign', {
+    exclusion: resources.election,
+    acquire: (options) => client.election(ELECTION).campaign(name, options),
+    release: (leadership) => leadership.resign(),
+  })
+  contend(app, 'semaphore', {
+    exclusion: resources.semaphore,
+    acquire: (options) => semaphore.acquire(options),
+    release,
+  })
+  const isWriter = app.prng.chance(1, 2)
+  contend(app, 'read-write lock', {
+    exclusion: resources.readWrite,
+    weight: isWriter ? READERS_MAX : 1,
+    acquire: (options) => (isWriter ? readWrite.write(options) : readWrite.read(options)),
+    release,
+  })
+}
+
+function lease(app: Application): void {
+  app.probes.set('lease', () => 'is not granted')
+  app.loop('lease', async () => {
+    const held = await app.attempt('lease', () => app.client.lease(optionsOf(app)))
+    if (held === undefined) return
+    app.probes.set('lease', ({ leases }) => {
+      if (held.signal.aborted) return 'is lost'
+      if (!leases.includes(held.id)) app.violate(`was not told that its lease ${held.id} has expired`)
+      return undefined
+    })
+    await app.sleep(Infinity, held.signal)
+    if (!app.isRunning) await app.attempt('lease', () => held.revoke())
+  })
+}
+
+function registration(app: Application): void {
+  const key = MEMBERS + app.name
+  const registered = app.client.keepRegistered(key, 'up', { ...optionsOf(app), ...app.reporting('registration') })
+  app.onClose(() => registered.close())
+  app.probes.set('registration', ({ values }) => {
+    if (!values.has(key)) return 'has no key'
+    return registered.isRegistered ? undefined : 'does not know that it is registered'
+  })
+  app.expectReport('registration', () => registered.isRegistered)
+  app.run('registration', () => registered.ready)
+}
+
+function lead(app: Application, { election }: Resources): void {
+  const hold = holding(app, 'lead', election)
+  const options = { ...optionsOf(app), ...app.reporting('lead') }
+  const work = (leadership: Leadership): void =>
+    app.run('lead', async () => {
+      await hold(leadership)
+      if (app.isRunning && !leadership.signal.aborted) await app.attempt('lead', () => leadership.resign())
+    })
+  const leading = app.client.election(ELECTION).lead(app.name, work, options)
+  app.onClose(() => leading.close())
+  app.expectReport('lead', () => leading.isLeader)
+}
+
+export const HOLDERS = [contenders, lease, registration, lead]

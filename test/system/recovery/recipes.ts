@@ -1,0 +1,134 @@
+// Runs the recipes of docs/recipes.md in an application. Their code is read from the page, so it is tested as copied.
+import { runInThisContext } from 'node:vm'
+import { transformSync } from 'esbuild'
+import { ClientError, op, when } from '../../../src/client/index.ts'
+import { assert } from '../../../src/lib/assert.ts'
+import { blocksOf, sectionOf } from '../../support/docs/page.ts'
+import type { Application } from './application.ts'
+import type { Resources } from './holders.ts'
+import { JOBS, PRICE, TIMEOUT, differenceFrom } from './referee.ts'
+
+export const SERVICES = 'services/web/'
+/** The window of the rate limiter, and so the TTL of its leases. */
+export const WINDOW_MS = 1_000
+
+/**
+ * Compiles a block of a section into a function that runs it for an application, and resolves with the bindings in
+ * `names`. `select` removes what only demonstrates the recipe.
+ */
+function recipe(anchor: string, names: string, select = (text: string): string => text, block = 0) {
+  const { text } = blocksOf(sectionOf('docs/recipes.md', `#${anchor}`))[block]!
+  const source = `(async ({ client, ClientError, op, when, console, instance }) => {\n${select(text)}\nreturn { ${names} } })`
+  const run = runInThisContext(transformSync(source, { loader: 'ts' }).code)
+  return ({ client, name }: Application) =>
+    run({ client, ClientError, op, when, console: { log() {} }, instance: name })
+}
+
+const functionsOf = (text: string): string => text.match(/^async function [\s\S]*?^\}$/gm)!.join('\n')
+
+/** Gives each application its own key, and leaves the shutdown to the test. */
+function perInstance(text: string): string {
+  const [key, shutdown] = [`'${SERVICES}1'`, 'await registration.close()']
+  assert(text.includes(key) && text.includes(shutdown), 'the registry recipe has changed: adapt this function')
+  return text.replaceAll(key, `'${SERVICES}' + instance`).replace(shutdown, '')
+}
+
+const RECIPES = {
+  settings: recipe('live-settings', 'settings'),
+  cron: recipe('run-a-cron-job-on-one-machine', 'daily', functionsOf),
+  election: recipe('leader-election', 'candidacy'),
+  following: recipe('leader-election', '', undefined, 1),
+  limiter: recipe('rate-limiter', 'isAllowed', functionsOf),
+  registry: recipe('service-registry', 'registration, services', perInstance),
+  queue: recipe('work-queue', 'work', functionsOf),
+  cache: recipe('cache-invalidation', 'cache, prices'),
+  redlock: recipe('migrating-from-redlock', 'using', functionsOf),
+}
+
+/** Runs a recipe that opens objects. They take no signal, so they are closed whenever the client stays open. */
+function keepOpen(app: Application, kind: string, open: () => Promise<readonly { close(): Promise<void> }[]>): void {
+  app.probes.set(kind, () => 'has not started')
+  app.run(kind, async () => {
+    const objects = await open()
+    await app.sleep(Infinity)
+    if (app.signal.aborted) await Promise.all(objects.map((object) => object.close()))
+  })
+}
+
+/** Calls a recipe's function periodically. It must never throw, and must complete a call after the faults. */
+function callOften(app: Application, kind: string, call: () => Promise<unknown>): void {
+  const { world } = app
+  let hasRecovered = false
+  app.probes.set(kind, () => (hasRecovered ? undefined : 'has not completed a call'))
+  app.loop(kind, async () => {
+    await call()
+    hasRecovered = world.calm.aborted
+    await app.sleep(hasRecovered ? 8_000 : 2_000)
+  })
+}
+
+function longLived(app: Application, { candidacies }: Resources): void {
+  keepOpen(app, 'settings recipe', async () => {
+    const { settings } = await RECIPES.settings(app)
+    app.probes.set('settings recipe', ({ values }) =>
+      String(settings.values.timeout) === values.get(TIMEOUT) ? undefined : `is at ${settings.values.timeout}`,
+    )
+    return [settings]
+  })
+  keepOpen(app, 'election recipe', async () => {
+    const { candidacy } = await RECIPES.election(app)
+    candidacies.push(candidacy)
+    await RECIPES.following(app)
+    app.probes.set('election recipe', () => {
+      const leaders = candidacies.filter(({ isLeader }) => isLeader).length
+      if (leaders > 1) app.violate(`sees ${leaders} leaders in the election recipe`)
+      return leaders === 0 ? 'has no leader' : undefined
+    })
+    return [candidacy]
+  })
+  keepOpen(app, 'registry recipe', async () => {
+    const { registration, services } = await RECIPES.registry(app)
+    app.probes.set('registry recipe', (state) =>
+      services.has(SERVICES + app.name) ? differenceFrom(state, SERVICES, services) : 'does not list itself',
+    )
+    return [registration, services]
+  })
+  keepOpen(app, 'cache recipe', async () => {
+    const { cache, prices } = await RECIPES.cache(app)
+    // The price changes between any two checks, which must evict what the earlier one cached.
+    app.probes.set('cache recipe', ({ values }) => {
+      const isStale = cache.has(PRICE) && cache.get(PRICE) !== values.get(PRICE)
+      if (!isStale) cache.set(PRICE, values.get(PRICE))
+      return isStale ? 'has a stale price' : undefined
+    })
+    return [prices]
+  })
+}
+
+function periodic(app: Application, { cron, accounts, daysDone }: Resources): void {
+  const { world } = app
+  callOften(app, 'cron recipe', async () => {
+    const { daily } = await RECIPES.cron(app)
+    const day = String(Math.floor(world.nowMs / 3_000))
+    await daily('report', day, async (lock) => {
+      cron.enter(app, 'cron job', lock, 1)
+      if (daysDone.has(day) && !lock.signal.aborted) app.violate(`repeats the cron job of day ${day}`)
+      await app.sleep(200)
+    })
+    daysDone.add(day)
+  })
+  callOften(app, 'limiter recipe', async () => (await RECIPES.limiter(app)).isAllowed('anna', 2, WINDOW_MS))
+  callOften(app, 'redlock recipe', async () =>
+    (await RECIPES.redlock(app)).using(['account/b', 'account/a'], 5_000, async (signal) => {
+      accounts.enter(app, 'accounts', { signal }, 1)
+      await app.sleep(200)
+    }),
+  )
+  app.probes.set('queue recipe', (state) => differenceFrom(state, JOBS, []))
+  app.loop('queue recipe', async () => {
+    await (await RECIPES.queue(app)).work((job) => app.sleep(200).then(() => job))
+    await app.sleep(1_000)
+  })
+}
+
+export const RECIPE_USERS = [longLived, periodic]

@@ -1,0 +1,28 @@
+// Runs the recovery campaign. SEED=17 selects one seed, RECOVERY_SEEDS=300 runs that many, and RECOVERY_TRACE=1 prints
+// every event.
+import { env, stdout } from 'node:process'
+import { afterAll, expect, test } from 'vitest'
+import { runSeed } from './run-seed.ts'
+
+const COUNT = Number(env['RECOVERY_SEEDS'] ?? 6)
+const SEEDS = env['SEED'] === undefined ? Array.from({ length: COUNT }, (_, at) => String(at + 1)) : [env['SEED']]
+const print = (line: string): void => void stdout.write(`${line}\n`)
+
+const worst = new Map<string, { ms: number; seed: string }>()
+
+test.each(SEEDS)('every object recovers and closes in seed %s', async (seed) => {
+  const { violations, recoveryMs } = await runSeed(seed, env['RECOVERY_TRACE'] === undefined ? undefined : print)
+  for (const [kind, ms] of recoveryMs) if (ms > (worst.get(kind)?.ms ?? -1)) worst.set(kind, { ms, seed })
+  expect(violations, `replay with SEED=${seed} RECOVERY_TRACE=1`).toEqual([])
+})
+
+test('a seed replays exactly', async () => {
+  const first = await runSeed(SEEDS[0]!)
+  expect((await runSeed(SEEDS[0]!)).hash).toBe(first.hash)
+})
+
+afterAll(() => {
+  if (env['RECOVERY_SEEDS'] === undefined) return
+  for (const [kind, { ms, seed }] of worst)
+    print(`${kind.padEnd(20)} ${(ms / 1_000).toFixed(1).padStart(5)} s  seed ${seed}`)
+})
