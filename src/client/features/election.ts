@@ -18,6 +18,11 @@ import { retryTransient, retryUntilTimeout, Supervisor } from '../network/superv
 
 export type CampaignOptions = LockOptions
 
+export interface ObserveOptions extends RecoveryOptions {
+  /** If true and the cluster is unavailable at startup, the observer waits instead of throwing after `timeoutMs`. */
+  readonly waitForCluster?: boolean | undefined
+}
+
 /** An election, identified by its name. */
 export class Election {
   readonly name: Key
@@ -63,7 +68,7 @@ export class Election {
    * consumer receives only the latest state. The iterator survives node failures and never goes back to an earlier
    * leader.
    */
-  async *observe(options: RecoveryOptions = {}): AsyncGenerator<Leader | undefined, void> {
+  async *observe(options: ObserveOptions = {}): AsyncGenerator<Leader | undefined, void> {
     checkOptions(options, ALLOWED.observe)
     const subject = `the observer of the election ${JSON.stringify(keyText(this.name))}`
     const supervisor = new Supervisor(this.#core, { ...options, name: 'observe', subject })
@@ -86,7 +91,8 @@ export class Election {
       }
       throw streamEnded()
     }
-    yield* supervisor.stream(attempt, (failure) => (hasYielded ? retryTransient : retryUntilTimeout)(failure))
+    const whileOpening = options.waitForCluster === true ? retryTransient : retryUntilTimeout
+    yield* supervisor.stream(attempt, (failure) => (hasYielded ? retryTransient : whileOpening)(failure))
   }
 }
 

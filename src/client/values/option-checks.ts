@@ -59,7 +59,7 @@ export const ALLOWED = {
   lease: new Set<string>([...CALL, 'ttlMs']),
   watch: new Set<string>([...RANGE, 'key', 'revision', 'initial', 'prev', ...RECOVERY]),
   mirror: new Set<string>([...RECOVERY, 'waitForCluster', 'keysOnly']),
-  observe: new Set<string>(RECOVERY),
+  observe: new Set<string>([...RECOVERY, 'waitForCluster']),
   settings: new Set<string>([...RECOVERY, 'ignoreUnknownKeys', 'fallbackToDefaults']),
   lock: new Set<string>([...RECOVERY, 'ttlMs', 'waitMs', 'owner']),
   line: new Set<string>([...RECOVERY, 'ttlMs']),
