@@ -188,6 +188,15 @@ test('a name that moves away from a silent address is resolved again', async () 
   await client.version()
 })
 
+test('idle connections to an IP address are replaced when one of them is silent', async () => {
+  const { relays, url, open } = await serve(1)
+  const client = open({ endpoints: url.replace(NAME, relays[0].address) })
+  await inParallel(client)
+  for (const socket of relays[0].sockets) socket.removeAllListeners('data')
+  await expect(client.version(undefined, { timeoutMs: 500 })).rejects.toMatchObject({ code: 'TIMEOUT' })
+  await client.version()
+})
+
 test('connections are kept while the name cannot be resolved', async () => {
   const { name, open } = await serve(2)
   const client = open()

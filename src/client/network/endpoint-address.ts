@@ -50,3 +50,6 @@ function readEndpoint(text: string): { readonly url: string } | { readonly fault
   if (/[?#]/.test(trimmed)) return { fault: `it contains ? or #; ${EXPECTED}` }
   return { url: url.origin + url.pathname.replace(/\/+$/, '') }
 }
+
+/** Whether the host is an IP address. A name may stand for several nodes. */
+export const isLiteralAddress = (origin: string): boolean => /^https?:\/\/(?:\[|[\d.]+(?::|$))/.test(origin)

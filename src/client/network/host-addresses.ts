@@ -4,6 +4,7 @@
 import dns from 'node:dns'
 import type { LookupAddress } from 'node:dns'
 import type { LookupFunction, Socket } from 'node:net'
+import { isLiteralAddress } from './endpoint-address.ts'
 import { now } from './real-timers.ts'
 import type { TransportRequest, TransportResponse } from './transport.ts'
 
@@ -68,9 +69,9 @@ export class HostAddresses {
   }
 
   /** Call this when a request is handed to a connection pool. */
-  begin({ cancellation, onAddressCount }: TransportRequest): AddressReport {
+  begin({ endpoint, cancellation, onAddressCount }: TransportRequest): AddressReport {
     if (this.#queue.length > 0) onAddressCount?.(this.#queue.length)
-    else if (onAddressCount !== undefined) this.#countListeners.push(onAddressCount)
+    else if (onAddressCount !== undefined && !isLiteralAddress(endpoint)) this.#countListeners.push(onAddressCount)
     const turn = this.#turn
     let sinceMs = now()
     let silentMs: number = SILENT_MS.response

@@ -12,6 +12,7 @@ import { messageOf, warn } from '../values/warning.ts'
 import { failureOf } from './call.ts'
 import type { CallContext } from './call.ts'
 import type { CallHost } from './call-host.ts'
+import { isLiteralAddress } from './endpoint-address.ts'
 import type { Endpoint } from './endpoints.ts'
 import { pause } from './pause.ts'
 import { ResponseError } from './responses.ts'
@@ -154,7 +155,8 @@ export class Supervisor {
     // The time to open may be limited to `timeoutMs`, so a long attempt does not cross that point.
     const openingMs = this.#hasBeenLive ? 0 : this.#sinceMs + timeoutMs - context.clock.now()
     const longMs = openingMs > 0 ? Math.max(shortMs, openingMs) : timeoutMs
-    const isPatient = context.endpoints.all.length === 1 || this.#pauses > 0
+    const { all } = context.endpoints
+    const isPatient = (all.length === 1 && isLiteralAddress(all[0]!.origin)) || this.#pauses > 0
     return Math.max(1, Math.min(isPatient ? longMs : shortMs, timeoutMs, RECOVERY.attemptMsMax, this.#leftMs))
   }
 

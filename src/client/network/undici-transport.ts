@@ -4,9 +4,8 @@
 // The transport enforces the connection limit and queues excess requests itself, so it knows which requests were
 // definitely not sent.
 //
-// If a host name has several addresses, the transport tells HostAddresses which requests got no response, and replaces
-// its connections when that class moves on to the next address.
-import { isIP } from 'node:net'
+// The transport tells HostAddresses which requests got no response, and replaces its connections when that class gives
+// an address up. Otherwise each retry could pick another idle connection that a firewall has silently dropped.
 import type { Socket } from 'node:net'
 import { buildConnector, errors, Pool } from 'undici'
 import type { Dispatcher } from 'undici'
@@ -78,8 +77,7 @@ interface PoolTarget {
   readonly origin: string
   readonly tls: ClientTls
   readonly connect: Connect
-  /** Undefined if the host is an IP address. */
-  readonly addresses: HostAddresses | undefined
+  readonly addresses: HostAddresses
 }
 
 /** The connection pools for one endpoint. */
@@ -95,10 +93,7 @@ class EndpointPools {
   #background: SocketPool | undefined
 
   constructor(origin: string, tls: ClientTls) {
-    const isName = isIP(new URL(origin).hostname.replaceAll(/[[\]]/g, '')) === 0
-    const addresses = isName
-      ? new HostAddresses(() => this.#all.forEach((pool) => pool.replaceConnections()))
-      : undefined
+    const addresses = new HostAddresses(() => this.#all.forEach((pool) => pool.replaceConnections()))
     this.#target = { origin, tls, connect: connector(tls, addresses), addresses }
     const limits = { max: LIMITS.connectionsMax, maxResponseSize: LIMITS.responseBytesMax }
     this.batches = new SocketPool(this.#target, limits)
@@ -132,10 +127,9 @@ class EndpointPools {
   }
 }
 
-const connector = (tls: ClientTls, addresses: HostAddresses | undefined): Connect =>
+const connector = (tls: ClientTls, addresses: HostAddresses): Connect =>
   tls.connector((secureContext) => {
     const options = { timeout: LIMITS.connectMsMax, ...(secureContext && { secureContext }) }
-    if (addresses === undefined) return buildConnector(options)
     // The connector returns its socket, although its type omits that. The callback would not reveal the address of a
     // node that never completes the TLS handshake.
     const connect = buildConnector({ ...options, lookup: addresses.lookup }) as (...args: Parameters<Connect>) => Socket
@@ -191,14 +185,14 @@ class SocketPool {
     const pool = this.#currentPool()
     const connects = this.#connects
     const wasConnected = pool.stats.connected > 0
-    const report = this.#target.addresses?.begin(request)
+    const report = this.#target.addresses.begin(request)
     try {
       const response = await this.#exchange(pool, request)
-      report?.responded(response)
+      report.responded(response)
       return response
     } catch (error) {
       const isConnectFailure = this.#isConnectFailure(error)
-      report?.failed(isConnectFailure)
+      report.failed(isConnectFailure)
       throw transportError(error, isConnectFailure || (!wasConnected && this.#connects === connects), request.endpoint)
     }
   }
@@ -214,7 +208,7 @@ class SocketPool {
     cancellation.onCancel = () => controller.abort()
     if (cancellation.isCancelled) controller.abort()
     const { signal } = controller
-    const report = this.#target.addresses?.begin(request)
+    const report = this.#target.addresses.begin(request)
     try {
       const opening = this.#currentPool().request({ method, path, headers, body: body ?? null, signal })
       const response = await orAborted(opening, signal)
@@ -225,11 +219,11 @@ class SocketPool {
       const { statusCode: status, headers: responseHeaders } = response
       const chunks = chunksOf(stream, endpoint, report)
       const opened = { status, headers: responseHeaders, body: chunks, close: () => void stream.destroy() }
-      report?.responded(opened)
+      report.responded(opened)
       return opened
     } catch (error) {
       const isConnectFailure = this.#isConnectFailure(error)
-      report?.failed(isConnectFailure)
+      report.failed(isConnectFailure)
       throw transportError(error, isConnectFailure, endpoint)
     } finally {
       this.#openingStreams.release()
@@ -387,15 +381,15 @@ const ignore = (): void => {}
 async function* chunksOf(
   stream: AsyncIterable<Uint8Array>,
   endpoint: string,
-  report: AddressReport | undefined,
+  report: AddressReport,
 ): AsyncGenerator<Uint8Array> {
   try {
     for await (const chunk of stream) {
       yield chunk
-      report?.awaitChunk()
+      report.awaitChunk()
     }
   } catch (error) {
-    report?.failed(false)
+    report.failed(false)
     throw transportError(error, false, endpoint)
   }
 }
