@@ -5,13 +5,15 @@ import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { Prng } from '../../lib/prng.ts'
 import type { SlotHolder } from '../../lib/transient.ts'
 import type { AbortListeners } from './abort-listeners.ts'
+import { AttemptTimer } from './attempt-timer.ts'
+import type { AttemptBudget } from './attempt-timer.ts'
 import { ResponseError, nodeHeaders, storeRevision } from './responses.ts'
 import type { AttemptFailure } from './responses.ts'
 import { ClientError, isRetryableClientCode } from '../values/client-error.ts'
 import type { Endpoint, Endpoints } from './endpoints.ts'
 import type { ClientRequest } from './requests.ts'
 import { decide, isEndpointDown, backoffMs } from './retry-policy.ts'
-import { Cancellation, TransportError } from './transport.ts'
+import { TransportError } from './transport.ts'
 import type { ClientClock, Transport, TransportResponse } from './transport.ts'
 
 /** State shared by all calls of a client. */
@@ -60,9 +62,6 @@ const ATTEMPT = {
    */
   marginMsMax: 250,
 } as const
-
-/** The number of addresses of each endpoint's host name, as last reported by the transport. */
-const addressCounts = new WeakMap<Endpoint, number>()
 
 interface FailedAttempt {
   readonly endpoint: Endpoint
@@ -175,29 +174,12 @@ export class Call<T> implements SlotHolder {
   async #attempt(endpoint: Endpoint): Promise<{ value: T } | FailedAttempt> {
     const { transport, clock, endpoints } = this.#context
     const { method, headers, isApart } = this.#request
-    const cancellation = new Cancellation()
-    let isTimedOut = false
-    const onTimeout = (): void => {
-      isTimedOut = true
-      this.#timeouts++
-      cancellation.cancel()
-    }
-    let budgetMs = this.#attemptBudgetMs(endpoint)
-    let timer: { cancel(): void } | undefined = clock.after(budgetMs, onTimeout)
-    const hadAlternative = this.#hasAlternative(endpoint)
-    // The first request to a host name learns only after it has started that there are other addresses to try.
-    const onAddressCount = (count: number): void => {
-      addressCounts.set(endpoint, count)
-      if (timer === undefined || hadAlternative || !this.#hasAlternative(endpoint)) return
-      timer.cancel()
-      budgetMs = this.#attemptBudgetMs(endpoint)
-      timer = clock.after(budgetMs, onTimeout)
-    }
-    // V8 allocates a closure that is assigned to a property in the old generation, and this scope refers to the call.
-    this.#interrupt = cancellation.cancel.bind(cancellation)
+    const timer = new AttemptTimer(clock, endpoint, this.#attemptBudget())
+    const { cancellation, onAddressCount } = timer
+    this.#interrupt = () => cancellation.cancel()
     this.#attempts++
     try {
-      const path = endpoint.basePath + this.#target(budgetMs)
+      const path = endpoint.basePath + this.#target(timer.budgetMs)
       const body = this.#request.body?.()
       const isAnonymous = path === `${endpoint.basePath}/version`
       const { origin } = endpoint
@@ -221,36 +203,37 @@ export class Call<T> implements SlotHolder {
       if (isProbe !== true) endpoints.up(endpoint)
       return { value }
     } catch (error) {
+      const { isTimedOut, budgetMs } = timer
+      if (isTimedOut) this.#timeouts++
       const failure = failureOf(error, isTimedOut ? budgetMs : undefined)
       // Cancellation by the caller says nothing about the endpoint's health.
       if (this.#interruption === undefined) this.#updateEndpointHealth(endpoint, failure)
       this.#request.onFailure?.(failure)
       return { endpoint, failure, isCutOffUnsent: isTimedOut && failure.kind === 'not-sent' }
     } finally {
-      timer.cancel()
-      timer = undefined
+      timer.stop()
     }
   }
 
-  /**
-   * Returns whether a retry could reach another node. The last untried address of a name gets all the remaining time,
-   * because the request may just be slow, and the addresses may belong to one node, like those of `localhost`.
-   * Keep-alives are never slow, so they continue to alternate.
-   */
-  #hasAlternative(endpoint: Endpoint): boolean {
-    const { only, isProbe } = this.#settings
-    if (only !== undefined) return false
-    if (this.#context.endpoints.all.length > 1) return true
-    const silent = this.#request.isApart === true ? 0 : this.#timeouts
-    return isProbe !== true && (addressCounts.get(endpoint) ?? 1) - silent > 1
+  #attemptBudget(): AttemptBudget {
+    const leftMs = Math.max(1, this.#deadlineMs - this.#context.clock.now())
+    const third = this.#settings.timeoutMs / 3
+    const shareMs = Math.min(leftMs, Math.max(ATTEMPT.readMsMin, Math.min(ATTEMPT.readMsMax, third)))
+    return { leftMs, shareMs, addressesMin: this.#addressesForRetry() }
   }
 
-  #attemptBudgetMs(endpoint: Endpoint): number {
-    const leftMs = Math.max(1, this.#deadlineMs - this.#context.clock.now())
-    const { kind } = this.#request
-    if (kind === 'write' || kind === 'admin' || !this.#hasAlternative(endpoint)) return leftMs
-    const third = this.#settings.timeoutMs / 3
-    return Math.min(leftMs, Math.max(ATTEMPT.readMsMin, Math.min(ATTEMPT.readMsMax, third)))
+  /**
+   * Returns how many addresses the endpoint needs for a retry to reach another node. The last untried address gets all
+   * the remaining time, because the request may just be slow, and the addresses may belong to one node, like those of
+   * `localhost`. Keep-alives are never slow, so they continue to alternate.
+   */
+  #addressesForRetry(): number {
+    const { kind, isApart } = this.#request
+    const { only, isProbe } = this.#settings
+    if (kind === 'write' || kind === 'admin' || only !== undefined) return Infinity
+    if (this.#context.endpoints.all.length > 1) return 1
+    if (isProbe === true) return Infinity
+    return isApart === true ? 2 : this.#timeouts + 2
   }
 
   #target(budgetMs: number): string {
