@@ -38,6 +38,9 @@ export const RETAINED_DELETIONS_VERSION = 6
 /** Enables the catalog of stores. */
 export const STORES_VERSION = 6
 
+/** Enables layout 2 of backups, which releases up to 0.4.0 reject. */
+export const BACKUP_LAYOUT_VERSION = 7
+
 /** Enables lock waiters whose TTL does not restart when they acquire the lock. */
 export const RENEWED_WAITER_VERSION = 7
 

@@ -12,7 +12,7 @@ import { createHash } from 'node:crypto'
 import { asBuffer, ByteWriter } from '../../lib/bytes.ts'
 import { crc32 } from '../../lib/checksum.ts'
 import { BackupError } from './errors.ts'
-import { parsePreamble } from './preamble.ts'
+import { checkClusterVersion, parsePreamble } from './preamble.ts'
 import type { Preamble } from './preamble.ts'
 import { BackupCipher } from './cipher.ts'
 
@@ -60,13 +60,14 @@ export async function* writeBackup(
   yield framed('end', Buffer.from(JSON.stringify({ sha256 })))
 }
 
-/** Reads the preamble and checks the key. */
+/** Reads the preamble, and checks its cluster version and the key. */
 export async function readBackup(
   chunks: AsyncIterable<Uint8Array>,
   key: Uint8Array | undefined,
 ): Promise<OpenedBackup> {
   const reader = new FrameReader(chunks)
   const { sealed, ...preamble } = await readFirstFrame(reader)
+  checkClusterVersion(preamble)
   if (sealed !== undefined && key === undefined)
     throw new BackupError('KEY_NEEDED', 'the backup is encrypted; specify its key with --key-file')
   const cipher = sealed === undefined ? undefined : BackupCipher.open(key!, sealed)

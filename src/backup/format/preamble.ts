@@ -1,12 +1,17 @@
 // The first frame of a backup, which describes its contents. It is never encrypted and contains no keys or values.
+import { BACKUP_LAYOUT_VERSION, CLUSTER_VERSION_MAX } from '../../api/cluster-version.ts'
 import { BackupError } from './errors.ts'
 import type { CipherParameters } from './cipher.ts'
 
-const LAYOUT = 1
+/**
+ * The layouts have the same fields. Releases up to 0.4.0 ignore `clusterVersion`, and report a state that they cannot
+ * decode as damaged. Layout 2 makes them ask for a newer release instead.
+ */
+const LAYOUTS = [1, 2] as const
 
 export interface Preamble {
   readonly format: 'quorate-backup'
-  readonly layout: typeof LAYOUT
+  readonly layout: (typeof LAYOUTS)[number]
   /** The release that wrote the backup. */
   readonly release: string
   readonly clusterVersion: number
@@ -49,7 +54,7 @@ export interface LogSegmentInfo {
 
 export const preambleOf = (fields: Omit<Preamble, 'format' | 'layout'>): Preamble => ({
   format: 'quorate-backup',
-  layout: LAYOUT,
+  layout: fields.clusterVersion >= BACKUP_LAYOUT_VERSION ? 2 : 1,
   ...fields,
 })
 
@@ -62,10 +67,19 @@ export function parsePreamble(payload: Uint8Array): Preamble & { readonly sealed
   }
   if (content.format !== 'quorate-backup')
     throw new BackupError('NOT_A_BACKUP', 'this is not a backup: its header names a different format')
-  if (content.layout !== LAYOUT)
+  if (!LAYOUTS.some((layout) => layout === content.layout))
     throw new BackupError(
       'NEWER_FORMAT',
-      `the backup has layout ${content.layout}, but this release supports only layout ${LAYOUT}; use release ${content.release} or later`,
+      `the backup has layout ${content.layout}, but this release supports only layouts ${LAYOUTS.join(' and ')}; use release ${content.release} or later`,
     )
   return content as Preamble
+}
+
+/** Throws if this release cannot decode the state or the entries that follow the preamble. */
+export function checkClusterVersion({ clusterVersion, release }: Preamble): void {
+  if (clusterVersion > CLUSTER_VERSION_MAX)
+    throw new BackupError(
+      'NEWER_FORMAT',
+      `the backup has cluster version ${clusterVersion}, but this release supports only versions up to ${CLUSTER_VERSION_MAX}; use release ${release} or later`,
+    )
 }

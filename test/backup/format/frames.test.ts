@@ -1,7 +1,8 @@
 // Tests the backup file format: all corruption is detected, and an encrypted backup reveals nothing without its key.
 import { describe, expect, it } from 'vitest'
+import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
 import { compressed, decompressed } from '../../../src/backup/format/compression.ts'
-import { readBackup, writeBackup } from '../../../src/backup/format/frames.ts'
+import { readBackup, readPreamble, writeBackup } from '../../../src/backup/format/frames.ts'
 import { preambleOf } from '../../../src/backup/format/preamble.ts'
 
 const PREAMBLE = preambleOf({
@@ -24,9 +25,9 @@ async function* stream(pieces) {
   yield* pieces
 }
 
-async function written(key) {
+async function written(key, preamble = PREAMBLE) {
   const chunks = []
-  for await (const chunk of writeBackup(PREAMBLE, compressed('state', stream(PIECES)), key)) chunks.push(chunk)
+  for await (const chunk of writeBackup(preamble, compressed('state', stream(PIECES)), key)) chunks.push(chunk)
   return Buffer.concat(chunks)
 }
 
@@ -99,4 +100,33 @@ it('distinguishes a foreign file from an incomplete backup', async () => {
   // Its first bytes form a plausible frame length.
   const foreign = Buffer.concat([Buffer.from([0, 1, 0, 0]), Buffer.from('a short text')])
   expect(await failure(read(foreign))).toBe('NOT_A_BACKUP')
+})
+
+describe('cluster versions', () => {
+  const { format: _format, layout: _layout, ...fields } = PREAMBLE
+  const at = (clusterVersion) => preambleOf({ ...fields, clusterVersion })
+
+  it.each([
+    [1, 1],
+    [6, 1],
+    [7, 2],
+  ])('a backup at version %i has layout %i, and can be read', async (version, layout) => {
+    const { preamble, pieces } = await read(await written(undefined, at(version)))
+    expect([preamble.layout, pieces]).toEqual([layout, PIECES])
+  })
+
+  it.each([
+    ['cluster version', at(CLUSTER_VERSION_MAX + 1)],
+    ['layout', { ...PREAMBLE, layout: 3 }],
+  ])('a newer %s is rejected before the key is needed, with the release to use', async (what, preamble) => {
+    await expect(read(await written(KEY, preamble))).rejects.toMatchObject({
+      code: 'NEWER_FORMAT',
+      message: expect.stringMatching(`has ${what} .* use release 1.2.3 or later`),
+    })
+  })
+
+  it('a backup at a newer version can still be described', async () => {
+    const newer = at(CLUSTER_VERSION_MAX + 1)
+    expect(await readPreamble(stream([await written(undefined, newer)]))).toEqual(newer)
+  })
 })

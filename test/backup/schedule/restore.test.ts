@@ -5,6 +5,7 @@ import { Readable } from 'node:stream'
 import { isDeepStrictEqual } from 'node:util'
 import pino from 'pino'
 import { expect, it, onTestFinished, vi } from 'vitest'
+import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
 import { Archive } from '../../../src/backup/schedule/archive.ts'
 import { BackupScheduler } from '../../../src/backup/schedule/scheduler.ts'
 import { newLogName } from '../../../src/backup/schedule/names.ts'
@@ -264,6 +265,22 @@ it('finds a revision beyond log segments that do not record their own', async ()
   const { reached, content } = await restored(archive, { revision: source.model[3].revision })
   expect([reached.revision, content]).toEqual([source.model[3].revision, { a: '4' }])
 }, 60_000)
+
+it('rejects a log segment of a newer cluster version without calling it damaged', async () => {
+  const source = await TestSource.open()
+  const archive = new Archive(new DirectoryBackend(temporaryDirectory()), undefined)
+  await source.write({ a: '1' })
+  const scheduler = archivistOf(source, archive)
+  await covers(archive, source)
+  await scheduler.close()
+  await source.write({ a: '2' })
+  const { entries, state, clusterTimeMs } = await source.copyLog(1)
+  const fields = { ...state, ...source.identity(), takenAtMs: Date.now(), clusterVersion: CLUSTER_VERSION_MAX + 1 }
+  await archive.writeLog({ ...preambleOf(fields), log: { after: 1, clusterTimeMs } }, entries)
+  const onDamage = vi.fn()
+  await expect(restored(archive, {}, onDamage)).rejects.toMatchObject({ code: 'NEWER_FORMAT' })
+  expect(onDamage).not.toHaveBeenCalled()
+})
 
 it('removes old base backups and their log, but keeps the retention window restorable', async () => {
   const archive = new Archive(new DirectoryBackend(temporaryDirectory()), undefined)

@@ -87,7 +87,10 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
     types: ['node/facade.ts', 'api/json/status.ts'],
     outside: ['aws4fetch', 'undici', 'node:child_process', 'node:crypto', 'node:fs', 'node:path', 'node:url'],
   },
-  'backup/format': { inside: ['lib'], outside: ['node:crypto', 'node:stream', 'node:util', 'node:zlib'] },
+  'backup/format': {
+    inside: ['lib', 'api/cluster-version.ts'],
+    outside: ['node:crypto', 'node:stream', 'node:util', 'node:zlib'],
+  },
   'server/budget': { inside: ['lib', 'api'], types: ['node/facade.ts'], outside: [] },
   'server/http': {
     inside: ['lib', 'api', 'backup/format', 'server/budget'],
