@@ -8,6 +8,7 @@ const scripts = {
   worker: 'src/server/embed/worker-main.ts',
   relay: 'src/server/stores/relay-worker.ts',
   'backup-process': 'src/backup/schedule/subprocess-main.ts',
+  preload: 'src/subprocess/preload-main.ts',
 }
 
 await bundleModules({ entryPoints: { index: 'src/index.ts', ...dualFormat, ...scripts }, outdir })

@@ -1,10 +1,10 @@
 // Runs the directory backend in a child process. A slow or hung network drive blocks I/O threads, and a process cannot
 // exit while they are blocked. The node can kill the child instead.
-import { fork } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { deferred } from '../../lib/deferred.ts'
 import type { Deferred } from '../../lib/deferred.ts'
 import { IS_SOURCE, packageFile } from '../../package-root.ts'
+import { forkChild } from '../../subprocess/fork-child.ts'
 import type { SubprocessResponse, SubprocessRequest } from './subprocess-main.ts'
 import { ArchiveError } from './backend.ts'
 import type { ArchiveBackend } from './backend.ts'
@@ -90,7 +90,7 @@ export class SubprocessBackend implements ArchiveBackend {
   }
 
   #start(): ChildProcess {
-    const child = fork(this.#program, [this.name, this.#options.writer], {
+    const child = forkChild(this.#program, [this.name, this.#options.writer], {
       // Flags of an application that embeds the node, such as --input-type, can prevent the child from starting.
       execArgv: IS_SOURCE ? process.execArgv : [],
       serialization: 'advanced',

@@ -1,7 +1,7 @@
 // The supervisor's handle on the process of one store's node.
-import { fork } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import type { Logger } from '../../node/ports.ts'
+import { forkChild } from '../../subprocess/fork-child.ts'
 import { PendingCalls } from './calls.ts'
 import type { CallResponse } from './calls.ts'
 import type { ChildRequest, ChildSetup } from './child-control.ts'
@@ -33,7 +33,7 @@ export class Child {
   /** `program` is the `quorate` executable. */
   constructor(program: string, setup: ChildSetup) {
     const execArgv = process.execArgv.filter((flag) => !flag.startsWith('--inspect'))
-    const child = fork(program, ['serve-store', setup.store.name], {
+    const child = forkChild(program, ['serve-store', setup.store.name], {
       execArgv,
       stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
     })

@@ -74,6 +74,10 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
     types: ['raft/index.ts'],
     outside: ['msgpackr', 'node:net', 'node:tls', 'node:crypto'],
   },
+  subprocess: {
+    inside: ['lib', 'package-root.ts'],
+    outside: ['node:child_process', 'node:fs', 'node:path', 'node:tty', 'node:url', 'node:worker_threads'],
+  },
   'backup/schedule': {
     inside: [
       'lib',
@@ -82,6 +86,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
       'raft/types.ts',
       'storage/make-directories.ts',
       'storage/node-file-system.ts',
+      'subprocess/fork-child.ts',
       'package-root.ts',
     ],
     types: ['node/facade.ts', 'api/json/status.ts'],
