@@ -1,4 +1,5 @@
 // What a child process shares with the node that starts it.
+import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -43,6 +44,28 @@ it("a child holds no file of its parent's databases, and keeps those that it ope
   expect(filesIn(directory, process.pid)).not.toEqual([])
   expect(filesIn(directory, child.pid)).toEqual([])
   expect(filesIn(own, child.pid)).not.toEqual([])
+})
+
+it.each([
+  ['one socket', '"$@" 2>&1'],
+  ['two sockets', '"$@" 3>&1 1>&2 2>&3'],
+  ['a pipe', '"$@" 2>&1 | cat'],
+])("with output to %s, a child's lines arrive and stderr stays non-blocking", (_, command) => {
+  const program = script('child.cjs', `process.stderr.write('first\\nunfinished'); process.disconnect()`)
+  const parent = script(
+    'parent.mjs',
+    `import { constants, readFileSync } from 'node:fs'
+    import { forkChild } from '${new URL('../../src/subprocess/fork-child.ts', import.meta.url).href}'
+    const flags = () => parseInt(/flags:\\s*(\\d+)/.exec(readFileSync('/proc/self/fdinfo/2', 'utf8'))[1], 8)
+    const report = () => process.stderr.write(flags() & constants.O_NONBLOCK ? '[non-blocking]' : '[blocking]')
+    // The compiler of tsx may have inherited stderr.
+    process.stderr._handle.setBlocking(false)
+    report()
+    const writeLine = (line) => process.stderr.write(line)
+    forkChild('${program}', [], { execArgv: process.execArgv, writeLine }).on('close', report)`,
+  )
+  const { stdout } = spawnSync('sh', ['-c', command, 'sh', process.execPath, ...execArgv, parent], { encoding: 'utf8' })
+  expect(stdout).toMatch(/^\[non-blocking]first\nunfinished\n?\[non-blocking]$/)
 })
 
 it('no other part of a node starts processes', () => {

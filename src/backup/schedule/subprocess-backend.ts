@@ -94,7 +94,6 @@ export class SubprocessBackend implements ArchiveBackend {
       // Flags of an application that embeds the node, such as --input-type, can prevent the child from starting.
       execArgv: IS_SOURCE ? process.execArgv : [],
       serialization: 'advanced',
-      stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
     })
     const terminateWith = (reason: string) => (): void => {
       if (child === this.#child) this.#terminate(reason)

@@ -60,6 +60,9 @@ export function createLogger(settings: LoggerSettings): NodeLog {
   return { log, flush: () => sharedQueue().flushSync() }
 }
 
+/** Writes a line that a child process has already formatted. */
+export const writeLogLine = (line: string): void => sharedQueue().write(line)
+
 /** Reports dropped lines through the most recently created logger. */
 let reportLost: (lost: number) => void = () => {}
 let queue: LineQueue | undefined

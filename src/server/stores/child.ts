@@ -2,6 +2,7 @@
 import type { ChildProcess } from 'node:child_process'
 import type { Logger } from '../../node/ports.ts'
 import { forkChild } from '../../subprocess/fork-child.ts'
+import { writeLogLine } from '../observability/logger.ts'
 import { PendingCalls } from './calls.ts'
 import type { CallResponse } from './calls.ts'
 import type { ChildRequest, ChildSetup } from './child-control.ts'
@@ -33,10 +34,7 @@ export class Child {
   /** `program` is the `quorate` executable. */
   constructor(program: string, setup: ChildSetup) {
     const execArgv = process.execArgv.filter((flag) => !flag.startsWith('--inspect'))
-    const child = forkChild(program, ['serve-store', setup.store.name], {
-      execArgv,
-      stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
-    })
+    const child = forkChild(program, ['serve-store', setup.store.name], { execArgv, writeLine: writeLogLine })
     this.#process = child
     // A message can only be undeliverable if the process is exiting, which `exited` reports.
     const send = (message: object): void => void (child.connected && child.send(message, () => {}))

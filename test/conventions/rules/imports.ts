@@ -76,7 +76,15 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
   },
   subprocess: {
     inside: ['lib', 'package-root.ts'],
-    outside: ['node:child_process', 'node:fs', 'node:path', 'node:tty', 'node:url', 'node:worker_threads'],
+    outside: [
+      'node:child_process',
+      'node:fs',
+      'node:path',
+      'node:stream',
+      'node:tty',
+      'node:url',
+      'node:worker_threads',
+    ],
   },
   'backup/schedule': {
     inside: [
