@@ -1,11 +1,12 @@
 // The relay's worker thread. It listens on the client ports of stores that other machines host, and pipes each
-// connection to one of their nodes. It parses nothing, so HTTP, gRPC and TLS pass end to end.
+// connection to one of their nodes. HTTP, gRPC and TLS pass end to end.
 import { connect, createServer } from 'node:net'
 import type { Server, Socket } from 'node:net'
 import { parentPort, workerData } from 'node:worker_threads'
 import type { Address } from '../config/addresses.ts'
 import { respondTo } from './calls.ts'
 import type { CallRequest } from './calls.ts'
+import { requireTls } from './relay-tls.ts'
 
 const CONNECT_TIMEOUT_MS = 1_000
 /** An address that timed out is tried last for this long, so that a dead machine does not delay every connection. */
@@ -26,7 +27,7 @@ interface Listener {
   turn: number
 }
 
-const { connectionsMax } = workerData as { readonly connectionsMax: number }
+const { connectionsMax, requiresTls } = workerData as { readonly connectionsMax: number; readonly requiresTls: boolean }
 const listeners = new Map<string, Listener>()
 const timedOutAtMs = new Map<string, number>()
 let connections = 0
@@ -43,14 +44,16 @@ function accept(listener: Listener, client: Socket): void {
   client.once('finish', () => client.setTimeout(HALF_CLOSED_MS, () => client.destroy()))
   const first = listener.turn++ % Math.max(1, listener.targets.length)
   const rotated = [...listener.targets.slice(first), ...listener.targets.slice(0, first)]
-  forward(
-    client,
-    rotated.sort((a, b) => Number(isAvoided(a)) - Number(isAvoided(b))),
-  )
+  const targets = rotated.sort((a, b) => Number(isAvoided(a)) - Number(isAvoided(b)))
+  if (requiresTls) requireTls(client, (request) => forward(client, targets, request))
+  else forward(client, targets)
 }
 
-/** Nothing is read from the client until a node has accepted, so trying the next node cannot duplicate a request. */
-function forward(client: Socket, [target, ...others]: readonly Address[]): void {
+/**
+ * Nothing is sent until a node has accepted, so trying the next node cannot duplicate a request. If `request` is given,
+ * it is sent instead of the client's data.
+ */
+function forward(client: Socket, [target, ...others]: readonly Address[], request?: Buffer): void {
   if (client.destroyed) return
   if (target === undefined) return void client.resetAndDestroy()
   const node = connect({ ...target, ...SOCKET })
@@ -60,25 +63,26 @@ function forward(client: Socket, [target, ...others]: readonly Address[]): void 
   }, CONNECT_TIMEOUT_MS)
   const tryNext = (): void => {
     clearTimeout(timer)
-    forward(client, others)
+    forward(client, others, request)
   }
   node.once('error', tryNext)
   node.once('connect', () => {
     clearTimeout(timer)
     node.off('error', tryNext).on('error', () => {})
-    if (client.destroyed) node.destroy()
-    else
-      for (const [from, to] of [
-        [client, node],
-        [node, client],
-      ] as const)
-        link(from, to)
+    if (client.destroyed) {
+      node.destroy()
+      return
+    }
+    if (request === undefined) client.pipe(node)
+    else node.write(request)
+    node.pipe(client)
+    passClose(client, node)
+    passClose(node, client)
   })
 }
 
 /** Passes a reset on as a reset, because an orderly close would make a truncated response look complete. */
-function link(from: Socket, to: Socket): void {
-  from.pipe(to)
+function passClose(from: Socket, to: Socket): void {
   from.once('close', (hadError) => {
     if (to.destroyed) return
     if (!hadError) to.destroySoon()
@@ -93,7 +97,7 @@ async function handle({ id, route }: RelayRequest): Promise<void> {
     known?.server.close()
     listeners.delete(id)
   } else if (known === undefined) {
-    const server = createServer({ ...SOCKET, pauseOnConnect: true }, (client) => accept(listener, client))
+    const server = createServer({ ...SOCKET, pauseOnConnect: !requiresTls }, (client) => accept(listener, client))
     const listener: Listener = { server, targets: route.targets, turn: 0 }
     // A node always binds 127.0.0.1 for `localhost`, whereas the resolver may return only ::1.
     const address = route.listen.host === 'localhost' ? { ...route.listen, host: '127.0.0.1' } : route.listen

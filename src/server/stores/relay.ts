@@ -3,6 +3,7 @@ import { pathToFileURL } from 'node:url'
 import { Worker } from 'node:worker_threads'
 import type { Logger } from '../../node/ports.ts'
 import { packageFile } from '../../package-root.ts'
+import type { NodeConfig } from '../config/index.ts'
 import { fileShares, openFilesLimit, RELAY_SHARE } from '../open-files.ts'
 import { PendingCalls } from './calls.ts'
 import type { CallResponse } from './calls.ts'
@@ -12,12 +13,14 @@ const PROGRAM = 'dist/bundle/relay.js'
 
 export class Relay {
   readonly #logger: Logger
+  readonly #requiresTls: boolean
   /** The route of each relayed store, as JSON. */
   readonly #routes = new Map<string, string>()
   #calls: PendingCalls<RelayRequest> | undefined
 
-  constructor(logger: Logger) {
+  constructor(logger: Logger, tls?: NodeConfig['tls']) {
     this.#logger = logger
+    this.#requiresTls = tls?.mode === 'require'
   }
 
   has(id: string): boolean {
@@ -35,7 +38,8 @@ export class Relay {
   }
 
   #start(): PendingCalls<RelayRequest> {
-    const workerData = { connectionsMax: (fileShares(openFilesLimit()).clients * RELAY_SHARE) / 2 }
+    const connectionsMax = (fileShares(openFilesLimit()).clients * RELAY_SHARE) / 2
+    const workerData = { connectionsMax, requiresTls: this.#requiresTls }
     const worker = new Worker(pathToFileURL(packageFile(PROGRAM)), { execArgv: [], workerData })
     const calls = new PendingCalls<RelayRequest>((message) => worker.postMessage(message, []))
     worker.on('message', (response: CallResponse) => calls.onResponse(response))

@@ -39,7 +39,7 @@ export class StoreSupervisor {
       config,
       logger,
       program,
-      relay: new Relay(logger),
+      relay: new Relay(logger, config.tls),
       main: () => this.#main,
       relayTargets: (machines) => this.#relayTargets(machines),
       isOffsetTaken: (id, offset) => [...this.#runners].some(([other, runner]) => other !== id && runner.holds(offset)),

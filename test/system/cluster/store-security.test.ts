@@ -48,6 +48,20 @@ it('TLS passes through the relay, for HTTP and for gRPC', async () => {
   expect(kvs).toMatchObject([{ value: Buffer.from('encrypted') }])
 })
 
+it("a machine that requires TLS relays no plain HTTP, although the store's machine accepts it", async () => {
+  const [machine, url] = [cluster.machine('n4'), cluster.url(early, 'n4')]
+  await machine.stop('SIGTERM')
+  machine.start(['--tls', 'require'])
+  expect((await callWhenAvailable('GET', `${url}/readyz`)).status).toBe(200)
+  expect((await call('GET', `${url}/v1/kv/a`)).json).toMatchObject({ code: 'NOT_READY', needs: 'https' })
+  const dispatcher = new Agent({ connect: { ca: authority.cert } })
+  onTestFinished(() => dispatcher.destroy())
+  const { body } = await request(`${url.replace('http:', 'https:')}/v1/kv/a`, { dispatcher })
+  expect(await body.text()).toBe('encrypted')
+  await machine.stop('SIGTERM')
+  await cluster.startAll()
+})
+
 it('main cannot enforce accounts while a store is open, and the error names the store', async () => {
   const [main, store] = [cluster.machine('n2').url, cluster.url(early, 'n2')]
   cluster.token = (await cluster.succeed('POST', '/v1/auth/init', {})).token

@@ -11,6 +11,7 @@ import { certificateProblem } from './client-certificate.ts'
 import type { ClientConnectionsOptions } from './connections.ts'
 import { containServer } from './faults.ts'
 import { peekBytes } from './protocol-detection.ts'
+import { httpsRequired, PROBES, TLS_HANDSHAKE } from './tls-policy.ts'
 import type { HttpConnection, HttpReply, HttpRequest } from '../exchange.ts'
 
 export interface HttpsOptions {
@@ -21,11 +22,6 @@ export interface HttpsOptions {
   readonly credentials: SecureContextOptions
 }
 
-/** The first byte of a TLS handshake record. No HTTP method starts with it. */
-const HANDSHAKE = 0x16
-
-/** These paths are always served, because orchestrators and load balancers often probe them without TLS. */
-const PROBES = new Set(['/livez', '/readyz', '/health'])
 const PROBE = /^\S+ \/(?:livez|readyz|health)\b/
 const PROBE_BYTES = 16
 const OPEN_TO_ALL = new Set([...PROBES, '/version'])
@@ -86,7 +82,7 @@ export class TlsAcceptor {
    */
   receive(socket: Socket, admit: (socket: Socket) => void): void {
     const onBytes = (bytes: Buffer): void => {
-      if (bytes[0] === HANDSHAKE) {
+      if (bytes[0] === TLS_HANDSHAKE) {
         this.#admissions.set(socket, admit)
         // A half-close during the handshake means that the client is gone. Afterwards, a client may half-close and
         // still await responses.
@@ -164,11 +160,7 @@ export class TlsAcceptor {
   /** Returns the error for a connection that does not meet the TLS requirements. */
   rejectionOf(socket: HttpConnection): QuorateError | undefined {
     if (this.isUnrestricted(socket)) return undefined
-    // NOT_READY makes a 0.1.0 client retry on another node, so it keeps working until all nodes require HTTPS.
-    if (!isEncrypted(socket)) {
-      const advice = 'This node serves only HTTPS: use https:// instead of http:// in its URL.'
-      return new QuorateError('NOT_READY', advice, { details: { needs: 'https' } })
-    }
+    if (!isEncrypted(socket)) return httpsRequired()
     const rejection = certificateProblem(socket as TLSSocket)
     // This error is not retryable, because trying another node would not give the client a certificate.
     return rejection === undefined
