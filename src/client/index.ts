@@ -96,7 +96,7 @@ export type {
 export type { Outcome } from '../api/errors.ts'
 export type { Compare, CompareOperator } from '../api/commands.ts'
 export type { MembersAnswer } from '../api/json/members.ts'
-export type { MemberPurgeStatus, PurgeStatus } from '../api/json/purge.ts'
+export type { MemberPurgeStatus, PreviousCopy, PurgeStatus } from '../api/json/purge.ts'
 export type {
   CreatedStore,
   CreateStoreOptions,

@@ -1,4 +1,5 @@
 // Options and ports of a node.
+import type { PreviousCopy } from '../api/json/purge.ts'
 import type { Prng } from '../lib/prng.ts'
 import type { RetentionLimits } from '../kv/index.ts'
 import type { Boot, RaftConfig } from '../raft/index.ts'
@@ -112,6 +113,8 @@ export interface NodePorts {
   readonly logger: Logger
   /** Handles a request from another machine's supervisor. Undefined on a node that hosts no stores. */
   readonly onMachineRequest?: ((request: unknown) => Promise<unknown>) | undefined
+  /** Lists the copies of stores on this machine that a purge does not erase. Never rejects. */
+  readonly findPreviousCopies?: (() => Promise<readonly PreviousCopy[]>) | undefined
   readonly entryObserver?: EntryObserver
 }
 

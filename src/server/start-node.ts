@@ -27,6 +27,7 @@ import type { Boot } from '../raft/index.ts'
 import { RequestReporter } from './observability/slow-requests.ts'
 import { lowFileLimitWarning, fileShares, openFilesLimit } from './open-files.ts'
 import { bootstrapConfiguration, openDirectory } from './open-directory.ts'
+import { findPreviousCopies } from './previous-copies.ts'
 import { loadModule } from '../package-root.ts'
 import { AuditFile } from './observability/audit-file.ts'
 import { openAmnesiaFlag } from '../storage/amnesia-flag.ts'
@@ -146,6 +147,7 @@ async function start(
     logger,
     entryObserver: reports,
     onMachineRequest,
+    findPreviousCopies: () => findPreviousCopies(config, store?.name, logger),
     ...files,
   })
   closers.push(() => node.close())

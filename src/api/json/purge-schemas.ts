@@ -23,6 +23,11 @@ const status = {
       closed,
     ),
   ),
+  previousCopies: Type.Optional(
+    Type.Array(Type.Object({ store: orNull(Type.String()), machine: Type.String(), path: Type.String() }, closed), {
+      description: 'Copies of stores that were set aside after a move or a restore. A purge does not erase them',
+    }),
+  ),
 }
 
 export const PurgeStatusAnswer = Type.Object(status, closed)

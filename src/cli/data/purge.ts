@@ -1,11 +1,11 @@
 // `quorate purge`: erases the earlier values of a key, and reports which members have finished.
 import { ClientError } from '../../client/index.ts'
-import type { Key, MemberPurgeStatus, PurgeResult, PurgeStatus } from '../../client/index.ts'
+import type { Key, MemberPurgeStatus, PreviousCopy, PurgeResult, PurgeStatus } from '../../client/index.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { CommandFailure, EXIT, printable, writeJson } from '../shared/output.ts'
-import { argumentBytes, runCommand } from '../shared/run-command.ts'
+import { argumentBytes, isMain, openClient, runCommand } from '../shared/run-command.ts'
 import type { CommandContext } from '../shared/run-command.ts'
 
 export interface PurgeCommandOptions extends CommonOptions {
@@ -32,13 +32,51 @@ export const purge = (io: DataIo, key: string | undefined, options: PurgeCommand
       throw new CommandFailure('BAD_PARAMETER', EXIT.usage, 'specify either a KEY or --status')
     const result = key === undefined ? undefined : await purgeKey(context, argumentBytes(key, options.key64, 'KEY'))
     const status = result ?? (await client.purgeStatus({ signal }))
-    if (options.json === true) await writeJson(io, status)
+    const { previousCopies, notes } = await findCopies(status, options, signal)
+    const warnings = [...(result?.warnings ?? []), ...notes]
+    if (options.json === true)
+      await writeJson(io, {
+        ...status,
+        ...(warnings.length > 0 && { warnings }),
+        ...(previousCopies.length > 0 && { previousCopies }),
+      })
     else {
       const lines = result === undefined ? statusLines(status) : resultLines(result)
-      await write(io.stdout, `${lines.join('\n')}\n`)
+      await write(io.stdout, `${[...warnings.map((text) => `warning: ${printable(text)}`), ...lines].join('\n')}\n`)
     }
     return status.complete ? EXIT.ok : EXIT.unavailable
   })
+
+/**
+ * Adds the copies on machines that no longer host the store, which only `main` can report. The store's token is not
+ * sent to `main`.
+ */
+async function findCopies(
+  { previousCopies: own = [] }: PurgeStatus,
+  options: CommonOptions,
+  signal: AbortSignal,
+): Promise<{ readonly previousCopies: readonly PreviousCopy[]; readonly notes: readonly string[] }> {
+  if (isMain(options)) return { previousCopies: own, notes: own.map(copyWarning) }
+  const main = openClient(options, { endpoints: options.endpoints, sessions: false, isAnonymous: true })
+  try {
+    const { previousCopies: all = [] } = await main.purgeStatus({ signal })
+    const others = all
+      .filter(({ store }) => store === null || store === options.store)
+      .filter(({ machine, path }) => !own.some((copy) => copy.machine === machine && copy.path === path))
+    const previousCopies = [...own, ...others]
+    return { previousCopies, notes: previousCopies.map(copyWarning) }
+  } catch (error) {
+    // The purge has taken effect, so a failed check must not hide its result.
+    if (!(error instanceof ClientError)) throw error
+    const unchecked = `machines that no longer host ${options.store} were not checked for copies of it (${error.code}): run quorate purge --status --store main as an administrator of main`
+    return { previousCopies: own, notes: [...own.map(copyWarning), unchecked] }
+  } finally {
+    await main.close()
+  }
+}
+
+const copyWarning = ({ store, machine, path }: PreviousCopy): string =>
+  `${path} on ${machine} is an earlier copy of ${store ?? 'a store'}, which no purge erases: delete it unless you need its data`
 
 /**
  * Purges the key even if it has no retained version, because the files may still hold values from its compacted
@@ -67,10 +105,9 @@ function resultLines(result: PurgeReport): string[] {
       ? 'the key has no current value'
       : `the current value (revision ${currentRevision}) stays; to erase it too, replace or delete it and purge again`
   const check = complete ? [] : ['not finished: check with quorate purge --status']
-  const warnings = result.warnings.map((text) => `warning: ${printable(text)}`)
-  if (versionFound === false) return [...warnings, ...statusLines(result), ...check]
+  if (versionFound === false) return [...statusLines(result), ...check]
   const erased = 'the earlier values of the key can no longer be read'
-  return [...warnings, erased, current, ...statusLines(result), BACKUPS, ...check]
+  return [erased, current, ...statusLines(result), BACKUPS, ...check]
 }
 
 function statusLines({ members }: PurgeStatus): string[] {

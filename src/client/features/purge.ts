@@ -1,6 +1,6 @@
 // Purges the earlier values of a key, and waits until the members have erased them from their files.
 import { isObject } from '../../lib/objects.ts'
-import { isErasing, PURGE_STATES } from '../../api/json/purge.ts'
+import { isErasing, isPreviousCopy, PURGE_STATES } from '../../api/json/purge.ts'
 import type { MemberPurgeStatus, PurgeStatus } from '../../api/json/purge.ts'
 import type { ClientCore } from '../core.ts'
 import { successfulJson, unexpected } from '../network/responses.ts'
@@ -49,10 +49,14 @@ function progressUnknown(error: unknown): never {
 }
 
 function parseStatus(response: TransportResponse): PurgeStatus {
-  const { complete, members } = successfulJson(response)
+  const { complete, members, previousCopies } = successfulJson(response)
   if (typeof complete !== 'boolean' || !Array.isArray(members) || !members.every(isMemberStatus))
     throw unexpected(response, 'the body is not a purge status')
-  return { complete, members }
+  return {
+    complete,
+    members,
+    ...(Array.isArray(previousCopies) && { previousCopies: previousCopies.filter(isPreviousCopy) }),
+  }
 }
 
 const isMemberStatus = (member: unknown): member is MemberPurgeStatus =>

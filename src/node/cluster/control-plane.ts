@@ -201,7 +201,7 @@ export class ControlPlane {
       case 'distrust':
         return this.#integrity.repair.onDistrust(from, body)
       case 'purge-progress':
-        return this.#eraser.progress
+        return this.#eraser.progress()
       case 'backup-duty':
         return this.#respond(() => Promise.resolve(this.#driver.raft.isLeader && this.#backupAssignment.grant(from.id)))
       default:

@@ -1,6 +1,7 @@
 // Removes purged values from this node's files. The state records which purges have been applied, and the pointer file
 // records the last purge whose values have been erased. Every step is idempotent, so after a crash the work simply
 // restarts.
+import type { PreviousCopy } from '../../api/json/purge.ts'
 import type { LogIndex, RaftNode, SnapshotMeta } from '../../raft/index.ts'
 import type { Clock, DiskSpace, Logger, RaftStorage, StateStorage } from '../ports.ts'
 
@@ -18,6 +19,7 @@ export interface EraserParts {
   readonly diskSpace: DiskSpace
   readonly raft: Pick<RaftNode, 'status' | 'lastIndex'>
   readonly isActive: () => boolean
+  readonly findPreviousCopies?: (() => Promise<readonly PreviousCopy[]>) | undefined
   /** The free space that must remain during a rewrite of the state. */
   readonly reserveBytes: number
 }
@@ -27,6 +29,7 @@ export interface ErasureProgress {
   readonly erasedIndex: LogIndex
   /** Why the last attempt failed. */
   readonly error: string | undefined
+  readonly previousCopies: readonly PreviousCopy[]
 }
 
 export class Eraser {
@@ -41,8 +44,9 @@ export class Eraser {
     this.#parts = parts
   }
 
-  get progress(): ErasureProgress {
-    return { erasedIndex: this.#parts.states.erasedIndex, error: this.#error }
+  async progress(): Promise<ErasureProgress> {
+    const previousCopies = (await this.#parts.findPreviousCopies?.()) ?? []
+    return { erasedIndex: this.#parts.states.erasedIndex, error: this.#error, previousCopies }
   }
 
   /** Starts an erasure if one is due. Called periodically. */

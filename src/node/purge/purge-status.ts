@@ -1,5 +1,6 @@
 // Collects the progress of erasing purged values from all members.
-import { isErasing } from '../../api/json/purge.ts'
+import { PURGE_VERSION } from '../../api/cluster-version.ts'
+import { isErasing, isPreviousCopy } from '../../api/json/purge.ts'
 import type { MemberPurgeStatus, PurgeStatus } from '../../api/json/purge.ts'
 import { QuorateError } from '../../api/errors.ts'
 import type { LogIndex } from '../../raft/index.ts'
@@ -35,33 +36,46 @@ export async function purgeStatus(parts: PurgeStatusParts, request: PurgeStatusR
   const index = states.current.purges.lastIndex
   const responseMs = Math.min(RESPONSE_MS_MAX, timeoutMs / 2)
   for (;;) {
-    const members = await Promise.all(roster.members.map((member) => statusOf(parts, member, index, responseMs)))
-    const status = { complete: members.every(({ state }) => state === 'erased'), members }
+    const reports = await Promise.all(
+      roster.members.map(async (member) => ({
+        name: member.name,
+        progress: await progressOf(parts, member, responseMs),
+      })),
+    )
+    const members = reports.map(({ name, progress }) => statusOf(name, progress, index))
+    const previousCopies = reports.flatMap(({ progress }) => progress?.previousCopies ?? [])
+    const complete = members.every(({ state }) => state === 'erased')
+    const status = { complete, members, ...(previousCopies.length > 0 && { previousCopies }) }
     if (!isErasing(status) || clock.now() + POLL_MS >= untilMs || !isActive()) return status
     await new Promise<void>((resolve) => void clock.after(POLL_MS, resolve))
   }
 }
 
-async function statusOf(
-  { roster, eraser, transport }: PurgeStatusParts,
-  { id, name }: MemberInfo,
-  index: LogIndex,
+/** Resolves with undefined if the member does not respond. */
+async function progressOf(
+  { roster, eraser, transport, states }: PurgeStatusParts,
+  { id }: MemberInfo,
   timeoutMs: number,
-): Promise<MemberPurgeStatus> {
-  // If there has been no purge, skip the request. Members may run a release that does not support it.
-  if (index === 0) return { name, state: 'erased' }
-  const progress =
-    id === roster.self.id
-      ? eraser.progress
-      : await transport.control(id, 'purge-progress', {}, timeoutMs).then(progressIn, () => undefined)
+): Promise<ErasureProgress | undefined> {
+  // Below this version, members may run a release that does not support the request.
+  if (states.current.meta.clusterVersion < PURGE_VERSION) return undefined
+  if (id === roster.self.id) return await eraser.progress()
+  return await transport.control(id, 'purge-progress', {}, timeoutMs).then(progressIn, () => undefined)
+}
+
+function statusOf(name: string, progress: ErasureProgress | undefined, index: LogIndex): MemberPurgeStatus {
+  if ((progress?.erasedIndex ?? 0) >= index) return { name, state: 'erased' }
   if (progress === undefined) return { name, state: 'unreachable' }
-  if (progress.erasedIndex >= index) return { name, state: 'erased' }
   return progress.error === undefined ? { name, state: 'erasing' } : { name, state: 'failing', error: progress.error }
 }
 
-/** Validates the response of a peer. */
+/** Validates the response of a peer. Release 0.4.0 reports no copies. */
 function progressIn(response: unknown): ErasureProgress | undefined {
-  const { erasedIndex, error } = (response ?? {}) as { readonly erasedIndex?: unknown; readonly error?: unknown }
+  const { erasedIndex, error, previousCopies } = (response ?? {}) as Readonly<Record<string, unknown>>
   if (typeof erasedIndex !== 'number') return undefined
-  return { erasedIndex, error: typeof error === 'string' ? error : undefined }
+  return {
+    erasedIndex,
+    error: typeof error === 'string' ? error : undefined,
+    previousCopies: Array.isArray(previousCopies) ? previousCopies.filter(isPreviousCopy) : [],
+  }
 }

@@ -1,0 +1,65 @@
+// Where the data of stores ends up on real processes: in copies that were set aside, in open files, and in backups.
+import { readdirSync, readFileSync, readlinkSync, constants } from 'node:fs'
+import { join } from 'node:path'
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { temporaryDirectory } from '../../backup/schedule/test-source.ts'
+import { BIN, until } from '../../support/real-cluster.ts'
+import { run } from '../../support/releases.ts'
+import { StoreCluster } from '../../support/store-cluster.ts'
+
+let cluster: StoreCluster
+let orders
+beforeAll(async () => {
+  cluster = await StoreCluster.start({ nodes: 2 })
+  orders = await cluster.createStore('orders', { on: ['n1'] })
+  await cluster.createStore('events', { on: ['n2'] })
+  await cluster.put(orders, 'n1', 'a', 'secret')
+})
+afterAll(() => cluster?.close())
+
+const quorate = (...args) =>
+  run(process.execPath, [BIN, ...args, '--endpoints', cluster.machine('n1').url, '--timeout', '60s']).then(
+    ({ stdout, stderr }) => ({ code: 0, stdout, stderr }),
+    ({ code, stdout, stderr }) => ({ code, stdout, stderr }),
+  )
+const json = async (...args) => JSON.parse((await quorate(...args, '--json')).stdout)
+
+it("a store's process holds no file of main", async () => {
+  const [{ pid }] = cluster.children({ store: 'orders' })
+  const paths = () => readdirSync(`/proc/${pid}/fd`).map((fd) => readlinkSync(`/proc/${pid}/fd/${fd}`))
+  // A descriptor can be closed while the list is read.
+  await expect.poll(paths).toContainEqual(expect.stringContaining(cluster.directory(orders, 'n1')))
+  await expect.poll(paths).not.toContainEqual(expect.stringContaining(join(cluster.machine('n1').dataDir, 'groups')))
+})
+
+it('purge names the copies that a move and a restore have left, and keeps them', async () => {
+  expect(await json('purge', 'a', '--store', 'orders')).not.toHaveProperty('previousCopies')
+  const file = join(temporaryDirectory(), 'orders.backup')
+  await quorate('backup', file, '--store', 'orders')
+  await cluster.moveStore('orders', 'n1', 'n2')
+  const target = ['--data-dir', cluster.machine('n2').dataDir, '--name', 'n2']
+  expect(await quorate('restore', file, '--store', 'orders', ...target, '--replace', '--wait')).toMatchObject({
+    code: 0,
+  })
+  const copyOn = async (machine) => {
+    const name = await until(`${machine} has set its copy aside`, () => cluster.previousCopies(orders, machine)[0])
+    return { store: 'orders', machine, path: join(cluster.directory(orders, machine), name) }
+  }
+  const copies = [await copyOn('n2'), await copyOn('n1')]
+
+  const { code, stdout } = await quorate('purge', 'a', '--store', 'orders')
+  expect(code).toBe(0)
+  for (const { path, machine } of copies) expect(stdout).toContain(`warning: ${path} on ${machine} is an earlier copy`)
+  expect(await json('purge', '--status', '--store', 'orders')).toMatchObject({ complete: true, previousCopies: copies })
+  expect((await json('purge', '--status')).previousCopies).toEqual(expect.arrayContaining(copies))
+  expect(await json('purge', 'a', '--store', 'events')).not.toHaveProperty('previousCopies')
+  for (const { path } of copies) expect(readdirSync(path)).toContain('identity')
+})
+
+it("a machine's stderr stays non-blocking after a store's process has exited", () => {
+  const { pid, output } = cluster.machine('n1')
+  expect(cluster.children({ machine: 'n1' })).toEqual([])
+  expect(output).toContain('"node":"orders.n1"')
+  const [, flags] = /flags:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/fdinfo/2`, 'utf8'))
+  expect(Number.parseInt(flags, 8) & constants.O_NONBLOCK).not.toBe(0)
+})
