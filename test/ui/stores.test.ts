@@ -1,6 +1,6 @@
 // Which stores the web UI links to, and at which addresses.
 import { expect, it } from 'vitest'
-import { storeLinks, storeUrl } from '../../src/ui/model/stores.ts'
+import { backupScope, storeLinks, storeUrl } from '../../src/ui/model/stores.ts'
 
 const MAIN = { name: 'main', offset: 0 }
 const ORDERS = { name: 'orders', offset: 200 }
@@ -27,4 +27,14 @@ it.each([
   ['http://n1:65500/', 100],
 ])('guesses no address from %s with a distance of %i', (page, distance) => {
   expect(storeUrl(page, distance)).toBeUndefined()
+})
+
+it('promises all keys in a backup only if there is no other store', () => {
+  expect(backupScope({ self: MAIN, stores: [] })).toEqual({ keys: 'all keys', omitted: [] })
+  expect(backupScope({ self: MAIN, stores: [ORDERS] })).toEqual({
+    keys: 'the keys of the store main',
+    omitted: ['orders'],
+  })
+  expect(backupScope({ self: ORDERS, stores: [] }).keys).toBe('the keys of the store orders')
+  expect(backupScope(undefined).keys).toBe('the keys of this store')
 })

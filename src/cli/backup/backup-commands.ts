@@ -1,4 +1,5 @@
 // Arguments, options and help of `backup`, `restore` and `recover`. The implementations are loaded on demand.
+import { Option } from 'commander'
 import type { Command } from 'commander'
 import { processIo } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
@@ -14,6 +15,7 @@ the meantime. The file is read back and verified at the end.
 
 Examples:
   quorate backup /backups/                         name the file after the node, time and revision
+  quorate backup /backups/ --all-stores            one file for main, and one for each other store
   quorate backup today.backup --key-file key       encrypt it; create a key with: openssl rand -out key 32
   quorate backup - | ssh host 'cat > q.backup'
   quorate backup verify today.backup               check that it can be restored`
@@ -47,12 +49,19 @@ export function registerBackupCommands(program: Command, io: DataIo = processIo(
   const command = program
     .command('backup')
     .summary('back up the cluster to a file')
-    .description('Saves the entire state of the cluster.')
+    .description('Saves the entire state of one store, by default main, or of all stores.')
   const create = command
     .command('create', { isDefault: true, hidden: true })
     .argument('<TARGET>', 'a file, a directory, s3://BUCKET/PREFIX, or - for standard output')
     .option('--key-file <FILE>', 'encrypt the backup with the key in this file')
+    .addOption(new Option('--all-stores', 'back up every store; TARGET is a directory or bucket').conflicts('store'))
+    .option(
+      '--store-tokens <DIR>',
+      'with --all-stores: a directory with a file STORE.token for each store with accounts',
+    )
   withCommonOptions(withBucketOptions(create)).action(async (target: string, options: BackupOptions) => {
+    if (options.allStores === true) return (await import('./all-stores.ts')).backupAllStores(io, target, options)
+    if (options.storeTokens !== undefined) create.error('error: --store-tokens requires --all-stores', { exitCode: 2 })
     const { backup } = await import('./backup.ts')
     await backup(io, target, options)
   })

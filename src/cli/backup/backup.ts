@@ -1,5 +1,5 @@
-// `quorate backup` saves the entire state to a file and reads it back to verify it. `quorate backup verify` checks an
-// existing backup.
+// `quorate backup` saves the state of one store to a file and reads it back to verify it. `quorate backup verify`
+// checks an existing backup.
 import { createReadStream, promises as fs } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { MAIN_STORE, withoutShard } from '../../api/stores.ts'
@@ -17,61 +17,76 @@ import type { ArchiveCommandOptions, VerifyOptions } from './archive.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
+import { warnOfOmittedStores } from '../shared/omitted-stores.ts'
 import { CommandFailure, EXIT, printable, reportError, writeJson } from '../shared/output.ts'
 import { withProgress, ProgressLine } from '../shared/progress.ts'
 import { runCommand } from '../shared/run-command.ts'
 
-export type BackupOptions = CommonOptions & ArchiveCommandOptions
+export interface BackupOptions extends CommonOptions, ArchiveCommandOptions {
+  readonly allStores?: true
+  readonly storeTokens?: string
+}
+
+interface SavedBackup {
+  readonly file: string
+  readonly bytes: number
+  readonly preamble: Preamble
+}
+
+const ALL_STORES = 'To save every store, run quorate backup DIRECTORY --all-stores'
 
 /** `target` is a file, a directory, a bucket, or `-` for standard output. */
 export const backup = (io: DataIo, target: string, options: BackupOptions): Promise<void> =>
-  runCommand(io, options, async ({ client, signal }) => {
+  runCommand(io, options, async (context) => {
+    const { client, signal } = context
     try {
-      return await saveTo(
-        io,
-        target,
-        options,
-        client.backup({ ...(options.timeout && { timeoutMs: options.timeout }), signal }),
-      )
+      const chunks = client.backup({ ...(options.timeout && { timeoutMs: options.timeout }), signal })
+      const saved = await saveTo(io, target, options, chunks)
+      if (saved === 'reader-gone') return EXIT.notApplied
+      const omitted = await warnOfOmittedStores(context, options, ALL_STORES)
+      if (saved !== 'written') await reportSaved(io, options, saved, omitted)
+      return EXIT.ok
     } catch (error) {
       throw toCommandFailure(error)
     }
   })
 
+/** For standard output, resolves with whether the reader has received everything. */
 async function saveTo(
   io: DataIo,
   target: string,
   options: BackupOptions,
   chunks: AsyncIterable<Uint8Array>,
-): Promise<number> {
+): Promise<SavedBackup | 'written' | 'reader-gone'> {
   const key = await readKey(options.keyFile)
   const progress = new ProgressLine(io.stderr, { verb: 'saved', unit: 'bytes' })
   const { preamble, parts } = await readBackup(withProgress(chunks, progress), undefined)
   if (isBucket(target)) {
     const { name, bytes } = await (await openArchiveAt(target, options)).writeBase(preamble, parts)
-    return await reportSaved(io, options, { file: `${target.replace(/\/$/, '')}/${name}`, bytes, preamble })
+    return { file: `${target.replace(/\/$/, '')}/${name}`, bytes, preamble }
   }
   const bytes = writeBackup(preamble, parts, key)
   if (target === '-') {
-    for await (const chunk of bytes) if (!(await write(io.stdout, chunk))) return EXIT.notApplied
-    return EXIT.ok
+    for await (const chunk of bytes) if (!(await write(io.stdout, chunk))) return 'reader-gone'
+    return 'written'
   }
   const file = await fileFor(target, preamble)
   // Verify the file on disk, because that is what a restore will read.
   await saveAtomically(file, bytes, (partial) => verifyChecksums(io, partial, key))
   const { size } = await fs.stat(file)
-  return await reportSaved(io, options, { file, bytes: size, preamble })
+  return { file, bytes: size, preamble }
 }
 
 async function reportSaved(
   io: DataIo,
-  { json }: BackupOptions,
-  { file, bytes, preamble }: { readonly file: string; readonly bytes: number; readonly preamble: Preamble },
-): Promise<number> {
-  const { revision, keys } = preamble
-  if (json === true) await writeJson(io, { file, bytes, revision, keys })
-  else await write(io.stdout, `${printable(file)}: ${bytes} bytes, ${keys} keys at revision ${revision}\n`)
-  return EXIT.ok
+  { json, allStores }: BackupOptions,
+  { file, bytes, preamble }: SavedBackup,
+  omitted: object,
+): Promise<void> {
+  const { revision, keys, store = MAIN_STORE } = preamble
+  const text = `${allStores === true ? `${store}: ` : ''}${file}: ${bytes} bytes, ${keys} keys at revision ${revision}`
+  if (json === true) await writeJson(io, { ...(allStores && { store }), file, bytes, revision, keys, ...omitted })
+  else await write(io.stdout, `${printable(text)}\n`)
 }
 
 export async function listBackups(io: DataIo, source: string, options: ArchiveCommandOptions): Promise<void> {

@@ -7,6 +7,7 @@ import type { KeyOptions, RangeCommandOptions } from '../shared/data-options.ts'
 import { TRANSFER_TIMEOUT_MS } from '../shared/data-options.ts'
 import { AtomicFile } from './atomic-file.ts'
 import { CommandFailure, entryJson, EXIT, exitCodeOfSignal, writeJson } from '../shared/output.ts'
+import { warnOfOmittedStores } from '../shared/omitted-stores.ts'
 import { ProgressLine } from '../shared/progress.ts'
 import { boundsOf, runCommand } from '../shared/run-command.ts'
 import type { CommandContext } from '../shared/run-command.ts'
@@ -26,15 +27,20 @@ export const exportRange = (io: DataIo, options: ExportOptions): Promise<void> =
     io,
     options,
     async (context) => {
+      const isEverything = Object.keys(boundsOf(options)).length === 0
+      const warn = async (): Promise<object> =>
+        isEverything ? await warnOfOmittedStores(context, options, 'Export each of them with --store') : {}
       if (options.output === undefined) {
         await exportTo(context, options, (text) => writeOut(io, text))
+        await warn()
         return EXIT.ok
       }
       const file = await AtomicFile.open(options.output)
       try {
         const { count, revision } = await exportTo(context, options, (text) => file.write(text))
         await file.finish()
-        if (options.json === true) await writeJson(io, { count, revision })
+        const omitted = await warn()
+        if (options.json === true) await writeJson(io, { count, revision, ...omitted })
         else await write(io.stdout, `${count} ${count === 1 ? 'key' : 'keys'} exported at revision ${revision}\n`)
         return EXIT.ok
       } finally {

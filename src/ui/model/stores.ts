@@ -1,4 +1,4 @@
-// Decides which stores the UI links to, and how it displays their health.
+// Decides which stores the UI links to, how it displays their health, and which of them a backup covers.
 import type { StoreHealth, StoreList } from '../../api/json/stores.ts'
 import type { HealthLevel } from './format.ts'
 
@@ -36,4 +36,22 @@ export function storeLinks({ self, stores }: StoreList, page: string): readonly 
     name,
     url: storeUrl(page, offset - self.offset),
   }))
+}
+
+export interface BackupScope {
+  /** What a backup from this page contains. */
+  readonly keys: string
+  /** The stores that it omits, if this page knows them. */
+  readonly omitted: readonly string[]
+}
+
+/** A backup covers only the store that serves the page. Without a list, other stores may exist. */
+export function backupScope(list: StoreList | undefined): BackupScope {
+  if (list === undefined) return { keys: 'the keys of this store', omitted: [] }
+  const { self, stores } = list
+  const isOnlyStore = self.offset === 0 && stores.length === 0
+  return {
+    keys: isOnlyStore ? 'all keys' : `the keys of the store ${self.name}`,
+    omitted: [...new Set(stores.map(({ name }) => name))],
+  }
 }

@@ -12,9 +12,10 @@ import { usePolling, useObservable } from '../components/store.ts'
 import { finishUpgradeAction, actionsFor, cancelChangeAction } from '../model/cluster-actions.ts'
 import type { ClusterAction } from '../model/cluster-actions.ts'
 import { changeText, count, duration, size, roleOf, stateOf, summarize } from '../model/format.ts'
+import { backupScope } from '../model/stores.ts'
 import { refreshHealth, useHealth } from '../api-client/health.ts'
 import { messageOf, BASE_URL, request, token } from '../api-client/request.ts'
-import { useIsMain } from '../api-client/stores.ts'
+import { storeList, useIsMain } from '../api-client/stores.ts'
 import { StoreTable } from './stores.ts'
 
 async function runAction({ name, method, path, body, effect, isDangerous }: ClusterAction): Promise<void> {
@@ -203,11 +204,12 @@ function ThisNode({ status }: { status: NodeStatus }) {
 
 function Backup({ status: { backup } }: { status: NodeStatus }) {
   const logged = backup?.logAgeMs ?? null
+  const { keys, omitted } = backupScope(useObservable(storeList))
   return html`
     <article class="card">
       <h2>Backup</h2>
       <p>
-        ${logged === null ? 'Save all keys to a file for quorate restore.' : `Scheduled backups include all writes up to ${duration(logged)} ago.`}
+        ${logged === null ? `Save ${keys} to a file for quorate restore.` : `Scheduled backups include all writes up to ${duration(logged)} ago.`}
       </p>
       ${
         useObservable(token) === ''
@@ -215,6 +217,11 @@ function Backup({ status: { backup } }: { status: NodeStatus }) {
               <a class="button" href=${`${BASE_URL}/v1/backup`} download="quorate.backup">Download a backup</a>
             </p>`
           : html`<${Command} text=${`quorate backup quorate.backup --endpoints ${BASE_URL}`} />`
+      }
+      ${
+        omitted.length > 0 &&
+        html`<p>That file does not include ${omitted.join(', ')}. To save every store:</p>
+          <${Command} text=${`quorate backup backups --all-stores --endpoints ${BASE_URL}`} />`
       }
     </article>
   `

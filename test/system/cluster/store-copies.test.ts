@@ -1,11 +1,11 @@
 // Where the data of stores ends up on real processes: in copies that were set aside, in open files, and in backups.
-import { readdirSync, readFileSync, readlinkSync, constants } from 'node:fs'
+import { readdirSync, readFileSync, readlinkSync, constants, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { temporaryDirectory } from '../../backup/schedule/test-source.ts'
 import { BIN, until } from '../../support/real-cluster.ts'
 import { run } from '../../support/releases.ts'
-import { StoreCluster } from '../../support/store-cluster.ts'
+import { callWhenAvailable, StoreCluster } from '../../support/store-cluster.ts'
 
 let cluster: StoreCluster
 let orders
@@ -62,4 +62,58 @@ it("a machine's stderr stays non-blocking after a store's process has exited", (
   expect(output).toContain('"node":"orders.n1"')
   const [, flags] = /flags:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/fdinfo/2`, 'utf8'))
   expect(Number.parseInt(flags, 8) & constants.O_NONBLOCK).not.toBe(0)
+})
+
+it('a backup or export of main names the stores that it omits', async () => {
+  const file = join(temporaryDirectory(), 'saved')
+  for (const command of [
+    ['backup', file],
+    ['export', '--output', file],
+  ]) {
+    const { code, stdout, stderr } = await quorate(...command, '--json')
+    expect([code, JSON.parse(stdout).omittedStores]).toEqual([0, ['events', 'orders']])
+    expect(stderr).toMatch(/^warning: only the store main was saved, not events, orders\. .*--(all-stores|store)/)
+  }
+  expect((await quorate('backup', '-')).stderr).toContain('not events, orders')
+  expect(await quorate('backup', file, '--store', 'main')).toMatchObject({ code: 0, stderr: '' })
+  expect(await quorate('export', '--prefix', 'a')).toMatchObject({ code: 0, stderr: '' })
+})
+
+it('--all-stores saves every store with its own token, and names those that it could not save', async () => {
+  const [directory, tokens] = [temporaryDirectory(), temporaryDirectory()]
+  const url = cluster.url(await cluster.ready('events'), 'n2')
+  const { token } = (await callWhenAvailable('POST', `${url}/v1/auth/init`, { body: {} })).json
+  await callWhenAvailable('POST', `${url}/v1/auth`, { token, body: { mode: 'enforce' } })
+
+  const partial = await quorate('backup', join(directory, 'partial'), '--all-stores')
+  expect(partial.code).not.toBe(0)
+  expect(partial.stdout).toMatch(/^main: .*\norders: .* 1 keys .*\n$/)
+  expect(partial.stderr).toMatch(/error: these stores were not saved: events\n$/)
+
+  writeFileSync(join(tokens, 'events.token'), token)
+  const { code, stdout, stderr } = await quorate(
+    'backup',
+    directory,
+    '--all-stores',
+    '--store-tokens',
+    tokens,
+    '--json',
+  )
+  expect([code, stderr]).toEqual([0, ''])
+  const saved = stdout
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line))
+  expect(saved.map(({ store }) => store)).toEqual(['main', 'events', 'orders'])
+  for (const { store, file } of saved)
+    await run(process.execPath, [BIN, 'backup', 'verify', file, '--quick', '--store', store])
+
+  for (const args of [
+    ['-', '--all-stores'],
+    [directory, '--all-stores', '--store', 'orders'],
+    [directory, '--store-tokens', tokens],
+  ])
+    expect((await quorate('backup', ...args)).code, args.join(' ')).toBe(2)
+  const atStore = ['backup', directory, '--all-stores', '--timeout', '60s', '--endpoints', cluster.url(orders, 'n2')]
+  await expect(run(process.execPath, [BIN, ...atStore])).rejects.toMatchObject({ code: 2 })
 })

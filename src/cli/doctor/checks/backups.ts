@@ -54,7 +54,7 @@ function ageOf(nodes: readonly NodeReport[], nowMs: number): Finding[] {
       note(
         'no backups are scheduled',
         'data cannot be restored after an accidental deletion or the loss of all nodes',
-        'start the nodes with --backup-to, or run quorate backup from cron',
+        'start the nodes with --backup-to, or run quorate backup --all-stores from cron',
       ),
     ]
   const verifiedAt = latest('quorate_backup_last_verified_timestamp_seconds')
