@@ -166,10 +166,13 @@ class Run {
   async close(): Promise<void> {
     const world = this.#world
     const stops = this.#running.map((app) => app.stop(this.#prng.pick(['abort', 'close'])))
-    await world
-      .drive('stopping', Promise.all(stops))
-      .finally(() => world.pass(CLEANUP_MS))
-      .finally(() => this.#checkLeftovers(true))
+    try {
+      await world.drive('stopping', Promise.all(stops))
+      await world.pass(CLEANUP_MS)
+    } finally {
+      // If stopping hangs, this names the tasks that are responsible.
+      this.#checkLeftovers(true)
+    }
     await this.#checkStoreIsEmpty()
     await world.drive('closing', Promise.all(this.#apps.map(({ client }) => client.close())))
     await world.cluster.settled()
