@@ -103,7 +103,8 @@ export class LibraryApplication {
   async #follow(): Promise<void> {
     const at = this.#at
     const start = at === undefined ? { initial: true } : { revision: at.revision }
-    const watcher = this.#client.watch({ prefix: this.#prefix, timeoutMs: 5_000, ...start })
+    const onProblem = (): void => this.#cluster.world.note('program-problem', this.#name)
+    const watcher = this.#client.watch({ prefix: this.#prefix, timeoutMs: 5_000, onProblem, ...start })
     // A watch that resumes at a revision gets all events of that revision again.
     if (at !== undefined) this.#at = { revision: at.revision, told: 0 }
     for await (const event of watcher) {
