@@ -51,5 +51,5 @@ export const CLUSTER_VERSION_FEATURES: Readonly<Record<number, string>> = {
   4: 'encrypted connections between members, accounts and permissions',
   5: 'time, author and note of each change; retained versions of each key; stricter rules for the last administrator and for leases; sorted ranges in etcd transactions',
   6: 'stores; values of up to 1.5 MiB; purge; reverts of deleted keys after compaction; fencing with elections; separate limits for locks and keys with a TTL',
-  7: 'waiters of dead processes expire within one TTL',
+  7: 'waiters of dead processes expire within one TTL; backups in layout 2',
 }

@@ -29,8 +29,8 @@ export interface LeaseTerm {
   /** False as long as no request can have created the lease. */
   mayExist: boolean
   /**
-   * Counts the renewals that succeeded after `validUntilMs`. Such a renewal does not prove that the lease has existed all
-   * the time: it may have expired, and a delayed duplicate of the first request may have created it again.
+   * Counts the renewals that succeeded after `validUntilMs`. Such a renewal does not prove that the lease has existed
+   * throughout: it may have expired, and a delayed duplicate of the first request may have created it again.
    */
   lapses: number
 }
