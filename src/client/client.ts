@@ -598,7 +598,7 @@ export class Client {
    * Closes the client, and the clients that `store` and `shards` returned. Closing twice has no effect.
    * - Pending calls reject with CLOSED. A write that was already sent may still be applied, so await writes first.
    * - `for await` loops over watches end normally.
-   * - Waiters, registrations and candidates are removed from the store, for which it waits up to one second.
+   * - Waiters, registrations and candidates are removed from the store, for which it waits up to two seconds.
    * - Leases and held locks are not released; they expire after their TTL.
    */
   async close(): Promise<void> {

@@ -242,7 +242,12 @@ export class ClientCore implements CallHost {
   async writeWhileClosing(command: ClientCommand, name: string, timeoutMs: number): Promise<void> {
     const attempts = { count: 0 }
     const request = commandRequest(command, { name, kind: 'repeatable', attempts, isUrgent: true })
-    const result = await new Call(this.context, request, { timeoutMs, signal: this.closed }).run()
+    // Each attempt gets a third of the timeout, so that a silent node does not use up the time that `close` waits.
+    const settings = { timeoutMs: this.#isClosed ? Math.min(timeoutMs, FINISH_MS_MAX) : timeoutMs, signal: undefined }
+    const call = new Call(this.context, request, settings)
+    if (this.closed.aborted) call.close()
+    const unlisten = this.context.abortListeners.add(this.closed, () => call.close())
+    const result = await call.run().finally(unlisten)
     this.answer(name, { result, attempts: attempts.count })
   }
 
@@ -282,7 +287,7 @@ export class ClientCore implements CallHost {
 const RESOURCES_MAX = 1_000
 
 /** How long `close` waits for waiters, registrations and candidates to be removed from the store. */
-const FINISH_MS_MAX = 1_000
+const FINISH_MS_MAX = 2_000
 
 /** Builds a batch request that contains a single command. */
 export function commandRequest(

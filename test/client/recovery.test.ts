@@ -404,6 +404,18 @@ test('closing a client removes its waiters, registrations and candidacies', asyn
   expect([await client.leases(), waiters.map(({ state }) => state), problems]).toEqual([[], ['CLOSED', 'CLOSED'], []])
 })
 
+test('closing a client removes its registration although its last leader is frozen', async () => {
+  const { cluster, client, problems, onProblem, pass } = await open()
+  await client.keepRegistered('r', '', { ttlMs: 120_000, onProblem }).ready
+  for (let count = 0; count < 3; count++) await client.get('r')
+  await cluster.freeze('leader')
+  const closing = client.close()
+  await pass(2)
+  await closing
+  await cluster.heal()
+  expect([await cluster.client().get('r'), problems]).toEqual([undefined, []])
+})
+
 test('the client reports that there is no leader when the quorum is lost', async () => {
   const { cluster, client, pass } = await open()
   const names = []

@@ -1,5 +1,6 @@
 // `quorate/unstorage`: a driver for unstorage, which Nitro and Nuxt use. It is structurally typed, so unstorage is not
 // a dependency.
+import { deferred } from '../../lib/deferred.ts'
 import { Client } from '../index.ts'
 import type { ClientOptions, Mirror } from '../index.ts'
 import { deletePrefix } from './delete-prefix.ts'
@@ -85,9 +86,16 @@ export function quorateDriver(options: StorageDriverOptions | StorageDriverSetti
     },
     clear: (base = '') => deletePrefix(client, prefix + base),
     watch: async (callback) => {
-      // The mirror finds the keys that changed while its watch could not resume.
-      const keys = client.mirror(prefix, { keysOnly: true, onProblem: (problem) => onError(problem.cause ?? problem) })
-      await keys.ready
+      // unstorage calls this only once, even if it rejects. During an outage it therefore resolves when that has been
+      // reported, and each key is reported as updated once the cluster is available.
+      const reported = deferred<void>()
+      const onProblem = (problem: Error): void => {
+        reported.resolve()
+        onError(problem.cause ?? problem)
+      }
+      const keys = client.mirror(prefix, { keysOnly: true, waitForCluster: true, onProblem })
+      await Promise.race([keys.ready, reported.promise])
+      keys.ready.catch((error: unknown) => void (watches.has(keys) && onError(error)))
       keys.onChange(({ key, entry }) => callback(entry === undefined ? 'remove' : 'update', ownKey(key)))
       watches.add(keys)
       return () => {
@@ -96,7 +104,9 @@ export function quorateDriver(options: StorageDriverOptions | StorageDriverSetti
       }
     },
     dispose: async () => {
-      await Promise.all([...watches].map((keys) => keys.close()))
+      const closing = [...watches].map((keys) => keys.close())
+      watches.clear()
+      await Promise.all(closing)
       if (!('client' in rest)) await client.close()
     },
   }

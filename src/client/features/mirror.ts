@@ -49,7 +49,7 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
     } catch (error) {
       // If the client is closed or has no free slot, the mirror fails like one that cannot be loaded.
       this.#supervisor = new Supervisor(core, { ...object, isNested: true })
-      this.#ended = this.#supervisor.endAfter(Promise.reject(error as Error))
+      this.#ended = this.#supervisor.endAfter(Promise.reject(error))
     }
     // Callers need not await this promise, so a failure must not become an unhandled rejection.
     this.#ended.catch(() => {})

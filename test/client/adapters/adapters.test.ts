@@ -143,6 +143,22 @@ test('the driver accepts plain settings, as Nitro passes them, and closes its ow
   await expect(storage.getItem('db:a')).rejects.toMatchObject({ code: 'CLOSED' })
 })
 
+test('a watch that starts during an outage reports it, and then the keys', async () => {
+  const watching = cluster.client()
+  const [seen, errors] = [[], []]
+  const onError = (error) => errors.push(error.code)
+  const storage = createStorage({ driver: quorateDriver({ client: watching, prefix: 'o/', onError }) })
+  await cluster.isolate(watching)
+  const starting = storage.watch((event, key) => seen.push(`${event} ${key}`))
+  await cluster.advance('20s')
+  await starting
+  await client.put('o/a', '1')
+  await cluster.heal()
+  await cluster.advance('5s')
+  expect([seen, errors]).toEqual([['update a'], ['UNAVAILABLE']])
+  await storage.dispose()
+})
+
 test('a watch reports changes that were compacted, and survives a failing listener', async () => {
   const watching = cluster.client()
   const [seen, errors] = [[], []]
