@@ -156,6 +156,8 @@ export abstract class PendingCall<T> {
     this.#unlisten?.()
     this.leave()
     this.batchInFlight?.settled()
+    // A split batch outlives its requests. If it kept them alive, V8 would allocate all later ones as long-lived.
+    this.batchInFlight = undefined
   }
 }
 
