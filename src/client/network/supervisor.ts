@@ -355,9 +355,10 @@ export const attemptFailureOf = (error: unknown): AttemptFailure | undefined =>
 export const hasCode = (error: unknown, code: ClientError['code']): error is ClientError =>
   error instanceof ClientError && error.code === code
 
-/** A proxy in front of an unavailable cluster responds with its own error page. */
+/** A proxy in front of an unavailable cluster responds with its own error page, and a stalled node with 408. */
 export const isOutage = (error: unknown): boolean =>
-  error instanceof ClientError && (error.retryable || error.code === 'UNEXPECTED_ANSWER')
+  error instanceof ClientError &&
+  (error.retryable || error.code === 'UNEXPECTED_ANSWER' || error.code === 'REQUEST_TIMEOUT')
 
 const errorOf = (name: string, { code, message, retryable, status, details, cause }: AttemptFailure): ClientError =>
   new ClientError(code, `${name} failed: ${message}`, { outcome: 'not-applied', retryable, status, details, cause })
