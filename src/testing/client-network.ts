@@ -163,6 +163,7 @@ function clientClock(clock: VirtualClock, link: ClientLink): ClientClock {
     clock.after(delayMs, callback, optionsOf(routine))
   return {
     now: clock.now,
+    skipsIdleTime: true,
     after: (delayMs, callback, routine) => clock.after(delayMs, callback, { ...optionsOf(routine), isAwaited: true }),
     inBackground,
     whileHeld: inBackground,

@@ -249,6 +249,28 @@ describe('a lock', () => {
     await other.close()
   })
 
+  test('is lost if a keep-alive succeeds too late, even before the expiry timer has run', async () => {
+    let skewMs = 0
+    // The timer that checks the expiry never runs, as if the event loop were still blocked.
+    const after = (ms, callback, routine) =>
+      routine === 'liveness-check' ? { cancel() {} } : SYSTEM_CLOCK.after(Math.min(ms, 5_000), callback)
+    await using blocked = cluster.client({}, { clock: { now: () => SYSTEM_CLOCK.now() + skewMs, after } })
+    const { signal } = await blocked.lock('l', { ttlMs: 9_000 })
+    cluster.fate = () => ((skewMs = 9_000), 'answered')
+    await expect.poll(() => signal.reason?.message).toBe('the lease could not be renewed in time')
+  })
+
+  test('passes over a waiter whose requests arrive but whose responses are lost', async () => {
+    const held = await client.lock('l')
+    await using deaf = cluster.client({ token: 'deaf' })
+    deaf.lock('l', { ttlMs: 600, onProblem: () => {} }).catch(() => {})
+    const isDeaf = ({ headers }) => headers['authorization'] !== undefined
+    await expect.poll(() => cluster.requests.some((one) => isDeaf(one) && one.path.includes('lease='))).toBe(true)
+    cluster.fate = (request) => (isDeaf(request) ? 'lost answer' : 'answered')
+    await held.release()
+    await (await client.lock('l')).release()
+  })
+
   test('fences writes', async () => {
     await using lock = await client.lock('a/b:c')
     await client.put('k', 'v', { fence: lock })

@@ -321,14 +321,18 @@ describe('a waiter', () => {
 
   test('keeps its position while the test kit skips half a day', async () => {
     const { cluster, client } = await open()
-    await client.lock('l')
-    track(cluster.client().lock('l'))
+    const held = await client.lock('l')
+    const waiting = track(cluster.client().lock('l'))
     await cluster.settled()
     const before = await client.lockInfo('l')
     const { commitIndex } = await client.status()
     await cluster.advance('12h')
     expect(await client.lockInfo('l')).toEqual(before)
     expect((await client.status()).commitIndex - commitIndex).toBeLessThan(200)
+    expect(held.signal.aborted).toBe(false)
+    await held.release()
+    await cluster.settled()
+    expect(waiting.state).toBe('resolved')
   })
 })
 

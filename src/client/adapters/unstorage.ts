@@ -94,10 +94,10 @@ export function quorateDriver(options: StorageDriverOptions | StorageDriverSetti
         onError(problem.cause ?? problem)
       }
       const keys = client.mirror(prefix, { keysOnly: true, waitForCluster: true, onProblem })
+      watches.add(keys)
       await Promise.race([keys.ready, reported.promise])
       keys.ready.catch((error: unknown) => void (watches.has(keys) && onError(error)))
       keys.onChange(({ key, entry }) => callback(entry === undefined ? 'remove' : 'update', ownKey(key)))
-      watches.add(keys)
       return () => {
         watches.delete(keys)
         return keys.close()

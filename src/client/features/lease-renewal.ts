@@ -10,6 +10,7 @@ import { ClientError } from '../values/client-error.ts'
 import type { CallOptions } from '../values/options.ts'
 import { randomId } from '../values/random-id.ts'
 import { unexpectedResultError } from '../values/result-errors.ts'
+import { leaseRequest } from './lease-info.ts'
 
 /** The default TTL of locks, permits and registrations. */
 const TTL_MS_DEFAULT = 15_000
@@ -88,16 +89,19 @@ export async function keepAlive(
   return result
 }
 
-/** Renews a lease once, and records it in `term`. */
-export async function renew(core: ClientCore, term: LeaseTerm, signal: AbortSignal): Promise<void> {
+/** Renews a lease once, and records it in `term`. `skippedMs` of simulated time do not count towards a lapse. */
+export async function renew(core: ClientCore, term: LeaseTerm, signal: AbortSignal, skippedMs = 0): Promise<void> {
   const { clock, endpoints } = core.context
+  // A client whose requests arrive but whose responses are lost must let its lease expire, or it would block a queue.
+  if (clock.now() - skippedMs >= validUntilMs(term))
+    await core.run({ ...leaseRequest(term.id), isApart: true }, { timeoutMs: WIRE_LIMITS.timeoutMsDefault, signal })
   const sentAtMs = clock.now()
   const leftMs = validUntilMs(term) - sentAtMs
   // A call with a single endpoint makes one attempt, so leave time for another. A proxy may choose a different node.
   const shareMs = endpoints.all.length === 1 ? Math.max(leftMs / 2, Math.min(leftMs, 1_000)) : leftMs
   const timeoutMs = leftMs > 0 ? Math.min(WIRE_LIMITS.timeoutMsMax, Math.ceil(shareMs)) : WIRE_LIMITS.timeoutMsDefault
   await keepAlive(core, term.id, { timeoutMs, signal })
-  if (clock.now() >= validUntilMs(term)) term.lapses++
+  if (clock.now() - skippedMs >= validUntilMs(term)) term.lapses++
   term.renewedAtMs = Math.max(term.renewedAtMs, sentAtMs)
 }
 
@@ -108,14 +112,22 @@ export async function renewWhenDue(core: ClientCore, supervisor: Supervisor, ter
   const dueInMs = renewalDueMs(term) - context.clock.now()
   if (dueInMs > 0) await pause(context, dueInMs, signal, { renews: term.id })
   if (signal.aborted) throw supervisor.cancellation()
-  await renew(core, term, signal)
+  const isSkipped = dueInMs > 0 && core.context.clock.skipsIdleTime === true
+  await renew(core, term, signal, isSkipped ? context.clock.now() - renewalDueMs(term) : 0)
 }
 
 /** Renews a lease until the supervisor ends or the lease no longer exists. Rejects with the reason. */
-export function keepRenewing(core: ClientCore, supervisor: Supervisor, term: LeaseTerm): Promise<never> {
+export function keepRenewing(
+  core: ClientCore,
+  supervisor: Supervisor,
+  term: LeaseTerm,
+  onLapse = (): void => {},
+): Promise<never> {
   const attempt = async (): Promise<never> => {
     for (;;) {
+      const { lapses } = term
       await renewWhenDue(core, supervisor, term)
+      if (term.lapses !== lapses) onLapse()
       supervisor.markLive()
     }
   }

@@ -13,6 +13,8 @@ export interface LeaseOptions extends CallOptions {
   readonly ttlMs: number
 }
 
+const NOT_RENEWED = 'the lease could not be renewed in time'
+
 /**
  * A lease. Its keys are deleted when it expires or is revoked. The client keeps it alive until `revoke` is called. If
  * the client is closed first, the lease expires after its TTL.
@@ -38,7 +40,11 @@ export class Lease {
       this.#end('the client was closed; the lease will expire after its TTL')
     })
     this.#checkExpiry()
-    keepRenewing(core, supervisor, term).catch((error: unknown) => this.#end('the lease no longer exists', error))
+    // After a blocked event loop, a late response can be handled before the timer that checks the expiry.
+    const onLapse = (): void => this.#end(NOT_RENEWED)
+    keepRenewing(core, supervisor, term, onLapse).catch((error: unknown) =>
+      this.#end('the lease no longer exists', error),
+    )
   }
 
   /**
@@ -77,7 +83,7 @@ export class Lease {
   #checkExpiry(): void {
     const { clock } = this.#supervisor.context
     const leftMs = validUntilMs(this.#term) - clock.now()
-    if (leftMs <= 0) return this.#end('the lease could not be renewed in time', this.#supervisor.lastError)
+    if (leftMs <= 0) return this.#end(NOT_RENEWED, this.#supervisor.lastError)
     this.#expiry = clock.after(Math.min(leftMs, KEEP_ALIVE_MS_MAX), () => this.#checkExpiry(), 'liveness-check')
   }
 

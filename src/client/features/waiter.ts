@@ -3,7 +3,7 @@
 // or node, and a waiter whose process has died expires after its TTL.
 import type { ClientCore } from '../core.ts'
 import { pause } from '../network/pause.ts'
-import { hasCode, retryTransient, retryUntilTimeout, Supervisor } from '../network/supervisor.ts'
+import { hasCode, isOutage, retryTransient, retryUntilTimeout, Supervisor } from '../network/supervisor.ts'
 import type { ErrorPolicy } from '../network/supervisor.ts'
 import { ClientError } from '../values/client-error.ts'
 import type { RecoveryOptions } from '../values/options.ts'
@@ -15,6 +15,8 @@ import type { LeaseTerm } from './lease-renewal.ts'
 const ABORT_MS_MAX = 1_000
 /** One outage can cause two expiries: of the entry, and of the turn. */
 const EXPIRIES_REPORTED = 5
+/** A waiter that is too slow to take its turn this often goes to the end of the queue, so that others can proceed. */
+const MISSED_TURNS_MAX = 3
 
 /** One queue entry of a waiter. If the entry expires, the waiter joins again with a new one. */
 export interface WaiterEntry extends LeaseTerm {
@@ -72,6 +74,7 @@ class Waiter<T> {
   #renewal: Supervisor | undefined
   /** How often the entry has expired, or may have. */
   #expiries = 0
+  #missedTurns = 0
   #wasRemoved = false
 
   constructor(core: ClientCore, supervisor: Supervisor, protocol: QueueProtocol<T>, options: WaiterOptions) {
@@ -112,16 +115,26 @@ class Waiter<T> {
     }
     turn ??= await this.#protocol.awaitTurn(supervisor, entry)
     if (turn === undefined) {
-      this.#wasRemoved = this.#protocol.endsIfRemoved === true && this.#nowMs < validUntilMs(entry)
+      this.#wasRemoved =
+        this.#protocol.endsIfRemoved === true && entry.lapses === 0 && this.#nowMs < validUntilMs(entry)
       throw this.#wasRemoved ? lostPosition() : this.#forgetEntry()
     }
-    if (this.#nowMs > renewalDueMs(entry))
-      await renew(this.#core, entry, supervisor.signal).catch((error: unknown) => {
-        throw hasCode(error, 'LEASE_NOT_FOUND') ? this.#forgetEntry() : error
-      })
-    // The turn counts only if the lease has been valid ever since it was requested. Otherwise, ask for it again.
-    if (entry.lapses !== lapses || this.#nowMs >= validUntilMs(entry)) throw this.#expired(leaseTooShort())
-    return { turn, entry }
+    if (await this.#isTrusted(entry, lapses)) return { turn, entry }
+    if (++this.#missedTurns % MISSED_TURNS_MAX !== 0) throw this.#expired(leaseTooShort())
+    await discardLease(this.#core, entry, supervisor.timeoutMs)
+    throw this.#forgetEntry()
+  }
+
+  /** A turn counts only if the lease has been valid ever since it was requested, when it had `lapses`. */
+  async #isTrusted(entry: WaiterEntry, lapses: number): Promise<boolean> {
+    try {
+      if (this.#nowMs > renewalDueMs(entry)) await renew(this.#core, entry, this.#supervisor.signal)
+    } catch (error) {
+      if (hasCode(error, 'LEASE_NOT_FOUND')) throw this.#forgetEntry()
+      if (!isOutage(error)) throw error
+      return false
+    }
+    return entry.lapses === lapses && this.#nowMs < validUntilMs(entry)
   }
 
   readonly #policy: ErrorPolicy = (failure) => {

@@ -156,8 +156,12 @@ export class Supervisor {
     const openingMs = this.#hasBeenLive ? 0 : this.#sinceMs + timeoutMs - context.clock.now()
     const longMs = openingMs > 0 ? Math.max(shortMs, openingMs) : timeoutMs
     const { all } = context.endpoints
-    const isPatient = (all.length === 1 && isLiteralAddress(all[0]!.origin)) || this.#pauses > 0
+    const isPatient = (all.length === 1 && isLiteralAddress(all[0]!.origin)) || (this.#pauses > 0 && !this.#isStable)
     return Math.max(1, Math.min(isPatient ? longMs : shortMs, timeoutMs, RECOVERY.attemptMsMax, this.#leftMs))
+  }
+
+  get #isStable(): boolean {
+    return this.#state === 'live' && this.context.clock.now() - this.#sinceMs >= RECOVERY.stableMs
   }
 
   get #leftMs(): number {
@@ -317,7 +321,7 @@ export class Supervisor {
   #recordFailure(error: unknown, failure: AttemptFailure | undefined): void {
     const nowMs = this.context.clock.now()
     if (this.#state === 'live') {
-      if (nowMs - this.#sinceMs >= RECOVERY.stableMs) {
+      if (this.#isStable) {
         this.#pauses = 0
         this.#reported.clear()
         this.#tried.clear()

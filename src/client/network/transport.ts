@@ -136,6 +136,8 @@ export interface ClientClock {
   now(): number
   /** Calls `callback` once, after the delay. */
   after(delayMs: number, callback: () => void, routine?: RoutineTimer): { cancel(): void }
+  /** Set by a simulated clock that runs routine timers late, and acts as if they had run on time. */
+  readonly skipsIdleTime?: boolean
   /** Like `after`, but does not keep the process alive. Defaults to `after`. */
   inBackground?(delayMs: number, callback: () => void, routine?: RoutineTimer): { cancel(): void }
   /** Like `after`, but for lease keep-alive and expiry timers. Defaults to `after`. */

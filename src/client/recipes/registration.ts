@@ -35,8 +35,8 @@ export class Registration implements AsyncDisposable {
     const supervisor = new Supervisor(core, { ...options, name: 'keepRegistered', subject: this.#subject, clock })
     this.#supervisor = supervisor
     const { timeoutMs, signal } = supervisor
-    // The write needs no session, because a duplicate is rejected once its lease is gone.
-    const write = (command: PutCommand) => core.write(command, { name: 'put', isRepeatable: true, timeoutMs, signal })
+    // The write uses the session, because a late duplicate could attach the key to an earlier lease.
+    const write = (command: PutCommand) => core.write(command, { name: 'put', timeoutMs, signal })
     /** The lease with which the key was written, and its lapses at that time. */
     let written: Pick<LeaseTerm, 'id' | 'lapses'> | undefined
     const attempt = async (): Promise<never> => {
