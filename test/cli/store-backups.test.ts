@@ -11,6 +11,7 @@ import { Archive } from '../../src/backup/schedule/archive.ts'
 import { DirectoryBackend } from '../../src/backup/schedule/directory-backend.ts'
 import { loadConfig } from '../../src/server/config/index.ts'
 import { startNode } from '../../src/server/start-node.ts'
+import { readRecord } from '../../src/server/stores/store-directory.ts'
 import { json as respond, ScriptedCluster } from '../support/scripted-node.ts'
 import { run } from './data-harness.ts'
 
@@ -145,6 +146,17 @@ describe('restore --wait', () => {
     })
     expect([exitCode, listings, stderr]).toEqual([0, 5, ''])
     expect(String(stdout)).toMatch(/^restored 0 keys .*\norders: port \d+, on orders\.n1\n$/)
+  })
+
+  it('records the store that it replaces, and fails if the machine rejects the restore', async () => {
+    const storeAt = () => ({ ...OLD, rejectedRestores: restoredIds(), problems: [`${restoredIds()[0]} was rejected`] })
+    expect(await restore({ storeAt })).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('was rejected') })
+    expect(await readRecord(dataDir, restoredIds()[0])).toMatchObject({ restored: { replaces: 'old' } })
+  })
+
+  it('fails if another restore replaces its store before that is healthy', async () => {
+    const result = await restore({ storeAt: (nth) => (nth === 2 ? { ...OLD, id: restoredIds()[0] } : OLD) })
+    expect(result).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('was replaced') })
   })
 
   it.each([

@@ -48,6 +48,7 @@ const status = {
   backup: orNull(Type.Object({ baseAgeMs: age, logAgeMs: age }, closed)),
   nodes: Type.Array(Type.Object({ machine: Type.String(), pid: count('Process id') }, closed)),
   problems: names('What is wrong, and what to do'),
+  rejectedRestores: Type.Optional(names('The ids of restores that will never take effect')),
 }
 
 export const StoresAnswer = Type.Object(

@@ -66,6 +66,8 @@ export interface StoreStatus extends StoreLocation {
   readonly nodes: readonly { readonly machine: string; readonly pid: number }[]
   /** Complete sentences that say what is wrong and what to do. */
   readonly problems: readonly string[]
+  /** The ids of restores that will never take effect, until their directories are deleted. Absent in release 0.4.0. */
+  readonly rejectedRestores?: readonly string[]
 }
 
 export interface MachineStatus {

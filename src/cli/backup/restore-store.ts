@@ -3,7 +3,7 @@
 import { randomBytes } from 'node:crypto'
 import { rm } from 'node:fs/promises'
 import { MEMBER_NAME } from '../../api/json/members.ts'
-import { storeMemberName } from '../../api/stores.ts'
+import { isLive, storeMemberName } from '../../api/stores.ts'
 import type { StoreStatus } from '../../client/index.ts'
 import type { RestoreDestination, RestoreResult } from '../../server/restore/staging-directory.ts'
 import { machineOfDirectory } from '../../server/restore/store-sources.ts'
@@ -18,7 +18,7 @@ import type { CommonOptions } from '../shared/data-options.ts'
 import { CommandFailure, EXIT, printable } from '../shared/output.ts'
 import type { CommandContext } from '../shared/run-command.ts'
 import { listOfMain, waitForStores } from '../stores/store-health.ts'
-import { awaited, named, placementText } from '../stores/stores.ts'
+import { awaited, named, placementText, sameStore } from '../stores/stores.ts'
 
 interface StoreRestoreTarget extends CommonOptions {
   readonly store: string
@@ -26,15 +26,22 @@ interface StoreRestoreTarget extends CommonOptions {
   readonly name: string
 }
 
+/** What the running cluster reports about the store. Only --wait can ask it. */
+export interface KnownTarget {
+  /** The id of the store to replace. */
+  readonly id: string
+  /** True if `main` enforces accounts, and would therefore reject a store that does not. */
+  readonly mustEnforce: boolean
+}
+
 /**
  * `machine` describes the machine's own node. `restore` is called with the destination for its node in the store.
- * `mustEnforce` is true if `main` is known to enforce accounts, and would therefore reject a store that does not.
  */
 export async function restoreStore<T extends RestoreResult>(
   store: string,
   machine: RestoreDestination,
   restore: (destination: RestoreDestination) => Promise<T>,
-  mustEnforce: boolean,
+  known: KnownTarget | undefined,
 ): Promise<T & { readonly id: string }> {
   const { dataDir, name } = machine
   const owner = await machineOfDirectory(dataDir)
@@ -50,35 +57,37 @@ export async function restoreStore<T extends RestoreResult>(
     const message = `the names ${store} and ${name} together exceed 63 characters; restore on another machine`
     throw new CommandFailure('BAD_PARAMETER', EXIT.usage, message)
   }
-  // An earlier restore that is still waiting could later replace this one.
-  const pending = (await readStoreDirectories(dataDir)).find((one) => one.name === store && 'restored' in one.record)
+  const local = (await readStoreDirectories(dataDir)).filter((one) => one.name === store)
+  const pending = local.find(({ record }) => 'restored' in record && record.restored.rejection === undefined)
   if (pending !== undefined)
     throw new CommandFailure(
       'RESTORE_PENDING',
       EXIT.notApplied,
       `an earlier restore of ${store} has not taken effect yet. To discard it, delete ${printable(storeDirectory(dataDir, pending.id))}`,
     )
+  const rows = local.flatMap(({ record }) => ('row' in record && isLive(record.row) ? [record.row] : []))
+  const replaces = known?.id ?? rows.sort((a, b) => b.version - a.version)[0]?.id
   const id = randomBytes(8).toString('hex')
   const node = { dataDir: nodeDirectory(dataDir, id), name: storeMemberName(store, name), isStore: true }
   const result = await restore({ ...machine, ...node })
-  if (mustEnforce && result.isOpen) {
+  if (known?.mustEnforce === true && result.isOpen) {
     await rm(storeDirectory(dataDir, id), { recursive: true })
     const message = 'the restored data does not enforce accounts although main does; restore it with --admin-token-file'
     throw new CommandFailure('CONFLICT', EXIT.notApplied, message)
   }
-  await markRestored(dataDir, { id, name: store, isOpen: result.isOpen })
+  await markRestored(dataDir, { id, name: store, isOpen: result.isOpen, replaces })
   return { ...result, id }
 }
 
-/** Rejects unless the cluster at --endpoints has the store and the machine, before anything is written. */
-export async function checkRestorable(context: CommandContext, { store, name }: StoreRestoreTarget): Promise<void> {
+/** Resolves with the store's id. Rejects unless the cluster at --endpoints has the store and the machine. */
+export async function checkRestorable(context: CommandContext, { store, name }: StoreRestoreTarget): Promise<string> {
   const { stores, machines } = await listOfMain(context)
   const [first] = named(stores, store, `there is no store ${store} to replace; create it with quorate store create`)
   if (first!.name !== store) {
     const message = `${store} is a set of shards; restore them one at a time, as in --store ${first!.name}`
     throw new CommandFailure('BAD_PARAMETER', EXIT.usage, message)
   }
-  if (machines.some((machine) => machine.name === name)) return
+  if (machines.some((machine) => machine.name === name)) return first!.id
   const message = `the cluster at --endpoints has no machine ${name}; check --name and --endpoints`
   throw new CommandFailure('MEMBER_NOT_FOUND', EXIT.notFound, message)
 }
@@ -89,9 +98,20 @@ export async function checkRestorable(context: CommandContext, { store, name }: 
  */
 export async function waitForRestored(context: CommandContext, target: StoreRestoreTarget, id: string): Promise<void> {
   const { store, name, json } = target
-  const old = (all: readonly StoreStatus[]) => awaited(all, store).filter((one) => one.id !== id)
+  const current = (all: readonly StoreStatus[]): StoreStatus => awaited(all, store)[0]!
+  const old = (all: readonly StoreStatus[]): StoreStatus[] => {
+    const found = current(all)
+    if (found.rejectedRestores?.includes(id) === true)
+      throw new CommandFailure(
+        'CONFLICT',
+        EXIT.notApplied,
+        found.problems.filter((text) => text.includes(id)).join(' '),
+      )
+    return found.id === id ? [] : [found]
+  }
   await waitForStores(context, { pending: old, goal: `to be replaced by the data on ${name}`, json })
-  const pending = (all: readonly StoreStatus[]) => awaited(all, store).filter(({ health }) => health !== 'healthy')
+  const pending = (all: readonly StoreStatus[]) =>
+    [current(all)].filter((one) => sameStore(one, id).health !== 'healthy')
   const stores = await waitForStores(context, { pending, goal: 'to become healthy', isCopying: true, json })
-  if (json !== true) await write(context.io.stdout, placementText(named(stores, store), target))
+  if (json !== true) await write(context.io.stdout, placementText([current(stores)], target))
 }

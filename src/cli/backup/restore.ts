@@ -15,6 +15,7 @@ import { isArchive, planArchiveRestore } from './archive.ts'
 import type { ArchivePlan, RestoreTargetOptions } from './archive.ts'
 import { verifyChecksums, openBackup, readKey, reportFileError, toCommandFailure } from './backup.ts'
 import { checkRestorable, restoreStore, waitForRestored } from './restore-store.ts'
+import type { KnownTarget } from './restore-store.ts'
 import { timeText } from './restore-warnings.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
@@ -63,7 +64,7 @@ async function restoreAndReport(
   io: DataIo,
   source: string,
   options: RestoreOptions,
-  mustEnforce = false,
+  known?: KnownTarget,
 ): Promise<RestoreSummary> {
   const { dataDir, name, peerAdvertise: peer, json } = options
   const { log: logger } = createLogger({ level: 'warn', pretty: json !== true, color: false, node: name })
@@ -72,7 +73,7 @@ async function restoreAndReport(
   const store = targetStore(options)
   const path = await resolveSource(source, sourceStore(options))
   const into = (node: RestoreDestination): Promise<RestoreSummary> => restoreFrom(io, node, path, options)
-  const summary = await (store === MAIN_STORE ? into(destination) : restoreStore(store, destination, into, mustEnforce))
+  const summary = await (store === MAIN_STORE ? into(destination) : restoreStore(store, destination, into, known))
   await report(io, options, summary)
   return summary
 }
@@ -81,10 +82,11 @@ async function restoreAndReport(
 function restoreAndWait(io: DataIo, source: string, options: RestoreOptions): Promise<void> {
   const target = { ...options, store: targetStore(options) }
   const run = async (context: CommandContext): Promise<number> => {
-    await checkRestorable(context, target)
+    const replaces = await checkRestorable(context, target)
     // This read needs a majority of main, as does the restore.
     const { mode } = await context.client.auth.self()
-    const { id } = await restoreAndReport(io, source, options, mode === 'enforce').catch((error: unknown) => {
+    const known = { id: replaces, mustEnforce: mode === 'enforce' }
+    const { id } = await restoreAndReport(io, source, options, known).catch((error: unknown) => {
       throw toCommandFailure(error)
     })
     await waitForRestored(context, target, id!)
@@ -218,6 +220,7 @@ function nextSteps(options: RestoreOptions, { stores, id }: RestoreSummary): str
   if (store !== MAIN_STORE)
     return (
       `The restore takes effect within seconds if ${name} is running, and otherwise when it starts. Until then, writes go to the old store and are discarded.\n` +
+      `It is rejected if ${store} is restored again or dropped before then.\n` +
       `If ${name} did not host ${store}, it takes the place of one of its machines.\n` +
       `It is complete when "quorate store list --json" shows ${store} as healthy with the id ${id}. If the cluster has no store ${store}, create it with "quorate store create"\n`
     )

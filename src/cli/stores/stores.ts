@@ -42,6 +42,13 @@ export function named(
 export const awaited = (stores: readonly StoreStatus[], name: string): readonly StoreStatus[] =>
   named(stores, name, `${name} was dropped while this command was waiting for it`)
 
+/** Returns the store, unless another one has taken the place of the store with this id. */
+export function sameStore(store: StoreStatus, id: string): StoreStatus {
+  if (store.id === id) return store
+  const message = `${store.name} was replaced by another store of that name while this command was waiting for it`
+  throw new CommandFailure('CONFLICT', EXIT.notApplied, message)
+}
+
 /** The store's port at the first endpoint. The port in a response depends on which machine has sent it. */
 const portOf = ({ offset }: { readonly offset: number }, { endpoints }: CommonOptions): string =>
   new URL(withPortOffset(endpoints[0]!, offset)).port

@@ -63,14 +63,27 @@ export function leastLoaded(candidates: readonly string[], rows: readonly StoreR
 /** Takes over an inherited row, because supervisors ignore the rows of other owners. */
 const retired = (row: StoreRow, owner: string, phase: 'dropped' | 'replaced'): StoreRow => ({ ...row, owner, phase })
 
-/** Also drops the stores that restores have replaced, so that their data is deleted too. */
-export function planDrop({ catalog, owner }: CatalogView, name: string): readonly StoreRow[] {
-  const rows = rowsNamed(catalog, name)
+/** The rows of `found`, followed by those of `listed` that have other ids. */
+const merged = (found: readonly StoreRow[], listed: readonly StoreRow[]): readonly StoreRow[] => [
+  ...found,
+  ...listed.filter(({ id }) => !found.some((row) => row.id === id)),
+]
+
+/**
+ * `found` lists the stores of this name that the machines report, which a restored catalog may lack. The stores that
+ * restores have replaced are dropped as well, so that their data is deleted too.
+ */
+export function planDrop(
+  { catalog, owner }: CatalogView,
+  name: string,
+  found: readonly StoreRow[] = [],
+): readonly StoreRow[] {
+  const rows = merged(found, rowsNamed(catalog, name))
   if (rows.length === 0) throw storeNotFound(name)
   if (withoutShard(name) !== name)
     throw new QuorateError('CONFLICT', `${name} is a shard. Shards are dropped together: drop ${withoutShard(name)}.`)
   const replaced = catalog.stores.filter((row) => row.phase === 'replaced' && isNamed(row, name))
-  return [...replaced, ...rows].map((row) => retired(row, owner, 'dropped'))
+  return merged(replaced, rows).map((row) => retired(row, owner, 'dropped'))
 }
 
 export function planMove(view: CatalogView, name: string, from: string, to: string): readonly StoreRow[] {
@@ -123,20 +136,29 @@ export interface RestoredStore {
   readonly name: string
   /** True if the restored state does not enforce accounts. */
   readonly isOpen: boolean
+  /** The id of the store that it is meant to replace. Absent if that was unknown, and in records of release 0.4.0. */
+  readonly replaces?: string | undefined
+  /** Why the restore will never take effect. */
+  readonly rejection?: string
 }
 
 /**
  * Replaces a store with the restored one on `machine`. The new id keeps the old nodes and the new ones apart, and the
- * port stays the same.
+ * port stays the same. `found` lists the stores of this name that the machines report, the current one first.
  */
 export function planRestore(
   { catalog, owner }: CatalogView,
   { id, name, isOpen }: RestoredStore,
   machine: string,
   members: readonly string[],
+  found: readonly StoreRow[] = [],
 ): readonly StoreRow[] {
   if (catalog.stores.some((row) => row.id === id && row.owner === owner)) return []
-  const old = catalog.stores.find((row) => isLive(row) && row.name === name)
+  const namesakes = merged(
+    found,
+    catalog.stores.filter((row) => isLive(row) && row.name === name),
+  )
+  const [old] = namesakes
   if (old === undefined)
     throw new QuorateError('STORE_NOT_FOUND', `The restored data needs a store named ${name}; create it first.`)
   // If one machine has to make room, prefer one that has left the cluster.
@@ -145,7 +167,7 @@ export function planRestore(
     .sort((a, b) => Number(members.includes(b)) - Number(members.includes(a)))
   const machines = old.machines.includes(machine) ? old.machines : [machine, ...others.slice(0, -1)]
   const restored: StoreRow = { ...old, id, owner, phase: 'running', machines, isOpen }
-  return old.id === id ? [restored] : [retired(old, owner, 'replaced'), restored]
+  return [...namesakes.filter((row) => row.id !== id).map((row) => retired(row, owner, 'replaced')), restored]
 }
 
 /** Registers stores that exist on the machines. They take the place of inherited rows with the same name. */

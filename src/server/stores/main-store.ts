@@ -13,6 +13,7 @@ import type { CatalogView } from './catalog-changes.ts'
 import type { MachineCalls } from './reports.ts'
 
 const MACHINE_TIMEOUT_MS = 2_000
+const POLL_MS = 50
 /** Planning can use up the timeout. The write still gets this long, because its timeout leaves the outcome unknown. */
 const WRITE_TIMEOUT_MS_MIN = 2_000
 
@@ -105,6 +106,20 @@ export class MainStore {
       }),
     )
     return responses
+  }
+
+  /** Resolves with those of the `machines` that still run or relay one of the stores after the timeout. */
+  async awaitStopped(ids: readonly string[], machines: readonly string[], timeoutMs: number): Promise<string[]> {
+    const deadlineMs = this.#clock.now() + timeoutMs
+    for (;;) {
+      const running = [...(await this.ask('report', [], machines))]
+        .filter(([, stores]) =>
+          stores.some(({ id, pid, isRelaying }) => ids.includes(id) && (pid !== null || isRelaying)),
+        )
+        .map(([machine]) => machine)
+      if (running.length === 0 || this.#clock.now() >= deadlineMs) return running
+      await new Promise<void>((resolve) => void this.#clock.after(POLL_MS, resolve))
+    }
   }
 
   #hasChangedSince({ version }: StoreCatalog, timeoutMs: number): Promise<boolean> {

@@ -37,6 +37,8 @@ export interface LocalStoreReport {
   readonly isRelaying: boolean
   /** True from the time a restore is found until its node leads, is ready or exits. */
   readonly isRestoring: boolean
+  /** True for a restore that will never take effect. Absent in release 0.4.0. */
+  readonly isRejected?: boolean
   readonly pid: number | null
   /** Null if the child is not running, is still starting, or does not respond. */
   readonly child: ChildReport | null

@@ -103,17 +103,29 @@ export class StoreAdmin implements StoreService {
 
   async drop(writer: CatalogWriter, name: string, timeoutMs: number): Promise<readonly string[]> {
     if (name === MAIN_STORE) throw new QuorateError('CONFLICT', `The store ${MAIN_STORE} cannot be dropped.`)
-    let targets: readonly StoreRow[] | undefined
-    await this.#update(writer, timeoutMs, (view) => {
-      const isDropped = ({ id }: StoreRow): boolean =>
+    let targets: readonly ObservedStore[] = []
+    await this.#update(writer, timeoutMs, async (view) => {
+      const isDropped = ({ row: { id } }: ObservedStore): boolean =>
         view.catalog.stores.some((row) => row.id === id && row.phase === 'dropped')
       // A later attempt must not drop a new store that has taken the name in the meantime.
-      if (targets?.every(isDropped) === true) return []
-      const dropped = changes.planDrop(view, name)
-      targets = changes.rowsNamed(view.catalog, name)
-      return dropped
+      if (targets.length > 0 && targets.every(isDropped)) return []
+      // An operator may be dropping the registered store in order to adopt the one that it shadows.
+      targets = (await this.#observe(view)).filter(({ row, isShadowed }) => changes.isNamed(row, name) && !isShadowed)
+      return changes.planDrop(
+        view,
+        name,
+        targets.map(({ row }) => row),
+      )
     })
-    return targets!.map((row) => row.name)
+    const machines = targets.flatMap(({ copies }) => copies.map(({ machine }) => machine))
+    const running = await this.#main.awaitStopped(
+      targets.map(({ row }) => row.id),
+      machines,
+      timeoutMs / 2,
+    )
+    if (running.length === 0) return [...new Set(targets.map(({ row }) => row.name))]
+    const message = `${name} was dropped, but has not stopped on ${running.join(', ')} yet. Do not repeat the request.`
+    throw new QuorateError('TIMEOUT', message)
   }
 
   async move(

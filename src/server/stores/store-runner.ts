@@ -1,11 +1,10 @@
 // Supervises one store on this machine: collects the facts, and executes the decisions in a loop.
-import { isLive, MAIN_STORE } from '../../api/stores.ts'
+import { isLive } from '../../api/stores.ts'
 import type { StoreRow } from '../../api/stores.ts'
 import { unreachable } from '../../lib/assert.ts'
 import type { ConcurrencyLimiter } from '../../lib/concurrency-limiter.ts'
 import type { Logger } from '../../node/ports.ts'
 import type { Address, NodeConfig } from '../config/index.ts'
-import { planRestore } from './catalog-changes.ts'
 import type { CatalogView, RestoredStore } from './catalog-changes.ts'
 import { Child } from './child.ts'
 import type { ChildExit } from './child.ts'
@@ -13,6 +12,7 @@ import { childConfig } from './child-config.ts'
 import { decide, relayMode } from './decide.ts'
 import type { StoreFacts, SupervisorAction } from './decide.ts'
 import type { MainStore } from './main-store.ts'
+import { recordTarget, registerRestore, rejectionText } from './pending-restore.ts'
 import { shift, shiftPeer } from './ports.ts'
 import type { Relay } from './relay.ts'
 import type { LocalStoreReport } from './reports.ts'
@@ -65,6 +65,8 @@ export class StoreRunner {
   #startingUntilMs = 0
   #hasFailed = false
   #isRestoring = false
+  /** Whether a restore that is found in the directory has only just been written. */
+  #isNew: boolean
   #restart = { atMs: 0, delayMs: RESTART_DELAY_MS.min }
   /** Why the child last exited, until it runs again. */
   #exitProblem: string | undefined
@@ -74,7 +76,9 @@ export class StoreRunner {
   #isStopping = false
   #wake = (): void => {}
 
-  constructor(id: string, context: RunnerContext) {
+  /** `isNew` is false if the directory already existed when the machine started. */
+  constructor(id: string, context: RunnerContext, isNew: boolean) {
+    this.#isNew = isNew
     this.#id = id
     this.#context = context
   }
@@ -123,24 +127,33 @@ export class StoreRunner {
     if (this.#row === undefined) await this.#loadRecord([])
     const [record, child] = [this.#record, this.#child]
     const name = this.#name
-    if (name === undefined || (this.#row !== undefined && !isLive(this.#row))) return undefined
+    const isRelaying = this.#context.relay.has(this.#id)
+    const isGone = this.#row !== undefined && !isLive(this.#row) && child === undefined && !isRelaying
+    if (name === undefined || isGone) return undefined
+    const rejected = this.#restored?.rejection === undefined ? undefined : this.#restored
     return {
       id: this.#id,
       name,
       record: record !== undefined && 'row' in record ? record.row : null,
-      isRelaying: this.#context.relay.has(this.#id),
+      isRelaying,
       isRestoring: this.#isRestoring,
+      isRejected: rejected !== undefined,
       pid: child?.pid ?? null,
       child: (await child?.report()) ?? null,
-      problem: this.#exitProblem ?? this.#problem ?? null,
+      problem:
+        (rejected && rejectionText(this.#context.config.dataDir, rejected)) ??
+        this.#exitProblem ??
+        this.#problem ??
+        null,
     }
   }
 
+  get #restored(): RestoredStore | undefined {
+    return this.#record !== undefined && 'restored' in this.#record ? this.#record.restored : undefined
+  }
+
   get #name(): string | undefined {
-    return (
-      this.#row?.name ??
-      (this.#record !== undefined && 'restored' in this.#record ? this.#record.restored.name : undefined)
-    )
+    return (this.#row ?? this.#restored)?.name
   }
 
   #accept(row: StoreRow): void {
@@ -153,7 +166,7 @@ export class StoreRunner {
     const { dataDir } = this.#context.config
     await this.#loadRecord(problems)
     if (this.#row === undefined) {
-      if (this.#record !== undefined && 'restored' in this.#record) await this.#register(this.#record.restored)
+      if (this.#restored !== undefined) await this.#register(this.#restored)
       return (await files.hasFiles(dataDir, this.#id)) ? 'idle' : 'finished'
     }
     const facts = await this.#observe()
@@ -184,7 +197,7 @@ export class StoreRunner {
       const found = await files.readRecord(dataDir, this.#id).catch((error: unknown) => this.#note(error, problems))
       // A concurrent call may have stored a newer record.
       if (this.#record === known) this.#record = found
-      if (this.#record !== undefined && 'restored' in this.#record) this.#isRestoring = true
+      if (this.#restored !== undefined) this.#isRestoring = this.#restored.rejection === undefined
       const recorded = this.#record !== undefined && 'row' in this.#record ? this.#record.row : undefined
       if (recorded !== undefined && (this.#row === undefined || this.#row.owner === recorded.owner))
         this.#accept(recorded)
@@ -311,10 +324,13 @@ export class StoreRunner {
   }
 
   async #saveRecord(row: StoreRow): Promise<void> {
-    const record = { row, join: this.#joinAddresses(row) }
+    const [record, restored] = [{ row, join: this.#joinAddresses(row) }, this.#restored]
     if (JSON.stringify(record) === JSON.stringify(this.#record)) return
     await files.writeRecord(this.#context.config.dataDir, this.#id, record)
     this.#record = record
+    if (restored === undefined || !isLive(row)) return
+    const { name: store, id, replaces } = restored
+    this.#context.logger.warn({ store, id, replaces }, `the restore ${id} has replaced the contents of ${store}`)
   }
 
   async #updateRelay(facts: StoreFacts): Promise<void> {
@@ -335,22 +351,12 @@ export class StoreRunner {
     })
   }
 
-  async #register(restored: RestoredStore): Promise<void> {
-    const [main, { name, dataDir }] = [this.#context.main(), this.#context.config]
-    const remedy = `Delete ${files.storeDirectory(dataDir, this.#id)}, and restore again`
-    await main?.update(main.ownWriter, CATALOG_TIMEOUT_MS, async (view) => {
-      const members = main.machines.map((member) => member.name)
-      const rows = planRestore(view, restored, name, members)
-      // Without its data, the restored store would replace the running one and never start.
-      const directory = await files.inspectStore(dataDir, this.#id)
-      if (rows.length === 0 || directory === 'absent') return []
-      if (directory !== 'used') throw new Error(`the restored data is missing. ${remedy}.`)
-      if (restored.isOpen && main.node.authMode() === 'enforce')
-        throw new Error(
-          `the restored data is not used, because it does not enforce accounts although ${MAIN_STORE} does. ${remedy} with --admin-token-file.`,
-        )
-      return rows
-    })
+  async #register(found: RestoredStore): Promise<void> {
+    const [main, { dataDir }, isNew] = [this.#context.main(), this.#context.config, this.#isNew]
+    if (found.rejection !== undefined) throw new Error(rejectionText(dataDir, found))
+    this.#isNew = false
+    if (main !== undefined)
+      await registerRestore(main, this.#context, isNew ? await recordTarget(main, dataDir, found) : found)
   }
 
   #note(error: unknown, problems: string[]): undefined {

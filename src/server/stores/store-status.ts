@@ -17,6 +17,8 @@ interface Copy extends LocalStoreReport {
 export interface ObservedStore {
   readonly row: StoreRow
   readonly isRegistered: boolean
+  /** True if it is not registered, but another store of its name is. */
+  readonly isShadowed: boolean
   readonly copies: readonly Copy[]
   /** The leader with the highest term. */
   readonly leader: Copy | undefined
@@ -32,23 +34,35 @@ export const locationOf = ({ name, id, phase, offset }: StoreRow, basePort: numb
   port: basePort + offset,
 })
 
-/** Lists the live stores of the catalog, and the stores that exist only on the machines. */
+/**
+ * Lists the live stores of the catalog, and the stores that exist only on the machines. After a restore of `main`,
+ * several can have the same name. The current one then comes first: the registered one, or else the newest.
+ */
 export function observeStores({ catalog, owner }: CatalogView, reports: MachineReports): ObservedStore[] {
   const all = [...reports].flatMap(([machine, stores]) => stores.map((store) => ({ ...store, machine })))
   const rows = new Map(catalog.stores.filter(isLive).map((row) => [row.id, row]))
   const own = new Set(catalog.stores.filter((row) => row.owner === owner).map(({ id }) => id))
   // A record with this owner but without a row comes from a catalog version that this node has not applied yet.
   for (const { id, record } of all)
-    if (record !== null && !own.has(id) && (record.owner !== owner || record.version <= catalog.version))
+    if (
+      record !== null &&
+      isLive(record) &&
+      !own.has(id) &&
+      (record.owner !== owner || record.version <= catalog.version)
+    )
       rows.set(id, record)
-  return [...rows.values()].sort(byStoreName).map((row) => {
+  const inOrder = (a: StoreRow, b: StoreRow): number =>
+    byStoreName(a, b) || Number(own.has(b.id)) - Number(own.has(a.id)) || b.version - a.version
+  return [...rows.values()].sort(inOrder).map((row) => {
     // A restore that is not registered yet has an id of its own, but concerns the store with its name.
     const copies = all.filter(({ id, name }) => id === row.id || (name === row.name && !rows.has(id) && !own.has(id)))
     const members = copies
       .filter(({ child }) => child?.isMember === true)
       .sort((a, b) => b.child!.term - a.child!.term || b.child!.revision - a.child!.revision)
     const leader = members.find(({ child }) => child!.cluster !== null)
-    return { row, isRegistered: own.has(row.id), copies, leader, report: (leader ?? members[0])?.child ?? undefined }
+    const isRegistered = own.has(row.id)
+    const isShadowed = !isRegistered && [...rows.values()].some(({ id, name }) => name === row.name && own.has(id))
+    return { row, isRegistered, isShadowed, copies, leader, report: (leader ?? members[0])?.child ?? undefined }
   })
 }
 
@@ -77,6 +91,7 @@ export function statusOf(
     backup: copies.find(({ child }) => child !== null && child.backup !== null)?.child?.backup ?? null,
     nodes: copies.flatMap(({ machine, pid }) => (pid === null ? [] : [{ machine, pid }])),
     problems: problemsOf(store, reports, members),
+    rejectedRestores: copies.filter(({ isRejected }) => isRejected).map(({ id }) => id),
   }
 }
 
@@ -89,8 +104,8 @@ const missingRelays = ({ row, copies }: ObservedStore, reports: MachineReports):
   )
 
 /** Whether a restore is about to replace the store, or has replaced it and is still starting. */
-const isBeingRestored = ({ row, copies }: ObservedStore): boolean =>
-  copies.some(({ id, isRestoring, problem }) => (id !== row.id || isRestoring) && problem === null)
+const isBeingRestored = ({ copies }: ObservedStore): boolean =>
+  copies.some(({ isRestoring, problem }) => isRestoring && problem === null)
 
 function healthOf(store: ObservedStore, reports: MachineReports): StoreHealth {
   const { row, isRegistered, copies, leader } = store
@@ -114,6 +129,12 @@ function problemsOf(store: ObservedStore, reports: MachineReports, members: read
   const { row, isRegistered, copies, leader, report } = store
   const { name, machines, phase } = row
   const problems = copies.flatMap(({ machine, problem }) => (problem === null ? [] : [`On ${machine}: ${problem}`]))
+  if (store.isShadowed) {
+    const hosts = copies.flatMap(({ machine, id }) => (id === row.id ? [machine] : [])).join(', ')
+    return [
+      `A newer store has the name ${name}. To keep it, stop ${hosts} and move the directory stores/${row.id} away. To use the earlier store instead, drop the newer one and then adopt ${name}.`,
+    ]
+  }
   if (!isRegistered) return [notRegistered(name).message, ...problems]
   for (const machine of machines) {
     const copy = copies.find((one) => one.machine === machine && one.id === row.id)

@@ -32,6 +32,8 @@ export class StoreSupervisor {
   #main: MainStore | undefined
   #catalogVersion: number | undefined
   #scannedAtMs = -Infinity
+  /** False until the directories that existed at the start have been listed. */
+  #hasScanned = false
   #timer: NodeJS.Timeout | undefined
 
   constructor(config: NodeConfig, logger: Logger, program: RunnerContext['program']) {
@@ -103,6 +105,7 @@ export class StoreSupervisor {
     this.#scannedAtMs = performance.now()
     try {
       for (const id of await listStoreIds(config.dataDir)) this.#supervise(id)
+      this.#hasScanned = true
     } catch (error) {
       logger.warn({ error: String(error) }, 'cannot list the directories of the stores')
     }
@@ -110,7 +113,7 @@ export class StoreSupervisor {
 
   #supervise(id: string): void {
     if (this.#runners.has(id) || this.#timer === undefined) return
-    const runner = new StoreRunner(id, this.#context)
+    const runner = new StoreRunner(id, this.#context, this.#hasScanned)
     this.#runners.set(id, runner)
     if (this.#main !== undefined) runner.offer(this.#main.local)
     void runner.run().then(() => this.#runners.delete(id))

@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest'
 import { encodeCatalog, STORE_LIMITS } from '../../../src/api/stores.ts'
 import * as changes from '../../../src/server/stores/catalog-changes.ts'
+import { rejectionOf } from '../../../src/server/stores/pending-restore.ts'
 import { mayRelayTo, shiftUrl } from '../../../src/server/stores/ports.ts'
 import { OWNER, storeRow, viewOf } from './rows.ts'
 
@@ -81,4 +82,18 @@ test('an advertised URL gets the offset, also without an explicit port', () => {
     'http://[::1]:7800',
     'https://db.example:543',
   ])
+})
+
+test.each([
+  ['no store exists yet', undefined, true],
+  ['the store is bootstrapping', { row: storeRow(2, { phase: 'bootstrapping' }) }, true],
+  ['the store is empty', { leader: { child: { revision: 0 } } }, true],
+  ['the store is inherited and lost', { isRegistered: false, copies: [] }, true],
+  ['the store has been written to', { leader: { child: { revision: 1 } } }, false],
+  ['the store does not respond', {}, false],
+])('a restore without a target, for a name that was dropped before: %s', (_, facts, isAllowed) => {
+  const current = { row: storeRow(2), isRegistered: true, copies: [{ record: storeRow(2) }], ...facts }
+  const view = viewOf(storeRow(1, { name: 's2', phase: 'dropped' }))
+  const rejection = rejectionOf(view, facts === undefined ? [] : [current], { id: storeRow(9).id, name: 's2' })
+  expect(rejection === undefined).toBe(isAllowed)
 })

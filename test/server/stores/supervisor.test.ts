@@ -4,7 +4,14 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { systemClock } from '../../../src/server/start-node.ts'
 import { MainStore } from '../../../src/server/stores/main-store.ts'
-import { markRestored, nodeDirectory, storeDirectory } from '../../../src/server/stores/store-directory.ts'
+import {
+  inspectStore,
+  markRestored,
+  nodeDirectory,
+  storeDirectory,
+  writeRecord,
+} from '../../../src/server/stores/store-directory.ts'
+import { StoreAdmin } from '../../../src/server/stores/store-admin.ts'
 import { observeStores, statusOf } from '../../../src/server/stores/store-status.ts'
 import { STARTING_CHILDREN_MAX, StoreSupervisor } from '../../../src/server/stores/supervisor.ts'
 import { nodeFileSystem } from '../../../src/storage/node-file-system.ts'
@@ -24,7 +31,8 @@ const PROMOTING = `({ kind }, number) => {
   return { value: { isMember: true, isListening: true, notReady: null, cluster: { clusterVersion: 99, members } } }
 }`
 
-async function open(respond = STARTING) {
+/** `prepare` runs while the machine is still stopped. */
+async function open(respond = STARTING, prepare = async () => {}) {
   const [dataDir, node, warnings] = [temporaryDirectory(), await startObservedNode(), []]
   await expect.poll(() => node.real.identity().life).not.toBeNull()
   const path = join(dataDir, 'child.mjs')
@@ -42,14 +50,13 @@ async function open(respond = STARTING) {
   const main = new MainStore(node.real, systemClock)
   // The in-memory node has no peer address.
   const members = () => [{ id: 'n1', name: 'n1', peer: config.peerAdvertise }]
-  supervisor.start()
-  supervisor.attach({ node: Object.assign(node.real, { members }), clock: systemClock })
+  const askMachine = (_, request) => supervisor.handle(request)
   onTestFinished(async () => {
     await supervisor.stop()
     await node.close()
   })
   const report = () => supervisor.handle({ call: 'report', args: [] })
-  return {
+  const machine = {
     supervisor,
     main,
     startedAtMs,
@@ -59,17 +66,27 @@ async function open(respond = STARTING) {
     rows: () => main.local.catalog.stores.map(({ id, phase }) => `${Number(id)} ${phase}`),
     create: (machines = ['n1']) =>
       main.update(main.ownWriter, 60_000, ({ owner }) => [storeRow(1, { owner, machines })]),
-    restore: async () => {
+    put: (...rows) =>
+      main.update(main.ownWriter, 60_000, ({ owner }) => rows.map((row) => storeRow(0, { ...row, owner }))),
+    restore: async (fields = {}) => {
       await mkdir(nodeDirectory(dataDir, RESTORED.id), { recursive: true })
       await replaceSmallFile(nodeFileSystem, join(nodeDirectory(dataDir, RESTORED.id), 'identity'), { founders: [] })
-      await markRestored(dataDir, RESTORED)
+      await markRestored(dataDir, { ...RESTORED, ...fields })
     },
     status: async () => {
       const reports = new Map([['n1', await report()]])
       return statusOf(observeStores(main.local, reports)[0], reports, ['n1'], 7700)
     },
   }
+  await prepare(machine)
+  supervisor.start()
+  supervisor.attach({ node: Object.assign(node.real, { members, askMachine }), clock: systemClock })
+  await report()
+  return machine
 }
+
+/** A store named s1 on this machine. */
+const s1 = (number, fields = {}) => storeRow(number, { name: 's1', offset: 100, machines: ['n1'], ...fields })
 
 test('a pending restore whose directory was deleted never replaces the store', async () => {
   const { dataDir, report, rows, create, restore } = await open()
@@ -99,6 +116,75 @@ test('a restored store is reported as starting, without the advice to restore it
   expect(rows()).toEqual(['1 replaced', '9 running'])
   expect(await status()).toMatchObject({ health: 'starting' })
   expect((await status()).problems.join()).not.toContain('quorate restore')
+})
+
+test.each([
+  ['was restored again', 'replaced', { replaces: s1(1).id }],
+  ['was dropped and created again', 'dropped', { replaces: s1(1).id }],
+  ['may have been restored again', 'replaced', {}],
+])('a restore on a stopped machine is rejected if the store %s', async (_, phase, fields) => {
+  const { dataDir, rows, status, warnings } = await open(STARTING, async ({ put, restore }) => {
+    await restore(fields)
+    await put(s1(1, { phase }), s1(2))
+  })
+  await expect.poll(status).toMatchObject({ id: s1(2).id, rejectedRestores: [RESTORED.id] })
+  expect((await status()).problems.join()).toContain(`Delete ${storeDirectory(dataDir, RESTORED.id)}`)
+  await expect.poll(() => warnings.join()).toContain('was rejected')
+  expect([rows(), await inspectStore(dataDir, RESTORED.id)]).toEqual([[`1 ${phase}`, '2 running'], 'empty'])
+})
+
+test.each([
+  ['it names the current store', { replaces: s1(2).id }, [s1(1, { phase: 'replaced' }), s1(2)]],
+  ['only one store has had the name', {}, [s1(2)]],
+])('a restore on a stopped machine takes effect and is logged if %s', async (_, fields, before) => {
+  const { rows, warnings } = await open(STARTING, async ({ put, restore }) => {
+    await restore(fields)
+    await put(...before)
+  })
+  await expect.poll(() => warnings).toEqual([`the restore ${RESTORED.id} has replaced the contents of s1`])
+  expect(rows().slice(-2)).toEqual(['2 replaced', '9 running'])
+})
+
+test('a restore on a running machine replaces the current store, even if it does not name it', async () => {
+  const { rows, put, restore } = await open()
+  await put(s1(1, { phase: 'replaced' }), s1(2))
+  await restore()
+  await expect.poll(rows).toEqual(['1 replaced', '2 replaced', '9 running'])
+})
+
+/** The restored catalog lists the store 1, but the machine runs its successor. */
+async function openBesideRestoredMain() {
+  const machine = await open(STARTING, async ({ main, dataDir }) => {
+    await main.update(main.ownWriter, 60_000, () => [s1(1)])
+    await mkdir(nodeDirectory(dataDir, s1(2).id), { recursive: true })
+    await replaceSmallFile(nodeFileSystem, join(nodeDirectory(dataDir, s1(2).id), 'identity'), { founders: [] })
+    await writeRecord(dataDir, s1(2).id, { row: s1(2, { version: 5 }), join: [] })
+  })
+  await expect.poll(machine.report).toMatchObject([{ id: s1(2).id, pid: expect.any(Number) }])
+  return machine
+}
+
+test('a restore replaces a running store that a restored catalog does not list', async () => {
+  const { restore, report } = await openBesideRestoredMain()
+  await restore({ replaces: s1(2).id })
+  await expect.poll(report).toMatchObject([{ id: RESTORED.id, pid: expect.any(Number) }])
+})
+
+test('a drop spares an unregistered store if a registered one has its name', async () => {
+  const { main, put, report } = await openBesideRestoredMain()
+  const stores = new StoreAdmin(main, { port: 7700 })
+  await put(s1(1, { phase: 'replaced' }), s1(3, { machines: ['n2'] }))
+  const shadowed = { id: s1(2).id, problems: [expect.stringContaining(`stores/${s1(2).id} away`)] }
+  expect((await stores.list()).stores).toMatchObject([{ id: s1(3).id }, shadowed])
+  await stores.drop(main.ownWriter, 's1', 60_000)
+  expect(main.local.catalog.stores.map(({ id }) => Number(id))).toEqual([1, 3])
+  expect(await report()).toContainEqual(expect.objectContaining({ id: s1(2).id, pid: expect.any(Number) }))
+})
+
+test('a drop returns only when a running store that a restored catalog does not list has stopped', async () => {
+  const { main, report } = await openBesideRestoredMain()
+  expect(await new StoreAdmin(main, { port: 7700 }).drop(main.ownWriter, 's1', 60_000)).toEqual(['s1'])
+  expect(await report()).toEqual([])
 })
 
 test('a step that keeps failing is reported with its latest error, and logged once', async () => {

@@ -11,7 +11,7 @@ export const stores: DoctorCheck = (view) => {
   if ('failure' in catalog) return [problem('the stores were not checked', catalog.failure, 'try again')]
   return catalog.stores.flatMap((store) =>
     [
-      healthOf(store),
+      healthOf(store, catalog.stores),
       catalog.isEnforced ? accountsOf(store) : [],
       versionOf(store, view),
       backupsOf(store, view),
@@ -28,10 +28,12 @@ const IMPACT: Readonly<Record<StoreStatus['health'], string>> = {
   unregistered: 'It cannot be moved or repaired until the catalog lists it.',
 }
 
-function healthOf({ name, health, problems }: StoreStatus): Finding[] {
+function healthOf({ name, health, problems }: StoreStatus, all: readonly StoreStatus[]): Finding[] {
   if (health === 'healthy' && problems.length === 0) return []
   const what = `the store ${name} ${health === 'healthy' ? 'needs attention' : `is ${health}`}`
   const why = [IMPACT[health], ...problems].join(' ')
+  if (health === 'unregistered' && all.some((other) => other.name === name && other.health !== 'unregistered'))
+    return [problem(what, why, 'decide which of the two stores to keep')]
   if (health === 'unregistered')
     return [problem(what, why, `quorate store adopt ${withoutShard(name)}; if its data is lost, restore it`)]
   if (problems.length === 0 && (health === 'starting' || health === 'moving'))
