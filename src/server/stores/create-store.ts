@@ -42,7 +42,13 @@ export async function planNewStore(main: MainStore, view: CatalogView, store: Ne
   checkCluster(main)
   if (rowsNamed(catalog, name).length > 0) throw conflict(`A store named ${name} already exists.`)
   if (catalog.stores.filter(isLive).length + ids.length > storesMax) throw tooManyStores()
-  const addresses = await main.ask('addresses', [])
+  // A member can be removed while the plan is waiting for responses.
+  const members = main.machines
+  const addresses = await main.ask(
+    'addresses',
+    [],
+    members.map((member) => member.name),
+  )
   const available = [...addresses.keys()]
   if (on === undefined) checkEnough(main, available)
   else for (const machine of on) checkAvailable(main, machine, available)
@@ -56,7 +62,7 @@ export async function planNewStore(main: MainStore, view: CatalogView, store: Ne
     for (const machine of machines) checkMemberName(ownName, machine)
     // The machine named first is the preferred leader, except of shards, whose leaders are spread.
     if (on !== undefined && shards === 0) machines.splice(0, on.length, ...on)
-    const peers = machines.map((machine) => shiftPeer(main.machines.find((one) => one.name === machine)!.peer, offset))
+    const peers = machines.map((machine) => shiftPeer(members.find((one) => one.name === machine)!.peer, offset))
     const bootstrap = { peers, adminTokenHash: isOpen ? null : store.adminTokenHash }
     rows.push({
       id,

@@ -1,9 +1,10 @@
 // Access to the store `main` through its local node: the catalog, the members, and the supervisors on their machines.
+import { randomUUID } from 'node:crypto'
 import { STORES_VERSION } from '../../api/cluster-version.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { REJECTIONS } from '../../api/rejections.ts'
-import { catalogOwner } from '../../api/stores.ts'
+import { catalogOwner, isLive } from '../../api/stores.ts'
 import type { StoreCatalog, StoreRow } from '../../api/stores.ts'
 import type { NodeFacade } from '../../node/facade.ts'
 import type { Clock, MemberInfo } from '../../node/ports.ts'
@@ -11,8 +12,13 @@ import type { QuorateNode } from '../../node/quorate-node.ts'
 import { withRows } from './catalog-changes.ts'
 import type { CatalogView } from './catalog-changes.ts'
 import type { MachineCalls } from './reports.ts'
+import type { MachineReservation } from './reservations.ts'
 
 const MACHINE_TIMEOUT_MS = 2_000
+/** For requests that usually do not affect the outcome, so that a suspended machine does not use up the timeout. */
+export const BRIEF_TIMEOUT_MS = 500
+/** A reservation outlasts its action's timeout by this long, which covers the checks and a late commit. */
+const RESERVATION_MARGIN_MS = 10_000
 const POLL_MS = 50
 /** Planning can use up the timeout. The write still gets this long, because its timeout leaves the outcome unknown. */
 const WRITE_TIMEOUT_MS_MIN = 2_000
@@ -65,10 +71,12 @@ export class MainStore {
       let planned: StoreCatalog | undefined
       try {
         planned = (await this.read(leftMs())).catalog
+        const members = this.machines
         const rows = await plan({ ...this.local, catalog: planned })
         if (rows.length === 0) return planned
         const next = withRows(planned, rows)
-        await write(writer, next, Math.max(leftMs(), WRITE_TIMEOUT_MS_MIN))
+        const hosts = members.filter(({ name }) => rows.some((row) => isNewHost(planned!, row, name)))
+        await this.#write(writer, next, hosts, Math.max(leftMs(), WRITE_TIMEOUT_MS_MIN))
         return next
       } catch (error) {
         if (!(error instanceof QuorateError)) throw error
@@ -94,6 +102,7 @@ export class MainStore {
     call: K,
     args: Parameters<MachineCalls[K]>,
     names?: readonly string[],
+    timeoutMs = MACHINE_TIMEOUT_MS,
   ): Promise<ReadonlyMap<string, ReturnType<MachineCalls[K]>>> {
     const responses = new Map<string, ReturnType<MachineCalls[K]>>()
     // A member of an older release would mistake the request for one about the cluster's status.
@@ -101,7 +110,7 @@ export class MainStore {
     const asked = this.machines.filter(({ name }) => names?.includes(name) ?? true)
     await Promise.allSettled(
       asked.map(async ({ id, name }) => {
-        const response = await this.node.askMachine(id, { call, args }, MACHINE_TIMEOUT_MS)
+        const response = await this.node.askMachine(id, { call, args }, timeoutMs)
         if (response !== null) responses.set(name, response as ReturnType<MachineCalls[K]>)
       }),
     )
@@ -122,6 +131,44 @@ export class MainStore {
     }
   }
 
+  /** Runs `action` with a reservation; see reservations.ts. It is kept until it expires if the outcome is unknown. */
+  async whileReserved<T>(
+    { purpose, machines, forMs }: Omit<MachineReservation, 'id'>,
+    action: () => Promise<T>,
+  ): Promise<T> {
+    const reservation = { id: randomUUID(), purpose, machines, forMs: forMs + RESERVATION_MARGIN_MS }
+    const { leaderName, name: self } = this.node.nodeInfo()
+    const holders = [...machines, leaderName ?? self]
+    const grants = await this.ask('reserve', [reservation], holders, BRIEF_TIMEOUT_MS)
+    let isSettled = true
+    try {
+      if (![...grants.values()].includes(false)) return await action()
+      const other = purpose === 'removal' ? 'a store is being placed on' : 'a request is removing'
+      throw new QuorateError(
+        'CHANGE_IN_PROGRESS',
+        `Nothing was changed: ${other} ${machines.join(' or ')}. Retry later.`,
+      )
+    } catch (error) {
+      isSettled = error instanceof QuorateError && error.outcome !== 'unknown'
+      throw error
+    } finally {
+      const released = isSettled && this.ask('reserve', [{ ...reservation, forMs: 0 }], holders, BRIEF_TIMEOUT_MS)
+      if (holders.every((name) => grants.has(name))) await released
+    }
+  }
+
+  /** `hosts` are the members that the change gives a store. It is rejected if one of them has been removed since. */
+  #write(writer: CatalogWriter, next: StoreCatalog, hosts: readonly MemberInfo[], timeoutMs: number): Promise<void> {
+    if (hosts.length === 0) return write(writer, next, timeoutMs)
+    const machines = hosts.map(({ name }) => name)
+    return this.whileReserved({ purpose: 'placement', machines, forMs: 2 * timeoutMs }, async () => {
+      await this.read(timeoutMs)
+      const removed = machines.find((machine) => !this.machines.some(({ name }) => name === machine))
+      if (removed !== undefined) throw new QuorateError('MEMBER_NOT_FOUND', `${removed} has just been removed.`)
+      await write(writer, next, timeoutMs)
+    })
+  }
+
   #hasChangedSince({ version }: StoreCatalog, timeoutMs: number): Promise<boolean> {
     return this.read(timeoutMs).then(
       ({ catalog }) => catalog.version !== version,
@@ -129,6 +176,11 @@ export class MainStore {
     )
   }
 }
+
+const isNewHost = ({ stores }: StoreCatalog, row: StoreRow, machine: string): boolean =>
+  isLive(row) &&
+  row.machines.includes(machine) &&
+  !stores.some(({ id, machines }) => id === row.id && machines.includes(machine))
 
 async function write(writer: CatalogWriter, catalog: StoreCatalog, timeoutMs: number): Promise<void> {
   const outcome = await new Promise<CommandResult | QuorateError>((resolve) => {

@@ -3,6 +3,7 @@ import type { AuthMode } from '../../api/auth.ts'
 import type { BackupStatus, ClusterStatus, MemberStatus } from '../../api/json/status.ts'
 import type { StoreRow } from '../../api/stores.ts'
 import type { Address } from '../config/index.ts'
+import type { MachineReservation } from './reservations.ts'
 
 /** Only what supervisors need, because the reports of all stores on a machine must fit into one control message. */
 export interface LeaderView extends Pick<ClusterStatus, 'clusterVersion' | 'tolerance' | 'difference'> {
@@ -62,6 +63,8 @@ export interface MachineCalls {
   report(): readonly LocalStoreReport[]
   /** Returns one message for each unusable port. */
   checkPorts(queries: readonly PortQuery[]): readonly string[]
+  /** Returns whether it was granted. Release 0.4.0 does not respond to it. */
+  reserve(reservation: MachineReservation): boolean
 }
 
 export type MachineRequest = {

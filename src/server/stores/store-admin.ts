@@ -1,5 +1,6 @@
 // Serves /v1/stores on any node. Requests only change the catalog; the supervisors then act on it.
 import { randomBytes } from 'node:crypto'
+import { STORES_VERSION } from '../../api/cluster-version.ts'
 import { QuorateError } from '../../api/errors.ts'
 import type { MemberRequest, MembersAnswer } from '../../api/json/members.ts'
 import type * as json from '../../api/json/stores.ts'
@@ -13,9 +14,10 @@ import { credentialsOf, newToken } from '../http/parsing/credentials.ts'
 import * as changes from './catalog-changes.ts'
 import type { CatalogView } from './catalog-changes.ts'
 import { checkAvailable, checkMemberName, checkNewStore, checkPorts, planNewStore } from './create-store.ts'
+import { BRIEF_TIMEOUT_MS } from './main-store.ts'
 import type { CatalogPlan, CatalogWriter, MainStore } from './main-store.ts'
 import { clientAddress, shift, shiftUrl } from './ports.ts'
-import { locationOf, observeStores, statusOf } from './store-status.ts'
+import { checkRemovable, locationOf, observeStores, statusOf } from './store-status.ts'
 import type { ObservedStore } from './store-status.ts'
 
 /** After this long without a majority, the local catalog is used. */
@@ -180,11 +182,9 @@ export class StoreAdmin implements StoreService {
 
   /** Protects the stores on a machine that is being removed, and moves those of a machine that is being replaced. */
   async changeMembers(node: NodeFacade, request: MemberRequest, timeoutMs: number): Promise<MembersAnswer> {
+    if (request.action === 'remove' && this.#main.node.nodeInfo().clusterVersion >= STORES_VERSION)
+      return this.#removeMembers(node, request, timeoutMs)
     if (this.#main.local.catalog.version === 0) return node.changeMembers(request, timeoutMs)
-    if (request.action === 'remove') {
-      await node.admit('admin')
-      await this.#checkRemovable(request.names, timeoutMs)
-    }
     if (request.action === 'replace')
       for (const { name, machines } of changes.ownRows(this.#main.local))
         if (machines.includes(request.names[0])) checkMemberName(name, request.by)
@@ -219,22 +219,22 @@ export class StoreAdmin implements StoreService {
     )
   }
 
-  async #checkRemovable(machines: readonly string[], timeoutMs: number): Promise<void> {
-    const stores = await this.#observe(await this.#main.read(timeoutMs))
-    for (const machine of machines.filter((name) => this.#machineNames.includes(name))) {
-      // The members of a store can differ from its row while it is moving.
-      const hosted = stores.filter(
-        ({ row, isRegistered, report }) =>
-          (isRegistered && row.machines.includes(machine)) ||
-          report?.members.some((member) => machineOfMember(row.name, member) === machine) === true,
+  async #removeMembers(node: NodeFacade, request: MemberRequest, timeoutMs: number): Promise<MembersAnswer> {
+    await node.admit('admin')
+    const machines = request.names
+    return this.#main.whileReserved({ purpose: 'removal', machines, forMs: 2 * timeoutMs }, async () => {
+      const view = await this.#main.read(timeoutMs)
+      // With an empty catalog, there are stores only if `main` was restored from a backup that is older than they are.
+      const reports = await this.#main.ask(
+        'report',
+        [],
+        undefined,
+        view.catalog.version === 0 ? BRIEF_TIMEOUT_MS : undefined,
       )
-      if (hosted.length === 0) continue
-      const names = hosted.map(({ row }) => row.name)
-      throw new QuorateError(
-        'CONFLICT',
-        `${machine} hosts ${names.join(', ')}. Move each store first, and wait until the move is complete: quorate store move ${names[0]} ${machine} MACHINE`,
-      )
-    }
+      for (const machine of machines)
+        if (this.#machineNames.includes(machine)) checkRemovable(machine, observeStores(view, reports), reports)
+      return node.changeMembers(request, timeoutMs)
+    })
   }
 
   /** The row for a store as it actually runs, which may differ from any row that was written before the restore. */

@@ -1,4 +1,5 @@
 // Combines the catalog and the reports of the machines into the status of each store.
+import { QuorateError } from '../../api/errors.ts'
 import type { StoreHealth, StoreLocation, StoreStatus } from '../../api/json/stores.ts'
 import { isLive, machineOfMember } from '../../api/stores.ts'
 import type { StoreRow } from '../../api/stores.ts'
@@ -93,6 +94,40 @@ export function statusOf(
     problems: problemsOf(store, reports, members),
     rejectedRestores: copies.filter(({ isRejected }) => isRejected).map(({ id }) => id),
   }
+}
+
+/** Throws unless it is certain that no store needs the machine. A row cannot show that, because moves take time. */
+export function checkRemovable(machine: string, stores: readonly ObservedStore[], reports: MachineReports): void {
+  const membersOf = ({ row, report }: ObservedStore): string[] =>
+    report?.members.map((member) => machineOfMember(row.name, member)) ?? []
+  const hasCopy = ({ copies }: ObservedStore): boolean =>
+    copies.some((copy) => copy.machine === machine && copy.record !== null)
+  const hosted = stores
+    .filter(
+      (store) =>
+        (store.isRegistered && store.row.machines.includes(machine)) ||
+        membersOf(store).includes(machine) ||
+        (store.leader === undefined && hasCopy(store)),
+    )
+    .map(({ row }) => row.name)
+  if (hosted.length > 0)
+    throw new QuorateError(
+      'CONFLICT',
+      `${machine} hosts ${hosted.join(', ')}. Move each store first, and wait until the move is complete: quorate store move ${hosted[0]} ${machine} MACHINE`,
+    )
+  // Without a leader, the members that a node reports may be outdated. They count only if they confirm the row.
+  const unknown = stores.find(
+    (store) =>
+      store.isRegistered &&
+      store.row.phase === 'running' &&
+      store.leader === undefined &&
+      !store.row.machines.every((name) => membersOf(store).includes(name)),
+  )?.row.name
+  if (unknown !== undefined && !reports.has(machine))
+    throw new QuorateError(
+      'CONFLICT',
+      `${machine} does not respond and may have data that the store ${unknown} needs, which has no leader. Start the machines that have its data or, if that is lost, restore or drop ${unknown} first.`,
+    )
 }
 
 const isServing = ({ child }: Copy): boolean => child?.isListening === true && child.notReady === null

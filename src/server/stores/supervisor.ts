@@ -9,6 +9,7 @@ import { MainStore } from './main-store.ts'
 import { clientAddress, mayRelayTo, portProblem, shift } from './ports.ts'
 import { Relay } from './relay.ts'
 import type { MachineRequest, PortQuery } from './reports.ts'
+import { Reservations } from './reservations.ts'
 import { listStoreIds } from './store-directory.ts'
 import { StoreRunner } from './store-runner.ts'
 import type { RunnerContext } from './store-runner.ts'
@@ -28,6 +29,7 @@ export class StoreSupervisor {
   readonly #probes = new ConcurrencyLimiter(1)
   /** The client addresses of other machines. They are kept while a machine does not respond. */
   readonly #listens = new Map<string, Address>()
+  readonly #reservations = new Reservations()
   #refresh: { readonly atMs: number; readonly done: Promise<void> } | undefined
   #main: MainStore | undefined
   #catalogVersion: number | undefined
@@ -84,6 +86,8 @@ export class StoreSupervisor {
         return (await Promise.all([...this.#runners.values()].map((runner) => runner.report()))).filter(Boolean)
       case 'checkPorts':
         return this.#probes.run(() => this.#checkPorts(...request.args))
+      case 'reserve':
+        return this.#reservations.reserve(request.args[0], performance.now())
       default:
         return null
     }

@@ -1,12 +1,13 @@
 // The routes of /v1/stores on a real in-memory node. Only the responses of the other machines are scripted.
 import { Value } from 'typebox/value'
-import { expect, onTestFinished, test } from 'vitest'
+import { describe, expect, onTestFinished, test } from 'vitest'
 import { QuorateError } from '../../../src/api/errors.ts'
 import * as schemas from '../../../src/api/json/schemas.ts'
 import { systemClock } from '../../../src/server/start-node.ts'
 import { MemoryServer } from '../../../src/server/embed/memory-server.ts'
 import { planRestore } from '../../../src/server/stores/catalog-changes.ts'
 import { MainStore } from '../../../src/server/stores/main-store.ts'
+import { Reservations } from '../../../src/server/stores/reservations.ts'
 import { StoreAdmin } from '../../../src/server/stores/store-admin.ts'
 import { startObservedNode } from '../../support/observed-node.ts'
 import { storeRow } from './rows.ts'
@@ -14,12 +15,24 @@ import { storeRow } from './rows.ts'
 const MACHINES = ['n1', 'n2', 'n3', 'n4']
 
 class FourMachines extends MainStore {
+  names = MACHINES
+  /** What each machine reports. A machine with null does not respond. */
+  reports = {}
+  #reservations = new Map(MACHINES.map((name) => [name, new Reservations()]))
+
   get machines() {
-    return MACHINES.map((name) => ({ id: name, name, peer: `${name}:7701` }))
+    return this.names.map((name) => ({ id: name, name, peer: `${name}:7701` }))
   }
 
-  async ask(call, _, names = MACHINES) {
-    return new Map(names.map((name) => [name, call === 'addresses' ? { listen: { host: '0.0.0.0', port: 7700 } } : []]))
+  async ask(call, [argument], names = this.names) {
+    const responses = {
+      addresses: () => ({ listen: { host: '0.0.0.0', port: 7700 } }),
+      report: (name) => this.reports[name] ?? [],
+      checkPorts: () => [],
+      reserve: (name) => this.#reservations.get(name).reserve(argument, 0),
+    }
+    const responding = MACHINES.filter((name) => names.includes(name) && this.reports[name] !== null)
+    return new Map(responding.map((name) => [name, responses[call](name)]))
   }
 }
 
@@ -45,7 +58,16 @@ async function open(options = {}) {
         },
       )
     })
-  return { node, ask, main, stores }
+  /** Removes a machine. The change of the members takes until `committed` settles. */
+  const remove = (name, committed = async () => {}) => {
+    const changeMembers = async () => {
+      await committed()
+      main.names = main.names.filter((other) => other !== name)
+      return 'removed'
+    }
+    return stores.changeMembers({ admit: async () => {}, changeMembers }, { action: 'remove', names: [name] }, 60_000)
+  }
+  return { node, ask, main, stores, remove }
 }
 
 const fits = (schema, { body }) => expect([...Value.Errors(schema, body)]).toEqual([])
@@ -100,6 +122,76 @@ test('a store on a machine that is not a member has a remedy that works', async 
   await main.update(main.ownWriter, 60_000, ({ owner }) => [storeRow(1, { owner, machines: ['n1', 'n2', 'n9'] })])
   expect((await ask('GET', '')).body.stores[0].problems).toContainEqual(expect.stringContaining('store move s1 n9'))
   expect((await ask('POST', '/s1/move', { from: 'n9', to: 'n4' })).status).toBe(200)
+})
+
+const copy = (child) => [{ id: storeRow(1).id, name: 's1', record: storeRow(1), child }]
+const member = (machines, cluster = null) =>
+  copy({ isMember: true, members: machines.map((name) => `s1.${name}`), cluster })
+
+test.each([
+  ['is down and the move has copied nothing', { n4: null, n1: copy(null) }, /may have data/],
+  ['runs, but its node does not', { n4: copy(null) }, /n4 hosts s1/],
+  ['still votes', { n4: null, n1: member(['n1', 'n4'], {}) }, /n4 hosts s1/],
+  ['is down and a node without a leader contradicts the row', { n4: null, n2: member(['n2']) }, /may have data/],
+  ['is down and the move is complete', { n4: null, n1: member(['n1'], {}) }, /^removed$/],
+  ['has no copy of a store that is down', { n1: null }, /^removed$/],
+])('the removal of a machine that the row no longer lists, if it %s', async (_, reports, outcome) => {
+  const { main, remove } = await open()
+  await main.update(main.ownWriter, 60_000, ({ owner }) => [storeRow(1, { owner, machines: ['n1'] })])
+  main.reports = reports
+  expect(await remove('n4').catch(({ message }) => message)).toMatch(outcome)
+})
+
+async function openWithStore() {
+  const opened = await open()
+  await opened.main.update(opened.main.ownWriter, 60_000, ({ owner }) => [storeRow(1, { owner })])
+  return opened
+}
+
+describe.each([
+  ['create', (stores, writer) => stores.create(writer, 'a', { on: ['n4'] }, 60_000)],
+  ['move', (stores, writer) => stores.move(writer, 's1', 'n1', 'n4', 60_000)],
+])('a %s and the removal of its machine', (_, place) => {
+  test('it is rejected while the removal is being committed, and allowed once that has failed', async () => {
+    const { main, stores, remove } = await openWithStore()
+    const removal = remove('n4', async () => {
+      await expect(place(stores, main.ownWriter)).rejects.toThrow('a request is removing n4')
+      throw new QuorateError('WOULD_LOSE_QUORUM', 'no quorum')
+    })
+    await expect(removal).rejects.toThrow('no quorum')
+    await place(stores, main.ownWriter)
+  })
+
+  test('it is rejected while the outcome of the removal is unknown', async () => {
+    const { main, stores, remove } = await openWithStore()
+    await expect(remove('n4', () => Promise.reject(new QuorateError('TIMEOUT', 'slow')))).rejects.toThrow('slow')
+    await expect(place(stores, main.ownWriter)).rejects.toThrow('a request is removing n4')
+  })
+
+  test('it is rejected if the removal completes while it is being planned', async () => {
+    const { main, stores, remove } = await openWithStore()
+    const ask = main.ask.bind(main)
+    main.ask = async (call, ...rest) => {
+      const responses = await ask(call, ...rest)
+      if (call === 'checkPorts') await remove('n4')
+      return responses
+    }
+    await expect(place(stores, main.ownWriter)).rejects.toMatchObject({ code: 'MEMBER_NOT_FOUND' })
+  })
+
+  test('the removal is rejected while it is being committed', async () => {
+    const { main, stores, remove } = await openWithStore()
+    let removal
+    const write = (...args) => void (removal = remove('n4')).catch(() => {}).then(() => main.ownWriter.write(...args))
+    await place(stores, { write })
+    await expect(removal).rejects.toThrow('a store is being placed on n4')
+  })
+})
+
+test('a reservation whose holder has crashed expires', () => {
+  const reservations = new Reservations()
+  const reserve = (purpose, nowMs) => reservations.reserve({ id: purpose, purpose, machines: ['n1'], forMs: 10 }, nowMs)
+  expect([reserve('removal', 0), reserve('placement', 9), reserve('placement', 10)]).toEqual([true, false, true])
 })
 
 test('invalid requests change nothing', async () => {
