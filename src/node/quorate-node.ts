@@ -330,6 +330,11 @@ export class QuorateNode implements facade.NodeFacade {
     })
   }
 
+  /** How much of the current or the latest snapshot this node has received. */
+  get snapshotBytes(): number {
+    return this.#driver.snapshotBytes
+  }
+
   cluster(): Promise<ClusterStatus> {
     return this.#cluster.control.cluster()
   }

@@ -199,7 +199,7 @@ test('create prints the token before it waits, and gives up with exit code 6 if 
   let polls = 0
   const starting = store('a', FIRST, { health: 'starting', leader: null, problems: ['n3 cannot be reached.'] })
   const { quorate } = await scripted({
-    '/v1/stores/a': json(201, { name: 'a', offset: 100, token: 'qt_secret' }),
+    '/v1/stores/a': json(201, { name: 'a', id: 'a', offset: 100, token: 'qt_secret' }),
     '/v1/stores': (...args) => {
       if (++polls === 2) vi.spyOn(performance, 'now').mockImplementation(() => now() + 61_000)
       listOf(starting)(...args)
@@ -208,6 +208,17 @@ test('create prints the token before it waits, and gives up with exit code 6 if 
   const { stdout, stderr, exitCode } = await quorate('store', 'create', 'a')
   expect([stdout.toString(), exitCode]).toEqual(['qt_secret\n', 6])
   expect(stderr).toMatch(/gave up waiting for a \(starting\).*n3 cannot be reached/)
+})
+
+test('create is not satisfied by another store of the same name', async () => {
+  const { quorate } = await scripted({
+    '/v1/stores/a': json(201, { name: 'a', id: 'dropped', offset: 100, token: null }),
+    '/v1/stores': listOf(store('a', FIRST)),
+  })
+  expect(await quorate('store', 'create', 'a')).toMatchObject({
+    exitCode: 1,
+    stderr: expect.stringContaining('was replaced'),
+  })
 })
 
 /** Makes each listing take this long on the clock of the command. */
@@ -220,6 +231,7 @@ function slowListings(stepMs: number, storeAt: (nth: number) => readonly StoreSt
 
 const on = (...names: string[]) => names.map((machine) => ({ machine, pid: 1 }))
 const moving = (facts: Partial<StoreStatus>) => store('a', ['n2'], { health: 'moving', voters: ['n1'], ...facts })
+const copying = (progress: object) => moving({ nodes: [...on('n1'), { machine: 'n2', pid: 2, ...progress }] })
 const move = async (listing: Step) => {
   const { quorate } = await scripted({ '/v1/stores/a/move': json(200, store('a', ['n2'])), '/v1/stores': listing })
   return quorate('store', 'move', 'a', 'n1', 'n2', '--timeout', '60s')
@@ -227,17 +239,15 @@ const move = async (listing: Step) => {
 
 describe('store move', () => {
   test('logs each step without a terminal, and waits while data is copied', async () => {
-    const copying = moving({ nodes: on('n1', 'n2') })
     const steps = [
       store('a', ['n1']),
       moving({ nodes: on('n1') }),
-      copying,
-      copying,
-      copying,
+      ...[1, 2, 3].map((snapshotBytes) => copying({ snapshotBytes, lagEntries: 10 * snapshotBytes })),
+      ...[9, 8, 7].map((lagEntries) => copying({ snapshotBytes: 3, lagEntries })),
       moving({ nodes: on('n1', 'n2'), voters: ['n2'] }),
       store('a', ['n2']),
     ]
-    const { exitCode, stderr } = await move(slowListings(40_000, (nth) => [steps[nth - 1]!]))
+    const { exitCode, stderr } = await move(slowListings(25_000, (nth) => [steps[nth - 1]!]))
     const lines = ['starting on n2', 'copying to n2', 'leaving n1'].map(
       (step) => `waiting for a (${step}) to move to n2\n`,
     )
@@ -249,6 +259,21 @@ describe('store move', () => {
     expect(await move(slowListings(40_000, () => [failed]))).toMatchObject({
       exitCode: 6,
       stderr: expect.stringMatching(/gave up .* is not restarted/),
+    })
+  })
+
+  test.each<[string, (nth: number) => object]>([
+    ['copies nothing', () => ({})],
+    ['starts its copy again and again', (nth) => ({ snapshotBytes: 1 + (nth % 2) })],
+    ['falls further behind', (nth) => ({ lagEntries: nth })],
+  ])('gives up if the new node runs but %s', async (_, progressAt) => {
+    expect((await move(slowListings(40_000, (nth) => [copying(progressAt(nth))]))).exitCode).toBe(6)
+  })
+
+  test('fails if another command moves the store back', async () => {
+    expect(await move(slowListings(0, (nth) => [nth === 2 ? copying({}) : store('a', ['n1'])]))).toMatchObject({
+      exitCode: 1,
+      stderr: expect.stringContaining('superseded this move'),
     })
   })
 

@@ -46,7 +46,17 @@ const status = {
   clusterVersion: orNull(count('It follows the cluster version of main')),
   authMode: orNull(literals('off', 'permissive', 'enforce')),
   backup: orNull(Type.Object({ baseAgeMs: age, logAgeMs: age }, closed)),
-  nodes: Type.Array(Type.Object({ machine: Type.String(), pid: count('Process id') }, closed)),
+  nodes: Type.Array(
+    Type.Object(
+      {
+        machine: Type.String(),
+        pid: count('Process id'),
+        snapshotBytes: Type.Optional(count('Bytes received of the current or latest snapshot')),
+        lagEntries: Type.Optional(count('Log entries behind the leader')),
+      },
+      closed,
+    ),
+  ),
   problems: names('What is wrong, and what to do'),
   rejectedRestores: Type.Optional(names('The ids of restores that will never take effect')),
 }

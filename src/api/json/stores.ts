@@ -63,7 +63,14 @@ export interface StoreStatus extends StoreLocation {
   /** Null unless one of its nodes writes scheduled backups. */
   readonly backup: BackupStatus | null
   /** The processes that run the store, including those on machines that it is leaving. */
-  readonly nodes: readonly { readonly machine: string; readonly pid: number }[]
+  readonly nodes: readonly {
+    readonly machine: string
+    readonly pid: number
+    /** How much of its current or latest snapshot the node has received, if that is known. */
+    readonly snapshotBytes?: number | undefined
+    /** The number of log entries by which it is behind the leader, if that is known. */
+    readonly lagEntries?: number | undefined
+  }[]
   /** Complete sentences that say what is wrong and what to do. */
   readonly problems: readonly string[]
   /** The ids of restores that will never take effect, until their directories are deleted. Absent in release 0.4.0. */

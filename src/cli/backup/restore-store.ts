@@ -112,6 +112,6 @@ export async function waitForRestored(context: CommandContext, target: StoreRest
   await waitForStores(context, { pending: old, goal: `to be replaced by the data on ${name}`, json })
   const pending = (all: readonly StoreStatus[]) =>
     [current(all)].filter((one) => sameStore(one, id).health !== 'healthy')
-  const stores = await waitForStores(context, { pending, goal: 'to become healthy', isCopying: true, json })
+  const stores = await waitForStores(context, { pending, goal: 'to become healthy', json })
   if (json !== true) await write(context.io.stdout, placementText([current(stores)], target))
 }

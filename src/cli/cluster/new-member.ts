@@ -81,7 +81,7 @@ async function waitForItsStores(
   const isDone = (store: StoreStatus): boolean =>
     store.health === 'healthy' && isPlaced(store) && (lost === name || !store.machines.includes(lost))
   const pending = (stores: readonly StoreStatus[]) => affected(stores).filter((store) => !isDone(store))
-  const stores = await waitForStores(context, { pending, goal: 'to become healthy', isCopying: true, json })
+  const stores = await waitForStores(context, { pending, goal: 'to become healthy', json })
   const names = affected(stores).map((store) => store.name)
   if (json !== true) await write(context.io.stdout, `healthy stores: ${names.join(', ')}\n`)
 }

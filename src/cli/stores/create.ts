@@ -13,7 +13,7 @@ import { EXIT, writeJson } from '../shared/output.ts'
 import { openClient, runCommand } from '../shared/run-command.ts'
 import type { CommandContext } from '../shared/run-command.ts'
 import { waitForStores } from './store-health.ts'
-import { awaited, HINTS, named, placementText } from './stores.ts'
+import { awaited, HINTS, named, placementText, sameStore } from './stores.ts'
 
 export interface CreateStoreCommandOptions extends CommonOptions {
   readonly on?: string
@@ -40,7 +40,10 @@ async function run(context: CommandContext, name: string, options: CreateStoreCo
   })
   await saveToken(io, created, secret, options)
   const stores = await waitForStores(context, {
-    pending: (all) => awaited(all, name).filter(({ health }) => health !== 'healthy'),
+    pending: (all) =>
+      locationsOf(created)
+        .map((own) => sameStore(awaited(all, own.name)[0]!, own.id))
+        .filter(({ health }) => health !== 'healthy'),
     goal: 'to become healthy',
     json,
   })

@@ -5,6 +5,7 @@ import type { StoreList, StoreStatus } from '../../client/index.ts'
 import { CommandFailure, EXIT } from '../shared/output.ts'
 import type { CommandContext } from '../shared/run-command.ts'
 import { WaitLine } from '../shared/wait-line.ts'
+import { stateText, StoreProgress } from './store-progress.ts'
 
 const POLL_MS = 250
 const STALLED_MS = 60_000
@@ -45,8 +46,6 @@ export interface StoreWait {
   readonly pending: (stores: readonly StoreStatus[]) => readonly StoreStatus[]
   /** The expected state, for messages: `to become healthy`. */
   readonly goal: string
-  /** The stores copy data, which may take any time while they have a leader and a node on each of their machines. */
-  readonly isCopying?: true
   readonly json: true | undefined
 }
 
@@ -54,15 +53,14 @@ export interface StoreWait {
 export async function waitForStores(context: CommandContext, wait: StoreWait): Promise<readonly StoreStatus[]> {
   const { io, signal } = context
   const line = new WaitLine(io.stderr, wait.json)
-  let [fewest, progressAtMs] = [Infinity, performance.now()]
+  const progress = new StoreProgress()
+  let progressAtMs = performance.now()
   try {
     for (;;) {
       const list = await poll(context)
       const pending = list && wait.pending(list.stores)
       if (list !== undefined && pending?.length === 0) return list.stores
-      const isCopying = wait.isCopying === true && pending?.some(canCopy) === true
-      if (isCopying || (pending?.length ?? Infinity) < fewest) progressAtMs = performance.now()
-      fewest = Math.min(fewest, pending?.length ?? Infinity)
+      if (pending !== undefined && progress.advance(pending)) progressAtMs = performance.now()
       const names = pending?.map((store) => `${store.name} (${stateText(store)})`).join(', ') ?? 'a majority of main'
       const text = `waiting for ${names}${pending === undefined ? '' : ` ${wait.goal}`}`
       const problems = [...new Set(pending?.flatMap((store) => store.problems))]
@@ -77,20 +75,6 @@ export async function waitForStores(context: CommandContext, wait: StoreWait): P
   } finally {
     await line.end()
   }
-}
-
-const canCopy = ({ leader, machines, nodes }: StoreStatus): boolean =>
-  leader !== null && machines.every((name) => nodes.some(({ machine }) => machine === name))
-
-/** The health of a store or, while it is moving, the current step. */
-function stateText({ health, machines, voters, nodes }: StoreStatus): string {
-  if (health !== 'moving' || voters === null) return health
-  const running = nodes.map(({ machine }) => machine)
-  const joining = machines.filter((name) => !voters.includes(name))
-  if (joining.length > 0)
-    return `${joining.every((name) => running.includes(name)) ? 'copying to' : 'starting on'} ${joining.join(', ')}`
-  const leaving = [...new Set([...voters, ...running])].filter((name) => !machines.includes(name))
-  return leaving.length === 0 ? health : `leaving ${leaving.join(', ')}`
 }
 
 /** Resolves with undefined while no node returns the current catalog. */

@@ -93,8 +93,13 @@ export const move = (io: DataIo, step: StoreMove, options: CommonOptions): Promi
 async function moveAndWait(context: CommandContext, step: StoreMove, { json }: CommonOptions): Promise<StoreStatus> {
   const { store, from, to } = step
   await context.client.stores.move(store, from, to, { signal: context.signal })
-  const pending = (all: readonly StoreStatus[]) => awaited(all, store).filter((status) => !isPlaced(status))
-  const stores = await waitForStores(context, { pending, goal: `to move to ${to}`, isCopying: true, json })
+  const pending = (all: readonly StoreStatus[]): StoreStatus[] => {
+    const status = awaited(all, store)[0]!
+    if (status.machines.includes(to) && !status.machines.includes(from)) return isPlaced(status) ? [] : [status]
+    const message = `another command has superseded this move: ${store} is now placed on ${status.machines.join(', ')}`
+    throw new CommandFailure('CONFLICT', EXIT.notApplied, message)
+  }
+  const stores = await waitForStores(context, { pending, goal: `to move to ${to}`, json })
   return named(stores, store)[0]!
 }
 

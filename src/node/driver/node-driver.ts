@@ -200,6 +200,10 @@ export class NodeDriver {
     return this.#snapshots.receive(from, term, chunks)
   }
 
+  get snapshotBytes(): number {
+    return this.#snapshots.receivedBytes
+  }
+
   /** The listener. It must not be used before `activate`. */
   get #events(): DriverListener {
     return present(this.#listener, 'the listener of an active driver')

@@ -51,6 +51,8 @@ export class SnapshotCoordinator {
   readonly #catchingUp = new Map<NodeId, CatchUp>()
   #isReceiving = false
   #incoming: Incoming | undefined
+  /** The bytes received in the current or the latest transfer. */
+  receivedBytes = 0
 
   constructor(deps: SnapshotDeps, raft: RaftNode, port: SnapshotPort) {
     this.#deps = deps
@@ -161,8 +163,12 @@ export class SnapshotCoordinator {
 
   async #verified(chunks: AsyncIterable<Uint8Array>): Promise<ReceivedSnapshot> {
     const receiver = await this.#deps.states.receive()
+    this.receivedBytes = 0
     try {
-      for await (const chunk of chunks) await receiver.write(chunk)
+      for await (const chunk of chunks) {
+        await receiver.write(chunk)
+        this.receivedBytes += chunk.length
+      }
       return await receiver.finish()
     } catch (error) {
       await receiver.abort()

@@ -86,6 +86,7 @@ export class ChildControl {
       term,
       revision,
       dbBytes,
+      snapshotBytes: node.snapshotBytes,
       authMode: node.authMode(),
       backup: backupStatus() ?? null,
       members: members.map(({ name }) => name),
@@ -99,5 +100,11 @@ const leaderViewOf = ({ clusterVersion, tolerance, difference, change, members }
   tolerance,
   difference,
   isChangingVoters: change !== undefined,
-  members: members.map(({ name, kind, reachable, matchIndex }) => ({ name, kind, reachable, matchIndex })),
+  members: members.map(({ name, kind, reachable, matchIndex, lagEntries }) => ({
+    name,
+    kind,
+    reachable,
+    matchIndex,
+    lagEntries,
+  })),
 })

@@ -8,7 +8,7 @@ import type { MachineReservation } from './reservations.ts'
 /** Only what supervisors need, because the reports of all stores on a machine must fit into one control message. */
 export interface LeaderView extends Pick<ClusterStatus, 'clusterVersion' | 'tolerance' | 'difference'> {
   readonly isChangingVoters: boolean
-  readonly members: readonly Pick<MemberStatus, 'name' | 'kind' | 'reachable' | 'matchIndex'>[]
+  readonly members: readonly Pick<MemberStatus, 'name' | 'kind' | 'reachable' | 'matchIndex' | 'lagEntries'>[]
 }
 
 export interface ChildReport {
@@ -21,6 +21,8 @@ export interface ChildReport {
   readonly term: number
   readonly revision: number
   readonly dbBytes: number
+  /** Absent in release 0.4.0, as is `lagEntries` in the leader's view. */
+  readonly snapshotBytes?: number
   readonly authMode: AuthMode
   readonly backup: BackupStatus | null
   /** The names of all members, as far as this node knows them. */

@@ -1,11 +1,11 @@
 // Combines the catalog and the reports of the machines into the status of each store.
 import { QuorateError } from '../../api/errors.ts'
 import type { StoreHealth, StoreLocation, StoreStatus } from '../../api/json/stores.ts'
-import { isLive, machineOfMember } from '../../api/stores.ts'
+import { isLive, machineOfMember, storeMemberName } from '../../api/stores.ts'
 import type { StoreRow } from '../../api/stores.ts'
 import { byStoreName, notRegistered } from './catalog-changes.ts'
 import type { CatalogView } from './catalog-changes.ts'
-import type { ChildReport, LocalStoreReport } from './reports.ts'
+import type { ChildReport, LeaderView, LocalStoreReport } from './reports.ts'
 
 /** The reports of the machines that responded, by machine name. */
 export type MachineReports = ReadonlyMap<string, readonly LocalStoreReport[]>
@@ -90,10 +90,17 @@ export function statusOf(
     clusterVersion: cluster?.clusterVersion ?? null,
     authMode: report?.authMode ?? null,
     backup: copies.find(({ child }) => child !== null && child.backup !== null)?.child?.backup ?? null,
-    nodes: copies.flatMap(({ machine, pid }) => (pid === null ? [] : [{ machine, pid }])),
+    nodes: copies.flatMap((copy) => nodeOf(copy, cluster)),
     problems: problemsOf(store, reports, members),
     rejectedRestores: copies.filter(({ isRejected }) => isRejected).map(({ id }) => id),
   }
+}
+
+function nodeOf({ name, machine, pid, child }: Copy, cluster: LeaderView | undefined): StoreStatus['nodes'] {
+  if (pid === null) return []
+  // While a node replaces a lost one, both have the same name.
+  const member = cluster?.members.find((one) => one.name === storeMemberName(name, machine) && one.reachable === true)
+  return [{ machine, pid, snapshotBytes: child?.snapshotBytes, lagEntries: member?.lagEntries ?? undefined }]
 }
 
 /** Throws unless it is certain that no store needs the machine. A row cannot show that, because moves take time. */
