@@ -76,12 +76,13 @@ export class ChildControl {
   }
 
   async #report({ node, backupStatus }: StartedNode): Promise<ChildReport> {
-    const { id, role, term, revision, dbBytes } = node.status()
+    const { id, role, term, leader, revision, dbBytes } = node.status()
     const members = node.members()
     return {
       isMember: members.some((member) => member.id === id),
       isVoter: role !== 'learner',
       isListening: this.#isListening,
+      hasLeader: leader !== null,
       notReady: Object.values(node.readiness().checks).find((check) => check !== 'ok') ?? null,
       term,
       revision,

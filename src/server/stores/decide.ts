@@ -7,6 +7,8 @@ export interface RunningChild {
   /** Null while the node is starting or looking for its cluster. Undefined if the process does not respond. */
   readonly report: ChildReport | null | undefined
   readonly hasRequestedLeadership: boolean
+  /** Whether `main` knows of a machine at an address that the node was not started with. */
+  readonly lacksAddresses: boolean
 }
 
 export interface StoreFacts {
@@ -80,9 +82,14 @@ function whileStopped(facts: StoreFacts): SupervisorAction[] {
   return confirmed(facts, { kind: 'start', bootstraps: row.phase === 'bootstrapping' })
 }
 
-function whileRunning(facts: StoreFacts, { report, hasRequestedLeadership }: RunningChild): SupervisorAction[] {
+function whileRunning(
+  facts: StoreFacts,
+  { report, hasRequestedLeadership, lacksAddresses }: RunningChild,
+): SupervisorAction[] {
   const { row, machine, mainVersion } = facts
   if (report === undefined) return []
+  // A node that has a leader learns the addresses from its peers. Any other is restarted with them.
+  if (lacksAddresses && report?.hasLeader !== true) return [{ kind: 'stop' }]
   // If the row no longer lists this machine, a node that has not found the store yet could wait forever, so it is
   // stopped. A node that has found it completes its join, and the leader then removes it.
   if (report?.isMember !== true)

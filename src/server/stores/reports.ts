@@ -16,6 +16,8 @@ export interface ChildReport {
   readonly isMember: boolean
   readonly isVoter: boolean
   readonly isListening: boolean
+  /** Only the node's own supervisor reads it. */
+  readonly hasLeader: boolean
   /** The first readiness check that fails, or null if the node is ready. */
   readonly notReady: string | null
   readonly term: number

@@ -62,6 +62,8 @@ export class StoreRunner {
   #record: files.StoreRecord | undefined
   #row: StoreRow | undefined
   #child: Child | undefined
+  /** The addresses at which the child looks for its peers. */
+  #childJoin: readonly string[] = []
   #startingUntilMs = 0
   #hasFailed = false
   #isRestoring = false
@@ -218,13 +220,17 @@ export class StoreRunner {
     const row = this.#row!
     const isDelayed = performance.now() < this.#restart.atMs || isOffsetTaken(id, row.offset) || !mayStart()
     const stopped = this.#hasFailed ? 'failed' : isDelayed ? 'delayed' : 'stopped'
+    const lacksAddresses = this.#joinAddresses(row).some((address) => !this.#childJoin.includes(address))
     return {
       machine: config.name,
       row,
       confirmation: 'none',
       directory,
       hasFiles,
-      child: child === undefined ? stopped : { report, hasRequestedLeadership: child.hasRequestedLeadership },
+      child:
+        child === undefined
+          ? stopped
+          : { report, hasRequestedLeadership: child.hasRequestedLeadership, lacksAddresses },
       mainVersion: main()?.local.owner === row.owner ? main()!.node.nodeInfo().clusterVersion : 0,
     }
   }
@@ -283,6 +289,7 @@ export class StoreRunner {
     }
     const [child, startedAtMs] = [new Child(program.path, setup), performance.now()]
     this.#child = child
+    this.#childJoin = setup.config.join
     this.#startingUntilMs = startedAtMs + STARTING_MS_MAX
     logger.info({ store: name, childPid: child.pid }, `${bootstraps ? 'bootstrapping' : 'starting'} the store ${name}`)
     void child.exited.then((exit) => child.isStopping || this.#onExit(exit, performance.now() - startedAtMs))

@@ -14,7 +14,9 @@ export class SimulatedStore {
   /** All versions of the catalog row. */
   rows
   isMainAvailable = true
-  machines = NAMES.map((name) => ({ name, isUp: true, applied: 0 }))
+  machines = NAMES.map((name) => ({ name, isUp: true, applied: 0, addresses: 0 }))
+  /** Counts how often all machines have moved. A node reaches its peers only if it was started with this value. */
+  addresses = 0
   /** The Raft group, once it is bootstrapped. */
   group
   hasAcceptedWrite = false
@@ -54,7 +56,7 @@ export class SimulatedStore {
   }
 
   hostOf = ({ id }) => this.machines.find(({ directory }) => directory?.id === id)
-  #isRunning = (member) => this.hostOf(member)?.child !== undefined
+  #isRunning = (member) => this.hostOf(member)?.child?.addresses === this.addresses
   #hasQuorum = (voters = this.voters) => voters.filter(this.#isRunning).length >= majority(voters.length)
 
   // ------------------------------------------------------------------------------------------------------------- Raft
@@ -62,7 +64,7 @@ export class SimulatedStore {
   /** Lets the node on this machine bootstrap, join, lead, accept a write, or learn of its removal. */
   runNode(machine) {
     const { child, directory } = machine
-    if (child === undefined) return
+    if (child?.addresses !== this.addresses) return
     if (directory === undefined && child.bootstraps && this.#bootstrap()) return
     const { group } = this
     if (group === undefined) return
@@ -120,7 +122,7 @@ export class SimulatedStore {
     if (directory === undefined) return null
     const { group } = this
     const member = group.members.find(({ id }) => id === directory.id)
-    const hasQuorum = this.#hasQuorum()
+    const hasQuorum = this.#hasQuorum() && child.addresses === this.addresses
     const describe = (one) => ({
       ...one,
       reachable: this.#isRunning(one),
@@ -131,6 +133,7 @@ export class SimulatedStore {
       isMember: directory.isMember === true,
       isVoter: member?.kind === 'voter',
       isListening: child.isListening,
+      hasLeader: hasQuorum,
       notReady: hasQuorum ? null : 'no leader is known',
       term: group.term,
       cluster: isLeader ? { clusterVersion: group.version, members: group.members.map(describe) } : null,
@@ -178,7 +181,14 @@ export class SimulatedStore {
       confirmation: 'none',
       directory: state,
       hasFiles: state !== 'absent' || hasLeftovers === true,
-      child: child === undefined ? stopped : { report: this.#report(machine), hasRequestedLeadership: child.hasLed },
+      child:
+        child === undefined
+          ? stopped
+          : {
+              report: this.#report(machine),
+              hasRequestedLeadership: child.hasLed,
+              lacksAddresses: child.addresses !== machine.addresses,
+            },
       mainVersion: 7,
     }
   }
@@ -188,7 +198,7 @@ export class SimulatedStore {
     if (kind === 'start') {
       assert.equal(machine.child, undefined, 'a second child was started')
       machine.record ??= row
-      machine.child = { bootstraps: action.bootstraps, isListening: false, hasLed: false }
+      machine.child = { bootstraps: action.bootstraps, isListening: false, hasLed: false, addresses: machine.addresses }
     } else if (kind === 'stop') machine.child = undefined
     else if (kind === 'set-aside' || kind === 'delete') this.#discard(machine, kind)
     else if (kind === 'mark-running') {

@@ -24,6 +24,11 @@ function fault(store, prng, machine) {
       store.change({ machines: row.machines.map((name) => (name === from ? to : name)) })
     },
     () => {
+      if (row.phase !== 'running' || !prng.chance(1, 10)) return
+      for (const one of store.machines) store.crash(one)
+      store.addresses++
+    },
+    () => {
       // One disk at a time, and only while the store tolerates it.
       const isIntact = voters.length >= 3 && store.group.members.every(store.hostOf)
       if (row.phase === 'running' && isIntact && prng.chance(1, 3)) store.loseDisk(machine)
@@ -38,6 +43,7 @@ function run(store, prng, steps, withFaults) {
     if (withFaults && prng.chance(1, 25)) fault(store, prng, machine)
     if (!withFaults || prng.chance(1, 10)) machine.isUp = true
     if (!withFaults || !(machine.lagSteps-- > 0)) machine.applied = Math.min(machine.applied + 1, store.rows.length - 1)
+    if (prng.chance(1, 20)) machine.addresses = store.addresses
     if (prng.chance(1, 2)) store.runNode(machine)
     else if (!withFaults || !(machine.pausedSteps-- > 0)) store.runSupervisor(machine)
   }
@@ -58,6 +64,10 @@ function simulate(seed, decideWith) {
   settle(store, prng)
   const wanted = store.row.machines.toSorted((a, b) => a.localeCompare(b))
   const members = store.group.members.map(({ name, kind }) => `${name.slice(3)} ${kind}`)
+  assert(
+    store.machines.every(({ child }) => child === undefined || child.addresses === store.addresses),
+    'a node cannot find its peers',
+  )
   assert.deepEqual(new Set(members), new Set(wanted.map((name) => `${name} voter`)))
   assert.deepEqual(
     namesWhere(store, ({ child }) => child),
@@ -119,6 +129,11 @@ const BUGS = {
       action.kind === 'start' && !row.machines.includes(machine) ? { kind: 'set-aside' } : action,
     ),
     /directory of a voter/,
+  ],
+  'ignores new addresses': [
+    (facts) =>
+      decide(facts.child.lacksAddresses ? { ...facts, child: { ...facts.child, lacksAddresses: false } } : facts),
+    /cannot find its peers/,
   ],
   'removes before it promotes': [
     mapActions((action, { row, child }) => {

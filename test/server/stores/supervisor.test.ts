@@ -49,7 +49,8 @@ async function open(respond = STARTING, prepare = async () => {}) {
   const supervisor = new StoreSupervisor(config, logger, { path, permanentFailure: 7 })
   const main = new MainStore(node.real, systemClock)
   // The in-memory node has no peer address.
-  const members = () => [{ id: 'n1', name: 'n1', peer: config.peerAdvertise }]
+  const known = [{ id: 'n1', name: 'n1', peer: config.peerAdvertise }]
+  const members = () => known
   const askMachine = (_, request) => supervisor.handle(request)
   onTestFinished(async () => {
     await supervisor.stop()
@@ -59,6 +60,7 @@ async function open(respond = STARTING, prepare = async () => {}) {
   const machine = {
     supervisor,
     main,
+    known,
     startedAtMs,
     dataDir,
     warnings,
@@ -185,6 +187,14 @@ test('a drop returns only when a running store that a restored catalog does not 
   const { main, report } = await openBesideRestoredMain()
   expect(await new StoreAdmin(main, { port: 7700 }).drop(main.ownWriter, 's1', 60_000)).toEqual(['s1'])
   expect(await report()).toEqual([])
+})
+
+test('a node without a leader is restarted when main learns a new address', async () => {
+  const { create, known, startedAtMs } = await open()
+  await create()
+  await expect.poll(() => startedAtMs).toHaveLength(1)
+  known.push({ id: 'n2', name: 'n2', peer: '127.0.0.1:7711' })
+  await expect.poll(() => startedAtMs).toHaveLength(2)
 })
 
 test('a step that keeps failing is reported with its latest error, and logged once', async () => {
