@@ -214,6 +214,8 @@ export interface PeerHandlers {
    * Whether all members must encrypt their connections. If not, a connection to an older release may be unencrypted.
    */
   mustEncrypt(): boolean
+  /** True while the node of an additional store has no data, because it has not joined yet. */
+  isWaitingToJoin?(): boolean
   /** Called when a peer has rejected this node. */
   onRejected(peer: NodeId, rejection: PeerRejection, detail: string): void
   onMessage(message: Message): void

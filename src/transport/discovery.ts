@@ -7,7 +7,7 @@ import { dial } from './dial.ts'
 import type { TransportEnvironment } from './environment.ts'
 import { FRAME } from './frame.ts'
 import type { Frame } from './frame.ts'
-import { PROTOCOL_VERSIONS } from './handshake.ts'
+import { DATA_PROBE, PROTOCOL_VERSIONS } from './handshake.ts'
 import { TRANSPORT_LIMITS } from './limits.ts'
 import { decodeControlResponse, encodeControl, encodeJson, rejectFrame } from './link-codec.ts'
 import { RateLimitedLog } from './rate-limited-log.ts'
@@ -93,11 +93,37 @@ export function discoverAsUnregistered(
   body: unknown,
   timeoutMs: number,
 ): Promise<unknown> {
+  return introduce(environmentOf(node), address, body, timeoutMs)
+}
+
+/** Resolves with true only if the node at this address says that it has no data. The caller needs no peer secret. */
+export async function isWaitingToJoin(node: UnregisteredNode, address: string, timeoutMs: number): Promise<boolean> {
+  const result = deferred<boolean>()
+  const unknown = (): void => result.resolve(false)
+  const callee = { ...UNKNOWN_MEMBER, id: DATA_PROBE.calleeId, peer: address }
+  const attempt = dial(environmentOf(node), callee, 'introduction', {
+    onAccepted: () => {
+      unknown()
+      return { onFrame: noop, onClose: noop }
+    },
+    onRejected: ({ code }) => result.resolve(code === DATA_PROBE.noData),
+    onFailed: unknown,
+  })
+  const timer = node.clock.after(timeoutMs, unknown)
+  try {
+    return await result.promise
+  } finally {
+    timer.cancel()
+    attempt.close('the probe has finished')
+  }
+}
+
+function environmentOf(node: UnregisteredNode): TransportEnvironment {
   const { clock, logger, secrets } = node
   const hex = (bytes: number): string => Buffer.from(node.random(bytes)).toString('hex')
   const { name, version } = node
   const self: PeerHello = { id: hex(8), name, boot: 0, incarnation: hex(16), url: '', version }
-  const environment: TransportEnvironment = {
+  return {
     limits: TRANSPORT_LIMITS,
     clock,
     logger,
@@ -118,11 +144,10 @@ export function discoverAsUnregistered(
       admit: () => undefined,
     },
   }
-  return introduce(environment, address, body, timeoutMs)
 }
 
 const noop = (): void => {}
-const SILENT: Logger = { debug: noop, info: noop, warn: noop, error: noop }
+export const SILENT: Logger = { debug: noop, info: noop, warn: noop, error: noop }
 
 /** This process does not listen, so it receives no requests. */
 const NO_HANDLERS: PeerHandlers = {

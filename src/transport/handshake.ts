@@ -37,6 +37,9 @@ const DECLARED_LOST_SINCE = 5
 
 export const PROTOCOL_VERSIONS: VersionRange = { min: 1, max: 1 }
 
+/** A caller that asks for this callee id wants to know only whether the node has data. See FORMAT.md. */
+export const DATA_PROBE = { calleeId: 'f'.repeat(16), noData: 'no-data' } as const
+
 export interface HandshakeContext {
   readonly clusterId: string
   readonly self: PeerHello
@@ -57,6 +60,7 @@ export interface HandshakeContext {
   readonly lostClusters?: ReadonlyMap<string, string> | undefined
   random(bytes: number): Uint8Array
   admit(peer: PeerHello): Admission | Promise<Admission>
+  isWaitingToJoin?(): boolean
 }
 
 export type HandshakeOutcome =
@@ -230,6 +234,8 @@ export class CalleeHandshake implements Handshake {
 
   #rejectionOf(hello: Hello): HandshakeRejection | undefined {
     const { clusterId, self, members, lostClusters } = this.#context
+    if (hello.callee.id === DATA_PROBE.calleeId && this.#context.isWaitingToJoin?.() === true)
+      return { code: DATA_PROBE.noData, detail: `${self.name} has no data, because it has not joined yet` }
     if (!this.#context.isEncrypted && this.#canEncrypt(hello))
       return { code: 'encryption', detail: `${self.name} requires encryption, which the caller supports` }
     if (hello.channel === 'introduction' || lostClusters?.has(hello.clusterId) === true)

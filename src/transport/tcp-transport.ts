@@ -248,6 +248,7 @@ export class TcpTransport implements PeerTransport {
         lostClusters: this.#options.lostClusters,
         random: (bytes) => this.#options.random(bytes),
         admit: (peer) => handlers.admit(peer),
+        isWaitingToJoin: () => handlers.isWaitingToJoin?.() === true,
       },
     }
   }

@@ -58,6 +58,7 @@ export class ClusterServices {
   readonly #eraser: Eraser
   readonly #lostClusters: LostClusterFencing
   readonly #hasSecret: boolean
+  readonly #isStore: boolean
   readonly #tokenMark: string | undefined
   #isStopped = false
 
@@ -74,6 +75,7 @@ export class ClusterServices {
       propose: (command, respond) => proposer.addOwn(command, respond),
     })
     this.#hasSecret = options.hasPeerSecret === true
+    this.#isStore = options.store !== undefined
     this.#tokenMark = options.tokenMark
     const { electionTimeoutMs, membership, joined, clusterId, places = [] } = options
     this.#membership = new MembershipManager({
@@ -176,6 +178,8 @@ export class ClusterServices {
       starts: this.#starts,
       control: this.control,
       upgrade: this.upgrade,
+      isWaitingToJoin: () =>
+        this.#isStore && this.#joining?.isDone === false && this.#parts.driver.raft.lastIndex === 0,
       onRemoved: () => this.#removed(),
       onDeclaredLost: (reason, by) =>
         this.#registration.isDone ? this.#declaredLost(reason) : void this.#checkOtherCluster(by),

@@ -25,6 +25,7 @@ export interface PeerHandlerParts {
   readonly control: ControlPlane
   readonly proposer: Proposer
   readonly writes: Writes
+  readonly isWaitingToJoin: () => boolean
   /** Called when a peer belongs to a different cluster. */
   readonly onOtherCluster: (peer: NodeId) => void
   /** Called when a member reports that this node was removed from the cluster. */
@@ -47,6 +48,7 @@ export function peerHandlers(parts: PeerHandlerParts): PeerHandlers {
       if (admission === undefined || admission instanceof Promise) roster.meet(peer, clock.now())
       return admission
     },
+    isWaitingToJoin: parts.isWaitingToJoin,
     mustEncrypt: () => upgrade.version >= SECURITY_VERSION,
     // The transport has already logged the rejection. For reasons not listed here, the node keeps retrying, because an
     // operator may fix the cause.

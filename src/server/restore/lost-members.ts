@@ -1,10 +1,22 @@
 // Prevents a split brain, in which clients write to both a restored cluster and the original. Every member of the lost
 // cluster must be unreachable, and the operator must declare it dead.
+import { randomBytes } from 'node:crypto'
 import { connect } from 'node:net'
 import { machineOfMember, MAIN_STORE } from '../../api/stores.ts'
 import type { LostCluster } from '../../node/ports.ts'
+import { isWaitingToJoin, SILENT } from '../../transport/discovery.ts'
+import { VERSION } from '../../version.ts'
+import { systemClock } from '../start-node.ts'
 
 const PROBE_TIMEOUT_MS = 2_000
+const CALLER = {
+  name: 'restore',
+  version: VERSION,
+  secrets: [],
+  clock: systemClock,
+  logger: SILENT,
+  random: randomBytes,
+}
 
 export interface FormerMember {
   readonly name: string
@@ -52,9 +64,16 @@ export async function checkMembersDead(
 const REMEDY =
   'If it has a quorum, replace lost members with "quorate member replace" instead. Otherwise stop it first. To create an independent copy, or if another cluster now uses these addresses, use --copy'
 
-/** Rejects if any member accepts a connection. */
+/**
+ * Rejects if any member accepts a connection. A store's empty node does not count. It can neither vote nor serve
+ * clients, and a machine starts one for each store whose directory it has lost.
+ */
 export async function checkMembersUnreachable(members: readonly FormerMember[], remedy = REMEDY): Promise<void> {
-  const results = await Promise.all(members.map((member) => isListening(member.peer)))
+  const results = await Promise.all(
+    members.map(
+      async ({ peer }) => (await isListening(peer)) && !(await isWaitingToJoin(CALLER, peer, PROBE_TIMEOUT_MS)),
+    ),
+  )
   const reachable = members.filter((_, nth) => results[nth] === true)
   if (reachable.length === 0) return
   throw new ClusterRunningError(

@@ -81,6 +81,17 @@ it(
     expect(damaged).toMatchObject([
       { path: n1.dataDir, reason: expect.stringContaining('has no data of the store orders') },
     ])
+
+    const logged = [n1, n2].map(({ output }) => output.length)
+    await cluster.startAll()
+    await until('the empty nodes have found the survivor', () =>
+      [n1, n2].every(({ output, name }, at) => output.slice(logged[at]).includes(`: orders.${name} (pid`)),
+    )
+    await expect(quorate('restore', file, on(n1), '--store', 'orders', '--dead', 'n1,n2,n3')).rejects.toThrow(
+      /still running: n3 \(\S+\) can be reached/,
+    )
+    await cluster.kill('n3')
+    expect((await quorate('recover', n3.dataDir, '--store', 'orders')).stdout).toContain(command)
     await restore(cluster, command.replace('DATA_DIR_OF_n3', n3.dataDir).split(' ').slice(2))
     expect(await read(cluster, orders)).toBe('not in any backup')
   },
