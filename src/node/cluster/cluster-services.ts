@@ -113,6 +113,7 @@ export class ClusterServices {
     this.#starts = new StartGuard({
       ...ports,
       incarnation: registry.own,
+      isStore: this.#isStore,
       isRegisteredInitialMember: () => joined === undefined && this.#registration.isDone,
       others: () => roster.others.map(({ id }) => id),
       progress: () => `${raft.term}/${raft.commitIndex}`,

@@ -25,6 +25,8 @@ export interface StartGuardParts {
   /** The registry of start numbers. It is undefined if no peer could detect an older copy. */
   readonly starts: StartRegistry | undefined
   readonly incarnation: string
+  /** True for the node of an additional store, which its machine replaces without a request. */
+  readonly isStore?: boolean
   /** Whether this node is an initial member whose incarnation a majority of the others has registered. */
   readonly isRegisteredInitialMember: () => boolean
   readonly others: () => readonly NodeId[]
@@ -88,7 +90,7 @@ export class StartGuard {
    */
   async onOutdated(detail: string): Promise<Error> {
     const { starts, logger } = this.#parts
-    const error = outdatedDirectory(detail)
+    const error = outdatedDirectory(detail, this.#parts.isStore === true)
     await starts?.markOutdated(error.message).catch((cause: unknown) => {
       logger.error(
         { error: String(cause) },
@@ -169,12 +171,15 @@ function parseStart(body: unknown): ProcessStart | undefined {
   return { number: number!, token }
 }
 
-const outdatedDirectory = (detail: string): Error =>
+const outdatedDirectory = (detail: string, isStore: boolean): Error =>
   Object.assign(
     new Error(
       `${detail}. The copy lacks writes and votes that this member has acknowledged since, so the node must not run from it. ` +
         'If the most recent directory still exists, here or on another machine, start from it. If it is lost, replace this ' +
-        'member: move this directory away, run "quorate member replace" with its name on any machine, and start the node with the command that it prints. Only if all ' +
+        (isStore
+          ? 'member: move this directory away, and the node rejoins automatically.'
+          : 'member: move this directory away, run "quorate member replace" with its name on any machine, and start the node with the command that it prints.') +
+        ' Only if all ' +
         'members were restored from copies taken at the same time, stop them all and remove the file "starts" from each data directory.',
     ),
     { code: 'SET_BACK' },

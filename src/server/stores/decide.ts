@@ -27,7 +27,7 @@ export interface StoreFacts {
   readonly directory: 'absent' | 'empty' | 'used' | 'removed'
   /** Whether any files of the store exist, including copies that were set aside. */
   readonly hasFiles: boolean
-  /** `delayed`: it may be started later. `failed`: it has exited with a permanent failure. */
+  /** `delayed`: it may be started later. `failed`: it has recently failed permanently on this directory. */
   readonly child: RunningChild | 'stopped' | 'delayed' | 'failed'
   /** The cluster version of `main`, or 0 if it is unknown. */
   readonly mainVersion: number

@@ -2,7 +2,7 @@
 // - `store.json`: the newest row seen, so that the store can start while `main` has no majority
 // - `node`: the data directory of the store's node
 // - `previous-<time>`: earlier data directories, which only dropping the store deletes
-import { readdir, rename, rm } from 'node:fs/promises'
+import { readdir, rename, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { checkStoreRow } from '../../api/stores.ts'
 import type { StoreRow } from '../../api/stores.ts'
@@ -71,6 +71,12 @@ export async function inspectStore(dataDir: string, id: string): Promise<StoreFa
   const { kind } = await inspectDirectory(path)
   if (kind === 'used' || kind === 'removed') return kind
   return (await exists(path)) || (await exists(recordPath(dataDir, id))) ? 'empty' : 'absent'
+}
+
+/** Returns a value that changes when the node's directory is moved away or exchanged for another one. */
+export async function directoryStamp(dataDir: string, id: string): Promise<string> {
+  const path = nodeDirectory(dataDir, id)
+  return (await exists(path)) ? String((await stat(path, { bigint: true })).ino) : 'absent'
 }
 
 /** Returns the new path of the node's data, or undefined if there was none. */

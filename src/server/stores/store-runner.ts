@@ -23,6 +23,8 @@ const BUSY_PAUSE_MS = 200
 const IDLE_PAUSE_MS = 1_000
 const CATALOG_TIMEOUT_MS = 2_000
 const RESTART_DELAY_MS = { min: 250, max: 8_000 }
+/** The cause of a permanent failure can also be repaired elsewhere, for example by stopping a node of the same name. */
+const FAILED_DELAY_MS = 60_000
 /** A child counts as starting for at most this long, because it may be waiting for its cluster. */
 const STARTING_MS_MAX = 10_000
 /** A child that has run for this long resets the restart delay. */
@@ -65,7 +67,8 @@ export class StoreRunner {
   /** The addresses at which the child looks for its peers. */
   #childJoin: readonly string[] = []
   #startingUntilMs = 0
-  #hasFailed = false
+  /** The stamp of the directory on which the latest child has failed permanently. */
+  #failedOn: string | undefined
   #isRestoring = false
   /** Whether a restore that is found in the directory has only just been written. */
   #isNew: boolean
@@ -217,9 +220,11 @@ export class StoreRunner {
     if (isMember && (report.cluster !== null || report.notReady === null)) this.#isRestoring = false
     const directory = isMember ? 'used' : await files.inspectStore(config.dataDir, id)
     const hasFiles = directory !== 'absent' || (await files.hasFiles(config.dataDir, id))
+    if (this.#failedOn !== undefined && this.#failedOn !== (await files.directoryStamp(config.dataDir, id)))
+      this.#forgetFailure()
     const row = this.#row!
     const isDelayed = performance.now() < this.#restart.atMs || isOffsetTaken(id, row.offset) || !mayStart()
-    const stopped = this.#hasFailed ? 'failed' : isDelayed ? 'delayed' : 'stopped'
+    const stopped = !isDelayed ? 'stopped' : this.#failedOn === undefined ? 'delayed' : 'failed'
     const lacksAddresses = this.#joinAddresses(row).some((address) => !this.#childJoin.includes(address))
     return {
       machine: config.name,
@@ -280,6 +285,7 @@ export class StoreRunner {
   async #start(row: StoreRow, bootstraps: boolean): Promise<void> {
     const { config, logger, program } = this.#context
     if (this.#record === undefined || 'restored' in this.#record) await this.#saveRecord(row)
+    const stamp = await files.directoryStamp(config.dataDir, this.#id)
     // Other children may have started since the facts were collected.
     if (this.#isStopping || !this.#context.mayStart()) return
     const { name, offset } = row
@@ -289,10 +295,11 @@ export class StoreRunner {
     }
     const [child, startedAtMs] = [new Child(program.path, setup), performance.now()]
     this.#child = child
+    this.#failedOn = undefined
     this.#childJoin = setup.config.join
     this.#startingUntilMs = startedAtMs + STARTING_MS_MAX
     logger.info({ store: name, childPid: child.pid }, `${bootstraps ? 'bootstrapping' : 'starting'} the store ${name}`)
-    void child.exited.then((exit) => child.isStopping || this.#onExit(exit, performance.now() - startedAtMs))
+    void child.exited.then((exit) => child.isStopping || this.#onExit(exit, performance.now() - startedAtMs, stamp))
   }
 
   async #stopChild(): Promise<void> {
@@ -300,15 +307,21 @@ export class StoreRunner {
     this.#child = undefined
   }
 
-  #onExit({ code, description }: ChildExit, uptimeMs: number): void {
+  #onExit({ code, description }: ChildExit, uptimeMs: number, stamp: string): void {
     const { config, logger, program } = this.#context
     const { min, max } = RESTART_DELAY_MS
     const delayMs = uptimeMs >= STABLE_MS ? min : this.#restart.delayMs
     this.#child = undefined
     this.#isRestoring = false
-    this.#hasFailed = code === program.permanentFailure
-    this.#restart = { atMs: performance.now() + delayMs, delayMs: Math.min(max, 2 * delayMs) }
-    const consequence = this.#hasFailed ? 'is not restarted' : 'is being restarted'
+    const isPermanent = code === program.permanentFailure
+    this.#failedOn = isPermanent ? stamp : undefined
+    this.#restart = {
+      atMs: performance.now() + (isPermanent ? FAILED_DELAY_MS : delayMs),
+      delayMs: Math.min(max, 2 * delayMs),
+    }
+    const consequence = isPermanent
+      ? `is retried once a minute. If the store's other machines have its data, move ${files.nodeDirectory(config.dataDir, this.#id)} away; the node then rejoins automatically`
+      : 'is being restarted'
     this.#exitProblem = `the node ${description} and ${consequence}. See that machine's log for the reason.`
     const isExpected = this.#row?.machines.includes(config.name) === false
     if (!isExpected)
@@ -318,9 +331,14 @@ export class StoreRunner {
 
   #forgetCopy(): void {
     this.#record = undefined
-    this.#hasFailed = false
-    this.#exitProblem = undefined
+    this.#forgetFailure()
     this.#wake()
+  }
+
+  #forgetFailure(): void {
+    this.#failedOn = undefined
+    this.#exitProblem = undefined
+    this.#restart = { ...this.#restart, atMs: 0 }
   }
 
   /** Lists every machine, because the store may have moved since the row was read. The others refuse the connection. */

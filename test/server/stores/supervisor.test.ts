@@ -1,5 +1,5 @@
 // The supervisor of one machine, with real directories and a real in-memory node of `main`. Its children are scripted.
-import { mkdir, rm, writeFile } from 'node:fs/promises'
+import { mkdir, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { systemClock } from '../../../src/server/start-node.ts'
@@ -195,6 +195,17 @@ test('a node without a leader is restarted when main learns a new address', asyn
   await expect.poll(() => startedAtMs).toHaveLength(1)
   known.push({ id: 'n2', name: 'n2', peer: '127.0.0.1:7711' })
   await expect.poll(() => startedAtMs).toHaveLength(2)
+})
+
+test('a node that has failed permanently is started again as soon as its directory is moved away', async () => {
+  const { create, dataDir, report, startedAtMs } = await open('() => process.exit(7)')
+  const path = nodeDirectory(dataDir, s1(1).id)
+  await mkdir(path, { recursive: true })
+  await create()
+  await expect.poll(report).toMatchObject([{ pid: null, problem: expect.stringContaining(`move ${path} away`) }])
+  expect(startedAtMs).toHaveLength(1)
+  await rename(path, join(dataDir, 'away'))
+  await expect.poll(() => startedAtMs, { timeout: 30_000 }).toHaveLength(2)
 })
 
 test('a step that keeps failing is reported with its latest error, and logged once', async () => {

@@ -68,7 +68,7 @@ it('a machine that learns of the move from the store first waits for the catalog
   expect(cluster.previousCopies(orders, 'n3')).toEqual([])
   await cluster.startAll()
   await hasLeft(orders, 'n3')
-  // A child that exits with code 7 is not restarted.
+  // A node that was removed is not started again.
   expect(n3.output.slice(logged).match(/"node":"orders.n3".*REMOVED/g)).toHaveLength(1)
 })
 
