@@ -3,6 +3,7 @@
 import type { Address, NodeConfig } from '../../server/config/index.ts'
 import { formatAddress } from '../../server/config/addresses.ts'
 import type { NodeLog } from '../../server/observability/logger.ts'
+import { codeOf, isPermanentFailure, shouldRestart } from '../../server/restart-policy.ts'
 import { SAME_SIGNAL_MS } from '../shared/signals.ts'
 
 /** The subset of `RunningNode` that this module uses. */
@@ -43,23 +44,6 @@ const SIGNALS = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const
  * the node.
  */
 export const EXIT_PERMANENT_FAILURE = 7
-/** Failures that already existed in release 0.1.0 are not listed, so that they keep exit code 1. */
-const PERMANENT_FAILURES: ReadonlySet<string> = new Set([
-  'REMOVED',
-  'LOST_DATA',
-  'SET_BACK',
-  'NAME_TAKEN',
-  'DISTRUSTED',
-  'CANNOT_APPLY',
-])
-
-/**
- * Whether the node must be restarted in this process to bootstrap differently. A node that bootstrapped a single-node
- * cluster is not restarted, because it would bootstrap again and serve an empty store.
- */
-const shouldRestart = (error: Error, { whenLost, initialCluster }: Supervision['config']): boolean =>
-  codeOf(error) === 'START_AGAIN' ||
-  (codeOf(error) === 'LOST_DATA' && whenLost === 'rejoin' && initialCluster.length !== 1)
 
 /** Returns immediately; the process later exits through `host.exit`. */
 export function superviseNode(supervision: Supervision): void {
@@ -161,7 +145,7 @@ class Lifecycle {
       nodeLog.log.info({ code }, `${config.name} is no longer a member: stopped`)
     // System, disk and data directory errors have a code. Their stack trace is not useful, so it is omitted.
     else nodeLog.log.fatal(code === undefined ? { err: error } : { code }, message)
-    this.#exit(PERMANENT_FAILURES.has(code ?? '') ? EXIT_PERMANENT_FAILURE : 1)
+    this.#exit(isPermanentFailure(error) ? EXIT_PERMANENT_FAILURE : 1)
   }
 
   #exit(code: number): void {
@@ -181,11 +165,4 @@ function explainStart(error: unknown, config: Supervision['config']): string {
   if (code === 'EADDRNOTAVAIL') return `${flag}: this machine does not have this address`
   if (code === 'EACCES') return `${flag}: this user may not listen on this port`
   return error.message
-}
-
-/** The code of an expected system or Quorate error. Errors caused by bugs have none. */
-function codeOf(error: unknown): string | undefined {
-  if (!(error instanceof Error)) return undefined
-  const { code } = error as { code?: unknown }
-  return typeof code === 'string' ? code : codeOf(error.cause)
 }

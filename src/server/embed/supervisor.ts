@@ -3,6 +3,7 @@
 import type { NodeConfig } from '../config/index.ts'
 import { deferred } from '../../lib/deferred.ts'
 import type { Deferred } from '../../lib/deferred.ts'
+import { shouldRestart } from '../restart-policy.ts'
 import { startWith, systemClock } from '../start-node.ts'
 import type { ListeningAddress, OpenPorts, StartedNode } from '../start-node.ts'
 import { VERSION } from '../../version.ts'
@@ -62,12 +63,11 @@ export class InProcessSupervisor {
     this.#server = undefined
   }
 
-  /** Restarts the node if it stopped with START_AGAIN, because it must rejoin the cluster or replace its state. */
   #onStopped(started: StartedNode, error: Error): void {
     this.#server?.kill()
     this.#server = undefined
     if (this.#closing !== undefined) return
-    if ((error as { code?: unknown }).code !== 'START_AGAIN') return this.#failed.resolve(error)
+    if (!shouldRestart(error, this.#config)) return this.#failed.resolve(error)
     this.#log.info({ reason: error.message }, 'restarting the node')
     this.#restarting = started
       .close()

@@ -96,6 +96,29 @@ test('three embedded nodes form a cluster and open only their peer ports', async
   expect(servers()).toBe(before)
 })
 
+test('with when-lost rejoin, a node that starts first after losing its directory rejoins', async () => {
+  const port = await claimBlock()
+  const cluster = Object.fromEntries(['a', 'b', 'c'].map((name, at) => [name, `127.0.0.1:${port + at + 1}`]))
+  const messages = []
+  const start = (name) =>
+    startNode({
+      dataDir: join(folder, `rejoin-${name}`),
+      name,
+      cluster,
+      settings: { 'when-lost': 'rejoin' },
+      logger: { ...logger, info: (_, message) => messages.push(message) },
+    })
+  const first = await Promise.all(Object.keys(cluster).map(start))
+  for (const node of first) await node.client({ timeoutMs: 60_000 }).put('a', '1')
+  await Promise.all(first.map((node) => node.close()))
+  await rm(join(folder, 'rejoin-c'), { recursive: true })
+  await using lost = await start('c')
+  await using _a = await start('a')
+  await using _b = await start('b')
+  const joining = expect.poll(() => messages.join()).toContain('joining the cluster of')
+  expect(await Promise.race([lost.failed, joining.then(() => 'joining')])).toBe('joining')
+})
+
 test.each([
   ['an option', { listen: '127.0.0.1:0' }],
   ['a setting', { settings: { listen: '127.0.0.1:0' } }],
