@@ -124,9 +124,10 @@ spec:
             httpGet:
               path: /livez
               port: 7700
+          # Also waits for the pod's stores after a start, so that the next pod is not replaced too early.
           readinessProbe:
             httpGet:
-              path: /readyz
+              path: /readyz?stores
               port: 7700
             periodSeconds: 5
           volumeMounts:

@@ -69,6 +69,7 @@ export interface StoreRole {
   readonly store?: StoreList['self']
   /** Set for a node of `main` on a machine that hosts stores. */
   readonly onMachineRequest?: NodePorts['onMachineRequest']
+  readonly startupCheck?: StoreService['startupCheck']
 }
 
 /** The process's monotonic clock and timers. */
@@ -119,7 +120,7 @@ export async function startWith(
 async function start(
   config: NodeConfig,
   logger: PinoLogger,
-  { hasHttp, hasPeers, store, onMachineRequest }: OpenPorts & StoreRole,
+  { hasHttp, hasPeers, store, onMachineRequest, startupCheck }: OpenPorts & StoreRole,
   closers: Closers,
 ): Promise<StartedNode> {
   const warning = lowFileLimitWarning(openFilesLimit())
@@ -154,7 +155,7 @@ async function start(
 
   const scheduler = await backupSchedulerOf(config, node, logger)
   const http = hasHttp ? await loadModule(import('./http-port.ts')) : undefined
-  const stores = new StoreAdmin(new MainStore(node, systemClock), { port: config.listen.port, store })
+  const stores = new StoreAdmin(new MainStore(node, systemClock), { port: config.listen.port, store, startupCheck })
   const services = { scheduler, certificates, reports, stores, clock: systemClock, isStore: store !== undefined }
   const app = http?.appOf(config, node, logger, services)
   closers.push(async () => app?.server.close())

@@ -40,7 +40,8 @@ export function serveMachine(config: NodeConfig, warnings: readonly string[]): v
     }
     supervisor.attach(undefined)
     const onMachineRequest = (request: unknown) => supervisor!.handle(request as MachineRequest)
-    const started = await startWith(config, log, { hasHttp: true, hasPeers: true }, { onMachineRequest })
+    const role = { onMachineRequest, startupCheck: () => supervisor!.startup.state }
+    const started = await startWith(config, log, { hasHttp: true, hasPeers: true }, role)
     supervisor.attach({ node: started.node, clock: systemClock })
     return { ...started, httpAddress: started.httpAddress!, peerAddress: started.peerAddress! }
   }

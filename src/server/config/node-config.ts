@@ -60,6 +60,7 @@ export interface NodeConfig {
   readonly stateRepair: 'auto' | 'manual'
   /** Threshold for logging slow requests. 0 disables the log. */
   readonly slowMs: number
+  readonly storeWaitMs: number
   readonly scrubIntervalMs: number
   readonly historyAgeMs: number
   readonly historyRevisions: number
@@ -165,6 +166,7 @@ const PASS_THROUGH = {
   ballastBytes: 'ballast-size',
   stateRepair: 'state-repair',
   slowMs: 'slow-ms',
+  storeWaitMs: 'store-wait',
   scrubIntervalMs: 'scrub-interval',
   historyAgeMs: 'history-age',
   historyRevisions: 'history-revisions',

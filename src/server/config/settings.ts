@@ -418,6 +418,16 @@ export const SETTINGS_SCHEMA = {
       description: 'log requests that take longer than this, with the cause; 0 disables it',
       default: 200,
     },
+    'store-wait': {
+      type: 'integer',
+      minimum: 0,
+      maximum: 24 * HOUR_MS,
+      kind: 'duration',
+      group: 'advanced',
+      placeholder: 'TIME',
+      description: 'how long after a start /readyz?stores waits for the stores on this machine to catch up',
+      default: 300_000,
+    },
     'scrub-interval': {
       type: 'integer',
       minimum: 0,

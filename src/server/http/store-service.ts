@@ -8,6 +8,8 @@ export interface StoreService {
   list(): Promise<json.StoreList>
   /** The running stores that this machine should host, according to the local catalog. */
   hosted(): readonly json.StoreList['self'][]
+  /** `ok`, or why the stores on this machine do not count as caught up since its start. */
+  startupCheck(): string
   targets(): Promise<readonly json.PrometheusTarget[]>
   locate(name: string): Promise<json.StoreLocation | json.ShardsLocation>
   create(

@@ -28,6 +28,8 @@ export interface StoreAdminOptions {
   readonly port: number
   /** Set on a node of an additional store, which has no catalog. */
   readonly store?: json.StoreList['self'] | undefined
+  /** Set on a machine that hosts stores. */
+  readonly startupCheck?: StoreService['startupCheck'] | undefined
 }
 
 export class StoreAdmin implements StoreService {
@@ -59,6 +61,10 @@ export class StoreAdmin implements StoreService {
       .ownRows(this.#main.local)
       .filter(({ phase, machines }) => phase === 'running' && machines.includes(machine))
       .map(({ name, offset }) => ({ name, offset }))
+  }
+
+  startupCheck(): string {
+    return this.#options.startupCheck?.() ?? 'ok'
   }
 
   /** Includes machines that are down, as far as their address is known, so that Prometheus reports them as down. */

@@ -8,8 +8,9 @@ import type { Address, NodeConfig } from '../config/index.ts'
 import { MainStore } from './main-store.ts'
 import { clientAddress, mayRelayTo, portProblem, shift } from './ports.ts'
 import { Relay } from './relay.ts'
-import type { MachineRequest, PortQuery } from './reports.ts'
+import type { LocalStoreReport, MachineRequest, PortQuery } from './reports.ts'
 import { Reservations } from './reservations.ts'
+import { StartupCheck } from './startup-check.ts'
 import { listStoreIds } from './store-directory.ts'
 import { StoreRunner } from './store-runner.ts'
 import type { RunnerContext } from './store-runner.ts'
@@ -23,6 +24,7 @@ const ADDRESSES_TTL_MS = 5_000
 export const STARTING_CHILDREN_MAX = 4
 
 export class StoreSupervisor {
+  readonly startup: StartupCheck
   readonly #context: RunnerContext
   readonly #runners = new Map<string, StoreRunner>()
   /** Concurrent probes of one port would see each other. */
@@ -39,6 +41,7 @@ export class StoreSupervisor {
   #timer: NodeJS.Timeout | undefined
 
   constructor(config: NodeConfig, logger: Logger, program: RunnerContext['program']) {
+    this.startup = new StartupCheck(config.name, config.storeWaitMs, logger)
     this.#context = {
       config,
       logger,
@@ -82,8 +85,7 @@ export class StoreSupervisor {
       case 'addresses':
         return { listen }
       case 'report':
-        await this.#scan()
-        return (await Promise.all([...this.#runners.values()].map((runner) => runner.report()))).filter(Boolean)
+        return this.#report()
       case 'checkPorts':
         return this.#probes.run(() => this.#checkPorts(...request.args))
       case 'reserve':
@@ -93,7 +95,14 @@ export class StoreSupervisor {
     }
   }
 
+  async #report(): Promise<LocalStoreReport[]> {
+    await this.#scan()
+    const reports = await Promise.all([...this.#runners.values()].map((runner) => runner.report()))
+    return reports.filter((report) => report !== undefined)
+  }
+
   #poll(): void {
+    void this.startup.update(this.#main, () => this.#report())
     const version = this.#main?.node.catalog().version
     if (this.#main === undefined || version === 0) return
     if (performance.now() - this.#scannedAtMs >= SCAN_MS) void this.#scan()

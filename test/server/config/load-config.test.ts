@@ -120,6 +120,7 @@ describe('precedence', () => {
       ballastBytes: 67_108_864,
       stateRepair: 'auto',
       slowMs: 200,
+      storeWaitMs: 300_000,
       scrubIntervalMs: 604_800_000,
       historyAgeMs: 7_776_000_000,
       historyRevisions: 1_000_000,

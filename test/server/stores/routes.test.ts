@@ -49,7 +49,7 @@ async function open(options = {}) {
       const [chunks, response] = [[], {}]
       const body = document && Buffer.from(JSON.stringify(document))
       server.serve(
-        { method, path: `/v1/stores${path}`, headers: {}, body },
+        { method, path: path.startsWith('/readyz') ? path : `/v1/stores${path}`, headers: {}, body },
         {
           onHead: (status) => (response.status = status),
           onChunk: (bytes) => chunks.push(Buffer.from(bytes)) > 0,
@@ -192,6 +192,15 @@ test('a reservation whose holder has crashed expires', () => {
   const reservations = new Reservations()
   const reserve = (purpose, nowMs) => reservations.reserve({ id: purpose, purpose, machines: ['n1'], forMs: 10 }, nowMs)
   expect([reserve('removal', 0), reserve('placement', 9), reserve('placement', 10)]).toEqual([true, false, true])
+})
+
+test('only /readyz?stores depends on the startup check', async () => {
+  let state = 'orders is behind'
+  const { ask } = await open({ startupCheck: () => state })
+  await expect.poll(() => ask('GET', '/readyz')).toMatchObject({ status: 200 })
+  expect(await ask('GET', '/readyz?stores')).toEqual({ status: 503, body: { ok: false, checks: { stores: state } } })
+  state = 'ok'
+  expect(await ask('GET', '/readyz?stores&verbose')).toMatchObject({ status: 200, body: { checks: { stores: 'ok' } } })
 })
 
 test('invalid requests change nothing', async () => {

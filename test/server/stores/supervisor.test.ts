@@ -32,14 +32,14 @@ const PROMOTING = `({ kind }, number) => {
 }`
 
 /** `prepare` runs while the machine is still stopped. */
-async function open(respond = STARTING, prepare = async () => {}) {
+async function open(respond = STARTING, prepare = async () => {}, storeWaitMs = 3_600_000) {
   const [dataDir, node, warnings] = [temporaryDirectory(), await startObservedNode(), []]
   await expect.poll(() => node.real.identity().life).not.toBeNull()
   const path = join(dataDir, 'child.mjs')
   const listener = `({ number, request }) => request && process.send({ number, ...(${respond})(request, number) })`
   await writeFile(path, `process.on('message', ${listener})`)
   const [listen, peerListen] = [7700, 7701].map((port) => ({ host: '127.0.0.1', port }))
-  const config = { name: 'n1', dataDir, listen, peerListen, peerAdvertise: '127.0.0.1:7701' }
+  const config = { name: 'n1', dataDir, listen, peerListen, peerAdvertise: '127.0.0.1:7701', storeWaitMs }
   const startedAtMs = []
   const logger = {
     debug() {},
@@ -206,6 +206,41 @@ test('a node that has failed permanently is started again as soon as its directo
   expect(startedAtMs).toHaveLength(1)
   await rename(path, join(dataDir, 'away'))
   await expect.poll(() => startedAtMs, { timeout: 30_000 }).toHaveLength(2)
+})
+
+/** A node that reports the fields in the file `report.json` beside its program. */
+const FROM_FILE = `() => ({ value: { isMember: true, hasLeader: true, isListening: true, cluster: null, ...JSON.parse(
+  process.getBuiltinModule('fs').readFileSync(new URL('report.json', import.meta.url))) } })`
+
+async function script(dataDir, fields) {
+  await writeFile(join(dataDir, 'next.json'), JSON.stringify(fields))
+  await rename(join(dataDir, 'next.json'), join(dataDir, 'report.json'))
+}
+
+test('the startup check waits until the stores of the machine vote and are ready, and ignores later failures', async () => {
+  const { supervisor, dataDir, report } = await open(FROM_FILE, async (machine) => {
+    await script(machine.dataDir, {})
+    await machine.put(
+      s1(1),
+      storeRow(2, { phase: 'bootstrapping', machines: ['n2'], bootstrap: { peers: ['n2:1'], adminTokenHash: null } }),
+    )
+  })
+  const stateWith = async (child) => {
+    await script(dataDir, child)
+    await expect.poll(report).toContainEqual(expect.objectContaining({ child: expect.objectContaining(child) }))
+    return supervisor.startup.state
+  }
+  await expect.poll(() => supervisor.startup.state).toMatch(/caught up here: s1$/)
+  expect(await stateWith({ isVoter: true, notReady: 'behind' })).not.toBe('ok')
+  expect(await stateWith({ isVoter: false, notReady: null })).not.toBe('ok')
+  await expect.poll(() => stateWith({ isVoter: true, notReady: null })).toBe('ok')
+  expect(await stateWith({ isVoter: true, notReady: 'no leader is known' })).toBe('ok')
+})
+
+test('the startup check gives up with a warning', async () => {
+  const { supervisor, warnings } = await open(STARTING, ({ create }) => create(), 1_000)
+  await expect.poll(() => supervisor.startup.state).toBe('ok')
+  expect(warnings).toEqual([expect.stringContaining('--store-wait has passed')])
 })
 
 test('a step that keeps failing is reported with its latest error, and logged once', async () => {

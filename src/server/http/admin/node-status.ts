@@ -65,12 +65,9 @@ export function statusRoutes(
         (error: unknown) => responder.fail(request, reply, error),
       )
     }),
-    livez: (request, reply) => sendHealth(responder, request, reply, responder.node.liveness()),
-    readyz: (request, reply) => {
-      const report = responder.node.readiness()
-      const checks = { ...report.checks, http: responder.isDraining ? 'shutting down' : 'ok' }
-      sendHealth(responder, request, reply, { ok: report.ok && !responder.isDraining, checks }, stores?.hosted())
-    },
+    livez: (request, reply) =>
+      sendHealth(responder, reply, responder.node.liveness(), parseQuery(queryOf(request.target), ['verbose'])),
+    readyz: (request, reply) => sendReadiness(responder, request, reply, stores),
     health: (request, reply) => sendEtcdHealth(responder, request, reply),
     status: withoutParameters((request, reply) => {
       const node = responder.nodeFor(request)
@@ -115,15 +112,31 @@ function sendEtcdHealth(responder: Responder, request: HttpRequest, reply: HttpR
   responder.json(reply, isHealthy ? 200 : 503, { health: String(isHealthy) })
 }
 
-/** Reports the failed checks or, if `verbose` is set, all checks and the machine's stores, which do not affect `ok`. */
-function sendHealth(
+function sendReadiness(
   responder: Responder,
   request: HttpRequest,
   reply: HttpReply,
+  stores: StoreService | undefined,
+): void {
+  const query = parseQuery(queryOf(request.target), ['verbose', 'stores'])
+  const report = responder.node.readiness()
+  const own = {
+    http: responder.isDraining ? 'shutting down' : 'ok',
+    ...(flag(query, 'stores') && { stores: stores?.startupCheck() ?? 'ok' }),
+  }
+  const ok = report.ok && Object.values(own).every((state) => state === 'ok')
+  sendHealth(responder, reply, { ok, checks: { ...report.checks, ...own } }, query, stores?.hosted())
+}
+
+/** Reports the failed checks or, if `verbose` is set, all checks and the machine's stores, which do not affect `ok`. */
+function sendHealth(
+  responder: Responder,
+  reply: HttpReply,
   report: HealthReport,
+  query: ReturnType<typeof parseQuery>,
   stores: readonly object[] = [],
 ): void {
-  const isVerbose = flag(parseQuery(queryOf(request.target), ['verbose']), 'verbose')
+  const isVerbose = flag(query, 'verbose')
   const checks = Object.entries(report.checks).filter(([, state]) => isVerbose || state !== 'ok')
   const document = {
     ok: report.ok,

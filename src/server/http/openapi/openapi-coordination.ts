@@ -243,9 +243,12 @@ export const simpleGet = (summary: string, response: SchemaName | undefined): Op
   },
 })
 
-export const health = (summary: string): OpenApiObject => ({
+export const health = (summary: string, flagged: Readonly<Record<string, string>> = {}): OpenApiObject => ({
   summary,
-  parameters: [query('verbose', 'Report all checks, not only failed ones', flags)],
+  parameters: [
+    query('verbose', 'Report all checks, not only failed ones', flags),
+    ...Object.entries(flagged).map(([name, text]) => query(name, text, flags)),
+  ],
   responses: {
     200: ok('All checks passed', json(ref('HealthAnswer'))),
     503: ok('A check failed', json(ref('HealthAnswer'))),

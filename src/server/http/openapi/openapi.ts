@@ -94,6 +94,7 @@ const OPERATIONS: Readonly<Record<RoutePath, Readonly<Record<string, OpenApiObje
   '/readyz': {
     get: health(
       'Check whether this node can serve requests: it knows a leader, its state is current, and its disk is writable',
+      { stores: 'After a start, also fail until the stores on this machine have caught up' },
     ),
   },
   '/health': {
