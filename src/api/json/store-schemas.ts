@@ -25,7 +25,7 @@ export const DroppedStoreAnswer = Type.Object({ dropped: names('The store, or it
 export const CreateStoreRequest = Type.Object(
   {
     on: Type.Optional(names('One, three or five machines; by default the three with the fewest stores')),
-    port: Type.Optional(count('By default the lowest port that no store has had')),
+    port: Type.Optional(count('By default the lowest free port that no store has had')),
     shards: Type.Optional(count('Creates this many stores, named <store>.0, <store>.1 and so on')),
   },
   closed,

@@ -23,7 +23,7 @@ export interface ShardsLocation {
 export interface CreateStoreOptions {
   /** One, three or five machines. Defaults to the three reachable machines with the fewest stores. */
   readonly on?: readonly string[] | undefined
-  /** The store's client port, or that of the first shard. Defaults to the lowest port that no store has had. */
+  /** The store's client port, or that of the first shard. Defaults to the lowest free port that no store has had. */
   readonly port?: number | undefined
   /** Creates this many stores, for `client.shards()`. */
   readonly shards?: number | undefined

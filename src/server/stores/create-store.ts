@@ -11,6 +11,8 @@ import type { MainStore } from './main-store.ts'
 import { shiftPeer } from './ports.ts'
 
 const DEFAULT_MACHINES = 3
+/** Bounds the search for free ports, which cannot succeed if a machine is unable to listen at all. */
+const SKIPPED_MAX = 20
 const { offsetStep, storesMax, machinesMax } = STORE_LIMITS
 
 export interface NewStore extends CreateStoreOptions {
@@ -53,7 +55,10 @@ export async function planNewStore(main: MainStore, view: CatalogView, store: Ne
   if (on === undefined) checkEnough(main, available)
   else for (const machine of on) checkAvailable(main, machine, available)
   const basePorts = [...addresses.values()].map(({ listen }) => listen.port)
-  const offsets = chooseOffsets(catalog, store, basePorts)
+  const offsets =
+    store.port === undefined
+      ? await freeOffsets(main, catalog, ids, available)
+      : offsetsAt(store.port, catalog, ids, basePorts)
   const isOpen = main.node.authMode() !== 'enforce'
   const rows: StoreRow[] = []
   for (const [index, id] of ids.entries()) {
@@ -114,14 +119,31 @@ export function checkMemberName(store: string, machine: string): void {
     )
 }
 
-/** Without an explicit port, no offset is reused, so that a client of a dropped store cannot reach a new one. */
-function chooseOffsets(catalog: StoreCatalog, { ids, port }: NewStore, basePorts: readonly number[]): number[] {
-  if (port === undefined) {
-    const offsets: number[] = []
-    for (let offset = offsetStep; offsets.length < ids.length; offset += offsetStep)
-      if (!catalog.usedOffsets.includes(offset)) offsets.push(offset)
-    return offsets
+/**
+ * Skips the ports that other programs hold. No offset is reused, so that a client of a dropped store cannot reach a new
+ * one.
+ */
+async function freeOffsets(
+  main: MainStore,
+  { usedOffsets }: StoreCatalog,
+  ids: readonly string[],
+  machines: readonly string[],
+): Promise<number[]> {
+  const offsets: number[] = []
+  for (let offset = offsetStep, skipped = 0; offsets.length < ids.length; offset += offsetStep) {
+    if (usedOffsets.includes(offset)) continue
+    const problems = await main.ask('checkPorts', [[{ id: ids[offsets.length]!, offset }]], machines)
+    if ([...problems.values()].flat().length === 0 || ++skipped > SKIPPED_MAX) offsets.push(offset)
   }
+  return offsets
+}
+
+function offsetsAt(
+  port: number,
+  catalog: StoreCatalog,
+  ids: readonly string[],
+  basePorts: readonly number[],
+): number[] {
   const lowest = Math.min(...basePorts)
   const base = basePorts.toSorted((a, b) => a - b).find((one) => port > one && (port - one) % offsetStep === 0)
   if (base === undefined)

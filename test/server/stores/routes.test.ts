@@ -18,6 +18,7 @@ class FourMachines extends MainStore {
   names = MACHINES
   /** What each machine reports. A machine with null does not respond. */
   reports = {}
+  isHeld = (_machine, _offset) => false
   #reservations = new Map(MACHINES.map((name) => [name, new Reservations()]))
 
   get machines() {
@@ -28,7 +29,7 @@ class FourMachines extends MainStore {
     const responses = {
       addresses: () => ({ listen: { host: '0.0.0.0', port: 7700 } }),
       report: (name) => this.reports[name] ?? [],
-      checkPorts: () => [],
+      checkPorts: (name) => argument.filter(({ offset }) => this.isHeld(name, offset)).map(() => 'the port is in use'),
       reserve: (name) => this.#reservations.get(name).reserve(argument, 0),
     }
     const responding = MACHINES.filter((name) => names.includes(name) && this.reports[name] !== null)
@@ -201,6 +202,15 @@ test('only /readyz?stores depends on the startup check', async () => {
   expect(await ask('GET', '/readyz?stores')).toEqual({ status: 503, body: { ok: false, checks: { stores: state } } })
   state = 'ok'
   expect(await ask('GET', '/readyz?stores&verbose')).toMatchObject({ status: 200, body: { checks: { stores: 'ok' } } })
+})
+
+test('create skips the ports that another program holds on any machine, unless they are requested', async () => {
+  const { ask, main } = await open()
+  main.isHeld = (machine, offset) => machine === 'n4' && [100, 300].includes(offset)
+  expect((await ask('PUT', '/events', { shards: 2 })).body.shards).toMatchObject([{ port: 7900 }, { port: 8100 }])
+  expect((await ask('PUT', '/a', { port: 7800 })).body.detail).toContain('On n4, the port is in use')
+  main.isHeld = () => true
+  expect((await ask('PUT', '/a')).body.detail).toContain('the port is in use')
 })
 
 test('invalid requests change nothing', async () => {
