@@ -38,6 +38,7 @@ export function firstNumber({ revision, lastToken }: Pick<KvMeta, 'revision' | '
 /**
  * @param auth Account and token changes to apply as part of the restore.
  * @param catalog Replaces the catalog of stores.
+ * @param version The lowest cluster version of the result.
  */
 export function bootstrapEntries(
   before: KvMeta,
@@ -45,11 +46,12 @@ export function bootstrapEntries(
   nowMs: number,
   auth: readonly AuthChange[],
   catalog?: StoreCatalog,
+  version = CLUSTER_VERSION_MAX,
 ): LogEntry[] {
   const number = firstNumber(before, nowMs)
   const normal = (command: Command): EntryContent => ({ kind: 'normal', data: payloadOf(before, member, command) })
   const parts: EntryContent[] = [
-    normal({ op: 'raise-version', version: CLUSTER_VERSION_MAX }),
+    normal({ op: 'raise-version', version }),
     { kind: 'configuration', data: encodeConfiguration(singleVoterConfiguration(member)) },
     normal({ op: 'begin-life', revision: number, token: number }),
   ]

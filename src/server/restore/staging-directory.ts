@@ -4,6 +4,7 @@
 import { randomBytes } from 'node:crypto'
 import { promises as fs } from 'node:fs'
 import type { Logger as PinoLogger } from 'pino'
+import { STORES_VERSION } from '../../api/cluster-version.ts'
 import { EMPTY_CATALOG, isLive } from '../../api/stores.ts'
 import { recordHash, rowHash } from '../../kv/digest.ts'
 import { initialMeta } from '../../kv/index.ts'
@@ -128,7 +129,9 @@ export class StagingDirectory {
     // The state of a store has a catalog only if it comes from a backup of `main`.
     const { version } = replay.catalog
     const catalog = isStore && version > 0 ? { ...EMPTY_CATALOG, version: version + 1 } : undefined
-    await replay.apply(bootstrapEntries(current.meta, this.#member, nowMs, auth, catalog))
+    // A store's supervisor raises its version to that of `main`, which may still have members of an older release.
+    const clusterVersion = isStore ? STORES_VERSION : undefined
+    await replay.apply(bootstrapEntries(current.meta, this.#member, nowMs, auth, catalog, clusterVersion))
     const { tokens, mode } = replay.auth
     const stores = replay.catalog.stores.filter(isLive).map(({ name }) => name)
     await replay.finish()

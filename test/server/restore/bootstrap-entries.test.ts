@@ -1,9 +1,12 @@
 // Tests the bootstrap of a restored cluster. No revision or fencing token is ever issued twice, whatever is restored
 // and when.
+import pino from 'pino'
 import { expect, it } from 'vitest'
+import { CLUSTER_VERSION_MAX, STORES_VERSION } from '../../../src/api/cluster-version.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import { firstNumber, newAdministrator, bootstrapEntries } from '../../../src/server/restore/bootstrap-entries.ts'
 import { Replay } from '../../../src/server/restore/replay.ts'
+import { StagingDirectory } from '../../../src/server/restore/staging-directory.ts'
 import { systemClock } from '../../../src/server/start-node.ts'
 import { openStates, temporaryDirectory } from '../../backup/schedule/test-source.ts'
 
@@ -72,4 +75,15 @@ it('an admin token given to the restore replaces all other tokens', async () => 
   expect(await restore(second)).toEqual([second])
   await replay.finish()
   await current.close()
+})
+
+it.each([
+  ['main gets the latest cluster version', false, CLUSTER_VERSION_MAX],
+  ['store can still be joined by the first release with stores', true, STORES_VERSION],
+])('a restored %s', async (_, isStore, version) => {
+  const node = { dataDir: temporaryDirectory(), name: 'n1', peer: '127.0.0.1:1', isStore }
+  const staging = await StagingDirectory.open({ ...node, clock: systemClock, logger: pino({ level: 'silent' }) })
+  const states = await staging.openStates()
+  await staging.finish(states, new Replay(states.current, systemClock))
+  expect(states.current.meta.clusterVersion).toBe(version)
 })
