@@ -42,7 +42,7 @@ export async function sendOnce<T>(
   // The node's timeout is shorter, so that its response, which states the reason, arrives first.
   const query = [...request.query, `timeout=${Math.ceil(attemptMs * 0.9)}ms`]
   const path = `${endpoint.basePath}${request.path}?${query.join('&')}`
-  const attempt = new Attempt(supervisor, signal)
+  const attempt = new Attempt(supervisor, signal, noResponse)
   try {
     const { cancellation } = attempt
     const message = { endpoint: endpoint.origin, method, path, headers, body: request.body?.(), cancellation }
@@ -78,7 +78,7 @@ export async function* readChunks(supervisor: Supervisor, request: StreamRequest
   if (open === undefined) throw noStreams(supervisor.name)
   const endpoint = supervisor.selectEndpoint({ wantsLeader: false })
   const path = endpoint.basePath + (query.length === 0 ? request.path : `${request.path}?${query.join('&')}`)
-  const attempt = new Attempt(supervisor, supervisor.signal)
+  const attempt = new Attempt(supervisor, supervisor.signal, silentStream)
   const { cancellation } = attempt
   const message = { endpoint: endpoint.origin, method: 'GET', path, headers: HEADERS, body: undefined } as const
   let stream: TransportStream | undefined
@@ -151,15 +151,23 @@ function failureOfProblem({ code, detail, retryable }: JsonObject): AttemptFailu
   return { kind: known, code: known, outcome: 'not-applied', retryable: retryable === true, message }
 }
 
+type TimeoutError = (cause: unknown, ms: number) => Error
+
+const noResponse: TimeoutError = (cause, ms) => new ResponseError(failureOf(cause, ms))
+const silentStream: TimeoutError = (cause, ms) =>
+  new TransportError('broken', `the node sent nothing for ${Math.round(ms)} ms`, cause)
+
 /** Cancels one request when a signal is aborted or the node stays silent. */
 class Attempt {
   readonly cancellation = new Cancellation()
   readonly unlisten: () => void
   readonly #supervisor: Supervisor
+  readonly #timeoutError: TimeoutError
 
-  constructor(supervisor: Supervisor, signal: AbortSignal) {
+  constructor(supervisor: Supervisor, signal: AbortSignal, timeoutError: TimeoutError) {
     if (signal.aborted) throw supervisor.cancellation()
     this.#supervisor = supervisor
+    this.#timeoutError = timeoutError
     this.unlisten = supervisor.context.abortListeners.add(signal, () => this.cancellation.cancel())
   }
 
@@ -174,7 +182,7 @@ class Attempt {
     try {
       return await step()
     } catch (error) {
-      throw isTimedOut ? new ResponseError(failureOf(error, ms)) : error
+      throw isTimedOut ? this.#timeoutError(error, ms) : error
     } finally {
       timer.cancel()
     }

@@ -98,6 +98,7 @@ export class Supervisor {
   /** The endpoints that have failed since the last backoff. */
   readonly #tried = new Set<Endpoint>()
   #pauses = 0
+  #failures = 0
   #lastError: unknown
   /** The codes of the errors that have been reported since the object was last stable. */
   readonly #reported = new Set<string | undefined>()
@@ -181,6 +182,7 @@ export class Supervisor {
     this.#hasBeenLive = true
     this.#sinceMs = this.context.clock.now()
     this.#lastError = undefined
+    this.#failures = 0
     this.#reportTimer?.cancel()
     this.#reportTimer = undefined
     this.#ready.resolve()
@@ -299,7 +301,7 @@ export class Supervisor {
     if (this.signal.aborted) return
     const { endpoints, clock, prng } = this.context
     const failure = attemptFailureOf(thrown)
-    const error = failure === undefined ? thrown : errorOf(this.name, failure)
+    const error = failure === undefined ? thrown : errorOf(this.name, failure, ++this.#failures)
     const decision = failure && decide('read', failure.kind, failure.outcome)
     this.#recordFailure(error, failure)
     // A ClientError comes from a call, which has already been retried until its timeout.
@@ -364,5 +366,8 @@ export const isOutage = (error: unknown): boolean =>
   error instanceof ClientError &&
   (error.retryable || error.code === 'UNEXPECTED_ANSWER' || error.code === 'REQUEST_TIMEOUT')
 
-const errorOf = (name: string, { code, message, retryable, status, details, cause }: AttemptFailure): ClientError =>
-  new ClientError(code, `${name} failed: ${message}`, { outcome: 'not-applied', retryable, status, details, cause })
+function errorOf(name: string, failure: AttemptFailure, attempts: number): ClientError {
+  const { code, message, retryable, status, details, cause } = failure
+  const facts = { outcome: 'not-applied', retryable, status, details, attempts, cause } as const
+  return new ClientError(code, `${name} failed: ${message}`, facts)
+}
