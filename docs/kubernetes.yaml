@@ -86,7 +86,7 @@ spec:
               app: quorate
       containers:
         - name: quorate
-          image: quorate:0.2.0
+          image: quorate:0.5.0
           env:
             - name: QUORATE_NAME
               valueFrom:
