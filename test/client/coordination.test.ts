@@ -131,6 +131,12 @@ describe('a lease', () => {
   })
 })
 
+/** Timers of a client whose checks of expiry never run, as if its event loop were still blocked. */
+const withoutChecks = (ms, callback, routine) =>
+  routine === 'liveness-check' ? { cancel() {} } : SYSTEM_CLOCK.after(ms, callback)
+
+const isDeaf = ({ headers }) => headers['authorization'] === 'Bearer deaf'
+
 describe('a lock', () => {
   test('has one holder at a time, in FIFO order, with increasing tokens', async () => {
     const first = await client.lock('deploy', { owner: 'one' })
@@ -251,10 +257,10 @@ describe('a lock', () => {
 
   test('is lost if a keep-alive succeeds too late, even before the expiry timer has run', async () => {
     let skewMs = 0
-    // The timer that checks the expiry never runs, as if the event loop were still blocked.
-    const after = (ms, callback, routine) =>
-      routine === 'liveness-check' ? { cancel() {} } : SYSTEM_CLOCK.after(Math.min(ms, 5_000), callback)
-    await using blocked = cluster.client({}, { clock: { now: () => SYSTEM_CLOCK.now() + skewMs, after } })
+    await using blocked = cluster.client(
+      {},
+      { clock: { now: () => SYSTEM_CLOCK.now() + skewMs, after: withoutChecks } },
+    )
     const { signal } = await blocked.lock('l', { ttlMs: 9_000 })
     cluster.fate = () => ((skewMs = 9_000), 'answered')
     await expect.poll(() => signal.reason?.message).toBe('the lease could not be renewed in time')
@@ -264,7 +270,6 @@ describe('a lock', () => {
     const held = await client.lock('l')
     await using deaf = cluster.client({ token: 'deaf' })
     deaf.lock('l', { ttlMs: 600, onProblem: () => {} }).catch(() => {})
-    const isDeaf = ({ headers }) => headers['authorization'] !== undefined
     await expect.poll(() => cluster.requests.some((one) => isDeaf(one) && one.path.includes('lease='))).toBe(true)
     cluster.fate = (request) => (isDeaf(request) ? 'lost answer' : 'answered')
     await held.release()
