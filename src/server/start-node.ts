@@ -278,7 +278,7 @@ async function openStorage(config: NodeConfig, directory: DataDirectory, logger:
     clock: systemClock,
     cacheBytesMax: config.cacheBytes,
     mayRepair: members.length > 1,
-    eraseRetired: (index) => eraseRetired(directory.path, directory.identity.clusterId, index, logger),
+    eraseRetired: (index) => eraseRetired(directory.path, index, logger),
     leveldb: {
       ...staggeredBufferSize(Math.max(0, voters.indexOf(nodeId))),
       ...openFileShare(fileShares(openFilesLimit()).data),

@@ -2,36 +2,30 @@
 // cleaned in place, because no node runs on them.
 import type { Logger } from '../node/ports.ts'
 import type { LogIndex } from '../raft/index.ts'
-import { CorruptionError } from './errors.ts'
-import type { DirectoryIdentity } from './identity-file.ts'
 import { nodeFileSystem } from './node-file-system.ts'
-import { readSmallFile } from './small-file.ts'
 import { removeFolder } from './state-db/disk/leveldb-engine.ts'
 import { PointerFile } from './state-db/disk/pointer-file.ts'
 import { StateCorruptionError, StateDirectoryError } from './state-db/format/errors.ts'
 
 /**
  * Removes all retired directories, except those in which the purge at entry `index` completed before they were retired.
- * An index identifies a purge only within one cluster, because a restored cluster reuses the indexes after its backup.
  */
-export async function eraseRetired(dataDir: string, clusterId: string, index: LogIndex, logger: Logger): Promise<void> {
+export async function eraseRetired(dataDir: string, index: LogIndex, logger: Logger): Promise<void> {
   for (const name of await nodeFileSystem.readDirectory(dataDir)) {
     const folder = `${dataDir}/${name}`
-    if (!/^retired-\d+$/.test(name) || (await erasedIndexOf(folder, clusterId)) === index) continue
+    if (!/^retired-\d+$/.test(name) || (await erasedIndexOf(folder)) >= index) continue
     logger.warn({ folder }, 'removing retired data, because it may contain purged values')
     await removeFolder(folder)
     await nodeFileSystem.syncDirectory(dataDir)
   }
 }
 
-async function erasedIndexOf(folder: string, clusterId: string): Promise<LogIndex> {
+async function erasedIndexOf(folder: string): Promise<LogIndex> {
   try {
-    const identity = (await readSmallFile(nodeFileSystem, `${folder}/identity`)) as DirectoryIdentity | undefined
-    if (identity?.clusterId !== clusterId) return 0
     return (await new PointerFile(nodeFileSystem, `${folder}/groups/0`).read())?.erasedIndex ?? 0
   } catch (error) {
     // Data is usually retired because it is corrupt.
-    if ([StateCorruptionError, StateDirectoryError, CorruptionError].some((type) => error instanceof type)) return 0
+    if (error instanceof StateCorruptionError || error instanceof StateDirectoryError) return 0
     throw error
   }
 }

@@ -6,7 +6,6 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import { encodePurge, purgeRow } from '../../../src/kv/history/purges.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import { eraseRetired } from '../../../src/storage/erase-retired.ts'
-import { replaceSmallFile } from '../../../src/storage/small-file.ts'
 import { nodeFileSystem } from '../../../src/storage/node-file-system.ts'
 import { PointerFile } from '../../../src/storage/state-db/disk/pointer-file.ts'
 import { MemoryStore } from '../../../src/testing/memory-engine.ts'
@@ -230,28 +229,16 @@ it('does not undo a distrust decision', async () => {
   await reopened.current.close()
 })
 
-it('removes retired data unless it had completed the same purge in the same cluster', async () => {
+it('removes retired data unless it had completed the purge', async () => {
   const fixture = await levelFixture()
   const { directory } = fixture
   onTestFinished(() => fixture.dispose())
-  const retired = [
-    ['this', undefined],
-    ['this', 6],
-    ['this', 7],
-    ['this', 8],
-    ['this', 'damaged'],
-    ['before a restore', 7],
-    ['before a restore', 500],
-    ['damaged', 7],
-  ]
-  for (const [number, [clusterId, erasedIndex]] of retired.entries()) {
-    const [group, identity] = ['groups/0', 'identity'].map((name) => `${directory}/retired-${number}/${name}`)
+  for (const [number, erasedIndex] of [undefined, 6, 7, 'damaged'].entries()) {
+    const group = `${directory}/retired-${number}/groups/0`
     mkdirSync(group, { recursive: true })
-    if (clusterId === 'damaged') writeFileSync(identity, 'x')
-    else await replaceSmallFile(nodeFileSystem, identity, { clusterId })
     if (erasedIndex === 'damaged') writeFileSync(`${group}/pointer`, 'x')
     else await new PointerFile(nodeFileSystem, group).write({ state: 1, receivedIndex: 0, erasedIndex })
   }
-  await eraseRetired(directory, 'this', 7, quiet)
+  await eraseRetired(directory, 7, quiet)
   expect(readdirSync(directory)).toEqual(['retired-2'])
 })
