@@ -7,7 +7,7 @@ export interface RunningChild {
   /** Null while the node is starting or looking for its cluster. Undefined if the process does not respond. */
   readonly report: ChildReport | null | undefined
   readonly hasRequestedLeadership: boolean
-  /** Whether `main` knows of a machine at an address that the node was not started with. */
+  /** Whether the node has had no leader for a while, and `main` knows an address that it was not started with. */
   readonly lacksAddresses: boolean
 }
 

@@ -153,7 +153,9 @@ export class MainStore {
       throw error
     } finally {
       const released = isSettled && this.ask('reserve', [{ ...reservation, forMs: 0 }], holders, BRIEF_TIMEOUT_MS)
-      if (holders.every((name) => grants.has(name))) await released
+      // A node that has removed itself is about to exit, and must respond first.
+      if (holders.every((name) => grants.has(name)) && !(purpose === 'removal' && machines.includes(self)))
+        await released
     }
   }
 

@@ -63,7 +63,11 @@ export async function registerRestore(
     if (directory === 'absent') return []
     rejection = rejectionOf(view, namesakes, restored)
     if (rejection !== undefined) return []
-    const [members, found] = [main.machines.map((member) => member.name), namesakes.map(({ row }) => row)]
+    const members = main.machines.map((member) => member.name)
+    // A store that the replaced one shadows is not affected, unless it holds the same port.
+    const found = namesakes
+      .filter(({ row, isShadowed }) => !isShadowed || row.offset === namesakes[0]!.row.offset)
+      .map(({ row }) => row)
     const rows = planRestore(view, restored, machine, members, found)
     const remedy = `Delete ${files.storeDirectory(dataDir, id)}, and restore again`
     // Without its data, the restored store would replace the running one and never start.

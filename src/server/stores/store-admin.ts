@@ -118,7 +118,9 @@ export class StoreAdmin implements StoreService {
       // A later attempt must not drop a new store that has taken the name in the meantime.
       if (targets.length > 0 && targets.every(isDropped)) return []
       // An operator may be dropping the registered store in order to adopt the one that it shadows.
-      targets = (await this.#observe(view)).filter(({ row, isShadowed }) => changes.isNamed(row, name) && !isShadowed)
+      const named = (await this.#observe(view)).filter(({ row }) => changes.isNamed(row, name))
+      const registered = named.filter(({ isRegistered }) => isRegistered)
+      targets = registered.length > 0 ? registered : named
       return changes.planDrop(
         view,
         name,

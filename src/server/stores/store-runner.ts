@@ -25,6 +25,8 @@ const CATALOG_TIMEOUT_MS = 2_000
 const RESTART_DELAY_MS = { min: 250, max: 8_000 }
 /** The cause of a permanent failure can also be repaired elsewhere, for example by stopping a node of the same name. */
 const FAILED_DELAY_MS = 60_000
+/** A child is restarted with new addresses only after this long without a leader, so that an election can finish. */
+const LEADERLESS_MS = 5_000
 /** A child counts as starting for at most this long, because it may be waiting for its cluster. */
 const STARTING_MS_MAX = 10_000
 /** A child that has run for this long resets the restart delay. */
@@ -67,6 +69,8 @@ export class StoreRunner {
   /** The addresses at which the child looks for its peers. */
   #childJoin: readonly string[] = []
   #startingUntilMs = 0
+  /** When the child last had a leader, or was not running. */
+  #hadLeaderAtMs = 0
   /** The stamp of the directory on which the latest child has failed permanently. */
   #failedOn: string | undefined
   #isRestoring = false
@@ -225,7 +229,10 @@ export class StoreRunner {
     const row = this.#row!
     const isDelayed = performance.now() < this.#restart.atMs || isOffsetTaken(id, row.offset) || !mayStart()
     const stopped = !isDelayed ? 'stopped' : this.#failedOn === undefined ? 'delayed' : 'failed'
-    const lacksAddresses = this.#joinAddresses(row).some((address) => !this.#childJoin.includes(address))
+    if (child === undefined || report?.hasLeader === true) this.#hadLeaderAtMs = performance.now()
+    const lacksAddresses =
+      performance.now() - this.#hadLeaderAtMs >= LEADERLESS_MS &&
+      this.#joinAddresses(row).some((address) => !this.#childJoin.includes(address))
     return {
       machine: config.name,
       row,

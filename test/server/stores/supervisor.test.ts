@@ -183,6 +183,26 @@ test('a drop spares an unregistered store if a registered one has its name', asy
   expect(await report()).toContainEqual(expect.objectContaining({ id: s1(2).id, pid: expect.any(Number) }))
 })
 
+test('a drop spares unregistered shards if a registered store has the name of their set', async () => {
+  const shard = s1(2, { name: 's1.0', shards: 2, version: 1 })
+  const { main, put, report } = await open(STARTING, async ({ dataDir }) => {
+    await mkdir(nodeDirectory(dataDir, shard.id), { recursive: true })
+    await replaceSmallFile(nodeFileSystem, join(nodeDirectory(dataDir, shard.id), 'identity'), { founders: [] })
+    await writeRecord(dataDir, shard.id, { row: shard, join: [] })
+  })
+  await expect.poll(report).toMatchObject([{ id: shard.id, pid: expect.any(Number) }])
+  await put(s1(3, { machines: ['n2'], offset: 300 }))
+  expect(await new StoreAdmin(main, { port: 7700 }).drop(main.ownWriter, 's1', 60_000)).toEqual(['s1'])
+  expect(main.local.catalog.stores.map(({ id }) => Number(id))).toEqual([3])
+})
+
+test('a restore spares an unregistered store on another port that has its name', async () => {
+  const { put, restore, rows } = await openBesideRestoredMain()
+  await put(s1(1, { phase: 'replaced' }), s1(3, { offset: 300 }))
+  await restore({ replaces: s1(3).id })
+  await expect.poll(rows).toEqual(['1 replaced', '3 replaced', '9 running'])
+})
+
 test('a drop returns only when a running store that a restored catalog does not list has stopped', async () => {
   const { main, report } = await openBesideRestoredMain()
   expect(await new StoreAdmin(main, { port: 7700 }).drop(main.ownWriter, 's1', 60_000)).toEqual(['s1'])
@@ -195,6 +215,7 @@ test('a node without a leader is restarted when main learns a new address', asyn
   await expect.poll(() => startedAtMs).toHaveLength(1)
   known.push({ id: 'n2', name: 'n2', peer: '127.0.0.1:7711' })
   await expect.poll(() => startedAtMs).toHaveLength(2)
+  expect(startedAtMs[1] - startedAtMs[0], 'an ordinary election must not restart it').toBeGreaterThan(4_000)
 })
 
 test('a node that has failed permanently is started again as soon as its directory is moved away', async () => {
