@@ -420,6 +420,20 @@ test('closing a client removes its registration although its last leader is froz
   expect([await cluster.client().get('r'), problems]).toEqual([undefined, []])
 })
 
+test.each(['kill', 'partition'])('a client that knows only one node finds the others after its %s', async (fault) => {
+  const { cluster, onProblem, pass } = await open()
+  for (const name of ['n2', 'n3']) await cluster.kill(name)
+  const client = cluster.client({ followAdvertised: false })
+  const mirror = client.mirror('a/', { waitForCluster: true, onProblem })
+  // Each failure doubles the time for which a node that has never responded is avoided.
+  for (let count = 0; count < 100; count++) track(client.version())
+  await pass(10)
+  await cluster[fault]('n1')
+  for (const name of ['n2', 'n3']) await cluster.restart(name)
+  await pass(12)
+  expect(mirror.state).toBe('live')
+})
+
 test('the client reports that there is no leader when the quorum is lost', async () => {
   const { cluster, client, pass } = await open()
   const names = []

@@ -20,6 +20,8 @@ export interface Endpoint {
   failuresInRow: number
   /** Until this time, other endpoints are preferred. */
   downUntilMs: number
+  /** Replaces `downUntilMs` while no leader is known, because this endpoint may then be the only way to reach one. */
+  retryAtMs: number
 }
 
 /** What a node reports about itself and its leader in response headers. */
@@ -116,8 +118,8 @@ export class Endpoints {
     const { wantsLeader, tried, nowMs } = options
     const untried = this.#all.filter((endpoint) => !tried.has(endpoint))
     const open = untried.length > 0 ? untried : this.#all
-    const up = open.filter((endpoint) => endpoint.downUntilMs <= nowMs)
-    if (up.length === 0) return open.reduce((a, b) => (b.downUntilMs < a.downUntilMs ? b : a))
+    const up = open.filter((endpoint) => this.#avoidUntilMs(endpoint) <= nowMs)
+    if (up.length === 0) return open.reduce((a, b) => (this.#avoidUntilMs(b) < this.#avoidUntilMs(a) ? b : a))
 
     if (wantsLeader && this.#leaderName !== undefined) {
       const leader = up.find(({ name }) => name === this.#leaderName)
@@ -132,7 +134,11 @@ export class Endpoints {
 
   /** Returns whether there is an untried endpoint that has not failed recently. */
   hasUntried(tried: ReadonlySet<Endpoint>, nowMs: number): boolean {
-    return this.#all.some((endpoint) => !tried.has(endpoint) && endpoint.downUntilMs <= nowMs)
+    return this.#all.some((endpoint) => !tried.has(endpoint) && this.#avoidUntilMs(endpoint) <= nowMs)
+  }
+
+  #avoidUntilMs({ downUntilMs, retryAtMs }: Endpoint): number {
+    return this.#leaderName === undefined ? Math.min(downUntilMs, retryAtMs) : downUntilMs
   }
 
   /** Updates the endpoint's node name and the current leader from a response. */
@@ -175,6 +181,7 @@ export class Endpoints {
     const ceiling = Math.min(max, LIMITS.downMsMin * 2 ** Math.min(endpoint.failuresInRow, 16))
     endpoint.failuresInRow++
     endpoint.downUntilMs = nowMs + this.#prng.between(ceiling / 2, ceiling)
+    endpoint.retryAtMs = nowMs + LIMITS.downMsMax
     if (endpoint.isProvisional) this.remove(endpoint)
     if (endpoint.failuresInRow === 1 || endpoint.isProvisional) this.onChange?.()
     if (this.#connection?.isConnected === false) return
@@ -219,4 +226,5 @@ export const newEndpoint = (url: string, facts: { name?: string; isProvisional?:
   name: facts.name,
   failuresInRow: 0,
   downUntilMs: 0,
+  retryAtMs: 0,
 })
