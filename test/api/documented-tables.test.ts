@@ -50,7 +50,7 @@ test.each<[string, ...number[]]>([
   ['all stored responses', KV_LIMITS.resultsBytesMax],
   ['client connections', HTTP_LIMITS.connectionsMax],
   ['idle connection', HTTP_LIMITS.keepAliveTimeoutMs],
-  ['watches; election observers', LIMITS.watchersMax, LIMITS.lockObserversMax],
+  ['watches; election observers and the long polls of waiters', LIMITS.watchersMax, LIMITS.lockObserversMax],
   ['undelivered events of a watch', LIMITS.watcherLagBytesMax],
   ['requests that wait for locks', LIMITS.waitingLocksMax],
   ['requests and responses in memory', BUDGET_LIMITS.bytesMax],

@@ -179,7 +179,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
     outside: ['node:process', 'node:perf_hooks', 'node:timers'],
   },
   /** Adapters for other libraries, which use only the public client. */
-  'client/adapters': { inside: ['lib/brand.ts', 'client/index.ts'], outside: ['node:timers/promises'] },
+  'client/adapters': { inside: ['lib/brand.ts', 'lib/deferred.ts', 'client/index.ts'], outside: [] },
   /** The composition root, with embedding and restore. */
   server: EVERYTHING,
   cli: EVERYTHING,
