@@ -80,8 +80,8 @@ export class Child {
   }
 
   /** Sends only one signal, because a second one would make the node exit without flushing its state. */
-  async stop(): Promise<void> {
-    if (!this.isStopping) this.#process.kill('SIGTERM')
+  async stop(signal: 'SIGTERM' | 'SIGKILL' = 'SIGTERM'): Promise<void> {
+    if (!this.isStopping) this.#process.kill(signal)
     this.isStopping = true
     const timer = setTimeout(() => this.#process.kill('SIGKILL'), KILL_AFTER_MS)
     await this.exited

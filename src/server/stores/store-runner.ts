@@ -310,7 +310,8 @@ export class StoreRunner {
   }
 
   async #stopChild(): Promise<void> {
-    await this.#child?.stop()
+    // A dropped store needs no flush, and its leader would wait in vain for another node to take over.
+    await this.#child?.stop(this.#row?.phase === 'dropped' ? 'SIGKILL' : 'SIGTERM')
     this.#child = undefined
   }
 
