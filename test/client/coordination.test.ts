@@ -201,7 +201,7 @@ describe('a lock', () => {
       if (path.startsWith('/v1/locks')) {
         await after(4_500)
         const json = { ...headers, 'content-type': 'application/json' }
-        return { status: 200, headers: json, body: Buffer.from(JSON.stringify({ token: 7, lease })) }
+        return { status: 200, headers: json, body: Buffer.from(JSON.stringify({ holder: { token: 7, lease } })) }
       }
       const [command] = decodeBatchRequest(body!)
       lease = command.lease

@@ -142,8 +142,8 @@ class LockProtocol implements QueueProtocol<number> {
   #pollRequest(lease: string, query: readonly string[]): ClientRequest<number | undefined> {
     const parse: ClientRequest<number | undefined>['parse'] = (response) => {
       if (response.status === 204) return undefined
-      const document = successfulJson(response)
-      const head = document['holder'] ?? document['leader'] ?? document
+      const { holder, leader } = successfulJson(response)
+      const head = holder ?? leader
       return isObject(head) && head['lease'] === lease && isCount(head['token']) ? head['token'] : undefined
     }
     return readRequest(this.name, this.#path, parse, { query })

@@ -53,9 +53,9 @@ it('an observer on a node without a leader gets no progress, or NO_LEADER if it 
 })
 
 describe.each([
-  ['lock', '/v1/locks/a'],
-  ['election', '/v1/elections/a'],
-])('the long poll for a %s', (kind, path) => {
+  ['lock', '/v1/locks/a', 'holder'],
+  ['election', '/v1/elections/a', 'leader'],
+])('the long poll for a %s', (kind, path, head) => {
   async function queue() {
     const fixture = await openApp()
     const [holder, waiter] = [await enqueue(fixture.node, kind, 'a'), await enqueue(fixture.node, kind, 'a')]
@@ -64,7 +64,7 @@ describe.each([
 
   it('says whether the lease holds it, waits, or is not in the queue', async () => {
     const { holder, waiter, poll } = await queue()
-    expect((await poll(`lease=${holder.lease}&wait=1h`)).json()).toEqual({ token: holder.token, lease: holder.lease })
+    expect((await poll(`lease=${holder.lease}&wait=1h`)).json()[head]).toMatchObject(holder)
     for (const wait of ['', '&wait=10ms']) expect((await poll(`lease=${waiter.lease}${wait}`)).statusCode).toBe(204)
     expectInjectedProblem(await poll('lease=00000000000000ff&wait=1h'), 404, 'LEASE_NOT_FOUND')
     for (const query of ['lease', 'lease=x', 'wait=1s', `lease=${waiter.lease}&consistency=stale`])
@@ -76,7 +76,7 @@ describe.each([
     const polling = poll(`lease=${waiter.lease}&wait=1h`).then((response) => response.json())
     await eventually(() => fixture.node.observations.length).toBe(1)
     await fixture.node.apply({ op: 'lease-revoke', lease: holder.lease })
-    expect(await polling).toEqual({ token: waiter.token, lease: waiter.lease })
+    expect((await polling)[head]).toMatchObject(waiter)
     expect(fixture.node.observations[0].isCancelled).toBe(true)
   })
 

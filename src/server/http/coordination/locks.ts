@@ -13,7 +13,7 @@ import {
   withJson,
 } from '../commands.ts'
 import type { RouteHandler, HttpContext } from '../context.ts'
-import { contenderDocument, leaderDocument, nameField } from './lock-json.ts'
+import { queueDocument } from './lock-json.ts'
 import { inspect } from './inspection.ts'
 import type { JsonObjectReader } from '../parsing/json-object.ts'
 import { HTTP_LIMITS } from '../limits.ts'
@@ -35,21 +35,7 @@ export interface LockRoutes {
 
 export function lockRoutes(context: HttpContext): LockRoutes {
   return {
-    get: withTurnPoll(
-      context,
-      'lock',
-      inspect(context, (target) => {
-        const name = nameOf(target)
-        return (facts) => {
-          const { holder, queue } = facts.lock('lock', name)
-          return {
-            ...nameField(name),
-            holder: holder === undefined ? null : contenderDocument(holder),
-            queue: queue.map(contenderDocument),
-          }
-        }
-      }),
-    ),
+    get: withTurnPoll(context, 'lock', read(context, 'lock', [])),
     post(request, reply) {
       const name = nameOf(request.target)
       const timeout = timeoutOf(request.target)
@@ -63,17 +49,7 @@ export function lockRoutes(context: HttpContext): LockRoutes {
 }
 
 export function electionRoutes(context: HttpContext): LockRoutes {
-  const get = inspect(
-    context,
-    (target) => {
-      const name = nameOf(target)
-      return (facts) => {
-        const { holder, queue } = facts.lock('election', name)
-        return { ...nameField(name), leader: leaderDocument(holder), candidates: queue.length + (holder ? 1 : 0) }
-      }
-    },
-    ['watch'],
-  )
+  const get = read(context, 'election', ['watch'])
   return {
     get: withTurnPoll(context, 'election', (request, reply) => {
       const query = queryOf(request.target)
@@ -107,6 +83,16 @@ export function electionRoutes(context: HttpContext): LockRoutes {
     delete: release(context, 'election'),
   }
 }
+
+const read = (context: HttpContext, kind: LockKind, parameters: readonly string[]): RouteHandler =>
+  inspect(
+    context,
+    (target) => {
+      const name = nameOf(target)
+      return (view) => queueDocument(view, kind, name)
+    },
+    parameters,
+  )
 
 function lockCommand(
   context: HttpContext,

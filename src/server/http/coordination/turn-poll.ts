@@ -3,7 +3,7 @@
 import type { LeaseId, LockKind } from '../../../api/commands.ts'
 import { QuorateError } from '../../../api/errors.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
-import type { CoordinationView, LockQueueEntry } from '../../../node/facade.ts'
+import type { CoordinationView, LockQueueEntry, NodeReadOptions } from '../../../node/facade.ts'
 import { allowIdle, lostLeader } from '../connections/streams.ts'
 import type { HttpContext, RouteHandler } from '../context.ts'
 import type { HttpReply, HttpRequest } from '../exchange.ts'
@@ -11,6 +11,7 @@ import { parseQuery, timeoutMs, waitMs } from '../parsing/query.ts'
 import { DEFAULT_READ } from '../parsing/read-options.ts'
 import { isLeaseId, LEASE_ID_FORM, nameOf, queryOf } from '../parsing/target.ts'
 import { isQuorateError } from '../responses/responder.ts'
+import { queueDocument } from './lock-json.ts'
 
 interface Turn {
   readonly kind: LockKind
@@ -23,7 +24,6 @@ const HAS_LEASE = /(?:^|&)lease(?:[=&]|$)/
 
 /** Handles the requests that have the parameter `lease`, and passes all others to `read`. */
 export function withTurnPoll(context: HttpContext, kind: LockKind, read: RouteHandler): RouteHandler {
-  const { responder } = context
   return (request, reply) => {
     const query = queryOf(request.target)
     if (!HAS_LEASE.test(query ?? '')) return read(request, reply)
@@ -31,21 +31,35 @@ export function withTurnPoll(context: HttpContext, kind: LockKind, read: RouteHa
     const lease = parameters.get('lease') ?? ''
     if (!isLeaseId(lease)) throw new QuorateError('BAD_PARAMETER', `The parameter lease must be ${LEASE_ID_FORM}.`)
     const turn = { kind, name: nameOf(request.target), lease, waitMs: waitMs(parameters) ?? 0 }
-    const find = (view: CoordinationView): LockQueueEntry | boolean => {
-      const { holder, queue } = view.lock(kind, turn.name)
-      return holder?.lease === lease ? holder : queue.some((entry) => entry.lease === lease)
-    }
-    responder.nodeFor(request).inspect({ ...DEFAULT_READ, timeoutMs: timeoutMs(parameters) }, find, (outcome) => {
-      responder.guarded(request, reply, () => {
-        if (isQuorateError(outcome)) throw outcome
-        const { found, revision } = outcome
-        if (found === false) throw new QuorateError('LEASE_NOT_FOUND', `This lease is not in the queue of the ${kind}.`)
-        if (found !== true) sendHeld(context, reply, found, revision)
-        else if (turn.waitMs === 0) sendWaiting(context, reply, revision)
-        else awaitTurn(context, request, reply, turn)
-      })
-    })
+    check(context, request, reply, turn, { ...DEFAULT_READ, timeoutMs: timeoutMs(parameters) })
   }
+}
+
+function check(
+  context: HttpContext,
+  request: HttpRequest,
+  reply: HttpReply,
+  turn: Turn,
+  options: NodeReadOptions,
+): void {
+  const { responder } = context
+  const { kind, name, lease } = turn
+  const find = (view: CoordinationView): object | 'waiting' | 'absent' => {
+    const { holder, queue } = view.lock(kind, name)
+    if (holder?.lease === lease) return queueDocument(view, kind, name)
+    return queue.some((entry) => entry.lease === lease) ? 'waiting' : 'absent'
+  }
+  responder.nodeFor(request).inspect(options, find, (outcome) => {
+    responder.guarded(request, reply, () => {
+      if (isQuorateError(outcome)) throw outcome
+      const { found, revision } = outcome
+      if (found === 'absent')
+        throw new QuorateError('LEASE_NOT_FOUND', `This lease is not in the queue of the ${kind}.`)
+      if (found !== 'waiting') responder.json(reply, 200, found, revision)
+      else if (turn.waitMs === 0) sendWaiting(context, reply, revision)
+      else awaitTurn(context, request, reply, turn)
+    })
+  })
 }
 
 function awaitTurn(context: HttpContext, request: HttpRequest, reply: HttpReply, turn: Turn): void {
@@ -69,8 +83,10 @@ function awaitTurn(context: HttpContext, request: HttpRequest, reply: HttpReply,
     if (lacksLeader) fail(lostLeader())
     else finish(() => sendWaiting(context, reply, revision))
   }
-  const onHolder = (holder: LockQueueEntry | undefined, revision: number): void => {
-    if (holder?.lease === turn.lease) finish(() => sendHeld(context, reply, holder, revision))
+  const onHolder = (holder: LockQueueEntry | undefined): void => {
+    // This node has just applied the change, so it needs no further confirmation from the leader.
+    if (holder?.lease === turn.lease)
+      finish(() => check(context, request, reply, turn, { ...DEFAULT_READ, consistency: 'stale' }))
   }
   const registration = streams.register(request, { onGone: () => finish(() => {}), onDrain: onEnd })
   const timer = context.after(turn.waitMs, onEnd)
@@ -80,15 +96,6 @@ function awaitTurn(context: HttpContext, request: HttpRequest, reply: HttpReply,
   } catch (error) {
     fail(error)
   }
-}
-
-function sendHeld(
-  { responder }: HttpContext,
-  reply: HttpReply,
-  { token, lease }: LockQueueEntry,
-  revision: number,
-): void {
-  responder.json(reply, 200, { token, lease }, revision)
 }
 
 function sendWaiting({ responder }: HttpContext, reply: HttpReply, revision: number): void {

@@ -92,20 +92,19 @@ export const leaseOperations = {
 export const lockListOperation = list('List the locks and elections that are currently held', 'LocksAnswer')
 
 const turnParameters = [
-  query('lease', 'Report only whether the queue entry with this lease is the holder; 404 if there is none', {
+  query('lease', 'Respond with 200 only if the queue entry with this lease is the holder; 404 if there is none', {
     type: 'string',
   }),
   query('wait', 'With lease: wait up to this long for the entry to become the holder', durations),
 ]
 const stillWaiting = ok('With lease: the entry is still waiting')
-const orTurn = (name: SchemaName): OpenApiObject => json({ anyOf: [ref(name), ref('LockAnswer')] })
 
 export const lockOperations: Readonly<Record<string, OpenApiObject>> = {
   get: {
     summary: 'Read the holder and the queue of a lock',
     parameters: [...readParameters, ...turnParameters],
     responses: {
-      200: ok('The holder and the queue or, with lease, the token', orTurn('LockInfoAnswer')),
+      200: ok('The holder and the queue', json(ref('LockInfoAnswer'))),
       204: stillWaiting,
       ...problems(404, ...READ_PROBLEMS),
     },
@@ -132,7 +131,7 @@ export const electionOperations: Readonly<Record<string, OpenApiObject>> = {
     parameters: [...readParameters, observe, requireLeader, ...turnParameters],
     responses: {
       200: ok('The leader, or null if there is none', {
-        ...orTurn('ElectionInfoAnswer'),
+        ...json(ref('ElectionInfoAnswer')),
         ...text(EVENT_STREAM),
         ...text(NDJSON),
       }),
