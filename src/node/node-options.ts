@@ -34,6 +34,8 @@ export interface UpgradeOptions {
   readonly mode: 'auto' | 'manual'
   /** The highest cluster version of the release that created this node's data directory. */
   readonly foundedVersion: number
+  /** The version at which a new cluster starts. Default: the highest. A new store starts at the version of `main`. */
+  readonly initialVersion?: number | undefined
 }
 
 export interface MembershipTimes {

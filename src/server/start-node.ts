@@ -67,6 +67,8 @@ export interface StartedNode extends Pick<RunningNode, 'failed' | 'close'> {
 export interface StoreRole {
   /** Set for the node of an additional store. Its client port stays closed until `listen` is called. */
   readonly store?: StoreList['self']
+  /** The cluster version at which that store starts if it is new. */
+  readonly initialVersion?: number
   /** Set for a node of `main` on a machine that hosts stores. */
   readonly onMachineRequest?: NodePorts['onMachineRequest']
   readonly startupCheck?: StoreService['startupCheck']
@@ -120,7 +122,7 @@ export async function startWith(
 async function start(
   config: NodeConfig,
   logger: PinoLogger,
-  { hasHttp, hasPeers, store, onMachineRequest, startupCheck }: OpenPorts & StoreRole,
+  { hasHttp, hasPeers, store, initialVersion, onMachineRequest, startupCheck }: OpenPorts & StoreRole,
   closers: Closers,
 ): Promise<StartedNode> {
   const warning = lowFileLimitWarning(openFilesLimit())
@@ -140,7 +142,8 @@ async function start(
   if (audit !== undefined) closers.push(() => audit.close())
   const files = { audit, log, states, registry, starts, amnesia, book: bookOf(directory), diskSpace }
   const reports = new RequestReporter(config.slowMs, logger)
-  const node = await QuorateNode.open(nodeOptions(config, hasPeers ? identity : { ...identity, ...SINGLE_NODE }), {
+  const options = nodeOptions(config, hasPeers ? identity : { ...identity, ...SINGLE_NODE }, initialVersion)
+  const node = await QuorateNode.open(options, {
     clock: systemClock,
     wallMs: Date.now,
     prng,
@@ -314,7 +317,7 @@ function identityOf({ name, peerAdvertise, advertise: url = '' }: NodeConfig, di
   return { clusterId, self, members, boot: randomBytes(6).readUIntBE(0, 6), url, foundedVersion, joined, lostClusters }
 }
 
-function nodeOptions(config: NodeConfig, identity: Identity): NodeOptions {
+function nodeOptions(config: NodeConfig, identity: Identity, initialVersion: number | undefined): NodeOptions {
   return {
     ...identity,
     version: VERSION,
@@ -333,6 +336,6 @@ function nodeOptions(config: NodeConfig, identity: Identity): NodeOptions {
     places: [...config.join, ...config.initialCluster.map(({ peer }) => peer)].filter(
       (address) => address !== config.peerAdvertise,
     ),
-    upgrade: { mode: config.upgrade, foundedVersion: identity.foundedVersion },
+    upgrade: { mode: config.upgrade, foundedVersion: identity.foundedVersion, initialVersion },
   }
 }

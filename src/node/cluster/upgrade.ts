@@ -80,7 +80,7 @@ export class Upgrade {
    */
   admits(peer: PeerHello): boolean {
     const { raft } = this.#parts
-    if (isNew(peer.foundedVersion)) this.#newMembers.add(peer.id)
+    if (this.#isNew(peer.foundedVersion)) this.#newMembers.add(peer.id)
     const needed = raft.hasConfigurationEntry ? MEMBERSHIP_VERSION : 1
     return supportOf(peer) >= Math.max(this.version, this.#proposed, needed)
   }
@@ -116,9 +116,9 @@ export class Upgrade {
    */
   get isBootstrapping(): boolean {
     const { options, clock } = this.#parts
-    if (this.version > 1 || !isNew(options?.foundedVersion)) return false
+    if (this.version > 1 || !this.#isNew(options?.foundedVersion)) return false
     if (clock.now() >= (this.#bootstrapDeadlineMs ?? Infinity)) return false
-    return this.#others.every(({ hello }) => hello === undefined || isNew(hello.foundedVersion))
+    return this.#others.every(({ hello }) => hello === undefined || this.#isNew(hello.foundedVersion))
   }
 
   /** Resolves with the new cluster version. `without` names members that are permanently gone. */
@@ -146,7 +146,7 @@ export class Upgrade {
     this.#waiters = this.#waiters.filter((waiter) => !this.#settle(waiter, clock.now()))
     if (raft.leaderId !== undefined) this.#bootstrapDeadlineMs ??= clock.now() + BOOTSTRAP_WAIT_MS
     if (this.version === CLUSTER_VERSION_MAX || !raft.isLeader || this.#proposed > this.version) return
-    if (this.#mayRaiseAutomatically()) this.#propose(CLUSTER_VERSION_MAX)
+    if (this.#mayRaiseAutomatically()) this.#propose(this.#automaticVersion)
   }
 
   /** Fails all pending requests when the node stops. */
@@ -177,14 +177,23 @@ export class Upgrade {
     return members.filter(({ id }) => id !== self.id).map(({ id, name }) => ({ id, name, hello: transport.hello(id) }))
   }
 
+  get #automaticVersion(): number {
+    const { mode, initialVersion = CLUSTER_VERSION_MAX } = this.#parts.options ?? MANUAL
+    return mode === 'auto' ? CLUSTER_VERSION_MAX : initialVersion
+  }
+
+  #isNew(foundedVersion = 1): boolean {
+    return foundedVersion >= this.#automaticVersion
+  }
+
   #mayRaiseAutomatically(): boolean {
     const { mode, foundedVersion } = this.#parts.options ?? MANUAL
     const isReady = this.#others.every(({ id, hello }) =>
       hello === undefined
         ? this.#newMembers.has(id)
-        : supportOf(hello) >= CLUSTER_VERSION_MAX && (mode === 'auto' || isNew(hello.foundedVersion)),
+        : supportOf(hello) >= this.#automaticVersion && (mode === 'auto' || this.#isNew(hello.foundedVersion)),
     )
-    return isReady && (mode === 'auto' || (this.version === 1 && isNew(foundedVersion)))
+    return isReady && (mode === 'auto' || (this.version === 1 && this.#isNew(foundedVersion)))
   }
 
   #checkMembers(to: number, without: readonly string[]): void {
@@ -218,8 +227,6 @@ export class Upgrade {
 }
 
 const MANUAL: UpgradeOptions = { mode: 'manual', foundedVersion: 1 }
-
-const isNew = (version: number | undefined): boolean => (version ?? 1) >= CLUSTER_VERSION_MAX
 
 const supportOf = ({ clusterVersionMax = 1 }: PeerHello): number => clusterVersionMax
 

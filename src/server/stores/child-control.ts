@@ -17,6 +17,8 @@ const CHANGE_TIMEOUT_MS = 5_000
 export interface ChildSetup {
   readonly config: NodeConfig
   readonly store: StoreList['self']
+  /** The cluster version of a new store. It is that of `main`, so that an unfinished upgrade can be rolled back. */
+  readonly initialVersion: number
 }
 
 export type ChildRequest =
@@ -36,12 +38,12 @@ export class ChildControl {
 
   /** Starts the node without its client port. It is called again if the node has to rejoin. */
   async start(): Promise<RunningNode> {
-    const { config, store } = this.#setup
+    const { config, store, initialVersion } = this.#setup
     // The supervisor's permission to bootstrap is valid for one start only.
-    this.#setup = { store, config: { ...config, initialCluster: [] } }
+    this.#setup = { ...this.#setup, config: { ...config, initialCluster: [] } }
     this.#started = undefined
     this.#isListening = false
-    const started = await startWith(config, this.#logger, { hasHttp: true, hasPeers: true }, { store })
+    const started = await startWith(config, this.#logger, { hasHttp: true, hasPeers: true }, { store, initialVersion })
     this.#started = started
     const close = (): Promise<void> => {
       this.#started = undefined

@@ -1,5 +1,5 @@
 // Validates a request for a new store, and chooses its machines and ports.
-import { CLUSTER_VERSION_MAX } from '../../api/cluster-version.ts'
+import { STORES_VERSION } from '../../api/cluster-version.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { MEMBER_NAME } from '../../api/json/members.ts'
 import type { CreateStoreOptions } from '../../api/json/stores.ts'
@@ -86,9 +86,8 @@ export async function planNewStore(main: MainStore, view: CatalogView, store: Ne
   return rows
 }
 
-/** A new store uses the formats of this release, which would prevent a rollback during an upgrade. */
 function checkCluster({ node }: MainStore): void {
-  if (node.nodeInfo().clusterVersion < CLUSTER_VERSION_MAX)
+  if (node.nodeInfo().clusterVersion < STORES_VERSION)
     throw new QuorateError(
       'UPGRADE_PENDING',
       'Stores cannot be created until the cluster upgrade is finished. Once all members run the new release, run quorate upgrade finish.',

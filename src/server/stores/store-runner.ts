@@ -1,4 +1,5 @@
 // Supervises one store on this machine: collects the facts, and executes the decisions in a loop.
+import { STORES_VERSION } from '../../api/cluster-version.ts'
 import { isLive } from '../../api/stores.ts'
 import type { StoreRow } from '../../api/stores.ts'
 import { unreachable } from '../../lib/assert.ts'
@@ -299,6 +300,7 @@ export class StoreRunner {
     const setup = {
       config: childConfig(config, row, { bootstraps, join: this.#joinAddresses(row) }),
       store: { name, offset },
+      initialVersion: Math.max(STORES_VERSION, this.#context.main()?.node.nodeInfo().clusterVersion ?? 0),
     }
     const [child, startedAtMs] = [new Child(program.path, setup), performance.now()]
     this.#child = child

@@ -41,7 +41,8 @@ it('a store moves away from its leader under load, and the old machine keeps its
   expect([load.refusedCount, load.unknownCount]).toEqual([0, 0])
   expect(await load.contradictions([cluster.url(orders, 'n4')])).toEqual([])
   // Repeating the request has no effect.
-  expect(new Set((await cluster.moveStore('orders', 'n1', 'n4')).nodes)).toEqual(new Set(moved.nodes))
+  const repeated = await cluster.moveStore('orders', 'n1', 'n4')
+  expect(new Set(repeated.nodes.map(({ pid }) => pid))).toEqual(new Set(moved.nodes.map(({ pid }) => pid)))
 })
 
 it('a machine that was down while a store moved away sets its copy aside when it returns', async () => {

@@ -60,10 +60,11 @@ it('stores keep their version and can roll back until the upgrade is finished, a
   await cluster.moveStore('single', 'n1', 'n2')
   await step(['n2'], oldBin)
   await step(['n1', 'n2', 'n3'], BIN)
-  const creation = await callWhenAvailable('PUT', `${cluster.machine('n1').url}/v1/stores/events`, { body: {} })
-  expect(creation.json).toMatchObject({ code: 'UPGRADE_PENDING' })
+  const events = await cluster.createStore('events')
+  expect(await versionOf(events)).toBe(oldVersion)
 
   await run(process.execPath, [BIN, 'upgrade', 'finish', '--endpoints', cluster.machine('n1').url])
+  expect(await versionOf(events)).toBe(CLUSTER_VERSION_MAX)
   for (const store of [orders, single]) {
     expect(await versionOf(store)).toBe(CLUSTER_VERSION_MAX)
     for (const key of written) expect(await cluster.get(store, 'n3', key)).toBe('x')

@@ -63,7 +63,7 @@ describe('a store on three of four machines', () => {
     const nodes = cluster.children().map(({ machine, pid }) => ({ machine, pid }))
     expect(nodes.map(({ machine }) => machine).sort()).toEqual(['n1', 'n2', 'n3'])
     expect(orders).toMatchObject({ phase: 'running', offset: 100, tolerance: 1, token: null, problems: [] })
-    expect(orders.nodes).toEqual(expect.arrayContaining(nodes))
+    expect(orders.nodes).toEqual(expect.arrayContaining(nodes.map((node) => expect.objectContaining(node))))
   })
 
   it('is reached through every machine, and shares no keys with main', async () => {
