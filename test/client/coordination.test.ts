@@ -180,6 +180,7 @@ describe('a lock', () => {
   })
 
   test('is not left orphaned when every response is lost until the timeout', async () => {
+    await client.put('opens', 'the session')
     cluster.fate = () => 'lost answer'
     const tried = client.lock('l', { waitMs: 0, ttlMs: 3_600_000, timeoutMs: 300 })
     await expect(tried).rejects.toMatchObject({ outcome: 'unknown' })
@@ -211,7 +212,7 @@ describe('a lock', () => {
       return respond({ kind: 'lease', lease, ttlMs: 9_000 })
     }
     const transport = new FakeTransport({ 'http://a:1': node })
-    await using own = new Client({ endpoints: 'http://a:1' }, { transport, clock })
+    await using own = new Client({ endpoints: 'http://a:1', sessions: false }, { transport, clock })
     const locking = own.lock('deploy', { ttlMs: 9_000 })
     const pass = async (ms: number): Promise<void> => {
       await clock.drain()
@@ -231,18 +232,17 @@ describe('a lock', () => {
     const other = cluster.client()
     let isCutOff = false
     let join
-    cluster.fate = (request) => {
-      const [command] = request.path.startsWith('/v1/batch') ? decodeBatchRequest(request.body) : []
-      if (command?.op === 'lock') join ??= command
-      return isCutOff && command?.op === 'lease-keep-alive' && command.lease === join.lease ? 'not sent' : 'answered'
-    }
     // Each response to this client seems to take so long that the lock must be renewed before it is returned.
     let skewMs = 0
+    cluster.fate = (request) => {
+      const [command] = request.path.startsWith('/v1/batch') ? decodeBatchRequest(request.body) : []
+      if (command?.op === 'lock' && join === undefined) [join, skewMs] = [command, 58_000]
+      return isCutOff && command?.op === 'lease-keep-alive' && command.lease === join.lease ? 'not sent' : 'answered'
+    }
     const clock = { ...SYSTEM_CLOCK, now: () => SYSTEM_CLOCK.now() + skewMs }
-    await using slow = cluster.client({}, { clock })
+    await using slow = cluster.client({ sessions: false }, { clock })
     const locking = slow.lock('l', { ttlMs: 60_000 })
     isCutOff = true
-    skewMs = 58_000
     await expect.poll(async () => (await cluster.node.lock('l')).holder?.token).toBe(1)
     await other.revokeLease(join.lease)
     const held = await other.lock('l')
@@ -268,7 +268,7 @@ describe('a lock', () => {
 
   test('passes over a waiter whose requests arrive but whose responses are lost', async () => {
     const held = await client.lock('l')
-    await using deaf = cluster.client({ token: 'deaf' })
+    await using deaf = cluster.client({ token: 'deaf' }, { seed: 'deaf' })
     deaf.lock('l', { ttlMs: 600, onProblem: () => {} }).catch(() => {})
     await expect.poll(() => cluster.requests.some((one) => isDeaf(one) && one.path.includes('lease='))).toBe(true)
     cluster.fate = (request) => (isDeaf(request) ? 'lost answer' : 'answered')

@@ -271,6 +271,18 @@ describe('a waiter', () => {
       }
   })
 
+  test('is not queued again by a request that a frozen node executes after the release', async () => {
+    const { cluster, client, pass } = await open()
+    await client.put('opens', 'the session')
+    const frozen = await cluster.freeze('leader')
+    const waiting = track(client.lock('l', { ttlMs: 3_600_000 }))
+    await pass(10)
+    await waiting.value.release()
+    await cluster.thaw(frozen)
+    await pass(10)
+    expect(await client.lockInfo('l')).toEqual({ holder: undefined, queue: [] })
+  })
+
   test('that is aborted during an outage is removed afterwards', async () => {
     const { client, pass, outage } = await open()
     await client.lock('l', { ttlMs: 600_000 })
@@ -301,6 +313,7 @@ describe('a waiter', () => {
 
   test('that has failed during an outage holds no slot while its entry is being removed', async () => {
     const { cluster, client, pass } = await open()
+    await Promise.all([client.put('opens', 'the session'), pass(1)])
     for (const name of ['n1', 'n2', 'n3']) await cluster.freeze(name)
     const calls = Array.from({ length: 1_000 }, (_, at) => track(client.lock(`l${at}`, { waitMs: 0, timeoutMs: 300 })))
     await pass(1)

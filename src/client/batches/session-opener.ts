@@ -23,6 +23,7 @@ export class SessionOpener {
   readonly #onFull: (rejection: CommandResult) => void
   #session: ClientSession | undefined
   #opening: Call<ClientSession> | undefined
+  #sharedAttempt: Promise<void> | undefined
 
   /** `onFull` is called for each attempt that the store rejects because it has too many sessions. */
   constructor(host: CallHost, onFull: (rejection: CommandResult) => void) {
@@ -47,10 +48,23 @@ export class SessionOpener {
     const call = new Call(context, this.#openRequest(), { timeoutMs, signal: undefined })
     this.#opening = call
     try {
-      this.#session = await this.#host.track(call)
+      this.#adopt(await this.#host.track(call))
     } finally {
       this.#opening = undefined
     }
+  }
+
+  /** Opens a session with a single attempt, which concurrent callers share. */
+  openWith(send: (request: ClientRequest<ClientSession>) => Promise<ClientSession>): Promise<void> {
+    return (this.#sharedAttempt ??= send(this.#openRequest())
+      .then((session) => this.#adopt(session))
+      .finally(() => (this.#sharedAttempt = undefined)))
+  }
+
+  /** `open` and `openWith` may both succeed. */
+  #adopt(session: ClientSession): void {
+    if (this.session === undefined) this.#session = session
+    else void this.#close(session)
   }
 
   /** Cancels the request that opens a session, once no write is waiting for it. */
@@ -68,6 +82,10 @@ export class SessionOpener {
     const session = this.session
     if (session === undefined) return
     this.#session = undefined
+    await this.#close(session)
+  }
+
+  async #close(session: ClientSession): Promise<void> {
     const request = sessionRequest('close', () => ({ op: 'session-close', session: session.id }), ignoreResponse)
     try {
       await new Call(this.#host.context, request, { timeoutMs: CLOSE_MS_MAX, signal: undefined }).run()

@@ -4,7 +4,7 @@
 // If the session has expired in the store, its unacknowledged writes fail as `unknown`. They are never resent in a new
 // session, because that could apply them twice.
 import { encodeBatchRequest } from '../../api/codec/batch-codec.ts'
-import type { ClientCommand } from '../../api/commands.ts'
+import type { ClientCommand, DedupId } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { ResponseError } from '../network/responses.ts'
@@ -12,6 +12,7 @@ import type { AttemptFailure } from '../network/responses.ts'
 import { batchRequest, checkCommand, parseCommandOutcomes, failureOfItem, worseOf } from './batch-request.ts'
 import { BATCH_BYTES_MAX, BatchSender } from './batch-sender.ts'
 import { ClientError } from '../values/client-error.ts'
+import { isRejection } from '../values/result-errors.ts'
 import type { CallHost, WriteCallOptions } from '../network/call-host.ts'
 import { Deadlines } from '../network/deadlines.ts'
 import { BatchLimiter } from './batch-limiter.ts'
@@ -26,9 +27,16 @@ import { microtask } from '../../lib/microtask.ts'
 
 const REQUESTS_MAX = 8
 
+/** A sequence number for a command that is sent and retried outside of the batches. */
+export interface SequenceTicket {
+  readonly dedup: DedupId
+  /** Call it once, when the command will not be sent again. */
+  release(result: CommandResult | undefined): void
+}
+
 export class SessionWriter implements Batcher<PendingWrite> {
   readonly #host: CallHost
-  readonly #opener: SessionOpener
+  readonly opener: SessionOpener
   readonly #sender: BatchSender
   /** Writes that have not been sent, in order. */
   #queue: PendingWrite[] = []
@@ -40,7 +48,7 @@ export class SessionWriter implements Batcher<PendingWrite> {
 
   constructor(host: CallHost) {
     this.#host = host
-    this.#opener = new SessionOpener(host, (rejection) => this.#onFull(rejection))
+    this.opener = new SessionOpener(host, (rejection) => this.#onFull(rejection))
     this.#sender = new BatchSender(host)
     this.#all = new Deadlines(host.context.clock)
     this.#limiter = new BatchLimiter(host.context.clock, REQUESTS_MAX, () => this.#schedule())
@@ -69,11 +77,28 @@ export class SessionWriter implements Batcher<PendingWrite> {
     return pending.promise
   }
 
+  /** Returns undefined if no session is open, or if all its numbers are in use. */
+  takeTicket(): SequenceTicket | undefined {
+    const { session } = this.opener
+    if (session?.hasCapacity !== true) return undefined
+    const sequence = session.take()
+    const sentAtMs = this.#host.context.clock.now()
+    return {
+      dedup: { kind: 'session', session: session.id, sequence, acknowledgedBelow: session.acknowledgedBelow },
+      release: (result) => {
+        if (isRejection(result, 'session-gone')) this.opener.lost(session)
+        else if (result !== undefined) session.used(sentAtMs)
+        session.resolve(sequence)
+        this.#schedule()
+      },
+    }
+  }
+
   settled(pending: PendingWrite): void {
     this.#all.delete(pending)
     if (pending.batchInFlight === undefined) this.#hasSettled = true
     this.#host.ended()
-    if (this.#all.size === 0) this.#opener.cancelOpening()
+    if (this.#all.size === 0) this.opener.cancelOpening()
   }
 
   /** Rejects all writes with CLOSED. */
@@ -83,7 +108,7 @@ export class SessionWriter implements Batcher<PendingWrite> {
 
   /** Closes the session. */
   leave(): Promise<void> {
-    return this.#opener.leave()
+    return this.opener.leave()
   }
 
   /** Schedules a send for the end of this turn of the event loop. */
@@ -101,7 +126,7 @@ export class SessionWriter implements Batcher<PendingWrite> {
     if (this.#hasSettled) this.#queue = this.#queue.filter(isWaiting)
     this.#hasSettled = false
     if (this.#queue.length === 0) return
-    const session = this.#opener.session
+    const session = this.opener.session
     if (session === undefined) {
       void this.#open()
       return
@@ -112,10 +137,10 @@ export class SessionWriter implements Batcher<PendingWrite> {
   }
 
   async #open(): Promise<void> {
-    if (this.#opener.isOpening) return
+    if (this.opener.isOpening) return
     const waiting = [...this.#queue]
     try {
-      await this.#opener.open(Math.max(...waiting.map(({ callerDeadlineMs }) => callerDeadlineMs)))
+      await this.opener.open(Math.max(...waiting.map(({ callerDeadlineMs }) => callerDeadlineMs)))
     } catch (error) {
       if (!(error instanceof ClientError)) throw error
       // Writes queued in the meantime may have later deadlines, so they get another attempt.
@@ -190,7 +215,7 @@ export class SessionWriter implements Batcher<PendingWrite> {
   }
 
   #onResult(session: ClientSession, pending: PendingWrite, result: CommandResult): void {
-    if (result.kind === 'refused' && result.reason === 'session-gone') this.#opener.lost(session)
+    if (isRejection(result, 'session-gone')) this.opener.lost(session)
     pending.succeed(result)
   }
 }

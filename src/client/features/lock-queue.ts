@@ -2,12 +2,14 @@
 // the entry to reach its head.
 import type { LockCommand, LockKind } from '../../api/commands.ts'
 import { WAIT_WHILE_RENEWED_MS } from '../../api/commands.ts'
+import type { CommandResult } from '../../api/command-results.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { EMPTY_BYTES } from '../../lib/bytes.ts'
 import { isObject } from '../../lib/objects.ts'
+import type { SequenceTicket } from '../batches/session-writer.ts'
 import { commandRequest } from '../core.ts'
 import type { ClientCore } from '../core.ts'
-import { sendOnce } from '../network/attempts.ts'
+import { awaitSharedAttempt, sendOnce } from '../network/attempts.ts'
 import { pause } from '../network/pause.ts'
 import { readRequest } from '../network/requests.ts'
 import type { ClientRequest } from '../network/requests.ts'
@@ -20,7 +22,7 @@ import { keyString, keyText, nameTarget } from '../values/keys.ts'
 import type { Key } from '../values/keys.ts'
 import type { RecoveryOptions } from '../values/options.ts'
 import { randomId } from '../values/random-id.ts'
-import { rejectionError, unexpectedResultError } from '../values/result-errors.ts'
+import { isRejection, rejectionError, unexpectedResultError } from '../values/result-errors.ts'
 import type { Lease } from './lease.ts'
 import { waitInQueue } from './waiter.ts'
 import type { QueueProtocol, WaiterEntry } from './waiter.ts'
@@ -67,7 +69,9 @@ export async function acquire(core: ClientCore, queue: LockIdentity, options: Qu
   const untilMs = core.context.clock.now() + (options.waitMs ?? WIRE_LIMITS.waitMsMax)
   const deadlineMs = untilMs + (options.timeoutMs ?? core.timeoutMs)
   const protocol = new LockProtocol(core, queue, options, untilMs)
-  const { turn, lease } = await waitInQueue(core, protocol, { ...options, deadlineMs })
+  const { turn, lease } = await waitInQueue(core, protocol, { ...options, deadlineMs }).finally(() =>
+    protocol.releaseTicket(undefined),
+  )
   return { token: turn, lease }
 }
 
@@ -80,6 +84,8 @@ class LockProtocol implements QueueProtocol<number> {
   readonly #command: Omit<LockCommand, 'lease' | 'ttlMs' | 'waitMs'>
   readonly #untilMs: number
   readonly #joins = { count: 0 }
+  /** Numbers all attempts of one join alike, so that the store ignores a duplicate that arrives late. */
+  #ticket: SequenceTicket | undefined
 
   constructor(core: ClientCore, queue: LockIdentity, options: QueueOptions, untilMs: number) {
     const { kind, name } = queue
@@ -95,8 +101,43 @@ class LockProtocol implements QueueProtocol<number> {
   }
 
   async join(supervisor: Supervisor, entry: WaiterEntry): Promise<number | undefined> {
+    this.#ticket ??= await this.#takeTicket(supervisor)
+    if (supervisor.signal.aborted) throw supervisor.cancellation()
+    const mayHaveExisted = entry.mayExist
+    if (!mayHaveExisted) entry.renewedAtMs = this.#core.context.clock.now()
+    let result = await this.#send(supervisor, entry)
+    // Locks must work even if the session cannot.
+    if (isRejection(result, 'session-gone') || isRejection(result, 'too-many-sequences')) {
+      entry.mayExist = mayHaveExisted
+      result = await this.#send(supervisor, entry)
+    }
+    // An earlier attempt has created the entry.
+    if (isRejection(result, 'lease-exists')) return undefined
+    if (result.kind === 'refused') entry.mayExist = mayHaveExisted
+    const joined = this.#core.answer(this.name, { result, attempts: this.#joins.count })
+    if (joined.kind !== 'lock') throw unexpectedResultError(this.name, joined)
+    return joined.isHeld ? joined.token : undefined
+  }
+
+  releaseTicket(result: CommandResult | undefined): void {
+    this.#ticket?.release(result)
+    this.#ticket = undefined
+  }
+
+  async #takeTicket(supervisor: Supervisor): Promise<SequenceTicket | undefined> {
+    const { sessions } = this.#core
+    if (sessions === undefined || sessions.opener.session !== undefined) return sessions?.takeTicket()
+    const opening = sessions.opener.openWith((request) => sendOnce(supervisor, request, {}))
+    await awaitSharedAttempt(supervisor, opening).catch((error: unknown) => {
+      if (attemptFailureOf(error)?.details?.['reason'] !== 'too-many-sessions') throw error
+    })
+    return sessions.takeTicket()
+  }
+
+  async #send(supervisor: Supervisor, entry: WaiterEntry): Promise<CommandResult> {
     const waitMs = this.#leftMs > 0 ? WAIT_WHILE_RENEWED_MS : 0
-    const command = { ...this.#command, lease: entry.id, ttlMs: entry.ttlMs, waitMs }
+    const dedup = this.#ticket && { dedup: this.#ticket.dedup }
+    const command = { ...this.#command, lease: entry.id, ttlMs: entry.ttlMs, waitMs, ...dedup }
     const request = commandRequest(command, { name: this.name, kind: 'repeatable', attempts: this.#joins })
     const mayHaveExisted = entry.mayExist
     entry.mayExist = true
@@ -105,14 +146,8 @@ class LockProtocol implements QueueProtocol<number> {
       if (attemptFailureOf(error)?.outcome === 'not-applied') entry.mayExist = mayHaveExisted
       throw error
     })
-    if (result.kind === 'refused') {
-      // An earlier attempt has created the entry.
-      if (result.reason === 'lease-exists') return undefined
-      entry.mayExist = mayHaveExisted
-    }
-    const joined = this.#core.answer(this.name, { result, attempts: this.#joins.count })
-    if (joined.kind !== 'lock') throw unexpectedResultError(this.name, joined)
-    return joined.isHeld ? joined.token : undefined
+    this.releaseTicket(result)
+    return result.kind === 'replayed' ? result.result : result
   }
 
   async awaitTurn(supervisor: Supervisor, entry: WaiterEntry): Promise<number | undefined> {

@@ -57,6 +57,17 @@ export async function sendOnce<T>(
   }
 }
 
+/** Waits for an attempt that another object may have started, as long as this object would wait for its own. */
+export function awaitSharedAttempt<T>(supervisor: Supervisor, shared: Promise<T>): Promise<T> {
+  const attempt = new Attempt(supervisor, supervisor.signal, noResponse)
+  const wait = (): Promise<T> =>
+    new Promise((resolve, reject) => {
+      attempt.cancellation.onCancel = () => reject(new TransportError('broken', 'the request was cancelled'))
+      shared.then(resolve, reject)
+    })
+  return attempt.within(supervisor.attemptMs, wait).finally(attempt.unlisten)
+}
+
 export interface StreamRequest {
   readonly path: string
   readonly query: readonly string[]

@@ -18,6 +18,9 @@ export function rejectionError(name: string, reason: RejectionReason, attempts: 
   })
 }
 
+export const isRejection = (result: CommandResult | undefined, reason: RejectionReason): boolean =>
+  result?.kind === 'refused' && result.reason === reason
+
 /** Lowercases a sentence and drops its period, so that it can follow a colon. */
 const asClause = (sentence: string): string => sentence.charAt(0).toLowerCase() + sentence.slice(1).replace(/\.$/, '')
 

@@ -44,9 +44,14 @@ const UNIQUE: ReadonlySet<Command['op']> = new Set([
   'lease-grant',
 ])
 
-/** Except a lease outside of a session: its id makes a second grant harmless, and after its end it is granted again. */
-const isUnique = (command: Command): boolean =>
-  UNIQUE.has(command.op) && !(command.op === 'lease-grant' && command.dedup === undefined)
+/**
+ * Except a lease outside of a session: its id makes a second grant harmless, and after its end it is granted again. The
+ * same holds for the lease of a lock that the TypeScript client requests with `sessions: false`.
+ */
+const isUnique = (command: Command): boolean => {
+  const createsLease = command.op === 'lease-grant' || (command.op === 'lock' && command.owner.startsWith('client/'))
+  return UNIQUE.has(command.op) && !(createsLease && command.dedup === undefined)
+}
 
 export class Oracle {
   readonly model = new Model()
