@@ -10,7 +10,7 @@ import type { DeleteResult, PutResult } from './network/responses.ts'
 import { ClientAuth } from './features/client-auth.ts'
 import { ClientStores } from './features/client-stores.ts'
 import { ShardSet } from './features/shards.ts'
-import { storeEndpoints } from './features/store-endpoints.ts'
+import { findStores } from './features/store-endpoints.ts'
 import { parseEndpoints } from './network/endpoint-address.ts'
 import { jsonText } from './values/commands.ts'
 import type { ClientCore } from './core.ts'
@@ -32,7 +32,7 @@ import { Lock, lockInfoRequest, runLocked } from './features/lock.ts'
 import type { LockInfo } from './features/lock.ts'
 import { Mirror } from './features/mirror.ts'
 import type { MirrorOptions } from './features/mirror.ts'
-import { openCore, storePorts } from './open-core.ts'
+import { expecting, openCore, storePorts } from './open-core.ts'
 import type { ClientPorts } from './open-core.ts'
 import * as requests from './network/requests.ts'
 import { ALLOWED, checkLeaseId, checkNames, checkOptions, NO_OPTIONS } from './values/option-checks.ts'
@@ -133,7 +133,7 @@ export class Client {
    * node.
    */
   get lastRevision(): number {
-    return this.#core.context.lastRevision()
+    return this.#core.context.store.lastRevision
   }
 
   /** The URLs in use: the configured endpoints, plus the addresses discovered under `followAdvertised`. */
@@ -617,10 +617,10 @@ export class Client {
     const { signal: _, ...own } = options
     const overrides = Object.fromEntries(Object.entries(own).filter(([, value]) => value !== undefined))
     const settings = { ...this.#options, token: undefined, tokenFile: undefined, ...overrides }
-    const all = await storeEndpoints(this.#core, parseEndpoints(settings.endpoints), { name, isSharded }, options)
+    const all = await findStores(this.#core, parseEndpoints(settings.endpoints), { name, isSharded }, options)
     this.#core.assertOpen()
-    return all.map((endpoints) => {
-      const child = new Client({ ...settings, endpoints }, storePorts(this.#ports))
+    return all.map((store) => {
+      const child = new Client({ ...settings, endpoints: store.endpoints }, expecting(storePorts(this.#ports), store))
       child.#parent = this
       this.#children.add(child)
       return child

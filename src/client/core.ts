@@ -22,7 +22,7 @@ import type { GetResult } from './values/entry.ts'
 import type { Key } from './values/keys.ts'
 import type { CallOptions } from './values/options.ts'
 import type { WriteOutcome } from './batches/pending-write.ts'
-import { preconditionError, rejectionError, unexpectedResultError } from './values/result-errors.ts'
+import { isRejection, preconditionError, rejectionError, unexpectedResultError } from './values/result-errors.ts'
 import { ReadBatcher } from './batches/read-batcher.ts'
 import { changesKeys, metadataQuery, ChangeMetadataSource } from './batches/change-metadata.ts'
 import type { RequestKind } from './network/retry-policy.ts'
@@ -124,10 +124,10 @@ export class ClientCore implements CallHost {
   /** Reads the current value of a key, batched with the other reads in this turn of the event loop. */
   get(key: Key, options: BatchedReadOptions): Promise<GetResult | undefined> {
     this.assertOpen()
-    if (!this.#queue.mustWait) return this.#reads.read(key, options, this.context.lastRevision())
+    if (!this.#queue.mustWait) return this.#reads.read(key, options, this.context.store.lastRevision)
     const { timeoutMs = this.timeoutMs, signal } = options
     return this.#queue.wait({ name: 'get', timeoutMs, signal }, (calledAtMs) =>
-      this.#reads.read(key, options, this.context.lastRevision(), calledAtMs),
+      this.#reads.read(key, options, this.context.store.lastRevision, calledAtMs),
     )
   }
 
@@ -189,7 +189,7 @@ export class ClientCore implements CallHost {
     const { clock } = this.context
     const deadlineMs = clock.now() + (options.timeoutMs ?? this.timeoutMs)
     const written = await this.#enqueueWrite(command, options)
-    if (written.result.kind !== 'refused' || written.result.reason !== 'too-many-sessions') return written
+    if (!isRejection(written.result, 'too-many-sessions')) return written
     const timeoutMs = Math.max(1, Math.floor(deadlineMs - clock.now()))
     return this.writeWithoutSession(command, { ...options, timeoutMs, kind: 'write' })
   }
@@ -208,7 +208,7 @@ export class ClientCore implements CallHost {
    */
   answer(name: string, { result, attempts }: WriteOutcome): AcceptedResult {
     const first = result.kind === 'replayed' ? result.result : result
-    this.context.onRevision(first.revision)
+    this.context.store.observeRevision(first.revision)
     if (first.kind === 'replayed') throw unexpectedResultError(name, first)
     if (first.kind === 'precondition-failed') throw preconditionError(name, first.currentRevision, attempts)
     if (first.kind === 'refused') throw rejectionError(name, first.reason, attempts)

@@ -9,6 +9,8 @@ import { Endpoints } from './network/endpoints.ts'
 import { DEFAULTS } from './values/options.ts'
 import type { ClientOptions } from './values/options.ts'
 import { SessionWriter } from './batches/session-writer.ts'
+import { RespondingStore } from './network/store-tracking.ts'
+import type { ExpectedStore } from './network/store-tracking.ts'
 import { withToken } from './network/token.ts'
 import { SYSTEM_CLOCK } from './network/transport.ts'
 import type { ClientClock, Transport } from './network/transport.ts'
@@ -23,25 +25,31 @@ export interface ClientPorts {
   readonly processName?: string
 }
 
+/** Kept outside of `ClientPorts`, which is public. */
+const EXPECTED_STORES = new WeakMap<ClientPorts, ExpectedStore>()
+
+/** Marks `ports` as those of a client that was opened for `store`. */
+export function expecting(ports: ClientPorts, store: ExpectedStore | undefined): ClientPorts {
+  if (store !== undefined) EXPECTED_STORES.set(ports, store)
+  return ports
+}
+
 /** Creates the core for `client`. */
 export function openCore(options: ClientOptions, given: ClientPorts, client: object): ClientCore {
   const urls = parseEndpoints(options.endpoints)
   const ports = given.transport === undefined ? { ...memoryPorts(urls, client), ...given } : given
   const prng = ports.prng ?? new Prng(randomSeed())
   const clock = ports.clock ?? SYSTEM_CLOCK
-  let lastRevision = 0
+  const expected = EXPECTED_STORES.get(given)
   const context = {
-    transport: withToken(ports.transport ?? new LazyTransport(options.tls), options),
+    transport: withToken(ports.transport ?? new LazyTransport(options.tls, expected), options),
     clock,
     prng: prng.fork('pauses'),
     endpoints: new Endpoints(urls, prng.fork('endpoints'), () => clock.now()),
     readFrom: options.readFrom ?? DEFAULTS.readFrom,
     processName: ports.processName ?? processName(),
     abortListeners: new AbortListeners(),
-    onRevision: (revision: number) => {
-      if (revision > lastRevision) lastRevision = revision
-    },
-    lastRevision: () => lastRevision,
+    store: new RespondingStore(expected?.identity),
   }
   const core = new ClientCore(context, prng.fork('ids'), {
     timeoutMs: options.timeoutMs ?? DEFAULTS.timeoutMs,

@@ -264,6 +264,11 @@ export interface NodeInfo {
   readonly leaderName: string | undefined
   /** No leader is known, or none has confirmed for a few seconds that this node's state is current. */
   readonly lacksLeader: boolean
+  /**
+   * The name of the store, and after a space its id, which changes when the store is restored or created again. The id
+   * of `main` is its `life`, and is omitted while that is null.
+   */
+  readonly store?: string | undefined
 }
 
 type Done<T> = (outcome: T | QuorateError) => void

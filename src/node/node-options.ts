@@ -53,6 +53,8 @@ export interface JoinedOptions {
 export interface NodeOptions {
   /** The name of the store, unless it is `main`. */
   readonly store?: string | undefined
+  /** The id of that store in the catalog. */
+  readonly storeId?: string | undefined
   readonly clusterId: string
   readonly self: MemberInfo
   /** The known members, including this node: the initial members, or those persisted by the previous run. */

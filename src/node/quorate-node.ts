@@ -1,6 +1,7 @@
 // A node connects the driver, the services, the peer request handlers and the facade that the front ends use. It owns
 // no sockets or files, and reaches them only through ports.
 import type { AuthMode } from '../api/auth.ts'
+import { MAIN_STORE } from '../api/stores.ts'
 import type { ClientCommand, LeaseId, LockCommand, LockKind } from '../api/commands.ts'
 import type { CommandResult } from '../api/command-results.ts'
 import { QuorateError } from '../api/errors.ts'
@@ -166,7 +167,9 @@ export class QuorateNode implements facade.NodeFacade {
     const { name } = this.#options.self
     const { term, leaderId } = this.#driver.raft
     const lacksLeader = leaderId === undefined || this.#services.reads.isUnconfirmed
-    return { name, revision, clusterVersion, term, leaderName: this.#leaderName, lacksLeader }
+    const { store: storeName = MAIN_STORE, storeId = this.#roster.configuration.membership?.life } = this.#options
+    const store = storeId === undefined ? storeName : `${storeName} ${storeId}`
+    return { name, revision, clusterVersion, term, leaderName: this.#leaderName, lacksLeader, store }
   }
 
   /** Returns a view of the node that enforces this client's permissions. Call it once per request. */

@@ -132,7 +132,7 @@ async function start(
   const target = await findJoinTarget(config, logger, NETWORK)
   const directory = await openDirectory(config, target, logger)
   closers.push(() => directory.close())
-  const identity = { ...identityOf(config, directory), store: store?.name }
+  const identity = { ...identityOf(config, directory), store: store?.name, storeId: store && config.clusterToken }
   const { states, log, amnesia } = await openStorage(config, directory, logger, closers)
   const { incarnations: registry, starts, diskSpace } = directory
   const hello = peerHelloOf(identity.self, identity.boot, identity.url, directory)
@@ -306,7 +306,7 @@ async function openStorage(config: NodeConfig, directory: DataDirectory, logger:
 
 type Identity = Pick<
   NodeOptions,
-  'clusterId' | 'self' | 'members' | 'boot' | 'url' | 'joined' | 'lostClusters' | 'replication' | 'store'
+  'clusterId' | 'self' | 'members' | 'boot' | 'url' | 'joined' | 'lostClusters' | 'replication' | 'store' | 'storeId'
 > & {
   readonly foundedVersion: number
 }

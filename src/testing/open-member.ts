@@ -29,6 +29,7 @@ import { ProcessClock } from './memory-member.ts'
 import type { MemberDisk } from './memory-member.ts'
 import type { MemoryNetwork } from './memory-network.ts'
 import { openMemoryRaftLog } from './memory-raft-log.ts'
+import { testStoreId } from './test-stores.ts'
 import { openSimulatedNode } from './open-node.ts'
 
 const MiB = 1024 * 1024
@@ -89,6 +90,7 @@ export async function openMember(options: OpenMemberOptions): Promise<MemberProc
       boot,
       url,
       store: options.store?.name,
+      storeId: options.store && testStoreId(options.store),
       version: VERSION,
       pid: process.pid,
       // Cluster time must follow the clock even when a test advances it by hours.

@@ -25,11 +25,13 @@ export function storeNames(
   return shards === undefined ? [name] : Array.from({ length: count }, (_, index) => shardName(name, index))
 }
 
+export const testStoreId = ({ offset }: Pick<StoreRow, 'offset'>): string => offset.toString(16).padStart(16, '0')
+
 export async function registerStores(
   main: MainStore,
   stores: readonly Pick<StoreRow, 'name' | 'offset' | 'machines' | 'shards'>[],
 ): Promise<void> {
   const state = { version: 0, owner: main.local.owner, phase: 'running', isOpen: true, bootstrap: null } as const
-  const rows = stores.map((store) => ({ ...store, ...state, id: store.offset.toString(16).padStart(16, '0') }))
+  const rows = stores.map((store) => ({ ...store, ...state, id: testStoreId(store) }))
   await main.update(main.node, TIMEOUT_MS, () => rows)
 }

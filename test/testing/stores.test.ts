@@ -1,6 +1,6 @@
 // Additional stores and shards in a test cluster: separate data and faults, on one clock.
 import { expect, test } from 'vitest'
-import { Client } from '../../src/client/index.ts'
+import { Client, op } from '../../src/client/index.ts'
 import { testCluster } from '../../src/testing/index.ts'
 
 test.each([1, 3, 5])('client.store and client.shards reach separate stores on %i nodes', async (nodes) => {
@@ -64,4 +64,46 @@ test('rejects invalid and duplicate stores, and closes stores with the cluster',
   await expect(cluster.createShards('more', 32)).rejects.toThrow(/at most 32/)
   await cluster.close()
   expect(() => shard.client()).toThrow(/closed/)
+})
+
+test('every write rejects a lock, a leadership or a lease of another store', async () => {
+  await using cluster = await testCluster({ nodes: 1 })
+  const store = await cluster.createStore('orders')
+  const client = cluster.client()
+  const fences = [await client.lock('job'), await client.election('boss').campaign('')]
+  const lease = await client.lease({ ttlMs: 60_000 })
+  // The same names have the same tokens in this store.
+  const own = [await store.client().lock('job'), await store.client().election('boss').campaign('')]
+  expect(own.map(({ token }) => token)).toEqual(fences.map(({ token }) => token))
+  const fenced = [
+    (to, fence) => to.put('k', '1', { fence }),
+    (to, fence) => to.putJson('k', 1, { fence }),
+    (to, fence) => to.add('k', 1, { fence }),
+    (to, fence) => to.append('k', '1', { fence }),
+    (to, fence) => to.txn().then(op.put('k', '1')).commit({ fence }),
+    (to, fence) => to.transaction((one) => one.put('k', '1'), { fence }),
+    (to, fence) => to.delete('k', { fence }),
+    (to, fence) => to.deleteRange({ prefix: 'k', fence }),
+  ]
+  const leased = [
+    (to) => to.put('k', '1', { lease }),
+    (to) => {
+      const inner = to.txn().then(op.put('k', '1', { lease }))
+      return to.txn().then(inner.nested()).commit()
+    },
+    (to) => to.transaction((one) => one.put('k', '1', { lease })),
+  ]
+  const message = expect.stringContaining('belongs to the store main and is not valid in the store orders')
+  const clients = [() => client.store('orders'), () => store.client(), () => store.client({ sessions: false })]
+  for (const open of clients) {
+    for (const write of fenced) {
+      for (const fence of fences)
+        await expect(write(await open(), fence)).rejects.toMatchObject({ code: 'PRECONDITION_FAILED', message })
+      await write(await open(), own[0])
+      await write(await open(), { name: 'job', token: fences[0].token })
+    }
+    for (const write of leased)
+      await expect(write(await open())).rejects.toMatchObject({ code: 'LEASE_NOT_FOUND', message })
+  }
+  for (const write of leased) await write(cluster.client())
 })

@@ -34,11 +34,11 @@ async function run({ io, shards }: CommandContext, options: RescueOptions): Prom
     const secret = readSecret(options.peerSecretFile)
     const token = newToken()
     const { tokenId: id, hash } = credentialsOf(token)
-    const register = ({ offset }: SelectedStore): Promise<void> =>
+    const register = ({ offset, expected }: SelectedStore): Promise<void> =>
       registerAdminToken(
         options.peer.split(',').map((peer) => peerOf(peer, offset)),
         secret,
-        hash,
+        { rescue: hash, ...(expected && { storeId: expected.identity.id! }) },
       )
     await issueToken(
       io,
@@ -71,15 +71,19 @@ function readSecret(file: string): string {
 }
 
 /** Tries the peers in order, because only the machines that host a store listen on its peer port. */
-async function registerAdminToken(peers: readonly string[], secret: string, hash: string): Promise<void> {
-  const request = { name: 'rescue', rescue: hash, createdAtMs: String(Date.now()) }
+async function registerAdminToken(
+  peers: readonly string[],
+  secret: string,
+  fields: Readonly<Record<string, string>>,
+): Promise<void> {
+  const request = { name: 'rescue', ...fields, createdAtMs: String(Date.now()) }
   try {
     const response = await discoverAsUnregistered(handshakeOptions(secret), peers[0]!, request, TIMEOUT_MS)
     const rejection = (response as { readonly detail?: unknown }).detail
     if (typeof rejection === 'string') throw new Error(rejection)
   } catch (error) {
     if (!(error instanceof NoResponseError) || peers.length === 1) throw error
-    await registerAdminToken(peers.slice(1), secret, hash)
+    await registerAdminToken(peers.slice(1), secret, fields)
   }
 }
 

@@ -21,7 +21,7 @@ export function backUpToken(file: number, { id, token }: NewToken): string | und
 
 /** Writes a backed-up token to stdout if the cluster still accepts it, and returns the path of that backup. */
 export async function restoreToken(
-  { io, endpoints }: CommandContext,
+  { io, endpoints, expected }: CommandContext,
   file: number,
   options: CommonOptions,
 ): Promise<string | undefined> {
@@ -31,7 +31,7 @@ export async function restoreToken(
   const isCopy = (name: string): boolean => name.startsWith(`${basename(path)}.`) && name.endsWith('~')
   for (const name of readdirSync(directory).filter(isCopy)) {
     const tokenFile = join(directory, name)
-    const client = openClient({ ...options, tokenFile }, { endpoints, sessions: false })
+    const client = openClient({ ...options, tokenFile }, { endpoints, expected, sessions: false })
     const { account, tokenId: id } = await client.auth.self()
     await client.close()
     if (account === '') continue

@@ -24,11 +24,13 @@ interface Readiness {
   readonly report: unknown
   /** The name of the node that responded. */
   readonly node?: string | undefined
+  /** Its Quorate-Store header. */
+  readonly store?: string | undefined
   /** How far the node's clock is ahead of the local clock, accurate to about a second. */
   readonly aheadMs?: number
 }
 
-type StoreOffset = Pick<StoreLocation, 'name' | 'offset'>
+type StoreOffset = Pick<StoreLocation, 'name' | 'id' | 'offset'>
 
 /**
  * Checks the node and the stores that its machine hosts. Stores on other machines do not count, so that their failures
@@ -43,11 +45,13 @@ export async function checkStatus(io: DataIo, options: CommonOptions): Promise<v
   const document = (first.report ?? {}) as { stores?: StoreOffset[]; shards?: StoreOffset[] }
   const hosted = store === MAIN_STORE ? [] : (document.stores ?? [])
   const stores = isOneStore ? (document.shards ?? [document as StoreOffset]) : hosted
-  const check = async ({ name, offset }: StoreOffset): Promise<readonly string[]> => {
+  const check = async ({ name, id, offset }: StoreOffset): Promise<readonly string[]> => {
     const leftMs = Math.max(1, Math.round(deadlineMs - performance.now()))
-    const { isReady, text, node } = await probeReadiness(withPortOffset(endpoint, offset), leftMs)
+    const { isReady, text, node, store: responder } = await probeReadiness(withPortOffset(endpoint, offset), leftMs)
     // A machine may relay a store's port until its own node listens.
     const isRelayed = !isOneStore && node !== undefined && node !== storeMemberName(name, first.node ?? '')
+    if (isOneStore && isReady && !isNodeOf({ name, id }, node, responder))
+      return [`store ${name}: its port leads to the node ${node} of another store`]
     return isReady && !isRelayed ? [] : [`store ${name}: ${isRelayed ? 'its node has not started yet' : text}`]
   }
   const failures = first.isReady ? (await Promise.all(stores.map(check))).flat() : [first.text]
@@ -59,6 +63,10 @@ export async function checkStatus(io: DataIo, options: CommonOptions): Promise<v
   else await write(io.stderr, `error: ${endpoint} is not ready: ${printable(error)}\n`)
   io.exitWith(isReady ? EXIT.ok : EXIT.unavailable)
 }
+
+/** Nodes of 0.4.0 reveal only the name of their store, as a prefix of their own. */
+const isNodeOf = ({ name, id }: Pick<StoreOffset, 'name' | 'id'>, node = '', store?: string): boolean =>
+  store === undefined ? node.startsWith(storeMemberName(name, '')) : store === `${name} ${id}`
 
 /** Looks up a store. The result is ready if the store exists, and its report is the store's location. */
 const locate = (endpoint: string, store: string, timeoutMs: number): Promise<Readiness> =>
@@ -92,8 +100,9 @@ function probe(url: string, timeoutMs: number, read: typeof readinessOf): Promis
       response.on('error', fail)
       const aheadMs = Date.parse(response.headers.date ?? '') + HALF_SECOND_MS - Date.now()
       const node = response.headers['quorate-node']?.toString()
+      const store = response.headers['quorate-store']?.toString()
       response.on('end', () =>
-        resolve({ ...read(response.statusCode ?? 0, body), node, ...(!Number.isNaN(aheadMs) && { aheadMs }) }),
+        resolve({ ...read(response.statusCode ?? 0, body), node, store, ...(!Number.isNaN(aheadMs) && { aheadMs }) }),
       )
     })
     pending.on('error', fail)

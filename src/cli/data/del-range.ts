@@ -39,13 +39,13 @@ export async function delRange(context: CommandContext, options: DelCommandOptio
 }
 
 async function deleteInBatches(context: CommandContext, options: DelCommandOptions): Promise<number> {
-  const { io, endpoints, signal } = context
+  const { io, endpoints, expected, signal } = context
   const { fence, note } = options
   if (options.json !== true) await write(io.stderr, 'too many keys for one revision; deleting them in batches\n')
   const { from, to } = rangeOf(boundsOf(options))
   const end = to === undefined ? undefined : keyToBytes(to)
   // A session allows each write to be retried until its outcome is known.
-  const client = openClient(options, { endpoints, sessions: true })
+  const client = openClient(options, { endpoints, expected, sessions: true })
   let start: Uint8Array | undefined = keyToBytes(from)
   let [deleted, parts, revision] = [0, 0, 0]
   try {

@@ -5,7 +5,7 @@ import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { CommandFailure, EXIT, printable, writeJson } from '../shared/output.ts'
-import { argumentBytes, isMain, openClient, runCommand } from '../shared/run-command.ts'
+import { argumentBytes, isMain, withMain, runCommand } from '../shared/run-command.ts'
 import type { CommandContext } from '../shared/run-command.ts'
 
 export interface PurgeCommandOptions extends CommonOptions {
@@ -57,9 +57,8 @@ async function findCopies(
   signal: AbortSignal,
 ): Promise<{ readonly previousCopies: readonly PreviousCopy[]; readonly notes: readonly string[] }> {
   if (isMain(options)) return { previousCopies: own, notes: own.map(copyWarning) }
-  const main = openClient(options, { endpoints: options.endpoints, sessions: false, isAnonymous: true })
   try {
-    const { previousCopies: all = [] } = await main.purgeStatus({ signal })
+    const { previousCopies: all = [] } = await withMain(options, (main) => main.purgeStatus({ signal }))
     const others = all
       .filter(({ store }) => store === null || store === options.store)
       .filter(({ machine, path }) => !own.some((copy) => copy.machine === machine && copy.path === path))
@@ -70,8 +69,6 @@ async function findCopies(
     if (!(error instanceof ClientError)) throw error
     const unchecked = `machines that no longer host ${options.store} were not checked for copies of it (${error.code}): run quorate purge --status --store main as an administrator of main`
     return { previousCopies: own, notes: [...own.map(copyWarning), unchecked] }
-  } finally {
-    await main.close()
   }
 }
 

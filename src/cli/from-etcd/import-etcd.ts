@@ -41,8 +41,8 @@ export const importFromEtcd = (io: DataIo, options: EtcdImportOptions): Promise<
   runCommand(
     io,
     options,
-    async ({ endpoints, signal }) => {
-      const client = openClient(options, { endpoints, sessions: true })
+    async ({ endpoints, expected, signal }) => {
+      const client = openClient(options, { endpoints, expected, sessions: true })
       const timeoutMs = options.timeout ?? TRANSFER_TIMEOUT_MS
       const config = connectionConfigOf(options, timeoutMs, options.timeout !== undefined)
       const mapping = { ...(prefixOf(options) ?? ALL), copiesLeased: options.leaseTtl !== undefined }

@@ -26,7 +26,7 @@ export interface ImportOptions extends KeyOptions, NoteCommandOptions {
 }
 
 export const importFile = (io: DataIo, file: string, options: ImportOptions): Promise<void> =>
-  runCommand(io, options, async ({ endpoints, signal }) => {
+  runCommand(io, options, async ({ endpoints, expected, signal }) => {
     const rules: WriteRules = {
       ifAbsent: options.ifAbsent === true,
       isDryRun: options.dryRun === true,
@@ -38,7 +38,7 @@ export const importFile = (io: DataIo, file: string, options: ImportOptions): Pr
     }
     const source = new ImportSource(io, file, signal)
     // A session allows each write to be retried until its outcome is known.
-    const client = openClient(options, { endpoints, sessions: true })
+    const client = openClient(options, { endpoints, expected, sessions: true })
     const writer = new ImportWriter(client, rules)
     try {
       const total = await source.check(options.incomplete === true)

@@ -1,6 +1,9 @@
 // `quorate lock` and `quorate elect`: holds a lock or leadership while a command runs, or until Ctrl-C.
+import { issuerOf } from '../../client/values/store-identity.ts'
 import type { CallOptions, Leader } from '../../client/index.ts'
 import { ClientError } from '../../client/index.ts'
+import { formatStoreIdentity } from '../../client/values/store-identity.ts'
+import type { StoreIdentity } from '../../client/values/store-identity.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import type { ElectCommandOptions, LockCommandOptions } from '../shared/data-options.ts'
@@ -34,6 +37,7 @@ interface HeldLock {
   readonly words: readonly string[]
   readonly options: LockCommandOptions
   readonly token: number
+  readonly store: StoreIdentity | undefined
   /** Aborted when the lock or leadership is lost. */
   readonly lost: AbortSignal
   readonly release: (options: CallOptions) => Promise<void>
@@ -57,11 +61,12 @@ export const lock = (io: DataIo, name: string, words: readonly string[], options
         words,
         options,
         token: held.token,
+        store: issuerOf(held),
         lost: held.signal,
         release: giveBack,
       })
     },
-    { stopSignals: STOP_SIGNALS },
+    { stopSignals: STOP_SIGNALS, sessions: true },
   )
 
 export function elect(io: DataIo, name: string, words: readonly string[], options: ElectCommandOptions): Promise<void> {
@@ -82,11 +87,12 @@ export function elect(io: DataIo, name: string, words: readonly string[], option
         words,
         options,
         token: leadership.token,
+        store: issuerOf(leadership),
         lost: leadership.signal,
         release: giveBack,
       })
     },
-    { stopSignals: STOP_SIGNALS },
+    { stopSignals: STOP_SIGNALS, sessions: true },
   )
 }
 
@@ -146,8 +152,8 @@ async function hold(context: CommandContext, held: HeldLock): Promise<number> {
   }
 }
 
-function environmentOf({ what, name, token }: HeldLock): Readonly<Record<string, string>> {
-  const fence = { QUORATE_FENCE: `${name}:${token}` }
+function environmentOf({ what, name, token, store }: HeldLock): Readonly<Record<string, string>> {
+  const fence = { QUORATE_FENCE: `${name}:${token}`, QUORATE_FENCE_STORE: store ? formatStoreIdentity(store) : '' }
   if (what === 'lock') return { QUORATE_LOCK_TOKEN: `${token}`, ...fence }
   // Scripts that run an election inside `quorate lock` rely on the fence of that lock.
   const isUnderLock = process.env['QUORATE_LOCK_TOKEN'] !== undefined

@@ -30,14 +30,14 @@ export const mapReduce = (
   runCommand(
     io,
     options,
-    async ({ endpoints, signal }) => {
+    async ({ endpoints, expected, signal }) => {
       const directory = process.cwd()
       const { reducers, attempts, splitSize: splitBytes, tasks, workers, encoding } = options
       const slots = tasks ?? workers ?? availableParallelism()
       const local = localOptionsOf(options)
       const files = await findInputs(directory, inputs)
       const [modulePath, out] = await Promise.all([sharedPath(directory, module), sharedPath(directory, options.out)])
-      const client = openClient(options, { endpoints, sessions: true })
+      const client = openClient(options, { endpoints, expected, sessions: true })
       const stop = new AbortController()
       try {
         const pool = await openPool(client, directory)

@@ -15,10 +15,10 @@ export const worker = (io: DataIo, options: WorkerOptions): Promise<void> =>
   runCommand(
     io,
     options,
-    async ({ endpoints, signal }) => {
+    async ({ endpoints, expected, signal }) => {
       const slots = options.tasks ?? options.workers ?? availableParallelism()
       const local = localOptionsOf(options)
-      const client = openClient(options, { endpoints, sessions: true })
+      const client = openClient(options, { endpoints, expected, sessions: true })
       try {
         const pool = await openPool(client, process.cwd())
         const member = await joinPool(pool, { slots, local }, signal)

@@ -5,7 +5,9 @@ import { WIRE_LIMITS } from '../../api/limits.ts'
 import { MEMBER_NAME } from '../../api/json/members.ts'
 import { STORE_OR_SHARD_NAME } from '../../api/stores.ts'
 import { ClientError } from '../../client/values/client-error.ts'
+import { setIssuer } from '../../client/values/store-identity.ts'
 import type { FenceOption } from '../../client/index.ts'
+import { parseStoreIdentity } from '../../client/values/store-identity.ts'
 import { parseEndpoints } from '../../client/network/endpoint-address.ts'
 import { parseDuration, parseNumber, parseSize } from '../../server/config/units.ts'
 import type { ParsedQuantity } from '../../server/config/units.ts'
@@ -214,11 +216,16 @@ export function keysOf(
 /** Converts an option name to its flag: `ifRevision` becomes `--if-revision`. */
 export const flagOf = (name: string): string => `--${name.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`
 
-/** Splits at the last colon, because the lock name may contain colons. */
+/**
+ * Splits at the last colon, because the lock name may contain colons. The fence that `quorate lock` has passed on is
+ * valid only in the store of that lock.
+ */
 function fence(text: string): FenceOption {
   const at = text.lastIndexOf(':')
   if (at < 1) throw new InvalidArgumentError('It must have the form LOCK:TOKEN, such as deploy:17.')
-  return { name: text.slice(0, at), token: wholeNumber(text.slice(at + 1)) }
+  const { QUORATE_FENCE: inherited, QUORATE_FENCE_STORE: store = '' } = process.env
+  const issuer = text === inherited && store !== '' ? parseStoreIdentity(store) : undefined
+  return setIssuer({ name: text.slice(0, at), token: wholeNumber(text.slice(at + 1)) }, issuer)
 }
 
 /** Installs the path parser on every option that takes a file or directory. */

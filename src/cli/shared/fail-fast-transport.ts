@@ -1,6 +1,7 @@
 // A transport that fails immediately if no endpoint accepts connections. Applications retry until their timeout,
 // because the nodes may be restarting. For an interactive command, the more likely cause is that no node is running.
 import { ResponseError } from '../../client/network/responses.ts'
+import { WrongStoreError } from '../../client/network/store-tracking.ts'
 import { TransportError } from '../../client/network/transport.ts'
 import type { Transport, TransportRequest, TransportResponse, TransportStream } from '../../client/network/transport.ts'
 import { tlsAdvice } from '../../client/network/tls-advice.ts'
@@ -57,8 +58,8 @@ export class FailFastTransport implements Transport {
 }
 
 /**
- * Whether the port is closed, the host is unknown, or the certificate is untrusted. A host with several addresses fails
- * with an AggregateError.
+ * Whether the port is closed, the host is unknown, the certificate is untrusted, or another store responds. A host
+ * with several addresses fails with an AggregateError.
  */
 const isConnectFailure = (error: unknown): error is TransportError =>
   error instanceof TransportError && error.kind === 'not-sent' && causesOf(error.cause).every(isPermanentCause)
@@ -67,5 +68,10 @@ const causesOf = (cause: unknown): readonly unknown[] => (cause instanceof Aggre
 
 function isPermanentCause(cause: unknown): boolean {
   const { code } = (cause ?? {}) as { readonly code?: unknown }
-  return code === 'ECONNREFUSED' || code === 'ENOTFOUND' || tlsAdvice(cause) !== undefined
+  return (
+    cause instanceof WrongStoreError ||
+    code === 'ECONNREFUSED' ||
+    code === 'ENOTFOUND' ||
+    tlsAdvice(cause) !== undefined
+  )
 }

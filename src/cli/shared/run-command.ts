@@ -3,10 +3,12 @@ import { hostname, userInfo } from 'node:os'
 import { ANNOTATION_LIMITS } from '../../api/change-metadata.ts'
 import { MAIN_STORE } from '../../api/stores.ts'
 import { locationsOf } from '../../client/features/client-stores.ts'
+import { expectedStore } from '../../client/features/store-endpoints.ts'
 import { Client, ClientError } from '../../client/index.ts'
 import type { ClientOptions, RangeOptions, StoreLocation } from '../../client/index.ts'
-import { withPortOffset } from '../../client/network/endpoint-address.ts'
+import type { ExpectedStore } from '../../client/network/store-tracking.ts'
 import { UndiciTransport } from '../../client/network/undici-transport.ts'
+import { expecting } from '../../client/open-core.ts'
 import { fromBase64url } from '../../lib/bytes.ts'
 import { unauthenticated } from '../../node/errors.ts'
 import { OutputError, write } from './data-io.ts'
@@ -23,9 +25,11 @@ export interface SelectedStore extends Pick<StoreLocation, 'name' | 'offset'> {
   readonly client: Client
   /** The store's URLs on the machines in --endpoints. */
   readonly endpoints: readonly string[]
+  /** Verifies the servers at those URLs. Undefined for `main`, whose URLs the user has given. */
+  readonly expected: ExpectedStore | undefined
 }
 
-export interface CommandContext extends Pick<SelectedStore, 'client' | 'endpoints'> {
+export interface CommandContext extends Pick<SelectedStore, 'client' | 'endpoints' | 'expected'> {
   /** Has several entries only with `acceptsShards`. `client` and `endpoints` are those of the first. */
   readonly shards: readonly SelectedStore[]
   readonly io: DataIo
@@ -44,6 +48,8 @@ export interface CommandBehavior {
   readonly hints?: Hints
   /** --store may name a sharded store, not only one of its shards. */
   readonly acceptsShards?: boolean
+  /** The client uses a session; see {@link openClient}. */
+  readonly sessions?: boolean
 }
 
 const STORE_HEALTH = 'quorate store list shows the port and the health of the store'
@@ -61,8 +67,9 @@ export async function runCommand(
   io: DataIo,
   options: CommonOptions,
   command: (context: CommandContext) => Promise<number>,
-  { stopSignals: endsAt = ['SIGINT'], isStreaming: isEndless = false, hints, acceptsShards }: CommandBehavior = {},
+  behavior: CommandBehavior = {},
 ): Promise<void> {
+  const { stopSignals: endsAt = ['SIGINT'], isStreaming: isEndless = false, hints, acceptsShards } = behavior
   const controller = new AbortController()
   const unlisten = io.onSignals(endsAt, (signal) => {
     if (controller.signal.aborted) return
@@ -77,17 +84,15 @@ export async function runCommand(
     const stores = await locateStore(options, controller.signal)
     if (stores[0]!.name !== (options.store ?? MAIN_STORE) && acceptsShards !== true)
       throw needsOneShard(options, stores)
-    for (const { name, offset } of stores) {
-      const endpoints = options.endpoints.map((url) => withPortOffset(url, offset))
-      shards.push({ name, offset, endpoints, client: openClient(options, { endpoints, sessions: false }) })
-    }
-    const { client, endpoints } = shards[0]!
+    for (const store of stores)
+      shards.push({ ...store, client: openClient(options, { ...store, sessions: behavior.sessions ?? false }) })
+    const { client, endpoints, expected } = shards[0]!
     const onProblem = ({ message }: Error): Promise<unknown> =>
       write(
         io.stderr,
         options.json === true ? `${JSON.stringify({ warning: message })}\n` : `warning: ${printable(message)}\n`,
       )
-    exitCode = await command({ client, endpoints, shards, io, signal: controller.signal, onProblem })
+    exitCode = await command({ client, endpoints, expected, shards, io, signal: controller.signal, onProblem })
   } catch (error) {
     const failure = error instanceof OutputError ? new CommandFailure('OUTPUT', EXIT.notApplied, error.message) : error
     if (!(failure instanceof ClientError) && !(failure instanceof CommandFailure)) throw failure
@@ -104,30 +109,45 @@ export async function runCommand(
 
 export const isMain = ({ store = MAIN_STORE }: CommonOptions): boolean => store === MAIN_STORE
 
-type StoreOffset = Pick<StoreLocation, 'name' | 'offset'>
+type LocatedStore = Omit<SelectedStore, 'client'>
 
-/** Asks `main` for the store in --store, and waits while it is bootstrapping. The store's token is not sent. */
-async function locateStore(options: CommonOptions, signal: AbortSignal): Promise<readonly StoreOffset[]> {
-  if (isMain(options)) return [{ name: MAIN_STORE, offset: 0 }]
-  const main = openClient(options, { endpoints: options.endpoints, sessions: false, isAnonymous: true })
-  try {
+/** Asks `main` for the store in --store, and waits while it is bootstrapping. */
+async function locateStore(options: CommonOptions, signal: AbortSignal): Promise<readonly LocatedStore[]> {
+  if (isMain(options)) return [{ name: MAIN_STORE, offset: 0, endpoints: options.endpoints, expected: undefined }]
+  return withMain(options, async (main) => {
     const stores = locationsOf(await main.stores.locate(options.store!, { signal }))
     for (const { name, phase } of stores) if (phase !== 'running') await main.store(name, { signal })
-    return stores
+    return stores.map((location) => {
+      const { name, offset } = location
+      const expected = expectStore(options, location)
+      return { name, offset, endpoints: expected.endpoints, expected }
+    })
+  })
+}
+
+/** Describes a store on the machines in --endpoints. */
+export const expectStore = (options: CommonOptions, location: StoreLocation): ExpectedStore =>
+  expectedStore(location, options.endpoints, () => withMain(options, (main) => main.stores.locate(location.name)))
+
+/** Runs `work` with a client of `main` that does not send the token, which is that of another store. */
+export async function withMain<T>(options: CommonOptions, work: (main: Client) => Promise<T>): Promise<T> {
+  const { endpoints } = options
+  const main = openClient(options, { endpoints, expected: undefined, sessions: false, isAnonymous: true })
+  try {
+    return await work(main)
   } finally {
     await main.close()
   }
 }
 
-const needsOneShard = ({ store }: CommonOptions, shards: readonly StoreOffset[]): CommandFailure =>
+const needsOneShard = ({ store }: CommonOptions, shards: readonly LocatedStore[]): CommandFailure =>
   new CommandFailure(
     'BAD_PARAMETER',
     EXIT.usage,
     `${store} is sharded, and this command needs one shard: use --store ${shards[0]!.name} to ${shards.at(-1)!.name}`,
   )
 
-interface ClientChoices {
-  readonly endpoints: readonly string[]
+interface ClientChoices extends Pick<SelectedStore, 'endpoints' | 'expected'> {
   readonly sessions: boolean
   readonly isAnonymous?: true
 }
@@ -139,11 +159,14 @@ interface ClientChoices {
  * With an explicit timeout, the client waits for a cluster that is starting. Otherwise it fails immediately if no
  * endpoint accepts connections.
  */
-export function openClient(options: CommonOptions, { endpoints, sessions, isAnonymous }: ClientChoices): Client {
+export function openClient(options: CommonOptions, choices: ClientChoices): Client {
+  const { endpoints, expected, sessions, isAnonymous } = choices
   const { timeout: timeoutMs, ca, cert, key, tokenFile } = options
   const tls = { ca, cert, key }
-  const ports = timeoutMs === undefined ? { transport: new FailFastTransport(endpoints, new UndiciTransport(tls)) } : {}
-  return new Client({ endpoints, timeoutMs, sessions, tls, ...(isAnonymous ? {} : identityOf(tokenFile)) }, ports)
+  const failFast = (): FailFastTransport => new FailFastTransport(endpoints, new UndiciTransport(tls, expected))
+  const ports = timeoutMs === undefined ? { transport: failFast() } : {}
+  const identity = isAnonymous ? {} : identityOf(tokenFile)
+  return new Client({ endpoints, timeoutMs, sessions, tls, ...identity }, expecting(ports, expected))
 }
 
 /**

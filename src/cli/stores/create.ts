@@ -4,13 +4,14 @@ import { locationsOf } from '../../client/features/client-stores.ts'
 import { ClientError } from '../../client/index.ts'
 import type { CreatedStore, StoreLocation } from '../../client/index.ts'
 import { withPortOffset } from '../../client/network/endpoint-address.ts'
+import type { ExpectedStore } from '../../client/network/store-tracking.ts'
 import { isEmptyFile, restrictToOwner, SecretFile } from '../auth/secret-file.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { splitNames } from '../shared/data-options.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { EXIT, writeJson } from '../shared/output.ts'
-import { openClient, runCommand } from '../shared/run-command.ts'
+import { expectStore, openClient, runCommand } from '../shared/run-command.ts'
 import type { CommandContext } from '../shared/run-command.ts'
 import { waitForStores } from './store-health.ts'
 import { awaited, HINTS, named, placementText, sameStore } from './stores.ts'
@@ -80,8 +81,8 @@ async function waitForPorts(
   stores: readonly StoreLocation[],
   options: CommonOptions,
 ): Promise<void> {
-  const failureAt = async (url: string): Promise<string | undefined> => {
-    const client = openClient(options, { endpoints: [url], sessions: false })
+  const failureAt = async (url: string, expected?: ExpectedStore): Promise<string | undefined> => {
+    const client = openClient(options, { endpoints: [url], expected, sessions: false })
     try {
       await client.version(url, { timeoutMs: PROBE_MS, signal })
       return undefined
@@ -92,13 +93,15 @@ async function waitForPorts(
       await client.close()
     }
   }
-  const ofMain = await Promise.all(endpoints.map(failureAt))
+  const ofMain = await Promise.all(endpoints.map((url) => failureAt(url)))
   const live = endpoints.filter((_, at) => ofMain[at] === undefined)
   const deadlineMs = performance.now() + PORT_WAIT_MS
-  for (const { name, offset } of stores) {
+  for (const store of stores) {
+    const { name, offset } = store
+    const expected = expectStore(options, store)
     let failures: readonly string[]
     for (;;) {
-      const results = await Promise.all(live.map((url) => failureAt(withPortOffset(url, offset))))
+      const results = await Promise.all(live.map((url) => failureAt(withPortOffset(url, offset), expected)))
       failures = results.filter((failure) => failure !== undefined)
       if (failures.length === 0 || performance.now() > deadlineMs) break
       await pause(100)

@@ -7,7 +7,12 @@ import { isObject } from '../../lib/objects.ts'
 import type { JsonObject } from '../../lib/objects.ts'
 import type { ClientCore } from '../core.ts'
 import { readDocuments, streamEnded } from '../network/attempts.ts'
+import type { ClientRequest } from '../network/requests.ts'
 import { ResponseError } from '../network/responses.ts'
+import { storeIdentityOf } from '../network/store-tracking.ts'
+import { isOtherStore } from '../values/store-identity.ts'
+import type { ResponseHeaders } from '../network/store-tracking.ts'
+import type { StoreIdentity } from '../values/store-identity.ts'
 import { hasCode } from '../network/supervisor.ts'
 import type { ErrorPolicy, Supervisor } from '../network/supervisor.ts'
 import { ClientError } from '../values/client-error.ts'
@@ -17,6 +22,7 @@ import { keyString, keyText } from '../values/keys.ts'
 import type { Key } from '../values/keys.ts'
 import type { RangeOptions } from '../values/options.ts'
 import { keyParameter, pageRequest, rangeQuery } from './listing.ts'
+import type { Page } from './listing.ts'
 
 export type WatchEvent =
   | {
@@ -62,6 +68,8 @@ export class ChangeFeed {
   /** Number of events already delivered from revision `#next`. */
   #delivered = 0
   #hasResponse = false
+  /** The store that the cursor refers to. */
+  #store: StoreIdentity | undefined
 
   constructor(core: ClientCore, supervisor: Supervisor, options: FeedOptions) {
     this.#core = core
@@ -88,7 +96,7 @@ export class ChangeFeed {
     const query = key === undefined ? rangeQuery(this.#options) : [keyParameter('key', key)]
     if (this.#next !== undefined) query.push(`revision=${this.#next}`)
     if (prev === true) query.push('prev')
-    const onHead = (): void => void (this.#hasResponse = true)
+    const onHead = (head: ResponseHeaders): void => this.#onResponse(head)
     /** The revision of this connection's last event, and the number of events received for that revision. */
     let at = { revision: -1, count: 0 }
     for await (const document of readDocuments(this.#supervisor, { path: '/v1/watch', query, isBackground, onHead })) {
@@ -124,8 +132,9 @@ export class ChangeFeed {
     const bounds = key === undefined ? { prefix, from, to } : boundsOfKey(key)
     do {
       const request = pageRequest({ ...bounds, keysOnly, cursor: position.cursor })
-      const page = await this.#core.run(request, { timeoutMs, signal })
-      this.#hasResponse = true
+      const parse: ClientRequest<[Page, ResponseHeaders]>['parse'] = (response) => [request.parse(response), response]
+      const [page, response] = await this.#core.run({ ...request, parse }, { timeoutMs, signal })
+      this.#onResponse(response)
       position.revision ??= page.revision
       position.cursor = page.cursor
       for (const entry of page.entries) {
@@ -137,6 +146,14 @@ export class ChangeFeed {
     this.#next = position.revision + 1
     yield { kind: 'sync', revision: position.revision }
     this.#supervisor.markLive()
+  }
+
+  /** The revisions of another store are unrelated, so the cursor would skip its changes without any error. */
+  #onResponse(response: ResponseHeaders): void {
+    const store = storeIdentityOf(response)
+    if (isOtherStore(store, this.#store)) throw replaced()
+    if (store?.id !== undefined) this.#store = store
+    this.#hasResponse = true
   }
 
   #isNew({ revision, count }: { revision: number; count: number }): boolean {
@@ -237,4 +254,11 @@ const compacted = ({ compactRevision }: JsonObject): ClientError =>
     'COMPACTED',
     'watch failed: the requested revision has been compacted; list the range again, then watch from the next revision',
     { outcome: 'not-applied', retryable: false, status: 410, details: { compactRevision } },
+  )
+
+const replaced = (): ClientError =>
+  new ClientError(
+    'COMPACTED',
+    'watch failed: the store was restored or created again, so its earlier revisions are gone; list the range again',
+    { outcome: 'not-applied', retryable: false, status: 410, details: { compactRevision: 0 } },
   )

@@ -14,6 +14,10 @@ import type { LockOptions } from './lock-queue.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
 import type { CallOptions, RecoveryOptions } from '../values/options.ts'
 import { readDocuments, streamEnded } from '../network/attempts.ts'
+import { storeIdentityOf } from '../network/store-tracking.ts'
+import { isOtherStore } from '../values/store-identity.ts'
+import type { ResponseHeaders } from '../network/store-tracking.ts'
+import type { StoreIdentity } from '../values/store-identity.ts'
 import { retryTransient, retryUntilTimeout, Supervisor } from '../network/supervisor.ts'
 
 export type CampaignOptions = LockOptions
@@ -72,10 +76,18 @@ export class Election {
     checkOptions(options, ALLOWED.observe)
     const subject = `the observer of the election ${JSON.stringify(keyText(this.name))}`
     const supervisor = new Supervisor(this.#core, { ...options, name: 'observe', subject })
-    const request = { path: pathOf({ kind: 'election', name: this.name }), query: ['watch'] }
     let last: Leader | undefined
     let hasYielded = false
     let highest = 0
+    let store: StoreIdentity | undefined
+    let isReplaced = false
+    // The tokens of a store that was created again start at 1.
+    const onHead = (head: ResponseHeaders): void => {
+      const seen = storeIdentityOf(head)
+      if (isOtherStore(seen, store)) [highest, isReplaced] = [0, true]
+      if (seen?.id !== undefined) store = seen
+    }
+    const request = { path: pathOf({ kind: 'election', name: this.name }), query: ['watch'], onHead }
     async function* attempt(): AsyncGenerator<Leader | undefined, never> {
       for await (const { event, leader } of readDocuments(supervisor, request)) {
         if (event !== 'leader') continue
@@ -83,7 +95,8 @@ export class Election {
         const next = leader === null ? undefined : leaderOf(leader)
         // After a reconnect, the new node may lag behind the previous one.
         if (next !== undefined && next.token < highest) continue
-        if (hasYielded && isSame(next, last)) continue
+        if (hasYielded && !isReplaced && isSame(next, last)) continue
+        isReplaced = false
         highest = Math.max(highest, next?.token ?? 0)
         last = next
         hasYielded = true

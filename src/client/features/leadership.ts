@@ -5,6 +5,7 @@ import { keyString } from '../values/keys.ts'
 import type { Key } from '../values/keys.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
 import type { CallOptions } from '../values/options.ts'
+import { setIssuer } from '../values/store-identity.ts'
 import { leaveQueue } from './lock.ts'
 import type { HeldLock } from './lock-queue.ts'
 
@@ -24,6 +25,7 @@ export class Leadership {
     this.name = name
     this.token = held.token
     this.#held = held
+    setIssuer(this, core.context.store.identity)
   }
 
   /**

@@ -5,6 +5,7 @@ import { hasCode, Supervisor } from '../network/supervisor.ts'
 import { ClientError, argumentError } from '../values/client-error.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
 import type { CallOptions } from '../values/options.ts'
+import { setIssuer } from '../values/store-identity.ts'
 import { grant, KEEP_ALIVE_MS_MAX, keepRenewing, newTerm, validUntilMs, whileHeld } from './lease-renewal.ts'
 import type { LeaseTerm } from './lease-renewal.ts'
 
@@ -34,6 +35,7 @@ export class Lease {
     this.#term = term
     this.id = term.id
     this.ttlMs = term.ttlMs
+    setIssuer(this, core.context.store.identity)
     const supervisor = new Supervisor(core, { name: 'keepAlive', clock: whileHeld(core.context.clock) })
     this.#supervisor = supervisor
     core.context.abortListeners.add(supervisor.signal, () => {

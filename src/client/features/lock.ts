@@ -6,6 +6,7 @@ import { decodeText } from '../values/entry.ts'
 import { isCount, valueOfJson } from '../values/json.ts'
 import { keyString, keyText } from '../values/keys.ts'
 import type { Key } from '../values/keys.ts'
+import { setIssuer } from '../values/store-identity.ts'
 import type { Lease } from './lease.ts'
 import { pathOf } from './lock-queue.ts'
 import type { HeldLock, LockIdentity } from './lock-queue.ts'
@@ -31,6 +32,7 @@ export class Lock {
     this.name = name
     this.token = held.token
     this.#lease = held.lease
+    setIssuer(this, core.context.store.identity)
   }
 
   /**

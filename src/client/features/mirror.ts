@@ -30,6 +30,14 @@ export interface MirrorChange {
 
 type Listener = (change: MirrorChange) => unknown
 
+/** A store that was created again may have the same revision with another value. */
+const isSameEntry = (a: Entry | undefined, b: Entry | undefined): boolean =>
+  a !== undefined &&
+  b !== undefined &&
+  a.revision === b.revision &&
+  a.contentType === b.contentType &&
+  Buffer.compare(a.value, b.value) === 0
+
 /** An in-memory copy of all entries under a prefix. The values are shared, so do not modify them. */
 export class Mirror implements Iterable<readonly [Key, Entry]> {
   readonly #supervisor: Supervisor
@@ -140,10 +148,9 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
             const key = keyString(event.key)
             listed?.add(key)
             const entry = event.kind === 'put' ? event.entry : undefined
-            if (entry === undefined || this.#entries.get(key)?.revision !== entry.revision)
-              this.#change(key, entry, event.key)
+            if (!isSameEntry(this.#entries.get(key), entry)) this.#change(key, entry, event.key)
           }
-          if (listed === undefined) this.#revision = Math.max(this.#revision, event.revision)
+          if (listed === undefined) this.#revision = event.revision
         },
       },
     )

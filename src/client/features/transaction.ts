@@ -14,6 +14,7 @@ import type { Key } from '../values/keys.ts'
 import { leaseIdOf, checkOptions, ALLOWED } from '../values/option-checks.ts'
 import { getRequest } from '../network/requests.ts'
 import type { CallOptions, FenceOption, Lifetime, NotedOptions } from '../values/options.ts'
+import { checkIssuers } from './issuing-store.ts'
 import { pause } from '../network/pause.ts'
 import { backoffMs } from '../network/retry-policy.ts'
 import type { TransportResponse } from '../network/transport.ts'
@@ -48,6 +49,7 @@ export class Transaction {
   /** The revision of each key when it was first read, or 0 if it did not exist. */
   readonly #read = new Map<KeyString, { readonly revision: number; readonly entry: Entry | undefined }>()
   readonly #writes = new Map<KeyString, { readonly operation: TxnOperation; readonly entry: Entry | undefined }>()
+  readonly #leases: Lifetime['lease'][] = []
   #first: Promise<Reading> | undefined
 
   constructor(core: ClientCore, options: CallOptions) {
@@ -94,6 +96,7 @@ export class Transaction {
     const counters = { revision: 0, createRevision: 0, version: 0 }
     const entry = new Entry({ key, value: operation.value, contentType, ...counters, lease: id, ttlMs })
     this.#writes.set(operation.key, { operation, entry })
+    if (lease !== undefined) this.#leases.push(lease)
   }
 
   /** Writes `JSON.stringify(value)` when the transaction commits. */
@@ -116,6 +119,8 @@ export class Transaction {
       compares.push({ range: rangeOfKey(key), operator: '=', target: 'modRevision', operand: revision })
     const success = [...this.#writes.values()].map(({ operation }) => operation)
     const { timeoutMs, signal } = this.#options
+    const checking = checkIssuers(this.#core, { timeoutMs, signal, fence }, this.#leases)
+    if (checking !== undefined) await checking
     const result = await this.#core.write(
       { op: 'txn', compares, success, failure: [], ...fenceOf(fence) },
       { name: 'transaction', timeoutMs, signal, note },

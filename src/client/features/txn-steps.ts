@@ -30,6 +30,8 @@ export interface TxnStep<R> {
   readonly operation: TxnOperation
   /** Converts the result of this operation. */
   readonly read: (result: TxnOperationResult) => R
+  /** The `lease` options of this operation and of those nested in it. */
+  readonly leases?: readonly Lifetime['lease'][]
 }
 
 export type TxnPutOptions = Lifetime & Pick<PutOptions, 'contentType' | 'prev'>
@@ -55,7 +57,8 @@ export const op = {
   /** Writes a value. */
   put(key: Key, value: string | Uint8Array, options: TxnPutOptions = {}): TxnStep<PutResult> {
     checkOptions(options, TXN_ALLOWED.put)
-    return { operation: putCommand(key, value, options), read: (result) => putResult(result, key) }
+    const leases = options.lease !== undefined && { leases: [options.lease] }
+    return { operation: putCommand(key, value, options), read: (result) => putResult(result, key), ...leases }
   },
 
   /** Deletes a key. If it does not exist, `deleted` is false. */

@@ -7,6 +7,7 @@ import { unexpectedResultError } from '../values/result-errors.ts'
 import type { ClientCore } from '../core.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
 import type { FenceOption, NotedOptions } from '../values/options.ts'
+import { checkIssuers } from './issuing-store.ts'
 import type { TxnStep } from './txn-steps.ts'
 
 export interface CommitOptions extends NotedOptions {
@@ -74,6 +75,7 @@ export class Txn<Then extends Steps = readonly [], Else extends Steps = readonly
   nested(): TxnStep<TxnOutcome<Then, Else>> {
     return {
       operation: this.#command(),
+      leases: this.#leases(),
       read: (result) => {
         if (result.kind !== 'txn') throw unexpectedResultError('txn', result)
         return this.#outcome(result)
@@ -86,9 +88,15 @@ export class Txn<Then extends Steps = readonly [], Else extends Steps = readonly
     checkOptions(options, ALLOWED.commit)
     const { timeoutMs, signal, note, fence } = options
     const command: TxnCommand = { ...this.#command(), ...fenceOf(fence) }
+    const checking = checkIssuers(this.#core, options, this.#leases())
+    if (checking !== undefined) await checking
     const result = await this.#core.write(command, { name: 'txn', timeoutMs, signal, note })
     if (result.kind !== 'txn') throw unexpectedResultError('txn', result)
     return this.#outcome(result)
+  }
+
+  #leases(): NonNullable<TxnStep<unknown>['leases']> {
+    return [...this.#then, ...this.#else].flatMap(({ leases = [] }) => leases)
   }
 
   #command(): TxnCommand {

@@ -15,6 +15,7 @@ import type {
 } from '../values/options.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
 import { unexpectedResultError } from '../values/result-errors.ts'
+import { checkIssuers } from './issuing-store.ts'
 import { addResult, deleteRangeResult, deleteResult, putResult } from './results.ts'
 import type { AddResult, DeleteRangeResult } from './results.ts'
 
@@ -25,6 +26,8 @@ export async function put(
   options: PutOptions,
 ): Promise<PutResult> {
   checkOptions(options, ALLOWED.put)
+  const checking = checkIssuers(core, options)
+  if (checking !== undefined) await checking
   if (core.sessions === undefined) return core.runWrite(putRequest(key, value, options), options)
   const { timeoutMs, signal, prev, note } = options
   const command = putCommand(key, value, options)
@@ -36,6 +39,8 @@ export async function put(
 
 export async function remove(core: ClientCore, key: Key, options: DeleteOptions): Promise<DeleteResult> {
   checkOptions(options, ALLOWED.delete)
+  const checking = checkIssuers(core, options)
+  if (checking !== undefined) await checking
   if (core.sessions === undefined) return core.runWrite(deleteRequest(key, options), options)
   const { timeoutMs, signal, note } = options
   return deleteResult(await core.write(deleteCommand(key, options), { name: 'delete', timeoutMs, signal, note }), key)
@@ -43,6 +48,8 @@ export async function remove(core: ClientCore, key: Key, options: DeleteOptions)
 
 export async function add(core: ClientCore, key: Key, by: bigint | number, options: AddOptions): Promise<AddResult> {
   checkOptions(options, ALLOWED.add)
+  const checking = checkIssuers(core, options)
+  if (checking !== undefined) await checking
   const { timeoutMs, signal, note } = options
   return addResult(await core.write(addCommand(key, by, options), { name: 'add', timeoutMs, signal, note }))
 }
@@ -54,6 +61,8 @@ export async function append(
   options: AddOptions,
 ): Promise<PutResult> {
   checkOptions(options, ALLOWED.add)
+  const checking = checkIssuers(core, options)
+  if (checking !== undefined) await checking
   const { timeoutMs, signal, note } = options
   const command = appendCommand(key, value, options)
   return putResult(await core.write(command, { name: 'append', timeoutMs, signal, note }), key)
@@ -61,6 +70,8 @@ export async function append(
 
 export async function deleteRange(core: ClientCore, options: DeleteRangeOptions): Promise<DeleteRangeResult> {
   checkOptions(options, ALLOWED.deleteRange)
+  const checking = checkIssuers(core, options)
+  if (checking !== undefined) await checking
   const { timeoutMs, signal, note } = options
   const command = deleteRangeCommand(options)
   return deleteRangeResult(await core.write(command, { name: 'deleteRange', timeoutMs, signal, note }))

@@ -13,6 +13,7 @@ import { ClientError, isRetryableClientCode } from '../values/client-error.ts'
 import type { Endpoint, Endpoints } from './endpoints.ts'
 import type { ClientRequest } from './requests.ts'
 import { decide, isEndpointDown, backoffMs } from './retry-policy.ts'
+import type { RespondingStore } from './store-tracking.ts'
 import { TransportError } from './transport.ts'
 import type { ClientClock, Transport, TransportResponse } from './transport.ts'
 
@@ -26,10 +27,7 @@ export interface CallContext {
   readonly abortListeners: AbortListeners
   /** The host name and process ID, used as the default lock owner. */
   readonly processName: string
-  /** Called with the store revision of each response. */
-  readonly onRevision: (revision: number) => void
-  /** The highest revision passed to `onRevision`. */
-  readonly lastRevision: () => number
+  readonly store: RespondingStore
 }
 
 export interface CallSettings {
@@ -290,16 +288,16 @@ export class Call<T> implements SlotHolder {
   }
 }
 
-/** Updates the node names, the leader and the last revision from the headers of a response. */
+/** Updates the node names, the leader, the store and its last revision from the headers of a response. */
 export function recordResponseHeaders(
-  context: Pick<CallContext, 'endpoints' | 'onRevision'>,
+  context: Pick<CallContext, 'endpoints' | 'store'>,
   endpoint: Endpoint,
   response: Pick<TransportResponse, 'headers'>,
 ): void {
   const seen = nodeHeaders(response)
   if (seen !== undefined) context.endpoints.observe(endpoint, seen)
-  const revision = storeRevision(response)
-  if (revision !== undefined) context.onRevision(revision)
+  context.store.observe(response)
+  context.store.observeRevision(storeRevision(response) ?? 0)
 }
 
 /**

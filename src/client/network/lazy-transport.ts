@@ -1,6 +1,7 @@
 // The default transport. It loads undici on the first request, because undici takes longer to load than the rest of the
 // client.
 import type { TlsClientOptions } from '../values/options.ts'
+import type { ExpectedStore } from './store-tracking.ts'
 import { ClientTls } from './tls.ts'
 import { TransportError } from './transport.ts'
 import type { Transport, TransportRequest, TransportResponse, TransportStream } from './transport.ts'
@@ -8,11 +9,13 @@ import type { UndiciTransport } from './undici-transport.ts'
 
 export class LazyTransport implements Transport {
   readonly #tls: ClientTls
+  readonly #store: ExpectedStore | undefined
   #loading: Promise<UndiciTransport> | undefined
   #loaded: UndiciTransport | undefined
 
   /** Throws a ClientError if the TLS options are invalid. */
-  constructor(tls: TlsClientOptions = {}) {
+  constructor(tls: TlsClientOptions = {}, store?: ExpectedStore) {
+    this.#store = store
     this.#tls = new ClientTls(tls)
   }
 
@@ -39,7 +42,7 @@ export class LazyTransport implements Transport {
 
   #load(): Promise<UndiciTransport> {
     this.#loading ??= import('./undici-transport.ts').then(
-      (module) => (this.#loaded = new module.UndiciTransport(this.#tls)),
+      (module) => (this.#loaded = new module.UndiciTransport(this.#tls, this.#store)),
     )
     return this.#loading
   }

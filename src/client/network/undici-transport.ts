@@ -11,12 +11,14 @@ import { buildConnector, errors, Pool } from 'undici'
 import type { Dispatcher } from 'undici'
 import { HostAddresses } from './host-addresses.ts'
 import type { AddressReport } from './host-addresses.ts'
+import type { ExpectedStore } from './store-tracking.ts'
 import { ClientTls } from './tls.ts'
 import type { Connect } from './tls.ts'
 import type { TlsClientOptions } from '../values/options.ts'
 import { tlsAdvice } from './tls-advice.ts'
 import { TransportError } from './transport.ts'
 import type { Cancellation, Transport, TransportRequest, TransportResponse, TransportStream } from './transport.ts'
+import { verifiedConnector } from './verified-connector.ts'
 
 const LIMITS = {
   /**
@@ -40,8 +42,11 @@ const LIMITS = {
 export class UndiciTransport implements Transport {
   readonly #allPools = new Map<string, EndpointPools>()
   readonly #tls: ClientTls
+  readonly #store: ExpectedStore | undefined
 
-  constructor(tls: TlsClientOptions | ClientTls = {}) {
+  /** With `store`, connections to any other server fail before they carry a request. */
+  constructor(tls: TlsClientOptions | ClientTls = {}, store?: ExpectedStore) {
+    this.#store = store
     this.#tls = tls instanceof ClientTls ? tls : new ClientTls(tls)
   }
 
@@ -58,7 +63,7 @@ export class UndiciTransport implements Transport {
 
   #pools(endpoint: string): EndpointPools {
     let pools = this.#allPools.get(endpoint)
-    if (pools === undefined) this.#allPools.set(endpoint, (pools = new EndpointPools(endpoint, this.#tls)))
+    if (pools === undefined) this.#allPools.set(endpoint, (pools = new EndpointPools(endpoint, this.#tls, this.#store)))
     return pools
   }
 
@@ -92,9 +97,9 @@ class EndpointPools {
   #unlimited: SocketPool | undefined
   #background: SocketPool | undefined
 
-  constructor(origin: string, tls: ClientTls) {
+  constructor(origin: string, tls: ClientTls, store: ExpectedStore | undefined) {
     const addresses = new HostAddresses(() => this.#all.forEach((pool) => pool.replaceConnections()))
-    this.#target = { origin, tls, connect: connector(tls, addresses), addresses }
+    this.#target = { origin, tls, connect: connector(tls, addresses, origin, store), addresses }
     const limits = { max: LIMITS.connectionsMax, maxResponseSize: LIMITS.responseBytesMax }
     this.batches = new SocketPool(this.#target, limits)
     this.calls = new SocketPool(this.#target, limits)
@@ -127,13 +132,19 @@ class EndpointPools {
   }
 }
 
-const connector = (tls: ClientTls, addresses: HostAddresses): Connect =>
+const connector = (
+  tls: ClientTls,
+  addresses: HostAddresses,
+  origin: string,
+  store: ExpectedStore | undefined,
+): Connect =>
   tls.connector((secureContext) => {
     const options = { timeout: LIMITS.connectMsMax, ...(secureContext && { secureContext }) }
     // The connector returns its socket, although its type omits that. The callback would not reveal the address of a
     // node that never completes the TLS handshake.
     const connect = buildConnector({ ...options, lookup: addresses.lookup }) as (...args: Parameters<Connect>) => Socket
-    return (target, callback) => addresses.follow(connect(target, callback))
+    const followed: Connect = (target, callback) => addresses.follow(connect(target, callback))
+    return store === undefined ? followed : verifiedConnector(followed, origin, store)
   })
 
 /** undici calls `ref` on a socket for each request, so `ref` has to be disabled. */

@@ -1,6 +1,7 @@
 // Handles cluster-level requests: status, leadership transfer, membership and upgrades. Any node accepts them and
 // forwards them to the leader.
 import { ERRORS, type ErrorCode, QuorateError } from '../../api/errors.ts'
+import { MAIN_STORE } from '../../api/stores.ts'
 import type { MemberRequest, MembersAnswer } from '../../api/json/members.ts'
 import type { ClusterStatus } from '../../api/json/status.ts'
 import { unreachable } from '../../lib/assert.ts'
@@ -179,6 +180,9 @@ export class ControlPlane {
         return this.#respond(() => this.#upgrade.raise(...raiseRequest(body)))
       case 'introduce': {
         const hash = optionalText(body, 'rescue')
+        const { storeId, store = MAIN_STORE } = this.#options
+        if (hash !== undefined && (optionalText(body, 'storeId') ?? storeId) !== storeId)
+          return { detail: `that peer belongs to another store or cluster (its store is ${store})` }
         if (hash !== undefined)
           return this.#respond(() => this.#rescue(hash, Number(requiredText(body, 'createdAtMs'))))
         if (optionalText(body, 'lostCluster') === this.#options.clusterId)

@@ -44,6 +44,7 @@ const OTHER_VARIABLES: ReadonlySet<string> = new Set([
   'QUORATE_HISTORIES',
   // Set by `quorate lock` and `quorate elect` for the child command.
   'QUORATE_FENCE',
+  'QUORATE_FENCE_STORE',
   'QUORATE_LOCK_TOKEN',
   'QUORATE_LEADER_TOKEN',
   'QUORATE_HOLDER',

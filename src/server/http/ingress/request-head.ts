@@ -25,6 +25,8 @@ interface HeaderFields {
 
 const HEAD_END = Buffer.from('\r\n\r\n')
 const REQUEST_LINE = /^(?:GET|HEAD|PUT|POST|DELETE) \/v1\/(?:kv(?:64)?\/[!-~]*|batch(?:\?[!-~]*)?) HTTP\/1\.1\r\n/
+/** The client of a store sends this on each new connection, which must stay on the fast path. */
+const IDENTITY_LINE = 'HEAD /version HTTP/1.1\r\n'
 const VERSION_LENGTH = ' HTTP/1.1'.length
 /** RFC 9110, section 5: a name is a token, and a value has no control characters except tabs. */
 const HEADER_LINES = /^(?:[\w!#$%&'*+.^`|~-]+:[\t\x20-\x7e\x80-\xff]*\r\n)+$/
@@ -43,7 +45,7 @@ export function parseRequestHead(bytes: Buffer, previous: RequestHead | undefine
   const length = end + HEAD_END.length
   if (end === -1 || length > HTTP_LIMITS.headerBytesMax) return undefined
   const head = bytes.toString('latin1', 0, end + 2)
-  if (!REQUEST_LINE.test(head)) return undefined
+  if (!REQUEST_LINE.test(head) && !head.startsWith(IDENTITY_LINE)) return undefined
   const lineEnd = head.indexOf('\r')
   const text = head.slice(lineEnd + 2)
   const fields = text === previous?.fields.text ? previous.fields : parseFields(text)
@@ -52,7 +54,8 @@ export function parseRequestHead(bytes: Buffer, previous: RequestHead | undefine
   // The handlers of these methods do not wait for a body.
   if (fields.bodyLength > 0 && (method === 'GET' || method === 'HEAD')) return undefined
   const target = head.slice(method.length + 1, lineEnd - VERSION_LENGTH)
-  return { method, target, route: target['/v1/'.length] === 'k' ? KEY_ROUTE : '/v1/batch', fields, length }
+  const route = target['/v1/'.length] === 'k' ? KEY_ROUTE : target === '/version' ? target : '/v1/batch'
+  return { method, target, route, fields, length }
 }
 
 /** Returns a constant, which later comparisons and lookups handle faster than a slice of the request. */

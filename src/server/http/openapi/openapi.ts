@@ -173,8 +173,8 @@ export function openApiText(release: string): string {
       version: release,
       license: { name: 'MIT', identifier: 'MIT' },
       description:
-        'A replicated key-value store. Every response has the headers Quorate-Revision, Quorate-Term, Quorate-Node and, ' +
-        'if the node knows a leader, Quorate-Leader. Every error is a problem document.',
+        'A replicated key-value store. Every response has the headers Quorate-Revision, Quorate-Term, Quorate-Node, ' +
+        'Quorate-Store and, if the node knows a leader, Quorate-Leader. Every error is a problem document.',
     },
     paths: paths(),
     components: {

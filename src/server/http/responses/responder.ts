@@ -121,6 +121,7 @@ export class Responder {
       vitals.name,
     ]
     if (vitals.leaderName !== undefined) headers.push('Quorate-Leader', vitals.leaderName)
+    if (vitals.store !== undefined) headers.push('Quorate-Store', vitals.store)
     if (this.#isDraining) headers.push('Connection', 'close')
     return headers
   }

@@ -1,0 +1,84 @@
+// Tracks which store a client talks to, and which one it is meant to talk to.
+import { MAIN_STORE } from '../../api/stores.ts'
+import { isOtherStore, parseStoreIdentity } from '../values/store-identity.ts'
+import type { StoreIdentity } from '../values/store-identity.ts'
+import { header } from './responses.ts'
+import type { TransportResponse } from './transport.ts'
+
+export type ResponseHeaders = Pick<TransportResponse, 'headers'>
+
+/** Returns undefined for a proxy, and for a node of 0.4.0 or earlier. */
+export function storeIdentityOf(response: ResponseHeaders): StoreIdentity | undefined {
+  const text = header(response, 'quorate-store')
+  return text === undefined ? undefined : parseStoreIdentity(text)
+}
+
+/** What a client has learned from responses about the store that it talks to. */
+export class RespondingStore {
+  identity: StoreIdentity | undefined
+  /** The highest revision seen in that store. */
+  lastRevision = 0
+  #header: string | undefined
+
+  constructor(identity: StoreIdentity | undefined) {
+    this.identity = identity
+  }
+
+  observe(response: ResponseHeaders): void {
+    const text = header(response, 'quorate-store')
+    if (text === undefined || text === this.#header) return
+    this.#header = text
+    const seen = parseStoreIdentity(text)
+    if (isOtherStore(seen, this.identity)) this.lastRevision = 0
+    else if (seen.id === undefined && this.identity !== undefined) return
+    this.identity = seen
+  }
+
+  observeRevision(revision: number): void {
+    if (revision > this.lastRevision) this.lastRevision = revision
+  }
+}
+
+/** The store that a client was opened for. The transport accepts only connections to its nodes. */
+export class ExpectedStore {
+  readonly endpoints: readonly string[]
+  readonly #locate: () => Promise<StoreIdentity>
+  #identity: StoreIdentity
+  #locating: Promise<StoreIdentity> | undefined
+
+  /** `locate` asks `main` which store has that name now. */
+  constructor(identity: StoreIdentity, endpoints: readonly string[], locate: () => Promise<StoreIdentity>) {
+    this.#identity = identity
+    this.endpoints = endpoints
+    this.#locate = locate
+  }
+
+  get identity(): StoreIdentity {
+    return this.#identity
+  }
+
+  /** Rejects unless the response comes from a node of the store. */
+  async check(response: ResponseHeaders): Promise<void> {
+    const { name } = this.#identity
+    const node = header(response, 'quorate-node')
+    if (node === undefined) throw new Error(`no node of the store ${name} responded there`)
+    // Nodes of 0.4.0 reveal only the name of their store, as a prefix of their own.
+    const seen =
+      storeIdentityOf(response) ?? (name === MAIN_STORE || node.startsWith(`${name}.`) ? { name } : undefined)
+    if (seen?.name !== name)
+      throw new WrongStoreError(
+        `its node ${node} belongs to ${seen?.name ?? 'another store'}, not to the store ${name}`,
+      )
+    if (!isOtherStore(seen, this.#identity)) return
+    this.#locating ??= this.#locate().finally(() => (this.#locating = undefined))
+    this.#identity = await this.#locating
+    if (isOtherStore(seen, this.#identity))
+      throw new WrongStoreError(`its node ${node} belongs to a store ${name} of another cluster, or to an earlier one`)
+  }
+}
+
+export class WrongStoreError extends Error {
+  constructor(finding: string) {
+    super(`${finding}; check where that port is forwarded`)
+  }
+}
