@@ -28,7 +28,9 @@ export function checkIssuers(
   // A restored store keeps its leases, so only the name counts for them. Their IDs are unique anyway.
   const ofLeases = (leases ?? [lease]).flatMap((one) => issuerOf(one) ?? []).map(({ name }) => ({ name }))
   const ofFence = issuerOf(fence)
-  const isUnknown = store.identity === undefined && endpoints.responses === 0
+  // A lock that is no longer renewed has not kept the client's knowledge current.
+  const isEnded = (fence as { readonly signal?: AbortSignal } | undefined)?.signal?.aborted === true
+  const isUnknown = isEnded || (store.identity === undefined && endpoints.responses === 0)
   const isSuspect = (issuer: StoreIdentity | undefined): boolean =>
     issuer !== undefined && (isUnknown || isOtherStore(issuer, store.identity))
   if (!isSuspect(ofFence) && !ofLeases.some(isSuspect)) return undefined

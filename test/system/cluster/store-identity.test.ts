@@ -99,6 +99,17 @@ test('the fence that quorate lock passes on is valid only in its store', async (
   })
 })
 
+async function follow(one) {
+  const objects = {
+    settings: await one.settings('app/', { limit: 0 }, { onProblem }),
+    mirror: one.mirror('app/', { onProblem }),
+    watch: one.watch({ key: 'app/limit', initial: true, onProblem }),
+    leaders: one.election('boss').observe({ onProblem }),
+  }
+  await Promise.all([objects.mirror.ready, objects.watch.next(), objects.watch.next(), objects.leaders.next()])
+  return { ...objects, one, ended: objects.watch.next().catch((error) => error) }
+}
+
 test('long-lived objects follow a store that is created again on the same port', async () => {
   await using client = new Client({ endpoints: urlOf(staging) })
   const { offset, port } = await staging.createStore('flags', { on: ['n1'] })
@@ -108,16 +119,6 @@ test('long-lived objects follow a store that is created again on the same port',
   for (let count = 0; count < 5; count++) await opened.put('app/old', 'x')
   const fence = await opened.lock('job')
   await opened.election('boss').campaign('old')
-  const follow = async (one) => {
-    const objects = {
-      settings: await one.settings('app/', { limit: 0 }, { onProblem }),
-      mirror: one.mirror('app/', { onProblem }),
-      watch: one.watch({ key: 'app/limit', initial: true, onProblem }),
-      leaders: one.election('boss').observe({ onProblem }),
-    }
-    await Promise.all([objects.mirror.ready, objects.watch.next(), objects.watch.next(), objects.leaders.next()])
-    return { ...objects, one, ended: objects.watch.next().catch((error) => error) }
-  }
   const followers = await Promise.all([opened, direct].map(follow))
 
   await staging.dropStore('flags')
