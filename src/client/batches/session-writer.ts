@@ -30,6 +30,8 @@ const REQUESTS_MAX = 8
 /** A sequence number for a command that is sent and retried outside of the batches. */
 export interface SequenceTicket {
   readonly dedup: DedupId
+  /** Whether the unresolved number may be holding up other writes. */
+  isBlocking(): boolean
   /** Call it once, when the command will not be sent again. */
   release(result: CommandResult | undefined): void
 }
@@ -85,6 +87,7 @@ export class SessionWriter implements Batcher<PendingWrite> {
     const sentAtMs = this.#host.context.clock.now()
     return {
       dedup: { kind: 'session', session: session.id, sequence, acknowledgedBelow: session.acknowledgedBelow },
+      isBlocking: () => !session.hasCapacity,
       release: (result) => {
         if (isRejection(result, 'session-gone')) this.opener.lost(session)
         else if (result !== undefined) session.used(sentAtMs)

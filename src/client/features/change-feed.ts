@@ -9,10 +9,8 @@ import type { ClientCore } from '../core.ts'
 import { readDocuments, streamEnded } from '../network/attempts.ts'
 import type { ClientRequest } from '../network/requests.ts'
 import { ResponseError } from '../network/responses.ts'
-import { storeIdentityOf } from '../network/store-tracking.ts'
-import { isOtherStore } from '../values/store-identity.ts'
+import { CursorStore, storeReplaced } from '../network/store-tracking.ts'
 import type { ResponseHeaders } from '../network/store-tracking.ts'
-import type { StoreIdentity } from '../values/store-identity.ts'
 import { hasCode } from '../network/supervisor.ts'
 import type { ErrorPolicy, Supervisor } from '../network/supervisor.ts'
 import { ClientError } from '../values/client-error.ts'
@@ -68,8 +66,7 @@ export class ChangeFeed {
   /** Number of events already delivered from revision `#next`. */
   #delivered = 0
   #hasResponse = false
-  /** The store that the cursor refers to. */
-  #store: StoreIdentity | undefined
+  readonly #store = new CursorStore()
 
   constructor(core: ClientCore, supervisor: Supervisor, options: FeedOptions) {
     this.#core = core
@@ -148,11 +145,8 @@ export class ChangeFeed {
     this.#supervisor.markLive()
   }
 
-  /** The revisions of another store are unrelated, so the cursor would skip its changes without any error. */
   #onResponse(response: ResponseHeaders): void {
-    const store = storeIdentityOf(response)
-    if (isOtherStore(store, this.#store)) throw replaced()
-    if (store?.id !== undefined) this.#store = store
+    if (this.#store.advance(response)) throw storeReplaced('watch')
     this.#hasResponse = true
   }
 
@@ -254,11 +248,4 @@ const compacted = ({ compactRevision }: JsonObject): ClientError =>
     'COMPACTED',
     'watch failed: the requested revision has been compacted; list the range again, then watch from the next revision',
     { outcome: 'not-applied', retryable: false, status: 410, details: { compactRevision } },
-  )
-
-const replaced = (): ClientError =>
-  new ClientError(
-    'COMPACTED',
-    'watch failed: the store was restored or created again, so its earlier revisions are gone; list the range again',
-    { outcome: 'not-applied', retryable: false, status: 410, details: { compactRevision: 0 } },
   )

@@ -14,10 +14,8 @@ import type { LockOptions } from './lock-queue.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
 import type { CallOptions, RecoveryOptions } from '../values/options.ts'
 import { readDocuments, streamEnded } from '../network/attempts.ts'
-import { storeIdentityOf } from '../network/store-tracking.ts'
-import { isOtherStore } from '../values/store-identity.ts'
+import { CursorStore } from '../network/store-tracking.ts'
 import type { ResponseHeaders } from '../network/store-tracking.ts'
-import type { StoreIdentity } from '../values/store-identity.ts'
 import { retryTransient, retryUntilTimeout, Supervisor } from '../network/supervisor.ts'
 
 export type CampaignOptions = LockOptions
@@ -79,13 +77,11 @@ export class Election {
     let last: Leader | undefined
     let hasYielded = false
     let highest = 0
-    let store: StoreIdentity | undefined
+    const store = new CursorStore()
     let isReplaced = false
     // The tokens of a store that was created again start at 1.
     const onHead = (head: ResponseHeaders): void => {
-      const seen = storeIdentityOf(head)
-      if (isOtherStore(seen, store)) [highest, isReplaced] = [0, true]
-      if (seen?.id !== undefined) store = seen
+      if (store.advance(head)) [highest, isReplaced] = [0, true]
     }
     const request = { path: pathOf({ kind: 'election', name: this.name }), query: ['watch'], onHead }
     async function* attempt(): AsyncGenerator<Leader | undefined, never> {

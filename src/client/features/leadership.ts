@@ -1,11 +1,14 @@
 // The leadership of an election, as its holder sees it.
 import type { ClientCore } from '../core.ts'
+import { hasCode } from '../network/supervisor.ts'
 import { valueBytes } from '../values/commands.ts'
 import { keyString } from '../values/keys.ts'
 import type { Key } from '../values/keys.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
 import type { CallOptions } from '../values/options.ts'
 import { setIssuer } from '../values/store-identity.ts'
+import { rejectionError } from '../values/result-errors.ts'
+import { checkIssuers } from './issuing-store.ts'
 import { leaveQueue } from './lock.ts'
 import type { HeldLock } from './lock-queue.ts'
 
@@ -41,6 +44,9 @@ export class Leadership {
     checkOptions(options, ALLOWED.call)
     const { name, token } = this
     const command = { op: 'proclaim', name: keyString(name), token, value: valueBytes(value) } as const
+    await checkIssuers(this.#core, { ...options, fence: this })?.catch((error: unknown) => {
+      throw hasCode(error, 'PRECONDITION_FAILED') ? rejectionError('proclaim', 'token-not-found', 0) : error
+    })
     await this.#core.write(command, { ...options, name: 'proclaim' })
   }
 

@@ -102,7 +102,6 @@ class LockProtocol implements QueueProtocol<number> {
 
   async join(supervisor: Supervisor, entry: WaiterEntry): Promise<number | undefined> {
     this.#ticket ??= await this.#takeTicket(supervisor)
-    if (supervisor.signal.aborted) throw supervisor.cancellation()
     const mayHaveExisted = entry.mayExist
     if (!mayHaveExisted) entry.renewedAtMs = this.#core.context.clock.now()
     let result = await this.#send(supervisor, entry)
@@ -135,6 +134,7 @@ class LockProtocol implements QueueProtocol<number> {
   }
 
   async #send(supervisor: Supervisor, entry: WaiterEntry): Promise<CommandResult> {
+    if (supervisor.signal.aborted) throw supervisor.cancellation()
     const waitMs = this.#leftMs > 0 ? WAIT_WHILE_RENEWED_MS : 0
     const dedup = this.#ticket && { dedup: this.#ticket.dedup }
     const command = { ...this.#command, lease: entry.id, ttlMs: entry.ttlMs, waitMs, ...dedup }
@@ -144,6 +144,7 @@ class LockProtocol implements QueueProtocol<number> {
     // An abort does not cancel this request. The revocation could otherwise overtake it and leave the entry behind.
     const result = await sendOnce(supervisor, request, { signal: this.#core.closed }).catch((error: unknown) => {
       if (attemptFailureOf(error)?.outcome === 'not-applied') entry.mayExist = mayHaveExisted
+      if (this.#ticket?.isBlocking() === true) this.releaseTicket(undefined)
       throw error
     })
     this.releaseTicket(result)

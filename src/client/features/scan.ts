@@ -12,6 +12,7 @@ import { keyParameter, rangeQuery } from './listing.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
 import type { ScanOptions } from '../values/options.ts'
 import { readDocuments } from '../network/attempts.ts'
+import { CursorStore, storeReplaced } from '../network/store-tracking.ts'
 import { retryUntilTimeout, Supervisor } from '../network/supervisor.ts'
 
 /** A node sends no progress events in a listing, and may have to wait for its memory budget. */
@@ -21,6 +22,7 @@ const SILENCE_MS_MAX = 16_000
 export class Scan implements AsyncIterable<Entry> {
   readonly #core: ClientCore
   readonly #options: ScanOptions
+  readonly #store = new CursorStore()
   #revision: number | undefined
   /** The last entry yielded. */
   #last: Entry | undefined
@@ -49,6 +51,7 @@ export class Scan implements AsyncIterable<Entry> {
       query: this.#query(),
       silenceMsMax: SILENCE_MS_MAX,
       onHead: (head: Parameters<typeof storeRevision>[0]) => {
+        if (this.#store.advance(head) && this.#last !== undefined) throw storeReplaced('scan')
         if (this.#last === undefined) this.#revision = this.#options.revision ?? storeRevision(head)
       },
     }

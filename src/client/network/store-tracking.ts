@@ -1,5 +1,6 @@
 // Tracks which store a client talks to, and which one it is meant to talk to.
 import { MAIN_STORE } from '../../api/stores.ts'
+import { ClientError } from '../values/client-error.ts'
 import { isOtherStore, parseStoreIdentity } from '../values/store-identity.ts'
 import type { StoreIdentity } from '../values/store-identity.ts'
 import { header } from './responses.ts'
@@ -12,6 +13,26 @@ export function storeIdentityOf(response: ResponseHeaders): StoreIdentity | unde
   const text = header(response, 'quorate-store')
   return text === undefined ? undefined : parseStoreIdentity(text)
 }
+
+/** Detects that a cursor is about to be used in another store, whose revisions and tokens are unrelated. */
+export class CursorStore {
+  #identity: StoreIdentity | undefined
+
+  /** Returns true if the response comes from another store than the earlier ones. */
+  advance(response: ResponseHeaders): boolean {
+    const seen = storeIdentityOf(response)
+    const isOther = isOtherStore(seen, this.#identity)
+    if (seen?.id !== undefined) this.#identity = seen
+    return isOther
+  }
+}
+
+export const storeReplaced = (name: string): ClientError =>
+  new ClientError(
+    'COMPACTED',
+    `${name} failed: the store was restored or created again, so its earlier revisions are gone; list the range again`,
+    { outcome: 'not-applied', retryable: false, status: 410, details: { compactRevision: 0 } },
+  )
 
 /** What a client has learned from responses about the store that it talks to. */
 export class RespondingStore {
@@ -58,10 +79,11 @@ export class ExpectedStore {
   }
 
   /** Rejects unless the response comes from a node of the store. */
-  async check(response: ResponseHeaders): Promise<void> {
+  async check(response: ResponseHeaders & { readonly status: number }): Promise<void> {
     const { name } = this.#identity
     const node = header(response, 'quorate-node')
-    if (node === undefined) throw new Error(`no node of the store ${name} responded there`)
+    if (node === undefined)
+      throw new Error(`HEAD /version returned status ${response.status}, but not from a node of the store ${name}`)
     // Nodes of 0.4.0 reveal only the name of their store, as a prefix of their own.
     const seen =
       storeIdentityOf(response) ?? (name === MAIN_STORE || node.startsWith(`${name}.`) ? { name } : undefined)

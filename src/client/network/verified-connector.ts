@@ -16,12 +16,13 @@ export function verifiedConnector(connect: Connect, origin: string, store: Expec
     try {
       const response = await exchange(socket, request)
       await store.check(response)
-      if (response.status === 200 && header(response, 'connection')?.toLowerCase() === 'close') {
-        // A proxy without keep-alive allows only one request, so the next connection has to be trusted.
+      if (response.status !== 503 && header(response, 'connection')?.toLowerCase() === 'close') {
+        // A proxy without keep-alive, or a node that requires TLS, allows one request. The next connection is trusted.
         socket.destroy()
         return connect(target, done)
       }
-      if (socket.destroyed || header(response, 'connection') === 'close') throw new Error('the node is shutting down')
+      if (socket.destroyed || header(response, 'connection') === 'close')
+        throw new Error(`the node responded with status ${response.status} and closed the connection`)
     } catch (error) {
       socket.destroy()
       return done(error as Error, null)

@@ -91,7 +91,14 @@ export class StoreAdmin implements StoreService {
     const { view, failure } = await this.#readOrLocal()
     const rows = changes.rowsNamed(view.catalog, name)
     if (rows.length === 0) throw failure ?? changes.storeNotFound(name)
-    return this.#locationOf(name, rows)
+    if (rows.every(({ owner }) => owner === view.owner)) return this.#locationOf(name, rows)
+    // Clients verify the id, and an inherited row may be older than the store that runs on its port.
+    const running = (await this.list()).stores.filter(({ nodes }) => nodes.length > 0)
+    const withRunningId = (row: StoreRow): StoreRow => ({
+      ...row,
+      id: running.find((store) => store.name === row.name && store.offset === row.offset)?.id ?? row.id,
+    })
+    return this.#locationOf(name, rows.map(withRunningId))
   }
 
   async create(

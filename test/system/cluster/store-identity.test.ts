@@ -118,14 +118,17 @@ test('long-lived objects follow a store that is created again on the same port',
   await opened.put('app/limit', '1')
   for (let count = 0; count < 5; count++) await opened.put('app/old', 'x')
   const fence = await opened.lock('job')
+  await (await opened.election('boss').campaign('first')).resign()
   await opened.election('boss').campaign('old')
   const followers = await Promise.all([opened, direct].map(follow))
 
   await staging.dropStore('flags')
   await staging.createStore('flags', { on: ['n1'], port })
   const fresh = await client.store('flags')
-  // The key has the same revision as before, and the election a lower token.
+  // The key has the same revision as before, the lock the same token, and the election a lower one.
   await fresh.put('app/limit', '7')
+  const successor = await fresh.lock('job')
+  expect(successor.token).toBe(fence.token)
   await fresh.election('boss').campaign('new')
   for (const { settings, mirror, ended, leaders, one } of followers) {
     await expect.poll(() => settings.values.limit).toBe(7)
@@ -135,4 +138,6 @@ test('long-lived objects follow a store that is created again on the same port',
     await expect.poll(async () => (await leaders.next()).value?.text()).toBe('new')
     await expect(one.put('k', 'v', { fence })).rejects.toThrow('from before it was restored or created again')
   }
+  await fence.release()
+  expect((await fresh.lockInfo('job')).holder.token).toBe(successor.token)
 })
