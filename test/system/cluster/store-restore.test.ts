@@ -163,6 +163,27 @@ it(
 )
 
 it(
+  'clients reach a surviving store that is newer than its row in a restored main',
+  async () => {
+    const cluster = await start({ nodes: 1 })
+    const n1 = cluster.machine('n1')
+    const orders = await cluster.createStore('orders', { on: ['n1'] })
+    const file = await backUp(cluster, 'main')
+    await write(cluster, orders, 'kept')
+    await restore(cluster, await backUp(cluster, 'orders'), on(n1), '--replace')
+    await killAll(cluster)
+    for (const name of await readdir(n1.dataDir))
+      if (name !== 'stores') await rm(join(n1.dataDir, name), { recursive: true })
+    await quorate('restore', file, on(n1), '--dead', 'n1')
+    await cluster.startAll()
+    await cluster.waitFor('orders', ({ health, leader }) => health === 'unregistered' && leader !== null)
+    const get = await quorate('get', 'a', '--store', 'orders', '--endpoints', n1.url, '--timeout', '30s')
+    expect(get.stdout).toBe('kept')
+  },
+  TIMEOUT_MS,
+)
+
+it(
   'a cluster that enforces accounts accepts a backup without accounts only with a new admin token',
   async () => {
     const open = await start({ nodes: 1 })
