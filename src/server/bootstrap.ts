@@ -145,7 +145,14 @@ class ClusterSearch {
 
   async #bootstrap(): Promise<undefined> {
     const { backup, clusterToken, initialCluster } = this.#config
-    if (backup !== undefined) await checkNoEarlierBackups(backup, clusterId(clusterToken, initialCluster))
+    if (backup === undefined) return
+    const id = clusterId(clusterToken, initialCluster)
+    const mark = tokenMark(clusterToken)
+    await checkNoEarlierBackups(
+      backup,
+      id,
+      (preamble) => preamble.tokenMark === mark && clusterId(clusterToken, preamble.members) === id,
+    )
   }
 
   async #probe(address: string): Promise<DiscoveryResponse | undefined> {

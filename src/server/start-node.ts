@@ -228,12 +228,13 @@ function peerPort(config: NodeConfig, self: PeerHello, { identity }: DataDirecto
 const bookOf = ({ updateMembers: remember, markRemoved }: DataDirectory): MemberStore => ({ remember, markRemoved })
 
 /** Returns undefined if scheduled backups are not configured. */
-async function backupSchedulerOf({ backup, name }: NodeConfig, node: QuorateNode, logger: PinoLogger) {
+async function backupSchedulerOf({ backup, name, clusterToken }: NodeConfig, node: QuorateNode, logger: PinoLogger) {
   if (backup === undefined) return undefined
   const closing = new AbortController()
   const onNotice = (message: string): void => logger.warn({ place: backup.to }, message)
   const archive = await openArchive({ ...backup, writer: name, signal: closing.signal, onNotice })
-  return new BackupScheduler(node, archive, backup, { release: VERSION, logger, clock: systemClock, closing })
+  const writer = { release: VERSION, tokenMark: tokenMark(clusterToken) }
+  return new BackupScheduler(node, archive, backup, { ...writer, logger, clock: systemClock, closing })
 }
 
 /**

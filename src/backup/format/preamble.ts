@@ -23,6 +23,8 @@ export interface Preamble {
   readonly life: string | null
   /** Absent in backups of `main`. Member names cannot replace it, because machine names may contain dots. */
   readonly store?: string | undefined
+  /** A fingerprint of the writer's cluster token. Only in scheduled backups, from release 0.5.0. */
+  readonly tokenMark?: string | undefined
   /** The node that wrote the backup. */
   readonly member: string
   readonly takenAtMs: number

@@ -1,5 +1,7 @@
 // Prevents the accidental bootstrap of an empty cluster. If all nodes lose their disks at once, their unchanged command
 // lines would create an empty cluster with the same id. Existing backups reveal that there was an earlier cluster.
+import { BackupError } from '../format/errors.ts'
+import type { Preamble } from '../format/preamble.ts'
 import { isComplete } from './archive.ts'
 import type { ListedBaseBackup } from './archive.ts'
 import { openArchive } from './open-archive.ts'
@@ -10,10 +12,17 @@ interface GuardOptions extends OpenArchiveOptions {
   readonly foundsEmpty: boolean
 }
 
-/** Rejects if there are backups of an earlier cluster with this id, or if the archive cannot be checked. */
-export async function checkNoEarlierBackups(config: GuardOptions, clusterId: string): Promise<void> {
+/** Whether a cluster with another id has arrived at this node's settings, by moving or through a restore. */
+type HasSameSettings = (latest: Preamble) => boolean
+
+/** Rejects if there are backups of an earlier cluster with these settings, or if the archive cannot be checked. */
+export async function checkNoEarlierBackups(
+  config: GuardOptions,
+  clusterId: string,
+  isSame: HasSameSettings,
+): Promise<void> {
   if (config.foundsEmpty) return
-  const bases = await earlierBases(config, clusterId).catch((error: unknown) => {
+  const bases = await earlierBases(config, clusterId, isSame).catch((error: unknown) => {
     const reason = error instanceof Error ? error.message : String(error)
     const advice = 'Fix the problem or, if there was no earlier cluster, start the nodes once with --found-empty'
     const message = `cannot check for backups of an earlier cluster before bootstrapping: ${reason}. ${advice}`
@@ -29,13 +38,27 @@ export async function checkNoEarlierBackups(config: GuardOptions, clusterId: str
   throw Object.assign(error, { code: 'EARLIER_BACKUP' })
 }
 
-async function earlierBases(config: GuardOptions, clusterId: string): Promise<ListedBaseBackup[]> {
+async function earlierBases(
+  config: GuardOptions,
+  clusterId: string,
+  isSame: HasSameSettings,
+): Promise<ListedBaseBackup[]> {
   const done = new AbortController()
   try {
     const archive = await openArchive({ ...config, signal: done.signal })
-    const clusters = (await archive.clusters()).filter((name) => name.split('-')[0] === clusterId)
+    const clusters: string[] = []
+    for (const name of await archive.clusters()) {
+      const isOwn = name.split('-')[0] === clusterId
+      const latest = isOwn ? undefined : await archive.anyPreamble(name).catch(unlessNewer)
+      if (isOwn || (latest !== undefined && isSame(latest))) clusters.push(name)
+    }
     return (await Promise.all(clusters.map((name) => archive.listBases(name)))).flat().filter(isComplete)
   } finally {
     done.abort()
   }
+}
+
+/** Another cluster that shares the destination may run a later release. */
+function unlessNewer(error: unknown): undefined {
+  if (!(error instanceof BackupError) || error.code !== 'NEWER_FORMAT') throw error
 }

@@ -21,6 +21,7 @@ export interface BackupSchedule {
 
 interface SchedulerDependencies {
   readonly release: string
+  readonly tokenMark?: string
   readonly logger: Logger
   /** The monotonic clock, used for all intervals. */
   readonly clock: Pick<Clock, 'now' | 'after'>
@@ -53,7 +54,7 @@ export class BackupScheduler {
   readonly #source: BackupSource
   readonly #archive: Archive
   readonly #schedule: BackupSchedule
-  readonly #release: string
+  readonly #writer: Pick<Preamble, 'release' | 'tokenMark'>
   readonly #logger: Logger
   readonly #clock: SchedulerDependencies['clock']
   readonly #timeOfDay: () => number
@@ -87,12 +88,12 @@ export class BackupScheduler {
     source: BackupSource,
     archive: Archive,
     schedule: BackupSchedule,
-    { release, logger, clock, timeOfDay = Date.now, closing = new AbortController() }: SchedulerDependencies,
+    { logger, clock, timeOfDay = Date.now, closing = new AbortController(), ...writer }: SchedulerDependencies,
   ) {
     this.#source = source
     this.#archive = archive
     this.#schedule = schedule
-    this.#release = release
+    this.#writer = { release: writer.release, tokenMark: writer.tokenMark }
     this.#logger = logger
     this.#clock = clock
     this.#timeOfDay = timeOfDay
@@ -287,7 +288,7 @@ export class BackupScheduler {
     const { term, index, revision, clusterVersion, digest, keys, members } = state
     const { name: member, clusterId, life, lostClusters, store } = this.#source.identity()
     const origin = {
-      release: this.#release,
+      ...this.#writer,
       clusterVersion,
       clusterId,
       life,

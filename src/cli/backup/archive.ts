@@ -1,5 +1,7 @@
 // Commands for scheduled backups: `quorate backup list`, `quorate backup verify`, and restoring from a directory or
 // bucket.
+import { readdir } from 'node:fs/promises'
+import { join } from 'node:path'
 import { promises as fs } from 'node:fs'
 import { MAIN_STORE, withoutShard } from '../../api/stores.ts'
 import { chainFrom } from '../../backup/schedule/archive.ts'
@@ -73,7 +75,15 @@ async function select(archive: Archive, options: ArchiveCommandOptions): Promise
   const otherStores = [...new Set(all.filter((one) => !clusters.includes(one)).map(({ store }) => store))].sort()
   const ofStore = wanted === MAIN_STORE && otherStores.length === 0 ? '' : ` of store ${wanted}`
   const ofCluster = idPrefix === '' ? '' : `${ofStore === '' ? ' of' : ' and'} cluster ${idPrefix}`
-  return { clusters, otherStores, noneText: `${archive.backend.name} has no backups${ofStore}${ofCluster}` }
+  const { name } = archive.backend
+  const hint = clusters.length === 0 ? await fileHint(name) : ''
+  return { clusters, otherStores, noneText: `${name} has no backups${ofStore}${ofCluster}${hint}` }
+}
+
+/** `quorate backup` saves files in a directory, which are not part of an archive. A bucket has no such files. */
+async function fileHint(place: string): Promise<string> {
+  const file = (await readdir(place).catch(() => [])).find((name) => name.endsWith('.backup'))
+  return file === undefined ? '' : ` other than files; to restore one, pass its path, such as ${join(place, file)}`
 }
 
 /** Like {@link select}, but throws if no cluster matches. */

@@ -14,7 +14,7 @@ import { EXIT, writeJson } from '../shared/output.ts'
 import { expectStore, openClient, runCommand } from '../shared/run-command.ts'
 import type { CommandContext } from '../shared/run-command.ts'
 import { waitForStores } from './store-health.ts'
-import { awaited, HINTS, named, placementText, sameStore } from './stores.ts'
+import { awaited, HINTS, placementText, sameStore } from './stores.ts'
 
 export interface CreateStoreCommandOptions extends CommonOptions {
   readonly on?: string
@@ -50,7 +50,8 @@ async function run(context: CommandContext, name: string, options: CreateStoreCo
   })
   // If stdout has received the token, it must contain nothing else.
   const report = created.token !== null && secret === undefined ? io.stderr : io.stdout
-  if (json !== true) await write(report, placementText(named(stores, name), options))
+  const own = stores.filter(({ id }) => locationsOf(created).some((location) => location.id === id))
+  if (json !== true) await write(report, placementText(own, options))
   await waitForPorts(context, locationsOf(created), options)
   return EXIT.ok
 }

@@ -100,6 +100,22 @@ it('a killed node leaves no partial backup, and a cluster that lost its disks is
   expect((await node.http('GET', '/v1/kv/after')).status).toBe(404)
 }, 180_000)
 
+it('a node that has moved and lost its disk does not bootstrap an empty cluster', async () => {
+  cluster = await RealCluster.create({ nodes: 1 })
+  const [node] = cluster.nodes
+  await node.start().ready()
+  await node.stop('SIGTERM')
+  const peer = node.args[node.args.indexOf('--peer-listen') + 1].replace('127.0.0.1', '127.0.0.2')
+  const moved = ['--peer-listen', peer, '--initial-cluster', `n1=${peer}`, '--backup-to', temporaryDirectory()]
+  await node.start(moved).ready()
+  await until('the moved node is backed up', async () => typeof (await node.status())?.backup?.baseAgeMs === 'number')
+  await node.stop()
+  await rm(node.dataDir, { recursive: true })
+  expect(await node.start(moved).exit()).toBe(1)
+  expect(node.output).toContain('has backups of an earlier cluster')
+  await node.start([...moved, '--cluster-token', 'another']).ready()
+}, 120_000)
+
 it('a hung backup drive blocks neither requests nor shutdown', async () => {
   const place = temporaryDirectory()
   cluster = await RealCluster.create({ nodes: 1, flags: ['--backup-to', place, '--backup-log-every', '1s'] })

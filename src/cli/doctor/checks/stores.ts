@@ -38,7 +38,9 @@ function healthOf({ name, health, problems }: StoreStatus, all: readonly StoreSt
     return [problem(what, why, `quorate store adopt ${withoutShard(name)}; if its data is lost, restore it`)]
   if (problems.length === 0 && (health === 'starting' || health === 'moving'))
     return [note(what, why, 'check its progress with quorate store list')]
-  return [problem(what, why, `check its machines, and run quorate doctor --store ${name}`)]
+  const lost = `; if a majority of them has lost its data, see quorate recover --help and quorate restore --store ${name}`
+  const remedy = `check its machines, and run quorate doctor --store ${name} (it needs that store's own token)`
+  return [problem(what, why, health === 'unavailable' ? remedy + lost : remedy)]
 }
 
 function accountsOf({ name, authMode }: StoreStatus): Finding[] {
