@@ -173,6 +173,8 @@ export type PeerRejection =
 export interface LostCluster {
   readonly clusterId: string
   readonly members: readonly Pick<MemberInfo, 'name' | 'peer'>[]
+  /** The last of its log entries that the restore took over. Absent if release 0.4.0 or earlier made the restore. */
+  readonly restoredIndex?: number
 }
 
 /** Undefined means that the peer is admitted. */

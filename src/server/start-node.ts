@@ -282,7 +282,7 @@ async function openStorage(config: NodeConfig, directory: DataDirectory, logger:
     clock: systemClock,
     cacheBytesMax: config.cacheBytes,
     mayRepair: members.length > 1,
-    eraseRetired: (index) => eraseRetired(directory.path, index, logger),
+    eraseRetired: (index): Promise<void> => eraseRetired(directory, index, states.receivedIndex, logger),
     leveldb: {
       ...staggeredBufferSize(Math.max(0, voters.indexOf(nodeId))),
       ...openFileShare(fileShares(openFilesLimit()).data),

@@ -13,6 +13,7 @@ import type { Clock, LostCluster, MemberInfo, StateStorage } from '../../node/po
 import { type DataDirectory, openDataDirectory, STORES_DIRECTORY } from '../../storage/data-directory.ts'
 import { findForeignFile } from '../../storage/directory-lock.ts'
 import { DataDirectoryError } from '../../storage/errors.ts'
+import { writeIdentity } from '../../storage/identity-file.ts'
 import { makeDirectories } from '../../storage/make-directories.ts'
 import { nodeFileSystem } from '../../storage/node-file-system.ts'
 import { openStateStorage, prepareLevelDb } from '../../storage/state-db/index.ts'
@@ -131,6 +132,7 @@ export class StagingDirectory {
     const catalog = isStore && version > 0 ? { ...EMPTY_CATALOG, version: version + 1 } : undefined
     // A store's supervisor raises its version to that of `main`, which may still have members of an older release.
     const clusterVersion = isStore ? STORES_VERSION : undefined
+    const restoredIndex = current.meta.index
     await replay.apply(bootstrapEntries(current.meta, this.#member, nowMs, auth, catalog, clusterVersion))
     const { tokens, mode } = replay.auth
     const stores = replay.catalog.stores.filter(isLive).map(({ name }) => name)
@@ -138,6 +140,7 @@ export class StagingDirectory {
     await this.#beginLog(current.meta, states)
     await current.close()
     const { clusterId } = this.#directory.identity
+    await this.#recordRestoredIndex(restoredIndex)
     await this.#directory.close()
     await publish(this.#destination.dataDir)
     const { revision, liveKeys: keys } = current.meta
@@ -148,6 +151,15 @@ export class StagingDirectory {
   async abandon(): Promise<void> {
     await this.#directory.close()
     await remove(this.#destination.dataDir, this.#created)
+  }
+
+  /** Joining members copy the list of lost clusters. They use the index to tell inherited purges from new ones. */
+  async #recordRestoredIndex(restoredIndex: number): Promise<void> {
+    const { identity, path } = this.#directory
+    const source = identity.lostClusters?.at(-1)
+    if (source === undefined) return
+    const lostClusters = identity.lostClusters!.with(-1, { ...source, restoredIndex })
+    await writeIdentity(nodeFileSystem, `${path}/identity`, { ...identity, lostClusters })
   }
 
   async #beginLog({ term, index }: KvMeta, states: StateStorage): Promise<void> {

@@ -1,6 +1,6 @@
 // Tests members of a lost cluster that come back after it was restored elsewhere. Clients must not be able to write to
 // both clusters.
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -8,6 +8,7 @@ import pino from 'pino'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { loadConfig } from '../../../src/server/config/index.ts'
 import { startNode } from '../../../src/server/start-node.ts'
+import { retireDirectory } from '../../../src/storage/directory-state.ts'
 import { run } from '../../cli/data-harness.ts'
 
 let root
@@ -156,4 +157,31 @@ it('lost clusters are passed on to members that join later and to further restor
   // A restore with --copy stops no nodes.
   await run(['restore', file, '--data-dir', join(root, 'copy'), '--name', 'copy', '--copy'])
   expect(identityOf('copy').lostClusters).toEqual([])
+})
+
+it.each([
+  ['keeps its retired data until the next purge', false],
+  ['erases its retired data if it has missed a purge', true],
+])('a machine that joins the restored cluster %s', async (_, isPurgedFirst) => {
+  const [first, second] = await freePorts(2)
+  const quorate = async ({ url }, ...args) =>
+    expect(await run([...args, '--endpoints', url, '--timeout', '30s'])).toMatchObject({ exitCode: 0 })
+  const old = await start('n2', 'n2', second, { 'initial-cluster': `n2=127.0.0.1:${second}` })
+  await quorate(old, 'put', 'a', 'secret')
+  await quorate(old, 'purge', 'inherited')
+  await quorate(old, 'backup', join(root, 'backup'))
+  // The lost cluster completes a purge at an index that the restored one does not reach.
+  for (let count = 0; count < 50; count++) expect(await put(old, 'not in the backup')).toBe(true)
+  await quorate(old, 'purge', 'later')
+  await closeAll()
+  const retired = await retireDirectory(join(root, 'n2'))
+  await restore('backup', 'n1', first, 'n2')
+  const restored = await start('n1', 'n1', first, { 'initial-cluster': `n1=127.0.0.1:${first}` })
+  if (isPurgedFirst) await quorate(restored, 'purge', 'a')
+  await start('n2', 'n2', second, { join: `127.0.0.1:${first}` })
+  const states = async () => (await (await fetch(`${restored.url}/v1/purge`)).json()).members?.map(({ state }) => state)
+  await expect.poll(states, works).toEqual(['erased', 'erased'])
+  expect(existsSync(retired)).toBe(!isPurgedFirst)
+  await quorate(restored, 'purge', 'a')
+  expect(existsSync(retired)).toBe(false)
 })

@@ -7,6 +7,7 @@ import { encodePurge, purgeRow } from '../../../src/kv/history/purges.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import { eraseRetired } from '../../../src/storage/erase-retired.ts'
 import { nodeFileSystem } from '../../../src/storage/node-file-system.ts'
+import { replaceSmallFile } from '../../../src/storage/small-file.ts'
 import { PointerFile } from '../../../src/storage/state-db/disk/pointer-file.ts'
 import { MemoryStore } from '../../../src/testing/memory-engine.ts'
 import { filesWith } from '../../support/find-in-files.ts'
@@ -229,16 +230,27 @@ it('does not undo a distrust decision', async () => {
   await reopened.current.close()
 })
 
-it('removes retired data unless it had completed the purge', async () => {
+const RETIRED = ['this none', 'this 6', 'this 7', 'this damaged', 'lost 6', 'lost 7', 'lost 500', 'damaged 7']
+
+it.each([
+  ['after the restore', { restoredIndex: 6 }, 9, ['this 7']],
+  ['that the restore inherited', { restoredIndex: 7 }, 0, ['this 7', 'lost 7', 'lost 500', 'damaged 7']],
+  ['in the log, if the index of the restore is unknown', {}, 6, ['this 7']],
+  ['in a snapshot, if the index of the restore is unknown', {}, 7, ['this 7', 'lost 7', 'lost 500', 'damaged 7']],
+])('a purge %s removes the retired data that has not completed it', async (_, restore, receivedIndex, kept) => {
   const fixture = await levelFixture()
   const { directory } = fixture
   onTestFinished(() => fixture.dispose())
-  for (const [number, erasedIndex] of [undefined, 6, 7, 'damaged'].entries()) {
-    const group = `${directory}/retired-${number}/groups/0`
+  for (const [number, [clusterId, erased]] of RETIRED.map((text) => text.split(' ')).entries()) {
+    const [group, identity] = ['groups/0', 'identity'].map((name) => `${directory}/retired-${number}/${name}`)
     mkdirSync(group, { recursive: true })
-    if (erasedIndex === 'damaged') writeFileSync(`${group}/pointer`, 'x')
+    if (clusterId === 'damaged') writeFileSync(identity, 'x')
+    else await replaceSmallFile(nodeFileSystem, identity, { clusterId })
+    const erasedIndex = erased === 'none' ? undefined : Number(erased)
+    if (erased === 'damaged') writeFileSync(`${group}/pointer`, 'x')
     else await new PointerFile(nodeFileSystem, group).write({ state: 1, receivedIndex: 0, erasedIndex })
   }
-  await eraseRetired(directory, 7, quiet)
-  expect(readdirSync(directory)).toEqual(['retired-2'])
+  const identity = { clusterId: 'this', lostClusters: [{ clusterId: 'lost', members: [], ...restore }] }
+  await eraseRetired({ path: directory, identity }, 7, receivedIndex, quiet)
+  expect(readdirSync(directory).map((name) => RETIRED[name.slice('retired-'.length)])).toEqual(kept)
 })
