@@ -285,7 +285,7 @@ describe('--wait', () => {
       [
         [/waiting for n4 to join/, reset],
         [/no node responds/, viewOf([...three, learner('n4', 'it lacks 7 entries')])],
-        [/n4 has joined: it lacks 7 entries/, viewOf([...three, member('n4'), member('n5')], { tolerance: 2 })],
+        [/n4, which has joined: it lacks 7 entries/, viewOf([...three, member('n4'), member('n5')], { tolerance: 2 })],
       ],
     )
     expect(exitCode).toBe(0)
@@ -308,7 +308,32 @@ describe('--wait', () => {
     const joined = viewOf([...three, learner('n4', 'it lacks 7 entries')])
     cluster.script(joined, joined, joined, viewOf([...three, member('n4')]))
     const { stderr } = await quorate(['add', 'n4', '--wait', '--timeout', '1m'])
-    expect(stderr).toBe('n4 has joined: it lacks 7 entries\n')
+    expect(stderr).toBe('waiting for n4, which has joined: it lacks 7 entries\n')
+  })
+
+  /** Makes each request take this long on the clock of the command. */
+  const waitSlowly = (stepMs: number, ...learners: readonly object[][]): Promise<Run> => {
+    const now = performance.now.bind(performance)
+    const clock = vi.spyOn(performance, 'now').mockImplementation(() => now() + cluster.requests.length * stepMs)
+    onTestFinished(() => clock.mockRestore())
+    cluster.script(viewOf(three), ...learners.map((more) => viewOf([...three, ...more])))
+    return quorate(['add', 'n4', '--wait', '--timeout', '1m'])
+  }
+  const copying = (snapshotBytes: number, lagEntries: number): object[] => [
+    { ...learner('n4', 'it is behind'), snapshotBytes, lagEntries },
+  ]
+
+  test('continues for as long as the new member receives data or reduces its lag', async () => {
+    const steps = [[], [], [], copying(1, 5), copying(2, 6), copying(3, 7), copying(3, 6), copying(3, 5)]
+    expect(await waitSlowly(40_000, ...steps, [member('n4')])).toMatchObject({ exitCode: 0 })
+  })
+
+  test.each([
+    ['does not join', Array.from({ length: 16 }, () => []), /gave up waiting for n4 to join after 600 s/],
+    ['copies the same data again', [copying(9, 5), copying(1, 6), copying(9, 7)], /gave up .* 60 s .* it is behind/],
+  ])('gives up if the new member %s', async (_, steps, message) => {
+    const result = await waitSlowly(40_000, ...steps, [member('n4')])
+    expect(result).toMatchObject({ exitCode: 6, stderr: expect.stringMatching(message) })
   })
 
   test('omits the reason for a standby if the leader gives none', async () => {
@@ -325,7 +350,7 @@ describe('--wait', () => {
       ['replace', 'n3'],
       [
         [/waiting for n3 to join/, viewOf(during)],
-        [/n3 has joined: it waits/, viewOf([member('n1'), member('n2'), fresh({})])],
+        [/n3, which has joined: it waits/, viewOf([member('n1'), member('n2'), fresh({})])],
       ],
     )
     expect(stdout.toString()).toMatch(/^quorate serve .*\nn3 is a voter: 3 voters, 1 more may fail\n$/)

@@ -50,6 +50,20 @@ describe('an installed snapshot', () => {
     expect(read).toMatchObject({ entry: { version: 1 } })
   })
 
+  it('shows its progress in the status of the cluster until it is complete', async () => {
+    const { behind, leader } = await withOneBehind()
+    const sentBytes = async () =>
+      (await cluster.node(leader).cluster()).members.find(({ name }) => name === behind).snapshotBytes
+    const { appends } = cluster.disk(behind)
+    appends.shut()
+    cluster.release()
+    await cluster.until(() => cluster.node(behind).status().appliedIndex > 60)
+    expect(await sentBytes()).toBe(cluster.node(behind).snapshotBytes)
+    appends.open()
+    await cluster.advance(500)
+    expect(await sentBytes()).toBeUndefined()
+  })
+
   it('serves waiting reads from its own data only', async () => {
     const { behind, leader } = await withOneBehind()
     const stale = await cluster.answer(cluster.read(behind, 'k3', { consistency: 'stale' }))

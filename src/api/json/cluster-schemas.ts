@@ -49,6 +49,7 @@ export const MemberAnswer = Type.Object(
     role: orNull(Role),
     matchIndex: orNull(count('The highest index up to which its log matches that of the leader')),
     lagEntries: orNull(count('Number of entries that it has not stored yet')),
+    snapshotBytes: Type.Optional(count('Bytes sent so far, while the leader is sending it a snapshot')),
     reachable: orNull(Type.Boolean()),
     version: orNull(Type.String()),
     supports: orNull(count('The highest cluster version that its release supports')),

@@ -42,6 +42,8 @@ export interface MemberStatus {
   readonly role: NodeRole | null
   readonly matchIndex: number | null
   readonly lagEntries: number | null
+  /** Present while the leader is sending the member a snapshot: the bytes sent so far. */
+  readonly snapshotBytes?: number
   readonly reachable: boolean | null
   readonly version: string | null
   /** The highest cluster version that the member's release supports, or null if unknown. */

@@ -1,9 +1,7 @@
 // `quorate member add` and `replace`: print the command that starts the new member, and optionally wait until it has
 // joined.
-import { setTimeout as pause } from 'node:timers/promises'
 import { MEMBERSHIP_VERSION } from '../../api/cluster-version.ts'
-import { ClientError } from '../../client/index.ts'
-import type { Client, ClusterStatus, MemberStatus, StoreStatus } from '../../client/index.ts'
+import type { ClusterStatus, MemberStatus, StoreStatus } from '../../client/index.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
@@ -11,9 +9,9 @@ import { commandText, joinCommand, UNKNOWN_HOST } from './join-command.ts'
 import type { JoinCommand, NewMember } from './join-command.ts'
 import { toleranceText } from './members.ts'
 import { CommandFailure, EXIT, writeJson } from '../shared/output.ts'
+import { unlessRetryable, waitWithProgress } from '../shared/progress-wait.ts'
 import { runCommand } from '../shared/run-command.ts'
 import type { CommandContext } from '../shared/run-command.ts'
-import { WaitLine } from '../shared/wait-line.ts'
 import { isPlaced, storesOf, waitForStores } from '../stores/store-health.ts'
 
 export interface NewMemberOptions extends CommonOptions {
@@ -25,7 +23,8 @@ export interface ReplaceOptions extends NewMemberOptions {
   readonly by?: string
 }
 
-const POLL_MS = 500
+/** The operator may still have to set up the new machine. */
+const JOIN_LIMIT_MS = 600_000
 
 export const add = (io: DataIo, name: string, options: NewMemberOptions): Promise<void> =>
   runCommand(io, options, async (context) => {
@@ -114,43 +113,33 @@ interface ExpectedMember {
 }
 
 /** Waits until the member is a voter or a standby. */
-async function waitFor(
-  { client, io, signal }: CommandContext,
-  expected: ExpectedMember,
-  { json }: CommonOptions,
-): Promise<number> {
-  const line = new WaitLine(io.stderr, json)
-  try {
-    for (;;) {
-      const cluster = await pollCluster(client, signal)
-      const member = cluster && find(cluster, expected)
-      if (cluster !== undefined && member !== undefined && isSettled(cluster, expected, member)) {
-        await line.end()
-        if (json === true) await writeJson(io, { member, tolerance: cluster.tolerance })
-        else await write(io.stdout, `${outcome(cluster, member)}\n`)
-        return EXIT.ok
+async function waitFor(context: CommandContext, expected: ExpectedMember, { json }: CommonOptions): Promise<number> {
+  const { client, io, signal } = context
+  const { name, lostId } = expected
+  const { cluster, member } = await waitWithProgress(context, json, async (progress) => {
+    const cluster = await unlessRetryable(client.cluster({ signal }))
+    if (cluster === undefined)
+      return { text: `waiting for ${name}`, problems: ['no node responds'], limitMs: JOIN_LIMIT_MS }
+    const member = find(cluster, expected)
+    if (member !== undefined && isSettled(cluster, expected, member)) return { result: { cluster, member } }
+    const returned = cluster.members.find(({ id, reachable }) => id === lostId && reachable === true)
+    if (returned !== undefined)
+      throw notApplied('CONFLICT', `${returned.name} is reachable again, so it was not replaced`)
+    if (member === undefined)
+      return {
+        text: `waiting for ${name} to join`,
+        problems: ['if it is already running, check its log'],
+        limitMs: JOIN_LIMIT_MS,
       }
-      const returned = cluster?.members.find(({ id, reachable }) => id === expected.lostId && reachable === true)
-      if (returned !== undefined)
-        throw notApplied('CONFLICT', `${returned.name} is reachable again, so it was not replaced`)
-      await line.show(progress(expected.name, cluster, member))
-      // After an abort, the next poll rejects.
-      await pause(POLL_MS, undefined, { signal }).catch(() => {})
-    }
-  } catch (error) {
-    await line.end()
-    throw error
-  }
-}
-
-/** Resolves with undefined while no node responds. */
-async function pollCluster(client: Client, signal: AbortSignal): Promise<ClusterStatus | undefined> {
-  try {
-    return await client.cluster({ signal })
-  } catch (error) {
-    if (error instanceof ClientError && error.retryable) return undefined
-    throw error
-  }
+    const { id, kind, snapshotBytes, lagEntries, waitsFor } = member
+    const leader = cluster.members.find(({ role }) => role === 'leader')
+    progress.record(`${id} ${kind}`)
+    progress.recordCopy(`from ${leader?.id} to ${id}`, snapshotBytes, lagEntries ?? undefined)
+    return { text: `waiting for ${name}, which has joined`, problems: waitsFor === null ? [] : [waitsFor] }
+  })
+  if (json === true) await writeJson(io, { member, tolerance: cluster.tolerance })
+  else await write(io.stdout, `${outcome(cluster, member)}\n`)
+  return EXIT.ok
 }
 
 const find = ({ members }: ClusterStatus, { name, lostId }: ExpectedMember): MemberStatus | undefined =>
@@ -167,10 +156,4 @@ function outcome({ members, tolerance }: ClusterStatus, { name, kind, waitsFor }
   if (kind !== 'voter') return `${name} is a standby${waitsFor === null ? '' : `: ${waitsFor}`}`
   const voters = members.filter((member) => member.kind === 'voter').length
   return `${name} is a voter: ${toleranceText({ voters, tolerance: tolerance ?? 0 })}`
-}
-
-function progress(name: string, cluster: ClusterStatus | undefined, member: MemberStatus | undefined): string {
-  if (cluster === undefined) return 'no node responds'
-  if (member === undefined) return `waiting for ${name} to join; if it is already running, check its log`
-  return `${name} has joined${member.waitsFor === null ? '' : `: ${member.waitsFor}`}`
 }

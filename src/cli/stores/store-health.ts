@@ -1,14 +1,9 @@
 // Reads the health of the stores, and waits for it, on behalf of commands that cover the whole cluster.
-import { setTimeout as pause } from 'node:timers/promises'
 import { ClientError } from '../../client/index.ts'
 import type { StoreList, StoreStatus } from '../../client/index.ts'
 import { CommandFailure, EXIT } from '../shared/output.ts'
+import { unlessRetryable, waitWithProgress } from '../shared/progress-wait.ts'
 import type { CommandContext } from '../shared/run-command.ts'
-import { WaitLine } from '../shared/wait-line.ts'
-import { stateText, StoreProgress } from './store-progress.ts'
-
-const POLL_MS = 250
-const STALLED_MS = 60_000
 
 /** Reads the catalog. Rejects if the endpoints are those of another store, which would report an empty one. */
 export async function listOfMain({ client, signal }: CommandContext): Promise<StoreList> {
@@ -50,40 +45,36 @@ export interface StoreWait {
 }
 
 /** Polls until no store is pending, and returns all stores. Fails after a minute without progress. */
-export async function waitForStores(context: CommandContext, wait: StoreWait): Promise<readonly StoreStatus[]> {
-  const { io, signal } = context
-  const line = new WaitLine(io.stderr, wait.json)
-  const progress = new StoreProgress()
-  let progressAtMs = performance.now()
-  try {
-    for (;;) {
-      const list = await poll(context)
-      const pending = list && wait.pending(list.stores)
-      if (list !== undefined && pending?.length === 0) return list.stores
-      if (pending !== undefined && progress.advance(pending)) progressAtMs = performance.now()
-      const names = pending?.map((store) => `${store.name} (${stateText(store)})`).join(', ') ?? 'a majority of main'
-      const text = `waiting for ${names}${pending === undefined ? '' : ` ${wait.goal}`}`
-      const problems = [...new Set(pending?.flatMap((store) => store.problems))]
-      if (performance.now() - progressAtMs > STALLED_MS) {
-        const message = [`gave up ${text} after ${STALLED_MS / 1_000} s without progress.`, ...problems].join(' ')
-        throw new ClientError('TIMEOUT', message, { outcome: 'unknown', retryable: true })
-      }
-      await line.show(problems.length === 0 ? text : `${text}: ${problems.join(' ')}`)
-      // After an abort, the next poll rejects.
-      await pause(POLL_MS, undefined, { signal }).catch(() => {})
+export const waitForStores = (context: CommandContext, wait: StoreWait): Promise<readonly StoreStatus[]> =>
+  waitWithProgress(context, wait.json, async (progress) => {
+    const list = await pollStores(context)
+    if (list === undefined) return { text: 'waiting for a majority of main' }
+    const pending = wait.pending(list.stores)
+    if (pending.length === 0) return { result: list.stores }
+    progress.record('pending', -pending.length)
+    for (const store of pending) {
+      progress.record(`${store.id} ${stateText(store)}`)
+      for (const { machine, snapshotBytes, lagEntries } of store.nodes)
+        progress.recordCopy(`${store.id} from ${store.leader} to ${machine}`, snapshotBytes, lagEntries)
     }
-  } finally {
-    await line.end()
-  }
-}
+    const names = pending.map((store) => `${store.name} (${stateText(store)})`).join(', ')
+    const problems = [...new Set(pending.flatMap((store) => store.problems))]
+    return { text: `waiting for ${names} ${wait.goal}`, problems }
+  })
 
 /** Resolves with undefined while no node returns the current catalog. */
-async function poll({ client, signal }: CommandContext): Promise<StoreList | undefined> {
-  try {
-    const list = await client.stores.list({ signal })
-    return list.current ? list : undefined
-  } catch (error) {
-    if (error instanceof ClientError && error.retryable) return undefined
-    throw error
-  }
+export async function pollStores({ client, signal }: CommandContext): Promise<StoreList | undefined> {
+  const list = await unlessRetryable(client.stores.list({ signal }))
+  return list?.current === true ? list : undefined
+}
+
+/** The health of a store or, while it is moving, the current step. */
+function stateText({ health, machines, voters, nodes }: StoreStatus): string {
+  if (health !== 'moving' || voters === null) return health
+  const running = nodes.map(({ machine }) => machine)
+  const joining = machines.filter((name) => !voters.includes(name))
+  if (joining.length > 0)
+    return `${joining.every((name) => running.includes(name)) ? 'copying to' : 'starting on'} ${joining.join(', ')}`
+  const leaving = [...new Set([...voters, ...running])].filter((name) => !machines.includes(name))
+  return leaving.length === 0 ? health : `leaving ${leaving.join(', ')}`
 }

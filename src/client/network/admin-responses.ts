@@ -65,6 +65,7 @@ const withSupport = (member: MemberStatus): MemberStatus =>
 function parseMember(read: FieldReader): MemberStatus {
   const kind = read.text('kind')
   if (kind !== 'voter' && kind !== 'learner') throw read.wrong('kind')
+  const snapshotBytes = read.optionalCount('snapshotBytes')
   return {
     name: read.text('name'),
     id: read.text('id'),
@@ -74,6 +75,7 @@ function parseMember(read: FieldReader): MemberStatus {
     role: read.role('role', true),
     matchIndex: read.optionalCount('matchIndex'),
     lagEntries: read.optionalCount('lagEntries'),
+    ...(snapshotBytes !== null && { snapshotBytes }),
     reachable: read.optionalFlag('reachable'),
     version: read.optionalText('version'),
     supports: read.optionalCount('supports'),

@@ -20,6 +20,7 @@ export interface ClusterViewSource {
   readonly transport: Pick<PeerTransport, 'hello'>
   readonly clusterVersion: number
   readonly membership: Pick<MembershipManager, 'waiting' | 'isAlive' | 'tolerance'>
+  readonly sentSnapshotBytes: ReadonlyMap<NodeId, number>
   readonly comparison: ConsistencyReport | undefined
   readonly nameOf: (member: NodeId) => string
   readonly urlOf: (member: NodeId) => string | undefined
@@ -69,7 +70,7 @@ function describeSelf({ raft, url, version }: ClusterViewSource, { id, name, pee
 
 /** Only the leader knows the progress of its peers; other nodes report null. */
 function describePeer(
-  { raft, transport, membership, urlOf }: ClusterViewSource,
+  { raft, transport, membership, urlOf, sentSnapshotBytes }: ClusterViewSource,
   { id, name, peer }: MemberInfo,
   progress: PeerStatus | undefined,
 ): MemberStatus {
@@ -87,6 +88,7 @@ function describePeer(
     role: isReachable === true ? (kind === 'learner' ? 'learner' : 'follower') : null,
     matchIndex: progress?.matchIndex ?? null,
     lagEntries: progress === undefined ? null : raft.lastIndex - progress.matchIndex,
+    ...(sentSnapshotBytes.has(id) && { snapshotBytes: sentSnapshotBytes.get(id)! }),
     reachable: isReachable,
     version: hello?.version ?? null,
     supports: hello === undefined ? null : (hello.clusterVersionMax ?? 1),

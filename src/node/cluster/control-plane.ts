@@ -226,6 +226,7 @@ export class ControlPlane {
       transport: this.#ports.transport,
       raft: this.#driver.raft,
       clusterVersion: this.#upgrade.version,
+      sentSnapshotBytes: this.#driver.sentSnapshotBytes,
       comparison: this.#integrity.report,
       nameOf: (id) => this.#roster.nameOf(id),
       urlOf: (id) => this.#roster.urlOf(id),

@@ -204,6 +204,10 @@ export class NodeDriver {
     return this.#snapshots.receivedBytes
   }
 
+  get sentSnapshotBytes(): ReadonlyMap<NodeId, number> {
+    return this.#snapshots.sentBytes
+  }
+
   /** The listener. It must not be used before `activate`. */
   get #events(): DriverListener {
     return present(this.#listener, 'the listener of an active driver')

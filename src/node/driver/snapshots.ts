@@ -4,7 +4,7 @@ import type { LogIndex, NodeId, RaftNode, SnapshotMeta, Term } from '../../raft/
 import { assert } from '../../lib/assert.ts'
 import { type Deferred, deferred } from '../../lib/deferred.ts'
 import type { Applier } from './applier.ts'
-import type { Clock, Logger, PeerTransport, ReceivedSnapshot, StateStorage } from '../ports.ts'
+import type { Clock, Logger, PeerTransport, ReceivedSnapshot, StateSnapshot, StateStorage } from '../ports.ts'
 
 export interface SnapshotDeps {
   readonly states: StateStorage
@@ -53,6 +53,8 @@ export class SnapshotCoordinator {
   #incoming: Incoming | undefined
   /** The bytes received in the current or the latest transfer. */
   receivedBytes = 0
+  /** The bytes sent to each peer with a transfer in progress. */
+  readonly sentBytes = new Map<NodeId, number>()
 
   constructor(deps: SnapshotDeps, raft: RaftNode, port: SnapshotPort) {
     this.#deps = deps
@@ -96,7 +98,15 @@ export class SnapshotCoordinator {
           { peer, index: snapshot.meta.index },
           'sending a snapshot to a peer that is too far behind',
         )
-        await this.#deps.transport.sendSnapshot(peer, this.#raft.term, snapshot)
+        const { meta, state, members } = snapshot
+        const counted = {
+          meta,
+          state,
+          members,
+          chunks: () => this.#counted(peer, snapshot),
+          close: () => snapshot.close(),
+        }
+        await this.#deps.transport.sendSnapshot(peer, this.#raft.term, counted)
       } finally {
         await snapshot.close()
       }
@@ -110,6 +120,15 @@ export class SnapshotCoordinator {
       this.#port.reportSent(peer, 'failed')
     } finally {
       this.#sending.delete(peer)
+      this.sentBytes.delete(peer)
+    }
+  }
+
+  async *#counted(peer: NodeId, snapshot: StateSnapshot): AsyncIterable<Uint8Array> {
+    let bytes = 0
+    for await (const chunk of snapshot.chunks()) {
+      if (this.#sending.has(peer)) this.sentBytes.set(peer, (bytes += chunk.length))
+      yield chunk
     }
   }
 
