@@ -285,6 +285,24 @@ describe('store move', () => {
   })
 })
 
+test.each([
+  [2, 0],
+  [9, 6],
+])('drop, if the store runs for %i more listings of 25 s, exits with %i', async (count, exitCode) => {
+  const now = performance.now.bind(performance)
+  let listings = 0
+  vi.spyOn(performance, 'now').mockImplementation(() => now() + listings * 25_000)
+  const list = { self: { name: 'main', offset: 0 }, current: true, machines: [], stores: [] }
+  const { quorate } = await scripted({
+    '/v1/stores/a': json(200, { dropped: ['a'] }),
+    '/v1/stores': (...args) =>
+      json(200, { ...list, stopping: [{ name: ++listings > count ? 'b' : 'a', machine: 'n2' }] })(...args),
+  })
+  const result = await quorate('store', 'drop', 'a', '--yes', '--timeout', '60s')
+  expect(result).toMatchObject({ exitCode, stderr: expect.stringContaining('dropped store a to stop on n2') })
+  expect(result.stdout.toString()).toBe('dropped a\n')
+})
+
 test.each(['list', 'balance'])('store %s rejects the endpoints of another store', async (command) => {
   const list = { self: { name: 'a', offset: 100 }, current: true, machines: [], stores: [] }
   const { quorate } = await scripted({ '/v1/stores': json(200, list) })

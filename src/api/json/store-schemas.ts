@@ -67,6 +67,11 @@ export const StoresAnswer = Type.Object(
     current: Type.Boolean({ description: 'False if main has no majority, so that the list may be outdated' }),
     machines: Type.Array(Type.Object({ name: Type.String(), available: Type.Boolean() }, closed)),
     stores: Type.Array(Type.Object(status, closed)),
+    stopping: Type.Optional(
+      Type.Array(Type.Object({ name: Type.String(), machine: Type.String() }, closed), {
+        description: 'The dropped stores that a machine still runs or relays',
+      }),
+    ),
   },
   closed,
 )

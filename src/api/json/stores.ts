@@ -91,6 +91,8 @@ export interface StoreList {
   readonly machines: readonly MachineStatus[]
   /** Ordered by name and shard index. `main` is not included. */
   readonly stores: readonly StoreStatus[]
+  /** Present while machines that respond still run or relay a dropped store. */
+  readonly stopping?: readonly { readonly name: string; readonly machine: string }[]
 }
 
 /** A target group for Prometheus's HTTP service discovery. */

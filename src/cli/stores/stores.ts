@@ -10,12 +10,13 @@ import type { DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { CommandFailure, EXIT, printable, writeJson } from '../shared/output.ts'
 import type { Hints } from '../shared/output.ts'
+import { waitWithProgress } from '../shared/progress-wait.ts'
 import { runCommand } from '../shared/run-command.ts'
 import type { CommandContext } from '../shared/run-command.ts'
 import { tableText } from '../shared/table.ts'
 import { planBalance } from './balance.ts'
 import type { StoreMove } from './balance.ts'
-import { isPlaced, listOfMain, waitForStores } from './store-health.ts'
+import { isPlaced, listOfMain, pollStores, waitForStores } from './store-health.ts'
 
 const CONTINUES = 'a change that the cluster has accepted continues; quorate store list shows its state'
 export const HINTS: Hints = {
@@ -148,4 +149,13 @@ export const drop = (io: DataIo, name: string, options: CommonOptions & { readon
     }
     const dropped = await client.stores.drop(name, { signal })
     await (options.json === true ? writeJson(io, { dropped }) : write(io.stdout, `dropped ${dropped.join(', ')}\n`))
+    await waitWithProgress(context, options.json, async (progress) => {
+      const response = await pollStores(context)
+      if (response === undefined) return { text: 'waiting for a majority of main' }
+      const left = response.stopping?.filter((store) => dropped.includes(store.name)) ?? []
+      if (left.length === 0) return { result: undefined }
+      progress.record('stopping', -left.length)
+      const machines = [...new Set(left.map(({ machine }) => machine))]
+      return { text: `waiting for the dropped store ${name} to stop on ${machines.join(', ')}` }
+    })
   })

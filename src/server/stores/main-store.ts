@@ -13,6 +13,7 @@ import { withRows } from './catalog-changes.ts'
 import type { CatalogView } from './catalog-changes.ts'
 import type { MachineCalls } from './reports.ts'
 import type { MachineReservation } from './reservations.ts'
+import type { MachineReports } from './store-status.ts'
 
 const MACHINE_TIMEOUT_MS = 2_000
 /** For requests that usually do not affect the outcome, so that a suspended machine does not use up the timeout. */
@@ -42,6 +43,10 @@ export class MainStore {
   get local(): CatalogView {
     const { node } = this
     return { catalog: node.catalog(), owner: catalogOwner(node.identity()) }
+  }
+
+  get nowMs(): number {
+    return this.#clock.now()
   }
 
   /** Writes as the supervisor, which needs no account. */
@@ -83,7 +88,9 @@ export class MainStore {
         if (error.outcome === 'unknown' && planned !== undefined) unknown = error
         // A plan can also fail because of a concurrent change, for example on the port of a store that is starting.
         const isOutdated = planned !== undefined && (await this.#hasChangedSince(planned, leftMs()))
-        const mayRetry = isOutdated || error.code === 'LEADERSHIP_LOST'
+        // A new cluster is ready for clients slightly before it can own stores.
+        if (error.code === 'NOT_READY') await this.#pause()
+        const mayRetry = isOutdated || error.code === 'LEADERSHIP_LOST' || error.code === 'NOT_READY'
         if (!mayRetry || this.#clock.now() >= deadlineMs) throw unknown ?? error
       }
     }
@@ -117,17 +124,16 @@ export class MainStore {
     return responses
   }
 
-  /** Resolves with those of the `machines` that still run or relay one of the stores after the timeout. */
-  async awaitStopped(ids: readonly string[], machines: readonly string[], timeoutMs: number): Promise<string[]> {
-    const deadlineMs = this.#clock.now() + timeoutMs
-    for (;;) {
-      const running = [...(await this.ask('report', [], machines))]
-        .filter(([, stores]) =>
-          stores.some(({ id, pid, isRelaying }) => ids.includes(id) && (pid !== null || isRelaying)),
-        )
-        .map(([machine]) => machine)
-      if (running.length === 0 || this.#clock.now() >= deadlineMs) return running
-      await new Promise<void>((resolve) => void this.#clock.after(POLL_MS, resolve))
+  /** Polls the reports of the machines until they meet the condition, or until the deadline. */
+  async awaitReports(
+    machines: readonly string[],
+    deadlineMs: number,
+    isDone: (reports: MachineReports) => boolean,
+  ): Promise<void> {
+    while (this.nowMs < deadlineMs) {
+      const timeoutMs = Math.min(MACHINE_TIMEOUT_MS, Math.ceil(deadlineMs - this.nowMs))
+      if (isDone(await this.ask('report', [], machines, timeoutMs))) return
+      await this.#pause()
     }
   }
 
@@ -169,6 +175,10 @@ export class MainStore {
       if (removed !== undefined) throw new QuorateError('MEMBER_NOT_FOUND', `${removed} has just been removed.`)
       await write(writer, next, timeoutMs)
     })
+  }
+
+  #pause(): Promise<void> {
+    return new Promise((resolve) => void this.#clock.after(POLL_MS, resolve))
   }
 
   #hasChangedSince({ version }: StoreCatalog, timeoutMs: number): Promise<boolean> {

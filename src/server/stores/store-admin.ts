@@ -17,11 +17,20 @@ import { checkAvailable, checkMemberName, checkNewStore, checkPorts, planNewStor
 import { BRIEF_TIMEOUT_MS } from './main-store.ts'
 import type { CatalogPlan, CatalogWriter, MainStore } from './main-store.ts'
 import { clientAddress, shift, shiftUrl } from './ports.ts'
-import { checkRemovable, locationOf, observeStores, statusOf } from './store-status.ts'
+import {
+  checkNotRepeated,
+  checkRemovable,
+  locationOf,
+  observeStores,
+  statusOf,
+  stoppingStores,
+} from './store-status.ts'
 import type { ObservedStore } from './store-status.ts'
 
 /** After this long without a majority, the local catalog is used. */
 const READ_TIMEOUT_MS = 1_000
+/** The share of its timeout for which a drop waits, so that the response arrives before the client gives up. */
+const DROP_WAIT_SHARE = 0.8
 
 export interface StoreAdminOptions {
   /** This node's client port. */
@@ -47,11 +56,13 @@ export class StoreAdmin implements StoreService {
     const { store, port } = this.#options
     if (store !== undefined) return { self: store, current: true, machines: [], stores: [] }
     const [{ view, isCurrent }, reports] = await Promise.all([this.#readOrLocal(), this.#main.ask('report', [])])
+    const stopping = stoppingStores(view.catalog.stores, reports)
     return {
       self: { name: MAIN_STORE, offset: 0 },
       current: isCurrent,
       machines: this.#machineNames.map((name) => ({ name, available: reports.has(name) })),
       stores: observeStores(view, reports).map((observed) => statusOf(observed, reports, this.#machineNames, port)),
+      ...(stopping.length > 0 && { stopping }),
     }
   }
 
@@ -118,8 +129,9 @@ export class StoreAdmin implements StoreService {
 
   async drop(writer: CatalogWriter, name: string, timeoutMs: number): Promise<readonly string[]> {
     if (name === MAIN_STORE) throw new QuorateError('CONFLICT', `The store ${MAIN_STORE} cannot be dropped.`)
+    const deadlineMs = this.#main.nowMs + DROP_WAIT_SHARE * timeoutMs
     let targets: readonly ObservedStore[] = []
-    await this.#update(writer, timeoutMs, async (view) => {
+    const stores = await this.#update(writer, timeoutMs, async (view) => {
       const isDropped = ({ row: { id } }: ObservedStore): boolean =>
         view.catalog.stores.some((row) => row.id === id && row.phase === 'dropped')
       // A later attempt must not drop a new store that has taken the name in the meantime.
@@ -127,6 +139,7 @@ export class StoreAdmin implements StoreService {
       // An operator may be dropping the registered store in order to adopt the one that it shadows.
       const named = (await this.#observe(view)).filter(({ row }) => changes.isNamed(row, name))
       const registered = named.filter(({ isRegistered }) => isRegistered)
+      if (registered.length === 0) checkNotRepeated(view, name, named)
       targets = registered.length > 0 ? registered : named
       return changes.planDrop(
         view,
@@ -135,14 +148,9 @@ export class StoreAdmin implements StoreService {
       )
     })
     const machines = targets.flatMap(({ copies }) => copies.map(({ machine }) => machine))
-    const running = await this.#main.awaitStopped(
-      targets.map(({ row }) => row.id),
-      machines,
-      timeoutMs / 2,
-    )
-    if (running.length === 0) return [...new Set(targets.map(({ row }) => row.name))]
-    const message = `${name} was dropped, but has not stopped on ${running.join(', ')} yet. Do not repeat the request.`
-    throw new QuorateError('TIMEOUT', message)
+    // The drop has succeeded even if a machine is late. The list of stores then names that machine.
+    await this.#main.awaitReports(machines, deadlineMs, (reports) => stoppingStores(stores, reports).length === 0)
+    return [...new Set(targets.map(({ row }) => row.name))]
   }
 
   async move(

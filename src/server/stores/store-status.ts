@@ -1,9 +1,9 @@
 // Combines the catalog and the reports of the machines into the status of each store.
 import { QuorateError } from '../../api/errors.ts'
-import type { StoreHealth, StoreLocation, StoreStatus } from '../../api/json/stores.ts'
+import type { StoreHealth, StoreList, StoreLocation, StoreStatus } from '../../api/json/stores.ts'
 import { isLive, machineOfMember, storeMemberName } from '../../api/stores.ts'
 import type { StoreRow } from '../../api/stores.ts'
-import { byStoreName, notRegistered } from './catalog-changes.ts'
+import { byStoreName, isNamed, notRegistered } from './catalog-changes.ts'
 import type { CatalogView } from './catalog-changes.ts'
 import type { ChildReport, LeaderView, LocalStoreReport } from './reports.ts'
 
@@ -67,6 +67,16 @@ export function observeStores({ catalog, owner }: CatalogView, reports: MachineR
   })
 }
 
+/** Lists the dropped stores that machines still run or relay. */
+export function stoppingStores(rows: readonly StoreRow[], reports: MachineReports): NonNullable<StoreList['stopping']> {
+  const dropped = new Set(rows.filter(({ phase }) => phase === 'dropped').map(({ id }) => id))
+  return [...reports].flatMap(([machine, stores]) =>
+    stores
+      .filter(({ id, pid, isRelaying }) => dropped.has(id) && (pid !== null || isRelaying))
+      .map(({ name }) => ({ name, machine })),
+  )
+}
+
 /** `members` has the names of all machines, including those that did not respond. */
 export function statusOf(
   store: ObservedStore,
@@ -101,6 +111,17 @@ function nodeOf({ name, machine, pid, child }: Copy, cluster: LeaderView | undef
   // While a node replaces a lost one, both have the same name.
   const member = cluster?.members.find((one) => one.name === storeMemberName(name, machine) && one.reachable === true)
   return [{ machine, pid, snapshotBytes: child?.snapshotBytes, lagEntries: member?.lagEntries ?? undefined }]
+}
+
+/** Keeps a repeated drop from deleting the unregistered store that the first one has uncovered. */
+export function checkNotRepeated({ catalog, owner }: CatalogView, name: string, found: readonly ObservedStore[]): void {
+  const wasDropped = catalog.stores.some((row) => row.owner === owner && row.phase === 'dropped' && isNamed(row, name))
+  const other = found.find(({ copies }) => copies.some(({ record }) => record !== null))?.row
+  if (!wasDropped || other === undefined) return
+  throw new QuorateError(
+    'CONFLICT',
+    `${name} has already been dropped, but an unregistered store has the same name. To delete that one too, run quorate store adopt ${name} first, or stop its machines and delete their directories stores/${other.id}.`,
+  )
 }
 
 /** Throws unless it is certain that no store needs the machine. A row cannot show that, because moves take time. */

@@ -3,6 +3,7 @@ import { Value } from 'typebox/value'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { QuorateError } from '../../../src/api/errors.ts'
 import * as schemas from '../../../src/api/json/schemas.ts'
+import { catalogOwner } from '../../../src/api/stores.ts'
 import { systemClock } from '../../../src/server/start-node.ts'
 import { MemoryServer } from '../../../src/server/embed/memory-server.ts'
 import { planRestore } from '../../../src/server/stores/catalog-changes.ts'
@@ -106,6 +107,24 @@ test('a change whose outcome was unknown is reported as done', async () => {
   node.lostResults.push(new QuorateError('LEADERSHIP_LOST', 'lost'))
   expect(await ask('DELETE', '/orders')).toMatchObject({ status: 200, body: { dropped: ['orders'] } })
   expect(node.real.catalog().version).toBe(2)
+})
+
+test('a drop succeeds although a machine is late, and the list names that machine', async () => {
+  const { ask, main } = await open()
+  const { id } = (await ask('PUT', '/orders')).body
+  main.reports.n2 = [{ id, name: 'orders', record: null, pid: 1, child: null, problem: null }]
+  expect(await ask('DELETE', '/orders?timeout=500ms')).toMatchObject({ status: 200, body: { dropped: ['orders'] } })
+  const { body } = await ask('GET', '')
+  expect([body.stopping, Value.Check(schemas.StoresAnswer, body)]).toEqual([[{ name: 'orders', machine: 'n2' }], true])
+})
+
+test('a create waits until a new cluster can own stores', async () => {
+  const { ask, node } = await open()
+  const identity = node.real.identity()
+  let calls = 0
+  node.real.identity = () => (++calls < 10 ? { ...identity, life: null } : identity)
+  expect((await ask('PUT', '/orders')).status).toBe(201)
+  expect(node.real.catalog().stores).toMatchObject([{ owner: catalogOwner(identity) }])
 })
 
 test('a drop also removes the store that a concurrent restore has put in its place', async () => {

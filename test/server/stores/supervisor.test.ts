@@ -172,13 +172,14 @@ test('a restore replaces a running store that a restored catalog does not list',
   await expect.poll(report).toMatchObject([{ id: RESTORED.id, pid: expect.any(Number) }])
 })
 
-test('a drop spares an unregistered store if a registered one has its name', async () => {
+test('a drop, even if it is repeated, spares an unregistered store if a registered one has its name', async () => {
   const { main, put, report } = await openBesideRestoredMain()
   const stores = new StoreAdmin(main, { port: 7700 })
   await put(s1(1, { phase: 'replaced' }), s1(3, { machines: ['n2'] }))
   const shadowed = { id: s1(2).id, problems: [expect.stringContaining(`stores/${s1(2).id} away`)] }
   expect((await stores.list()).stores).toMatchObject([{ id: s1(3).id }, shadowed])
   await stores.drop(main.ownWriter, 's1', 60_000)
+  await expect(stores.drop(main.ownWriter, 's1', 60_000)).rejects.toThrow('s1 has already been dropped')
   expect(main.local.catalog.stores.map(({ id }) => Number(id))).toEqual([1, 3])
   expect(await report()).toContainEqual(expect.objectContaining({ id: s1(2).id, pid: expect.any(Number) }))
 })
