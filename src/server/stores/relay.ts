@@ -16,6 +16,7 @@ export class Relay {
   readonly #requiresTls: boolean
   /** The route of each relayed store, as JSON. */
   readonly #routes = new Map<string, string>()
+  readonly #changing = new Set<string>()
   #calls: PendingCalls<RelayRequest> | undefined
 
   constructor(logger: Logger, tls?: NodeConfig['tls']) {
@@ -27,12 +28,18 @@ export class Relay {
     return this.#routes.has(id)
   }
 
+  /** Also true while the store's port is being opened. */
+  holdsPort(id: string): boolean {
+    return this.has(id) || this.#changing.has(id)
+  }
+
   /** Opens, updates or closes a store's port. Calls for one store must not overlap. */
   async set(id: string, route: RelayRequest['route']): Promise<void> {
     const text = route && JSON.stringify(route)
     if (this.#routes.get(id) === text) return
     this.#calls ??= this.#start()
-    await this.#calls.call({ id, route })
+    this.#changing.add(id)
+    await this.#calls.call({ id, route }).finally(() => this.#changing.delete(id))
     if (text === undefined) this.#routes.delete(id)
     else this.#routes.set(id, text)
   }

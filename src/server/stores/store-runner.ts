@@ -102,7 +102,7 @@ export class StoreRunner {
   }
 
   holds(offset: number): boolean {
-    return this.#row?.offset === offset && (this.isHosting || this.#context.relay.has(this.#id))
+    return this.#row?.offset === offset && (this.isHosting || this.#context.relay.holdsPort(this.#id))
   }
 
   /** Resolves when nothing is left of the store on this machine, or after `stop`. Never rejects. */
@@ -294,9 +294,9 @@ export class StoreRunner {
     const { config, logger, program } = this.#context
     if (this.#record === undefined || 'restored' in this.#record) await this.#saveRecord(row)
     const stamp = await files.directoryStamp(config.dataDir, this.#id)
-    // Other children may have started since the facts were collected.
-    if (this.#isStopping || !this.#context.mayStart()) return
+    // Other stores may have started, or taken the ports, since the facts were collected.
     const { name, offset } = row
+    if (this.#isStopping || !this.#context.mayStart() || this.#context.isOffsetTaken(this.#id, offset)) return
     const setup = {
       config: childConfig(config, row, { bootstraps, join: this.#joinAddresses(row) }),
       store: { name, offset },
@@ -373,8 +373,10 @@ export class StoreRunner {
     const { machines, offset } = facts.row
     const mode = relayMode(facts)
     if (mode === 'closed') return relay.set(this.#id, undefined)
-    if (mode === 'unchanged' || this.#context.isOffsetTaken(this.#id, offset)) return
+    if (mode === 'unchanged') return
     const targets = (await this.#context.relayTargets(machines)).map((address) => shift(address, offset))
+    // A machine that returns may briefly know both a store and its successor, which has the same port.
+    if (this.#context.isOffsetTaken(this.#id, offset)) return
     await relay.set(this.#id, { listen: shift(config.listen, offset), targets })
   }
 

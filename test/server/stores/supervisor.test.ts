@@ -18,6 +18,7 @@ import { nodeFileSystem } from '../../../src/storage/node-file-system.ts'
 import { replaceSmallFile } from '../../../src/storage/small-file.ts'
 import { temporaryDirectory } from '../../backup/schedule/test-source.ts'
 import { startObservedNode } from '../../support/observed-node.ts'
+import { claimBlock } from '../../support/real-cluster.ts'
 import { storeRow } from './rows.ts'
 
 const RESTORED = { id: storeRow(9).id, name: 's1', isOpen: true }
@@ -208,6 +209,19 @@ test('a drop returns only when a running store that a restored catalog does not 
   const { main, report } = await openBesideRestoredMain()
   expect(await new StoreAdmin(main, { port: 7700 }).drop(main.ownWriter, 's1', 60_000)).toEqual(['s1'])
   expect(await report()).toEqual([])
+})
+
+test('of two stores with the same port, only one tries to open its relay', async () => {
+  const { put, report, warnings } = await open()
+  // A machine that returns can know a store and its successor at the same time.
+  const row = { offset: (await claimBlock()) + 100 - 7700, machines: ['n2'] }
+  await put(storeRow(1, row), storeRow(2, row))
+  await expect.poll(report).toContainEqual(expect.objectContaining({ isRelaying: true }))
+  await put(storeRow(1, { ...row, phase: 'replaced' }))
+  await expect.poll(report).toMatchObject([{ id: storeRow(2).id, isRelaying: true }])
+  await put(storeRow(2, { ...row, phase: 'dropped' }))
+  await expect.poll(report).toEqual([])
+  expect(warnings).toEqual([])
 })
 
 test('a node without a leader is restarted when main learns a new address', async () => {
