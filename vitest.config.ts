@@ -52,9 +52,10 @@ const ISOLATED =
 
 /** The cluster tests that `npm test` includes. */
 const QUICK_CLUSTERS = ['test/system/cluster/failover.test.ts']
-/** These start a dozen processes each, so they run after the other cluster tests, and the campaign runs alone. */
+/** These start a dozen processes each, so they run after the other cluster tests, and each campaign runs alone. */
 const STORES = 'test/system/cluster/store*.test.ts'
 const STORE_CAMPAIGN = 'test/system/cluster/store-campaign.test.ts'
+const OPERATIONS_CAMPAIGN = 'test/system/cluster/store-operations.test.ts'
 /** The unit tests that `npm test` includes: the core, except its slowest files, and the basics of each layer. */
 const QUICK = find(
   [
@@ -145,8 +146,9 @@ export default defineConfig(({ mode }) => {
     ? [withProcesses('cluster', 2, QUICK_CLUSTERS, [])]
     : [
         withProcesses('cluster', 2, ['test/system/cluster/**/*.test.ts'], [STORES, ...(isRest ? QUICK_CLUSTERS : [])]),
-        withProcesses('stores', 3, [STORES], [STORE_CAMPAIGN]),
+        withProcesses('stores', 3, [STORES], [STORE_CAMPAIGN, OPERATIONS_CAMPAIGN]),
         withProcesses('store-campaign', 4, [STORE_CAMPAIGN], []),
+        withProcesses('operations-campaign', 5, [OPERATIONS_CAMPAIGN], []),
       ]
   return {
     test: {
