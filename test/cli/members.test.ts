@@ -341,18 +341,25 @@ describe('--wait', () => {
     expect((await quorate(['add', 'n4', '--wait'])).stdout.toString()).toBe('n4 is a standby\n')
   })
 
-  test('for a replacement returns only after the lost member has left', async () => {
+  test('for a replacement returns only after the lost member has left, and the stores could be listed', async () => {
     const fresh = (facts: object): object => member('n3', { id: 'f'.repeat(16), ...facts })
     const before = [member('n1'), member('n2'), member('n3', LOST)]
     const during = [...before, fresh({ kind: 'learner', standby: true, waitsFor: 'it waits' })]
     cluster.script(viewOf(before), done(3, 0), viewOf(before))
-    const { stdout } = await waitThrough(
-      ['replace', 'n3'],
+    const after = viewOf([member('n1'), member('n2'), fresh({})])
+    const noStores = json(200, { self: { name: 'main', offset: 0 }, current: true, machines: [], stores: [] })
+    const { stdout, exitCode } = await waitThrough(
+      ['replace', 'n3', '--timeout', '2s'],
       [
         [/waiting for n3 to join/, viewOf(during)],
-        [/n3, which has joined: it waits/, viewOf([member('n1'), member('n2'), fresh({})])],
+        [
+          /n3, which has joined: it waits/,
+          (seen, ...rest) => (seen.url === '/v1/cluster' ? after : reset)(seen, ...rest),
+        ],
+        [/waiting for a majority of main/, noStores],
       ],
     )
+    expect(exitCode).toBe(0)
     expect(stdout.toString()).toMatch(/^quorate serve .*\nn3 is a voter: 3 voters, 1 more may fail\n$/)
   })
 

@@ -12,7 +12,7 @@ import { CommandFailure, EXIT, writeJson } from '../shared/output.ts'
 import { unlessRetryable, waitWithProgress } from '../shared/progress-wait.ts'
 import { runCommand } from '../shared/run-command.ts'
 import type { CommandContext } from '../shared/run-command.ts'
-import { isPlaced, storesOf, waitForStores } from '../stores/store-health.ts'
+import { isPlaced, waitForStores } from '../stores/store-health.ts'
 
 export interface NewMemberOptions extends CommonOptions {
   readonly host?: string
@@ -76,13 +76,12 @@ async function waitForItsStores(
       ({ health, machines }) =>
         health === 'moving' || (health !== 'unregistered' && (machines.includes(lost) || machines.includes(name))),
     )
-  if (affected(await storesOf(context)).length === 0) return
   const isDone = (store: StoreStatus): boolean =>
     store.health === 'healthy' && isPlaced(store) && (lost === name || !store.machines.includes(lost))
   const pending = (stores: readonly StoreStatus[]) => affected(stores).filter((store) => !isDone(store))
   const stores = await waitForStores(context, { pending, goal: 'to become healthy', json })
   const names = affected(stores).map((store) => store.name)
-  if (json !== true) await write(context.io.stdout, `healthy stores: ${names.join(', ')}\n`)
+  if (json !== true && names.length > 0) await write(context.io.stdout, `healthy stores: ${names.join(', ')}\n`)
 }
 
 const notApplied = (code: string, message: string): CommandFailure => new CommandFailure(code, EXIT.notApplied, message)

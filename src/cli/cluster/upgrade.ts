@@ -57,7 +57,7 @@ export const finish = (io: DataIo, options: FinishOptions): Promise<void> =>
     const clusterVersion = await client.finishUpgrade({ without, signal })
     if (clusterVersion < CLUSTER_VERSION_MAX) checkFinished(await client.cluster({ signal }), clusterVersion, without)
     const pending = (stores: readonly StoreStatus[]) => stores.filter((store) => isBehind(store, clusterVersion))
-    if (pending(await storesAt(context, clusterVersion)).length > 0)
+    if (clusterVersion >= STORES_VERSION)
       await waitForStores(context, { pending, goal: `to follow main to version ${clusterVersion}`, json: options.json })
     if (options.json === true) await writeJson(io, { clusterVersion })
     else await write(io.stdout, `the upgrade is finished: cluster version ${clusterVersion}\n`)

@@ -13,15 +13,21 @@ export async function listOfMain({ client, signal }: CommandContext): Promise<St
   throw new CommandFailure('BAD_PARAMETER', EXIT.usage, message)
 }
 
-/** Lists the stores. Older releases and embedded nodes have none; the client reports them as CONFLICT. */
-export async function storesOf({ client, signal }: CommandContext): Promise<readonly StoreStatus[]> {
+/** Older releases and embedded nodes have no stores; the client reports them as CONFLICT. */
+async function listOrNone({
+  client,
+  signal,
+}: CommandContext): Promise<Pick<StoreList, 'current' | 'stores' | 'stopping'>> {
   try {
-    return (await client.stores.list({ signal })).stores
+    return await client.stores.list({ signal })
   } catch (error) {
-    if (error instanceof ClientError && error.code === 'CONFLICT') return []
+    if (error instanceof ClientError && error.code === 'CONFLICT') return { current: true, stores: [] }
     throw error
   }
 }
+
+export const storesOf = async (context: CommandContext): Promise<readonly StoreStatus[]> =>
+  (await listOrNone(context)).stores
 
 /** Like {@link storesOf}, but returns the error, for commands that report it and continue. */
 export const storesOrError = (context: CommandContext): Promise<readonly StoreStatus[] | ClientError> =>
@@ -63,8 +69,8 @@ export const waitForStores = (context: CommandContext, wait: StoreWait): Promise
   })
 
 /** Resolves with undefined while no node returns the current catalog. */
-export async function pollStores({ client, signal }: CommandContext): Promise<StoreList | undefined> {
-  const list = await unlessRetryable(client.stores.list({ signal }))
+export async function pollStores(context: CommandContext): Promise<Pick<StoreList, 'stores' | 'stopping'> | undefined> {
+  const list = await unlessRetryable(listOrNone(context))
   return list?.current === true ? list : undefined
 }
 
