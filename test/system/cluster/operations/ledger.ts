@@ -101,7 +101,7 @@ export class Ledger {
   /** Maps the number of each stored write to its revision. */
   async #read(): Promise<Map<number, number> | undefined> {
     const stored = new Map<number, number>()
-    for (let cursor = ''; ; ) {
+    for (let cursor = ''; ;) {
       const page = (await this.#send('GET', `/v1/kv?prefix=w/&limit=1000${cursor}`))?.json
       if (page === undefined) return pauseFor(WRITE_PAUSE_MS).then(() => undefined)
       for (const { key, modRevision } of page.entries) stored.set(Number(key.slice('w/'.length)), modRevision)

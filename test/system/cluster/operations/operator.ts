@@ -78,7 +78,7 @@ export class Operator {
     const earlier = this.backups.get(name) ?? []
     const file = `${name}-${earlier.length}.backup`
     const ledger = this.stores.get(name)?.ledger ?? this.main
-    const content = await ledger.during(() => this.site.insist(['backup', file, '--store', name, '--timeout', '30s']))
+    const content = await ledger.during(() => this.site.insist(['backup', file, '--store', name]))
     const backup = { ...content, file, machines: this.site.names }
     this.backups.set(name, [...earlier, backup])
     return backup

@@ -86,7 +86,9 @@ const restoreOnStoppedMachine: Procedure = async (operator, prng) => {
   if (meanwhile === 'recreate') await dropAndCreate(operator, prng, name)
   if (meanwhile === 'restore') {
     // With --wait, the command would wait in vain if the stopped machine hosts the store.
-    const next = firstJson((await site.insist(operator.restoreCommand(name, backup, pick(prng, site.undisturbed)))).stdout)
+    const next = firstJson(
+      (await site.insist(operator.restoreCommand(name, backup, pick(prng, site.undisturbed)))).stdout,
+    )
     await operator.untilList(`the restore ${next.id} has replaced ${name} on all running machines`, ({ stores }) =>
       stores.some(({ id, voters }) => id === next.id && voters?.length >= 2),
     )
@@ -138,7 +140,8 @@ const replace: Procedure = async (operator, prng) => {
   const { stdout } = await site.insist(['member', 'replace', lost, '--json'])
   site.setJoin(lost, joinIn(stdout))
   site.start(lost)
-  await site.insist(['member', 'replace', lost, '--wait'])
+  const isReplaced = async () => (await site.membersOf(0)).every(({ id }) => !lostIds.includes(id))
+  if ((await site.insist(['member', 'replace', lost, '--wait'], isReplaced)).code !== 0) return
   const remaining = (await membersOfAll()).filter(({ id }) => lostIds.includes(id)).map(({ name }) => name)
   expect(remaining, 'the lost members that remain after replace --wait').toEqual([])
 }
@@ -146,7 +149,10 @@ const replace: Procedure = async (operator, prng) => {
 /** docs/members.md#the-number-of-nodes. A new machine then joins. */
 const remove: Procedure = async (operator, prng) => {
   const { site } = operator
-  const [leaving, next] = [pick(prng, site.names), `n${Math.max(...site.names.map((name) => Number(name.slice(1)))) + 1}`]
+  const [leaving, next] = [
+    pick(prng, site.names),
+    `n${Math.max(...site.names.map((name) => Number(name.slice(1)))) + 1}`,
+  ]
   await site.disturb(prng, without(site.names, leaving))
   for (const name of [...operator.stores.keys()].sort()) {
     const hosts = await operator.hostsOf(name)
@@ -156,7 +162,10 @@ const remove: Procedure = async (operator, prng) => {
   }
   site.expectExit(leaving)
   await site.insist(['member', 'remove', leaving])
-  expect((await site.membersOf(0)).map(({ name }) => name), 'the members after remove').not.toContain(leaving)
+  expect(
+    (await site.membersOf(0)).map(({ name }) => name),
+    'the members after remove',
+  ).not.toContain(leaving)
   await until(`${leaving} has exited`, () => !site.cluster.machine(leaving).isRunning)
   expect(await site.cluster.machine(leaving).exit(), `the exit code of ${leaving}`).toBe(7)
   await until(`the stores of ${leaving} have exited`, () => site.cluster.children({ machine: leaving }).length === 0)
@@ -194,7 +203,9 @@ const rollingRestart: Procedure = async ({ site }, prng) => {
     await until(`${name} passes its checks`, async () => {
       await pauseFor(POLL_MS)
       const response = await machine.http('GET', '/readyz?stores').catch(() => undefined)
-      return response?.status === 200 && (await site.quorate('status', '--check', '--endpoints', machine.url)).code === 0
+      return (
+        response?.status === 200 && (await site.quorate('status', '--check', '--endpoints', machine.url)).code === 0
+      )
     })
   }
 }

@@ -33,9 +33,15 @@ export async function recover(operator: Operator, prng: Prng): Promise<void> {
   await Promise.all(site.cluster.machines.map((machine) => machine.ready()))
   site.victim = undefined
   const { stores } = await heal(operator, prng)
-  expect(stores.map(({ name }) => name), 'the stores').toEqual([...operator.stores.keys()].sort())
+  expect(
+    stores.map(({ name }) => name),
+    'the stores',
+  ).toEqual([...operator.stores.keys()].sort())
   const pids = stores.flatMap(({ nodes }) => nodes.map(({ pid }) => pid))
-  expect(site.cluster.children().filter(({ store }) => !operator.stores.has(store)), 'processes of dropped stores').toEqual([])
+  expect(
+    site.cluster.children().filter(({ store }) => !operator.stores.has(store)),
+    'processes of dropped stores',
+  ).toEqual([])
   expect(pids).toHaveLength(3 * stores.length)
   let members
   await until(
@@ -81,7 +87,11 @@ async function follow(operator: Operator, prng: Prng, { why, remedy }: Finding):
   else if (directory !== undefined) await rm(resolve(site.directory, directory), { recursive: true })
   else if (moved !== undefined) {
     const hosts = await operator.hostsOf(moved)
-    await operator.move(moved, from, site.names.find((name) => !hosts.includes(name)))
+    await operator.move(
+      moved,
+      from,
+      site.names.find((name) => !hosts.includes(name)),
+    )
   } else return false
   return true
 }

@@ -144,7 +144,12 @@ export class Site {
 
   /** Runs a command, which must end. Commands that use the cluster get the addresses of all machines. */
   async quorate(...args: string[]): Promise<CommandResult> {
-    const env = { ...process.env, NO_COLOR: '1', QUORATE_ENDPOINTS: this.cluster.main.urls.join() }
+    const env = {
+      ...process.env,
+      NO_COLOR: '1',
+      QUORATE_ENDPOINTS: this.cluster.main.urls.join(),
+      QUORATE_TIMEOUT: '30s',
+    }
     const options = { env, cwd: this.directory, timeout: COMMAND_LIMIT_MS, killSignal: 'SIGKILL' as const }
     this.#log(`quorate ${args.join(' ')}`)
     const result = await new Promise<CommandResult>((resolve) => {
