@@ -68,8 +68,10 @@ async function heal(operator: Operator, prng: Prng): Promise<StoreList> {
     const findings = await storeFindings(operator)
     if (performance.now() > deadlineMs)
       throw new Error(`the stores do not heal. Doctor reports ${JSON.stringify(findings)} for ${JSON.stringify(list)}`)
-    // One remedy can make the next finding obsolete.
-    for (const finding of findings) if (await follow(operator, prng, finding)) break
+    // As the manual says, stores that have survived are adopted first. One remedy can make the next finding obsolete.
+    const isLost = ({ what }: Finding): number => Number(!operator.stores.has(what.split(' ')[2]))
+    for (const finding of findings.toSorted((a, b) => isLost(a) - isLost(b)))
+      if (await follow(operator, prng, finding)) break
   }
 }
 
@@ -79,7 +81,12 @@ async function follow(operator: Operator, prng: Prng, { why, remedy }: Finding):
   const [, unregistered] = /^quorate store adopt (\w+); if its data is lost, restore it$/.exec(remedy) ?? []
   const [, directory] = /Delete (\S+\/stores\/[0-9a-f]{16})\./.exec(why) ?? []
   const [, moved, from] = /run quorate store move (\w+) (\w+) MACHINE/.exec(why) ?? []
-  if (operator.stores.has(unregistered)) await site.insist(['store', 'adopt', unregistered])
+  if (operator.stores.has(unregistered)) {
+    await operator.untilList(`${unregistered} has started`, ({ stores }) =>
+      stores.some(({ name, leader }) => name === unregistered && leader !== null),
+    )
+    await site.insist(['store', 'adopt', unregistered])
+  }
   // The store was dropped after the backup of main. The manual offers both.
   else if (unregistered !== undefined && prng.chance(1, 2)) await operator.drop(unregistered)
   else if (unregistered !== undefined)

@@ -76,7 +76,8 @@ export class Site {
     this.#log(`${how} ${name}`)
     this.#started.delete(name)
     if (how === 'crash') await this.cluster.kill(name)
-    else expect(await this.cluster.machine(name).stop('SIGTERM'), `the exit code of ${name}`).toBe(0)
+    // A process that has only just been started does not handle signals yet.
+    else expect([0, 'SIGTERM'], `the exit of ${name}`).toContain(await this.cluster.machine(name).stop('SIGTERM'))
   }
 
   /** Call it before a command that makes the machine exit. */
