@@ -34,13 +34,24 @@ const hasNothingToLose = ({ row, isRegistered, copies, leader }: ObservedStore):
     ? row.phase === 'bootstrapping' || leader?.child?.revision === 0
     : copies.every(({ record }) => record === null)
 
-const observeNamed = async (main: MainStore, view: CatalogView, name: string): Promise<ObservedStore[]> =>
-  observeStores(view, await main.ask('report', [])).filter(({ row }) => row.name === name)
+/** A restored catalog can list a dropped store whose port has since been given to another one. */
+function portConflict(stores: readonly ObservedStore[], name: string): string | undefined {
+  const current = stores.find(({ row }) => row.name === name)
+  if (current?.isRegistered !== false) return undefined
+  const holder = stores.find(
+    ({ row, copies }) =>
+      row.name !== name && row.offset === current.row.offset && copies.some(({ record }) => record !== null),
+  )?.row.name
+  return holder && `${holder} has taken the port of ${name}. Adopt ${holder}, and create ${name} again`
+}
+
+const observe = async (main: MainStore, view: CatalogView): Promise<ObservedStore[]> =>
+  observeStores(view, await main.ask('report', []))
 
 /** Completes the record of a restore that has only just been written, if the command could not name its target. */
 export async function recordTarget(main: MainStore, dataDir: string, restored: RestoredStore): Promise<RestoredStore> {
   if (restored.replaces !== undefined) return restored
-  const [current] = await observeNamed(main, main.local, restored.name)
+  const current = (await observe(main, main.local)).find(({ row }) => row.name === restored.name)
   // Writing the record of a discarded restore would create its directory again.
   if (current === undefined || !(await files.hasFiles(dataDir, restored.id))) return restored
   const completed = { ...restored, replaces: current.row.id }
@@ -58,10 +69,11 @@ export async function registerRestore(
   let rejection: string | undefined
   await main.update(main.ownWriter, CATALOG_TIMEOUT_MS, async (view) => {
     if (view.catalog.stores.some((row) => row.id === id && row.owner === view.owner)) return []
-    const namesakes = await observeNamed(main, view, name)
+    const stores = await observe(main, view)
+    const namesakes = stores.filter(({ row }) => row.name === name)
     const directory = await files.inspectStore(dataDir, id)
     if (directory === 'absent') return []
-    rejection = rejectionOf(view, namesakes, restored)
+    rejection = rejectionOf(view, namesakes, restored) ?? portConflict(stores, name)
     if (rejection !== undefined) return []
     const members = main.machines.map((member) => member.name)
     // A store that the replaced one shadows is not affected, unless it holds the same port.

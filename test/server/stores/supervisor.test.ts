@@ -156,12 +156,12 @@ test('a restore on a running machine replaces the current store, even if it does
 })
 
 /** The restored catalog lists the store 1, but the machine runs its successor. */
-async function openBesideRestoredMain() {
+async function openBesideRestoredMain(successor = {}) {
   const machine = await open(STARTING, async ({ main, dataDir }) => {
     await main.update(main.ownWriter, 60_000, () => [s1(1)])
     await mkdir(nodeDirectory(dataDir, s1(2).id), { recursive: true })
     await replaceSmallFile(nodeFileSystem, join(nodeDirectory(dataDir, s1(2).id), 'identity'), { founders: [] })
-    await writeRecord(dataDir, s1(2).id, { row: s1(2, { version: 5 }), join: [] })
+    await writeRecord(dataDir, s1(2).id, { row: s1(2, { version: 5, ...successor }), join: [] })
   })
   await expect.poll(machine.report).toMatchObject([{ id: s1(2).id, pid: expect.any(Number) }])
   return machine
@@ -171,6 +171,14 @@ test('a restore replaces a running store that a restored catalog does not list',
   const { restore, report } = await openBesideRestoredMain()
   await restore({ replaces: s1(2).id })
   await expect.poll(report).toMatchObject([{ id: RESTORED.id, pid: expect.any(Number) }])
+})
+
+test('a restore is rejected if a store that a restored catalog does not list has taken its port', async () => {
+  const { restore, report, rows } = await openBesideRestoredMain({ name: 'other' })
+  await restore({ replaces: s1(1).id })
+  const rejected = { id: RESTORED.id, isRejected: true, problem: expect.stringContaining('other has taken the port') }
+  await expect.poll(report).toContainEqual(expect.objectContaining(rejected))
+  expect(rows()).toEqual(['1 running'])
 })
 
 test('a drop, even if it is repeated, spares an unregistered store if a registered one has its name', async () => {
