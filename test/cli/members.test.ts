@@ -278,6 +278,18 @@ async function waitThrough(args: readonly string[], turns: readonly (readonly [R
   return result
 }
 
+/** Makes each request take this long on the clock of the command. */
+const waitSlowly = (stepMs: number, ...learners: readonly object[][]): Promise<Run> => {
+  const now = performance.now.bind(performance)
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => now() + cluster.requests.length * stepMs)
+  onTestFinished(() => clock.mockRestore())
+  cluster.script(viewOf(three), ...learners.map((more) => viewOf([...three, ...more])))
+  return quorate(['add', 'n4', '--wait', '--timeout', '1m'])
+}
+const copying = (snapshotBytes: number, lagEntries: number): object[] => [
+  { ...learner('n4', 'it is behind'), snapshotBytes, lagEntries },
+]
+
 describe('--wait', () => {
   test('returns when the new member is a voter, despite intermediate failures', async () => {
     const { stdout, stderr, exitCode } = await waitThrough(
@@ -310,18 +322,6 @@ describe('--wait', () => {
     const { stderr } = await quorate(['add', 'n4', '--wait', '--timeout', '1m'])
     expect(stderr).toBe('waiting for n4, which has joined: it lacks 7 entries\n')
   })
-
-  /** Makes each request take this long on the clock of the command. */
-  const waitSlowly = (stepMs: number, ...learners: readonly object[][]): Promise<Run> => {
-    const now = performance.now.bind(performance)
-    const clock = vi.spyOn(performance, 'now').mockImplementation(() => now() + cluster.requests.length * stepMs)
-    onTestFinished(() => clock.mockRestore())
-    cluster.script(viewOf(three), ...learners.map((more) => viewOf([...three, ...more])))
-    return quorate(['add', 'n4', '--wait', '--timeout', '1m'])
-  }
-  const copying = (snapshotBytes: number, lagEntries: number): object[] => [
-    { ...learner('n4', 'it is behind'), snapshotBytes, lagEntries },
-  ]
 
   test('continues for as long as the new member receives data or reduces its lag', async () => {
     const steps = [[], [], [], copying(1, 5), copying(2, 6), copying(3, 7), copying(3, 6), copying(3, 5)]

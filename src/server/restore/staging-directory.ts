@@ -158,7 +158,7 @@ export class StagingDirectory {
     const { identity, path } = this.#directory
     const source = identity.lostClusters?.at(-1)
     if (source === undefined) return
-    const lostClusters = identity.lostClusters!.with(-1, { ...source, restoredIndex })
+    const lostClusters = [...identity.lostClusters!.slice(0, -1), { ...source, restoredIndex }]
     await writeIdentity(nodeFileSystem, `${path}/identity`, { ...identity, lostClusters })
   }
 

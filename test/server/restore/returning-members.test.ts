@@ -159,13 +159,14 @@ it('lost clusters are passed on to members that join later and to further restor
   expect(identityOf('copy').lostClusters).toEqual([])
 })
 
+const quorate = async ({ url }, ...args) =>
+  expect(await run([...args, '--endpoints', url, '--timeout', '30s'])).toMatchObject({ exitCode: 0 })
+
 it.each([
   ['keeps its retired data until the next purge', false],
   ['erases its retired data if it has missed a purge', true],
 ])('a machine that joins the restored cluster %s', async (_, isPurgedFirst) => {
   const [first, second] = await freePorts(2)
-  const quorate = async ({ url }, ...args) =>
-    expect(await run([...args, '--endpoints', url, '--timeout', '30s'])).toMatchObject({ exitCode: 0 })
   const old = await start('n2', 'n2', second, { 'initial-cluster': `n2=127.0.0.1:${second}` })
   await quorate(old, 'put', 'a', 'secret')
   await quorate(old, 'purge', 'inherited')

@@ -132,7 +132,9 @@ const replace: Procedure = async (operator, prng) => {
   const lost = pick(prng, site.names)
   const offsets = [0, ...[...operator.stores.values()].map(({ offset }) => offset)]
   const membersOfAll = async () => (await Promise.all(offsets.map((offset) => site.membersOf(offset)))).flat()
-  const lostIds = (await membersOfAll()).filter(({ name }) => name.split('.').at(-1) === lost).map(({ id }) => id)
+  const lostIds = new Set(
+    (await membersOfAll()).filter(({ name }) => name.split('.').at(-1) === lost).map(({ id }) => id),
+  )
   await site.stop(lost, 'crash')
   await site.wipe(lost)
   if (prng.chance(1, 2)) await site.place(lost)
@@ -140,9 +142,9 @@ const replace: Procedure = async (operator, prng) => {
   const { stdout } = await site.insist(['member', 'replace', lost, '--json'])
   site.setJoin(lost, joinIn(stdout))
   site.start(lost)
-  const isReplaced = async () => (await site.membersOf(0)).every(({ id }) => !lostIds.includes(id))
+  const isReplaced = async () => (await site.membersOf(0)).every(({ id }) => !lostIds.has(id))
   if ((await site.insist(['member', 'replace', lost, '--wait'], isReplaced)).code !== 0) return
-  const remaining = (await membersOfAll()).filter(({ id }) => lostIds.includes(id)).map(({ name }) => name)
+  const remaining = (await membersOfAll()).filter(({ id }) => lostIds.has(id)).map(({ name }) => name)
   expect(remaining, 'the lost members that remain after replace --wait').toEqual([])
 }
 

@@ -168,7 +168,10 @@ export class Site {
    * Runs a command until it succeeds. It may fail only in a step that takes a machine down. The operator then starts
    * that machine, and repeats the command unless `hasTakenEffect`.
    */
-  async insist(args: readonly string[], hasTakenEffect = async (_: CommandResult) => false): Promise<CommandResult> {
+  async insist(
+    args: readonly string[],
+    hasTakenEffect?: (result: CommandResult) => Promise<boolean>,
+  ): Promise<CommandResult> {
     for (let attempt = 1; ; attempt++) {
       const result = await this.quorate(...args)
       if (result.code === 0) return result
@@ -176,7 +179,7 @@ export class Site {
         throw new Error(`quorate ${args.join(' ')} exited with ${result.code}: ${result.stderr}`)
       await this.endOutage()
       await this.cluster.machine(this.victim).ready()
-      if (await hasTakenEffect(result)) return result
+      if (await hasTakenEffect?.(result)) return result
       await pauseFor(1_000 * attempt)
     }
   }
