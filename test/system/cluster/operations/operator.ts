@@ -90,7 +90,9 @@ export class Operator {
     const { offset, machines, phase } = await this.find(name)
     if (code === 0) expect(phase, `the phase of ${name} after create`).toBe('running')
     this.#track(name, offset)
-    expect(await this.votersOf(name), `the voters of ${name} after create`).toEqual([...machines].sort())
+    expect(await this.votersOf(name), `the voters of ${name} after create`).toEqual(
+      machines.toSorted((a, b) => (a < b ? -1 : 1)),
+    )
     await this.backUp(name)
   }
 
