@@ -50,7 +50,7 @@ async function run(context: CommandContext, name: string | undefined, options: R
       return EXIT.ok
     }
     await show(context, preview)
-    if (batches === true) await write(io.stderr, batchesText(preview))
+    if (batches === true && preview.transactions > 1) await write(io.stderr, batchesText(preview))
   }
   if (dryRun === true) {
     if (json === true) await writeJson(io, resultJson(preview, outside))
@@ -91,7 +91,10 @@ function canMatch(entry: string, keys: HistoryCommandTarget): boolean {
 const outsideText = (entry: string): string =>
   `warning: --except ${printable(entry)} is outside the reverted keys and excludes nothing; specify the full key or prefix\n`
 
-/** Performs a dry run. Batches are requested only if one transaction is not enough. */
+/**
+ * Performs a dry run. Batches are requested only if one transaction is not enough, or if one request cannot compare
+ * all keys in time, as when a large revert is resumed.
+ */
 async function plan(
   { client, signal }: CommandContext,
   keys: HistoryCommandTarget,
@@ -101,7 +104,7 @@ async function plan(
   try {
     return { preview: await client.revert(keys, request) }
   } catch (error) {
-    if (!(error instanceof ClientError) || error.code !== 'RANGE_TOO_LARGE') throw error
+    if (!(error instanceof ClientError) || !['RANGE_TOO_LARGE', 'TIMEOUT'].includes(error.code)) throw error
     return { preview: await client.revert(keys, { ...request, batches: true }), batches: true }
   }
 }

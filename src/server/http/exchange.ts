@@ -14,6 +14,8 @@ export type FlatHeaders = string[]
 /** The connection that carries a request. For a network client, it is the socket. */
 export interface HttpConnection extends Caller {
   readonly destroyed: boolean
+  /** The client has closed or half-closed the connection. */
+  readonly readableEnded?: boolean
   readonly localAddress?: string | undefined
   readonly localPort?: number | undefined
   on(event: 'close', listener: () => void): unknown

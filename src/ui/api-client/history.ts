@@ -76,7 +76,7 @@ export interface FolderDiff {
 
 /** Compares the current state with the state at revision `at`. */
 export async function readDifferences(range: HistoryScope, at: number, signal: AbortSignal): Promise<FolderDiff> {
-  const path = `/v1/diff?${queryOf(range)}&since=r${at}&limit=1000&valueBytes=${LINE_BYTES}`
+  const path = `/v1/diff?${queryOf(range)}&since=r${at}&limit=1000&valueBytes=${LINE_BYTES}&timeout=30s`
   const { to, keys, more, unknown = [] } = await readJson<DiffDocument>(path, { signal, timeoutMs: TIMEOUT_MS })
   const found = keys.map(({ key: text, key64, before, after }): ChangedValue => {
     const key = keyOfDocument(text, key64)

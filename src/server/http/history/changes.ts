@@ -37,7 +37,7 @@ export function changesRoute({ responder, wallMs }: HttpContext): RouteHandler {
     const valueBytes = integer(parameters, 'valueBytes')
     const wantsValues = flag(parameters, 'values') || valueBytes !== undefined
     const cursor = cursorOf(parameters)
-    const node = new HistoryReader(responder.nodeFor(request), options, responder.memory.of(reply))
+    const node = new HistoryReader(responder.nodeFor(request), options, { memory: responder.memory.of(reply) })
     const respond = async (): Promise<void> => {
       const since = await sinceOf(node, parameters, wallMs())
       const end = await pointInTimeParameter(node, parameters, 'until', wallMs())

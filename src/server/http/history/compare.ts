@@ -1,5 +1,5 @@
-// Compares a range at two revisions, in key order. Only a few values are in memory at a time. For a revision that has
-// been compacted, each entry is either reported exactly or marked as unknown.
+// Compares a range at two revisions, in key order. One page of values per revision is in memory at a time. For a
+// revision that has been compacted, each entry is either reported exactly or marked as unknown.
 import { QuorateError } from '../../../api/errors.ts'
 import type { KeyRange } from '../../../api/commands.ts'
 import type { KeyEntry } from '../../../api/command-results.ts'
@@ -10,8 +10,10 @@ import type { ChangedKey, ChangedKeysResult, NodeHistoryResult } from '../../../
 import { bytesField } from '../responses/entry-json.ts'
 import type { HistoryReader } from './history-reader.ts'
 
-const KEYS_PER_PAGE = 1_000
-/** Number of keys whose values are read concurrently. */
+const KEYS_PER_PAGE = 250
+/** Up to this many keys are read individually, because a listing would also scan the unchanged keys between them. */
+const FEW_KEYS = 16
+/** Number of individual reads that run concurrently at one revision. */
 const READ_CONCURRENCY = 4
 
 /** A key at one revision: undefined if it did not exist, `unknown` if that version is no longer retained. */
@@ -30,50 +32,89 @@ export interface CompareRequest {
   readonly rest?: KeyRange | undefined
   /** Keys for which this returns false are skipped without reading their values. */
   readonly filter?: ((key: KeyString) => boolean | Promise<boolean>) | undefined
-  /** Also yields keys that have not been written since `from`. */
+  /** Receives the keys that `filter` has skipped. */
+  readonly onSkipped?: (key: KeyString) => void
+  /** Also visits keys that have not been written since `from`. */
   readonly includesUnchanged?: boolean
+  /** Ends the comparison early if it returns true. It is not called before some progress has been made. */
+  readonly isDue?: (() => boolean) | undefined
 }
 
-/** Yields each key that was written or deleted after `from`, even if its value is the same at both revisions. */
-export async function* compare(node: HistoryReader, request: CompareRequest): AsyncGenerator<KeyComparison> {
-  const { from, to, filter } = request
-  const read = async ({ key, mayHaveChildren }: ChangedKey): Promise<KeyComparison> => {
-    const [before, after] = await Promise.all([versionAt(node, key, from), versionAt(node, key, to)])
-    return { key, mayHaveChildren, before, after }
-  }
-  for await (const page of changedKeys(node, request)) {
-    const keys: ChangedKey[] = []
-    for (const changed of page) if (filter === undefined || (await filter(changed.key))) keys.push(changed)
-    for (let at = 0; at < keys.length; at += READ_CONCURRENCY)
-      yield* await Promise.all(keys.slice(at, at + READ_CONCURRENCY).map(read))
-  }
-}
-
-/** Yields pages of the keys that were written or deleted after `from`. Throws COMPACTED if some may be missing. */
-export async function* changedKeys(
+/**
+ * Visits each key that was written or deleted after `from`, even if its value is the same at both revisions. `visit`
+ * returns false to end the comparison before its key. Returns the key at which to continue, or undefined at the end of
+ * the range. Throws COMPACTED if some keys may be missing.
+ */
+export async function compare(
   node: HistoryReader,
-  { range, from, rest: start = range, includesUnchanged = false }: Omit<CompareRequest, 'to' | 'filter'>,
-): AsyncGenerator<readonly ChangedKey[]> {
-  // A single key is always compared, because the record of its deletion may have been compacted.
-  const single = singleKeyOf(range)
-  if (single !== undefined) {
-    yield [{ key: single, mayHaveChildren: false }]
-    return
-  }
+  request: CompareRequest,
+  visit: (comparison: KeyComparison) => boolean | Promise<boolean>,
+): Promise<KeyString | undefined> {
+  const { range, from, to, rest: start = range, filter, onSkipped, isDue } = request
   for (let rest: KeyRange | undefined = start; rest !== undefined;) {
-    const query = { range: rest, after: includesUnchanged ? 0 : from, limit: KEYS_PER_PAGE }
-    const page: ChangedKeysResult = await node.changedKeys(query)
-    checkDeletions(page, from)
-    yield page.keys
+    if (rest !== start && isDue?.() === true) return rest.from
+    const page = await changedKeys(node, request, rest)
+    const wanted = new Set<KeyString>()
+    for (const { key } of page.keys) if (filter === undefined || (await filter(key))) wanted.add(key)
+    const [earlier, later] = [versionsAt(node, [...wanted], from), versionsAt(node, [...wanted], to)]
+    for (const [nth, { key, mayHaveChildren }] of page.keys.entries()) {
+      if (nth > 0 && isDue?.() === true) return key
+      if (!wanted.has(key)) {
+        onSkipped?.(key)
+        continue
+      }
+      const [{ value: before }, { value: after }] = await Promise.all([earlier.next(), later.next()])
+      if (!(await visit({ key, mayHaveChildren, before, after }))) return key
+    }
     rest = page.rest
   }
+  return undefined
 }
+
+async function changedKeys(
+  node: HistoryReader,
+  { range, from, includesUnchanged = false }: CompareRequest,
+  rest: KeyRange,
+): Promise<Pick<ChangedKeysResult, 'keys' | 'rest'>> {
+  // A single key is always compared, because the record of its deletion may have been compacted.
+  const single = singleKeyOf(range)
+  if (single !== undefined) return { keys: [{ key: single, mayHaveChildren: false }], rest: undefined }
+  const page = await node.changedKeys({ range: rest, after: includesUnchanged ? 0 : from, limit: KEYS_PER_PAGE })
+  checkDeletions(page, from)
+  return page
+}
+
+/**
+ * Yields the version of each key in turn. Listings are several times cheaper than individual reads, but only those can
+ * fall back to retained versions and tell which value was purged.
+ */
+async function* versionsAt(
+  node: HistoryReader,
+  keys: readonly KeyString[],
+  revision: number,
+): AsyncGenerator<KeyVersionAt, undefined> {
+  let at = 0
+  while (keys.length - at > FEW_KEYS) {
+    const page = await node.entriesAt(keys.slice(at), revision).catch((error: unknown) => {
+      if (!isCompacted(error)) throw error
+    })
+    if (page === undefined) break
+    const entries = new Map<KeyString, KeyEntry>()
+    for (const item of page.items) if (item.kind === 'entry') entries.set(item.entry.key, item.entry)
+    while (at < keys.length && (page.rest === undefined || keys[at]! < page.rest.from)) yield entries.get(keys[at++]!)
+  }
+  for (; at < keys.length; at += READ_CONCURRENCY)
+    yield* await Promise.all(keys.slice(at, at + READ_CONCURRENCY).map((key) => versionAt(node, key, revision)))
+}
+
+const isCompacted = (error: unknown): error is QuorateError =>
+  error instanceof QuorateError && error.code === 'COMPACTED'
 
 export async function versionAt(node: HistoryReader, key: KeyString, revision: number): Promise<KeyVersionAt> {
   try {
     return await node.entryAt(key, revision)
   } catch (error) {
-    if (!(error instanceof QuorateError) || error.code !== 'COMPACTED') throw error
+    if (!isCompacted(error)) throw error
     // The key existed, but its value was purged.
     if (error.details['purgedBelow'] !== undefined) return 'unknown'
     const isAbsent = await wasAbsent(node, key, revision, Number(error.details['compactRevision']))

@@ -16,6 +16,7 @@ import type { CompareRequest } from './compare.ts'
 import { checkNotFuture, pointInTimeDocument, pointInTimeParameter } from './point-in-time.ts'
 import type { ResolvedPointInTime } from './point-in-time.ts'
 import { decodeCursor, encodeCursor } from './page-cursor.ts'
+import { RequestPace } from './request-pace.ts'
 
 const PARAMETERS = [...HISTORY_RANGE_PARAMETERS, ...READ_PARAMETERS, 'since', 'until', 'valueBytes', 'limit', 'cursor']
 
@@ -34,7 +35,7 @@ interface Page {
   readonly keys: object[]
   readonly unknown: object[]
   /** The first key of the next page. */
-  readonly next?: KeyString
+  readonly next: KeyString | undefined
 }
 
 export function diffRoute({ responder, wallMs }: HttpContext): RouteHandler {
@@ -46,7 +47,8 @@ export function diffRoute({ responder, wallMs }: HttpContext): RouteHandler {
     const cursor = parameters.has('cursor') ? decodeCursor(parameters.get('cursor') ?? '', range) : undefined
     const isPaged = parameters.has('limit') || cursor !== undefined
     const bounds = isPaged ? { keys: limitOf(parameters, WIRE_LIMITS.pageEntriesDefault), bytes: PAGE_BYTES } : UNPAGED
-    const node = new HistoryReader(responder.nodeFor(request), options, responder.memory.of(reply))
+    const pace = new RequestPace(request, options.timeoutMs, wallMs)
+    const node = new HistoryReader(responder.nodeFor(request), options, { memory: responder.memory.of(reply), pace })
     const respond = async (): Promise<void> => {
       const [from, to] =
         cursor === undefined
@@ -54,7 +56,8 @@ export function diffRoute({ responder, wallMs }: HttpContext): RouteHandler {
           : [{ revision: cursor.from }, { revision: cursor.to }]
       const now = await node.now()
       checkNotFuture(to, now)
-      const comparison = { range, rest: cursor?.rest, from: from.revision, to: to.revision }
+      const isDue = isPaged ? pace.isPageDue : undefined
+      const comparison = { range, rest: cursor?.rest, from: from.revision, to: to.revision, isDue }
       const { keys, unknown, next } = await readPage(node, comparison, bounds, valueBytes)
       if (next !== undefined && !isPaged) throw tooLarge()
       const document = {
@@ -96,16 +99,16 @@ async function readPage(
   bounds: Bounds,
   valueBytes: number | undefined,
 ): Promise<Page> {
-  const page: Page = { keys: [], unknown: [] }
+  const page: Omit<Page, 'next'> = { keys: [], unknown: [] }
   const shown = (entry: { value: Uint8Array } | undefined): number =>
     Math.min(entry?.value.length ?? 0, valueBytes ?? Infinity)
   let bytes = 0
-  for await (const { key, before, after } of compare(node, request)) {
+  const next = await compare(node, request, ({ key, before, after }) => {
     const isKnown = before !== 'unknown' && after !== 'unknown'
-    if (isKnown && isSameValue(before, after)) continue
+    if (isKnown && isSameValue(before, after)) return true
     const count = page.keys.length + page.unknown.length
     if (isKnown) bytes += shown(before) + shown(after)
-    if (count === bounds.keys || (count > 0 && bytes > bounds.bytes)) return { ...page, next: key }
+    if (count === bounds.keys || (count > 0 && bytes > bounds.bytes)) return false
     if (!isKnown) page.unknown.push(keyField(key))
     else
       page.keys.push(
@@ -114,8 +117,9 @@ async function readPage(
           after: entryOrNull(after, { valueBytes }),
         }),
       )
-  }
-  return page
+    return true
+  })
+  return { ...page, next }
 }
 
 const tooLarge = (): QuorateError =>

@@ -2,32 +2,47 @@
 import { callNode } from '../../../api/call-node.ts'
 import type { ClientCommand, KeyRange } from '../../../api/commands.ts'
 import type { CommandResult, KeyEntry } from '../../../api/command-results.ts'
+import { QuorateError } from '../../../api/errors.ts'
 import type { Reservation } from '../../budget/memory-budget.ts'
 import { readWithinAsync } from '../../budget/reads.ts'
 import type { BudgetedRead } from '../../budget/reads.ts'
-import { historyBytes, readBytes } from '../../budget/sizes.ts'
+import { historyBytes, pageBytes, readBytes } from '../../budget/sizes.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
 import type {
   ChangedKeysQuery,
   ChangedKeysResult,
   Freshness,
   NodeHistoryResult,
+  NodeListResult,
   HistoryRequest,
   RevisionAtTime,
   NodeFacade,
   NodeReadOptions,
 } from '../../../node/facade.ts'
+import type { RequestPace } from './request-pace.ts'
 
 export class HistoryReader {
   readonly #node: NodeFacade
   readonly #options: NodeReadOptions
+  readonly #pace: RequestPace | undefined
   readonly #memory: Reservation | undefined
+  /** The options for reads at a past revision. Such a read needs no read index once `now` has confirmed the state. */
+  #pastOptions: NodeReadOptions
 
-  /** If `memory` is given, values that are read stay reserved until the response is sent. */
-  constructor(node: NodeFacade, options: NodeReadOptions, memory?: Reservation) {
+  /**
+   * If `memory` is given, values that are read stay reserved until the response is sent. If `pace` is given, every call
+   * fails once the client has abandoned the request.
+   */
+  constructor(
+    node: NodeFacade,
+    options: NodeReadOptions,
+    { memory, pace }: { readonly memory?: Reservation; readonly pace?: RequestPace } = {},
+  ) {
     this.#memory = memory
+    this.#pace = pace
     this.#node = node
     this.#options = options
+    this.#pastOptions = options
   }
 
   history(request: HistoryRequest): Promise<NodeHistoryResult> {
@@ -35,7 +50,7 @@ export class HistoryReader {
   }
 
   changedKeys(query: ChangedKeysQuery): Promise<ChangedKeysResult> {
-    return callNode((done) => this.#node.changedKeys(query, this.#options, done))
+    return this.#call((done) => this.#node.changedKeys(query, this.#options, done))
   }
 
   admitWrites(ranges: readonly KeyRange[]): Promise<void> {
@@ -43,28 +58,58 @@ export class HistoryReader {
   }
 
   revisionAt(atMs: number): Promise<Freshness & RevisionAtTime> {
-    return callNode((done) => this.#node.revisionAt(atMs, this.#options, done))
+    return this.#call((done) => this.#node.revisionAt(atMs, this.#options, done))
   }
 
   /** Returns the latest revision. */
   async now(): Promise<{ readonly revision: number }> {
-    return callNode<Freshness>((done) => this.#node.inspect(this.#options, () => undefined, done))
+    const { revision } = await this.#call<Freshness>((done) => this.#node.inspect(this.#options, () => undefined, done))
+    this.#pastOptions = { ...this.#options, consistency: 'stale', minRevision: revision }
+    return { revision }
   }
 
   async entryAt(key: KeyString, revision: number): Promise<KeyEntry | undefined> {
     const read = await this.#read<{ entry: KeyEntry | undefined }>(
-      (done) => this.#node.readAtRevision(key, revision, this.#options, done),
+      (done) => this.#node.readAtRevision(key, revision, this.#pastOptions, done),
       readBytes,
     )
     return read.entry
   }
 
+  /** Reads the entries of `keys`, which must be sorted. If their values exceed one page, `rest` says where it ended. */
+  entriesAt(keys: readonly KeyString[], revision: number): Promise<NodeListResult> {
+    const wanted = new Set(keys)
+    const request = {
+      range: { from: keys[0]!, to: `${keys.at(-1)!}\0` },
+      matches: (key: KeyString) => wanted.has(key),
+      limit: keys.length,
+      reverse: false,
+      countOnly: false,
+      separator: undefined,
+      revision,
+    }
+    return this.#read<NodeListResult>((done) => this.#node.list(request, this.#pastOptions, done), pageBytes)
+  }
+
   write(command: ClientCommand): Promise<CommandResult> {
-    return callNode((done) => this.#node.write(command, this.#options.timeoutMs, done))
+    return this.#call((done) => this.#node.write(command, this.#options.timeoutMs, done))
   }
 
   #read<T>(start: BudgetedRead<T>['start'], sizeOf: (result: T) => number): Promise<T> {
-    if (this.#memory === undefined) return callNode(start)
-    return readWithinAsync(this.#memory, { timeoutMs: this.#options.timeoutMs, start, sizeOf })
+    if (this.#memory === undefined) return this.#call(start)
+    return readWithinAsync(this.#memory, { timeoutMs: this.#options.timeoutMs, start: this.#paced(start), sizeOf })
+  }
+
+  #call<T>(start: BudgetedRead<T>['start']): Promise<T> {
+    return callNode(this.#paced(start))
+  }
+
+  #paced<T>(start: BudgetedRead<T>['start']): BudgetedRead<T>['start'] {
+    return (done) => (this.#pace?.isAbandoned === true ? done(abandoned()) : start(done))
   }
 }
+
+const abandoned = (): QuorateError =>
+  new QuorateError('TIMEOUT', 'The request was stopped, because its client has closed the connection.', {
+    outcome: 'not-applied',
+  })

@@ -54,12 +54,15 @@ export class Overlaps {
     return key
   }
 
-  /** Yields the keys under `root` that overlap it, directly or transitively, in key order. */
-  async *below(root: KeyString): AsyncGenerator<KeyComparison> {
+  /** Visits the keys under `root` that overlap it, directly or transitively, in key order. */
+  async below(root: KeyString, visit: (comparison: KeyComparison) => void): Promise<void> {
     if ((await this.#objectOf(root)) === undefined) return
     const request = { range: rangeOfPrefix(`${root}/`), from: this.#from, to: this.#to, includesUnchanged: true }
     const isMember = async (key: KeyString): Promise<boolean> => (await this.rootOf(key)) === root
-    yield* compare(this.#node, { ...request, filter: isMember })
+    await compare(this.#node, { ...request, filter: isMember }, (comparison) => {
+      visit(comparison)
+      return true
+    })
   }
 
   /** Maps each member to the parents in `members` that overlap it. */

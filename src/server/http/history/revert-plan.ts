@@ -3,15 +3,18 @@
 import type { KeyRange } from '../../../api/commands.ts'
 import type { KeyEntry } from '../../../api/command-results.ts'
 import { QuorateError } from '../../../api/errors.ts'
+import { WIRE_LIMITS } from '../../../api/limits.ts'
 import { isInRange } from '../../../api/ranges.ts'
 import { keyToBytes } from '../../../lib/bytes.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
 import type { HistoryReader } from './history-reader.ts'
-import { changedKeys, compare, isSameValue, versionAt } from './compare.ts'
+import { compare, isSameValue, versionAt } from './compare.ts'
 import type { KeyComparison, KeyVersionAt } from './compare.ts'
 import { isEntry, Overlaps, passesOf } from './overlaps.ts'
 import type { OverlapMember } from './overlaps.ts'
 
+/** A page ends when its writes reach either size. Both exceed what fits in one transaction. */
+const PAGE = { writes: 8 * WIRE_LIMITS.txnOperationsMax, bytes: 12 * 1_048_576 }
 /** Maximum number of leased keys, and of excluded keys, listed in one response. */
 const NAMES_MAX = 1_000
 /** Maximum number of keys listed in an error message. */
@@ -74,57 +77,53 @@ export class RevertPlanner {
   }
 
   /**
-   * Plans about `writesMax` writes, starting at `rest`. A group of overlapping keys is never split, so a page can
-   * exceed the limit. Throws COMPACTED if a required version is no longer retained.
+   * Plans one page, starting at `rest`. It ends early if `isDue` returns true. A group of overlapping keys is never
+   * split, so a page can exceed its limits. Throws COMPACTED if a required version is no longer retained.
    */
-  async page(rest: KeyRange | undefined, writesMax: number): Promise<RevertPlan> {
+  async page(rest: KeyRange, isDue: (() => boolean) | undefined): Promise<RevertPlan> {
     const writes: PlannedWrite[] = []
-    const [leased, unknown] = [new KeySample(), new KeySample()]
+    const [leased, excluded, unknown] = [new KeySample(), new KeySample(), new KeySample()]
     const groups = new Map<KeyString, Group>()
-    let next: KeyString | undefined
-    for await (const comparison of compare(this.#node, { ...this.#scope, rest, filter: this.#isWanted })) {
+    let bytes = 0
+    const onSkipped = (key: KeyString): void => excluded.add(key)
+    const request = { ...this.#scope, rest, filter: this.#isWanted, onSkipped, isDue }
+    const next = await compare(this.#node, request, async (comparison) => {
       const { key, before, after } = comparison
-      if (writes.length >= writesMax) {
-        next = key
-        break
-      }
+      if (writes.length >= PAGE.writes || bytes >= PAGE.bytes) return false
       if (before === 'unknown' || after === 'unknown') unknown.add(key)
       else if (isLeased(before) || isLeased(after)) {
         if (!isSameValue(before, after) || before?.lease !== after?.lease) leased.add(key)
-      } else if (before?.modRevision !== after?.modRevision) writes.push(...(await this.#writesFor(comparison, groups)))
-    }
+      } else if (before?.modRevision !== after?.modRevision)
+        for (const write of await this.#writesFor(comparison, groups)) {
+          writes.push(write)
+          bytes += write.bytes
+        }
+      return true
+    })
     if (unknown.count > 0) throw unknownVersions(unknown, this.#scope.from)
-    const excluded = rest === undefined ? await this.#excluded() : new KeySample()
     return { writes: writes.sort((a, b) => (a.key < b.key ? -1 : 1)), leased, excluded, next }
   }
 
   /**
-   * Throws if a key has changed since revision `seen` and the revert either writes it now or would have written it at
-   * `seen`.
+   * Throws if a key in `part` of the range has changed since revision `seen` and the revert either writes it now or
+   * would have written it at `seen`.
    */
-  async checkUnchangedSince(seen: number): Promise<void> {
+  async checkUnchangedSince(seen: number, part: KeyRange): Promise<void> {
     const { range, from, to } = this.#scope
     if (seen >= to) return
-    for await (const { key, before, after } of compare(this.#node, { range, from: seen, to, filter: this.#isWanted })) {
-      if (before !== 'unknown' && after !== 'unknown' && before?.modRevision === after?.modRevision) continue
+    const request = { range, rest: part, from: seen, to, filter: this.#isWanted }
+    await compare(this.#node, request, async ({ key, before, after }) => {
+      if (before !== 'unknown' && after !== 'unknown' && before?.modRevision === after?.modRevision) return true
       const target = await versionAt(this.#node, key, from)
-      if (needsWrite(target, before) || needsWrite(target, after))
-        throw new QuorateError(
-          'PRECONDITION_FAILED',
-          `The key ${textOf(key)} was changed after revision ${seen}. Nothing was written; review the diff and try again.`,
-        )
-    }
+      if (!needsWrite(target, before) && !needsWrite(target, after)) return true
+      throw new QuorateError(
+        'PRECONDITION_FAILED',
+        `The key ${textOf(key)} was changed after revision ${seen}. Nothing was written; review the diff and try again.`,
+      )
+    })
   }
 
   readonly #isWanted = (key: KeyString): boolean => !this.#scope.except.some((range) => isInRange(range, key))
-
-  async #excluded(): Promise<KeySample> {
-    const names = new KeySample()
-    if (this.#scope.except.length === 0) return names
-    for await (const page of changedKeys(this.#node, this.#scope))
-      for (const { key } of page) if (!this.#isWanted(key)) names.add(key)
-    return names
-  }
 
   /**
    * Returns the writes for a changed key. All writes for a group of overlapping keys are returned with the group's
@@ -153,7 +152,7 @@ export class RevertPlanner {
     }
     const [before, after] = await Promise.all([versionAt(this.#node, root, from), versionAt(this.#node, root, to)])
     add({ key: root, mayHaveChildren: true, before, after })
-    for await (const comparison of this.#overlaps.below(root)) add(comparison)
+    await this.#overlaps.below(root, add)
     const all = [...members.keys()]
     const passes = passesOf(await this.#overlaps.parentsAmong(all))
     const writes: PlannedWrite[] = []

@@ -1,11 +1,15 @@
 // POST /v1/revert: restores the keys of a range to a point in time. The values are written in one transaction if they
-// fit. With `batches`, each request writes one page of keys and returns a cursor for the next.
+// fit. With `batches`, each request does a bounded amount of work and returns a cursor for the next. There are two
+// phases. The first plans all pages without writing, so that a missing version or permission, or a conflict, fails the
+// revert before its first write. The second plans the pages again and writes one per request. The cursor carries the
+// phase, so a client only has to follow it. A dry run has one phase, and reports one page per request.
 import { QuorateError } from '../../../api/errors.ts'
 import type { KeyRange } from '../../../api/commands.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import type { ChangeAnnotation } from '../../../api/change-metadata.ts'
 import { rangeOfKey, rangeOfPrefix } from '../../../api/ranges.ts'
 import { keyFromBytes } from '../../../lib/bytes.ts'
+import type { KeyString } from '../../../lib/bytes.ts'
 import { withJson } from '../commands.ts'
 import type { RouteHandler, HttpContext } from '../context.ts'
 import type { JsonObjectReader } from '../parsing/json-object.ts'
@@ -18,8 +22,9 @@ import { keyField } from './compare.ts'
 import { checkNotFuture, pointInTimeDocument, resolvePointInTime } from './point-in-time.ts'
 import { decodeCursor, encodeCursor } from './page-cursor.ts'
 import type { DiffCursor } from './page-cursor.ts'
-import { RevertPlanner } from './revert-plan.ts'
-import type { PlannedWrite, RevertPlan } from './revert-plan.ts'
+import { RequestPace } from './request-pace.ts'
+import { KeySample, RevertPlanner } from './revert-plan.ts'
+import type { PlannedWrite, RevertPlan, RevertScope } from './revert-plan.ts'
 import { batchesOf, writeBatches } from './revert-writes.ts'
 
 interface RevertRequest {
@@ -35,38 +40,39 @@ interface RevertRequest {
   readonly annotation: ChangeAnnotation | undefined
 }
 
-/** Maximum number of keys that one request writes in batch mode. */
-const PAGE_KEYS = 8 * WIRE_LIMITS.txnOperationsMax
+/** Maximum number of pages that one request checks. Checking them costs about as much as writing one. */
+const CHECKED_PAGES_MAX = 4
+
+const NO_WRITES: RevertPlan = { writes: [], leased: new KeySample(), excluded: new KeySample(), next: undefined }
 
 export function revertRoute(context: HttpContext): RouteHandler {
   const { responder, wallMs } = context
   return (request, reply) => {
     const options = readOptions(parseQuery(queryOf(request.target), ['timeout']))
-    const node = new HistoryReader(responder.nodeFor(request), options)
+    const facade = responder.nodeFor(request)
     withJson(context, request, reply, {}, (document) => {
-      revert(node, requestOf(document), wallMs())
+      const pace = new RequestPace(request, options.timeoutMs, wallMs)
+      revert(new HistoryReader(facade, options, { pace }), requestOf(document), pace, wallMs())
         .then((result) => responder.json(reply, 200, result, result.revision))
         .catch((error: unknown) => responder.fail(request, reply, error))
     })
   }
 }
 
-async function revert(node: HistoryReader, request: RevertRequest, nowMs: number): Promise<{ revision: number }> {
-  const { range, except, cursor, ifRevision, isDryRun, allowsBatches, annotation } = request
+async function revert(
+  node: HistoryReader,
+  request: RevertRequest,
+  pace: RequestPace,
+  nowMs: number,
+): Promise<{ revision: number }> {
+  const { range, except, cursor, isDryRun, annotation } = request
   const target =
     cursor === undefined ? await resolvePointInTime(node, 'to', request.to, nowMs) : { revision: cursor.from }
   const now = await node.now()
   checkNotFuture(target, now)
   const scope = { range, except, from: target.revision, to: cursor?.to ?? now.revision }
-  const planner = new RevertPlanner(node, scope)
-  if (cursor === undefined && ifRevision !== undefined) await planner.checkUnchangedSince(ifRevision)
-  const plan = await planner.page(cursor?.rest, PAGE_KEYS)
-  const passes = batchesOf(plan.writes)
-  if (!allowsBatches && (plan.next !== undefined || (passes[0]?.length ?? 0) > 1)) throw tooLarge()
-  await admit(node, plan)
-  // A dry run checks the later pages when it reaches them.
-  if (cursor === undefined && !isDryRun) await checkLaterPages(node, planner, range, plan)
-  const batches = passes.flat()
+  const { plan, checkedSince } = await nextStep(node, scope, request, pace)
+  const batches = batchesOf(plan.writes).flat()
   const written = isDryRun ? undefined : await writeBatches(node, batches, scope.from, annotation)
   const document = {
     revision: written ?? scope.to,
@@ -77,25 +83,35 @@ async function revert(node: HistoryReader, request: RevertRequest, nowMs: number
     excluded: plan.excluded.keys.map(keyField),
     excludedCount: plan.excluded.count,
     transactions: batches.length,
-    ...(plan.next === undefined ? {} : { cursor: encodeCursor(scope.from, scope.to, plan.next) }),
+    ...(plan.next === undefined ? {} : { cursor: encodeCursor(scope.from, scope.to, plan.next, checkedSince) }),
   }
   return document
 }
 
-const admit = (node: HistoryReader, { writes }: RevertPlan): Promise<void> =>
-  node.admitWrites(writes.map(({ key }) => rangeOfKey(key)))
-
-/** Plans all later pages, so that a missing version or permission fails the revert before its first write. */
-async function checkLaterPages(
+/** Returns the page that this request writes. It is empty during the first phase, which `checkedSince` continues. */
+async function nextStep(
   node: HistoryReader,
-  planner: RevertPlanner,
-  range: KeyRange,
-  first: RevertPlan,
-): Promise<void> {
-  for (let plan = first; plan.next !== undefined;) {
-    plan = await planner.page({ from: plan.next, to: range.to }, PAGE_KEYS)
-    await admit(node, plan)
+  scope: RevertScope,
+  { range, cursor, ifRevision, isDryRun, allowsBatches }: RevertRequest,
+  { isPageDue }: RequestPace,
+): Promise<{ plan: RevertPlan; checkedSince?: number }> {
+  const planner = new RevertPlanner(node, scope)
+  const isChecked = cursor !== undefined && cursor.checkedSince === undefined && !isDryRun
+  const seen = isChecked ? scope.to : (cursor?.checkedSince ?? Math.min(ifRevision ?? scope.to, scope.to))
+  const checkedPage = async (from: KeyString): Promise<RevertPlan> => {
+    const plan = await planner.page({ from, to: range.to }, allowsBatches ? isPageDue : undefined)
+    await planner.checkUnchangedSince(seen, { from, to: plan.next ?? range.to })
+    if (!allowsBatches && (plan.next !== undefined || batchesOf(plan.writes)[0]!.length > 1)) throw tooLarge()
+    await node.admitWrites(plan.writes.map(({ key }) => rangeOfKey(key)))
+    return plan
   }
+  const first = await checkedPage((cursor?.rest ?? range).from)
+  if (isDryRun || isChecked) return { plan: first }
+  for (let { next } = first, pages = 1; next !== undefined; pages++) {
+    if (pages === CHECKED_PAGES_MAX || isPageDue()) return { plan: { ...NO_WRITES, next }, checkedSince: seen }
+    next = (await checkedPage(next)).next
+  }
+  return { plan: cursor === undefined ? first : { ...NO_WRITES, next: range.from } }
 }
 
 const tooLarge = (): QuorateError =>
