@@ -60,10 +60,11 @@ describe('a revert with more keys than one request checks', { timeout: 60_000 },
     })
 
     await store.init()
-    const write = ['0', '1', '2', '3', '40', '41'].map((digits) => `users/${digits}`)
-    expect((await store.ask('PUT', '/v1/auth/roles/most', { body: { read: ['users/'], write } })).status).toBe(200)
-    await store.ask('PUT', '/v1/auth/accounts/ada', { body: { roles: ['most'] } })
-    await store.ask('PUT', '/v1/auth/mode', { body: { mode: 'enforce' } })
+    const writable = ['0', '1', '2', '3', '40', '41'].map((digits) => ({ prefix: `users/${digits}`, allow: ['write'] }))
+    const grants = [{ prefix: 'users/', allow: ['read'] }, ...writable]
+    const accounts = { roles: { most: { grants } }, accounts: { ada: { roles: ['most'] } } }
+    for (const change of [accounts, { mode: 'enforce' }])
+      expect(await post('/v1/auth', change)).not.toHaveProperty('code')
     const denied = await pagesOf(postAs(await store.tokenOf('ada')), { to })
     expect(denied).toMatchObject([{ keys: [] }, { code: 'PERMISSION_DENIED' }])
 
