@@ -54,17 +54,21 @@ export const changeMember =
 
 /**
  * Returns the node's status. No token is required, because clients use this call as a probe. If permissions are
- * enforced, unauthenticated callers receive no sizes or indexes.
+ * enforced, unauthenticated callers receive no indexes and a size of 1. The size is never 0, because etcdctl 3.6
+ * divides by it.
  */
 export async function status({ store, node }: RpcContext) {
   const { mode, account } = await node.self()
   const { leader, dbBytes, commitIndex, appliedIndex, term, role } = store.node.status()
   const { members: all } = await store.node.cluster()
-  const stats = { dbSize: dbBytes, dbSizeInUse: dbBytes, raftIndex: commitIndex, raftAppliedIndex: appliedIndex }
+  const isAllowed = mode !== 'enforce' || account !== ''
+  const dbSize = isAllowed ? Math.max(1, dbBytes) : 1
   return {
     header: store.header(),
     version: ETCD_VERSION,
-    ...(mode !== 'enforce' || account !== '' ? stats : {}),
+    dbSize,
+    dbSizeInUse: dbSize,
+    ...(isAllowed ? { raftIndex: commitIndex, raftAppliedIndex: appliedIndex } : {}),
     leader: all.find(({ name }) => name === leader?.name)?.id ?? ZERO_ID,
     raftTerm: term,
     errors: leader === null ? [ETCD.noLeader().message] : [],

@@ -126,15 +126,14 @@ function read({ fields, empty }: ProtoMessage<object>, document: unknown, locati
 const BASE64 = /^(?:[A-Za-z0-9+/]*|[A-Za-z0-9_-]*)(={0,2})$/
 
 /**
- * Decodes base64 as Go's protojson does: the standard or the URL alphabet but no mixture, and line breaks are skipped.
- * Padding is required if the length is a multiple of four, and forbidden otherwise. Returns undefined for invalid
- * input.
+ * Decodes base64 in the standard or the URL alphabet, but no mixture. Line breaks are skipped, and padding must be
+ * complete or absent. Returns undefined for invalid input.
  */
 function fromBase64(text: string): Buffer | undefined {
   const digits = text.replaceAll(/[\r\n]/g, '')
   const padding = BASE64.exec(digits)?.[1]
   if (padding === undefined) return undefined
-  const isValid = text.length % 4 === 0 ? digits.length % 4 === 0 : padding === '' && digits.length % 4 !== 1
+  const isValid = padding === '' ? digits.length % 4 !== 1 : digits.length % 4 === 0
   return isValid ? Buffer.from(digits, 'base64') : undefined
 }
 

@@ -1,5 +1,7 @@
 // Authentication with a client certificate, over HTTP, the gateway and gRPC.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { once } from 'node:events'
+import { connect } from 'node:tls'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pino from 'pino'
@@ -48,7 +50,7 @@ async function start(mode) {
   }
   const asAdmin = { headers: { authorization: `Bearer ${TOKEN}` } }
   await until('the administrator exists', async () => (await fetch(`http://127.0.0.1:${port}/v1/kv`, asAdmin)).ok)
-  return connectAs
+  return Object.assign(connectAs, { port })
 }
 
 const PUT = { method: 'PUT', body: 'x' }
@@ -66,11 +68,22 @@ it('maps the common name to an account if the request has no token', async () =>
   const stranger = connectAs('nobody')
   expect((await stranger.send('/v1/kv/a', PUT)).status).toBe(401)
   await expect(stranger.etcd.call('KV/Put', { key: bytes('a') })).rejects.toThrow('user name is empty')
-  expect(await stranger.etcd.call('Maintenance/Status')).toMatchObject({ dbSize: 0, raftIndex: 0, raftTerm: 1 })
+  expect(await stranger.etcd.call('Maintenance/Status')).toMatchObject({ dbSize: 1, raftIndex: 0, raftTerm: 1 })
 
   const untrusted = connectAs('admin', new CertificateAuthority('Trusted'))
   expect((await untrusted.send('/v1/kv/a', PUT)).status).toBe(403)
   expect((await untrusted.send('/health')).status).toBe(200)
+})
+
+it('negotiates HTTP/1.1 with a client that offers both protocols, and still serves it gRPC', async () => {
+  const { port } = await start('none')
+  const tls = { ca: authority.cert, ...authority.issue({ name: 'admin' }) }
+  const socket = connect({ ...tls, host: '127.0.0.1', port, ALPNProtocols: ['h2', 'http/1.1'] })
+  await once(socket, 'secureConnect')
+  expect(socket.alpnProtocol).toBe('http/1.1')
+  const etcd = new Client(`https://127.0.0.1:${port}`, { token: TOKEN }, { createConnection: () => socket })
+  onTestFinished(() => etcd.close())
+  expect(await etcd.call('KV/Range', { key: bytes('a') })).toMatchObject({ count: 0 })
 })
 
 it('ignores the common name by default', async () => {

@@ -60,7 +60,8 @@ export class TlsAcceptor {
       requestCert: options.needsClientCertificate,
       rejectUnauthorized: false,
       handshakeTimeout: HTTP_LIMITS.headersTimeoutMs,
-      // The protocols in order of preference. Browsers offer HTTP/1.1 and therefore get it; gRPC clients offer only h2.
+      // The protocols in order of preference. Browsers, curl and Go's HTTP client offer both and need HTTP/1.1, because
+      // HTTP/2 serves only gRPC. The connection preface decides what is served, whichever protocol was selected.
       ALPNProtocols: ['http/1.1', 'http/1.0', 'h2'],
     })
     containServer(this.#tls, abort)
