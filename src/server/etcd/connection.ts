@@ -12,7 +12,7 @@ import { serveCall } from './grpc-call.ts'
 import type { OpenCall } from './grpc-call.ts'
 import { RESET_LIMITS, retireBeforeResetLimit } from './cancellations.ts'
 import type { StreamWriter } from './context.ts'
-import { ETCD } from './status.ts'
+import { CODE, ETCD, GrpcError } from './status.ts'
 import { WatchQuota, WATCHES_MAX } from './server.ts'
 import type { EtcdServer } from './server.ts'
 import { CallState } from './call-state.ts'
@@ -25,12 +25,16 @@ const PONG_MS = 10_000
 /** A call that waits for the memory budget buffers this much of its request. */
 const STREAM_WINDOW_BYTES = 65_535
 const CONNECTION_WINDOW_BYTES = 4 * 1_048_576
+/** The initial limit on concurrent calls, and the step by which it is raised. */
+const CALLS_STEP = 1_000
+/** Maximum number of long-lived calls, such as watch streams and lock waiters. */
+const STREAMS_MAX = WATCHES_MAX
 const SETTINGS = {
   ...RESET_LIMITS,
   // The unit is megabytes. Node.js rejects new streams above this limit, but the memory budget runs out first.
   maxSessionMemory: 256,
   maxHeaderListPairs: 64,
-  settings: { initialWindowSize: STREAM_WINDOW_BYTES, maxConcurrentStreams: 1_000, maxHeaderListSize: 16_384 },
+  settings: { initialWindowSize: STREAM_WINDOW_BYTES, maxConcurrentStreams: CALLS_STEP, maxHeaderListSize: 16_384 },
 }
 
 export class GrpcConnection {
@@ -51,6 +55,7 @@ export class GrpcConnection {
   #pinging: NodeJS.Timeout
   /** Open HTTP/2 streams, including those that are not gRPC calls. */
   #openCount = 0
+  #callsMax = CALLS_STEP
 
   constructor(host: ProtocolHost, store: EtcdServer, socket: Socket, visit: ProtocolConnection) {
     this.#host = host
@@ -109,9 +114,21 @@ export class GrpcConnection {
     })
   }
 
-  /** Registers a stream to be ended at shutdown. Returns a function that unregisters it. */
+  /**
+   * Registers a long-lived call, to be ended at shutdown. Returns a function that unregisters it. A client queues calls
+   * above the connection's limit, so these calls raise it: otherwise lock waiters could block the holder's `Unlock`.
+   */
   register(stream: StreamWriter<object>): () => void {
+    if (this.#streams.size >= STREAMS_MAX)
+      throw new GrpcError(
+        CODE.resourceExhausted,
+        'This connection has too many streams and lock waiters. Close some, or open another connection.',
+      )
     this.#streams.add(stream)
+    if (this.#callsMax - this.#streams.size < CALLS_STEP / 2) {
+      this.#callsMax += CALLS_STEP
+      this.#session.settings({ maxConcurrentStreams: this.#callsMax })
+    }
     return () => this.#streams.delete(stream)
   }
 
@@ -127,11 +144,14 @@ export class GrpcConnection {
     if (session.destroyed) return
     for (const call of this.#calls.values()) call.startStallTimer()
     this.#pinging = this.#after(PONG_MS, () => session.destroy())
-    session.ping((error) => {
+    const onAcknowledged = (error: Error | null): void => {
       if (error !== null) return
       clearTimeout(this.#pinging)
       this.#pinging = this.#after(PING_MS, () => this.#ping())
-    })
+    }
+    // After a GOAWAY from either side, Node.js cancels pings. A client must also acknowledge an empty SETTINGS frame.
+    if (session.closed) session.settings({}, onAcknowledged)
+    else session.ping(onAcknowledged)
   }
 
   #after(delayMs: number, callback: () => void): NodeJS.Timeout {

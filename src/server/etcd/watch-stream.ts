@@ -24,6 +24,7 @@ export class EtcdWatchStream implements StreamHandler<EtcdWatchRequest>, WatchOw
   /** Create requests without a response, oldest first. */
   #unconfirmed: Pick<EtcdWatch, 'isReady' | 'confirm'>[] = []
   #isConfirming = false
+  #hasInputEnded = false
   #nextId = 0
   /** The node's revision at the latest progress request. Undefined once the response is sent. */
   #awaited: number | undefined
@@ -156,6 +157,7 @@ export class EtcdWatchStream implements StreamHandler<EtcdWatchRequest>, WatchOw
     while (this.#unconfirmed[0]?.isReady === true) this.#unconfirmed.shift()!.confirm()
     this.#isConfirming = false
     this.moved()
+    this.#endIfUnused()
   }
 
   /** Schedules a progress check. It is deferred because the node may be in the middle of delivering a revision. */
@@ -165,6 +167,7 @@ export class EtcdWatchStream implements StreamHandler<EtcdWatchRequest>, WatchOw
     this.#store.clock.soon(() => {
       this.#checkProgress()
       this.#isCheckScheduled = false
+      this.#endIfUnused()
     })
   }
 
@@ -172,6 +175,7 @@ export class EtcdWatchStream implements StreamHandler<EtcdWatchRequest>, WatchOw
     if (this.#watches.delete(id)) this.#writer.context().watches.remove()
     this.#releaseGrant()
     this.moved()
+    this.#endIfUnused()
   }
 
   fail(error: unknown): void {
@@ -181,7 +185,16 @@ export class EtcdWatchStream implements StreamHandler<EtcdWatchRequest>, WatchOw
   // ----------------------------------------------------------------------------------------------------- StreamHandler
 
   /** Watches continue after a half-close, as in etcd. */
-  ended(): void {}
+  ended(): void {
+    this.#hasInputEnded = true
+    this.#endIfUnused()
+  }
+
+  /** The Java client closes a watcher by cancelling it and half-closing its stream, and never resets the stream. */
+  #endIfUnused(): void {
+    const isInUse = this.#watches.size > 0 || this.#unconfirmed.length > 0 || this.#awaited !== undefined
+    if (this.#hasInputEnded && !isInUse) this.#writer.end()
+  }
 
   drained(): void {
     this.#unreadBytes = 0

@@ -199,6 +199,66 @@ it('releases calls that the client resets, and limits the calls of a connection'
   await works()
 })
 
+it('ends a half-closed watch stream once it has no watch left', async () => {
+  const create = { create_request: { key: bytes('half') } }
+  const [open, cancelled, rejected] = Array.from({ length: 3 }, () => etcd.stream('Watch/Watch'))
+  for (const call of [open, cancelled]) call.send(create)
+  cancelled.send({ cancel_request: { watch_id: 0 } })
+  rejected.send({ create_request: { key: bytes('b'), range_end: bytes('a') } })
+  for (const call of [open, cancelled, rejected]) call.end()
+  for (const call of [cancelled, rejected]) {
+    expect((await call.result).code).toBe(0)
+    expect(call.heard.at(-1)).toMatchObject({ canceled: true })
+  }
+  await open.next()
+  await etcd.call('KV/Put', { key: bytes('half') })
+  expect((await open.next()).events).toHaveLength(1)
+  open.stream.close(constants.NGHTTP2_CANCEL)
+})
+
+it('serves an Unlock behind more waiters than the initial limit on calls', { timeout: 60_000 }, async () => {
+  const client = node.open()
+  const name = bytes('crowded')
+  const { key } = await client.call('v3lockpb.Lock/Lock', { name })
+  const waiters = Array.from({ length: 1_100 }, () => client.call('v3lockpb.Lock/Lock', { name }))
+  await client.call('v3lockpb.Lock/Unlock', { key })
+  expect(await Promise.race(waiters)).toHaveProperty('key')
+  client.close()
+})
+
+it(
+  'rejects streams above the limit of a connection, and still serves its other calls',
+  { timeout: 60_000 },
+  async () => {
+    const client = node.open({}, { maxSessionMemory: 100 })
+    await client.call('KV/Put', { key: bytes('works') })
+    const streams = Array.from({ length: 5_001 }, () => client.stream('Watch/Watch'))
+    expect(await streams.at(-1).result).toMatchObject({ code: 8, message: expect.stringContaining('too many streams') })
+    await client.call('KV/Put', { key: bytes('works') })
+    client.close()
+  },
+)
+
+it('keeps the calls of a responsive client after a GOAWAY', async () => {
+  // The interval between pings becomes a millisecond. The time allowed for their acknowledgement stays long.
+  const real = globalThis.setTimeout
+  const spy = vi.spyOn(globalThis, 'setTimeout').mockImplementation((callback, delayMs, ...rest) => {
+    return real(callback, delayMs === 20_000 ? 1 : delayMs, ...rest)
+  })
+  onTestFinished(() => spy.mockRestore())
+  const client = node.open()
+  const watch = client.stream('Watch/Watch')
+  watch.send({ create_request: { key: bytes('a') } })
+  await watch.next()
+  let probeCount = 0
+  client.session.on('ping', () => probeCount++).on('remoteSettings', () => probeCount++)
+  client.session.close()
+  await expect.poll(() => probeCount, { timeout: 9_000 }).toBeGreaterThan(10)
+  watch.send({ progress_request: {} })
+  expect(await watch.next()).toMatchObject({ watch_id: -1 })
+  client.close()
+})
+
 it('rejects new calls at shutdown, ends watches so that clients reconnect, and completes pending calls', async () => {
   const other = await openNode()
   const client = other.open()
