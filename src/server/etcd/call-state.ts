@@ -73,7 +73,7 @@ export function asStatus({ host, hasToken, requiresLeader, measured }: CallState
   const known = knownStatus(error)
   if (known === undefined) host.report(error)
   const status = known ?? new GrpcError(CODE.internal, 'Internal error. See the log of this node for details.')
-  measured.code = errorCodeOf(status)
+  measured.code = errorCodeOf(status, error)
   // The Go client treats "no leader" as permanent, so only callers that set `hasleader` receive it. In etcd, other
   // callers time out.
   if (!requiresLeader && status.message === NO_LEADER) return ETCD.timedOut()

@@ -48,6 +48,7 @@ export function serveExchange(host: ProtocolHost, store: EtcdServer, exchange: G
   })
   const call = new GatewayCall(exchange, state)
   const method = BY_PATH.get(exchange.path)
+  if (method?.isWrite !== true) measured.markAsRead()
   if (method === undefined) return call.end(new GrpcError(CODE.notFound, `Unknown path /v3/${exchange.path}.`))
   if ('handle' in method) call.serveOne(method, timeoutOf(timeout))
   else call.serveMany(method)
@@ -90,12 +91,15 @@ class GatewayCall implements StreamWriter<object> {
       this.#handler = handler
       const { store } = this.context()
       if (this.#state.requiresLeader) this.#stopLeaderCheck = monitorLeader(store, () => this.end(ETCD.noLeader()))
+      const { isFinite = false } = method
       this.#exchange.listen({
+        isFinite,
         onGone: () => this.#close(),
         onShutdown: () => this.end(ETCD.stopped()),
       })
       for (const request of requests) if (!this.#isOver) handler.take(request)
-      if (!this.#isOver) handler.ended()
+      // As in etcd, any other stream stays open even if all of its watches are cancelled.
+      if (isFinite && !this.#isOver) handler.ended()
     } catch (error) {
       this.end(error)
     }

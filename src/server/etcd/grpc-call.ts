@@ -44,6 +44,7 @@ export interface CallOwner {
   readonly rejection: Error | undefined
   readonly abort: (error: unknown) => void
   begin(name: string, headers: IncomingHttpHeaders, memory: Reservation): CallState
+  /** Throws if the connection has too many long-lived calls. */
   register(stream: StreamWriter<object>): () => void
 }
 
@@ -76,6 +77,7 @@ export function serveCall(
   const method = METHODS.get(path)
   const memory = new Reservation(connection.budget, { connection, disconnect: () => reset(stream) })
   const state = connection.begin(method === undefined ? 'other' : path, headers, memory)
+  if (method?.isWrite !== true) state.measured.markAsRead()
   const call = new GrpcCall(connection, stream, state, memory)
   if (connection.rejection !== undefined) call.end(new GrpcError(CODE.unavailable, connection.rejection.message))
   else if (method === undefined) call.end(unsupported(`Unknown method ${path.slice(0, 100)}.`))
@@ -131,7 +133,7 @@ class GrpcCall implements StreamWriter<object>, OpenCall {
   serve(method: RpcMethod, headers: IncomingHttpHeaders): void {
     this.#method = method
     if ('handle' in method) this.#serveOne(method, timeoutOf(headers['grpc-timeout']))
-    else this.#serveMany(method)
+    else this.#guard(() => this.#serveMany(method))
   }
 
   /** Serves a unary call. */
@@ -230,9 +232,9 @@ class GrpcCall implements StreamWriter<object>, OpenCall {
     const stream = this.#stream
     const { store } = this.#connection
     this.#state.markLongLived()
+    const forget = this.#connection.register(this)
     const handler: StreamHandler<object> = method.open(this)
     this.#handler = handler
-    const forget = this.#connection.register(this)
     const unneeded = this.#state.requiresLeader ? monitorLeader(store, () => this.end(ETCD.noLeader())) : () => {}
     const take = (message: Buffer, reservedBytes: number): void => {
       this.#memory.release(reservedBytes)

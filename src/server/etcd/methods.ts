@@ -20,6 +20,8 @@ interface Messages {
   readonly response: ProtoMessage<object>
   /** The gateway paths of the method, relative to `/v3/`. */
   readonly paths: readonly string[]
+  /** The metrics count every other method as a read. */
+  readonly isWrite?: boolean
 }
 
 export interface UnaryMethod extends Messages {
@@ -33,6 +35,8 @@ export interface StreamMethod extends Messages {
   readonly open: (writer: StreamWriter<object>) => StreamHandler<object>
   /** The method has one request and one response, but may block for a long time. */
   readonly isSingle: boolean
+  /** The method ends once it has responded to all requests. */
+  readonly isFinite?: boolean
 }
 
 export type RpcMethod = UnaryMethod | StreamMethod
@@ -61,6 +65,8 @@ const stream = <Q extends object, A extends object>(
 
 const blocking: typeof stream = (...parts) => ({ ...stream(...parts), isSingle: true })
 
+const writing = (method: RpcMethod): RpcMethod => ({ ...method, isWrite: true })
+
 /** A method that always fails with UNIMPLEMENTED and names the alternative in Quorate. */
 const unimplemented = (path: string, message: string): UnaryMethod =>
   unary(path, m.IgnoredRequest, m.IgnoredRequest, () => {
@@ -74,21 +80,20 @@ const ACCOUNTS =
 const KV: Readonly<Record<string, RpcMethod>> = {
   Range: unary('kv/range', m.RangeRequest, m.RangeResponse, range),
   RangeStream: { ...stream('', m.RangeRequest, m.RangeStreamResponse, rangeStream), paths: [] },
-  Put: unary('kv/put', m.PutRequest, m.PutResponse, put),
-  DeleteRange: unary('kv/deleterange', m.DeleteRangeRequest, m.DeleteRangeResponse, deleteRange),
-  Txn: unary('kv/txn', m.TxnRequest, m.TxnResponse, txn),
-  Compact: unary('kv/compaction', m.CompactionRequest, m.HeaderResponse, compact),
+  Put: writing(unary('kv/put', m.PutRequest, m.PutResponse, put)),
+  DeleteRange: writing(unary('kv/deleterange', m.DeleteRangeRequest, m.DeleteRangeResponse, deleteRange)),
+  Txn: writing(unary('kv/txn', m.TxnRequest, m.TxnResponse, txn)),
+  Compact: writing(unary('kv/compaction', m.CompactionRequest, m.HeaderResponse, compact)),
 }
 
 const LEASE: Readonly<Record<string, RpcMethod>> = {
-  LeaseGrant: unary('lease/grant', m.LeaseGrantRequest, m.LeaseGrantResponse, leases.grant),
-  LeaseRevoke: unary('lease/revoke kv/lease/revoke', m.LeaseRequest, m.HeaderResponse, leases.revoke),
-  LeaseKeepAlive: stream(
-    'lease/keepalive',
-    m.LeaseRequest,
-    m.LeaseKeepAliveResponse,
-    (writer) => new KeepAliveStream(writer),
-  ),
+  LeaseGrant: writing(unary('lease/grant', m.LeaseGrantRequest, m.LeaseGrantResponse, leases.grant)),
+  LeaseRevoke: writing(unary('lease/revoke kv/lease/revoke', m.LeaseRequest, m.HeaderResponse, leases.revoke)),
+  LeaseKeepAlive: {
+    ...stream('lease/keepalive', m.LeaseRequest, m.LeaseKeepAliveResponse, (writer) => new KeepAliveStream(writer)),
+    isFinite: true,
+    isWrite: true,
+  },
   LeaseTimeToLive: unary(
     'lease/timetolive kv/lease/timetolive',
     m.LeaseTimeToLiveRequest,
@@ -100,8 +105,12 @@ const LEASE: Readonly<Record<string, RpcMethod>> = {
 
 const CLUSTER: Readonly<Record<string, RpcMethod>> = {
   MemberList: unary('cluster/member/list', m.MemberListRequest, m.MembersResponse, cluster.members),
-  MemberRemove: unary('cluster/member/remove', m.MemberRequest, m.MembersResponse, cluster.changeMember('remove')),
-  MemberPromote: unary('cluster/member/promote', m.MemberRequest, m.MembersResponse, cluster.changeMember('promote')),
+  MemberRemove: writing(
+    unary('cluster/member/remove', m.MemberRequest, m.MembersResponse, cluster.changeMember('remove')),
+  ),
+  MemberPromote: writing(
+    unary('cluster/member/promote', m.MemberRequest, m.MembersResponse, cluster.changeMember('promote')),
+  ),
   MemberAdd: unimplemented('cluster/member/add', JOINING),
   MemberUpdate: unimplemented(
     'cluster/member/update',
@@ -115,7 +124,9 @@ const MAINTENANCE: Readonly<Record<string, RpcMethod>> = {
   Defragment: unary('maintenance/defragment', m.IgnoredRequest, m.HeaderResponse, cluster.defragment),
   Hash: unary('', m.IgnoredRequest, m.HashResponse, cluster.hash),
   HashKV: unary('maintenance/hash', m.HashKVRequest, m.HashKVResponse, cluster.hashKV),
-  MoveLeader: unary('maintenance/transfer-leadership', m.MoveLeaderRequest, m.HeaderResponse, cluster.moveLeader),
+  MoveLeader: writing(
+    unary('maintenance/transfer-leadership', m.MoveLeaderRequest, m.HeaderResponse, cluster.moveLeader),
+  ),
   Snapshot: unimplemented(
     'maintenance/snapshot',
     'Snapshot is not supported. Use quorate backup to back up a running cluster.',
@@ -167,15 +178,15 @@ const SERVICES: Readonly<Record<string, Readonly<Record<string, RpcMethod>>>> = 
     Watch: { ...stream('', health.HealthRequest, health.HealthResponse, health.watch), paths: [] },
   },
   'v3lockpb.Lock': {
-    Lock: blocking('lock/lock', m.LockRequest, m.LockResponse, elections.lock),
-    Unlock: unary('lock/unlock', m.UnlockRequest, m.HeaderResponse, elections.unlock),
+    Lock: writing(blocking('lock/lock', m.LockRequest, m.LockResponse, elections.lock)),
+    Unlock: writing(unary('lock/unlock', m.UnlockRequest, m.HeaderResponse, elections.unlock)),
   },
   'v3electionpb.Election': {
-    Campaign: blocking('election/campaign', m.CampaignRequest, m.CampaignResponse, elections.campaign),
-    Proclaim: unary('election/proclaim', m.ProclaimRequest, m.HeaderResponse, elections.proclaim),
+    Campaign: writing(blocking('election/campaign', m.CampaignRequest, m.CampaignResponse, elections.campaign)),
+    Proclaim: writing(unary('election/proclaim', m.ProclaimRequest, m.HeaderResponse, elections.proclaim)),
     Leader: unary('election/leader', m.LeaderRequest, m.LeaderResponse, elections.leader),
     Observe: stream('election/observe', m.LeaderRequest, m.LeaderResponse, elections.observe),
-    Resign: unary('election/resign', m.ResignRequest, m.HeaderResponse, elections.resign),
+    Resign: writing(unary('election/resign', m.ResignRequest, m.HeaderResponse, elections.resign)),
   },
 }
 

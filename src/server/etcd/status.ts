@@ -82,8 +82,14 @@ const ERROR_CODES: Readonly<Record<number, ErrorCode>> = {
   [CODE.unauthenticated]: 'UNAUTHENTICATED',
 }
 
-/** Maps a gRPC status to the Quorate error code under which the metrics count it. */
-export const errorCodeOf = ({ code }: GrpcError): ErrorCode => ERROR_CODES[code] ?? 'BAD_REQUEST'
+/**
+ * Returns the Quorate error code under which the metrics count a call. Two statuses cover both failures of the cluster
+ * and harmless errors, so the code of their `cause` is used: the alerts must tell a full disk from an overload.
+ */
+export function errorCodeOf({ code }: GrpcError, cause: unknown): ErrorCode {
+  const isAmbiguous = code === CODE.resourceExhausted || code === CODE.unavailable
+  return isAmbiguous && cause instanceof QuorateError ? cause.code : (ERROR_CODES[code] ?? 'BAD_REQUEST')
+}
 
 /** An UNIMPLEMENTED error. The message should name the alternative in Quorate. */
 export const unsupported = (message: string): GrpcError => new GrpcError(CODE.unimplemented, message)

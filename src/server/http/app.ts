@@ -20,6 +20,7 @@ import type { NodeFor } from './responses/responder.ts'
 import { Dispatcher } from './ingress/dispatcher.ts'
 import { serveWithFastify } from './ingress/fastify-adapter.ts'
 import { serveOnFastPath } from './ingress/fast-path.ts'
+import { Pipeline } from './ingress/pipeline.ts'
 import { TlsAcceptor } from './connections/tls-acceptor.ts'
 import type { HttpsOptions } from './connections/tls-acceptor.ts'
 import { localUrl } from './connections/local-url.ts'
@@ -113,7 +114,7 @@ export function buildApp(options: HttpAppOptions): HttpApp {
   const guard = new RequestGuard(responder, new HostPolicy(options), acceptor)
   const dispatcher = new Dispatcher({ responder, meter, guard, handlers })
   const isLogging = logRequests(server, options.log)
-  serveWithFastify(server, { dispatcher, connections, streams, protocolErrors })
+  serveWithFastify(server, { dispatcher, connections, protocolErrors })
   protocolErrors.attach(server.server)
   // The fast path bypasses Fastify's hooks, so it is disabled when requests are logged.
   if (!isLogging && options.usesFastPath !== false) serveOnFastPath({ dispatcher, connections, protocolErrors })
@@ -202,7 +203,11 @@ function createServer(protocolErrors: ProtocolErrors): FastifyInstance {
     return503OnClosing: false,
     // No route has a schema. Stubbing the schema compilers avoids loading them at startup.
     schemaController: { compilersFactory: { buildValidator: noSchemas, buildSerializer: noSchemas } },
-    clientErrorHandler: (error, socket) => protocolErrors.onClientError(error, socket),
+    clientErrorHandler: (error, socket) => {
+      // A request is not late if the server itself has stopped reading it.
+      if (error.code !== 'ERR_HTTP_REQUEST_TIMEOUT' || !Pipeline.isHolding(socket))
+        protocolErrors.onClientError(error, socket)
+    },
   })
   // Allow one header more than the limit, so that the adapter can detect a request that has too many.
   server.server.maxHeadersCount = HTTP_LIMITS.headersMax + 1

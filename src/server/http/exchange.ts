@@ -58,6 +58,8 @@ export interface RequestRecorder {
   code: ErrorCode | 'OK'
   /** The timing of the request's phases, if the node reported it. */
   timing: RequestTiming | undefined
+  /** Counts a POST request as a read. Call it at most once. */
+  markAsRead(): void
   /** Restarts the timer once the body is complete, so that upload time is not measured. */
   arrived(): void
   /** Records that the response, or the headers of a stream, have been sent. Only the first call counts. */

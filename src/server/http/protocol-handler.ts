@@ -11,7 +11,7 @@ import type { TrackedConnection } from './connections/connections.ts'
 import type { StoreService } from './store-service.ts'
 
 /** The measurements that a protocol handler records for one call. */
-export type RequestMeasurement = Pick<RequestRecord, 'isWaiting' | 'code' | 'timing' | 'responded'>
+export type RequestMeasurement = Pick<RequestRecord, 'isWaiting' | 'code' | 'timing' | 'markAsRead' | 'responded'>
 
 /** The services that the server provides to a protocol handler. */
 export interface ProtocolHost {
@@ -43,6 +43,8 @@ export interface ProtocolConnection {
 
 /** Callbacks for a streaming gateway response. */
 export interface GatewayStreamEvents {
+  /** The stream ends without waiting for an event, so a client that has half-closed the connection still gets it. */
+  readonly isFinite: boolean
   /** The client has closed the connection. */
   readonly onGone: () => void
   /** The server is shutting down, and the stream must end. */

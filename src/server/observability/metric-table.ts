@@ -178,12 +178,12 @@ export const COUNTERS: readonly MetricDefinition<number>[] = [
   {
     name: 'quorate_http_requests_total',
     help: 'Completed requests. The code is OK or the error code (for a batch, the first one). Streams are counted when they start.',
-    labels: ['route', 'method', 'code'],
+    labels: ['route', 'method', 'access', 'code'],
     read: ({ requests }) =>
-      requests.flatMap(({ route, method, okCount, errors }) =>
+      requests.flatMap(({ route, method, isRead, okCount, errors }) =>
         [['OK', okCount] as const, ...errors].map(([code, count]): LabelledValue<number> => [
           count,
-          { route, method, code },
+          { route, method, ...(isRead && { access: 'read' }), code },
         ]),
       ),
   },
@@ -230,9 +230,12 @@ export const HISTOGRAMS: readonly MetricDefinition<Histogram>[] = [
   {
     name: 'quorate_http_request_duration_seconds',
     help: 'Time from receiving a complete request to responding. Excludes requests that wait by design, such as watches.',
-    labels: ['route', 'method'],
+    labels: ['route', 'method', 'access'],
     read: ({ requests }: MetricsInput) =>
-      requests.map(({ route, method, durations }): LabelledValue<Histogram> => [durations, { route, method }]),
+      requests.map(({ route, method, isRead, durations }): LabelledValue<Histogram> => [
+        durations,
+        { route, method, ...(isRead && { access: 'read' }) },
+      ]),
   },
   {
     name: 'quorate_write_stage_seconds',

@@ -28,9 +28,10 @@ type Labels = Readonly<Record<string, string>>
 
 /** The TypeScript client combines reads and writes in batches, so batches are charted separately. */
 const isBatch = ({ route }: Labels): boolean => route === '/v1/batch'
-const isRead = ({ method, route = '' }: Labels): boolean =>
-  /^(?:GET|HEAD)$/.test(method ?? '') && route.startsWith('/v1/kv')
-const isWrite = (labels: Labels): boolean => !isBatch(labels) && !/^(?:GET|HEAD)$/.test(labels['method'] ?? '')
+const isSafe = ({ method = '', access }: Labels): boolean => /^(?:GET|HEAD)$/.test(method) || access === 'read'
+const isRead = (labels: Labels): boolean =>
+  isSafe(labels) && /^\/(?:v1\/kv|v3\/|etcdserverpb\.KV)/.test(labels['route'] ?? '')
+const isWrite = (labels: Labels): boolean => !isBatch(labels) && !isSafe(labels)
 
 /** Adapts a computation that needs the Prometheus metrics of both readings. */
 const fromMetrics =

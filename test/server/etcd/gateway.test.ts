@@ -2,6 +2,7 @@
 import { beforeAll, expect, it } from 'vitest'
 import { fromJson, toJson } from '../../../src/server/etcd/json.ts'
 import * as m from '../../../src/server/etcd/messages.ts'
+import { RawConnection } from '../../support/raw-http.ts'
 import { openNode } from './harness.ts'
 
 let base
@@ -107,13 +108,30 @@ it('serves /v3beta/ too, and ignores a query', async () => {
   expect((await ask('kv/range?pretty', { key: base64('beta') })).count).toBe('1')
 })
 
+it.each(['\n', '\r\n'])('accepts base64 of any length in lines that end with %j', async (end) => {
+  for (let length = 88; length < 96; length++) {
+    const [key, value] = [base64('lines'), base64('x'.repeat(length))]
+    await ask('kv/put', { key: key + end, value: value.replaceAll(/.{1,60}/g, `$&${end}`) })
+    expect((await ask('kv/range', { key })).kvs[0].value).toBe(value)
+  }
+})
+
+const halfClosed = async (path, body) => {
+  const connection = await RawConnection.open(Number(new URL(base).port))
+  connection.socket.end(`POST /v3/${path} HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${body.length}\r\n\r\n${body}`)
+  return String(await connection.closed())
+}
+
+it('responds to renewals after the client half-closes, and ends a watch', async () => {
+  await ask('lease/grant', { ID: '79', TTL: 600 })
+  expect(await halfClosed('lease/keepalive', '{"ID":"79"}')).toContain('"TTL":"600"')
+  expect(await halfClosed('watch', '{"create_request":{"key":"YQ=="}}')).not.toContain('events')
+})
+
 // The expected results are those of etcd 3.5.30.
 it.each([
   ...['YQ', 'YQ==', 'YR==', 'YWI', '-_-_', '-w==', '-w', 'YW\nJj', 'YW\r\nJj\r\n', ''].map((value) => [value, 200]),
-  ...['5', 'YQ=', 'hello', '+/-_', 'YQ==YQ==', 'YQ==\n', 'YQ\n\n', '====', 'YWJj=', 'YW Jj'].map((value) => [
-    value,
-    400,
-  ]),
+  ...['5', 'YQ=', 'hello', '+/-_', 'YQ==YQ==', '====', 'YWJj=', 'YW Jj'].map((value) => [value, 400]),
   [1234567890123456, 400],
 ])('responds to the value %j with %i', async (value, status) => {
   expect((await post('kv/put', { key: base64('b64'), value })).status).toBe(status)

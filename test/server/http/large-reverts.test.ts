@@ -28,18 +28,18 @@ async function pagesOf(post, request) {
 
 const keysOf = (pages) => pages.flatMap(({ keys }) => keys.map(({ key }) => key))
 
-describe('a revert with more keys than one request checks', { timeout: 60_000 }, () => {
-  async function changedStore() {
-    const store = await openAccounts()
-    onTestFinished(() => store.close())
-    const postAs = (token) => async (url, body) => JSON.parse((await store.ask('POST', url, { body, token })).text)
-    const post = postAs()
-    const to = `r${await fill(post, MANY, 'good')}`
-    const seen = await fill(post, MANY, 'bad')
-    const valueOf = async (nth) => (await store.ask('GET', `/v1/kv/${nameOf(nth)}`)).text
-    return { store, post, postAs, to, seen, valueOf }
-  }
+async function changedStore() {
+  const store = await openAccounts()
+  onTestFinished(() => store.close())
+  const postAs = (token) => async (url, body) => JSON.parse((await store.ask('POST', url, { body, token })).text)
+  const post = postAs()
+  const to = `r${await fill(post, MANY, 'good')}`
+  const seen = await fill(post, MANY, 'bad')
+  const valueOf = async (nth) => (await store.ask('GET', `/v1/kv/${nameOf(nth)}`)).text
+  return { store, post, postAs, to, seen, valueOf }
+}
 
+describe('a revert with more keys than one request checks', { timeout: 60_000 }, () => {
   it('is checked in several requests, and then writes each key once', async () => {
     const { post, to, seen, valueOf } = await changedStore()
     const except = [nameOf(1), nameOf(MANY - 2)]

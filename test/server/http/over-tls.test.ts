@@ -14,3 +14,4 @@ dialling.open = (port, host) => ({
 
 await import('./connections.test.ts')
 await import('./fast-path.test.ts')
+await import('./pipelining.test.ts')

@@ -270,8 +270,8 @@ describe('a watch', () => {
     connection.send(`GET /v1/watch HTTP/1.1\r\nHost: localhost:${fixture.port}\r\n\r\n`)
     connection.send(`GET /v1/kv HTTP/1.1\r\nHost: localhost:${fixture.port}\r\nAccept: application/x-ndjson\r\n\r\n`)
     // The node sees this request only after it has processed the earlier ones.
-    connection.send(`DELETE /v1/kv/a HTTP/1.1\r\nHost: localhost:${fixture.port}\r\n\r\n`)
-    await eventually(() => fixture.node.writes.length).toBe(1)
+    connection.send(`GET /v1/kv/last HTTP/1.1\r\nHost: localhost:${fixture.port}\r\n\r\n`)
+    await eventually(() => fixture.node.reads.at(-1)?.key).toBe('last')
     sink.onLagging(1)
     await connection.head()
     expect(await connection.streamEnd()).toContain('lagging')
@@ -329,7 +329,7 @@ describe('the long poll', () => {
     const reads: (() => void)[] = []
     fixture.node.read = (...parameters) => void reads.push(() => read(...parameters))
     let closed = 0
-    fixture.app.server.server.on('connection', (socket) => socket.on('close', () => closed++))
+    fixture.app.server.server.on('connection', (socket) => socket.on('end', () => closed++))
     const connection = await poll(fixture, 'wait=24h')
     await eventually(() => reads.length).toBe(1)
     connection.close()
@@ -364,8 +364,8 @@ describe('the long poll', () => {
     const request = `GET /v1/kv/a?wait=24h HTTP/1.1\r\nHost: localhost:${fixture.port}\r\n\r\n`
     connection.send(request.repeat(20))
     // The node sees this request only after it has processed the earlier ones.
-    connection.send(`DELETE /v1/kv/a HTTP/1.1\r\nHost: localhost:${fixture.port}\r\n\r\n`)
-    await eventually(() => fixture.node.writes.length).toBe(1)
+    connection.send(`GET /v1/kv/last HTTP/1.1\r\nHost: localhost:${fixture.port}\r\n\r\n`)
+    await eventually(() => fixture.node.reads.at(-1)?.key).toBe('last')
     const timers = process.getActiveResourcesInfo().filter((kind) => kind === 'Timeout').length
     expect(timers - timersBefore).toBeLessThan(15)
     connection.close()

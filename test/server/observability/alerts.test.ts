@@ -3,10 +3,12 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pino from 'pino'
-import { afterAll, beforeAll, expect, it } from 'vitest'
-import { ERRORS } from '../../../src/api/errors.ts'
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
+import { ERRORS, QuorateError } from '../../../src/api/errors.ts'
+import { Writes } from '../../../src/node/writes/writes.ts'
 import { loadConfig } from '../../../src/server/config/index.ts'
 import { startNode } from '../../../src/server/start-node.ts'
+import { bytes, openNode } from '../etcd/harness.ts'
 
 const read = (path) => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8')
 const ALERTS = 'scripts/observability/alerts.yaml'
@@ -68,6 +70,26 @@ it('the alert for failed writes covers all server failure codes', () => {
     (code) => ERRORS[code].status >= 500 && code !== 'SHUTTING_DOWN' && code !== 'TOO_STALE',
   )
   expect(codes.split('|').sort()).toEqual(expected.sort())
+})
+
+it('the alert for failed writes selects the writes of etcd clients on a full disk, and none of their reads', async () => {
+  const { port, open } = await openNode()
+  const full = new QuorateError('NO_SPACE', 'The disk is full.')
+  const spy = vi.spyOn(Writes.prototype, 'submit').mockImplementation((_command, _timeoutMs, done) => done(full))
+  onTestFinished(() => spy.mockRestore())
+  const etcd = open()
+  await expect(etcd.call('KV/Put', { key: bytes('a') })).rejects.toThrow('space exceeded')
+  await etcd.call('KV/Range', { key: bytes('a') })
+  for (const path of ['put', 'range'])
+    await (await fetch(`http://127.0.0.1:${port}/v3/kv/${path}`, { method: 'POST', body: '{"key":"YQ=="}' })).text()
+  const metrics = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text()
+  expect(metrics.match(/(?<=^quorate_http_requests_total).*POST.* [1-9]/gm).sort()).toEqual([
+    '{route="/etcdserverpb.KV/Put",method="POST",code="NO_SPACE"} 1',
+    '{route="/etcdserverpb.KV/Range",method="POST",access="read",code="OK"} 1',
+    '{route="/v3/{call}",method="POST",access="read",code="OK"} 1',
+    '{route="/v3/{call}",method="POST",code="NO_SPACE"} 1',
+  ])
+  expect(read(ALERTS).match(/quorate_http_request\w+\{(?![^}]*access!="read").*/g)).toBeNull()
 })
 
 it('metrics contain no keys, and a single node omits peer metrics', () => {

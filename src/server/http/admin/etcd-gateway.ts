@@ -6,6 +6,7 @@ import type { ResponseOutput, ResponsePieces } from '../../budget/output.ts'
 import { asBuffer } from '../../../lib/bytes.ts'
 import type { Caller } from '../../../node/facade.ts'
 import { afterBody } from '../commands.ts'
+import { allowIdle } from '../connections/streams.ts'
 import type { StreamRegistration } from '../connections/streams.ts'
 import { localUrl } from '../connections/local-url.ts'
 import type { RouteHandler, HttpContext } from '../context.ts'
@@ -65,8 +66,9 @@ class HttpExchange implements GatewayExchange {
     this.#context.responder.jsonStream(this.#reply, 200, json)
   }
 
-  listen({ onGone, onShutdown }: GatewayStreamEvents): void {
+  listen({ isFinite, onGone, onShutdown }: GatewayStreamEvents): void {
     this.#registration = this.#context.streams.register(this.#request, { onGone, onDrain: onShutdown })
+    if (!isFinite) allowIdle(this.#reply)
   }
 
   begin(): ResponseOutput {

@@ -20,11 +20,6 @@ export class StreamRegistry {
     return this.#streams.size
   }
 
-  /** Whether the connection carries a stream. */
-  isOn(connection: HttpConnection): boolean {
-    return (this.#counts.get(connection) ?? 0) > 0
-  }
-
   /**
    * Registers a stream until `leave` is called. `onGone` is called when the client disconnects. `onDrain` is called
    * when the stream must end because of a shutdown or the connection limit.
@@ -69,8 +64,11 @@ export class StreamRegistry {
   }
 }
 
-/** Extends the idle timeout of the connection for a request that waits for `waitMs`. */
-export function allowIdle(reply: HttpReply, waitMs: number): void {
+/**
+ * Declares that a request waits for an event, so it ends if the client closes or half-closes the connection. Also
+ * extends the idle timeout if the request can be silent for `waitMs`.
+ */
+export function allowIdle(reply: HttpReply, waitMs = 0): void {
   reply.request.record.isWaiting = true
   reply.allowIdle(Math.max(HTTP_LIMITS.idleTimeoutMs, waitMs + HTTP_LIMITS.waitGraceMs))
 }

@@ -1,7 +1,7 @@
 // Streams election events: every new leader and every proclaimed value. Events are not queued; a slow observer receives
 // only the latest one.
 import type { QuorateError } from '../../../api/errors.ts'
-import { lostLeader, requiresLeader } from '../connections/streams.ts'
+import { allowIdle, lostLeader, requiresLeader } from '../connections/streams.ts'
 import type { LockQueueEntry, NodeFacade, NodeReadOptions } from '../../../node/facade.ts'
 import { EVENT_STREAM, NDJSON, preferredType } from '../parsing/accept.ts'
 import type { HttpContext } from '../context.ts'
@@ -56,6 +56,7 @@ class ElectionStream {
       this.#alive?.cancel()
       registration.leave()
     }
+    allowIdle(this.#reply)
     this.#keepAlive()
     this.#node.inspect(
       options,

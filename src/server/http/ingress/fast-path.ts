@@ -39,7 +39,7 @@ class FastPathConnection implements TrackedConnection, ReplyOwner {
   /** The body that is still arriving, possibly after an error response. */
   #body: SocketBody | undefined
   #bodyTimer: NodeJS.Timeout | undefined
-  /** Bytes that follow the request in progress. */
+  /** Bytes that have been read but not yet processed. They stay here only during a long poll. */
   #pipelined: Buffer | undefined
   #isLongPoll = false
   #isHalfClosed = false
@@ -80,9 +80,12 @@ class FastPathConnection implements TrackedConnection, ReplyOwner {
     if (bytes === undefined || this.socket.destroyed) return
     if (this.#reply === undefined) {
       this.#pipelined = undefined
-      if (this.socket.isPaused()) this.socket.resume()
       if (!this.#isEnding) this.#begin(bytes)
-    } else if (!this.#isLongPoll) this.socket.pause()
+    } else if (!this.#isLongPoll) {
+      // The socket keeps the bytes, so that it reports a half-close only after they have been processed.
+      this.#pipelined = undefined
+      this.socket.pause().unshift(bytes)
+    }
     // A long poll keeps reading, because a paused socket cannot notice that the client has disconnected.
     else if (bytes.length > HTTP_LIMITS.pipelinedBytesMax) this.socket.destroy()
   }
@@ -92,7 +95,7 @@ class FastPathConnection implements TrackedConnection, ReplyOwner {
     if (head === undefined) return this.#handOver(bytes)
     const { bodyLength } = head.fields
     const missingBytes = head.length + bodyLength - bytes.length
-    // Node's server runs pipelined requests concurrently, which is faster for them.
+    // Node's server runs pipelined reads concurrently, which is faster for them.
     if (missingBytes < 0) return this.#handOver(bytes)
     if (missingBytes === 0) return this.#serve(head, bodyLength === 0 ? EMPTY_BYTES : bytes.subarray(head.length))
     const { connections } = this.#options
@@ -162,6 +165,7 @@ class FastPathConnection implements TrackedConnection, ReplyOwner {
     this.#isEnding ||= isLast
     // Input is discarded for a while, because closing with unread data could make the client lose the response.
     if (this.#isEnding) this.socket.end(() => this.#closeAfter(HTTP_LIMITS.lingerMs))
+    if (this.socket.isPaused()) this.socket.resume()
     this.#advance()
   }
 

@@ -1,29 +1,30 @@
 // Adapts Fastify to the route handlers. Fastify routes the request; the response is written directly to Node's response
 // object, which is faster than Fastify's reply.
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import type { Socket } from 'node:net'
+import { Socket } from 'node:net'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { QuorateError } from '../../../api/errors.ts'
 import { containEvents } from '../../../lib/contain.ts'
 import { abortResponse } from '../connections/connections.ts'
 import type { ClientConnections } from '../connections/connections.ts'
-import type { StreamRegistry } from '../connections/streams.ts'
 import type { RouteHandler } from '../context.ts'
 import type { BodySink, BodyStream, FlatHeaders, HttpReply, HttpRequest } from '../exchange.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import type { ProtocolErrors } from '../responses/protocol-errors.ts'
 import type { Dispatcher } from './dispatcher.ts'
+import { Pipeline } from './pipeline.ts'
 
 export interface FastifyAdapterOptions {
   readonly dispatcher: Dispatcher
   readonly connections: ClientConnections
-  readonly streams: StreamRegistry
   readonly protocolErrors: ProtocolErrors
 }
 
 /** Registers all routes with the server. */
 export function serveWithFastify(server: FastifyInstance, options: FastifyAdapterOptions): void {
-  const { dispatcher, connections, streams, protocolErrors } = options
+  const { dispatcher, connections, protocolErrors } = options
+  // By default, Node drops the pending responses when a client half-closes its connection.
+  Object.assign(server.server, { httpAllowHalfOpen: true })
   const awaitingContinue = new WeakSet<IncomingMessage>()
   // Defer `100 Continue` until all checks have passed, so that an error can be sent instead.
   server.server.on('checkContinue', (message: IncomingMessage, response: ServerResponse) => {
@@ -40,14 +41,13 @@ export function serveWithFastify(server: FastifyInstance, options: FastifyAdapte
     containEvents(response, onFault)
     connections.used(socket)
     protocolErrors.track(response)
-    // If many requests are pipelined behind a stream, Node stops reading and cannot notice that the client has gone.
-    if (streams.isOn(socket) && socket.isPaused()) socket.destroy()
     const body = new NodeBody(message, awaitingContinue.has(message) ? response : undefined)
     const request = dispatcher.receive({ method, target, route, headers, connection: socket, body })
     const reply = new NodeReply(request, response, socket)
     const defect = defectOf(message)
-    if (defect === undefined) dispatcher.serve(reply, handler)
-    else dispatcher.reject(reply, defect)
+    if (defect !== undefined) dispatcher.reject(reply, defect)
+    else if (reply.isQueued) Pipeline.of(socket).enqueue(response, () => dispatcher.serve(reply, handler))
+    else dispatcher.serve(reply, handler)
   }
   // A request that matches no route is served from the hook, before Fastify would parse its body.
   server.addHook('onRequest', (request, reply, done) => (request.is404 ? serve(request, reply) : done()))
@@ -99,8 +99,7 @@ class NodeBody implements BodyStream {
 class NodeReply implements HttpReply {
   readonly request: HttpRequest
   readonly #response: ServerResponse
-  /** The socket of an injected request has no timeout. */
-  readonly #socket: Partial<Socket>
+  readonly #socket: Socket
 
   constructor(request: HttpRequest, response: ServerResponse, socket: Socket) {
     this.request = request
@@ -160,7 +159,10 @@ class NodeReply implements HttpReply {
   }
 
   allowIdle(idleMs: number): void {
-    this.#socket.setTimeout?.(idleMs)
+    // The socket of an injected request is a stub.
+    if (!(this.#socket instanceof Socket)) return
+    this.#socket.setTimeout(idleMs)
+    Pipeline.of(this.#socket).onLongPoll(this.#response)
   }
 
   abort(): void {

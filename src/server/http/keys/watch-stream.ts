@@ -7,7 +7,7 @@ import type { Reservation } from '../../budget/memory-budget.ts'
 import { drained, writePieces } from '../../budget/output.ts'
 import { microtask } from '../../../lib/microtask.ts'
 import type { NodeWatchEvent, WatchHandle, NodeWatchRequest, WatchSink } from '../../../node/facade.ts'
-import { lostLeader, requiresLeader } from '../connections/streams.ts'
+import { allowIdle, lostLeader, requiresLeader } from '../connections/streams.ts'
 import type { HttpContext } from '../context.ts'
 import { type EncodedEvents, type EventEncoder, LazyEvents } from '../responses/event-encoder.ts'
 import { problemOf } from '../responses/problems.ts'
@@ -50,6 +50,7 @@ export class WatchStream implements WatchSink {
       onDrain: () => this.#end(this.#resumeMark()),
     })
     this.#leave = () => registration.leave()
+    allowIdle(this.#reply)
     this.#open(watch)
   }
 

@@ -14,6 +14,10 @@ export interface RouteCounts {
   /** The path template from the OpenAPI description, which contains no keys, names or ids. */
   readonly route: string
   readonly method: string
+  /** True for the etcd calls that only read. Their method is POST, like that of writes. */
+  readonly isRead: boolean
+  /** The counters of such calls on this route. */
+  reads: RouteCounts | undefined
   okCount: number
   readonly errors: Map<ErrorCode, number>
   /** The latency histogram. It excludes requests that block by design, such as watches. */
@@ -75,11 +79,21 @@ export class RequestMeter {
     return this.#byRoute.get(name)?.get('POST') ?? this.#add(name, 'POST')
   }
 
+  readsOf(counts: RouteCounts): RouteCounts {
+    return (counts.reads ??= this.#create(counts.route, counts.method, true))
+  }
+
   #add(route: string, method: string): RouteCounts {
     const methods = this.#byRoute.get(route) ?? new Map<string, RouteCounts>()
     const path = PUBLIC_PATHS[route as keyof typeof PUBLIC_PATHS] ?? route
-    const counts = { route: path, method, okCount: 0, errors: new Map(), durations: new Histogram(REQUEST_BOUNDS_MS) }
+    const counts = this.#create(path, method, false)
     this.#byRoute.set(route, methods.set(method, counts))
+    return counts
+  }
+
+  #create(route: string, method: string, isRead: boolean): RouteCounts {
+    const durations = new Histogram(REQUEST_BOUNDS_MS)
+    const counts = { route, method, isRead, reads: undefined, okCount: 0, errors: new Map(), durations }
     this.counts.push(counts)
     return counts
   }
@@ -107,6 +121,10 @@ export class RequestRecord implements RequestRecorder {
     this.#target = target
     this.#traceparent = traceparent
     this.#startedAtMs = performance.now()
+  }
+
+  markAsRead(): void {
+    this.#counts &&= this.#meter.readsOf(this.#counts)
   }
 
   arrived(): void {

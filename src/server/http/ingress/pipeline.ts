@@ -1,0 +1,88 @@
+// Orders the requests of one connection on Node's server, which would start pipelined requests as soon as they arrive.
+// Requests may run concurrently only if all of them have safe methods (RFC 9112, section 9.3.2). Any other request
+// starts after the previous response, and the requests behind it start after its own.
+import type { ServerResponse } from 'node:http'
+import type { Socket } from 'node:net'
+import { responseOf } from '../connections/connections.ts'
+import { HTTP_LIMITS } from '../limits.ts'
+
+const isSafe = ({ req: { method } }: ServerResponse): boolean => method === 'GET' || method === 'HEAD'
+
+const pipelines = new WeakMap<Socket, Pipeline>()
+
+export class Pipeline {
+  readonly #socket: Socket
+  /** Requests that have not started, in order. Of those that have started, only the oldest can be unsafe. */
+  readonly #waiting: { readonly response: ServerResponse; readonly start: () => void }[] = []
+  /** Responses that wait for an event, with the bytes that the socket had read when they began to wait. */
+  readonly #longPolls = new WeakMap<ServerResponse, number>()
+
+  /** Only a connection with pipelined requests or a long poll needs an instance. */
+  static of(socket: Socket): Pipeline {
+    return pipelines.get(socket) ?? new Pipeline(socket)
+  }
+
+  /** True if the server has stopped reading from the socket until earlier requests are complete. */
+  static isHolding(socket: Socket): boolean {
+    const pipeline = pipelines.get(socket)
+    return pipeline !== undefined && pipeline.#waiting.length > 0
+  }
+
+  private constructor(socket: Socket) {
+    this.#socket = socket
+    pipelines.set(socket, this)
+    // Node resumes the socket after each request that it has parsed.
+    socket.on('resume', this.#regulate).on('end', this.#regulate)
+    // Node pauses it if too much is buffered, and could then not notice that the client of a long poll has gone.
+    socket.on('pause', () => {
+      if (this.#longPollStart !== undefined) socket.destroy()
+    })
+  }
+
+  /** Takes a request whose response is queued behind another one. `start` is never called if the connection closes. */
+  enqueue(response: ServerResponse, start: () => void): void {
+    if (this.#waiting.length === 0 && isSafe(response) && isSafe(responseOf(this.#socket)!)) return start()
+    this.#waiting.push({ response, start })
+    response.once('socket', this.#advance)
+    this.#regulate()
+  }
+
+  /** Declares that the response waits for an event. It is then abandoned if the client half-closes the connection. */
+  onLongPoll(response: ServerResponse): void {
+    this.#longPolls.set(response, this.#socket.bytesRead)
+    if (response.socket === null) response.once('socket', this.#update)
+    else this.#update()
+  }
+
+  /** If the oldest request is a long poll, returns the bytes that had been read when it began. */
+  get #longPollStart(): number | undefined {
+    const oldest = responseOf(this.#socket)
+    return oldest === undefined || oldest.writableEnded ? undefined : this.#longPolls.get(oldest)
+  }
+
+  /** Starts the first waiting request once it is the oldest, together with any safe requests that follow a safe one. */
+  readonly #advance = (): void => {
+    const waiting = this.#waiting
+    const oldest = responseOf(this.#socket)
+    if (oldest === undefined || waiting[0]?.response !== oldest) return
+    const firstUnsafe = waiting.findIndex(({ response }) => !isSafe(response))
+    for (const { start } of waiting.splice(0, firstUnsafe === -1 ? waiting.length : Math.max(1, firstUnsafe)))
+      if (!this.#socket.destroyed) start()
+    this.#update()
+  }
+
+  readonly #update = (): void => {
+    if (this.#waiting.length === 0 || this.#longPollStart !== undefined) this.#socket.resume()
+    this.#regulate()
+  }
+
+  /** Stops reading while requests are waiting. A long poll keeps reading, in order to notice a disconnect. */
+  readonly #regulate = (): void => {
+    const socket = this.#socket
+    const start = this.#longPollStart
+    if (start === undefined) {
+      // Node's parser reads from the handle and stops only on the event, which `pause` omits if it was called before.
+      if (this.#waiting.length > 0) socket.pause().emit('pause')
+    } else if (socket.readableEnded || socket.bytesRead - start > HTTP_LIMITS.pipelinedBytesMax) socket.destroy()
+  }
+}

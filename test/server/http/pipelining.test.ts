@@ -1,0 +1,101 @@
+// Pipelined requests and half-closed connections, on the fast path and on Node's server.
+import { once } from 'node:events'
+import { describe, expect, it } from 'vitest'
+import { eventually, listenApp } from './harness.ts'
+
+const text = (line, body = '') => `${line} HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${body.length}\r\n\r\n${body}`
+const statusesIn = (received) => Array.from(String(received).matchAll(/HTTP\/1\.1 (\d+)/g), ([, code]) => Number(code))
+
+describe.each([true, false])('a connection (fast path: %s)', (usesFastPath) => {
+  /** Opens a connection. `peer` is the server's TCP socket. */
+  async function open() {
+    const fixture = await listenApp({ usesFastPath })
+    const [[peer], connection] = await Promise.all([once(fixture.app.server.server, 'connection'), fixture.connect()])
+    return { ...fixture, connection, peer }
+  }
+
+  it('applies pipelined requests in order, and responds to all of them after a half-close', async () => {
+    const { connection } = await open()
+    const requests = [
+      ['PUT /v1/kv/a', '10'],
+      ['POST /v1/kv/a?add=1'],
+      ['GET /v1/kv/a'],
+      ['GET /v1/kv?prefix='],
+      ['DELETE /v1/kv/a'],
+      ['GET /v1/kv/a'],
+      ['PUT /v1/kv/a', 'x'.repeat(300_000)],
+      ['DELETE /v1/kv/a'],
+    ]
+    connection.socket.end(requests.map((request) => text(...request)).join(''))
+    const responses = []
+    while (responses.length < requests.length) responses.push(await connection.answer())
+    expect(responses.map(({ status }) => status)).toEqual([201, 200, 200, 200, 200, 404, 201, 200])
+    expect(String(responses[2].body)).toBe('11')
+    expect(String(await connection.closed())).toBe('')
+  })
+
+  it.each(['GET /v1/kv/a', 'GET /v1/kv?prefix='])(
+    'responds to %s if it and a half-close follow a pending write',
+    async (line) => {
+      const { connection, node, ask } = await open()
+      node.isHolding = true
+      connection.send(text('PUT /v1/kv/a', 'x'))
+      await eventually(() => node.held).toBe(1)
+      await new Promise((resolve) => connection.socket.end(text(line), resolve))
+      // The server has seen the half-close by the time that it responds on a later connection.
+      await ask('GET /livez')
+      node.release()
+      expect(statusesIn(await connection.closed())).toEqual([201, 200])
+    },
+  )
+
+  it('runs consecutive reads concurrently, but no write during a read', async () => {
+    const { connection, node } = await open()
+    node.isHolding = true
+    connection.send(text('GET /v1/kv/a').repeat(3) + text('DELETE /v1/kv/a') + text('GET /v1/kv/a'))
+    await eventually(() => node.held).toBe(3)
+    expect(node.writes).toEqual([])
+    node.release()
+    for (let count = 0; count < 5; count++) await connection.answer()
+    expect([node.reads.length, node.writes.length]).toEqual([4, 1])
+  })
+
+  it('stops reading while requests are waiting, and does not time out the one that it has half read', async () => {
+    const { app, connection, node, peer, connect } = await open()
+    Object.assign(app.server.server, { headersTimeout: 200, requestTimeout: 300 })
+    node.isHolding = true
+    const requests = text('PUT /v1/kv/a', 'x'.repeat(4_000)).repeat(250)
+    connection.socket.end(requests)
+    await eventually(() => node.held).toBe(1)
+    const slow = await connect()
+    slow.send('GET /livez HTTP/1.1\r\n')
+    expect((await slow.answer()).status).toBe(408)
+    expect(peer.bytesRead).toBeLessThan(requests.length / 2)
+    Object.assign(app.server.server, { headersTimeout: 60_000, requestTimeout: 60_000 })
+    node.release()
+    expect(statusesIn(await connection.closed())).toEqual([201, ...Array(249).fill(200)])
+  })
+
+  it.each(['GET /v1/watch', 'GET /v1/kv/b?wait=1h'])(
+    'ends %s at a half-close, after the earlier responses',
+    async (line) => {
+      const { connection, node } = await open()
+      connection.socket.end(text('PUT /v1/kv/a', 'x') + text(line) + text('DELETE /v1/kv/a'))
+      expect(statusesIn(await connection.closed())[0]).toBe(201)
+      await eventually(() => node.watches.map(({ isCancelled }) => isCancelled)).toEqual([true])
+      expect(node.writes).toHaveLength(1)
+    },
+  )
+
+  it.each([
+    ['many requests', text('DELETE /v1/kv/a').repeat(3_000)],
+    ['a large body', text('PUT /v1/kv/a', 'x'.repeat(300_000))],
+  ])('closes if it has to buffer %s behind a long poll', async (_what, requests) => {
+    const { connection, node } = await open()
+    connection.send(text('GET /v1/kv/a?wait=1h'))
+    await eventually(() => node.watches.length).toBe(1)
+    connection.send(requests)
+    expect(String(await connection.closed())).toBe('')
+    expect(node.writes).toEqual([])
+  })
+})
