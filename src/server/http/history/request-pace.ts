@@ -14,7 +14,7 @@ export class RequestPace {
     this.#elapsedMs = () => wallMs() - startedAtMs
   }
 
-  /** True if a paginated request must end its page. The other half of the timeout is left for writing and responding. */
+  /** True if a paginated request must end its page. Half of the timeout is left for writing and responding. */
   readonly isPageDue = (): boolean => this.#elapsedMs() >= this.#timeoutMs / 2
 
   /** A client that has closed its socket looks like one that has half-closed it and still waits, until the timeout. */
