@@ -29,6 +29,8 @@ const CONNECTION_WINDOW_BYTES = 4 * 1_048_576
 const CALLS_STEP = 1_000
 /** Maximum number of long-lived calls, such as watch streams and lock waiters. */
 const STREAMS_MAX = WATCHES_MAX
+/** Further streams for lease renewals only, so that waiters cannot cost a holder its lock. */
+const KEEP_ALIVE_RESERVE = 1_000
 const SETTINGS = {
   ...RESET_LIMITS,
   // The unit is megabytes. Node.js rejects new streams above this limit, but the memory budget runs out first.
@@ -118,8 +120,8 @@ export class GrpcConnection {
    * Registers a long-lived call, to be ended at shutdown. Returns a function that unregisters it. A client queues calls
    * above the connection's limit, so these calls raise it: otherwise lock waiters could block the holder's `Unlock`.
    */
-  register(stream: StreamWriter<object>): () => void {
-    if (this.#streams.size >= STREAMS_MAX)
+  register(stream: StreamWriter<object>, isKeepAlive: boolean): () => void {
+    if (this.#streams.size >= STREAMS_MAX + (isKeepAlive ? KEEP_ALIVE_RESERVE : 0))
       throw new GrpcError(
         CODE.resourceExhausted,
         'This connection has too many streams and lock waiters. Close some, or open another connection.',

@@ -32,6 +32,11 @@ const RESPONSE_OPTIONS = { endStream: false, waitForTrailers: true, sendDate: fa
 const STALLED_MS = 90_000
 /** After the status is sent, the client has this long to close its side of the stream. */
 const LINGER_MS = 5_000
+/**
+ * A call that its client resets after this share of its timeout counts as timed out. The client's deadline starts
+ * earlier than the node's, so its reset normally arrives first.
+ */
+const LATE_SHARE = 0.8
 /** A request is in memory twice while it is processed: as received, and encoded for the log. */
 const REQUEST_COPIES = 2
 /** The largest message that protobuf allows. */
@@ -45,7 +50,7 @@ export interface CallOwner {
   readonly abort: (error: unknown) => void
   begin(name: string, headers: IncomingHttpHeaders, memory: Reservation): CallState
   /** Throws if the connection has too many long-lived calls. */
-  register(stream: StreamWriter<object>): () => void
+  register(stream: StreamWriter<object>, isKeepAlive: boolean): () => void
 }
 
 /** A call whose stream is open, as its connection sees it. */
@@ -115,6 +120,8 @@ class GrpcCall implements StreamWriter<object>, OpenCall {
   /** Called when the stream of a streaming call has closed. */
   #onClosed: (() => void) | undefined
   #needsStallTimer = false
+  /** From this time on, a unary call without a response counts as timed out when it is closed. */
+  #lateAtMs: number | undefined
   #hasBegun = false
   #isOver = false
   /** Bytes reserved for the message that is being received. */
@@ -154,6 +161,7 @@ class GrpcCall implements StreamWriter<object>, OpenCall {
           throw new GrpcError(CODE.internal, 'The request message is missing or truncated.')
         if (method.ignoresHasLeader !== true) this.#state.checkLeader()
         const context = this.#state.context(timeoutMs)
+        this.#lateAtMs = context.deadlineMs - (1 - LATE_SHARE) * timeoutMs
         method.handle(context, decode(method.request, request)).then(
           (response) => this.#guard(() => this.#respond(method, response)),
           (error: unknown) => this.end(error),
@@ -232,7 +240,7 @@ class GrpcCall implements StreamWriter<object>, OpenCall {
     const stream = this.#stream
     const { store } = this.#connection
     this.#state.markLongLived()
-    const forget = this.#connection.register(this)
+    const forget = this.#connection.register(this, method.isKeepAlive === true)
     const handler: StreamHandler<object> = method.open(this)
     this.#handler = handler
     const unneeded = this.#state.requiresLeader ? monitorLeader(store, () => this.end(ETCD.noLeader())) : () => {}
@@ -354,6 +362,9 @@ class GrpcCall implements StreamWriter<object>, OpenCall {
   }
 
   closed(): void {
+    const isUnanswered = !this.#isOver && !this.#hasBegun
+    if (isUnanswered && this.#lateAtMs !== undefined && this.#connection.store.clock.now() >= this.#lateAtMs)
+      this.#state.measured.code = 'TIMEOUT'
     this.#isOver = true
     this.#frames.clear()
     this.#memory.close()

@@ -37,6 +37,8 @@ export interface StreamMethod extends Messages {
   readonly isSingle: boolean
   /** The method ends once it has responded to all requests. */
   readonly isFinite?: boolean
+  /** The method may use the streams that a connection reserves for lease renewals. */
+  readonly isKeepAlive?: boolean
 }
 
 export type RpcMethod = UnaryMethod | StreamMethod
@@ -92,6 +94,7 @@ const LEASE: Readonly<Record<string, RpcMethod>> = {
   LeaseKeepAlive: {
     ...stream('lease/keepalive', m.LeaseRequest, m.LeaseKeepAliveResponse, (writer) => new KeepAliveStream(writer)),
     isFinite: true,
+    isKeepAlive: true,
     isWrite: true,
   },
   LeaseTimeToLive: unary(

@@ -103,6 +103,7 @@ function checkSize({ compare, success, failure }: TxnRequest): void {
  * all of its reads allow that. It is retried if the revision of the first read cannot serve the other reads.
  */
 async function readOnly(context: RpcContext, reads: readonly RangeRequest[]): Promise<Encodable<TxnResponse>> {
+  context.measured.markAsRead()
   const serializable = reads.every((read) => read.serializable)
   const { memory } = context
   const reservedBytes = memory.bytes

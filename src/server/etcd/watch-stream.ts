@@ -190,10 +190,17 @@ export class EtcdWatchStream implements StreamHandler<EtcdWatchRequest>, WatchOw
     this.#endIfUnused()
   }
 
-  /** The Java client closes a watcher by cancelling it and half-closing its stream, and never resets the stream. */
+  /**
+   * The Java client never resets a stream. It half-closes it when a watcher is closed, and also before a watcher resumes
+   * on a new stream. It would report the status OK to the application as the end of that watcher, whereas it retries
+   * after UNAVAILABLE, or ignores it if the watcher is closed.
+   */
   #endIfUnused(): void {
     const isInUse = this.#watches.size > 0 || this.#unconfirmed.length > 0 || this.#awaited !== undefined
-    if (this.#hasInputEnded && !isInUse) this.#writer.end()
+    if (!this.#hasInputEnded || isInUse) return
+    // The metrics count the call as successful.
+    this.#writer.context().measured.responded()
+    this.#writer.end(new GrpcError(CODE.unavailable, 'The watch stream is half-closed and has no watch left.'))
   }
 
   drained(): void {

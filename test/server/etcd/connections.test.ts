@@ -207,9 +207,11 @@ it('ends a half-closed watch stream once it has no watch left', async () => {
   rejected.send({ create_request: { key: bytes('b'), range_end: bytes('a') } })
   for (const call of [open, cancelled, rejected]) call.end()
   for (const call of [cancelled, rejected]) {
-    expect((await call.result).code).toBe(0)
+    expect(await call.result).toMatchObject({ code: 14, message: expect.stringContaining('no watch left') })
     expect(call.heard.at(-1)).toMatchObject({ canceled: true })
   }
+  const metrics = await (await fetch(`http://127.0.0.1:${node.port}/metrics`)).text()
+  expect(metrics).not.toMatch(/Watch\/Watch.*code="(?!OK)/)
   await open.next()
   await etcd.call('KV/Put', { key: bytes('half') })
   expect((await open.next()).events).toHaveLength(1)
@@ -234,6 +236,10 @@ it(
     await client.call('KV/Put', { key: bytes('works') })
     const streams = Array.from({ length: 5_001 }, () => client.stream('Watch/Watch'))
     expect(await streams.at(-1).result).toMatchObject({ code: 8, message: expect.stringContaining('too many streams') })
+    const { ID } = await client.call('Lease/LeaseGrant', { TTL: 600 })
+    const renewals = client.stream('Lease/LeaseKeepAlive')
+    renewals.send({ ID })
+    expect(await Promise.race([renewals.next(), renewals.result])).toMatchObject({ TTL: 600 })
     await client.call('KV/Put', { key: bytes('works') })
     client.close()
   },

@@ -1,5 +1,6 @@
 // Checks that the alerts, the dashboard and the manual refer only to metrics that a running node exports.
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { constants } from 'node:http2'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pino from 'pino'
@@ -7,7 +8,7 @@ import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { ERRORS, QuorateError } from '../../../src/api/errors.ts'
 import { Writes } from '../../../src/node/writes/writes.ts'
 import { loadConfig } from '../../../src/server/config/index.ts'
-import { startNode } from '../../../src/server/start-node.ts'
+import { startNode, systemClock } from '../../../src/server/start-node.ts'
 import { bytes, openNode } from '../etcd/harness.ts'
 
 const read = (path) => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8')
@@ -80,16 +81,39 @@ it('the alert for failed writes selects the writes of etcd clients on a full dis
   const etcd = open()
   await expect(etcd.call('KV/Put', { key: bytes('a') })).rejects.toThrow('space exceeded')
   await etcd.call('KV/Range', { key: bytes('a') })
+  await etcd.call('KV/Txn', { success: [{ request_range: { key: bytes('a') } }] })
   for (const path of ['put', 'range'])
     await (await fetch(`http://127.0.0.1:${port}/v3/kv/${path}`, { method: 'POST', body: '{"key":"YQ=="}' })).text()
   const metrics = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text()
   expect(metrics.match(/(?<=^quorate_http_requests_total).*POST.* [1-9]/gm).sort()).toEqual([
     '{route="/etcdserverpb.KV/Put",method="POST",code="NO_SPACE"} 1',
     '{route="/etcdserverpb.KV/Range",method="POST",access="read",code="OK"} 1',
+    '{route="/etcdserverpb.KV/Txn",method="POST",access="read",code="OK"} 1',
     '{route="/v3/{call}",method="POST",access="read",code="OK"} 1',
     '{route="/v3/{call}",method="POST",code="NO_SPACE"} 1',
   ])
   expect(read(ALERTS).match(/quorate_http_request\w+\{(?![^}]*access!="read").*/g)).toBeNull()
+})
+
+it('a gRPC write counts as timed out if its client resets it near the deadline, but not earlier', async () => {
+  const { port, open } = await openNode()
+  const hung = vi.spyOn(Writes.prototype, 'submit').mockImplementation(() => {})
+  onTestFinished(() => vi.restoreAllMocks())
+  const counts = async () =>
+    (await (await fetch(`http://127.0.0.1:${port}/metrics`)).text()).match(/(?<=KV\/Put.*code=).* [1-9]/g)
+  const etcd = open({ 'grpc-timeout': '30S' })
+  const [early, late] = [etcd.stream('KV/Put'), etcd.stream('KV/Put')]
+  for (const call of [early, late]) {
+    call.send({ key: bytes('a') })
+    call.end()
+  }
+  await expect.poll(() => hung.mock.calls.length, { timeout: 20_000 }).toBe(2)
+  early.stream.close(constants.NGHTTP2_CANCEL)
+  await expect.poll(counts, { timeout: 20_000 }).toEqual(['"OK"} 1'])
+  const now = systemClock.now.bind(systemClock)
+  vi.spyOn(systemClock, 'now').mockImplementation(() => now() + 27_000)
+  late.stream.close(constants.NGHTTP2_CANCEL)
+  await expect.poll(counts, { timeout: 20_000 }).toEqual(['"OK"} 1', '"TIMEOUT"} 1'])
 })
 
 it('metrics contain no keys, and a single node omits peer metrics', () => {
