@@ -87,6 +87,22 @@ describe.each([true, false])('a connection (fast path: %s)', (usesFastPath) => {
     },
   )
 
+  it('buffers bodies below the limit behind a long poll, and still notices a half-close', async () => {
+    const { connection, node, peer } = await open()
+    const poll = text('GET /v1/kv/a?wait=1h')
+    connection.send(poll)
+    await eventually(() => node.watches.length).toBe(1)
+    const put = text('PUT /v1/kv/b', 'x'.repeat(20_000))
+    for (let count = 1; count <= 3; count++) {
+      connection.send(put)
+      await eventually(() => peer.bytesRead).toBe(poll.length + count * put.length)
+    }
+    expect(peer.destroyed).toBe(false)
+    connection.socket.end()
+    await connection.closed()
+    expect(node.writes).toEqual([])
+  })
+
   it.each([
     ['many requests', text('DELETE /v1/kv/a').repeat(3_000)],
     ['a large body', text('PUT /v1/kv/a', 'x'.repeat(300_000))],

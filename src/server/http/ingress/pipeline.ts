@@ -33,9 +33,12 @@ export class Pipeline {
     pipelines.set(socket, this)
     // Node resumes the socket after each request that it has parsed.
     socket.on('resume', this.#regulate).on('end', this.#regulate)
-    // Node pauses it if too much is buffered, and could then not notice that the client of a long poll has gone.
+    // A paused socket cannot notice that the client of a long poll has gone. If Node pauses it for an unread body, it is
+    // resumed, and `#regulate` limits the input. If too many responses are queued (`_paused`), Node would pause it again.
     socket.on('pause', () => {
-      if (this.#longPollStart !== undefined) socket.destroy()
+      if (this.#longPollStart === undefined) return
+      if ((socket as { _paused?: boolean })._paused === true) socket.destroy()
+      else socket.resume()
     })
   }
 
