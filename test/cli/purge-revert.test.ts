@@ -3,7 +3,9 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pino from 'pino'
-import { afterAll, beforeAll, expect, test } from 'vitest'
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
+import { Client } from '../../src/client/client.ts'
+import { ClientError } from '../../src/client/index.ts'
 import { loadConfig } from '../../src/server/config/index.ts'
 import { startNode } from '../../src/server/start-node.ts'
 import { run } from './data-harness.ts'
@@ -62,4 +64,18 @@ test('a revert that needs a purged value suggests --except', { timeout: 120_000 
   const { exitCode, stderr } = await quorate('revert', 'r/', '--to', `r${revision}`, '--yes')
   expect(exitCode).toBe(1)
   expect(stderr).toMatch(/\nhint: choose a later --to, or exclude .* with --except\n$/)
+})
+
+test('revert warns if it falls back to batches after a timeout', { timeout: 120_000 }, async () => {
+  const { revision } = await json('put', 't/a', 'old')
+  await quorate('put', 't/a', 'new')
+  const args = ['revert', 't/', '--to', `r${revision}`]
+  expect((await quorate(...args, '--dry-run')).stderr).not.toContain('atomic')
+  const timeout = new ClientError('TIMEOUT', 'too slow', { outcome: 'not-applied', retryable: true })
+  const spy = vi.spyOn(Client.prototype, 'revert').mockRejectedValueOnce(timeout)
+  onTestFinished(() => spy.mockRestore())
+  const { exitCode, stderr } = await quorate(...args, '--yes')
+  expect(stderr).toContain('runs in batches and may not be atomic')
+  expect(exitCode).toBe(0)
+  expect((await quorate('get', 't/a')).stdout).toMatch(/^old/)
 })

@@ -41,7 +41,8 @@ async function run(context: CommandContext, name: string | undefined, options: R
     throw new CommandFailure('BAD_PARAMETER', EXIT.usage, '--json cannot ask for confirmation; add --yes or --dry-run')
   const keys = historyTarget(name, options)
   const outside = except?.filter((entry) => !canMatch(entry, keys)) ?? []
-  const { preview, batches } = await plan(context, keys, options)
+  const { preview, warning } = await plan(context, keys, options)
+  const batches = warning === undefined ? undefined : true
   if (json !== true) {
     const warnings = outside.map(outsideText).join('')
     await write(io.stderr, `reverting to ${resolvedText(options.to, preview.to)}\n${unchangedText(preview)}${warnings}`)
@@ -50,7 +51,7 @@ async function run(context: CommandContext, name: string | undefined, options: R
       return EXIT.ok
     }
     await show(context, preview)
-    if (batches === true && preview.transactions > 1) await write(io.stderr, batchesText(preview))
+    if (warning !== undefined) await write(io.stderr, warning)
   }
   if (dryRun === true) {
     if (json === true) await writeJson(io, resultJson(preview, outside))
@@ -93,19 +94,25 @@ const outsideText = (entry: string): string =>
 
 /**
  * Performs a dry run. Batches are requested only if one transaction is not enough, or if one request cannot compare
- * all keys in time, as when a large revert is resumed.
+ * all keys in time, as when a large revert is resumed. `warning` is set in these cases.
  */
 async function plan(
   { client, signal }: CommandContext,
   keys: HistoryCommandTarget,
   { to, except, note }: RevertCommandOptions,
-): Promise<{ preview: RevertResult; batches?: true }> {
+): Promise<{ preview: RevertResult; warning?: string }> {
   const request = { to: to.moment, except, note, dryRun: true, signal }
   try {
     return { preview: await client.revert(keys, request) }
   } catch (error) {
     if (!(error instanceof ClientError) || !['RANGE_TOO_LARGE', 'TIMEOUT'].includes(error.code)) throw error
-    return { preview: await client.revert(keys, { ...request, batches: true }), batches: true }
+    const preview = await client.revert(keys, { ...request, batches: true })
+    const reason =
+      error.code === 'TIMEOUT'
+        ? 'One request could not compare all keys in time, so this revert runs in batches and may not be atomic.'
+        : `${countOf(preview.keys)} need ${preview.transactions} transactions, so this revert is not atomic.`
+    const resume = `If it is interrupted, run it again with --to r${preview.to.revision} to resume.`
+    return { preview, warning: `${reason} ${resume}\n` }
   }
 }
 
@@ -123,9 +130,6 @@ const resultJson = (
 })
 
 const countOf = ({ length }: readonly unknown[]): string => `${length} ${length === 1 ? 'key' : 'keys'}`
-
-const batchesText = ({ keys, transactions, to }: RevertResult): string =>
-  `${countOf(keys)} need ${transactions} transactions, so this revert is not atomic. If it is interrupted, run it again with --to r${to.revision} to resume.\n`
 
 function unchangedText({ skipped, skippedCount, excluded, excludedCount }: RevertResult): string {
   const lines = [

@@ -53,7 +53,7 @@ export interface ChangedValue {
 }
 
 interface DiffDocument {
-  readonly more: boolean
+  readonly cursor?: string
   readonly unknown?: readonly { readonly key?: string; readonly key64?: string }[]
   readonly to: { readonly revision: number }
   readonly keys: readonly {
@@ -68,16 +68,27 @@ export interface FolderDiff {
   /** The store revision at which the comparison was made. */
   readonly revision: number
   readonly keys: readonly ChangedValue[]
-  /** Whether more keys differ than are listed. */
+  /** Whether more keys may differ than are listed. */
   readonly isPartial: boolean
   /** Changed keys whose earlier value is no longer known. */
   readonly unknown: readonly UiKey[]
 }
 
-/** Compares the current state with the state at revision `at`. */
+const DIFFERENCES_MAX = 1_000
+
+/** Compares the current state with the state at revision `at`. A page can be empty even though more pages follow. */
 export async function readDifferences(range: HistoryScope, at: number, signal: AbortSignal): Promise<FolderDiff> {
-  const path = `/v1/diff?${queryOf(range)}&since=r${at}&limit=1000&valueBytes=${LINE_BYTES}&timeout=30s`
-  const { to, keys, more, unknown = [] } = await readJson<DiffDocument>(path, { signal, timeoutMs: TIMEOUT_MS })
+  const path = `/v1/diff?${queryOf(range)}&since=r${at}&valueBytes=${LINE_BYTES}&timeout=30s`
+  const keys: DiffDocument['keys'][number][] = []
+  const unknown: UiKey[] = []
+  let page: DiffDocument | undefined
+  do {
+    const next: string = page === undefined ? '' : `&cursor=${page.cursor}`
+    const limit = DIFFERENCES_MAX - keys.length - unknown.length
+    page = await readJson<DiffDocument>(`${path}&limit=${limit}${next}`, { signal, timeoutMs: TIMEOUT_MS })
+    keys.push(...page.keys)
+    unknown.push(...(page.unknown ?? []).map(({ key, key64 }) => keyOfDocument(key, key64)))
+  } while (page.cursor !== undefined && keys.length + unknown.length < DIFFERENCES_MAX)
   const found = keys.map(({ key: text, key64, before, after }): ChangedValue => {
     const key = keyOfDocument(text, key64)
     return {
@@ -88,12 +99,7 @@ export async function readDifferences(range: HistoryScope, at: number, signal: A
       isText: text !== undefined && !text.endsWith('/'),
     }
   })
-  return {
-    revision: to.revision,
-    keys: found,
-    isPartial: more,
-    unknown: unknown.map(({ key, key64 }) => keyOfDocument(key, key64)),
-  }
+  return { revision: page.to.revision, keys: found, isPartial: page.cursor !== undefined, unknown }
 }
 
 export interface FolderRevert {
@@ -104,15 +110,17 @@ export interface FolderRevert {
   readonly seen: number
   readonly except: readonly UiKey[]
   readonly note: string
+  /** True only if the user was told that the revert is not atomic. */
+  readonly batches: boolean
 }
 
-/** Restores the keys, in batches if necessary, and returns how many were restored. Failed requests are not retried. */
-export async function revertFolder({ prefix, to, seen, except, note }: FolderRevert): Promise<number> {
+/** Restores the keys and returns how many were restored. Failed requests are not retried. */
+export async function revertFolder({ prefix, to, seen, except, note, batches }: FolderRevert): Promise<number> {
   const body = {
     prefix64: toBase64url(prefix),
     to: `r${to}`,
     ifRevision: seen,
-    batches: true,
+    batches,
     except: except.map((key) => textOfKey(key)),
     ...changeMetadata(note),
   }

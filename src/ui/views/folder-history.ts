@@ -13,7 +13,7 @@ import type { TimelineStep } from '../model/history.ts'
 import { count, plural } from '../model/format.ts'
 import { revertFolder, readDifferences } from '../api-client/history.ts'
 import type { ChangedValue, FolderDiff } from '../api-client/history.ts'
-import { messageOf } from '../api-client/request.ts'
+import { messageOf, RequestError } from '../api-client/request.ts'
 import { Texts, useValueAt } from './key-history.ts'
 import { TimelineRow, Restore, UpgradeNotice, useHistory } from './timeline.ts'
 
@@ -101,7 +101,12 @@ function RevertPreview({ prefix, step, version, onChanged }: RevertPreviewProps)
   const at = step.first - 1
   const { found, failure } = useDifferences(prefix, at, version)
   const [excluded, setExcluded] = useState<ReadonlySet<UiKey>>(new Set())
-  useEffect(() => setExcluded(new Set()), [prefix, at])
+  /** True once the node has reported that the values do not fit in one transaction. */
+  const [isTooLarge, setTooLarge] = useState(false)
+  useEffect(() => {
+    setExcluded(new Set())
+    setTooLarge(false)
+  }, [prefix, at])
   if (found === undefined) return html`<p class="empty">${failure || 'Loading …'}</p>`
   if (found.unknown.length > 0) {
     const names = namesOf(found.unknown.slice(0, 10), folderOf(prefix))
@@ -110,11 +115,19 @@ function RevertPreview({ prefix, step, version, onChanged }: RevertPreviewProps)
   }
   if (found.keys.length === 0) return html`<p class="empty">All keys already match their state before this change.</p>`
   const wanted = found.keys.filter(({ key, hasLease }) => !hasLease && !excluded.has(key))
+  const batches = isTooLarge || found.isPartial || wanted.length > ATOMIC_KEYS
   const restore = async (note: string): Promise<void> => {
     try {
-      const done = await revertFolder({ prefix, to: at, seen: found.revision, except: [...excluded], note })
+      const done = await revertFolder({ prefix, to: at, seen: found.revision, except: [...excluded], note, batches })
       notify(`Reverted ${plural(done, 'key')}`)
     } catch (error) {
+      if (!batches && error instanceof RequestError && error.code === 'RANGE_TOO_LARGE') {
+        setTooLarge(true)
+        notify('Nothing was written: the values do not fit in one transaction. Try again to revert in batches.', {
+          isError: true,
+        })
+        return
+      }
       notify(messageOf(error), { isError: true })
     }
     // Reload even after a failure: another client may have changed the keys, or the response may have been lost.
@@ -128,7 +141,7 @@ function RevertPreview({ prefix, step, version, onChanged }: RevertPreviewProps)
   return html`
     <div class="comparison">
       <div class="strip">
-        <span>${summaryOf(found, wanted)}</span>
+        <span>${summaryOf(found, batches)}</span>
         <${Restore}
           text=${found.isPartial ? 'Revert all changed keys' : actionOf(wanted)}
           isDisabled=${wanted.length === 0}
@@ -156,8 +169,8 @@ function RevertPreview({ prefix, step, version, onChanged }: RevertPreviewProps)
 /** Maximum number of keys that one transaction can write. */
 const ATOMIC_KEYS = 128
 
-const summaryOf = ({ isPartial }: FolderDiff, wanted: readonly ChangedValue[]): string =>
-  isPartial || wanted.length > ATOMIC_KEYS
+const summaryOf = ({ isPartial }: FolderDiff, batches: boolean): string =>
+  batches
     ? `Current value → restored value. ${isPartial ? 'More keys differ than are listed. ' : ''}This revert runs in batches and is not atomic.`
     : 'Current value → restored value'
 

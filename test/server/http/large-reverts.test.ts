@@ -96,6 +96,23 @@ it('pages end in time even if no key differs', async () => {
   expect(keysOf(pages)).toEqual([nameOf(0)])
 })
 
+it.each([
+  [128, true],
+  [129, false],
+])('a slow revert of %i scattered keys is written in one request: %s', async (count, isAtomic) => {
+  const { clock, post } = await timedStore()
+  const to = `r${await fill(post, 1_200, 'same')}`
+  await fill(post, 1_200, 'same')
+  const changed = Array.from({ length: count }, (_, nth) => nameOf(300 + 4 * nth))
+  for (const key of changed) await post('/v1/txn', `{"then":[{"put":{"key":"${key}","value":"bad"}}]}`)
+  clock.stepMs = 10
+  const pages = await pagesOf(post, { to })
+  expect(keysOf(pages)).toEqual(changed)
+  expect(pages.flatMap(({ transactions }) => transactions || []).join() === '1').toBe(isAtomic)
+  // The keys after the last change are scanned in pages again.
+  expect(pages.at(-1).keys).toEqual([])
+})
+
 it('a page of a revert has a bounded size, and large values are restored exactly', async () => {
   const { get, post } = await timedStore()
   const to = `r${await fill(post, 20, 'g'.repeat(1_048_576), 1)}`

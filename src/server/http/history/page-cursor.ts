@@ -5,22 +5,30 @@ import { isInRange } from '../../../api/ranges.ts'
 import { fromBase64url, keyFromBytes, keyToBytes } from '../../../lib/bytes.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
 
-const CURSOR = /^(\d{1,15})\.(\d{1,15})\.([\w-]*)(?:\.(\d{1,15}))?$/
+const CURSOR = /^(\d{1,15})\.(\d{1,15})\.([\w-]*)(?:\.s(\d{1,15}))?(?:\.n(\d{1,15}))?$/
 
-export interface DiffCursor {
+export interface RevertProgress {
+  /** Set while a revert is still being checked: the revision after which no affected key may have changed. */
+  readonly checkedSince?: number | undefined
+  /** The number of values to change that the check has found. Afterwards, it is kept only for a small revert. */
+  readonly changeCount?: number | undefined
+}
+
+export interface DiffCursor extends RevertProgress {
   readonly from: number
   readonly to: number
   /** The part of the range that remains. */
   readonly rest: KeyRange
-  /** Set while a revert is still being checked: the revision after which no affected key may have changed. */
-  readonly checkedSince: number | undefined
 }
 
-export const encodeCursor = (from: number, to: number, next: KeyString, checkedSince?: number): string =>
-  `${from}.${to}.${keyToBytes(next).toString('base64url')}${checkedSince === undefined ? '' : `.${checkedSince}`}`
+export function encodeCursor(from: number, to: number, next: KeyString, progress: RevertProgress = {}): string {
+  const since = progress.checkedSince === undefined ? '' : `.s${progress.checkedSince}`
+  const count = progress.changeCount === undefined ? '' : `.n${progress.changeCount}`
+  return `${from}.${to}.${keyToBytes(next).toString('base64url')}${since}${count}`
+}
 
 export function decodeCursor(text: string, range: KeyRange): DiffCursor {
-  const [, from, to, next64, since] = CURSOR.exec(text) ?? []
+  const [, from, to, next64, since, count] = CURSOR.exec(text) ?? []
   const bytes = next64 === undefined ? undefined : fromBase64url(next64)
   const next = bytes && keyFromBytes(bytes)
   if (next === undefined || !isInRange(range, next) || Number(from) > Number(to))
@@ -28,6 +36,6 @@ export function decodeCursor(text: string, range: KeyRange): DiffCursor {
       'BAD_PARAMETER',
       'Invalid cursor: use the cursor of the previous response, with the same key or prefix.',
     )
-  const checkedSince = since === undefined ? undefined : Number(since)
-  return { from: Number(from), to: Number(to), rest: { from: next, to: range.to }, checkedSince }
+  const [checkedSince, changeCount] = [since, count].map((part) => (part === undefined ? undefined : Number(part)))
+  return { from: Number(from), to: Number(to), rest: { from: next, to: range.to }, checkedSince, changeCount }
 }

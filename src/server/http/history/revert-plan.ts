@@ -77,16 +77,17 @@ export class RevertPlanner {
   }
 
   /**
-   * Plans one page, starting at `rest`. It ends early if `isDue` returns true. A group of overlapping keys is never
-   * split, so a page can exceed its limits. Throws COMPACTED if a required version is no longer retained.
+   * Plans one page, starting at `rest`. It ends early if `isDue` returns true for the writes planned so far. A group of
+   * overlapping keys is never split, so a page can exceed its limits. Throws COMPACTED if a required version is no
+   * longer retained.
    */
-  async page(rest: KeyRange, isDue: (() => boolean) | undefined): Promise<RevertPlan> {
+  async page(rest: KeyRange, isDue: (writes: readonly PlannedWrite[]) => boolean): Promise<RevertPlan> {
     const writes: PlannedWrite[] = []
     const [leased, excluded, unknown] = [new KeySample(), new KeySample(), new KeySample()]
     const groups = new Map<KeyString, Group>()
     let bytes = 0
     const onSkipped = (key: KeyString): void => excluded.add(key)
-    const request = { ...this.#scope, rest, filter: this.#isWanted, onSkipped, isDue }
+    const request = { ...this.#scope, rest, filter: this.#isWanted, onSkipped, isDue: () => isDue(writes) }
     const next = await compare(this.#node, request, async (comparison) => {
       const { key, before, after } = comparison
       if (writes.length >= PAGE.writes || bytes >= PAGE.bytes) return false

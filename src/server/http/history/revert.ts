@@ -3,6 +3,9 @@
 // phases. The first plans all pages without writing, so that a missing version or permission, or a conflict, fails the
 // revert before its first write. The second plans the pages again and writes one per request. The cursor carries the
 // phase, so a client only has to follow it. A dry run has one phase, and reports one page per request.
+//
+// Pages also end by time, which must not split a revert that fits in one transaction. The first phase therefore counts
+// the values to change. If they are few enough, the page that reaches the first of them continues to the last.
 import { QuorateError } from '../../../api/errors.ts'
 import type { KeyRange } from '../../../api/commands.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
@@ -21,7 +24,7 @@ import { HistoryReader } from './history-reader.ts'
 import { keyField } from './compare.ts'
 import { checkNotFuture, pointInTimeDocument, resolvePointInTime } from './point-in-time.ts'
 import { decodeCursor, encodeCursor } from './page-cursor.ts'
-import type { DiffCursor } from './page-cursor.ts'
+import type { DiffCursor, RevertProgress } from './page-cursor.ts'
 import { RequestPace } from './request-pace.ts'
 import { KeySample, RevertPlanner } from './revert-plan.ts'
 import type { PlannedWrite, RevertPlan, RevertScope } from './revert-plan.ts'
@@ -71,7 +74,7 @@ async function revert(
   const now = await node.now()
   checkNotFuture(target, now)
   const scope = { range, except, from: target.revision, to: cursor?.to ?? now.revision }
-  const { plan, checkedSince } = await nextStep(node, scope, request, pace)
+  const { plan, ...progress } = await nextStep(node, scope, request, pace)
   const batches = batchesOf(plan.writes).flat()
   const written = isDryRun ? undefined : await writeBatches(node, batches, scope.from, annotation)
   const document = {
@@ -83,7 +86,7 @@ async function revert(
     excluded: plan.excluded.keys.map(keyField),
     excludedCount: plan.excluded.count,
     transactions: batches.length,
-    ...(plan.next === undefined ? {} : { cursor: encodeCursor(scope.from, scope.to, plan.next, checkedSince) }),
+    ...(plan.next === undefined ? {} : { cursor: encodeCursor(scope.from, scope.to, plan.next, progress) }),
   }
   return document
 }
@@ -94,25 +97,36 @@ async function nextStep(
   scope: RevertScope,
   { range, cursor, ifRevision, isDryRun, allowsBatches }: RevertRequest,
   { isPageDue }: RequestPace,
-): Promise<{ plan: RevertPlan; checkedSince?: number }> {
+): Promise<{ plan: RevertPlan } & RevertProgress> {
   const planner = new RevertPlanner(node, scope)
   const isChecked = cursor !== undefined && cursor.checkedSince === undefined && !isDryRun
   const seen = isChecked ? scope.to : (cursor?.checkedSince ?? Math.min(ifRevision ?? scope.to, scope.to))
+  const atomicCount = isChecked ? cursor.changeCount : undefined
+  const isDue = (writes: readonly PlannedWrite[]): boolean =>
+    allowsBatches && isPageDue() && (atomicCount === undefined || [0, atomicCount].includes(changesIn(writes)))
   const checkedPage = async (from: KeyString): Promise<RevertPlan> => {
-    const plan = await planner.page({ from, to: range.to }, allowsBatches ? isPageDue : undefined)
+    const plan = await planner.page({ from, to: range.to }, isDue)
     await planner.checkUnchangedSince(seen, { from, to: plan.next ?? range.to })
     if (!allowsBatches && (plan.next !== undefined || batchesOf(plan.writes)[0]!.length > 1)) throw tooLarge()
     await node.admitWrites(plan.writes.map(({ key }) => rangeOfKey(key)))
     return plan
   }
   const first = await checkedPage((cursor?.rest ?? range).from)
-  if (isDryRun || isChecked) return { plan: first }
+  if (isDryRun || isChecked) return { plan: first, changeCount: atomicCount }
+  let changeCount = (cursor?.changeCount ?? 0) + changesIn(first.writes)
   for (let { next } = first, pages = 1; next !== undefined; pages++) {
-    if (pages === CHECKED_PAGES_MAX || isPageDue()) return { plan: { ...NO_WRITES, next }, checkedSince: seen }
-    next = (await checkedPage(next)).next
+    if (pages === CHECKED_PAGES_MAX || isPageDue())
+      return { plan: { ...NO_WRITES, next }, checkedSince: seen, changeCount }
+    const page = await checkedPage(next)
+    changeCount += changesIn(page.writes)
+    next = page.next
   }
-  return { plan: cursor === undefined ? first : { ...NO_WRITES, next: range.from } }
+  if (cursor === undefined) return { plan: first }
+  const isSmall = changeCount <= WIRE_LIMITS.txnOperationsMax
+  return { plan: { ...NO_WRITES, next: range.from }, changeCount: isSmall ? changeCount : undefined }
 }
+
+const changesIn = (writes: readonly PlannedWrite[]): number => writes.filter((write) => !write.isPrecedenceOnly).length
 
 const tooLarge = (): QuorateError =>
   new QuorateError(
