@@ -191,7 +191,7 @@ export class EtcdWatchStream implements StreamHandler<EtcdWatchRequest>, WatchOw
   }
 
   /**
-   * The Java client never resets a stream. It half-closes it when a watcher is closed, and also before a watcher resumes
+   * The Java client never resets a stream. It half-closes it when a watcher is closed, and before a watcher resumes
    * on a new stream. It would report the status OK to the application as the end of that watcher, whereas it retries
    * after UNAVAILABLE, or ignores it if the watcher is closed.
    */

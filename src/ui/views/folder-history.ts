@@ -12,7 +12,7 @@ import { stepsOf } from '../model/history.ts'
 import type { TimelineStep } from '../model/history.ts'
 import { count, plural } from '../model/format.ts'
 import { revertFolder, readDifferences } from '../api-client/history.ts'
-import type { ChangedValue, FolderDiff } from '../api-client/history.ts'
+import type { ChangedValue, FolderDiff, FolderRevert } from '../api-client/history.ts'
 import { messageOf, RequestError } from '../api-client/request.ts'
 import { Texts, useValueAt } from './key-history.ts'
 import { TimelineRow, Restore, UpgradeNotice, useHistory } from './timeline.ts'
@@ -117,21 +117,10 @@ function RevertPreview({ prefix, step, version, onChanged }: RevertPreviewProps)
   const wanted = found.keys.filter(({ key, hasLease }) => !hasLease && !excluded.has(key))
   const batches = isTooLarge || found.isPartial || wanted.length > ATOMIC_KEYS
   const restore = async (note: string): Promise<void> => {
-    try {
-      const done = await revertFolder({ prefix, to: at, seen: found.revision, except: [...excluded], note, batches })
-      notify(`Reverted ${plural(done, 'key')}`)
-    } catch (error) {
-      if (!batches && error instanceof RequestError && error.code === 'RANGE_TOO_LARGE') {
-        setTooLarge(true)
-        notify('Nothing was written: the values do not fit in one transaction. Try again to revert in batches.', {
-          isError: true,
-        })
-        return
-      }
-      notify(messageOf(error), { isError: true })
-    }
+    const fits = await tryRevert({ prefix, to: at, seen: found.revision, except: [...excluded], note, batches })
     // Reload even after a failure: another client may have changed the keys, or the response may have been lost.
-    onChanged()
+    if (fits) onChanged()
+    else setTooLarge(true)
   }
   const toggle = (key: UiKey): void => {
     const next = new Set(excluded)
@@ -164,6 +153,19 @@ function RevertPreview({ prefix, step, version, onChanged }: RevertPreviewProps)
       </ul>
     </div>
   `
+}
+
+/** Reverts and shows the outcome. Returns false if the revert needs batches, which `revert` does not allow. */
+async function tryRevert(revert: FolderRevert): Promise<boolean> {
+  try {
+    notify(`Reverted ${plural(await revertFolder(revert), 'key')}`)
+    return true
+  } catch (error) {
+    const needsBatches = !revert.batches && error instanceof RequestError && error.code === 'RANGE_TOO_LARGE'
+    const advice = 'Nothing was written: the values do not fit in one transaction. Try again to revert in batches.'
+    notify(needsBatches ? advice : messageOf(error), { isError: true })
+    return !needsBatches
+  }
 }
 
 /** Maximum number of keys that one transaction can write. */

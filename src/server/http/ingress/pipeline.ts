@@ -33,8 +33,8 @@ export class Pipeline {
     pipelines.set(socket, this)
     // Node resumes the socket after each request that it has parsed.
     socket.on('resume', this.#regulate).on('end', this.#regulate)
-    // A paused socket cannot notice that the client of a long poll has gone. If Node pauses it for an unread body, it is
-    // resumed, and `#regulate` limits the input. If too many responses are queued (`_paused`), Node would pause it again.
+    // A paused socket cannot notice that the client of a long poll has gone. After a pause for an unread body, it is
+    // resumed, and `#regulate` limits the input. With too many queued responses (`_paused`), it cannot be resumed.
     socket.on('pause', () => {
       if (this.#longPollStart === undefined) return
       if ((socket as { _paused?: boolean })._paused === true) socket.destroy()
