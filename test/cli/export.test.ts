@@ -1,8 +1,17 @@
 // Tests that `quorate export` produces a complete file or none, even if connections fail.
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  chmodSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { ModelCluster } from '../client/model-cluster.ts'
 import { run } from './data-harness.ts'
 
@@ -96,6 +105,16 @@ describe('an export', () => {
 })
 
 describe('an export to a file', () => {
+  test('is readable only by its owner, unless it replaces a file with other permissions', async () => {
+    const file = join(directory, 'private.jsonl')
+    onTestFinished(() => rmSync(file))
+    await exported(['--output', file])
+    expect(statSync(file).mode & 0o777).toBe(0o600)
+    chmodSync(file, 0o666)
+    await exported(['--output', file])
+    expect(statSync(file).mode & 0o777).toBe(0o666)
+  })
+
   test('replaces the file on completion and reports the count', async () => {
     const [file, link] = [join(directory, 'all.jsonl'), join(directory, 'link')]
     writeFileSync(file, 'older', { mode: 0o600 })

@@ -9,6 +9,8 @@ export class AtomicFile {
   readonly #path: string
   readonly #temporary: string
   readonly #handle: FileHandle
+  /** The permissions of the file that is being replaced. A new file is readable only by its owner. */
+  #mode: number | undefined
 
   private constructor(path: string, temporary: string, handle: FileHandle) {
     this.#path = path
@@ -24,8 +26,9 @@ export class AtomicFile {
       // For a symbolic link, replace the target and keep the link.
       const target = known === undefined ? path : await realpath(path)
       const temporary = `${target}.${process.pid}.tmp`
-      // Preserve the permissions of an existing file.
-      return new AtomicFile(target, temporary, await open(temporary, 'w', known && known.mode & 0o777))
+      const file = new AtomicFile(target, temporary, await open(temporary, 'w', 0o600))
+      file.#mode = known && known.mode & 0o777
+      return file
     })
   }
 
@@ -36,6 +39,8 @@ export class AtomicFile {
   /** Resolves when the content is durable under the final name. */
   finish(): Promise<void> {
     return orFailure(this.#path, async () => {
+      // Unlike the mode given to `open`, this is not reduced by the umask.
+      if (this.#mode !== undefined) await this.#handle.chmod(this.#mode)
       await this.#handle.sync()
       await this.#handle.close()
       await rename(this.#temporary, this.#path)
