@@ -3,12 +3,12 @@
 import { closeSync, openSync, readSync, renameSync, statSync } from 'node:fs'
 import type { AuditSink, Logger } from '../../node/ports.ts'
 import { LineQueue } from './line-queue.ts'
-import { openLogSink } from './log-sink.ts'
+import { FollowingSink, openLogSink } from './log-sink.ts'
 
 const WAITING_BYTES_MAX = 16 * 1024 * 1024
 /** The file is rotated at this size: it is renamed with the suffix `.1`, replacing the previous one. */
 const FILE_BYTES_MAX = 256 * 1024 * 1024
-/** Paths that are never rotated, even if they resolve to a regular file. */
+/** Paths that are never rotated or reopened, even if they resolve to a regular file. */
 const STREAMS = /^\/(?:proc|dev\/(?:fd|stdout|stderr)\b)/
 
 export class AuditFile implements AuditSink {
@@ -16,19 +16,20 @@ export class AuditFile implements AuditSink {
   readonly #logger: Logger
   readonly #bytesMax: number
   readonly #queue: LineQueue
-  #bytes: number
+  /** Undefined for a device or a pipe. Renaming one, such as /dev/stdout, would break it for every other process. */
+  readonly #file: FollowingSink | undefined
+  #rotateAtBytes: number
   #closing: Promise<void> | undefined
 
   /** Throws if the file cannot be opened. */
   constructor(path: string, logger: Logger, bytesMax = FILE_BYTES_MAX) {
     this.#path = path
     this.#logger = logger
-    const sink = openLogSink(path)
-    const found = statSync(path)
-    this.#bytes = found.size
-    // Renaming a device such as /dev/stdout would break it for every other process.
-    this.#bytesMax = found.isFile() && !STREAMS.test(path) ? bytesMax : Infinity
-    this.#queue = new LineQueue(sink, {
+    this.#bytesMax = bytesMax
+    this.#rotateAtBytes = bytesMax
+    const found = statSync(path, { throwIfNoEntry: false })
+    this.#file = found?.isFile() === false || STREAMS.test(path) ? undefined : new FollowingSink(path)
+    this.#queue = new LineQueue(this.#file ?? openLogSink(path), {
       bytesMax: WAITING_BYTES_MAX,
       onRoom: (lines) => this.write({ op: 'gap', lines, outcome: 'left out, because the disk was slow or full' }),
       onFailing: (error) =>
@@ -38,13 +39,16 @@ export class AuditFile implements AuditSink {
         ),
       onEmpty: () => this.#rotate(),
     })
-    if (found.isFile() && endsMidLine(path, found.size)) this.#queue.write('\n')
+    if (found?.isFile() === true && endsMidLine(path, found.size)) this.#queue.write('\n')
   }
 
   write(record: Readonly<Record<string, unknown>>): void {
-    const line = `${JSON.stringify({ time: new Date().toISOString(), ...record })}\n`
-    this.#bytes += line.length
-    this.#queue.write(line)
+    this.#queue.write(`${JSON.stringify({ time: new Date().toISOString(), ...record })}\n`)
+  }
+
+  /** Switches to the file that now has the path, without waiting for the next record. Any write does that. */
+  reopen(): void {
+    if (this.#queue.missing === 0) this.#queue.write('')
   }
 
   /** Resolves when all lines are written or writing has failed. Repeated calls return the same promise. */
@@ -59,13 +63,14 @@ export class AuditFile implements AuditSink {
   }
 
   #rotate(): void {
-    if (this.#bytes < this.#bytesMax) return
-    this.#bytes = 0
+    const file = this.#file
+    if (file === undefined || file.bytes < this.#rotateAtBytes) return
     const [path, old] = [this.#path, `${this.#path}.1`]
     try {
       renameSync(path, old)
       try {
-        this.#queue.replaceSink(openLogSink(path))
+        file.reopen()
+        this.#rotateAtBytes = this.#bytesMax
       } catch (error) {
         renameSync(old, path)
         throw error
@@ -73,6 +78,7 @@ export class AuditFile implements AuditSink {
     } catch (error) {
       // The node may have write access to the file but not to its directory. Rotation is retried after another
       // `bytesMax` bytes.
+      this.#rotateAtBytes = file.bytes + this.#bytesMax
       const { message } = error as Error
       this.#logger.error(
         { path },

@@ -18,13 +18,13 @@ export interface LineQueueOptions {
   readonly onRoom: (lost: number) => void
   /** Called on the first error after a successful write. A stalled reader is not an error. */
   readonly onFailing?: (error: Error) => void
-  /** Called when all lines have been written. */
+  /** Called when all lines have been written, so no write is in flight. */
   readonly onEmpty?: () => void
 }
 
 export class LineQueue {
   readonly #options: LineQueueOptions
-  #sink: LogSink
+  readonly #sink: LogSink
   #lines: Uint8Array[] = []
   #bytes = 0
   #lost = 0
@@ -66,12 +66,6 @@ export class LineQueue {
       this.#isScheduled = false
       this.#pump()
     })
-  }
-
-  /** Switches to another sink. Call it only from `onEmpty`, when no write is in flight. */
-  replaceSink(sink: LogSink): void {
-    this.#sink.close()
-    this.#sink = sink
   }
 
   /** Writes all buffered lines synchronously, unless the sink stalls. Lines already in flight may appear after them. */

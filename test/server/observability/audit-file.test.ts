@@ -7,6 +7,7 @@ import {
   mkdtempSync,
   openSync,
   readFileSync,
+  renameSync,
   rmdirSync,
   rmSync,
   statSync,
@@ -48,6 +49,31 @@ describe('the audit log', () => {
     expect(linesOf(path)).toEqual([2])
     // Both files are readable only by their owner.
     expect([path, `${path}.1`].map((name) => statSync(name).mode & 0o777)).toEqual([0o600, 0o600])
+  })
+
+  it.each([
+    ['renamed', () => renameSync(path, `${path}.old`)],
+    ['deleted', () => rmSync(path)],
+    ['replaced', () => (rmSync(path), writeFileSync(path, ''))],
+  ])('continues at its path after the file was %s', async (_, rotate) => {
+    const file = new AuditFile(path, logger)
+    file.write({ index: 1 })
+    await expect.poll(() => linesOf(path)).toEqual([1])
+    rotate()
+    file.write({ index: 2 })
+    await file.close()
+    expect(linesOf(path)).toEqual([2])
+  })
+
+  it('buffers its lines while the new file cannot be opened', async () => {
+    const file = new AuditFile(path, logger)
+    rmSync(path)
+    mkdirSync(path)
+    file.write({ index: 1 })
+    await expect.poll(() => errors).toEqual([expect.stringMatching(/^the audit trail cannot be written/)])
+    rmdirSync(path)
+    await expect.poll(() => existsSync(path) && linesOf(path)).toEqual([1])
+    await file.close()
   })
 
   it("never rotates a device, such as a container's stdout", async () => {

@@ -54,12 +54,9 @@ describe('the line queue', () => {
     })
   })
 
-  it('closes a replaced sink, which frees the space of a deleted file', async () => {
-    const disks = [disk, new Disk(), new Disk()]
-    for (const next of disks.slice(1)) queue.replaceSink(next)
-    expect(disks.map(({ isClosed }) => isClosed)).toEqual([true, true, false])
+  it('closes its sink', async () => {
     await queue.close()
-    expect(disks[2].isClosed).toBe(true)
+    expect(disk.isClosed).toBe(true)
   })
 
   it('resumes mid-line when the disk has space again, and reports dropped lines in their place', async () => {
