@@ -61,7 +61,11 @@ export interface StartedNode extends Pick<RunningNode, 'failed' | 'close'> {
   /** Opens the client port and starts scheduled backups. Call it only on the node of an additional store. */
   readonly listen: () => Promise<void>
   readonly backupStatus: () => BackupStatus | undefined
+  readonly notify: (notice: NodeNotice) => void
 }
+
+/** `reload` reopens the audit file and reads the certificates. `shutdown` announces a shutdown to clients. */
+export type NodeNotice = 'reload' | 'shutdown'
 
 /** The node's part in a cluster with several stores. */
 export interface StoreRole {
@@ -176,7 +180,7 @@ async function start(
     httpAddress: store === undefined ? app && http?.addressOf(app) : config.listen,
     peerAddress: transport instanceof TcpTransport ? transport.address : undefined,
     failed: node.failed,
-    close: runOnce(() => closeAll({ app, certificates, scheduler, node, audit, directory })),
+    ...controlsOf({ app, certificates, scheduler, node, audit, directory }),
   }
 }
 
@@ -187,6 +191,17 @@ interface Parts {
   readonly node: QuorateNode
   readonly audit: AuditFile | undefined
   readonly directory: DataDirectory
+}
+
+const controlsOf = (parts: Parts): Pick<StartedNode, 'notify' | 'close'> => ({
+  notify: (notice) => notify(parts, notice),
+  close: runOnce(() => closeAll(parts)),
+})
+
+function notify({ app, certificates, audit }: Parts, notice: NodeNotice): void {
+  if (notice === 'shutdown') return app?.announceShutdown()
+  audit?.reopen()
+  certificates?.reload()
 }
 
 async function closeAll({ app, certificates, scheduler, node, audit, directory }: Parts): Promise<void> {

@@ -80,6 +80,7 @@ function scene(channel: 'none' | 'open' | 'closed' = 'none', settings: object = 
     host: host as unknown as HostProcess,
     version: '0.1.0',
     config,
+    notify: (notice) => void calls.push(notice),
     start: () => {
       calls.push('start')
       return started.promise
@@ -99,21 +100,48 @@ it('logs its name and addresses in one line', async () => {
   })
 })
 
-it.each(['SIGTERM', 'SIGINT', 'SIGHUP'])(
-  '%s closes the node once, flushes the log, and exits with 0',
-  async (signal) => {
-    const it = scene()
-    await it.begin()
+it.each(['SIGTERM', 'SIGINT'])('%s closes the node once, flushes the log, and exits with 0', async (signal) => {
+  const it = scene()
+  await it.begin()
+  it.host.emit(signal)
+  expect(it.calls).toEqual(['start', 'close'])
+  expect(it.host.exits).toEqual([])
+  it.closed.resolve()
+  await exited(it.host)
+  expect(it.host.exits).toEqual([0])
+  expect(it.isFlushed).toBe(true)
+  expect(it.lines.at(-1)?.msg).toBe('stopped')
+})
+
+it('SIGHUP reloads, and neither stops the node nor counts as the first of two signals', async () => {
+  const it = scene()
+  await it.begin()
+  it.host.emit('SIGHUP')
+  it.host.emit('SIGTERM')
+  expect(it.calls).toEqual(['start', 'reload', 'close'])
+  it.closed.resolve()
+  await exited(it.host)
+  expect(it.host.exits).toEqual([0])
+})
+
+it.each([
+  ['SIGTERM', ['start', 'shutdown']],
+  ['SIGINT', ['start', 'close']],
+])('a shutdown delay applies only to SIGTERM, and does not shorten the deadline: %s', async (signal, early) => {
+  const it = scene('none', { shutdownDelayMs: 2 * CLOSE_DEADLINE_MS })
+  await it.begin()
+  vi.useFakeTimers()
+  try {
     it.host.emit(signal)
-    expect(it.calls).toEqual(['start', 'close'])
-    expect(it.host.exits).toEqual([])
-    it.closed.resolve()
-    await exited(it.host)
-    expect(it.host.exits).toEqual([0])
-    expect(it.isFlushed).toBe(true)
-    expect(it.lines.at(-1)?.msg).toBe('stopped')
-  },
-)
+    expect(it.calls).toEqual(early)
+    if (signal === 'SIGTERM') vi.advanceTimersByTime(2 * CLOSE_DEADLINE_MS)
+    vi.advanceTimersByTime(CLOSE_DEADLINE_MS - 1)
+  } finally {
+    vi.useRealTimers()
+  }
+  expect(it.calls.at(-1)).toBe('close')
+  expect(it.host.exits).toEqual([])
+})
 
 it('a second signal exits immediately with 1, but a duplicate of the first does not', async () => {
   const it = scene()

@@ -6,6 +6,7 @@ const LATER = new Set([
   'stateRepair',
   'slowMs',
   'storeWaitMs',
+  'shutdownDelayMs',
   'scrubIntervalMs',
   'backup',
 ])

@@ -1,9 +1,10 @@
-// Starts and stops the node of a `serve` process. The first signal shuts it down within a deadline, and a second signal
-// exits immediately. An uncaught exception is logged and ends the process, whose state may be corrupt.
+// Starts and stops the node of a `serve` process. The first SIGTERM or SIGINT shuts it down within a deadline, and a
+// second one exits immediately. An uncaught exception is logged and ends the process, whose state may be corrupt.
 import type { Address, NodeConfig } from '../../server/config/index.ts'
 import { formatAddress } from '../../server/config/addresses.ts'
 import type { NodeLog } from '../../server/observability/logger.ts'
 import { codeOf, isPermanentFailure, shouldRestart } from '../../server/restart-policy.ts'
+import type { NodeNotice } from '../../server/start-node.ts'
 import { SAME_SIGNAL_MS } from '../shared/signals.ts'
 
 /** The subset of `RunningNode` that this module uses. */
@@ -24,20 +25,25 @@ export interface Supervision {
   readonly version: string
   readonly config: Pick<
     NodeConfig,
-    'name' | 'dataDir' | 'listen' | 'peerListen' | 'whenLost' | 'initialCluster' | 'tls'
+    'name' | 'dataDir' | 'listen' | 'peerListen' | 'whenLost' | 'initialCluster' | 'tls' | 'shutdownDelayMs'
   >
   readonly start: () => Promise<StoppableNode>
   /** True for the node of an additional store, whose removal is the normal end of a move. */
   readonly isStore?: true
   /** Stops the machine's additional stores. It runs in parallel with the shutdown of the node. */
   readonly stopStores?: () => Promise<void>
+  /** Passes a notice to the node and to the machine's additional stores. */
+  readonly notify?: (notice: NodeNotice) => void
 }
 
-/** The time limit for a shutdown. It is less than the ten seconds after which container engines send SIGKILL. */
+/**
+ * The time limit for a shutdown, after any `--shutdown-delay`. It is less than the ten seconds after which container
+ * engines send SIGKILL.
+ */
 export const CLOSE_DEADLINE_MS = 8_000
 
 const PARENT_GONE = 'the parent process has exited'
-const SIGNALS = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const
+const SIGNALS = ['SIGTERM', 'SIGINT'] as const
 
 /**
  * The exit code for a failure that would recur with the same command and directory. Service managers should not restart
@@ -66,10 +72,14 @@ class Lifecycle {
    * exited.
    */
   watch(): boolean {
-    const { host } = this.#supervision
+    const { host, nodeLog, notify } = this.#supervision
     host.on('uncaughtException', (error) => this.#exitWithError(error, 'uncaught exception: stopping'))
     host.on('unhandledRejection', (reason) => this.#exitWithError(reason, 'unhandled rejection: stopping'))
     for (const signal of SIGNALS) host.on(signal, () => this.#stop(signal))
+    host.on('SIGHUP', () => {
+      nodeLog.log.info('SIGHUP: reopening any audit file and reloading any certificates')
+      notify?.('reload')
+    })
     if (host.send === undefined) return true
     host.on('disconnect', () => this.#stop(PARENT_GONE))
     if (host.connected) return true
@@ -111,6 +121,16 @@ class Lifecycle {
       return
     }
     this.#firstSignalAtMs = performance.now()
+    const { config, notify } = this.#supervision
+    if (reason === 'SIGTERM' && config.shutdownDelayMs > 0 && this.#node !== undefined) {
+      log.info(`${reason}: serving for another ${config.shutdownDelayMs} ms while clients move to other nodes`)
+      notify?.('shutdown')
+      setTimeout(() => this.#shutDown(reason), config.shutdownDelayMs)
+    } else this.#shutDown(reason)
+  }
+
+  #shutDown(reason: string): void {
+    const { log } = this.#supervision.nodeLog
     if (this.#node === undefined) {
       // No requests are pending, and every startup step is crash-safe.
       log.info(`${reason} while starting: stopped`)

@@ -2,6 +2,7 @@
 import type { NodeConfig } from '../../server/config/index.ts'
 import { createLogger } from '../../server/observability/logger.ts'
 import type { NodeLog } from '../../server/observability/logger.ts'
+import type { NodeNotice, StartedNode } from '../../server/start-node.ts'
 import { respondTo } from '../../server/stores/calls.ts'
 import type { CallRequest } from '../../server/stores/calls.ts'
 import type { ChildControl, ChildRequest, ChildSetup } from '../../server/stores/child-control.ts'
@@ -28,6 +29,7 @@ export function serveMachine(config: NodeConfig, warnings: readonly string[]): v
   const { log } = nodeLog
   for (const warning of warnings) log.warn(warning)
   let supervisor: StoreSupervisor | undefined
+  let started: StartedNode | undefined
   const start = async () => {
     const { startWith, systemClock } = await import('../../server/start-node.ts')
     const stores = await import('../../server/stores/supervisor.ts')
@@ -39,13 +41,19 @@ export function serveMachine(config: NodeConfig, warnings: readonly string[]): v
       supervisor.start()
     }
     supervisor.attach(undefined)
+    started = undefined
     const onMachineRequest = (request: unknown) => supervisor!.handle(request as MachineRequest)
     const role = { onMachineRequest, startupCheck: () => supervisor!.startup.state }
-    const started = await startWith(config, log, { hasHttp: true, hasPeers: true }, role)
+    started = await startWith(config, log, { hasHttp: true, hasPeers: true }, role)
     supervisor.attach({ node: started.node, clock: systemClock })
     return { ...started, httpAddress: started.httpAddress!, peerAddress: started.peerAddress! }
   }
-  superviseNode({ nodeLog, host: process, version: VERSION, config, start, stopStores: async () => supervisor?.stop() })
+  const stopStores = async (): Promise<void> => supervisor?.stop()
+  const notify = (notice: NodeNotice): void => {
+    started?.notify(notice)
+    supervisor?.notify(notice)
+  }
+  superviseNode({ nodeLog, host: process, version: VERSION, config, start, stopStores, notify })
 }
 
 /** The first message from the supervisor has the configuration, and all later ones are requests. */
@@ -57,6 +65,7 @@ export function serveStore(): void {
   }
   let control: ChildControl | undefined
   const handle = async (request: ChildRequest): Promise<unknown> => control?.handle(request)
+  const notify = (notice: NodeNotice): void => void handle({ kind: 'notify', notice })
   const run = (setup: ChildSetup): void => {
     const { config } = setup
     const nodeLog = logOf(config)
@@ -65,7 +74,7 @@ export function serveStore(): void {
       control ??= new module.ChildControl(setup, nodeLog.log)
       return control.start()
     }
-    superviseNode({ nodeLog, host: process, version: VERSION, config, start, isStore: true })
+    superviseNode({ nodeLog, host: process, version: VERSION, config, start, isStore: true, notify })
   }
   process.on('message', (message: ChildSetup | CallRequest<ChildRequest>) => {
     if ('config' in message) run(message)

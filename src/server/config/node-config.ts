@@ -61,6 +61,7 @@ export interface NodeConfig {
   /** Threshold for logging slow requests. 0 disables the log. */
   readonly slowMs: number
   readonly storeWaitMs: number
+  readonly shutdownDelayMs: number
   readonly scrubIntervalMs: number
   readonly historyAgeMs: number
   readonly historyRevisions: number
@@ -167,6 +168,7 @@ const PASS_THROUGH = {
   stateRepair: 'state-repair',
   slowMs: 'slow-ms',
   storeWaitMs: 'store-wait',
+  shutdownDelayMs: 'shutdown-delay',
   scrubIntervalMs: 'scrub-interval',
   historyAgeMs: 'history-age',
   historyRevisions: 'history-revisions',

@@ -428,6 +428,16 @@ export const SETTINGS_SCHEMA = {
       description: 'how long after a start /readyz?stores waits for the stores on this machine to catch up',
       default: 300_000,
     },
+    'shutdown-delay': {
+      type: 'integer',
+      minimum: 0,
+      maximum: 600_000,
+      kind: 'duration',
+      group: 'advanced',
+      placeholder: 'TIME',
+      description: 'how long the node keeps serving after SIGTERM while /readyz fails, so that load balancers drop it',
+      default: 0,
+    },
     'scrub-interval': {
       type: 'integer',
       minimum: 0,

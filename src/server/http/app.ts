@@ -78,6 +78,11 @@ export interface HttpApp {
   /** `localhost` binds 127.0.0.1 and, if available, ::1. */
   listen(address: Address): Promise<void>
   /**
+   * Continues to serve, but fails readiness checks, ends the current streams, and closes each HTTP/1 connection after
+   * its next response.
+   */
+  announceShutdown(): void
+  /**
    * Stops accepting connections, then rejects new requests with SHUTTING_DOWN. Streams end with their resume position.
    * Call `server.close()` after the node has completed the requests in progress.
    */
@@ -119,14 +124,25 @@ export function buildApp(options: HttpAppOptions): HttpApp {
   // The fast path bypasses Fastify's hooks, so it is disabled when requests are logged.
   if (!isLogging && options.usesFastPath !== false) serveOnFastPath({ dispatcher, connections, protocolErrors })
   server.addHook('preClose', () => connections.close())
+  const announceShutdown = (): void => {
+    responder.announceShutdown()
+    // Their headers promised keep-alive, so their connections must become idle while requests are still served.
+    streams.drain()
+  }
   const drain = async (): Promise<void> => {
     await connections.stopListening()
+    if (responder.isLeaving) {
+      // A client that was idle since the announcement has not seen it, so serve it until its connection closes.
+      connections.drain()
+      await new Promise((resolve) => setTimeout(resolve, HTTP_LIMITS.closingIdleMs))
+    }
     responder.drain()
     streams.drain()
     connections.drain()
   }
   const listen = (address: Address): Promise<void> => listenOn(address, server, connections, options.log)
-  return { server, listen, drain, useCredentials: (credentials) => acceptor?.useCredentials(credentials) }
+  const useCredentials: HttpApp['useCredentials'] = (credentials) => acceptor?.useCredentials(credentials)
+  return { server, listen, announceShutdown, drain, useCredentials }
 }
 
 const protocolHostOf = ({ node, stores }: HttpAppOptions, responder: Responder, meter: RequestMeter): ProtocolHost => ({

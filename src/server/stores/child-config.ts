@@ -28,6 +28,8 @@ export function childConfig(
     whenLost: 'rejoin',
     // The supervisor raises the version when `main` does.
     upgrade: 'manual',
+    // The machine waits before it stops its children.
+    shutdownDelayMs: 0,
     adminTokenHash: bootstrap?.adminTokenHash ?? undefined,
     auditFile: auditFile && withInfix(auditFile, name),
     // The cluster id is new, so an unreachable destination need not delay the bootstrap.

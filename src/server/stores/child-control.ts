@@ -7,7 +7,7 @@ import { unreachable } from '../../lib/assert.ts'
 import type { NodeConfig } from '../config/index.ts'
 import type { RunningNode } from '../running-node.ts'
 import { startWith } from '../start-node.ts'
-import type { StartedNode } from '../start-node.ts'
+import type { NodeNotice, StartedNode } from '../start-node.ts'
 import type { SupervisorAction } from './decide.ts'
 import type { ChildReport, LeaderView } from './reports.ts'
 
@@ -23,6 +23,7 @@ export interface ChildSetup {
 
 export type ChildRequest =
   | { readonly kind: 'report' | 'listen' | 'lead' }
+  | { readonly kind: 'notify'; readonly notice: NodeNotice }
   | Extract<SupervisorAction, { kind: 'raise-version' | 'promote' | 'remove' }>
 
 export class ChildControl {
@@ -54,7 +55,7 @@ export class ChildControl {
 
   async handle(request: ChildRequest): Promise<unknown> {
     if (this.#started === undefined) return null
-    const { node, listen } = this.#started
+    const { node, listen, notify } = this.#started
     switch (request.kind) {
       case 'report':
         return this.#report(this.#started)
@@ -62,6 +63,8 @@ export class ChildControl {
         if (!this.#isListening) await listen()
         this.#isListening = true
         return null
+      case 'notify':
+        return notify(request.notice)
       case 'lead':
         return node.status().role === 'leader' ? null : node.transferLeadership(node.nodeInfo().name)
       case 'raise-version':

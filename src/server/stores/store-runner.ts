@@ -6,6 +6,7 @@ import { unreachable } from '../../lib/assert.ts'
 import type { ConcurrencyLimiter } from '../../lib/concurrency-limiter.ts'
 import type { Logger } from '../../node/ports.ts'
 import type { Address, NodeConfig } from '../config/index.ts'
+import type { NodeNotice } from '../start-node.ts'
 import type { CatalogView, RestoredStore } from './catalog-changes.ts'
 import { Child } from './child.ts'
 import type { ChildExit } from './child.ts'
@@ -130,6 +131,10 @@ export class StoreRunner {
     this.#isStopping = true
     this.#wake()
     await this.#stopChild()
+  }
+
+  async notify(notice: NodeNotice): Promise<void> {
+    await this.#child?.request({ kind: 'notify', notice })
   }
 
   async report(): Promise<LocalStoreReport | undefined> {

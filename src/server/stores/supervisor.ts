@@ -5,6 +5,7 @@ import { ConcurrencyLimiter } from '../../lib/concurrency-limiter.ts'
 import type { Clock, Logger } from '../../node/ports.ts'
 import type { QuorateNode } from '../../node/quorate-node.ts'
 import type { Address, NodeConfig } from '../config/index.ts'
+import type { NodeNotice } from '../start-node.ts'
 import { MainStore } from './main-store.ts'
 import { clientAddress, mayRelayTo, portProblem, shift } from './ports.ts'
 import { Relay } from './relay.ts'
@@ -65,6 +66,12 @@ export class StoreSupervisor {
   attach(main: { readonly node: QuorateNode; readonly clock: Clock } | undefined): void {
     this.#main = main && new MainStore(main.node, main.clock)
     this.#catalogVersion = undefined
+  }
+
+  notify(notice: NodeNotice): void {
+    const warn = (error: unknown): void =>
+      this.#context.logger.warn({ error: String(error) }, `the node of a store was not notified of the ${notice}`)
+    for (const runner of this.#runners.values()) runner.notify(notice).catch(warn)
   }
 
   /** Stops all children in parallel. */

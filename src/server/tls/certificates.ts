@@ -95,12 +95,19 @@ export class Certificates {
     return Date.parse(this.#leaf.validTo)
   }
 
+  /** Reads the files now, and validates them again even if they were rejected before. */
+  reload(): void {
+    this.#handled = ''
+    void this.#check()
+  }
+
   close(): void {
     this.#isClosed = true
     clearTimeout(this.#timer)
   }
 
   #schedule(delayMs: number): void {
+    clearTimeout(this.#timer)
     if (!this.#isClosed) this.#timer = setTimeout(() => void this.#check(), delayMs).unref()
   }
 

@@ -121,6 +121,7 @@ describe('precedence', () => {
       stateRepair: 'auto',
       slowMs: 200,
       storeWaitMs: 300_000,
+      shutdownDelayMs: 0,
       scrubIntervalMs: 604_800_000,
       historyAgeMs: 7_776_000_000,
       historyRevisions: 1_000_000,

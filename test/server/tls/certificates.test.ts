@@ -27,12 +27,12 @@ function folder() {
   return { path, files, write }
 }
 
-async function watched(files: Parameters<typeof Certificates.open>[0]) {
+async function watched(files: Parameters<typeof Certificates.open>[0], everyMs = 5) {
   const lines: string[] = []
   const note = (level: string) => (first: unknown, text?: string) =>
     void lines.push(`${level}: ${text ?? String(first)}`)
   const logger = { info: note('info'), warn: note('warn'), error: note('error') }
-  const certificates = await Certificates.open(files, { logger, everyMs: 5, confirmMs: 5 })
+  const certificates = await Certificates.open(files, { logger, everyMs, confirmMs: 5 })
   onTestFinished(() => certificates.close())
   const used: string[] = []
   certificates.onChange = ({ cert }) => void used.push(cert)
@@ -42,6 +42,16 @@ async function watched(files: Parameters<typeof Certificates.open>[0]) {
 const eventually = <T>(look: () => T) => expect.poll(look, { timeout: 20_000, interval: 5 })
 
 describe('changed files', () => {
+  it('are loaded on request, without waiting for the next poll', async () => {
+    const { files, write } = folder()
+    const [first, second] = [issue('first'), issue('second')]
+    write({ ...first, ca: authority.cert })
+    const { certificates, used } = await watched(files, DAY_MS)
+    write(second)
+    certificates.reload()
+    await eventually(() => used).toEqual([second.cert])
+  })
+
   it('are loaded once they match, in whatever order they are written', async () => {
     const { files, write } = folder()
     const [first, second, third] = [issue('first'), issue('second'), issue('third')]

@@ -108,7 +108,7 @@ function sendEtcdHealth(responder: Responder, request: HttpRequest, reply: HttpR
     query.get('serializable') === 'true'
       ? responder.node.liveness().ok && (!failed.includes('disk') || excluded.includes('disk'))
       : ok || (failed.length > 0 && failed.every((name) => excluded.includes(name)))
-  const isHealthy = isServing && !responder.isDraining
+  const isHealthy = isServing && !responder.isLeaving
   responder.json(reply, isHealthy ? 200 : 503, { health: String(isHealthy) })
 }
 
@@ -121,7 +121,7 @@ function sendReadiness(
   const query = parseQuery(queryOf(request.target), ['verbose', 'stores'])
   const report = responder.node.readiness()
   const own = {
-    http: responder.isDraining ? 'shutting down' : 'ok',
+    http: responder.isLeaving ? 'shutting down' : 'ok',
     ...(flag(query, 'stores') && { stores: stores?.startupCheck() ?? 'ok' }),
   }
   const ok = report.ok && Object.values(own).every((state) => state === 'ok')

@@ -70,7 +70,7 @@ export class Responder {
   readonly #resolveNode: NodeFor
   readonly #log: ResponderLog
   readonly #onAssertionFailure: (error: AssertionError) => void
-  #isDraining = false
+  #phase: 'serving' | 'leaving' | 'draining' = 'serving'
 
   constructor(options: ResponderOptions) {
     const { node, log, onAssertionFailure = rethrow, nodeFor = () => node, isEmbeddable = false } = options
@@ -101,12 +101,21 @@ export class Responder {
   }
 
   get isDraining(): boolean {
-    return this.#isDraining
+    return this.#phase === 'draining'
+  }
+
+  /** True from the announcement or the start of a shutdown. Every response then has `Connection: close`. */
+  get isLeaving(): boolean {
+    return this.#phase !== 'serving'
+  }
+
+  announceShutdown(): void {
+    if (this.#phase === 'serving') this.#phase = 'leaving'
   }
 
   /** Makes the guard reject new requests. Requests in progress complete with `Connection: close`. */
   drain(): void {
-    this.#isDraining = true
+    this.#phase = 'draining'
   }
 
   /** Returns the headers common to all responses. `revision` is the revision at which the result was read, if any. */
@@ -122,7 +131,7 @@ export class Responder {
     ]
     if (vitals.leaderName !== undefined) headers.push('Quorate-Leader', vitals.leaderName)
     if (vitals.store !== undefined) headers.push('Quorate-Store', vitals.store)
-    if (this.#isDraining) headers.push('Connection', 'close')
+    if (this.isLeaving) headers.push('Connection', 'close')
     return headers
   }
 
