@@ -8,6 +8,7 @@ import { ETCD_VERSION } from './etcd/version.ts'
 import { buildApp } from './http/app.ts'
 import type { HttpApp, HttpAppOptions } from './http/app.ts'
 import { commonNameOf } from './http/connections/client-certificate.ts'
+import { TrustedProxies } from './http/connections/trusted-proxies.ts'
 import type { StoreService } from './http/store-service.ts'
 import { assert } from '../lib/assert.ts'
 import type { Clock } from '../node/ports.ts'
@@ -64,9 +65,11 @@ export function appOf(
     const commonName = tls?.clientAccount === 'common-name' ? commonNameOf(connection) : undefined
     return commonName === undefined ? undefined : { commonName }
   }
+  const proxies = config.trustedProxies && new TrustedProxies(config.trustedProxies)
   const app = buildApp({
     node,
-    nodeFor: (credentials, caller, onFault) => node.nodeFor(credentials ?? certifiedOf(caller), caller, onFault),
+    nodeFor: (credentials, caller, onFault, forwardedFor) =>
+      node.nodeFor(credentials ?? certifiedOf(caller), proxies?.clientOf(caller, forwardedFor) ?? caller, onFault),
     backupStatus: () => scheduler?.status,
     metrics: metricsOf(config, node, dependencies),
     stores,

@@ -100,6 +100,23 @@ function parseOrigin(text: string): string {
   return url.origin
 }
 
+/** A range of IP addresses. */
+export interface Subnet {
+  readonly address: string
+  readonly bits: number
+}
+
+/** Parses `10.0.0.9,10.1.0.0/16,fd00::/8`. */
+export function parseSubnets(text: string): readonly Subnet[] {
+  return text.split(',').map((part) => {
+    const [, address = '', prefix] = /^([^/%]+)(?:\/(\d+))?$/.exec(part.trim()) ?? []
+    const bitsMax = isIPv6(address) ? 128 : 32
+    const bits = Number(prefix ?? bitsMax)
+    if (isIP(address) !== 0 && bits <= bitsMax) return { address, bits }
+    throw new AddressError(`must be a list of IP addresses or ranges, such as 10.0.0.9,10.1.0.0/16, not ${quote(part)}`)
+  })
+}
+
 /** Parses `n1=host:port,n2=host:port` and sorts the members by name. Names and addresses must be unique. */
 export function parseInitialCluster(text: string): readonly InitialMember[] {
   const members = text.split(',').map(parseMember)

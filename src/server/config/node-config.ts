@@ -9,8 +9,9 @@ import {
   parseBaseUrl,
   parseInitialCluster,
   parseOrigins,
+  parseSubnets,
 } from './addresses.ts'
-import type { Address, InitialMember } from './addresses.ts'
+import type { Address, InitialMember, Subnet } from './addresses.ts'
 import { ConfigError } from './config-error.ts'
 import { readAdminToken } from './admin-token.ts'
 import { readPeerSecrets } from './peer-secret.ts'
@@ -69,6 +70,8 @@ export interface NodeConfig {
   /** Undefined if this node writes no scheduled backups. */
   readonly backup: BackupConfig | undefined
   readonly auditFile?: string | undefined
+  /** The proxies whose X-Forwarded-For header is accepted. */
+  readonly trustedProxies?: readonly Subnet[] | undefined
   /** Hash of the initial admin token. */
   readonly adminTokenHash?: string | undefined
   /** Undefined if clients use plain HTTP. */
@@ -274,9 +277,10 @@ class Checks {
     )
   }
 
-  security(): Pick<NodeConfig, 'tls' | 'auditFile' | 'adminTokenHash'> {
+  security(): Pick<NodeConfig, 'tls' | 'auditFile' | 'adminTokenHash' | 'trustedProxies'> {
     const auditFile = this.#settings.values['audit-file']
-    return { tls: this.tls(), auditFile, adminTokenHash: this.adminTokenHash() }
+    const trustedProxies = this.parsed('trusted-proxies', parseSubnets)
+    return { tls: this.tls(), auditFile, trustedProxies, adminTokenHash: this.adminTokenHash() }
   }
 
   adminTokenHash(): string | undefined {

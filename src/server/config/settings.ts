@@ -132,6 +132,14 @@ export const SETTINGS_SCHEMA = {
       default: '',
       shownDefault: 'none',
     },
+    'trusted-proxies': {
+      type: 'string',
+      kind: 'text',
+      group: 'common',
+      placeholder: 'ADDRESS,...',
+      description: 'proxies whose X-Forwarded-For header names the client in the audit trail, such as 10.0.0.0/24',
+      shownDefault: 'none',
+    },
     'peer-advertise': {
       type: 'string',
       kind: 'text',

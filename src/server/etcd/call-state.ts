@@ -14,6 +14,7 @@ export interface CallStateOptions {
   readonly watches: WatchQuota
   readonly token: string | undefined
   readonly caller: Caller
+  readonly forwardedFor?: string | string[] | undefined
   readonly localUrl: string
   readonly authority: string | undefined
   readonly measured: RequestMeasurement
@@ -36,7 +37,7 @@ export class CallState {
     this.requiresLeader = options.requiresLeader
     this.measured = options.measured
     this.#options = options
-    this.#node = options.store.nodeFor(options.token, options.caller)
+    this.#node = options.store.nodeFor(options.token, options.caller, options.forwardedFor)
   }
 
   context(timeoutMs: number = WIRE_LIMITS.timeoutMsDefault): RpcContext {

@@ -109,6 +109,7 @@ export class GrpcConnection {
       watches: this.#watches,
       token: token === undefined ? undefined : String(token),
       caller: this.#socket,
+      forwardedFor: headers['x-forwarded-for'],
       localUrl: this.#visit.localUrl,
       authority: headers[':authority'],
       measured,

@@ -41,6 +41,7 @@ export function serveExchange(host: ProtocolHost, store: EtcdServer, exchange: G
     watches,
     token,
     caller,
+    forwardedFor: exchange.headers['x-forwarded-for'],
     localUrl,
     authority,
     measured,

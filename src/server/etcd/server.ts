@@ -53,9 +53,9 @@ export class EtcdServer {
   }
 
   /** Returns the node, restricted to the permissions of this token. */
-  nodeFor(token: string | undefined, caller?: Caller): NodeFacade {
+  nodeFor(token: string | undefined, caller?: Caller, forwardedFor?: string | string[]): NodeFacade {
     const authorization = token === undefined ? undefined : `Bearer ${token}`
-    return this.#host.nodeFor(this.#credentials.of({ authorization }), caller)
+    return this.#host.nodeFor(this.#credentials.of({ authorization }), caller, forwardedFor)
   }
 
   /** Whether this node currently knows a leader. */

@@ -149,7 +149,7 @@ const protocolHostOf = ({ node, stores }: HttpAppOptions, responder: Responder, 
   node,
   stores,
   budget: responder.memory.budget,
-  nodeFor: (credentials, caller) => responder.nodeOf(credentials, caller),
+  nodeFor: (credentials, caller, forwardedFor) => responder.nodeOf(credentials, caller, forwardedFor),
   measure: (name, traceparent) => {
     const record = new RequestRecord(meter)
     record.begin(meter.countsOfProtocolCall(name), name, traceparent)

@@ -21,7 +21,7 @@ export interface ProtocolHost {
   /** If present, membership changes must go through it, because they can affect other stores. */
   readonly stores?: StoreService | undefined
   /** Applies a client's permissions to the node. If `caller` is a socket, an exception in a node callback closes it. */
-  nodeFor(credentials: TokenCredentials | undefined, caller?: Caller): NodeFacade
+  nodeFor(credentials: TokenCredentials | undefined, caller?: Caller, forwardedFor?: string | string[]): NodeFacade
   /**
    * Starts measuring a call. `name` becomes the route label in the metrics, so it must come from a small, fixed set.
    */

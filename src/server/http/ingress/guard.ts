@@ -63,7 +63,7 @@ export class HostPolicy {
     if (this.#isLoopback && !this.#isOwn(name))
       throw new QuorateError(
         'FORBIDDEN',
-        'This node listens on loopback only: Host must be localhost, an IP address or the advertised name.',
+        'This node listens on loopback only: Host must be localhost, an IP address or the advertised name. Behind nginx, set "proxy_set_header Host $http_host", and give the proxy\'s URL to --advertise.',
       )
     this.#passed = host
   }

@@ -13,6 +13,7 @@ import { AssertionError } from '../../../lib/assert.ts'
 import type { FaultHandler } from '../../../lib/contain.ts'
 import type { Caller, RequestTiming, TokenCredentials, NodeFacade } from '../../../node/facade.ts'
 import { abortResponse, responseOf } from '../connections/connections.ts'
+import type { ForwardedFor } from '../connections/trusted-proxies.ts'
 import { CredentialReader } from '../parsing/credentials.ts'
 import { jsonChunks } from './json-chunks.ts'
 import { problem, problemOf, retryHeaders } from './problems.ts'
@@ -36,7 +37,12 @@ export interface ResponderLog {
  * Returns a view of the node that enforces the permissions of `credentials`. `onFault` receives exceptions thrown by
  * callbacks.
  */
-export type NodeFor = (credentials: TokenCredentials | undefined, caller?: Caller, onFault?: FaultHandler) => NodeFacade
+export type NodeFor = (
+  credentials: TokenCredentials | undefined,
+  caller?: Caller,
+  onFault?: FaultHandler,
+  forwardedFor?: ForwardedFor,
+) => NodeFacade
 
 export interface ResponderOptions {
   readonly node: NodeFacade
@@ -85,12 +91,16 @@ export class Responder {
 
   /** Returns a view of the node that enforces the permissions of the request's client. */
   nodeFor(request: HttpRequest): NodeFacade {
-    return this.nodeOf(this.#credentials.of(request.headers), request.connection)
+    return this.nodeOf(this.#credentials.of(request.headers), request.connection, request.headers['x-forwarded-for'])
   }
 
   /** Like `nodeFor`, for a client of any protocol. An exception in a callback closes the `caller` connection. */
-  nodeOf(credentials: TokenCredentials | undefined, caller: Caller | undefined): NodeFacade {
-    return this.#resolveNode(credentials, caller, (error) => this.abort(caller, error))
+  nodeOf(
+    credentials: TokenCredentials | undefined,
+    caller: Caller | undefined,
+    forwardedFor?: ForwardedFor,
+  ): NodeFacade {
+    return this.#resolveNode(credentials, caller, (error) => this.abort(caller, error), forwardedFor)
   }
 
   /** Handles an exception that cannot be reported in a response: logs it and closes the connection. */
