@@ -25,6 +25,7 @@ ENV NODE_ENV=production \
     NODE_OPTIONS="--v8-pool-size=1 --max-semi-space-size=16" \
     QUORATE_DATA_DIR=/data \
     QUORATE_WHEN_LOST=rejoin \
+    QUORATE_ENDPOINTS=http://127.0.0.1:7700 \
     QUORATE_LISTEN=0.0.0.0:7700 \
     QUORATE_PEER_LISTEN=0.0.0.0:7701
 USER node

@@ -42,6 +42,7 @@ services:
     environment:
       <<: *environment
       QUORATE_NAME: n1
+      QUORATE_ENDPOINTS: http://n1:7700
       QUORATE_ADVERTISE: http://127.0.0.1:7700
     ports: ["127.0.0.1:7700:7700", "127.0.0.1:7800:7800", "127.0.0.1:7900:7900", "127.0.0.1:8000:8000"]
     volumes: ["n1:/data"]
@@ -52,6 +53,7 @@ services:
     environment:
       <<: *environment
       QUORATE_NAME: n2
+      QUORATE_ENDPOINTS: http://n2:7700
       QUORATE_ADVERTISE: http://127.0.0.1:7710
     ports: ["127.0.0.1:7710:7700", "127.0.0.1:7810:7800", "127.0.0.1:7910:7900", "127.0.0.1:8010:8000"]
     volumes: ["n2:/data"]
@@ -62,6 +64,7 @@ services:
     environment:
       <<: *environment
       QUORATE_NAME: n3
+      QUORATE_ENDPOINTS: http://n3:7700
       QUORATE_ADVERTISE: http://127.0.0.1:7720
     ports: ["127.0.0.1:7720:7700", "127.0.0.1:7820:7800", "127.0.0.1:7920:7900", "127.0.0.1:8020:8000"]
     volumes: ["n3:/data"]
@@ -73,6 +76,7 @@ services:
     environment:
       <<: *environment
       QUORATE_NAME: n4
+      QUORATE_ENDPOINTS: http://n4:7700
       QUORATE_ADVERTISE: http://127.0.0.1:7730
       QUORATE_PEER_ADVERTISE: n4:7701
       QUORATE_JOIN: n1:7701,n2:7701,n3:7701
@@ -86,6 +90,7 @@ services:
     environment:
       <<: *environment
       QUORATE_NAME: n5
+      QUORATE_ENDPOINTS: http://n5:7700
       QUORATE_ADVERTISE: http://127.0.0.1:7740
       QUORATE_PEER_ADVERTISE: n5:7701
       QUORATE_JOIN: n1:7701,n2:7701,n3:7701

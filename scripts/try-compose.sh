@@ -77,6 +77,10 @@ follow() {
 }
 follow 3
 
+echo "running the CLI without flags in the containers"
+doctor() { compose exec -T "$1" quorate doctor >"$work/doctor" 2>&1 && ! grep -q unreachable "$work/doctor"; }
+for name in n1 n2; do within 60 doctor $name || { cat "$work/doctor" >&2; fail "quorate doctor in $name"; }; done
+
 victim=$(leader 1)
 survivor=$((victim % 3 + 1))
 echo "killing the leader, n$victim, while writing through n$survivor"
