@@ -24,11 +24,12 @@ afterAll(async () => {
 const addressOf = (ordinal, port) => `127.0.0.1:${firstPort + 10 * Number(ordinal) + Number(port)}`
 
 function environmentOf(name) {
-  const secret = /peer-secret: (.+)/.exec(manifest)[1]
+  const secret = /peer-secret: "(.+)"/.exec(manifest)[1]
   const given = [...manifest.matchAll(/- name: (QUORATE_\w+)\n +value: (.+)/g)].map(([, variable, value]) => [
     variable,
     value
       .replaceAll('$(QUORATE_NAME)', name)
+      .replace('.$(POD_NAMESPACE).svc', '')
       .replaceAll(/quorate-(\d)\.quorate-nodes:770(\d)/g, (_, ordinal, port) => addressOf(ordinal, port)),
   ])
   const ordinal = name.at(-1)

@@ -1,0 +1,97 @@
+# Prometheus alerting rules. Every alert requires action (see docs/monitoring.md), and a rolling restart triggers none.
+# Alerts with the severity `page` should page the on-call engineer.
+# Each store is evaluated separately, by the label `store` from /v1/stores?format=prometheus. Static targets need no such label.
+groups:
+  - name: quorate
+    rules:
+      - alert: QuorateNoLeader
+        # Nodes that are down export no metrics, so a Quorate job is recognized by its metrics of the last 7 days.
+        expr: >-
+          max by (job, store) (quorate_has_leader) == 0
+          or max by (job, store) (up) == 0 and on (job, store) count by (job, store) (count_over_time(quorate_has_leader[7d]))
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: The cluster has no leader, or no node can be scraped.
+          action: Start the nodes that "quorate status" shows as down.
+
+      - alert: QuorateNextFailureIsAnOutage
+        expr: min by (job, store) (quorate_failure_tolerance) == 0 and max by (job, store) (quorate_voters) >= 3
+        for: 10m
+        labels: { severity: page }
+        annotations:
+          summary: One more failure will cost the cluster its quorum.
+          action: Start or replace the member that "quorate member list" shows as unavailable.
+
+      - alert: QuorateWritesFail
+        expr: >-
+          sum by (job, store) (rate(quorate_http_requests_total{method!~"GET|HEAD",code=~"INTERNAL|NO_LEADER|NOT_READY|STATES_DIFFER|LEADERSHIP_LOST|TIMEOUT|NO_SPACE"}[5m]))
+          / sum by (job, store) (rate(quorate_http_requests_total{method!~"GET|HEAD"}[5m])) > 0.01
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: '{{ $value | humanizePercentage }} of writes are failing.'
+          action: Check the "code" label of quorate_http_requests_total for the errors, and the node logs for their cause.
+
+      - alert: QuorateWritesSlow
+        expr: >-
+          histogram_quantile(0.99, sum by (job, store, le)
+          (rate(quorate_http_request_duration_seconds_bucket{method!~"GET|HEAD",route=~"/v1/(kv.*|txn|batch)"}[5m]))) > 0.5
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: p99 write latency is {{ $value | humanizeDuration }}.
+          action: Check the node logs, which give the cause of each slow request.
+
+      - alert: QuorateDiskFills
+        expr: predict_linear(quorate_disk_free_bytes[1h], 6 * 3600) < quorate_disk_reserve_bytes
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: The disk of {{ $labels.instance }} is projected to fall below its space reserve within six hours.
+          action: Free some space, or use a larger disk.
+
+      - alert: QuorateBackupStale
+        expr: >-
+          time() - max by (job, store) (quorate_backup_last_verified_timestamp_seconds) > 2 * max by (job, store) (quorate_backup_interval_seconds)
+          or time() - max by (job, store) (quorate_backup_last_success_timestamp_seconds) > 3600
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: The last complete backup is {{ $value | humanizeDuration }} old.
+          action: Check the log of the node that writes the backups.
+
+      - alert: QuorateStatesDiffer
+        expr: sum by (job, store) (increase(quorate_digest_checks_total{outcome=~"wrong|undecided"}[10m])) > 0
+        labels: { severity: page }
+        annotations:
+          summary: The members hold different data.
+          action: The leader logs which member differs. It is repaired automatically if a majority agrees; see docs/corruption.md.
+
+      - alert: QuorateCertificateExpires
+        expr: quorate_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: The certificate for {{ $labels.use }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.
+          action: Renew it.
+
+      - alert: QuorateNotScraped
+        # Only the leader exports the number of voters. If a leader exists but is not among the scraped nodes, it counts as missing.
+        expr: >-
+          max by (job, store) (quorate_voters) > count by (job, store) (quorate_has_leader)
+          or max by (job, store) (quorate_has_leader) == 1 unless on (job, store) quorate_is_leader == 1
+          or absent(quorate_has_leader)
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Prometheus is not scraping all nodes.
+          action: Start the missing node, or add it to the scrape targets.
+
+      - alert: QuorateUpgradeUnfinished
+        expr: min by (job, store) (quorate_cluster_version_supported) > max by (job, store) (quorate_cluster_version)
+        for: 7d
+        labels: { severity: info }
+        annotations:
+          summary: All nodes run a newer release, but the upgrade is not finished.
+          action: Run "quorate upgrade finish" once you no longer need to roll back.

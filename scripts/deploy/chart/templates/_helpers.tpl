@@ -1,0 +1,100 @@
+{{/* The name of the StatefulSet and the Service. It is part of the members' names and addresses. */}}
+{{- define "quorate.name" -}}
+{{- ternary .Release.Name (printf "%s-quorate" .Release.Name) (contains "quorate" .Release.Name) -}}
+{{- end }}
+
+{{/* The DNS suffix under which any namespace can resolve the pods. */}}
+{{- define "quorate.domain" -}}
+{{ include "quorate.name" . }}-nodes.$(POD_NAMESPACE).svc
+{{- end }}
+
+{{- define "quorate.scheme" -}}
+{{ if .Values.tls.existingSecret }}https{{ else }}http{{ end }}
+{{- end }}
+
+{{/* The peer addresses are part of the cluster's identity, so their form must never change. */}}
+{{- define "quorate.initialCluster" -}}
+{{- $name := include "quorate.name" . -}}
+{{- range $n := until (int .Values.initialMembers) -}}
+{{ if $n }},{{ end }}{{ $name }}-{{ $n }}={{ $name }}-{{ $n }}.{{ $name }}-nodes:7701
+{{- end -}}
+{{- end }}
+
+{{/* The image and its restrictions, for a container that has the TLS volume. */}}
+{{- define "quorate.container" -}}
+image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
+{{- end }}
+
+{{- define "quorate.pod" -}}
+# Otherwise Kubernetes would set variables such as QUORATE_PORT, which look like settings.
+enableServiceLinks: false
+automountServiceAccountToken: false
+securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
+{{- with .Values.image.pullSecrets }}
+imagePullSecrets:
+  {{- range . }}
+  - name: {{ . }}
+  {{- end }}
+{{- end }}
+{{- with .Values.nodeSelector }}
+nodeSelector: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with .Values.tolerations }}
+tolerations: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{/* The variables with which the CLI reaches the nodes over HTTPS. */}}
+{{- define "quorate.cliTls" -}}
+- name: QUORATE_CA_FILE
+  value: /tls/ca.crt
+{{- if .Values.tls.clientCertificates }}
+- name: QUORATE_CERT_FILE
+  value: /tls/tls.crt
+- name: QUORATE_KEY_FILE
+  value: /tls/tls.key
+{{- end }}
+{{- end }}
+
+{{/* Fails for values that would break or endanger a cluster. */}}
+{{- define "quorate.validate" -}}
+{{- $name := include "quorate.name" . -}}
+{{- $replicas := int .Values.replicas -}}
+{{- $initial := int .Values.initialMembers -}}
+{{- if gt (len $name) 45 -}}
+  {{- fail (printf "The name %s is too long for the resources derived from it. Use at most 45 characters." $name) -}}
+{{- end -}}
+{{- if lt $replicas $initial -}}
+  {{- fail "replicas must be at least initialMembers. For a single development node, set both to 1." -}}
+{{- end -}}
+{{- if and (eq $initial 1) (gt $replicas 1) -}}
+  {{- fail "A release with one initial member cannot grow, because that member could bootstrap a second cluster after losing its volume. Restore a backup into a new release." -}}
+{{- end -}}
+{{- if and .Values.backup.bucket .Values.backup.existingClaim -}}
+  {{- fail "Set only one of backup.bucket and backup.existingClaim." -}}
+{{- end -}}
+{{- if and .Values.tls.clientCertificates (not .Values.tls.existingSecret) -}}
+  {{- fail "tls.clientCertificates needs tls.existingSecret." -}}
+{{- end -}}
+{{- if and .Values.prometheus.podMonitor .Values.accounts.enabled (not .Values.prometheus.tokenSecret) -}}
+  {{- fail "With accounts, prometheus.podMonitor needs prometheus.tokenSecret." -}}
+{{- end -}}
+{{- range list "name" "data-dir" "listen" "peer-listen" "initial-cluster" "join" "advertise" "peer-advertise" "when-lost" "shutdown-delay" "peer-secret" "peer-secret-file" "admin-token-file" "tls" "tls-cert" "tls-key" "tls-client-ca" "backup-to" "backup-key-file" -}}
+  {{- if hasKey $.Values.settings . -}}
+    {{- fail (printf "settings.%s is managed by the chart. Remove it." .) -}}
+  {{- end -}}
+{{- end -}}
+{{- range dig "spec" "template" "spec" "containers" list (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) -}}
+  {{- range .env -}}
+    {{- if and (eq .name "QUORATE_INITIAL_CLUSTER") (ne (toString .value) (include "quorate.initialCluster" $)) -}}
+      {{- fail (printf "initialMembers cannot change: the cluster was bootstrapped with %s. Change replicas instead." .value) -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+{{- end }}

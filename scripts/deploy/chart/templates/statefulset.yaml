@@ -1,0 +1,209 @@
+{{- include "quorate.validate" . }}
+{{- $name := include "quorate.name" . }}
+{{- $url := printf "%s://$(QUORATE_NAME).%s:7700" (include "quorate.scheme" .) (include "quorate.domain" .) -}}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+spec:
+  replicas: {{ .Values.replicas }}
+  serviceName: {{ $name }}-nodes
+  # A new cluster forms only when all initial members are up.
+  podManagementPolicy: Parallel
+  # A removed node gets an empty volume when it is added again, and joins as a new member.
+  persistentVolumeClaimRetentionPolicy:
+    whenScaled: Delete
+    whenDeleted: Retain
+  selector:
+    matchLabels:
+      app: {{ $name }}
+  template:
+    metadata:
+      labels:
+        app: {{ $name }}
+      {{- with .Values.podAnnotations }}
+      annotations: {{- toYaml . | nindent 8 }}
+      {{- end }}
+    spec:
+      # The shutdown delay, and 15 seconds for the shutdown itself.
+      terminationGracePeriodSeconds: {{ add .Values.shutdownDelaySeconds 15 }}
+      {{- include "quorate.pod" . | nindent 6 }}
+      {{- with .Values.priorityClassName }}
+      priorityClassName: {{ . }}
+      {{- end }}
+      {{- with .Values.affinity }}
+      affinity: {{- toYaml . | nindent 8 }}
+      {{- end }}
+      topologySpreadConstraints:
+        {{- range .Values.spread.topologyKeys }}
+        - maxSkew: 1
+          topologyKey: {{ . }}
+          whenUnsatisfiable: {{ $.Values.spread.whenUnsatisfiable }}
+          labelSelector:
+            matchLabels:
+              app: {{ $name }}
+        {{- end }}
+      containers:
+        - name: quorate
+          {{- include "quorate.container" . | nindent 10 }}
+          resources: {{- toYaml .Values.resources | nindent 12 }}
+          {{- with .Values.backup.credentialsSecret }}
+          envFrom:
+            - secretRef:
+                name: {{ . }}
+          {{- end }}
+          env:
+            - name: QUORATE_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: POD_NAMESPACE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
+            # The initial members. Do not change this list when the cluster grows or shrinks.
+            - name: QUORATE_INITIAL_CLUSTER
+              value: {{ include "quorate.initialCluster" . }}
+            # The addresses through which new nodes join.
+            - name: QUORATE_JOIN
+              value: {{ regexReplaceAll "[^,=]+=" (include "quorate.initialCluster" .) "" }}
+            - name: QUORATE_PEER_ADVERTISE
+              value: $(QUORATE_NAME).{{ $name }}-nodes:7701
+            - name: QUORATE_ADVERTISE
+              value: {{ $url }}
+            # A node that loses its volume rejoins as a new member.
+            - name: QUORATE_WHEN_LOST
+              value: rejoin
+            # A terminating pod keeps serving until it has been removed from the Service.
+            - name: QUORATE_SHUTDOWN_DELAY
+              value: {{ .Values.shutdownDelaySeconds }}s
+            - name: QUORATE_PEER_SECRET
+              valueFrom:
+                secretKeyRef:
+                  name: {{ .Values.peerSecret.existingSecret | default $name }}
+                  key: peer-secret
+            {{- if .Values.tls.existingSecret }}
+            - name: QUORATE_TLS
+              value: {{ .Values.tls.mode }}
+            - name: QUORATE_TLS_CERT
+              value: /tls/tls.crt
+            - name: QUORATE_TLS_KEY
+              value: /tls/tls.key
+            {{- if .Values.tls.clientCertificates }}
+            - name: QUORATE_TLS_CLIENT_CA
+              value: /tls/ca.crt
+            {{- end }}
+            - name: QUORATE_ENDPOINTS
+              value: {{ $url }}
+            {{- include "quorate.cliTls" . | nindent 12 }}
+            {{- end }}
+            {{- if .Values.accounts.enabled }}
+            - name: QUORATE_ADMIN_TOKEN_FILE
+              value: /accounts/admin-token
+            - name: QUORATE_TOKEN_FILE
+              value: /accounts/admin-token
+            {{- end }}
+            {{- if or .Values.backup.bucket .Values.backup.existingClaim }}
+            - name: QUORATE_BACKUP_TO
+              value: {{ .Values.backup.bucket | default "/backups" | quote }}
+            {{- end }}
+            {{- if .Values.backup.keySecret }}
+            - name: QUORATE_BACKUP_KEY_FILE
+              value: /backup-key/backup-key
+            {{- end }}
+            {{- range $setting, $value := .Values.settings }}
+            - name: QUORATE_{{ $setting | upper | replace "-" "_" }}
+              value: {{ ternary $value (toJson $value) (kindIs "string" $value) | quote }}
+            {{- end }}
+            {{- with .Values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          ports:
+            - name: http
+              containerPort: 7700
+            - name: peers
+              containerPort: 7701
+          # A joining node opens its HTTP port only after it has found the cluster.
+          startupProbe:
+            httpGet:
+              path: /livez
+              port: 7700
+            periodSeconds: 5
+            timeoutSeconds: 5
+            failureThreshold: 120
+          livenessProbe:
+            httpGet:
+              path: /livez
+              port: 7700
+            timeoutSeconds: 5
+          # Also waits for the pod's stores after a start, so that the next pod is not replaced too early.
+          readinessProbe:
+            httpGet:
+              path: {{ .Values.readinessPath }}
+              port: 7700
+            periodSeconds: 5
+            timeoutSeconds: 5
+          volumeMounts:
+            - name: data
+              mountPath: /data
+            - name: tmp
+              mountPath: /tmp
+            {{- if .Values.tls.existingSecret }}
+            - name: tls
+              mountPath: /tls
+            {{- end }}
+            {{- if .Values.accounts.enabled }}
+            - name: accounts
+              mountPath: /accounts
+            {{- end }}
+            {{- if .Values.backup.existingClaim }}
+            - name: backups
+              mountPath: /backups
+            {{- end }}
+            {{- if .Values.backup.keySecret }}
+            - name: backup-key
+              mountPath: /backup-key
+            {{- end }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+      volumes:
+        - name: tmp
+          emptyDir: {}
+        {{- with .Values.tls.existingSecret }}
+        - name: tls
+          secret:
+            secretName: {{ . }}
+        {{- end }}
+        {{- if .Values.accounts.enabled }}
+        - name: accounts
+          secret:
+            secretName: {{ .Values.accounts.existingSecret | default $name }}
+            items:
+              - key: admin-token
+                path: admin-token
+        {{- end }}
+        {{- with .Values.backup.existingClaim }}
+        - name: backups
+          persistentVolumeClaim:
+            claimName: {{ . }}
+        {{- end }}
+        {{- with .Values.backup.keySecret }}
+        - name: backup-key
+          secret:
+            secretName: {{ . }}
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.storage.className }}
+        storageClassName: {{ . }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ .Values.storage.size }}

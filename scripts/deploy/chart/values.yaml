@@ -1,0 +1,116 @@
+# The values of the Quorate chart. docs/kubernetes.md explains the procedures.
+
+image:
+  # Build the image and push it to your own registry.
+  repository: quorate
+  # Defaults to the chart's appVersion.
+  tag: ''
+  pullPolicy: IfNotPresent
+  # Names of Secrets.
+  pullSecrets: []
+
+# The number of pods. Remove the members with the highest numbers before you lower it.
+replicas: 3
+# The number of members that bootstrap the cluster: 3, 5, or 1 for development. It can never change.
+initialMembers: 3
+
+# The secret that authenticates nodes to each other. By default, it is generated once and kept.
+# Tools that render the chart without access to the cluster, such as Argo CD, need existingSecret.
+peerSecret:
+  # A Secret with the key peer-secret.
+  existingSecret: ''
+  value: ''
+
+# Neither value can change after the installation.
+storage:
+  size: 10Gi
+  # Defaults to the cluster's default class.
+  className: ''
+
+# The limit allows 768Mi each for main and three stores.
+resources:
+  requests:
+    cpu: 250m
+    memory: 768Mi
+  limits:
+    memory: 3Gi
+
+# The client ports of the stores, as shown by quorate store list.
+storePorts: [7800, 7900, 8000]
+
+service:
+  type: ClusterIP
+  annotations: {}
+
+tls:
+  # Enables HTTPS. A Secret with tls.crt, tls.key and ca.crt, as cert-manager writes it. The certificate must cover
+  # *.NAME-nodes.NAMESPACE.svc and the names by which clients call the Service.
+  existingSecret: ''
+  # Use accept, which also serves plain HTTP, while you migrate a running cluster.
+  mode: require
+  # Requires client certificates from the CA in ca.crt. The CLI in the pods presents tls.crt.
+  clientCertificates: false
+
+accounts:
+  # Enforces permissions from the first start. By default, the admin token is generated once and kept.
+  enabled: false
+  # A Secret with the key admin-token.
+  existingSecret: ''
+
+# Scheduled backups go to a bucket or to a volume. Give each release its own destination.
+backup:
+  # s3://BUCKET/PREFIX
+  bucket: ''
+  # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+  credentialsSecret: ''
+  # A PersistentVolumeClaim that all pods can write to.
+  existingClaim: ''
+  # Encrypts backups. A Secret with the key backup-key.
+  keySecret: ''
+
+# Further settings of quorate serve, such as { cache-size: 256MiB, backup-region: eu-central-1 }.
+settings: {}
+
+# How long a terminating pod keeps serving while it is removed from the Service.
+shutdownDelaySeconds: 5
+# Releases up to 0.4.0 need /readyz.
+readinessPath: /readyz?stores
+
+networkPolicy:
+  # Closes the peer ports to other pods, and the client ports to all but these clients.
+  enabled: false
+  # NetworkPolicy peers, which must include Prometheus. The default allows the release's namespace.
+  clients:
+    - podSelector: {}
+
+# Resources for the Prometheus Operator.
+prometheus:
+  podMonitor: false
+  # The alerts cover every Quorate cluster that Prometheus scrapes, so enable them in one release only.
+  rules: false
+  # The labels by which Prometheus selects these resources.
+  labels: {}
+  # Required with accounts. A Secret whose key token has the metrics permission.
+  tokenSecret: ''
+
+nodeSelector: {}
+tolerations: []
+affinity: {}
+priorityClassName: ''
+# The pods are spread over these topologies. DoNotSchedule makes that a requirement.
+spread:
+  topologyKeys: [kubernetes.io/hostname, topology.kubernetes.io/zone]
+  whenUnsatisfiable: ScheduleAnyway
+
+podAnnotations: {}
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 1000
+  runAsGroup: 1000
+  fsGroup: 1000
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []

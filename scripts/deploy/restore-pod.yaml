@@ -1,0 +1,43 @@
+# The first volume of a new release, and an idle pod in which to restore a backup into it. docs/kubernetes.md has the
+# procedure. Set the image, and give the claim the name, size and class that the release will use.
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: data-quorate-0
+spec:
+  accessModes: [ReadWriteOnce]
+  resources:
+    requests:
+      storage: 10Gi
+---
+apiVersion: v1
+kind: Pod
+metadata:
+  name: restore
+spec:
+  restartPolicy: Never
+  terminationGracePeriodSeconds: 1
+  enableServiceLinks: false
+  automountServiceAccountToken: false
+  securityContext:
+    runAsNonRoot: true
+    runAsUser: 1000
+    runAsGroup: 1000
+    fsGroup: 1000
+    seccompProfile:
+      type: RuntimeDefault
+  containers:
+    - name: restore
+      image: quorate:0.5.0
+      command: [sleep, infinity]
+      securityContext:
+        allowPrivilegeEscalation: false
+        capabilities:
+          drop: [ALL]
+      volumeMounts:
+        - name: data
+          mountPath: /data
+  volumes:
+    - name: data
+      persistentVolumeClaim:
+        claimName: data-quorate-0

@@ -1,0 +1,103 @@
+// Lints and renders the Helm chart. scripts/try-kubernetes.sh installs it.
+import { spawnSync } from 'node:child_process'
+import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { SETTING_NAMES, variableOf } from '../../../src/server/config/settings.ts'
+import { VERSION } from '../../../src/version.ts'
+import { programFor } from '../../support/programs.ts'
+
+const CHART = 'scripts/deploy/chart'
+const EVERYTHING = [
+  'tls.existingSecret=tls,tls.clientCertificates=true,accounts.enabled=true,networkPolicy.enabled=true',
+  'backup.bucket=s3://b/p,backup.credentialsSecret=aws,backup.keySecret=key,storage.className=fast',
+  'prometheus.podMonitor=true,prometheus.rules=true,prometheus.tokenSecret=monitor,prometheus.labels.team=a',
+  'image.pullSecrets={pull},nodeSelector.disk=ssd,tolerations[0].key=a,priorityClassName=high,podAnnotations.a=b',
+  'extraEnv[0].name=A,extraVolumes[0].name=v,extraVolumeMounts[0].name=v,service.annotations.a=b',
+].join(',')
+
+function run(program, args, env = process.env) {
+  const { status, stdout, stderr } = spawnSync(program, args, { encoding: 'utf8', env })
+  return { status, output: stdout + stderr }
+}
+
+const template = (context, ...flags) => run(programFor(context, 'helm'), ['template', 'quorate', CHART, ...flags])
+const valueOf = (manifest, variable) => new RegExp(`name: ${variable}\\n +value: (.+)`).exec(manifest)?.[1]
+
+it.for(['replicas=3', EVERYTHING])('passes helm lint with %s', (values, context) => {
+  expect(run(programFor(context, 'helm'), ['lint', '--strict', CHART, '--set', values])).toMatchObject({ status: 0 })
+})
+
+it('is the source of docs/kubernetes.yaml: run scripts/deploy/render.sh after a change', (context) => {
+  programFor(context, 'helm')
+  expect(run('scripts/deploy/render.sh', ['--check'])).toEqual({ status: 0, output: '' })
+})
+
+it('has the version of the package', () => {
+  expect(readFileSync(`${CHART}/Chart.yaml`, 'utf8')).toContain(`\nversion: ${VERSION}\nappVersion: ${VERSION}\n`)
+  expect(readFileSync('scripts/deploy/restore-pod.yaml', 'utf8')).toContain(`image: quorate:${VERSION}\n`)
+})
+
+it('keeps the identity and the volumes of a cluster from the manifest of 0.4.0, with any replicas', (context) => {
+  const released = readFileSync('scripts/release/try-kubernetes/kubernetes-0.4.0.yaml', 'utf8')
+  const { output } = template(context, '--set', 'replicas=5')
+  for (const variable of ['QUORATE_INITIAL_CLUSTER', 'QUORATE_PEER_ADVERTISE', 'QUORATE_CLUSTER_TOKEN'])
+    expect(valueOf(output, variable)).toBe(valueOf(released, variable))
+  expect(output).toContain(released.slice(released.indexOf('  volumeClaimTemplates:')))
+  expect(output).toContain(/ {2}serviceName:[^]*? {2}template:/.exec(released)[0])
+})
+
+it('sets only variables that Quorate knows', (context) => {
+  const variables = template(context, '--set', EVERYTHING).output.match(/(?<=name: )QUORATE_\w+/g)
+  const ofCli = ['ENDPOINTS', 'CA_FILE', 'CERT_FILE', 'KEY_FILE', 'TOKEN', 'TOKEN_FILE']
+  const known = new Set([...SETTING_NAMES, 'peer-secret', ...ofCli].map(variableOf))
+  expect(variables.length).toBeGreaterThan(15)
+  expect(variables.filter((variable) => !known.has(variable))).toEqual([])
+})
+
+it('passes large numbers to the node as digits', (context) => {
+  const { output } = template(context, '--set-json', 'settings={"history-revisions":2000000}')
+  expect(valueOf(output, 'QUORATE_HISTORY_REVISIONS')).toBe('"2000000"')
+})
+
+it('creates no Secret if all secrets exist already', (context) => {
+  const values = 'peerSecret.existingSecret=mine,accounts.enabled=true,accounts.existingSecret=mine'
+  const { status, output } = template(context, '--set', values)
+  expect(status).toBe(0)
+  expect(output).not.toContain('kind: Secret')
+})
+
+it.for([
+  ['replicas=2', 'replicas must be at least initialMembers'],
+  ['initialMembers=1', 'cannot grow'],
+  ['initialMembers=2', 'initialMembers'],
+  ['replica=5', 'replica'],
+  ['settings.initial-cluster=a', 'managed by the chart'],
+  ['backup.bucket=s3://b,backup.existingClaim=c', 'only one of'],
+  ['tls.clientCertificates=true', 'needs tls.existingSecret'],
+  ['accounts.enabled=true,prometheus.podMonitor=true', 'needs prometheus.tokenSecret'],
+])('rejects %s', ([values, reason], context) => {
+  expect(template(context, '--set', values)).toEqual({ status: 1, output: expect.stringContaining(reason) })
+})
+
+function check(members, replicas) {
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-chart-'))
+  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const list = JSON.stringify({ members: members.map((number) => ({ name: `kv-${number}` })) })
+  writeFileSync(join(directory, 'quorate'), `#!/bin/sh\necho '${list}'\n`)
+  chmodSync(join(directory, 'quorate'), 0o755)
+  const env = { PATH: directory, STATEFUL_SET: 'kv', REPLICAS: String(replicas) }
+  return run(process.execPath, [`${CHART}/files/shrink-check.mjs`], env)
+}
+
+describe('the check before an upgrade', () => {
+  it('names the members whose pods would be deleted', () => {
+    const output = expect.stringContaining('quorate member remove kv-3 kv-10\n')
+    expect(check([0, 1, 2, 3, 10], 3)).toEqual({ status: 1, output })
+  })
+
+  it.each([3, 5])('allows %i replicas for three members', (replicas) => {
+    expect(check([0, 1, 2], replicas)).toEqual({ status: 0, output: '' })
+  })
+})
