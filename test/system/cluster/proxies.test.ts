@@ -1,0 +1,167 @@
+// Runs the configurations in scripts/deploy with nginx and HAProxy. Only their addresses are changed.
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { Agent, request } from 'undici'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { Client } from '../../../src/client/index.ts'
+import { bytes, Client as GrpcClient } from '../../server/etcd/harness.ts'
+import { programFor } from '../../support/programs.ts'
+import { claimBlock, RealCluster, until } from '../../support/real-cluster.ts'
+import { pauseFor } from '../../support/scale.ts'
+
+const directory = mkdtempSync(join(tmpdir(), 'quorate-proxies-'))
+let cluster
+let nextPort
+beforeAll(async () => {
+  nextPort = (await claimBlock()) + 1
+  cluster = await RealCluster.create({ flags: ['--shutdown-delay', '2s', '--trusted-proxies', '127.0.0.1'] })
+  await Promise.all(cluster.nodes.map(start))
+})
+afterAll(async () => {
+  await cluster.close()
+  rmSync(directory, { recursive: true })
+})
+
+const start = (node) => node.start(['--audit-file', join(directory, `${node.name}.audit`)]).ready()
+
+function nginxArguments(text) {
+  const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((kind) => `${kind}_temp_path ${directory};`)
+  const main = `daemon off; master_process off; pid ${directory}/pid; events {} http { access_log off; ${paths.join(' ')}`
+  writeFileSync(join(directory, 'nginx.conf'), `${main}\n${text}}`)
+  return ['-e', 'stderr', '-c', join(directory, 'nginx.conf')]
+}
+
+function haproxyArguments(text) {
+  writeFileSync(join(directory, 'haproxy.cfg'), text)
+  return ['-db', '-f', join(directory, 'haproxy.cfg')]
+}
+
+const PROXIES = {
+  nginx: { file: 'nginx.conf', argumentsFor: nginxArguments },
+  haproxy: { file: 'haproxy.cfg', argumentsFor: haproxyArguments },
+}
+
+async function startProxy(context, name, text = readFileSync(`scripts/deploy/${PROXIES[name].file}`, 'utf8')) {
+  const program = programFor(context, name)
+  const [http, grpc] = [nextPort++, nextPort++]
+  const local = text
+    .replaceAll(/10\.0\.0\.(\d):7700/g, (_, number) => new URL(cluster.node(`n${number}`).url).host)
+    .replace(/(listen |bind ):?7700/, (_, word) => `${word}127.0.0.1:${http}`)
+    .replace('listen 2379', `listen 127.0.0.1:${grpc}`)
+  const proxy = spawn(program, PROXIES[name].argumentsFor(local), { stdio: ['ignore', 'ignore', 'pipe'] })
+  const exited = once(proxy, 'exit')
+  onTestFinished(async () => {
+    proxy.kill('SIGKILL')
+    await exited
+  })
+  let log = ''
+  proxy.stderr.on('data', (chunk) => (log += chunk))
+  const url = `http://127.0.0.1:${http}`
+  await until(
+    () => `${name} listens: ${log}`,
+    () => proxy.exitCode !== null || fetch(`${url}/livez`).catch(() => undefined),
+  )
+  expect(proxy.exitCode, log).toBeNull()
+  return { url, grpcUrl: text.includes('2379') ? `http://127.0.0.1:${grpc}` : url }
+}
+
+function clientsOf({ url, grpcUrl }) {
+  // With discovery, the client would bypass the proxy.
+  const client = new Client({ endpoints: url, followAdvertised: false, timeoutMs: 60_000 })
+  const grpc = new GrpcClient(grpcUrl)
+  onTestFinished(() => (grpc.close(), client.close()))
+  return { client, grpc }
+}
+
+describe.each(Object.keys(PROXIES))('through %s', (name) => {
+  it('large values, unusual keys, waits and gRPC streams work', async (context) => {
+    const proxy = await startProxy(context, name)
+    const { client, grpc } = clientsOf(proxy)
+    for (const key of [`${name}//a/../b %2F?#`, `../../${name}`, `${name}\0`, `${name}${'é'.repeat(2_000)}`]) {
+      await client.put(key, new Uint8Array(1_500_000))
+      expect((await client.get(key)).value).toHaveLength(1_500_000)
+    }
+
+    const watch = grpc.stream('Watch/Watch')
+    watch.send({ create_request: { key: bytes(name) } })
+    expect(await watch.next()).toMatchObject({ created: true })
+    const { revision } = await client.put(`${name}/before`, '')
+    const waiting = fetch(`${proxy.url}/v1/kv/${name}?wait=60s&after=${revision}`)
+    await grpc.call('KV/Put', { key: bytes(name), value: bytes('arrived') })
+    expect(await (await waiting).text()).toBe('arrived')
+    expect(String((await watch.next()).events[0].kv.value)).toBe('arrived')
+  })
+
+  it('no request fails during a rolling restart, and watches and locks continue', async (context) => {
+    const proxy = await startProxy(context, name)
+    const { client, grpc } = clientsOf(proxy)
+    const prefix = `restart/${name}/`
+    const { revision } = await client.put(prefix, '')
+    const [written, seen] = [[], []]
+    const watching = (async () => {
+      for await (const event of client.watch({ prefix, revision: revision + 1 })) {
+        if (event.kind === 'put' && event.keyText === `${prefix}end`) return
+        if (event.kind === 'put') seen.push(event.keyText)
+      }
+    })()
+    const writers = {
+      client: (key) => client.put(key, '1'),
+      grpc: (key) => grpc.call('KV/Put', { key: bytes(key), value: bytes('1') }),
+      http: async (key) => {
+        const response = await fetch(`${proxy.url}/v1/kv/${key}?timeout=60s`, { method: 'PUT', body: '1' })
+        if (!response.ok) throw new Error(await response.text())
+      },
+    }
+    const failures = []
+    const state = { isRestarting: true }
+    const writing = Object.entries(writers).map(async ([kind, put]) => {
+      for (let number = 0; state.isRestarting; number++) {
+        const key = `${prefix}${kind}/${number}`
+        await put(key).then(
+          () => written.push(key),
+          (error) => failures.push(`${new Date().toISOString()} ${key}: ${error.message}`),
+        )
+        await pauseFor(50)
+      }
+    })
+
+    await client.withLock(name, async (lock) => {
+      for (const node of cluster.nodes) {
+        expect(await node.stop('SIGTERM')).toBe(0)
+        await start(node)
+      }
+      state.isRestarting = false
+      await Promise.all(writing)
+      await client.put(`${prefix}end`, '', { fence: lock })
+    })
+    await watching
+    expect(failures, cluster.nodes.map((node) => node.output).join('')).toEqual([])
+    expect(new Set(seen)).toEqual(new Set(written))
+    expect(seen).toHaveLength(written.length)
+    expect(written.length).toBeGreaterThan(10)
+  })
+
+  // Only Linux routes all of 127.0.0.0/8 to the loopback interface.
+  it.runIf(process.platform === 'linux')('the audit trail names the client, not its own header', async (context) => {
+    const { url } = await startProxy(context, name)
+    const localAddress = name === 'nginx' ? '127.0.0.2' : '127.0.0.3'
+    const dispatcher = new Agent({ localAddress })
+    onTestFinished(() => dispatcher.close())
+    const headers = { origin: 'https://other.example', 'x-forwarded-for': '192.0.2.1' }
+    expect((await request(`${url}/v1/kv/a`, { dispatcher, headers })).statusCode).toBe(403)
+    const files = readdirSync(directory).filter((file) => file.endsWith('.audit'))
+    const trail = () => files.map((file) => readFileSync(join(directory, file), 'utf8')).join('')
+    await expect.poll(trail).toContain(`"address":"${localAddress}"`)
+  })
+})
+
+it("nginx's default Host header is rejected with the directive to set", async (context) => {
+  const text = 'upstream kv { server 10.0.0.1:7700; } server { listen 7700; location / { proxy_pass http://kv; } }'
+  const { url } = await startProxy(context, 'nginx', text)
+  const response = await fetch(`${url}/v1/status`)
+  expect(response.status).toBe(403)
+  expect((await response.json()).detail).toContain('proxy_set_header Host $http_host')
+})
