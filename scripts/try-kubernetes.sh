@@ -1,0 +1,235 @@
+#!/usr/bin/env bash
+# Tests the Helm chart and docs/kubernetes.yaml on the cluster of the current kubectl context, in two new namespaces
+# that are always deleted. Writers in one namespace run throughout, and every acknowledged write must exist at the end.
+#
+#   scripts/try-kubernetes.sh IMAGE IMAGE_OF_0.4.0
+#
+# The cluster must be able to get both images, and needs a default storage class with 16 volumes of 10Gi.
+# Needs kubectl, openssl and Helm 3.17 or later. STORE_MB sets the size of the additional store.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+export LC_ALL=C
+
+(($# == 2)) || { sed -n '2,8p' "$0" >&2; exit 2; }
+image=$1 old_image=$2 store_mb=${STORE_MB:-200}
+chart=scripts/deploy/chart
+namespace=quorate-trial-$RANDOM
+clients=$namespace-clients
+limit=600
+
+k() { kubectl --namespace "$namespace" "$@"; }
+writers() { kubectl --namespace "$clients" exec writers -- "$@"; }
+# quorate POD ARGUMENTS...
+quorate() { k exec "$1" -- quorate "${@:2}"; }
+# release install|upgrade NAME FLAGS...
+release() {
+  helm --namespace "$namespace" "$1" "$2" $chart --timeout ${limit}s \
+    --set-string "image.repository=${image%:*},image.tag=${image##*:}" "${@:3}" >"$work/helm" 2>&1
+}
+step() { echo "[$SECONDS s] $*"; }
+fail() {
+  echo "FAILED: $*"
+  cat "$work/helm" "$work/last"
+  k get pods
+  k logs --selector app --prefix --tail 30
+  kubectl --namespace "$clients" logs writers --tail 20
+  exit 1
+} >&2
+# await WHAT COMMAND...: retries a command until it succeeds.
+await() {
+  local start=$SECONDS
+  until "${@:2}" >"$work/last" 2>&1; do
+    ((SECONDS - start < limit)) || fail "waited $limit s until $1"
+    sleep 2
+  done
+}
+
+work=$(mktemp -d)
+touch "$work/helm" "$work/last"
+kubectl create namespace "$namespace"
+trap 'kubectl delete namespace "$namespace" "$clients" --ignore-not-found --wait=false; rm -rf "$work"' EXIT
+kubectl create namespace "$clients"
+
+rolled_out() { k rollout status "statefulset/$1" --timeout ${limit}s >"$work/last" || fail "$1 did not become ready"; }
+healthy() { await "quorate doctor succeeds in $1" quorate "$1" doctor; }
+voters() { [[ $(quorate quorate-0 member list) == *"$1 voters"* ]]; }
+store_healthy() { [[ $(quorate "$1" store list --json) == *'"health":"healthy"'* ]]; }
+secret_of() { k get secret "$1" --output 'jsonpath={.data}'; }
+no_pods() { [[ -z $(k get pods --selector "app=$1" --output name) ]]; }
+restrict() { kubectl label namespace "$namespace" --overwrite "pod-security.kubernetes.io/enforce=$1" >"$work/last"; }
+
+results() { writers cat /tmp/results >"$work/results"; }
+all_write() { results && (($(tail -n "+$(($1 + 1))" "$work/results" | grep '^ok' | cut -d/ -f1,2 | sort -u | wc -l) == 6)); }
+# Waits until every writer succeeds again, and prints the requests that have failed since the previous call.
+checked=0
+writes_continue() {
+  results
+  await "all writers succeed" all_write "$(wc -l <"$work/results")"
+  tail -n "+$((checked + 1))" "$work/results" >"$work/new"
+  checked=$(wc -l <"$work/results")
+  failures=$(grep -c '^failed' "$work/new" || true)
+  echo "  $failures of $(wc -l <"$work/new") requests failed"
+  grep -m 5 '^failed' "$work/new" | cut -c1-240 | sed 's/^/    /' || true
+}
+# nothing_lost POD
+nothing_lost() {
+  results
+  sed -n 's/^ok //p' "$work/results" | sort >"$work/acknowledged"
+  { quorate "$1" get --prefix main/ --keys-only && quorate "$1" get --prefix orders/ --keys-only --store orders; } | sort >"$work/keys"
+  comm -23 "$work/acknowledged" "$work/keys" >"$work/last"
+  [[ ! -s $work/last ]] || fail "these acknowledged writes are lost"
+  (($(quorate "$1" get --prefix large/ --keys-only --store orders | wc -l) == store_mb)) || fail "large values are lost"
+  echo "  all $(wc -l <"$work/acknowledged") acknowledged writes exist"
+}
+
+install_secured() {
+  step "installing the chart with TLS, accounts, backups and a network policy, at the restricted level"
+  restrict restricted
+  openssl req -x509 -newkey rsa:2048 -nodes -days 90 -subj /CN=trial -keyout "$work/tls.key" -out "$work/tls.crt" \
+    -addext "subjectAltName=DNS:*.secure-quorate-nodes.$namespace.svc" 2>"$work/last"
+  k create secret generic tls --from-file "$work/tls.key" --from-file "$work/tls.crt" --from-file "ca.crt=$work/tls.crt"
+  k create secret generic backup-key --from-literal "backup-key=$(openssl rand -hex 32)"
+  k create --filename - <<<'{ "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": { "name": "backups" },
+    "spec": { "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "10Gi" } } } }'
+  cat >"$work/secure.yaml" <<'END'
+tls: { existingSecret: tls, clientCertificates: true }
+accounts: { enabled: true }
+backup: { existingClaim: backups, keySecret: backup-key }
+networkPolicy: { enabled: true }
+settings: { history-revisions: 2000000 }
+# The backup volume can be mounted on only one machine.
+affinity:
+  podAffinity:
+    requiredDuringSchedulingIgnoredDuringExecution:
+      - { topologyKey: kubernetes.io/hostname, labelSelector: { matchLabels: { app: secure-quorate } } }
+END
+  release install secure --values "$work/secure.yaml" || fail "the installation"
+  rolled_out secure-quorate
+  quorate secure-quorate-0 put greeting hello
+  healthy secure-quorate-1
+  ! k exec secure-quorate-0 -- env QUORATE_TOKEN_FILE= quorate get greeting 2>"$work/last" || fail "a read needed no token"
+  await "a backup is intact" quorate secure-quorate-2 backup verify /backups --key-file /backup-key/backup-key
+
+  step "upgrading the release, which must keep its secrets and its initial members"
+  local before
+  before=$(secret_of secure-quorate)
+  release upgrade secure --values "$work/secure.yaml" || fail "the upgrade"
+  [[ $(secret_of secure-quorate) == "$before" ]] || fail "the secrets changed"
+  ! release upgrade secure --values "$work/secure.yaml" --set replicas=5,initialMembers=5 || fail "initialMembers changed"
+  grep -q 'initialMembers cannot change' "$work/helm" || fail "the upgrade failed for another reason"
+  helm --namespace "$namespace" uninstall secure
+  await "the pods are gone" no_pods secure-quorate
+}
+
+start_old_release() {
+  step "applying the manifest of 0.4.0, and writing $store_mb MB to a store"
+  restrict baseline
+  sed "s|image: .*|image: $old_image|" scripts/release/try-kubernetes/kubernetes-0.4.0.yaml | k apply --filename -
+  rolled_out quorate
+  await "a store is created" quorate quorate-0 store create orders
+  await "the store is healthy" store_healthy quorate-0
+  kubectl --namespace "$clients" run writers --image "$image" --restart Never --env "SERVICE=quorate.$namespace" \
+    --env "STORE_MB=$store_mb" --env CLIENT=/opt/quorate/dist/bundle/client.js \
+    --command -- node --input-type=module --eval "$(cat scripts/release/try-kubernetes/writers.mjs)"
+  await "the writers have started" results
+  writes_continue
+}
+
+upgrade() {
+  step "applying docs/kubernetes.yaml over it, and finishing the upgrade"
+  restrict restricted
+  sed "s|image: .*|image: $image|" docs/kubernetes.yaml | k apply --filename -
+  rolled_out quorate
+  await "the upgrade is finished" quorate quorate-0 upgrade finish
+  healthy quorate-0
+  await "the client in another namespace finds the pods" writers grep "quorate-nodes.$namespace.svc" /tmp/endpoints
+  writes_continue
+
+  step "handing the cluster over to Helm"
+  local before flags=(--take-ownership)
+  before=$(secret_of quorate)
+  [[ $(helm version --short) == v3.* ]] || flags+=(--server-side=false)
+  release install quorate "${flags[@]}" || fail "the installation"
+  [[ $(secret_of quorate) == "$before" ]] || fail "the peer secret changed"
+  rolled_out quorate
+  writes_continue
+}
+
+restart() {
+  step "restarting all pods in turn, which must not fail any request"
+  k rollout restart statefulset/quorate
+  rolled_out quorate
+  writes_continue
+  ((failures == 0)) || fail "requests failed during a rolling restart"
+}
+
+resize() {
+  step "growing to five nodes"
+  release upgrade quorate --set replicas=5 || fail "the upgrade"
+  rolled_out quorate
+  await "five nodes vote" voters 5
+  writes_continue
+
+  step "shrinking to three nodes, which must be rejected until the members are removed"
+  ! release upgrade quorate --set replicas=3 || fail "the pods of members were deleted"
+  k logs job/quorate-shrink-check | grep 'member remove quorate-3 quorate-4' || fail "the upgrade failed for another reason"
+  await "the members are removed" quorate quorate-0 member remove quorate-3 quorate-4
+  release upgrade quorate --set replicas=3 || fail "the upgrade"
+  k wait --for delete pod/quorate-3 pod/quorate-4 --timeout ${limit}s
+  voters 3 || fail "three nodes do not vote"
+  writes_continue
+}
+
+replace_volumes() {
+  for pod in quorate-1 quorate-0; do
+    step "replacing the volume of $pod"
+    k delete pvc "data-$pod" --wait=false
+    k delete pod $pod
+    await "$pod is ready" k wait --for condition=Ready pod/$pod --timeout 60s
+    store_healthy quorate-2 || fail "$pod was ready before its store"
+  done
+  writes_continue
+  nothing_lost quorate-0
+}
+
+delete_pods() {
+  step "deleting all pods"
+  k delete pods --selector app=quorate
+  await "the pods are ready" k wait --for condition=Ready pod/quorate-{0,1,2} --timeout 60s
+  writes_continue
+  writers touch /tmp/stop
+  await "the writers have stopped" writers test -e /tmp/stopped
+  healthy quorate-1
+  nothing_lost quorate-1
+}
+
+restore() {
+  step "restoring backups into a new release"
+  quorate quorate-0 backup - >"$work/main.backup"
+  quorate quorate-0 backup - --store orders >"$work/orders.backup"
+  helm --namespace "$namespace" uninstall quorate
+  await "the pods are gone" no_pods quorate
+  local first=new-quorate-0 dead=quorate-0,quorate-1,quorate-2
+  sed -e "s|image: .*|image: $image|" -e "s|data-quorate-0|data-$first|" scripts/deploy/restore-pod.yaml | k create --filename -
+  await "the restore pod runs" k wait --for condition=Ready pod/restore --timeout 60s
+  k cp "$work/main.backup" restore:/tmp/main.backup
+  quorate restore restore /tmp/main.backup --data-dir /data --name $first --peer-advertise $first.new-quorate-nodes:7701 --dead $dead
+  k delete pod restore
+  release install new || fail "the installation"
+  rolled_out new-quorate
+  await "three nodes vote" eval "quorate $first member list | grep '3 voters'"
+  k cp "$work/orders.backup" $first:/tmp/orders.backup
+  quorate $first restore /tmp/orders.backup --store orders --data-dir /data --name $first --replace --wait
+  healthy new-quorate-2
+  nothing_lost new-quorate-2
+}
+
+install_secured
+start_old_release
+upgrade
+restart
+resize
+replace_volumes
+delete_pods
+restore
+step passed
