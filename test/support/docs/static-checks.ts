@@ -28,6 +28,8 @@ export function checkStatically({ text, line, language }: Block): readonly strin
 export function checkCommand(command: string): readonly string[] {
   const words = command
     .replace(/(^|\s)#.*/, '')
+    // Here `quorate` names a release or a resource, except in the command after `--`.
+    .replace(/^\s*(?:helm|kubectl) .*?(?: -- |$)/, '')
     .split(/\s+/)
     .filter((word) => word !== '')
   const at = words.findIndex((word) => /(^|\/|=)(quorate|quorate\.cjs|npm|docker)$/.test(word))

@@ -11,10 +11,13 @@ import { claimBlock } from '../../support/real-cluster.ts'
 /** Pages that start their own nodes. All other pages get the quick start cluster. */
 const WITHOUT_CLUSTER = new Set([
   'README.md',
+  'docs/compatibility.md',
   'docs/configuration.md',
   'docs/containers.md',
   'docs/embedding.md',
+  'docs/kubernetes.md',
   'docs/operations.md',
+  'docs/proxies.md',
   'docs/scheduled-backups.md',
   'docs/security.md',
   'docs/testing.md',
