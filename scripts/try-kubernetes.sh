@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Tests the Helm chart and docs/kubernetes.yaml on the cluster of the current kubectl context, in two new namespaces
+# Tests the Helm chart and docs/kubernetes.yaml on the cluster of the current kubectl context, in three new namespaces
 # that are always deleted. Writers in one namespace run throughout, and every acknowledged write must exist at the end.
 #
 #   scripts/try-kubernetes.sh IMAGE IMAGE_OF_0.4.0
 #
-# The cluster must be able to get both images, and needs a default storage class with 16 volumes of 10Gi.
+# The cluster must be able to get both images, and needs a default storage class with 14 volumes of 10Gi.
 # Needs kubectl, openssl and Helm 3.17 or later. STORE_MB sets the size of the additional store.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -14,7 +14,7 @@ export LC_ALL=C
 image=$1 old_image=$2 store_mb=${STORE_MB:-200}
 chart=scripts/deploy/chart
 namespace=quorate-trial-$RANDOM
-clients=$namespace-clients
+clients=$namespace-clients restored=$namespace-restored
 limit=600
 
 k() { kubectl --namespace "$namespace" "$@"; }
@@ -47,7 +47,8 @@ await() {
 work=$(mktemp -d)
 touch "$work/helm" "$work/last"
 kubectl create namespace "$namespace"
-trap 'kubectl delete namespace "$namespace" "$clients" --ignore-not-found --wait=false; rm -rf "$work"' EXIT
+created=("$namespace" "$clients" "$restored")
+trap 'kubectl delete namespace "${created[@]}" --ignore-not-found --wait=false; rm -rf "$work"' EXIT
 kubectl create namespace "$clients"
 
 rolled_out() { k rollout status "statefulset/$1" --timeout ${limit}s >"$work/last" || fail "$1 did not become ready"; }
@@ -204,24 +205,27 @@ delete_pods() {
 }
 
 restore() {
-  step "restoring backups into a new release"
+  step "restoring backups into a new release in another namespace"
   quorate quorate-0 backup - >"$work/main.backup"
   quorate quorate-0 backup - --store orders >"$work/orders.backup"
   helm --namespace "$namespace" uninstall quorate
   await "the pods are gone" no_pods quorate
-  local first=new-quorate-0 dead=quorate-0,quorate-1,quorate-2
-  sed -e "s|image: .*|image: $image|" -e "s|data-quorate-0|data-$first|" scripts/deploy/restore-pod.yaml | k create --filename -
+  namespace=$restored
+  kubectl create namespace "$namespace"
+  restrict restricted
+  sed "s|image: .*|image: $image|" scripts/deploy/restore-pod.yaml | k create --filename -
   await "the restore pod runs" k wait --for condition=Ready pod/restore --timeout 60s
   k cp "$work/main.backup" restore:/tmp/main.backup
-  quorate restore restore /tmp/main.backup --data-dir /data --name $first --peer-advertise $first.new-quorate-nodes:7701 --dead $dead
+  quorate restore restore /tmp/main.backup --data-dir /data --name quorate-0 \
+    --peer-advertise quorate-0.quorate-nodes:7701 --dead quorate-0,quorate-1,quorate-2
   k delete pod restore
-  release install new || fail "the installation"
-  rolled_out new-quorate
-  await "three nodes vote" eval "quorate $first member list | grep '3 voters'"
-  k cp "$work/orders.backup" $first:/tmp/orders.backup
-  quorate $first restore /tmp/orders.backup --store orders --data-dir /data --name $first --replace --wait
-  healthy new-quorate-2
-  nothing_lost new-quorate-2
+  release install quorate || fail "the installation"
+  rolled_out quorate
+  await "three nodes vote" voters 3
+  k cp "$work/orders.backup" quorate-0:/tmp/orders.backup
+  quorate quorate-0 restore /tmp/orders.backup --store orders --data-dir /data --name quorate-0 --replace --wait
+  healthy quorate-2
+  nothing_lost quorate-2
 }
 
 install_secured

@@ -1,5 +1,5 @@
 # The first volume of a new release, and an idle pod in which to restore a backup into it. docs/kubernetes.md has the
-# procedure. Set the image, and give the claim the name, size and class that the release will use.
+# procedure. Set the image. The claim needs the name, size and class that the release would give it.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
