@@ -112,6 +112,7 @@ async function scripted(routes: Readonly<Record<string, Step>>) {
     phase: 'running',
     offset: portOf(node) - portOf(main!),
   }))
+  for (const [at, node] of others.entries()) node.store = shards[at]!.name
   const all = { '/v1/stores/events': json(200, { name: 'events', shards }), ...routes }
   main!.step = (request, ...rest) => (all[request.url.split('?')[0]!] ?? ok())(request, ...rest)
   return {

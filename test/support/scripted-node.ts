@@ -57,6 +57,8 @@ export class ScriptedNode {
   readonly #server: Server
   /** Overrides the cluster's script. */
   step: Step | undefined
+  /** The store that the node belongs to. If it is set, the node identifies itself without consuming a step. */
+  store: string | undefined
 
   static async start(name: string, cluster: ScriptedCluster): Promise<ScriptedNode> {
     const server = createServer()
@@ -68,6 +70,9 @@ export class ScriptedNode {
       request.on('end', () => {
         const { method = '', url = '', headers } = request
         const seen: SeenRequest = { node: name, method, url, headers, body: Buffer.concat(chunks) }
+        if (node.store !== undefined) response.setHeader('quorate-store', node.store)
+        if (node.store !== undefined && method === 'HEAD')
+          return void response.setHeader('quorate-node', name).setHeader('content-length', 0).end()
         cluster.requests.push(seen)
         response.setHeader('quorate-node', name)
         response.setHeader('quorate-term', cluster.term)
