@@ -52,7 +52,8 @@ tls:
   clientCertificates: false
 
 accounts:
-  # Enforces permissions from the first start. By default, the admin token is generated once and kept.
+  # Enforces permissions in a new cluster. In one that has been used, also run: quorate auth mode enforce
+  # By default, the admin token is generated once and kept.
   enabled: false
   # A Secret with the key admin-token.
   existingSecret: ''

@@ -15,7 +15,7 @@ const POLL_MS = 500
 /** As in etcd, only the server as a whole has a status: the service with the empty name. */
 function statusOf({ store }: RpcContext, service: string): number {
   if (service !== '') return SERVICE_UNKNOWN
-  return store.node.readiness().ok ? SERVING : NOT_SERVING
+  return store.isServing ? SERVING : NOT_SERVING
 }
 
 export function check(context: RpcContext, { service }: Decoded<typeof HealthRequest>) {

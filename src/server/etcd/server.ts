@@ -58,6 +58,10 @@ export class EtcdServer {
     return this.#host.nodeFor(this.#credentials.of({ authorization }), caller, forwardedFor)
   }
 
+  get isServing(): boolean {
+    return this.node.readiness().ok && this.#host.isLeaving?.() !== true
+  }
+
   /** Whether this node currently knows a leader. */
   get hasLeader(): boolean {
     return this.node.nodeInfo().leaderName !== undefined

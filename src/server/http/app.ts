@@ -149,6 +149,7 @@ const protocolHostOf = ({ node, stores }: HttpAppOptions, responder: Responder, 
   node,
   stores,
   budget: responder.memory.budget,
+  isLeaving: () => responder.isLeaving,
   nodeFor: (credentials, caller, forwardedFor) => responder.nodeOf(credentials, caller, forwardedFor),
   measure: (name, traceparent) => {
     const record = new RequestRecord(meter)

@@ -18,6 +18,8 @@ export interface ProtocolHost {
   /** The node without permission checks. Use it only for information that every client may see. */
   readonly node: NodeFacade
   readonly budget: MemoryBudget
+  /** True from the announcement or the start of a shutdown. */
+  readonly isLeaving?: () => boolean
   /** If present, membership changes must go through it, because they can affect other stores. */
   readonly stores?: StoreService | undefined
   /** Applies a client's permissions to the node. If `caller` is a socket, an exception in a node callback closes it. */

@@ -81,13 +81,13 @@ it.for([
   expect(template(context, '--set', values)).toEqual({ status: 1, output: expect.stringContaining(reason) })
 })
 
-function check(members, replicas) {
+function check(members, replicas, running = replicas) {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-chart-'))
   onTestFinished(() => rmSync(directory, { recursive: true }))
-  const list = JSON.stringify({ members: members.map((number) => ({ name: `kv-${number}` })) })
+  const list = JSON.stringify({ members: members?.map((number) => ({ name: `kv-${number}` })) })
   writeFileSync(join(directory, 'quorate'), `#!/bin/sh\necho '${list}'\n`)
   chmodSync(join(directory, 'quorate'), 0o755)
-  const env = { PATH: directory, STATEFUL_SET: 'kv', REPLICAS: String(replicas) }
+  const env = { PATH: directory, STATEFUL_SET: 'kv', REPLICAS: String(replicas), RUNNING_REPLICAS: String(running) }
   return run(process.execPath, [`${CHART}/files/shrink-check.mjs`], env)
 }
 
@@ -95,6 +95,10 @@ describe('the check before an upgrade', () => {
   it('names the members whose pods would be deleted', () => {
     const output = expect.stringContaining('quorate member remove kv-3 kv-10\n')
     expect(check([0, 1, 2, 3, 10], 3)).toEqual({ status: 1, output })
+  })
+
+  it('rejects fewer replicas while the members cannot be listed', () => {
+    expect(check(undefined, 3, 5)).toEqual({ status: 1, output: expect.stringContaining('cannot be listed') })
   })
 
   it.each([3, 5])('allows %i replicas for three members', (replicas) => {

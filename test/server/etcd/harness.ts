@@ -10,7 +10,7 @@ import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
 import { FrameReader } from '../../../src/server/etcd/frames.ts'
 import { METHODS } from '../../../src/server/etcd/methods.ts'
 import { decode, encode } from '../../../src/server/etcd/protobuf.ts'
-import { startNode } from '../../../src/server/start-node.ts'
+import { startWith } from '../../../src/server/start-node.ts'
 import { until } from '../../support/real-cluster.ts'
 
 /** Starts a node that is closed after the tests of the file. */
@@ -30,7 +30,7 @@ export async function openNode(flags = {}) {
   })
   const logged = []
   const log = pino({ level: 'warn' }, { write: (line) => void logged.push(JSON.parse(line)) })
-  const node = await startNode(config, log)
+  const node = await startWith(config, log, { hasHttp: true, hasPeers: true })
   const clients = []
   afterAll(async () => {
     for (const client of clients) client.close()
@@ -48,7 +48,7 @@ export async function openNode(flags = {}) {
     clients.push(client)
     return client
   }
-  return { port, open, stop: () => node.close(), logged }
+  return { port, open, notify: node.notify, stop: () => node.close(), logged }
 }
 
 /** The status code and message of a failed call. */

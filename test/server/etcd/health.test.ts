@@ -10,3 +10,9 @@ it('reports a ready node as serving, and knows no other service', async () => {
   watch.send({})
   expect(await watch.next()).toEqual({ status: 1 })
 })
+
+it('reports a node as not serving during its shutdown delay', async () => {
+  const { notify, open } = await openNode()
+  notify('shutdown')
+  expect(await open().call('grpc.health.v1.Health/Check')).toEqual({ status: 2 })
+})

@@ -25,8 +25,8 @@ groups:
 
       - alert: QuorateWritesFail
         expr: >-
-          sum by (job, store) (rate(quorate_http_requests_total{method!~"GET|HEAD",code=~"INTERNAL|NO_LEADER|NOT_READY|STATES_DIFFER|LEADERSHIP_LOST|TIMEOUT|NO_SPACE"}[5m]))
-          / sum by (job, store) (rate(quorate_http_requests_total{method!~"GET|HEAD"}[5m])) > 0.01
+          sum by (job, store) (rate(quorate_http_requests_total{method!~"GET|HEAD",access!="read",code=~"INTERNAL|NO_LEADER|NOT_READY|STATES_DIFFER|LEADERSHIP_LOST|TIMEOUT|NO_SPACE"}[5m]))
+          / sum by (job, store) (rate(quorate_http_requests_total{method!~"GET|HEAD",access!="read"}[5m])) > 0.01
         for: 5m
         labels: { severity: page }
         annotations:
@@ -36,7 +36,7 @@ groups:
       - alert: QuorateWritesSlow
         expr: >-
           histogram_quantile(0.99, sum by (job, store, le)
-          (rate(quorate_http_request_duration_seconds_bucket{method!~"GET|HEAD",route=~"/v1/(kv.*|txn|batch)"}[5m]))) > 0.5
+          (rate(quorate_http_request_duration_seconds_bucket{method!~"GET|HEAD",access!="read",route=~"/v1/(kv.*|txn|batch)|/v3/.*|/etcdserverpb.KV/.*"}[5m]))) > 0.5
         for: 10m
         labels: { severity: warning }
         annotations:

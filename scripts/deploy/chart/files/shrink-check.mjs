@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process'
 import { lookup } from 'node:dns/promises'
 import process from 'node:process'
 
-const { STATEFUL_SET: name, REPLICAS: replicas } = process.env
+const { STATEFUL_SET: name, REPLICAS: replicas, RUNNING_REPLICAS: running } = process.env
 
 function reject(reason) {
   process.stderr.write(`Cannot set replicas to ${replicas}: ${reason}\n`)
@@ -17,7 +17,9 @@ const list = spawnSync('quorate', ['member', 'list', '--json', '--timeout', '20s
 const { members } = JSON.parse(list.stdout || '{}')
 if (members === undefined) {
   // An upgrade may be the repair for an unavailable cluster, so reject it only if it deletes a pod.
-  const exists = await lookup(`${name}-${replicas}.${name}-nodes`).catch((error) => error.code !== 'ENOTFOUND')
+  const exists =
+    Number(running) > Number(replicas) ||
+    (await lookup(`${name}-${replicas}.${name}-nodes`).catch((error) => error.code !== 'ENOTFOUND'))
   if (exists) reject(`the members cannot be listed. Keep the current number until they can. ${list.stderr}`)
 } else {
   const deleted = members.map((member) => member.name).filter(isDeleted)

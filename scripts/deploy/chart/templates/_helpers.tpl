@@ -90,7 +90,12 @@ tolerations: {{- toYaml . | nindent 2 }}
     {{- fail (printf "settings.%s is managed by the chart. Remove it." .) -}}
   {{- end -}}
 {{- end -}}
-{{- range dig "spec" "template" "spec" "containers" list (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) -}}
+{{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+{{- $running := int (dig "spec" "replicas" 0 $live) -}}
+{{- if and .Release.IsInstall (gt $running $replicas) -}}
+  {{- fail (printf "The StatefulSet %s has %d replicas. To take it over, set replicas to that number." $name $running) -}}
+{{- end -}}
+{{- range dig "spec" "template" "spec" "containers" list $live -}}
   {{- range .env -}}
     {{- if and (eq .name "QUORATE_INITIAL_CLUSTER") (ne (toString .value) (include "quorate.initialCluster" $)) -}}
       {{- fail (printf "initialMembers cannot change: the cluster was bootstrapped with %s. Change replicas instead." .value) -}}

@@ -37,6 +37,9 @@ spec:
               value: {{ $name }}
             - name: REPLICAS
               value: {{ .Values.replicas | quote }}
+            {{- /* A rollback reuses an old value, so the check also looks for the pods themselves. */}}
+            - name: RUNNING_REPLICAS
+              value: {{ dig "spec" "replicas" 0 (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) | quote }}
             - name: QUORATE_ENDPOINTS
               value: {{ range $n := until (int .Values.initialMembers) }}{{ if $n }},{{ end }}{{ include "quorate.scheme" $ }}://{{ $name }}-{{ $n }}.{{ include "quorate.domain" $ }}:7700{{ end }}
             {{- if .Values.accounts.enabled }}
