@@ -23,6 +23,7 @@ import type { Key } from './values/keys.ts'
 import type { CallOptions } from './values/options.ts'
 import type { WriteOutcome } from './batches/pending-write.ts'
 import { isRejection, preconditionError, rejectionError, unexpectedResultError } from './values/result-errors.ts'
+import { formatStoreIdentity } from './values/store-identity.ts'
 import { ReadBatcher } from './batches/read-batcher.ts'
 import { changesKeys, metadataQuery, ChangeMetadataSource } from './batches/change-metadata.ts'
 import type { RequestKind } from './network/retry-policy.ts'
@@ -294,10 +295,10 @@ export function commandRequest(
   command: ClientCommand,
   options: WriteCallOptions & { readonly kind: RequestKind; readonly attempts: { count: number } },
 ): ClientRequest<CommandResult> {
-  const { name, kind, attempts, isUrgent } = options
+  const { name, kind, attempts, isUrgent, onlyIn } = options
   checkCommand(command)
   const body = encodeBatchRequest([command])
-  return batchRequest({
+  const request = batchRequest({
     name,
     kind,
     body: () => body,
@@ -310,4 +311,6 @@ export function commandRequest(
     onFailure: () => void attempts.count++,
     isApart: isUrgent,
   })
+  if (onlyIn === undefined) return request
+  return { ...request, headers: { ...request.headers, 'quorate-store': formatStoreIdentity(onlyIn) } }
 }

@@ -151,7 +151,9 @@ class ClusterSearch {
     await checkNoEarlierBackups(
       backup,
       id,
-      (preamble) => preamble.tokenMark === mark && clusterId(clusterToken, preamble.members) === id,
+      (preamble) =>
+        (preamble.tokenMark === mark || preamble.tokenMark === null) &&
+        clusterId(clusterToken, preamble.members) === id,
     )
   }
 

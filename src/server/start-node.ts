@@ -160,7 +160,7 @@ async function start(
   })
   closers.push(() => node.close())
 
-  const scheduler = await backupSchedulerOf(config, node, logger)
+  const scheduler = await backupSchedulerOf(config, identity, node, logger)
   const http = hasHttp ? await loadModule(import('./http-port.ts')) : undefined
   const stores = new StoreAdmin(new MainStore(node, systemClock), { port: config.listen.port, store, startupCheck })
   const services = { scheduler, certificates, reports, stores, clock: systemClock, isStore: store !== undefined }
@@ -243,12 +243,20 @@ function peerPort(config: NodeConfig, self: PeerHello, { identity }: DataDirecto
 const bookOf = ({ updateMembers: remember, markRemoved }: DataDirectory): MemberStore => ({ remember, markRemoved })
 
 /** Returns undefined if scheduled backups are not configured. */
-async function backupSchedulerOf({ backup, name, clusterToken }: NodeConfig, node: QuorateNode, logger: PinoLogger) {
+async function backupSchedulerOf(
+  { backup, name, clusterToken }: NodeConfig,
+  identity: Identity,
+  node: QuorateNode,
+  logger: PinoLogger,
+) {
   if (backup === undefined) return undefined
   const closing = new AbortController()
   const onNotice = (message: string): void => logger.warn({ place: backup.to }, message)
   const archive = await openArchive({ ...backup, writer: name, signal: closing.signal, onNotice })
-  const writer = { release: VERSION, tokenMark: tokenMark(clusterToken) }
+  const writer = {
+    release: VERSION,
+    tokenMark: identity.joined && clusterToken === '' ? null : tokenMark(clusterToken),
+  }
   return new BackupScheduler(node, archive, backup, { ...writer, logger, clock: systemClock, closing })
 }
 

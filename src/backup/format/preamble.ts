@@ -23,8 +23,11 @@ export interface Preamble {
   readonly life: string | null
   /** Absent in backups of `main`. Member names cannot replace it, because machine names may contain dots. */
   readonly store?: string | undefined
-  /** A fingerprint of the writer's cluster token. Only in scheduled backups, from release 0.5.0. */
-  readonly tokenMark?: string | undefined
+  /**
+   * A fingerprint of the cluster token, or null if the writer has joined without it. Only scheduled backups have it,
+   * from release 0.5.0.
+   */
+  readonly tokenMark?: string | null | undefined
   /** The node that wrote the backup. */
   readonly member: string
   readonly takenAtMs: number

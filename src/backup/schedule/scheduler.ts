@@ -21,7 +21,7 @@ export interface BackupSchedule {
 
 interface SchedulerDependencies {
   readonly release: string
-  readonly tokenMark?: string
+  readonly tokenMark?: string | null
   readonly logger: Logger
   /** The monotonic clock, used for all intervals. */
   readonly clock: Pick<Clock, 'now' | 'after'>

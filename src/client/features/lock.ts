@@ -6,8 +6,7 @@ import { decodeText } from '../values/entry.ts'
 import { isCount, valueOfJson } from '../values/json.ts'
 import { keyString, keyText } from '../values/keys.ts'
 import type { Key } from '../values/keys.ts'
-import { setIssuer } from '../values/store-identity.ts'
-import { checkIssuers } from './issuing-store.ts'
+import { issuerOf, setIssuer } from '../values/store-identity.ts'
 import type { Lease } from './lease.ts'
 import { pathOf } from './lock-queue.ts'
 import type { HeldLock, LockIdentity } from './lock-queue.ts'
@@ -76,13 +75,11 @@ export async function leaveQueue(
   lease: Lease,
   options: CallOptions,
 ): Promise<void> {
-  // In a store that was created again, the same token may belong to another holder.
-  const checking = checkIssuers(core, { ...options, fence: held })
   lease.abandon(`the ${kind} was released`)
   try {
-    if (checking !== undefined) await checking
     const command = { op: 'unlock', kind, name: keyString(name), token: held.token } as const
-    await core.write(command, { ...options, name: 'release', isRepeatable: true })
+    // In a store that was created again, the same token may belong to another holder.
+    await core.write(command, { ...options, name: 'release', isRepeatable: true, onlyIn: issuerOf(held) })
   } catch (error) {
     if (!hasCode(error, 'NOT_FOUND') && !hasCode(error, 'PRECONDITION_FAILED')) throw error
   }

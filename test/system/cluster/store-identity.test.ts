@@ -118,6 +118,8 @@ test('long-lived objects follow a store that is created again on the same port',
   await opened.put('app/limit', '1')
   for (let count = 0; count < 5; count++) await opened.put('app/old', 'x')
   const fence = await opened.lock('job')
+  // This holder does not notice that the store is gone.
+  const unaware = await (await client.store('flags')).lock('long', { ttlMs: 3_600_000 })
   await (await opened.election('boss').campaign('first')).resign()
   await opened.election('boss').campaign('old')
   const followers = await Promise.all([opened, direct].map(follow))
@@ -128,7 +130,10 @@ test('long-lived objects follow a store that is created again on the same port',
   // The key has the same revision as before, the lock the same token, and the election a lower one.
   await fresh.put('app/limit', '7')
   const successor = await fresh.lock('job')
-  expect(successor.token).toBe(fence.token)
+  const long = await fresh.lock('long')
+  expect([successor.token, long.token]).toEqual([fence.token, unaware.token])
+  await unaware.release()
+  expect((await fresh.lockInfo('long')).holder.token).toBe(long.token)
   await fresh.election('boss').campaign('new')
   for (const { settings, mirror, ended, leaders, one } of followers) {
     await expect.poll(() => settings.values.limit).toBe(7)

@@ -20,7 +20,8 @@ if (members === undefined) {
   const exists =
     Number(running) > Number(replicas) ||
     (await lookup(`${name}-${replicas}.${name}-nodes`).catch((error) => error.code !== 'ENOTFOUND'))
-  if (exists) reject(`the members cannot be listed. Keep the current number until they can. ${list.stderr}`)
+  const advice = 'Keep the current number until they can. If it is the current number, pass --no-hooks.'
+  if (exists) reject(`the members cannot be listed. ${advice} ${list.stderr}`)
 } else {
   const deleted = members.map((member) => member.name).filter(isDeleted)
   if (deleted.length > 0)

@@ -120,7 +120,16 @@ export class RequestGuard {
     this.#acceptor?.check(request, reply)
     if (this.#responder.isDraining && !HEALTH_PATHS.has(request.route))
       throw new QuorateError('SHUTTING_DOWN', 'This node is shutting down; retry on another node.')
+    const store = request.headers['quorate-store']
+    if (store !== undefined) this.#checkStore(String(store))
     return isCrossOrigin
+  }
+
+  /** A node that does not know its store's id yet compares only the name. */
+  #checkStore(expected: string): void {
+    const { store: own = expected } = this.#responder.node.nodeInfo()
+    if (`${expected} `.startsWith(`${own} `) || own.startsWith(`${expected} `)) return
+    throw new QuorateError('PRECONDITION_FAILED', `Quorate-Store names another store; this is ${own}.`)
   }
 
   /** Responds to OPTIONS and unsupported methods. Throws for an unknown path or an invalid key. */
