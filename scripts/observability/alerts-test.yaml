@@ -74,10 +74,22 @@ tests:
   - name: the writes of etcd clients fail on a full disk among many reads, while only reads fail in another cluster
     interval: 1m
     input_series:
-      - { series: 'quorate_http_requests_total{job="a",route="/v3/{call}",method="POST",code="NO_SPACE"}', values: '0+10x20' }
-      - { series: 'quorate_http_requests_total{job="a",route="/v3/{call}",method="POST",access="read",code="OK"}', values: '0+9000x20' }
-      - { series: 'quorate_http_requests_total{job="b",route="/etcdserverpb.KV/Put",method="POST",code="OK"}', values: '0+10x20' }
-      - { series: 'quorate_http_requests_total{job="b",route="/etcdserverpb.KV/Range",method="POST",access="read",code="TIMEOUT"}', values: '0+10x20' }
+      - {
+          series: 'quorate_http_requests_total{job="a",route="/v3/{call}",method="POST",code="NO_SPACE"}',
+          values: '0+10x20',
+        }
+      - {
+          series: 'quorate_http_requests_total{job="a",route="/v3/{call}",method="POST",access="read",code="OK"}',
+          values: '0+9000x20',
+        }
+      - {
+          series: 'quorate_http_requests_total{job="b",route="/etcdserverpb.KV/Put",method="POST",code="OK"}',
+          values: '0+10x20',
+        }
+      - {
+          series: 'quorate_http_requests_total{job="b",route="/etcdserverpb.KV/Range",method="POST",access="read",code="TIMEOUT"}',
+          values: '0+10x20',
+        }
     alert_rule_test:
       - eval_time: 15m
         alertname: QuorateWritesFail

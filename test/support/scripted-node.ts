@@ -71,15 +71,15 @@ export class ScriptedNode {
         const { method = '', url = '', headers } = request
         const seen: SeenRequest = { node: name, method, url, headers, body: Buffer.concat(chunks) }
         if (node.store !== undefined) response.setHeader('quorate-store', node.store)
-        if (node.store !== undefined && method === 'HEAD')
-          return void response.setHeader('quorate-node', name).setHeader('content-length', 0).end()
-        cluster.requests.push(seen)
+        const isProbe = node.store !== undefined && method === 'HEAD'
+        if (isProbe) response.setHeader('content-length', 0)
+        else cluster.requests.push(seen)
         response.setHeader('quorate-node', name)
         response.setHeader('quorate-term', cluster.term)
         response.setHeader('quorate-revision', 42)
         if (cluster.leader !== undefined) response.setHeader('quorate-leader', cluster.leader)
-        const step = node.step ?? cluster.next()
-        step(seen, response, request.socket)
+        if (isProbe) response.end()
+        else (node.step ?? cluster.next())(seen, response, request.socket)
       })
     })
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
