@@ -118,6 +118,8 @@ END
   [[ $(secret_of secure-quorate) == "$before" ]] || fail "the secrets changed"
   ! release upgrade secure --values "$work/secure.yaml" --set replicas=5,initialMembers=5 || fail "initialMembers changed"
   grep -q 'initialMembers cannot change' "$work/helm" || fail "the upgrade failed for another reason"
+  ! release upgrade secure --values "$work/secure.yaml" --set "peerSecret.value=$(openssl rand -hex 32)" ||
+    fail "the peer secret changed"
   helm --namespace "$namespace" uninstall secure
   await "the pods are gone" no_pods secure-quorate
 }

@@ -75,6 +75,7 @@ it.for([
   ['replica=5', 'replica'],
   ['settings.initial-cluster=a', 'managed by the chart'],
   ['backup.bucket=s3://b,backup.existingClaim=c', 'only one of'],
+  ['accounts.existingSecret=mine', 'needs accounts.enabled'],
   ['tls.clientCertificates=true', 'needs tls.existingSecret'],
   ['accounts.enabled=true,prometheus.podMonitor=true', 'needs prometheus.tokenSecret'],
 ])('rejects %s', ([values, reason], context) => {

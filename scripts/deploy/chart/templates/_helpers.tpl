@@ -70,6 +70,12 @@ tolerations: {{- toYaml . | nindent 2 }}
 {{- if gt (len $name) 45 -}}
   {{- fail (printf "The name %s is too long for the resources derived from it. Use at most 45 characters." $name) -}}
 {{- end -}}
+{{- if not (regexMatch "^[a-z][-a-z0-9]*$" $name) -}}
+  {{- fail (printf "%s is not a valid name for a Service. Start the release name with a letter, and use no dots." $name) -}}
+{{- end -}}
+{{- if and .Values.accounts.existingSecret (not .Values.accounts.enabled) -}}
+  {{- fail "accounts.existingSecret needs accounts.enabled." -}}
+{{- end -}}
 {{- if lt $replicas $initial -}}
   {{- fail "replicas must be at least initialMembers. For a single development node, set both to 1." -}}
 {{- end -}}
@@ -86,7 +92,7 @@ tolerations: {{- toYaml . | nindent 2 }}
   {{- fail "With accounts, prometheus.podMonitor needs prometheus.tokenSecret." -}}
 {{- end -}}
 {{- range list "name" "data-dir" "listen" "peer-listen" "initial-cluster" "join" "advertise" "peer-advertise" "when-lost" "shutdown-delay" "peer-secret" "peer-secret-file" "admin-token-file" "tls" "tls-cert" "tls-key" "tls-client-ca" "backup-to" "backup-key-file" -}}
-  {{- if hasKey $.Values.settings . -}}
+  {{- if hasKey ($.Values.settings | default dict) . -}}
     {{- fail (printf "settings.%s is managed by the chart. Remove it." .) -}}
   {{- end -}}
 {{- end -}}
@@ -94,6 +100,10 @@ tolerations: {{- toYaml . | nindent 2 }}
 {{- $running := int (dig "spec" "replicas" 0 $live) -}}
 {{- if and .Release.IsInstall (gt $running $replicas) -}}
   {{- fail (printf "The StatefulSet %s has %d replicas. To take it over, set replicas to that number." $name $running) -}}
+{{- end -}}
+{{- $surplus := printf "data-%s-%d" $name $replicas -}}
+{{- if and .Release.IsInstall (lookup "v1" "PersistentVolumeClaim" .Release.Namespace $surplus) -}}
+  {{- fail (printf "The volume %s shows that this cluster had more replicas. Set replicas to their number, or delete the volume if its member was removed." $surplus) -}}
 {{- end -}}
 {{- range dig "spec" "template" "spec" "containers" list $live -}}
   {{- range .env -}}
