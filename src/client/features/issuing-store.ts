@@ -1,4 +1,4 @@
-// Rejects a lock, a leadership or a lease that is used in another store than the one that issued it. A store cannot
+// Rejects a lock, a leadership or a lease that is used in a store other than the one that issued it. A store cannot
 // detect a foreign fence itself, because the tokens of every store start at 1.
 import type { ClientCore } from '../core.ts'
 import { readRequest } from '../network/requests.ts'
@@ -28,7 +28,7 @@ export function checkIssuers(
   // A restored store keeps its leases, so only the name counts for them. Their IDs are unique anyway.
   const ofLeases = (leases ?? [lease]).flatMap((one) => issuerOf(one) ?? []).map(({ name }) => ({ name }))
   const ofFence = issuerOf(fence)
-  // A lock that is no longer renewed has not kept the client's knowledge current.
+  // Without keep-alives, the client may not have noticed that its store was replaced.
   const isEnded = (fence as { readonly signal?: AbortSignal } | undefined)?.signal?.aborted === true
   const isUnknown = isEnded || (store.identity === undefined && endpoints.responses === 0)
   const isSuspect = (issuer: StoreIdentity | undefined): boolean =>

@@ -84,7 +84,7 @@ class LockProtocol implements QueueProtocol<number> {
   readonly #command: Omit<LockCommand, 'lease' | 'ttlMs' | 'waitMs'>
   readonly #untilMs: number
   readonly #joins = { count: 0 }
-  /** Numbers all attempts of one join alike, so that the store ignores a duplicate that arrives late. */
+  /** All attempts of one join share this sequence number, so that the store ignores a late duplicate. */
   #ticket: SequenceTicket | undefined
 
   constructor(core: ClientCore, queue: LockIdentity, options: QueueOptions, untilMs: number) {
@@ -105,7 +105,7 @@ class LockProtocol implements QueueProtocol<number> {
     const mayHaveExisted = entry.mayExist
     if (!mayHaveExisted) entry.renewedAtMs = this.#core.context.clock.now()
     let result = await this.#send(supervisor, entry)
-    // Locks must work even if the session cannot.
+    // If the session has expired or is full, join without it.
     if (isRejection(result, 'session-gone') || isRejection(result, 'too-many-sequences')) {
       entry.mayExist = mayHaveExisted
       result = await this.#send(supervisor, entry)

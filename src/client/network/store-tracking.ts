@@ -18,7 +18,7 @@ export function storeIdentityOf(response: ResponseHeaders): StoreIdentity | unde
 export class CursorStore {
   #identity: StoreIdentity | undefined
 
-  /** Returns true if the response comes from another store than the earlier ones. */
+  /** Returns true if the response comes from a different store than the earlier ones. */
   advance(response: ResponseHeaders): boolean {
     const seen = storeIdentityOf(response)
     const isOther = isOtherStore(seen, this.#identity)

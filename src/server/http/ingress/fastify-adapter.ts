@@ -159,7 +159,7 @@ class NodeReply implements HttpReply {
   }
 
   allowIdle(idleMs: number): void {
-    // The socket of an injected request is a stub.
+    // A request from Fastify's `inject` has no network socket.
     if (!(this.#socket instanceof Socket)) return
     this.#socket.setTimeout(idleMs)
     Pipeline.of(this.#socket).onLongPoll(this.#response)
