@@ -40,7 +40,7 @@ export class KeyCounts {
   }
 
   /** Updates the counts for a committed change. This runs on the hot path of every write. */
-  note({ key, version }: KeyRecord): void {
+  note({ key, version }: Pick<KeyRecord, 'key' | 'version'>): void {
     if (version > 1) return
     const by = version === 1 ? 1 : -1
     this.#version++

@@ -163,7 +163,7 @@ function outcomeOf<T>(call: () => T): T | Error {
   }
 }
 
-const pointerBytes = (stored: Buffer): KeyBytes => ({
+export const pointerBytes = (stored: Buffer): KeyBytes => ({
   bytes: stored,
   pointerAt: payloadAt(0),
   pointerEnd: payloadEnd(stored.length),
