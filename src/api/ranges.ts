@@ -30,3 +30,6 @@ export const isEmptyRange = (range: KeyRange): boolean => range.to !== undefined
 export function singleKeyOf(range: KeyRange): KeyString | undefined {
   return range.from !== '' && range.to === `${range.from}\0` ? range.from : undefined
 }
+
+export const rangesOverlap = (a: KeyRange, b: KeyRange): boolean =>
+  (a.to === undefined || b.from < a.to) && (b.to === undefined || a.from < b.to)

@@ -50,6 +50,20 @@ describe('a write in a session', () => {
     expect(cluster.executed, seed).toHaveLength(200)
   })
 
+  test('is not overtaken by a later write to its key, but by one to another key', async () => {
+    await using client = cluster.client()
+    await client.put('first', 'opens the session')
+    script('lost request')
+    // The two values do not fit into one request.
+    const [large, later, other] = await Promise.all([
+      client.put('k', Buffer.alloc(600_000)),
+      client.put('k', Buffer.alloc(600_001)),
+      client.put('other', Buffer.alloc(600_000)),
+    ])
+    expect(later.revision).toBeGreaterThan(large.revision)
+    expect(other.revision).toBeLessThan(later.revision)
+  })
+
   test('that was rejected is rejected again on every retry', async () => {
     await using client = cluster.client()
     await client.put('k', 'v')

@@ -21,7 +21,7 @@ const NUMBER_BYTES_MAX = 1 + 8 + 2 * 8
 export class PendingWrite extends PendingCall<WriteOutcome> {
   readonly bytes: number
   protected readonly kind = 'repeatable'
-  readonly #command: ClientCommand
+  readonly command: ClientCommand
   #batcher: Batcher<PendingWrite> | undefined
   #session: ClientSession | undefined
   #sequence = 0
@@ -32,13 +32,13 @@ export class PendingWrite extends PendingCall<WriteOutcome> {
 
   constructor(command: ClientCommand, options: PendingOptions & { readonly bytes: number }, context: CallContext) {
     super(options, context)
-    this.#command = command
+    this.command = command
     this.bytes = options.bytes + NUMBER_BYTES_MAX
     this.listen(context)
   }
 
   get isCoordination(): boolean {
-    return isCoordination(this.#command)
+    return isCoordination(this.command)
   }
 
   /** Registers the batcher to notify when the write settles. */
@@ -57,7 +57,7 @@ export class PendingWrite extends PendingCall<WriteOutcome> {
     this.attempted()
     this.#isInFlight = true
     const dedup = { kind: 'session', session, sequence: this.#sequence, acknowledgedBelow } as const
-    const command = this.#command
+    const { command } = this
     if (command.op !== 'put' || hasOptionalFields(command)) return { dedup, ...command } as ClientCommand
     // Fast path for a plain put: copying it with a spread takes as long as encoding it.
     const { key, value, contentType, condition, wantsPrevious } = command

@@ -1,12 +1,15 @@
 // Sends writes in the client's session, where they are numbered, retried until a response arrives, and applied exactly
 // once. Writes made in one turn of the event loop share a request.
 //
+// Concurrent requests can overtake each other, so a write is held back while another request has a write to its key.
+//
 // If the session has expired in the store, its unacknowledged writes fail as `unknown`. They are never resent in a new
 // session, because that could apply them twice.
 import { encodeBatchRequest } from '../../api/codec/batch-codec.ts'
 import type { ClientCommand, DedupId } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
+import { AccessedKeys } from '../../api/operations/accessed-keys.ts'
 import { ResponseError } from '../network/responses.ts'
 import type { AttemptFailure } from '../network/responses.ts'
 import { batchRequest, checkCommand, parseCommandOutcomes, failureOfItem, worseOf } from './batch-request.ts'
@@ -42,6 +45,11 @@ export class SessionWriter implements Batcher<PendingWrite> {
   readonly #sender: BatchSender
   /** Writes that have not been sent, in order. */
   #queue: PendingWrite[] = []
+  readonly #inFlight = new Set<readonly PendingWrite[]>()
+  /** Writes that return to the queue when a batch ends, in order. */
+  #held: PendingWrite[] = []
+  /** The keys of the batches in flight and of the held writes. Computed on demand. */
+  #busy: AccessedKeys | undefined
   /** True if the queue contains settled writes. */
   #hasSettled = false
   readonly #all: Deadlines<PendingWrite>
@@ -135,7 +143,9 @@ export class SessionWriter implements Batcher<PendingWrite> {
       return
     }
     while (this.#queue.length > 0 && session.hasCapacity && this.#limiter.enter()) {
-      void this.#sendBatch(session, this.#takeBatch(session))
+      const batch = this.#takeBatch(session)
+      if (batch.length === 0) this.#limiter.leave()
+      else void this.#sendBatch(session, batch)
     }
   }
 
@@ -161,22 +171,44 @@ export class SessionWriter implements Batcher<PendingWrite> {
   }
 
   #takeBatch(session: ClientSession): PendingWrite[] {
+    const busy = this.#inFlight.size === 0 ? undefined : (this.#busy ??= this.#busyKeys())
+    const batch: PendingWrite[] = []
     let bytes = 0
-    let count = 0
+    let taken = 0
     for (const pending of this.#queue) {
-      bytes += pending.bytes
-      const isFull = bytes > BATCH_BYTES_MAX || count === WIRE_LIMITS.batchCommandsMax
-      if (count > 0 && (isFull || !session.hasCapacity)) break
-      pending.number(session)
-      count++
+      if (busy?.overlaps(pending.command) === true) {
+        busy.add(pending.command)
+        this.#held.push(pending)
+      } else {
+        bytes += pending.bytes
+        const isFull = bytes > BATCH_BYTES_MAX || batch.length === WIRE_LIMITS.batchCommandsMax
+        if (batch.length > 0 && (isFull || !session.hasCapacity)) break
+        pending.number(session)
+        batch.push(pending)
+      }
+      taken++
     }
-    return this.#queue.splice(0, count)
+    this.#queue.splice(0, taken)
+    return batch
+  }
+
+  #busyKeys(): AccessedKeys {
+    const busy = new AccessedKeys()
+    for (const writes of [...this.#inFlight, this.#held])
+      for (const { command, isSettled } of writes) if (!isSettled) busy.add(command)
+    return busy
   }
 
   async #sendBatch(session: ClientSession, batch: readonly PendingWrite[]): Promise<void> {
+    this.#inFlight.add(batch)
+    this.#busy = undefined
     try {
       await this.#sender.send(batch, (part) => this.#request(session, part))
     } finally {
+      this.#inFlight.delete(batch)
+      this.#busy = undefined
+      if (this.#held.length > 0) this.#queue = this.#held.filter(isWaiting).concat(this.#queue)
+      this.#held = []
       this.#limiter.leave()
     }
   }
