@@ -44,6 +44,9 @@ export const BACKUP_LAYOUT_VERSION = 7
 /** Enables lock waiters whose TTL does not restart when they acquire the lock. */
 export const RENEWED_WAITER_VERSION = 7
 
+/** Every member responds to the retry of a purged write itself, so a leader need not propose it. */
+export const PURGED_RETRY_VERSION = 7
+
 /** The features of each version, as shown by `quorate upgrade status`. */
 export const CLUSTER_VERSION_FEATURES: Readonly<Record<number, string>> = {
   2: 'the append operation',

@@ -1,7 +1,7 @@
 // Types of the state machine: revisions, pointers, records, and its interfaces to the node and the state store. Keys
 // are `KeyString`s, which have one code unit per byte and therefore sort like bytes.
 import type { Account, AuthMode, Role, TokenRecord } from '../api/auth.ts'
-import type { ExpireCommand, KeyRange, LeaseId, LockKind, SessionId } from '../api/commands.ts'
+import type { Command, ExpireCommand, KeyRange, LeaseId, LockKind, SessionId } from '../api/commands.ts'
 import type { CommandResult } from '../api/command-results.ts'
 import type { ChangeMetadata } from '../api/change-metadata.ts'
 import type { PermissionSet } from '../api/permission-set.ts'
@@ -179,6 +179,16 @@ export interface StateRow {
   notedAt: number
 }
 
+/**
+ * A row as the tables load it. If `stored` is given, it describes the row on disk, and `value` is only the part that
+ * stays in memory (tables/stored-results.ts).
+ */
+export type LoadedRow = readonly [
+  key: RowKey,
+  value: Uint8Array,
+  stored?: { readonly share: Hash64; readonly sizeBytes: number },
+]
+
 /** A range to prefetch: the pointers of its existing keys and, with `wantsRecords`, their records. */
 export interface RangeRead {
   readonly range: KeyRange
@@ -199,6 +209,12 @@ export interface KvState {
    * `wantsRecords` their records, are available too. Throws if this exact `read` object was not prefetched.
    */
   keysOf(read: RangeRead): readonly KeyString[]
+  /** The row as it was before this entry. Undefined unless the latest prefetch of rows included it. */
+  row(key: RowKey): Uint8Array | undefined
+  /** Whether the entry has written so much that it must request a flush. */
+  readonly isFull: boolean
+  /** Allows the store to drop all prefetched keys and ranges. */
+  release(): void
   put(change: KeyChange): void
   /**
    * Writes a row, or removes it if `value` is undefined. `isNew` means that the row was not stored before. If such a
@@ -213,10 +229,15 @@ export interface ReadSet {
   readonly pointers: readonly KeyString[]
   readonly records: readonly KeyString[]
   readonly ranges: readonly RangeRead[]
+  /** Rows that existed before this entry. */
+  readonly rows?: readonly RowKey[]
 }
 
-/** What an execution needs before it can continue: a prefetch, or a pause that lets the node do other work. */
-export type StepRequest = ReadSet | 'pause'
+/**
+ * What an execution needs before it can continue: a prefetch, a pause that lets the node do other work, or a flush of
+ * its writes. After a flush, the records of the written keys must be prefetched again.
+ */
+export type StepRequest = ReadSet | 'pause' | 'flush'
 
 /** Term and index of an entry. */
 export interface AppliedId {
@@ -236,6 +257,8 @@ export interface EntryEffects {
   readonly results: readonly (readonly CommandResult[])[]
   /** All changes, in order. */
   readonly changes: readonly KeyChange[]
+  /** If this is not 0, the entry wrote too much to hold, and some of `changes` have an empty value instead. */
+  readonly omittedValueBytes: number
   /** Lists each lock at most once. */
   readonly lockChanges: readonly LockChange[]
   readonly meta: KvMeta
@@ -325,4 +348,11 @@ export interface CoordinationState {
    * one command. Returns undefined if nothing has expired.
    */
   due(clusterTimeMs: number): ExpireCommand | undefined
+  /** If the tables take more than `bytesMax` of memory and the command would enlarge them, names what fills them. */
+  excessOf(command: Command, bytesMax: number): string | undefined
+  /**
+   * The stored result of a retry that must not enter the log again, because it may contain a purged value. This may be
+   * called in the middle of an entry.
+   */
+  resultOfPurgedRetry(command: Command, clusterTimeMs: number): CommandResult | undefined
 }

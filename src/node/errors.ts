@@ -38,6 +38,12 @@ export const shuttingDown = (outcome: Outcome = 'not-applied'): QuorateError =>
 export const overloaded = (what: string): QuorateError =>
   new QuorateError('OVERLOADED', `This node has too many ${what}; retry later or on another node.`)
 
+export const tablesFull = (what: string): QuorateError =>
+  new QuorateError(
+    'OVERLOADED',
+    `The store has too many ${what} for the memory of its nodes. Retry later, or give the nodes more memory.`,
+  )
+
 export const stateUnreadable = (cause?: unknown): QuorateError =>
   new QuorateError('INTERNAL', 'Failed to read the state; this node is stopping. Retry on another node.', {
     outcome: 'not-applied',

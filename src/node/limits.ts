@@ -8,14 +8,11 @@ export const LIMITS = {
   /** Size of the commands in one entry. A larger command gets an entry of its own. */
   batchBytesMax: 1 * MiB,
   /**
-   * The number of values that the commands of one entry may read. They all stay in memory until the entry is applied.
+   * The number of values that the commands of one entry may read. Results can hold them until the entry is applied.
    * Range scans and lease removals count as several reads (see `applyCostOf`).
    */
   batchValueReadsMax: 64,
-  /**
-   * The number of `append` commands that a node may have proposed but not yet applied. Further appends wait. Each one
-   * rewrites a whole value, so a long backlog in the log would delay every read and write behind it.
-   */
+  /** The number of appends that a node may have proposed but not yet applied (writes/append-limiter.ts). */
   activeAppendsMax: 128,
   /** Size of one encoded command. With its overhead, it must fit into `peerFrameBytesMax`. */
   commandBytesMax: 3 * MiB,

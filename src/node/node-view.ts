@@ -2,6 +2,7 @@
 // needs as its own port, and this class implements all of those ports.
 import { HISTORY_VERSION } from '../api/cluster-version.ts'
 import type { ClientCommand } from '../api/commands.ts'
+import type { CommandResult } from '../api/command-results.ts'
 import type { QuorateError } from '../api/errors.ts'
 import type { AuthState, CoordinationState } from '../kv/index.ts'
 import type { KeyString } from '../lib/bytes.ts'
@@ -131,6 +132,12 @@ export class NodeView {
     const { raft, lostConnectionAtMs } = this.#driver
     const isConfirmed = raft.isLeader && !raft.isTransferring && ageMs < this.#electionTimeoutMs
     return isConfirmed && freshAtMs > lostConnectionAtMs ? 0 : ageMs
+  }
+
+  resultOfPurgedRetry(command: ClientCommand): CommandResult | undefined {
+    if (this.store.purges.lastIndex === 0) return undefined
+    const result = this.coordination.resultOfPurgedRetry(command, this.clusterClock.estimate(this.#ports.clock.now()))
+    return result && { kind: 'replayed', revision: Math.max(this.revision, result.revision), result }
   }
 
   find(key: KeyString, done: (outcome: LatestRecord | Error) => void): void {

@@ -28,7 +28,7 @@ import { Roster } from './members/roster.ts'
 import type { MemberInfo, Timer } from './ports.ts'
 import type { Recovery } from './driver/recovery.ts'
 import { recover } from './driver/recovery.ts'
-import { statesDiffer } from './errors.ts'
+import { statesDiffer, tablesFull } from './errors.ts'
 import { NodeServices } from './services.ts'
 import { remainingOf } from './time/coordination-view.ts'
 import type { WriteAuthor } from './writes/pending-write.ts'
@@ -112,6 +112,7 @@ export class QuorateNode implements facade.NodeFacade {
       roster: this.#roster,
       proposer: this.#services.proposer,
       writes: this.#services.writes,
+      isPurgedRetry: (command) => this.#services.isPurgedRetry(command),
       rejection: (command) => this.#rejection(command),
     })
     this.#accessControl = new AccessControl(this, this.#services, () => this.#cluster.spread())
@@ -452,8 +453,14 @@ export class QuorateNode implements facade.NodeFacade {
 
   /** Returns an error if this node must not propose the command now. */
   #rejection(command: ClientCommand): QuorateError | undefined {
-    const rejection = this.#cluster.upgrade.rejection(command) ?? this.#spaceRejection(command)
+    const rejection =
+      this.#cluster.upgrade.rejection(command) ?? this.#spaceRejection(command) ?? this.#memoryRejection(command)
     return rejection ?? (this.#cluster.integrity.isStateDisputed ? statesDiffer() : undefined)
+  }
+
+  #memoryRejection(command: ClientCommand): QuorateError | undefined {
+    const excess = this.#driver.applier.coordination.excessOf(command, this.#options.tableMemoryBytes ?? Infinity)
+    return excess === undefined ? undefined : tablesFull(excess)
   }
 
   #spaceRejection(command: ClientCommand): QuorateError | undefined {

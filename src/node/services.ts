@@ -1,6 +1,7 @@
 // Connects a node's services to each other and to the driver. The services are writes, reads, listings, watches, locks,
 // and the leader's own proposals (expiry and compaction).
-import { HISTORY_VERSION } from '../api/cluster-version.ts'
+import { HISTORY_VERSION, PURGED_RETRY_VERSION } from '../api/cluster-version.ts'
+import type { ClientCommand } from '../api/commands.ts'
 import { timesOf } from '../api/codec/command-codec.ts'
 import type { CoordinationView, Freshness, NodeReadOptions } from './facade.ts'
 import { shuttingDown } from './errors.ts'
@@ -120,6 +121,11 @@ export class NodeServices implements DriverListener {
     )
   }
 
+  /** Whether a forwarded command is a retry that may contain a purged value, and that its sender can respond to. */
+  isPurgedRetry(command: ClientCommand): boolean {
+    return this.#view.clusterVersion >= PURGED_RETRY_VERSION && this.#view.resultOfPurgedRetry(command) !== undefined
+  }
+
   /** Reads leases and locks once the read is confirmed. `callback` must be synchronous. */
   inspect<T>(options: NodeReadOptions, callback: (facts: CoordinationView) => T, done: Inspected<T>): void {
     this.reads.confirm(options, (outcome) => {
@@ -136,7 +142,7 @@ export class NodeServices implements DriverListener {
   onApplied(applied: AppliedEntry): void {
     const { batch, changes, lockChanges, meta } = applied
     this.#view.clusterClock.atLeast(meta.clusterTimeMs)
-    this.#history.observe(meta, changes)
+    this.#history.observe(meta, changes, applied.omittedValueBytes)
     if (meta.compactRevision !== this.#compactRevision) {
       this.#compactRevision = meta.compactRevision
       this.#view.store.removeHistory(meta.compactRevision)

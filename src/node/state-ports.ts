@@ -8,10 +8,10 @@ import type {
   KeyRecord,
   KvMeta,
   KvState,
+  LoadedRow,
   ReadSet,
   Revision,
   RevisionId,
-  RowKey,
 } from '../kv/types.ts'
 import type { ClusterConfiguration, MemberInfo } from './configuration.ts'
 import type { EntryId, LogIndex, SnapshotMeta } from '../raft/index.ts'
@@ -31,17 +31,22 @@ export interface StateStore extends KvState {
   /** The purges as of the last committed entry. Check every historical record against them after reading it. */
   readonly purges: Purges
   /**
-   * Returns the rows of leases, sessions and locks as they were when the store was opened. Call it once; the caller
-   * takes ownership.
+   * Returns the rows of leases, sessions and locks as they were when the store was opened. Call it once, and iterate
+   * once.
    */
-  takeRows(): ReadonlyMap<RowKey, Uint8Array>
+  takeRows(): Iterable<LoadedRow>
   /**
    * Loads the records that the next commands of an entry will read. Returns undefined if they are all in memory. They
-   * stay in memory, along with those of the entry's earlier commands, until `commitEntry`. If a disk read is necessary,
+   * stay in memory, along with those of the entry's earlier commands, until they are released. If a disk read is necessary,
    * the keys returned by `ahead` are also loaded into the cache for later entries.
    */
   prefetch(wanted: ReadSet, ahead?: () => readonly KeyString[]): Promise<void> | undefined
   put(change: KeyChange): void
+  /**
+   * Moves the writes of the current entry from memory to disk. They have no effect before `commitEntry`, even after a
+   * crash. An entry that flushes must flush all of its key changes.
+   */
+  flush(): Promise<void>
   /** Commits all changes since the previous call as one entry. `configuration` is set for a configuration entry. */
   commitEntry(meta: KvMeta, configuration?: ClusterConfiguration): void
   /**
@@ -65,7 +70,7 @@ export interface StateStore extends KvState {
    * Reads the changes from revision `from` up to the last committed entry, as whole revisions in order. Returns
    * undefined if `from` is below the compact revision. Recent changes are served from memory.
    */
-  changesFrom(from: Revision, bounds: { recordsMax: number; bytesMax: number }): Promise<HistoryPage | undefined>
+  changesFrom(from: Revision, bounds: HistoryBounds): Promise<HistoryPage | undefined>
   /**
    * The first remaining record at or above a revision, even below the compact revision. Used to map times to revisions.
    */
@@ -104,6 +109,13 @@ export interface StateStore extends KvState {
 export interface DigestCheckpoint {
   readonly index: LogIndex
   readonly digest: Digest
+}
+
+export interface HistoryBounds {
+  readonly recordsMax: number
+  readonly bytesMax: number
+  /** A larger first revision is incomplete. Only for estimates. */
+  readonly revisionBytesMax?: number
 }
 
 export interface HistoryPage {

@@ -39,6 +39,7 @@ import { openRaftLog } from '../storage/wal/index.ts'
 import { Certificates } from './tls/certificates.ts'
 import { NoPeers } from '../transport/no-peers.ts'
 import { TcpTransport } from '../transport/tcp-transport.ts'
+import { tableMemoryBytes } from './table-memory.ts'
 import { VERSION } from '../version.ts'
 
 export type { ListeningAddress, RunningNode } from './running-node.ts'
@@ -357,6 +358,7 @@ function nodeOptions(config: NodeConfig, identity: Identity, initialVersion: num
     scrubIntervalMs: config.scrubIntervalMs,
     historyRetention: { ageMs: config.historyAgeMs, revisions: config.historyRevisions, bytes: config.historyBytes },
     spaceReserveBytes: config.spaceReserveBytes,
+    tableMemoryBytes: tableMemoryBytes(),
     places: [...config.join, ...config.initialCluster.map(({ peer }) => peer)].filter(
       (address) => address !== config.peerAdvertise,
     ),

@@ -1,6 +1,7 @@
 // A KvState built on Maps that enforces its contract strictly: only prefetched data can be read. Tests control when it
 // removes compacted history.
 import { isInRange } from '../../src/api/ranges.ts'
+import { present } from '../../src/lib/assert.ts'
 import type { KeyString } from '../../src/lib/bytes.ts'
 import type {
   KeyChange,
@@ -22,9 +23,16 @@ export class MapState implements KvState {
   readonly #fetchedPointers = new Set<KeyString>()
   readonly #fetchedRecords = new Set<KeyString>()
   readonly #fetchedRanges = new Map<RangeRead, KeyString[]>()
+  #fetchedRows = new Map<RowKey, Uint8Array>()
+  /** The value before this entry of each row that it has written. */
+  readonly #rowsBefore = new Map<RowKey, Uint8Array | undefined>()
+  /** The keys written since the last flush. */
+  readonly #unflushed = new Set<KeyString>()
+  /** The state asks for a flush after this many written keys. */
+  unflushedMax = Infinity
   #removedBelow: Revision = 0
 
-  /** Makes these reads available until the end of the entry. */
+  /** Makes these reads available until they are released. */
   fetch(wanted: ReadSet): void {
     for (const read of wanted.ranges) {
       const keys = this.#keysOf(read)
@@ -36,9 +44,32 @@ export class MapState implements KvState {
     }
     for (const key of wanted.pointers) this.#fetchedPointers.add(key)
     for (const key of wanted.records) this.#fetchedRecords.add(key)
+    if (wanted.rows === undefined) return
+    const before = (key: RowKey) => (this.#rowsBefore.has(key) ? this.#rowsBefore : this.#rows).get(key)
+    this.#fetchedRows = new Map(wanted.rows.map((key) => [key, present(before(key), 'a row of an earlier entry')]))
+  }
+
+  row(key: RowKey): Uint8Array | undefined {
+    return this.#fetchedRows.get(key)
+  }
+
+  get isFull(): boolean {
+    return this.#unflushed.size > this.unflushedMax
+  }
+
+  flush(): void {
+    for (const key of this.#unflushed) this.#fetchedRecords.delete(key)
+    this.#unflushed.clear()
   }
 
   endEntry(): void {
+    this.release()
+    this.#unflushed.clear()
+    this.#fetchedRows.clear()
+    this.#rowsBefore.clear()
+  }
+
+  release(): void {
     this.#fetchedPointers.clear()
     this.#fetchedRecords.clear()
     this.#fetchedRanges.clear()
@@ -63,10 +94,12 @@ export class MapState implements KvState {
 
   put({ pointer, record }: KeyChange): void {
     this.#pointers.set(record.key, pointer)
+    this.#unflushed.add(record.key)
     this.#records.set(at(record.at), record)
   }
 
   putRow({ key }: StateRow, value: Uint8Array | undefined): void {
+    if (!this.#rowsBefore.has(key)) this.#rowsBefore.set(key, this.#rows.get(key))
     if (value === undefined) {
       if (!this.#rows.delete(key)) throw new Error(`the row ${JSON.stringify(key)} is not there to be removed`)
     } else this.#rows.set(key, Buffer.from(value))

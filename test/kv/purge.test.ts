@@ -105,6 +105,6 @@ it('pauses while it searches many stored results', () => {
   let pauses = 0
   replica.onPause = () => pauses++
   replica.do(purge('a'))
-  expect(pauses).toBe(2)
+  expect(pauses).toBe(3)
   expect(rowsWith(SECRET)).toEqual([])
 })

@@ -52,6 +52,7 @@ export class Replica {
     const run = this.machine.begin(batch, { term: 1, index: this.meta.index + 1 }, this.state)
     for (let wanted = run.next(); wanted !== undefined; wanted = run.next()) {
       if (wanted === 'pause') this.onPause()
+      else if (wanted === 'flush') this.state.flush()
       else {
         this.reads.push(wanted)
         this.state.fetch(wanted)

@@ -18,6 +18,7 @@ class WaitingStore {
   full: Deferred<void> | undefined
   clock: VirtualClock | undefined
   readonly pointer = (): KeyPointer | undefined => undefined
+  readonly release = (): void => {}
   readonly put = (): void => {}
   readonly latestRecord = (): undefined => undefined
   /** The look-ahead keys of each `prefetch` call. */
@@ -62,6 +63,7 @@ class Bench {
 
   constructor() {
     this.applier = new Applier(this.clock, this.store as unknown as StateStore, {
+      isAwaited: () => true,
       onApplied: ({ id }) => this.applied.push(id.index),
       onProgress: () => {},
       fail: (error) => this.failures.push(error),

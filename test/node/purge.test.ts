@@ -45,6 +45,53 @@ function hasOnDisk(name, text) {
   return [...values, ...log.entries.map(({ data }) => data)].some((bytes) => Buffer.from(bytes).includes(text))
 }
 
+describe('a retry does not write a purged value to the log again', () => {
+  const dedup = { kind: 'key', key: 'once', fingerprint: '0'.repeat(16) }
+  const write = {
+    op: 'put',
+    key: KEY,
+    value: Buffer.from('second secret'),
+    contentType: '',
+    condition: NO_CONDITION,
+    dedup,
+  }
+
+  it.each([
+    ['with a purged response', true, { kind: 'refused', reason: 'result-purged' }],
+    ['with an intact response', false, { kind: 'put' }],
+  ])('%s', async (_what, wantsPrevious, result) => {
+    await cluster.mustPut('n1', KEY, 'first secret')
+    await cluster.must('n1', { ...write, wantsPrevious })
+    await cluster.mustPut('n1', KEY, 'safe')
+    await purge()
+    expect((await status()).complete).toBe(true)
+    for (const name of NAMES)
+      expect(await cluster.answer(cluster.write(name, { ...write, wantsPrevious }))).toMatchObject({
+        kind: 'replayed',
+        result,
+      })
+    await cluster.advance(1_000)
+    expect(NAMES.filter((name) => hasOnDisk(name, 'secret'))).toEqual([])
+  })
+
+  it('through a member that has not applied the purge yet', async () => {
+    const retry = { ...write, wantsPrevious: false }
+    const [behind] = cluster.followers
+    await cluster.must(behind, retry)
+    await cluster.mustPut(behind, KEY, 'safe')
+    cluster.disk(behind).appends.shut()
+    cluster.isolate(behind)
+    await purge()
+    await cluster.until(() => !hasOnDisk(cluster.leader, 'secret'))
+    cluster.rejoin(behind)
+    const outcome = cluster.write(behind, retry, 30_000)
+    await cluster.advance(500)
+    cluster.disk(behind).appends.open()
+    expect(await cluster.answer(outcome)).toMatchObject({ kind: 'replayed' })
+    expect(hasOnDisk(cluster.leader, 'secret')).toBe(false)
+  })
+})
+
 // Readers must get the same results before and after the values are removed from the files.
 describe.each([
   ['before', 0],

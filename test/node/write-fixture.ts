@@ -57,6 +57,10 @@ export class WriteFixture implements WritePort {
     return this.refused
   }
 
+  resultOfPurgedRetry(): undefined {
+    return undefined
+  }
+
   put(key: string, options: { timeoutMs?: number; valueBytes?: number } = {}): Outcome {
     const outcome: Outcome = { heard: [] }
     const value = new Uint8Array(options.valueBytes ?? 1)

@@ -34,6 +34,16 @@ export async function leftInOldGeneration(call: () => Promise<unknown>, calls: n
   return (after - before) / calls
 }
 
+/** The reachable bytes of the heap and of buffers. */
+export function heldBytes(): number {
+  const collect = collector()
+  // Buffers are freed in the background. The second collection waits for that.
+  collect()
+  collect({ type: 'minor' })
+  const { heapUsed, arrayBuffers } = process.memoryUsage()
+  return heapUsed + arrayBuffers
+}
+
 const CALLS_A_COLLECTION = 50
 
 function collector(): (options?: { type: 'minor' }) => void {

@@ -42,7 +42,8 @@ async function apply(commands: readonly Command[], clusterTimeMs: number): Promi
     store,
   )
   for (let wanted = run.next(); wanted !== undefined; wanted = run.next()) {
-    if (wanted !== 'pause') await store.prefetch(wanted)
+    if (wanted === 'flush') await store.flush()
+    else if (wanted !== 'pause') await store.prefetch(wanted)
     run.execute()
   }
   store.commitEntry(run.finish().meta)

@@ -63,6 +63,13 @@ export function largestValueOf(command: Command | TxnOperation): number {
   return Math.max(0, ...operands, ...command.success.map(largestValueOf), ...command.failure.map(largestValueOf))
 }
 
+/** The number of appends that a command may execute. */
+export function appendsIn(command: Command | TxnOperation): number {
+  if (command.op !== 'txn') return command.op === 'append' ? 1 : 0
+  const count = (branch: readonly TxnOperation[]): number => branch.reduce((sum, inner) => sum + appendsIn(inner), 0)
+  return Math.max(count(command.success), count(command.failure))
+}
+
 /** Apply limits the bytes that one transaction reads to roughly this many maximum-size values. */
 const TXN_VALUES_MAX = 4
 
@@ -110,7 +117,8 @@ export const valuesReadBy = (command: Command | TxnOperation): number =>
  */
 export function applyCostOf(command: Command): number {
   const { values, scans } = tallyOf(command)
-  return Math.min(values, TXN_VALUES_MAX) + (scans > 0 ? SCAN : 0) + operationOf(command).work
+  const work = command.op === 'txn' ? appendsIn(command) * OPERATIONS.append.work : operationOf(command).work
+  return Math.min(values, TXN_VALUES_MAX) + (scans > 0 ? SCAN : 0) + work
 }
 
 export function growthOf(command: Command | TxnOperation): Growth {

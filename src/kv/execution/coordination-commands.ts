@@ -104,8 +104,7 @@ export class CoordinationCommands {
       kind,
     )
     const token = ++this.#lastToken
-    // Copy the value. It is a view of the log entry and would keep the whole entry in memory.
-    locks.join({ token, kind, name, lease, owner, value: Buffer.from(value) })
+    locks.join({ token, kind, name, lease, owner, value })
     return { kind: 'lock', revision: this.#revision, token, lease: id, isHeld: length === 0 }
   }
 
@@ -130,7 +129,7 @@ export class CoordinationCommands {
     if (place === undefined) return this.#commands.rejected('token-not-found')
     if (!this.#authorizer.mayUse(place.lease)) return this.#commands.rejected('foreign-lease')
     if (locks.holder('election', name) !== place) return this.#commands.rejected('fenced')
-    locks.proclaim(place, Buffer.from(value))
+    locks.proclaim(place, value)
     return { kind: 'proclaimed', revision: this.#revision }
   }
 
@@ -239,6 +238,7 @@ export class CoordinationCommands {
     for (let from = 0; from < found.length; from += KEYS_PER_SLICE) {
       const some = found.slice(from, from + KEYS_PER_SLICE)
       if (from > 0) yield 'pause'
+      if (keys.mustFlush) yield 'flush'
       yield { pointers: some, records: [], ranges: [] }
       for (const key of some) this.#commands.writeTombstone(key, this.#commands.existing(key), lease.id)
       leaseTable.writeDetached(lease, some, this.#writer)

@@ -6,16 +6,17 @@ import type { Command, DedupId } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { isCoordination } from '../../api/operations/table.ts'
 import type { RejectionReason } from '../../api/rejections.ts'
-import { decodeResult, encodeResult } from '../../api/codec/result-codec.ts'
+import { encodeResult } from '../../api/codec/result-codec.ts'
 import { assert, present } from '../../lib/assert.ts'
 import type { ApplyContext } from './key-commands.ts'
 import { KV_LIMITS } from '../limits.ts'
 import type { RowWriter } from '../tables/rows.ts'
+import type { StoredResult } from '../tables/stored-results.ts'
 import type { CoordinationTables } from '../tables/coordination-tables.ts'
 
 /** The outcome for a command that must not be executed. */
 export type DedupOutcome =
-  | { readonly kind: 'replayed'; readonly result: CommandResult }
+  | { readonly kind: 'replayed'; readonly result: StoredResult }
   | { readonly kind: 'refused'; readonly reason: RejectionReason }
 
 export class Deduplicator {
@@ -32,7 +33,8 @@ export class Deduplicator {
 
   /**
    * Returns the original result for a retry, or a rejection if the command cannot be deduplicated. If it returns
-   * undefined, the caller must execute the command and pass the result to `remember`.
+   * undefined, the caller must execute the command and pass the result to `remember`. Checking a retry again has no
+   * further effect.
    */
   check(dedup: DedupId, command: Command): DedupOutcome | undefined {
     return dedup.kind === 'session' ? this.#ofSession(dedup, command) : this.#ofKey(dedup, command)
@@ -67,7 +69,7 @@ export class Deduplicator {
     sessions.touch(session, this.#context.clusterTimeMs)
     sessions.acknowledge(session, acknowledgedBelow, this.#writer)
     if (sequence < session.acknowledgedBelow) return rejected('sequence-forgotten')
-    const result = sessions.resultOf(session, sequence)
+    const result = sessions.resultOf(session, sequence, this.#writer)
     if (result !== undefined) return { kind: 'replayed', result }
     const isFull = session.resultCount >= KV_LIMITS.sessionResultsMax || this.#isMemoryFull(command)
     return isFull ? rejected('too-many-sequences') : undefined
@@ -76,10 +78,10 @@ export class Deduplicator {
   #ofKey({ key, fingerprint }: DedupId & { kind: 'key' }, command: Command): DedupOutcome | undefined {
     const { idempotency } = this.#tables
     const { clusterTimeMs } = this.#context
-    const found = idempotency.find(key, clusterTimeMs)
+    const found = idempotency.find(key, clusterTimeMs, this.#writer)
     if (found !== undefined) {
       if (found.fingerprint !== fingerprint) return rejected('idempotency-mismatch')
-      return { kind: 'replayed', result: decodeResult(found.result) }
+      return { kind: 'replayed', result: found.result }
     }
     idempotency.dropExpired(key, clusterTimeMs, this.#writer)
     const isFull = this.#isOver(

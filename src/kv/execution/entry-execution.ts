@@ -1,9 +1,12 @@
 // Executes the commands of one entry in order, in steps. Between steps, the state store prefetches what the next
 // commands will read, and the node can do other work. The common case, an entry of single-key puts and deletes, takes
 // one step.
+//
+// Small commands can read and write large values. Reads are therefore released between steps, and a step ends early
+// when the state store asks for a flush.
 import type { AuthCommand, Command, CompactCommand, Fence, KeyRange, DedupId } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
-import type { EntryBatch } from '../../api/log-entries.ts'
+import type { EntryBatch, GroupTag } from '../../api/log-entries.ts'
 import {
   CLUSTER_VERSION_MAX,
   ELECTION_FENCE_VERSION,
@@ -13,7 +16,7 @@ import {
 import type { ChangeMetadata } from '../../api/change-metadata.ts'
 import { returnsEntries, isExclusive, versionNeededBy } from '../../api/operations/table.ts'
 import type { ExclusiveCommand } from '../../api/operations/table.ts'
-import { isResultLongerThan } from '../../api/codec/result-codec.ts'
+import { decodeResult, isResultLongerThan } from '../../api/codec/result-codec.ts'
 import { assert, unreachable } from '../../lib/assert.ts'
 import { CommandAuthorizer } from './command-authorizer.ts'
 import { KeyCommands } from './key-commands.ts'
@@ -21,7 +24,7 @@ import type { ApplyContext } from './key-commands.ts'
 import { KeyWriter } from './key-writer.ts'
 import { KV_LIMITS } from '../limits.ts'
 import { Deduplicator } from './deduplicator.ts'
-import { rangeToDelete, SharedReads } from './read-plan.ts'
+import { rangeToDelete, readsOfRows, SharedReads } from './read-plan.ts'
 import { executePurge } from './purge-command.ts'
 import { RowWriter } from '../tables/rows.ts'
 import { CoordinationCommands } from './coordination-commands.ts'
@@ -30,7 +33,7 @@ import { runToCompletion, KEYS_PER_SLICE } from './slices.ts'
 import type { Steps } from './slices.ts'
 import { executeTxn } from './txn.ts'
 import { TxnPlan } from './txn-plan.ts'
-import type { EntryEffects, Execution, KvMeta, KvState, ReadSet, StepRequest } from '../types.ts'
+import type { EntryEffects, Execution, KvMeta, KvState, ReadSet, RowKey, StepRequest } from '../types.ts'
 
 /** Commands whose keys are known in advance. Consecutive ones share a step and a single prefetch. */
 type SharedCommand = Exclude<Command, ExclusiveCommand>
@@ -60,6 +63,13 @@ export class EntryExecution implements Execution {
   #stepEnd = 0
   /** The suspended generator of the command at `#at`, if that command is exclusive. */
   #steps: Steps<CommandResult> | undefined
+  /** The row that the command at `#at` has found missing. */
+  #wantedRow: RowKey | undefined
+  /** True if the last step only fetched the sizes of the records for the next one. */
+  #hasSizes = false
+  /** True from the first flush until the flush after the last command. */
+  #isFlushDue = false
+  readonly #isAwaited: ((tag: GroupTag) => boolean) | undefined
   #isStepOpen = false
   #isFinished = false
 
@@ -69,12 +79,14 @@ export class EntryExecution implements Execution {
     state: KvState
     tables: CoordinationTables
     onFinish: (meta: KvMeta) => void
+    isAwaited: ((tag: GroupTag) => boolean) | undefined
   }) {
     const { batch, before, state, tables } = parts
     this.#before = before
     this.#state = state
     this.#tables = tables
     this.#onFinish = parts.onFinish
+    this.#isAwaited = parts.isAwaited
     const { index, clusterTimeMs, clusterVersion } = before
     const context: ApplyContext = { index, clusterTimeMs, clusterVersion }
     this.#clusterVersion = clusterVersion
@@ -105,8 +117,9 @@ export class EntryExecution implements Execution {
     assert(!this.#isStepOpen, 'next() was called before execute()')
     for (;;) {
       const command = this.#flat[this.#at]
-      const wanted = command === undefined ? this.#writeRemainingRows() : this.#nextStepOf(command)
+      const wanted = command === undefined ? this.#nextFinalStep() : this.#nextStepOf(command)
       if (wanted === undefined && command !== undefined) continue
+      if (wanted === 'flush' && command !== undefined) this.#isFlushDue = true
       this.#isStepOpen = wanted !== undefined
       return wanted
     }
@@ -120,7 +133,10 @@ export class EntryExecution implements Execution {
     while (this.#at < this.#stepEnd) {
       const command = this.#flat[this.#at]!
       assert(!isExclusive(command), 'an exclusive command shares a step with others')
-      this.#addResult(this.#execute(command))
+      const result = this.#execute(command)
+      if (typeof result === 'string') this.#wantedRow = result
+      else this.#addResult(result)
+      if (typeof result === 'string' || this.#state.isFull) this.#stepEnd = this.#at
     }
   }
 
@@ -139,13 +155,23 @@ export class EntryExecution implements Execution {
       this.#writer.delta,
     )
     this.#onFinish(meta)
-    return { results: this.#results, changes: this.#keys.changes, lockChanges, meta }
+    const { changes, omittedValueBytes } = this.#keys
+    return { results: this.#results, changes, omittedValueBytes, lockChanges, meta }
   }
 
   // ----------------------------------------------------------------------------------------------------------- reading
 
-  /** Returns the prefetch or pause that the command needs next, or undefined once it has been executed. */
+  /** Returns the step that the command needs next, or undefined once it has been executed. */
   #nextStepOf(command: Command): StepRequest | undefined {
+    if (this.#steps === undefined && !this.#hasSizes) {
+      if (this.#state.isFull) return 'flush'
+      this.#state.release()
+    }
+    if (this.#wantedRow !== undefined) {
+      const wanted = readsOfRows([this.#wantedRow])
+      this.#wantedRow = undefined
+      return wanted
+    }
     if (!isExclusive(command)) return this.#readsTogether()
     this.#steps ??= this.#executeExclusive(command)
     const step = this.#steps.next()
@@ -158,31 +184,38 @@ export class EntryExecution implements Execution {
 
   /**
    * After the last command, writes the lease attachment rows in slices. A range deletion may have detached tens of
-   * thousands of keys.
+   * thousands of keys. Before that, flushes the remaining changes of a large entry.
    */
-  #writeRemainingRows(): StepRequest | undefined {
+  #nextFinalStep(): StepRequest | undefined {
     const { leaseTable } = this.#tables
+    if (this.#isFlushDue || this.#state.isFull) {
+      this.#isFlushDue = false
+      return 'flush'
+    }
     if (leaseTable.dirtyCount <= KEYS_PER_SLICE) return undefined
     leaseTable.writeAttachments(this.#writer, KEYS_PER_SLICE)
     return 'pause'
   }
 
   #readsTogether(): ReadSet {
-    const reads = new SharedReads()
+    const reads = new SharedReads(this.#hasSizes ? this.#state : undefined)
     let end = this.#at
     for (; end < this.#flat.length && !reads.isFull; end++) {
       const command = this.#flat[end]!
       if (isExclusive(command)) break
       reads.add(command)
     }
-    this.#stepEnd = end
-    return reads.readSet()
+    const wanted = reads.readSet()
+    this.#hasSizes = reads.needsSizes
+    this.#stepEnd = this.#hasSizes ? this.#at : end
+    return this.#hasSizes ? { pointers: wanted.records, records: [], ranges: [] } : wanted
   }
 
   // --------------------------------------------------------------------------------------------------------- executing
 
   #addResult(result: CommandResult): void {
-    this.#results[this.#group]!.push(result)
+    const isKept = !hasEntries(result) || this.#isAwaited?.(this.#groups[this.#group]!.tag) !== false
+    this.#results[this.#group]!.push(isKept ? result : withoutEntries(result))
     this.#at += 1
   }
 
@@ -210,7 +243,8 @@ export class EntryExecution implements Execution {
     return { atMs, account, client, note }
   }
 
-  #execute(command: SharedCommand): CommandResult {
+  /** Returns a row key if that row must be prefetched first. The command must then be executed again. */
+  #execute(command: SharedCommand): CommandResult | RowKey {
     const denied = this.#authorize()
     if (denied !== undefined) return denied
     const dedup = 'dedup' in command ? command.dedup : undefined
@@ -222,7 +256,8 @@ export class EntryExecution implements Execution {
     const denied = this.#authorize()
     if (denied !== undefined) return denied
     const dedup = 'dedup' in command ? command.dedup : undefined
-    const outcome = dedup && this.#checkDuplicate(dedup, command)
+    let outcome = dedup && this.#checkDuplicate(dedup, command)
+    for (; typeof outcome === 'string'; outcome = this.#checkDuplicate(dedup!, command)) yield readsOfRows([outcome])
     if (outcome !== undefined) return outcome
     const rejected = this.#rejectionOf(command)
     const bytesMax = dedup === undefined ? Infinity : KV_LIMITS.resultBytesMax
@@ -230,11 +265,15 @@ export class EntryExecution implements Execution {
     return dedup === undefined ? result : this.#storeResult(dedup, result)
   }
 
-  /** Returns the stored result for a retry, or a rejection if the store cannot deduplicate the command. */
-  #checkDuplicate(dedup: DedupId, command: Command): CommandResult | undefined {
+  /**
+   * Returns the stored result for a retry, or the row that contains it. Returns a rejection if the store cannot
+   * deduplicate the command.
+   */
+  #checkDuplicate(dedup: DedupId, command: Command): CommandResult | RowKey | undefined {
     const outcome = this.#deduplicator.check(dedup, command)
     if (outcome?.kind !== 'replayed') return outcome && this.#commands.rejected(outcome.reason)
-    return { kind: 'replayed', revision: this.#keys.revision, result: outcome.result }
+    if (typeof outcome.result === 'string') return outcome.result
+    return { kind: 'replayed', revision: this.#keys.revision, result: decodeResult(outcome.result) }
   }
 
   #storeResult(dedup: DedupId, result: CommandResult): CommandResult {
@@ -406,3 +445,9 @@ export class EntryExecution implements Execution {
     return this.#clusterVersion >= ELECTION_FENCE_VERSION && locks.holder('election', lock)?.token === token
   }
 }
+
+const hasEntries = (result: CommandResult): boolean =>
+  result.kind === 'txn' || ((result.kind === 'put' || result.kind === 'deleted') && result.previous !== undefined)
+
+const withoutEntries = (result: CommandResult): CommandResult =>
+  result.kind === 'txn' ? { ...result, results: [] } : ({ ...result, previous: undefined } as CommandResult)

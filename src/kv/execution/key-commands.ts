@@ -111,6 +111,7 @@ export class KeyCommands {
     if (found.length > KV_LIMITS.commandKeysMax) return this.rejected('range-too-large')
     for (const [nth, key] of found.entries()) {
       if (nth > 0 && nth % KEYS_PER_SLICE === 0) yield 'pause'
+      if (this.keys.mustFlush) yield 'flush'
       this.deleteKey(key, this.existing(key))
     }
     return { kind: 'deleted', revision: this.keys.revision, count: found.length, previous: undefined }

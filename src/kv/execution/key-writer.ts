@@ -5,6 +5,7 @@ import type { KeyEntry } from '../../api/command-results.ts'
 import type { ChangeMetadata } from '../../api/change-metadata.ts'
 import { isInRange } from '../../api/ranges.ts'
 import { assert, present } from '../../lib/assert.ts'
+import { EMPTY_BYTES } from '../../lib/bytes.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { ZERO_HASH } from '../../lib/hash.ts'
 import type { Hash64 } from '../../lib/hash.ts'
@@ -36,6 +37,9 @@ import type {
   Revision,
 } from '../types.ts'
 
+/** The values that `changes` holds. It is enough for an entry full of standalone appends. */
+const KEPT_VALUE_BYTES_MAX = 24 * 1_048_576
+
 /** The fields of a change that come from its command. */
 export interface ChangeContent {
   readonly key: KeyString
@@ -64,6 +68,9 @@ interface ChangeBuffer {
 export class KeyWriter {
   /** All changes written so far, in order. */
   readonly changes: KeyChange[] = []
+  /** The size of the values that were left out of `changes`. */
+  omittedValueBytes = 0
+  #valueBytes = 0
   /** The metadata to record with subsequent changes. */
   origin: ChangeMetadata | undefined
   readonly #state: KvState
@@ -333,7 +340,16 @@ export class KeyWriter {
     if (this.#retainsVersions) this.#marks.add(change, last, this.#retainsDeletions)
     this.#liveKeys += (change.pointer.isTombstone ? 0 : 1) - (unlessTombstone(last) === undefined ? 0 : 1)
     this.#state.put(change)
-    this.changes.push(change)
+    const valueBytes = change.record.value?.length ?? 0
+    this.#valueBytes += valueBytes
+    if (this.#valueBytes <= KEPT_VALUE_BYTES_MAX || valueBytes === 0) return void this.changes.push(change)
+    this.omittedValueBytes += valueBytes
+    this.changes.push({ pointer: change.pointer, record: { ...change.record, value: EMPTY_BYTES } })
+  }
+
+  /** Whether a command that makes many changes must request a flush before the next one. */
+  get mustFlush(): boolean {
+    return this.#buffer === undefined && this.#state.isFull
   }
 
   // --------------------------------------------------------------------------------------------------------- buffering
@@ -355,6 +371,7 @@ export class KeyWriter {
     if (pending.length > 0) this.#revision += 1
     for (const [nth, { change, share, last }] of pending.entries()) {
       if (nth > 0 && nth % KEYS_PER_SLICE === 0) yield 'pause'
+      if (this.mustFlush) yield 'flush'
       this.#write(change, share, last)
     }
   }

@@ -8,11 +8,16 @@ import type { CoordinationTables } from '../tables/coordination-tables.ts'
 import { unlessTombstone } from './key-writer.ts'
 import type { KeyWriter } from './key-writer.ts'
 import { encodePurge, purgeRow } from '../history/purges.ts'
-import type { ResultFilter } from '../tables/result-page.ts'
+import { readsOfRows } from './read-plan.ts'
+import type { ResultFilter, ResultRow } from '../tables/stored-results.ts'
 import { rowOf } from '../tables/rows.ts'
 import type { RowWriter } from '../tables/rows.ts'
+import { KEYS_PER_SLICE } from './slices.ts'
 import type { Steps } from './slices.ts'
 import type { KeyPointer } from '../types.ts'
+
+/** The size of the stored results that one slice searches. */
+const SLICE_BYTES = 1_048_576
 
 export interface PurgeContext {
   readonly keys: KeyWriter
@@ -30,9 +35,28 @@ export function* executePurge(key: KeyString, { keys, tables, writer, index }: P
   tables.purgeRows.set(key, row)
   writer.write(row, encodePurge({ before: last?.at ?? { revision: keys.revision + 1, sub: 0 }, index }))
   const filter = tombstoning(key, current)
-  yield* tables.sessions.replaceResults(filter, writer)
-  yield* tables.idempotency.replaceResults(filter, writer)
+  for (const slice of slicesOf(tables.sessions.resultRows(), tables.idempotency.resultRows())) {
+    const wanted = slice.flatMap(({ wanted }) => (wanted === undefined || writer.isKept(wanted) ? [] : [wanted]))
+    yield wanted.length > 0 ? readsOfRows(wanted) : 'pause'
+    for (const results of slice) results.replace(filter, writer)
+    if (keys.mustFlush) yield 'flush'
+  }
   return { kind: 'purged', revision: keys.revision, index, currentRevision: current?.at.revision ?? 0 }
+}
+
+function* slicesOf(...tables: readonly Iterable<ResultRow>[]): Generator<readonly ResultRow[]> {
+  let slice: ResultRow[] = []
+  let sizeBytes = 0
+  for (const table of tables) {
+    for (const row of table) {
+      sizeBytes += row.sizeBytes
+      if (slice.push(row) < KEYS_PER_SLICE && sizeBytes < SLICE_BYTES) continue
+      yield slice
+      slice = []
+      sizeBytes = 0
+    }
+  }
+  if (slice.length > 0) yield slice
 }
 
 /**

@@ -9,21 +9,44 @@ import { singleKeyOf } from '../../api/ranges.ts'
 import { AssertionError } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { KV_LIMITS } from '../limits.ts'
-import type { RangeRead, ReadSet } from '../types.ts'
+import { UNIT_BYTES } from '../history/retained-versions.ts'
+import type { KeyPointer, KvState, RangeRead, ReadSet, RowKey } from '../types.ts'
+
+/** Limits on the records that one step prefetches. The last command of the step may exceed the size. */
+const RECORDS_PER_STEP_MAX = 64
+const RECORD_BYTES_PER_STEP_MAX = 4 * 1_048_576
 
 /**
- * The maximum number of records prefetched in one step. Each value can be up to 1.5 MiB, and stays in memory until the
- * end of the entry.
+ * The assumed size of a record whose pointer has no size (before cluster version 5). With this size, at most 16 such
+ * records are fetched together.
  */
-const RECORDS_PER_STEP_MAX = 64
+const UNKNOWN_RECORD_BYTES = KV_LIMITS.txnReadBytesMax / 16 + 1
+
+/** The approximate size of the record that a pointer refers to. It affects only memory use and speed, never a result. */
+export function recordBytesOf(pointer: KeyPointer | undefined): number {
+  if (pointer === undefined || pointer.isTombstone) return 0
+  return pointer.weight === undefined ? UNKNOWN_RECORD_BYTES : pointer.weight * UNIT_BYTES
+}
 
 /** Collects the reads of consecutive commands with known keys. */
 export class SharedReads implements KeyVisitor {
   readonly #pointers: KeyString[] = []
   readonly #records = new Set<KeyString>()
+  readonly #state: KvState | undefined
+  #recordBytes = 0
+
+  /** With `state`, the sizes of the records are counted too. Their pointers must have been prefetched. */
+  constructor(state?: KvState) {
+    this.#state = state
+  }
 
   get isFull(): boolean {
-    return this.#records.size >= RECORDS_PER_STEP_MAX
+    return this.#records.size >= RECORDS_PER_STEP_MAX || this.#recordBytes >= RECORD_BYTES_PER_STEP_MAX
+  }
+
+  /** Whether the records may be too large for one step, so that their sizes must be fetched first. */
+  get needsSizes(): boolean {
+    return this.#state === undefined && (this.#records.size - 1) * KV_LIMITS.valueBytesMax > RECORD_BYTES_PER_STEP_MAX
   }
 
   add(command: Command): void {
@@ -32,7 +55,9 @@ export class SharedReads implements KeyVisitor {
 
   key(key: KeyString, { needsValues }: KeyAccess): void {
     this.#pointers.push(key)
-    if (needsValues) this.#records.add(key)
+    if (!needsValues || this.#records.has(key)) return
+    this.#records.add(key)
+    this.#recordBytes += recordBytesOf(this.#state?.pointer(key))
   }
 
   range(): never {
@@ -44,6 +69,8 @@ export class SharedReads implements KeyVisitor {
     return { pointers: this.#pointers, records: [...this.#records], ranges: [] }
   }
 }
+
+export const readsOfRows = (rows: readonly RowKey[]): ReadSet => ({ pointers: [], records: [], ranges: [], rows })
 
 /** The keys that an entry's commands access regardless of the state. The node can prefetch them ahead of time. */
 export function keysWrittenBy({ groups }: EntryBatch): readonly KeyString[] {

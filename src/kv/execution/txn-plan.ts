@@ -6,23 +6,18 @@
 //    time.
 import type { Compare, FindOperation, KeyRange, TxnCommand, TxnGet, TxnOperation } from '../../api/commands.ts'
 import { visitKeys } from '../../api/operations/table.ts'
-import { isInRange, rangeOfKey, singleKeyOf } from '../../api/ranges.ts'
+import { isInRange, rangeOfKey, rangesOverlap, singleKeyOf } from '../../api/ranges.ts'
 import { assert, present } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { compareHolds } from './compare.ts'
 import { keysInOrder } from './find.ts'
 import type { KeyCommands } from './key-commands.ts'
 import { KV_LIMITS } from '../limits.ts'
-import { UNIT_BYTES } from '../history/retained-versions.ts'
+import { recordBytesOf } from './read-plan.ts'
 import { KEYS_PER_SLICE } from './slices.ts'
 import type { Steps } from './slices.ts'
 import type { KvState, RangeRead, ReadSet } from '../types.ts'
 
-/**
- * The assumed size of a record whose pointer has no size (before cluster version 5). With this size, at most 16 such
- * records are fetched together.
- */
-const UNKNOWN_RECORD_BYTES = KV_LIMITS.txnReadBytesMax / 16 + 1
 const RECORDS_PER_FETCH_MAX = 1_000
 
 type Reader = Compare | TxnGet | FindOperation | (TxnOperation & { op: 'delete-range' })
@@ -159,11 +154,8 @@ export class TxnPlan {
   #recordsPerFetch(): number {
     const countMax = Math.min(this.#records.length, RECORDS_PER_FETCH_MAX)
     let count = 0
-    for (let bytes = 0; count < countMax && bytes <= this.#bytesLeft; count++) {
-      const pointer = this.#state.pointer(this.#records[count]!)
-      if (pointer === undefined || pointer.isTombstone) continue
-      bytes += pointer.weight === undefined ? UNKNOWN_RECORD_BYTES : pointer.weight * UNIT_BYTES
-    }
+    for (let bytes = 0; count < countMax && bytes <= this.#bytesLeft; count++)
+      bytes += recordBytesOf(this.#state.pointer(this.#records[count]!))
     return count
   }
 
@@ -282,12 +274,9 @@ export class TxnPlan {
 function padding(range: KeyRange, gone: readonly KeyRange[]): number {
   let keys = 0
   for (const deleted of gone) {
-    if (!overlap(deleted, range)) continue
+    if (!rangesOverlap(deleted, range)) continue
     keys += singleKeyOf(deleted) === undefined ? KV_LIMITS.commandKeysMax : 1
   }
   // A transaction never deletes more keys than this.
   return Math.min(keys, KV_LIMITS.commandKeysMax)
 }
-
-const overlap = (a: KeyRange, b: KeyRange): boolean =>
-  (a.to === undefined || b.from < a.to) && (b.to === undefined || a.from < b.to)

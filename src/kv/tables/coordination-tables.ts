@@ -1,8 +1,9 @@
 // Holds the in-memory tables of leases, locks, sessions, idempotency keys, accounts and stores. They are loaded from
 // stored rows, modified by commands, and read by the node between entries.
-import type { ExpireCommand, LeaseId, LockKind, SessionId } from '../../api/commands.ts'
+import type { Command, ExpireCommand, LeaseId, LockKind, SessionId } from '../../api/commands.ts'
+import type { CommandResult } from '../../api/command-results.ts'
 import type { StoreCatalog } from '../../api/stores.ts'
-import { assert, present } from '../../lib/assert.ts'
+import { present } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { rowHash } from '../digest.ts'
 import { AuthTable } from './auth-table.ts'
@@ -12,19 +13,21 @@ import { LeaseTable } from './lease-table.ts'
 import type { LeaseRecord, QueueEntry } from './lease-table.ts'
 import { KV_LIMITS } from '../limits.ts'
 import { LockTable } from './lock-table.ts'
-import { decodeIdempotency, decodeLease, decodeQueueEntry, decodeSession, parseRow, rowOf } from './rows.ts'
-import type { IdempotencyFields, ParsedRow, TableRow } from './rows.ts'
+import { resultOfPurgedRetry } from './purged-retries.ts'
+import { ResultPage } from './result-page.ts'
+import { residentPartOf } from './stored-results.ts'
+import { excessOf } from './table-memory.ts'
+import { decodeLease, decodeQueueEntry, decodeSession, parseRow, rowOf } from './rows.ts'
+import type { LeaseFields, ParsedRow, TableRow } from './rows.ts'
 import { SessionTable } from './session-table.ts'
-import type { HeldLockState, LeaseState, QueueEntryState, RowKey, CoordinationState } from '../types.ts'
+import type { HeldLockState, LeaseState, LoadedRow, QueueEntryState, CoordinationState } from '../types.ts'
 import { UndoLog } from './undo-log.ts'
 
-interface LoadedRow<K extends ParsedRow['kind']> {
+interface RowToLoad<K extends ParsedRow['kind']> {
   readonly parsed: ParsedRow & { kind: K }
   readonly row: TableRow
   readonly value: Uint8Array
 }
-
-type Loaded = { [K in ParsedRow['kind']]: LoadedRow<K>[] }
 
 export class CoordinationTables implements CoordinationState {
   readonly undo = new UndoLog()
@@ -37,25 +40,39 @@ export class CoordinationTables implements CoordinationState {
   /** The row of each purged key. */
   readonly purgeRows = new Map<KeyString, TableRow>()
 
-  constructor(rows: ReadonlyMap<RowKey, Uint8Array>) {
-    const loaded = sortRows(rows)
-    const lockKinds = new Map(loaded.place.map(({ parsed, value }) => [decodeQueueEntry(value).leaseId, parsed.lock]))
-    for (const { parsed, row, value } of loaded.lease)
-      this.leaseTable.load(row, parsed.lease, decodeLease(value), lockKinds.get(parsed.lease))
-    for (const { parsed } of loaded.attachment) this.leaseTable.loadAttachment(parsed.lease, parsed.key)
-    for (const { parsed, row, value } of loaded.session) this.sessions.load(row, parsed.session, decodeSession(value))
-    for (const { parsed, row, value } of loaded.results)
-      this.sessions.loadResults(parsed.session, parsed.index, row, Buffer.from(value))
-    this.idempotency.load(
-      loaded.idempotency.map(({ parsed, value }): [string, IdempotencyFields] => [
-        parsed.key,
-        decodeIdempotency(value),
-      ]),
-    )
-    for (const { parsed, row } of loaded.purge) this.purgeRows.set(parsed.key, row)
-    for (const { row, value } of loaded.catalog) this.catalogTable.load(row, value)
-    this.auth.load(loaded.auth.map(({ parsed, row, value }) => ({ row, kind: parsed.what, name: parsed.name, value })))
-    for (const place of loaded.place.sort((a, b) => a.parsed.token - b.parsed.token)) this.#loadQueueEntry(place)
+  /** The rows may be in any order. Those that refer to other rows are set aside, in their smallest form. */
+  constructor(rows: Iterable<LoadedRow>) {
+    const leases: { id: LeaseId; row: TableRow; fields: LeaseFields }[] = []
+    const attachments = { leases: [] as LeaseId[], keys: [] as KeyString[] }
+    const pages: [SessionId, ResultPage][] = []
+    const places: RowToLoad<'place'>[] = []
+    const auth: RowToLoad<'auth'>[] = []
+    for (const [key, value, stored] of rows) {
+      const parsed = present(parseRow(key), `the kind of the row ${JSON.stringify(key.slice(0, 2))}`)
+      const { share, sizeBytes } = stored ?? { share: rowHash(key, value), sizeBytes: value.length }
+      const row = rowOf(key, share)
+      const resident = residentPartOf(key, value)
+      if (parsed.kind === 'attachment') {
+        const previous = attachments.leases.at(-1)
+        attachments.leases.push(previous === parsed.lease ? previous : parsed.lease)
+        attachments.keys.push(parsed.key)
+      } else if (parsed.kind === 'lease') leases.push({ id: parsed.lease, row, fields: decodeLease(value) })
+      else if (parsed.kind === 'session') this.sessions.load(row, parsed.session, decodeSession(value))
+      else if (parsed.kind === 'results')
+        pages.push([parsed.session, new ResultPage(row, parsed.index, { resident, sizeBytes })])
+      else if (parsed.kind === 'idempotency') this.idempotency.load(parsed.key, resident, share, sizeBytes)
+      else if (parsed.kind === 'purge') this.purgeRows.set(parsed.key, row)
+      else if (parsed.kind === 'catalog') this.catalogTable.load(row, value)
+      else if (parsed.kind === 'auth') auth.push({ parsed, row, value })
+      else places.push({ parsed, row, value })
+    }
+    const lockKinds = new Map(places.map(({ parsed, value }) => [decodeQueueEntry(value).leaseId, parsed.lock]))
+    for (const { id, row, fields } of leases.splice(0)) this.leaseTable.load(row, id, fields, lockKinds.get(id))
+    for (const [nth, key] of attachments.keys.entries()) this.leaseTable.loadAttachment(attachments.leases[nth]!, key)
+    for (const [session, page] of pages) this.sessions.loadResults(session, page)
+    this.idempotency.endLoading()
+    this.auth.load(auth.map(({ parsed, row, value }) => ({ row, kind: parsed.what, name: parsed.name, value })))
+    for (const place of places.sort((a, b) => a.parsed.token - b.parsed.token)) this.#loadQueueEntry(place)
   }
 
   // ---------------------------------------------------------------------------------------------- queries for the node
@@ -120,6 +137,14 @@ export class CoordinationTables implements CoordinationState {
     return leases.length + sessions.length === 0 ? undefined : { op: 'expire', leases, sessions }
   }
 
+  excessOf(command: Command, bytesMax: number): string | undefined {
+    return excessOf(this, command, bytesMax)
+  }
+
+  resultOfPurgedRetry(command: Command, clusterTimeMs: number): CommandResult | undefined {
+    return this.purgeRows.size === 0 ? undefined : resultOfPurgedRetry(this, command, clusterTimeMs)
+  }
+
   // ---------------------------------------------------------------------------------------------- updates for commands
 
   /** Total size of the results that are stored for retries. */
@@ -141,34 +166,12 @@ export class CoordinationTables implements CoordinationState {
       this.leaseTable.setExpiry(promoted.lease, nowMs + promoted.lease.ttlMs)
   }
 
-  #loadQueueEntry({ parsed, row, value }: LoadedRow<'place'>): void {
+  #loadQueueEntry({ parsed, row, value }: RowToLoad<'place'>): void {
     const { leaseId, owner, value: proclaimed } = decodeQueueEntry(value)
     const lease = present(this.leaseTable.get(leaseId), `lease ${leaseId} of the queue entry ${parsed.token}`)
     const { token, lock, name } = parsed
     this.locks.load(row, { token, kind: lock, name, lease, owner, value: proclaimed })
   }
-}
-
-/** Groups the rows by kind, because some kinds refer to others that must be loaded first. */
-function sortRows(rows: ReadonlyMap<RowKey, Uint8Array>): Loaded {
-  const loaded: Loaded = {
-    lease: [],
-    attachment: [],
-    session: [],
-    results: [],
-    idempotency: [],
-    auth: [],
-    catalog: [],
-    place: [],
-    purge: [],
-  }
-  for (const [key, value] of rows) {
-    const parsed = parseRow(key)
-    assert(parsed !== undefined, `a row of an unknown kind: ${JSON.stringify(key.slice(0, 2))}`)
-    const list: { parsed: ParsedRow; row: TableRow; value: Uint8Array }[] = loaded[parsed.kind]
-    list.push({ parsed, row: rowOf(key, rowHash(key, value)), value })
-  }
-  return loaded
 }
 
 const leaseState = ({ id, account, ttlMs, expiresAtMs, keys }: LeaseRecord): LeaseState => ({

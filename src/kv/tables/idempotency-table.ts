@@ -2,10 +2,11 @@
 // keys have the same TTL, so the oldest expires first. Expired keys are evicted when new ones are added, and count as
 // absent until then.
 import { assert } from '../../lib/assert.ts'
-import { rowHash } from '../digest.ts'
-import type { ResultFilter } from './result-page.ts'
-import { encodeIdempotency, idempotencyRow, rowOf } from './rows.ts'
-import type { IdempotencyFields, RowWriter } from './rows.ts'
+import type { Hash64 } from '../../lib/hash.ts'
+import { decodeIdempotency, encodeIdempotency, idempotencyRow, rowOf } from './rows.ts'
+import type { IdempotencyFields, RowSource, RowWriter } from './rows.ts'
+import { filterIdempotency, fromResident, residentPartOf, toResident } from './stored-results.ts'
+import type { ResultRow, StoredResult } from './stored-results.ts'
 import { KEYS_PER_SLICE } from '../execution/slices.ts'
 import type { Steps } from '../execution/slices.ts'
 
@@ -15,9 +16,21 @@ import type { Steps } from '../execution/slices.ts'
  */
 const EVICTIONS_PER_KEY = 4
 
+interface StoredKey {
+  readonly expiresAtMs: number
+  /** The resident part of the row (stored-results.ts). */
+  readonly resident: string
+  readonly resultBytes: number
+  /** Whether the result is only in the row. */
+  readonly isPartial: boolean
+  readonly share: Hash64
+}
+
 export class IdempotencyTable {
   /** Oldest first, ordered by the log index of first use and then by `ordinal`. */
-  readonly #keys = new Map<string, IdempotencyFields>()
+  readonly #keys = new Map<string, StoredKey>()
+  /** The keys loaded so far, until `endLoading`. */
+  #loaded: { key: string; stored: StoredKey; index: number; ordinal: number }[] = []
   #resultBytes = 0
 
   get resultBytes(): number {
@@ -28,9 +41,13 @@ export class IdempotencyTable {
     return this.#keys.size
   }
 
-  find(key: string, nowMs: number): IdempotencyFields | undefined {
+  find(key: string, nowMs: number, rows?: RowSource): { fingerprint: string; result: StoredResult } | undefined {
     const found = this.#keys.get(key)
-    return found === undefined || found.expiresAtMs <= nowMs ? undefined : found
+    if (found === undefined || found.expiresAtMs <= nowMs) return undefined
+    const row = idempotencyRow(key)
+    const whole = found.isPartial ? rows?.read(row) : undefined
+    const { fingerprint, result } = decodeIdempotency(whole ?? fromResident(found.resident))
+    return { fingerprint, result: result.length === 0 ? row : result }
   }
 
   /** Call before storing a key. Evicts that key if it has expired, and a few other expired keys. */
@@ -38,59 +55,76 @@ export class IdempotencyTable {
     const same = this.#keys.get(key)
     if (same !== undefined && same.expiresAtMs <= nowMs) this.#drop(key, same, writer)
     let left = EVICTIONS_PER_KEY
-    for (const [oldest, fields] of this.#keys) {
-      if (fields.expiresAtMs > nowMs || left-- === 0) return
-      this.#drop(oldest, fields, writer)
+    for (const [oldest, stored] of this.#keys) {
+      if (stored.expiresAtMs > nowMs || left-- === 0) return
+      this.#drop(oldest, stored, writer)
     }
   }
 
   remember(key: string, fields: IdempotencyFields, writer: RowWriter): void {
     assert(!this.#keys.has(key), `an idempotency key was executed twice, at entry ${fields.index}`)
-    this.#keys.set(key, fields)
-    this.#resultBytes += fields.result.length
-    writer.write(rowOf(idempotencyRow(key)), encodeIdempotency(fields))
+    this.#write(key, fields, undefined, writer)
   }
 
-  /** Replaces stored results in slices, including those of expired keys. The order of the keys is preserved. */
-  *replaceResults(filter: ResultFilter, writer: RowWriter): Steps<void> {
-    let searched = 0
-    for (const [key, fields] of this.#keys) {
-      if (++searched % KEYS_PER_SLICE === 0) yield 'pause'
-      const result = filter(fields.result)
-      if (result === undefined) continue
-      const replaced = { ...fields, result }
-      this.#keys.set(key, replaced)
-      this.#resultBytes += result.length - fields.result.length
-      const row = idempotencyRow(key)
-      writer.write(rowOf(row, rowHash(row, encodeIdempotency(fields))), encodeIdempotency(replaced))
+  /** All rows, including those of expired keys. Replacing a result preserves the order of the keys. */
+  *resultRows(): Generator<ResultRow> {
+    for (const [key, stored] of this.#keys) {
+      const wanted = stored.isPartial ? idempotencyRow(key) : undefined
+      yield {
+        wanted,
+        sizeBytes: stored.resultBytes,
+        replace: (filter, writer) => {
+          const before = wanted === undefined ? fromResident(stored.resident) : writer.fetched(wanted)
+          const after = filterIdempotency(before, filter)
+          if (after !== undefined) this.#write(key, decodeIdempotency(after), stored, writer)
+        },
+      }
     }
   }
 
   /** Removes all keys, in slices. */
   *clear(writer: RowWriter): Steps<void> {
     let left = KEYS_PER_SLICE
-    for (const [key, fields] of this.#keys) {
+    for (const [key, stored] of this.#keys) {
       if (left-- === 0) {
         yield 'pause'
         left = KEYS_PER_SLICE - 1
       }
-      this.#drop(key, fields, writer)
+      this.#drop(key, stored, writer)
     }
   }
 
-  /** Loads the stored rows, which may be in any order. Called once, when the state is opened. */
-  load(rows: readonly (readonly [key: string, fields: IdempotencyFields])[]): void {
-    const inOrder = [...rows].sort(([, a], [, b]) => a.index - b.index || a.ordinal - b.ordinal)
-    for (const [key, fields] of inOrder) {
-      this.#keys.set(key, fields)
-      this.#resultBytes += fields.result.length
-    }
+  /** Loads the resident part of a row of `sizeBytes`. Rows may be loaded in any order. */
+  load(key: string, resident: Uint8Array, share: Hash64, sizeBytes: number): void {
+    const { expiresAtMs, index, ordinal, result } = decodeIdempotency(resident)
+    const resultBytes = result.length + sizeBytes - resident.length
+    const stored = { expiresAtMs, resident: toResident(resident), resultBytes, isPartial: result.length === 0, share }
+    this.#loaded.push({ key, stored, index, ordinal })
+    this.#resultBytes += resultBytes
   }
 
-  #drop(key: string, fields: IdempotencyFields, writer: RowWriter): void {
+  endLoading(): void {
+    this.#loaded.sort((a, b) => a.index - b.index || a.ordinal - b.ordinal)
+    for (const { key, stored } of this.#loaded) this.#keys.set(key, stored)
+    this.#loaded = []
+  }
+
+  #write(key: string, fields: IdempotencyFields, before: StoredKey | undefined, writer: RowWriter): void {
+    const row = rowOf(idempotencyRow(key), before?.share)
+    const value = encodeIdempotency(fields)
+    const resident = residentPartOf(row.key, value)
+    const isPartial = resident !== value
+    writer.write(row, value)
+    if (isPartial) writer.keep(row.key, value)
+    const { expiresAtMs } = fields
+    const resultBytes = fields.result.length
+    this.#keys.set(key, { expiresAtMs, resident: toResident(resident), resultBytes, isPartial, share: row.share! })
+    this.#resultBytes += resultBytes - (before?.resultBytes ?? 0)
+  }
+
+  #drop(key: string, stored: StoredKey, writer: RowWriter): void {
     this.#keys.delete(key)
-    this.#resultBytes -= fields.result.length
-    const row = idempotencyRow(key)
-    writer.write(rowOf(row, rowHash(row, encodeIdempotency(fields))), undefined)
+    this.#resultBytes -= stored.resultBytes
+    writer.write(rowOf(idempotencyRow(key), stored.share), undefined)
   }
 }

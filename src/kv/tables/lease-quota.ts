@@ -23,6 +23,10 @@ export function classOf({ isPrivate, ttlMs }: Pick<LeaseFields, 'isPrivate' | 't
 export const perClass = <T>(create: () => T): Record<LeaseClass, T> =>
   Object.fromEntries(LEASE_CLASSES.map((name) => [name, create()])) as Record<LeaseClass, T>
 
+/** Memory of a lease, and of an attached key without its name. */
+const LEASE_BYTES = 500
+const KEY_BYTES = 90
+
 class Usage {
   leases = 0
   keys = 0
@@ -44,6 +48,12 @@ export class LeaseQuota {
     this.#total.keyBytes += change * key.length
     own.keys += change
     own.keyBytes += change * key.length
+  }
+
+  /** The approximate memory of the leases and keys of one class, or of all classes. */
+  memoryBytes(leaseClass?: LeaseClass): number {
+    const { leases, keys, keyBytes } = leaseClass === undefined ? this.#total : this.#byClass[leaseClass]
+    return leases * LEASE_BYTES + keys * KEY_BYTES + keyBytes
   }
 
   admitsLease(leaseClass: LeaseClass, clusterVersion: number): boolean {

@@ -13,7 +13,6 @@ import type { LeaseClass } from './lease-quota.ts'
 import { KV_LIMITS } from '../limits.ts'
 import { ATTACHMENT_VALUE, attachmentPrefix, encodeLease, isSameLease, leaseRow, rowOf } from './rows.ts'
 import type { LeaseFields, TableRow, RowWriter } from './rows.ts'
-import type { RowKey } from '../types.ts'
 import type { UndoLog } from './undo-log.ts'
 
 export interface LeaseRecord extends Expiring, LeaseFields {
@@ -42,12 +41,6 @@ export interface QueueEntry {
   readonly row: TableRow
 }
 
-interface DirtyAttachment {
-  readonly id: LeaseId
-  readonly key: KeyString
-  readonly row: TableRow
-}
-
 export class LeaseTable {
   readonly #leases = new Map<LeaseId, LeaseRecord>()
   readonly #leaseOf = new Map<KeyString, LeaseRecord>()
@@ -57,8 +50,8 @@ export class LeaseTable {
   // These two are replaced for each entry, not cleared (docs/decisions/short-lived-collections.md).
   /** Leases changed or removed in this entry. */
   #dirty: LeaseRecord[] = []
-  /** Attachments changed in this entry. Each `row` reflects the stored state before the entry. */
-  #dirtyAttachments = new Map<RowKey, DirtyAttachment>()
+  /** The keys whose lease has changed in this entry, each with the lease that its stored row names. */
+  #dirtyAttachments = new Map<KeyString, LeaseRecord | undefined>()
 
   constructor(undo: UndoLog) {
     this.#undo = undo
@@ -71,6 +64,10 @@ export class LeaseTable {
   /** The number of keys that have a lease. When it is 0, as in most stores, puts skip the lease lookup. */
   get attachedCount(): number {
     return this.#leaseOf.size
+  }
+
+  memoryBytes(leaseClass?: LeaseClass): number {
+    return this.#quota.memoryBytes(leaseClass)
   }
 
   get(id: LeaseId): LeaseRecord | undefined {
@@ -183,12 +180,7 @@ export class LeaseTable {
    * are skipped, because their rows are written at the end of the entry.
    */
   writeDetached(lease: LeaseRecord, keys: readonly KeyString[], writer: RowWriter): void {
-    const prefix = attachmentPrefix(lease.row.key)
-    for (const key of keys) {
-      const row = prefix + key
-      if (this.#dirtyAttachments.has(row)) continue
-      writer.write(rowOf(row, rowHash(row, ATTACHMENT_VALUE)), undefined)
-    }
+    for (const key of keys) if (!this.#dirtyAttachments.has(key)) removeAttachment(lease, key, writer)
   }
 
   /** Detaches all keys of a lease that is being removed, after `writeDetached` has deleted their rows. */
@@ -209,10 +201,10 @@ export class LeaseTable {
   /** Writes up to `max` changed attachment rows. Call it only after the last command of the entry. */
   writeAttachments(writer: RowWriter, max: number): void {
     let left = max
-    for (const attachment of this.#dirtyAttachments.values()) {
+    for (const [key, stored] of this.#dirtyAttachments) {
       if (left-- === 0) return
-      this.#dirtyAttachments.delete(attachment.row.key)
-      this.#writeAttachment(attachment, writer)
+      this.#dirtyAttachments.delete(key)
+      this.#writeAttachment(key, stored, writer)
     }
   }
 
@@ -220,7 +212,7 @@ export class LeaseTable {
   writeRows(writer: RowWriter): void {
     if (this.#dirty.length > 0) this.#writeLeases(writer)
     if (this.#dirtyAttachments.size === 0) return
-    for (const attachment of this.#dirtyAttachments.values()) this.#writeAttachment(attachment, writer)
+    for (const [key, stored] of this.#dirtyAttachments) this.#writeAttachment(key, stored, writer)
     this.#dirtyAttachments = new Map()
   }
 
@@ -239,9 +231,11 @@ export class LeaseTable {
     this.#dirty = []
   }
 
-  #writeAttachment({ id, key, row }: DirtyAttachment, writer: RowWriter): void {
-    const isAttached = this.leaseOf(key) === id
-    if (isAttached !== (row.share !== undefined)) writer.write(row, isAttached ? ATTACHMENT_VALUE : undefined)
+  #writeAttachment(key: KeyString, stored: LeaseRecord | undefined, writer: RowWriter): void {
+    const lease = this.#leaseOf.get(key)
+    if (lease?.id === stored?.id) return
+    if (stored !== undefined) removeAttachment(stored, key, writer)
+    if (lease !== undefined) writer.write(rowOf(attachmentPrefix(lease.row.key) + key), ATTACHMENT_VALUE)
   }
 
   /** Loads a lease from a stored row. */
@@ -286,26 +280,22 @@ export class LeaseTable {
     // The new lease must then use that string too, or the key would be in memory twice.
     const storedKey = to === undefined ? undefined : from?.keys.only
     const key = storedKey ?? requestedKey
+    if (!this.#dirtyAttachments.has(key)) this.#dirtyAttachments.set(key, from)
     if (from !== undefined) {
-      this.#touch(from, key, true)
       from.keys.delete(key)
       if (storedKey === undefined) this.#leaseOf.delete(key)
       this.#quota.countKey(from.leaseClass, key, -1)
     }
     if (to === undefined) return
-    this.#touch(to, key, false)
     to.keys.add(key)
     this.#leaseOf.set(key, to)
     this.#quota.countKey(to.leaseClass, key, 1)
   }
+}
 
-  /** Marks an attachment as dirty. On its first change in an entry, `isAttached` says whether its row is stored. */
-  #touch({ id, row }: LeaseRecord, key: KeyString, isAttached: boolean): void {
-    const rowKey = attachmentPrefix(row.key) + key
-    if (this.#dirtyAttachments.has(rowKey)) return
-    const share = isAttached ? rowHash(rowKey, ATTACHMENT_VALUE) : undefined
-    this.#dirtyAttachments.set(rowKey, { id, key, row: rowOf(rowKey, share) })
-  }
+function removeAttachment(lease: LeaseRecord, key: KeyString, writer: RowWriter): void {
+  const row = attachmentPrefix(lease.row.key) + key
+  writer.write(rowOf(row, rowHash(row, ATTACHMENT_VALUE)), undefined)
 }
 
 const byId = (a: LeaseRecord, b: LeaseRecord): number => (a.id < b.id ? -1 : 1)

@@ -2,13 +2,27 @@
 // as a row. It has a lease, and is removed when that lease expires or is revoked.
 import type { LockKind } from '../../api/commands.ts'
 import { assert } from '../../lib/assert.ts'
+import { EMPTY_BYTES } from '../../lib/bytes.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import type { QueueEntry } from './lease-table.ts'
 import { encodeQueueEntry, lockPrefix, queueEntryRow, rowOf } from './rows.ts'
 import type { TableRow, RowWriter } from './rows.ts'
 import type { LockChange } from '../types.ts'
 
+/** Memory of a queue entry, excluding its lease, name, owner and value. */
+const ENTRY_BYTES = 600
+
+/** The name is also part of the row's key and of the queue's key. */
+const memoryOf = ({ name, owner, value }: QueueEntry): number =>
+  ENTRY_BYTES + 3 * name.length + 2 * owner.length + value.length
+
+/** Copies a value into memory of its own. A view or a pooled copy would keep a much larger buffer alive. */
+const ownCopy = (value: Uint8Array): Uint8Array =>
+  value.length === 0 ? EMPTY_BYTES : Buffer.alloc(value.length, value)
+
 export class LockTable {
+  /** The approximate memory of the queue entries. */
+  memoryBytes = 0
   /** Each queue is ordered by token. Empty queues are removed. */
   readonly #queues = new Map<string, QueueEntry[]>()
   readonly #dirty = new Set<QueueEntry>()
@@ -50,6 +64,7 @@ export class LockTable {
     queue.splice(at, 1)
     if (queue.length === 0) this.#queues.delete(prefix)
     place.isGone = true
+    this.memoryBytes -= memoryOf(place)
     place.lease.place = undefined
     this.#dirty.add(place)
     if (at > 0) return undefined
@@ -58,7 +73,8 @@ export class LockTable {
   }
 
   proclaim(place: QueueEntry, value: Uint8Array): void {
-    place.value = value
+    this.memoryBytes += value.length - place.value.length
+    place.value = ownCopy(value)
     this.#dirty.add(place)
     this.#changed(place)
   }
@@ -82,7 +98,8 @@ export class LockTable {
   }
 
   #insert(fields: Omit<QueueEntry, 'row' | 'isGone'>, row: TableRow): QueueEntry {
-    const place: QueueEntry = { ...fields, isGone: false, row }
+    const place: QueueEntry = { ...fields, value: ownCopy(fields.value), isGone: false, row }
+    this.memoryBytes += memoryOf(place)
     const prefix = lockPrefix(place.kind, place.name)
     const queue = this.#queues.get(prefix)
     if (queue === undefined) this.#queues.set(prefix, [place])

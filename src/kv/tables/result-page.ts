@@ -1,17 +1,16 @@
 // A page stores, for deduplication, the results of all commands that one session has in one log entry. Such results are
 // usually acknowledged together, so they share a row: hundreds of results need only one key and one hash.
 import type { CommandResult } from '../../api/command-results.ts'
-import { appendResult, decodeResultIn } from '../../api/codec/result-codec.ts'
+import { appendResult } from '../../api/codec/result-codec.ts'
 import { assert } from '../../lib/assert.ts'
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { KV_LIMITS } from '../limits.ts'
-import type { TableRow } from './rows.ts'
+import type { RowSource, RowWriter, TableRow } from './rows.ts'
+import { filterPage, fromResident, RESIDENT_RESULT_BYTES_MAX, residentPartOf, toResident } from './stored-results.ts'
+import type { ResultFilter, StoredResult } from './stored-results.ts'
 
 /** Maximum size of the sequence number and length that precede a result. */
 const HEADER_BYTES_MAX = 16
-
-/** Returns the replacement for an encoded result, or undefined to keep it. */
-export type ResultFilter = (encoded: Uint8Array) => Uint8Array | undefined
 
 export class ResultPage {
   readonly row: TableRow
@@ -19,46 +18,61 @@ export class ResultPage {
   readonly index: number
   /** Number of unacknowledged results. */
   left = 0
+  /** The size of the row. */
+  sizeBytes = 0
   /** The lowest and highest sequence numbers in the page. */
   #lowest = Infinity
   #highest = -1
+  /** Set while the page belongs to the entry that is being applied. */
   #writer: ByteWriter | undefined
-  #bytes: Uint8Array | undefined
+  #resident = ''
+  #mayHaveLargeResult = false
 
-  /** Creates an empty page for the entry being applied or, with `bytes`, loads the page of an earlier entry. */
-  constructor(row: TableRow, index: number, bytes?: Uint8Array) {
+  /** Creates an empty page for the entry being applied or, with `stored`, loads the page of an earlier entry. */
+  constructor(row: TableRow, index: number, stored?: { readonly resident: Uint8Array; readonly sizeBytes: number }) {
     this.row = row
     this.index = index
-    this.#bytes = bytes
-    if (bytes === undefined) this.#writer = new ByteWriter()
-    else for (const sequence of this.#sequences()) this.#count(sequence)
+    if (stored === undefined) this.#writer = new ByteWriter()
+    else {
+      this.#resident = toResident(stored.resident)
+      this.sizeBytes = stored.sizeBytes
+      for (const sequence of this.#sequences()) this.#count(sequence)
+    }
   }
 
   get highest(): number {
     return this.#highest
   }
 
-  get bytes(): Uint8Array {
-    return this.#bytes ?? this.#writer!.slice(0)
+  /** 0 while the page is open. */
+  get residentBytes(): number {
+    return this.#resident.length
+  }
+
+  /** Whether some results are only in the row. */
+  get isPartial(): boolean {
+    return this.#writer === undefined && this.#resident.length < this.sizeBytes
   }
 
   /** Adds a result. Returns the number of bytes added. */
   add(sequence: number, result: CommandResult): number {
     const writer = this.#writer!
-    const before = writer.length
     appendResult(writer.varint(sequence), result)
-    const added = writer.length - before
+    const added = writer.length - this.sizeBytes
     if (added > KV_LIMITS.resultBytesMax + HEADER_BYTES_MAX)
       assert(false, `a result of about ${added} bytes is too large to store`)
+    if (added > RESIDENT_RESULT_BYTES_MAX) this.#mayHaveLargeResult = true
+    this.sizeBytes = writer.length
     this.#count(sequence)
     return added
   }
 
-  /** Copies the page into a buffer of exactly its size. Called at the end of the entry. */
-  close(): Uint8Array {
-    this.#bytes = Buffer.from(this.bytes)
+  /** Writes the row. Called at the end of the entry. */
+  close(writer: RowWriter): void {
+    const bytes = Buffer.from(this.#bytes)
     this.#writer = undefined
-    return this.#bytes
+    this.#resident = toResident(this.#mayHaveLargeResult ? residentPartOf(this.row.key, bytes) : bytes)
+    writer.write(this.row, bytes)
   }
 
   /** Acknowledges all sequence numbers below `below`. Returns the number of newly acknowledged results. */
@@ -70,39 +84,33 @@ export class ResultPage {
   }
 
   /** Returns undefined if the page does not contain the sequence number. */
-  result(sequence: number): CommandResult | undefined {
+  result(sequence: number, rows: RowSource | undefined): StoredResult | undefined {
     if (sequence < this.#lowest || sequence > this.#highest) return undefined
-    const reader = new ByteReader(this.bytes)
+    const reader = new ByteReader((this.isPartial ? rows?.read(this.row.key) : undefined) ?? this.#bytes)
     while (reader.remaining > 0) {
       const isMatch = reader.varint() === sequence
       const length = reader.varint()
-      if (isMatch) return decodeResultIn(reader, length)
+      if (isMatch) return length === 0 ? this.row.key : reader.bytes(length)
       reader.skip(length)
     }
     return undefined
   }
 
-  /** Whether the page belongs to the entry that is being applied. Its row is written at the end of the entry. */
-  get isOpen(): boolean {
-    return this.#writer !== undefined
+  /** Replaces results, including acknowledged ones. The row of a partial page must have been prefetched. */
+  replace(filter: ResultFilter, writer: RowWriter): void {
+    const bytes = filterPage(this.isPartial ? writer.fetched(this.row.key) : this.#bytes, filter)
+    if (bytes === undefined) return
+    this.sizeBytes = bytes.length
+    if (this.#writer !== undefined) this.#writer = new ByteWriter(bytes.length).bytes(bytes)
+    else {
+      this.#resident = toResident(residentPartOf(this.row.key, bytes))
+      writer.write(this.row, bytes)
+      if (this.isPartial) writer.keep(this.row.key, bytes)
+    }
   }
 
-  /** Replaces results, including acknowledged ones. Returns whether any was replaced. */
-  replace(filter: ResultFilter): boolean {
-    const reader = new ByteReader(this.bytes)
-    const writer = new ByteWriter(reader.remaining)
-    let isChanged = false
-    while (reader.remaining > 0) {
-      const sequence = reader.varint()
-      const stored = reader.bytes(reader.varint())
-      const result = filter(stored) ?? stored
-      isChanged ||= result !== stored
-      writer.varint(sequence).varint(result.length).bytes(result)
-    }
-    if (!isChanged) return false
-    if (this.isOpen) this.#writer = writer
-    else this.#bytes = Buffer.from(writer.finish())
-    return true
+  get #bytes(): Uint8Array {
+    return this.#writer?.slice(0) ?? fromResident(this.#resident)
   }
 
   #count(sequence: number): void {
@@ -112,7 +120,7 @@ export class ResultPage {
   }
 
   *#sequences(): Generator<number> {
-    const reader = new ByteReader(this.bytes)
+    const reader = new ByteReader(this.#bytes)
     while (reader.remaining > 0) {
       yield reader.varint()
       reader.skip(reader.varint())

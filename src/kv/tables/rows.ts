@@ -2,6 +2,7 @@
 // ../README.md lists their formats. A row is written with the entry that changes it, and all rows are read when the
 // state is opened. The state store does not interpret them. An unreadable row stops the node.
 import type { LeaseId, LockKind, SessionId } from '../../api/commands.ts'
+import { present } from '../../lib/assert.ts'
 import { ByteReader, ByteWriter, DecodeError, EMPTY_BYTES, hexWord } from '../../lib/bytes.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { HashSum } from '../../lib/hash.ts'
@@ -17,9 +18,12 @@ export interface TableRow extends StateRow {
 
 export const rowOf = (key: RowKey, share?: Hash64): TableRow => ({ key, notedAt: -1, share })
 
+export type RowSource = Pick<RowWriter, 'read'>
+
 /** Writes the rows of one entry and accumulates their effect on the digest. */
 export class RowWriter {
   readonly #state: KvState
+  #kept: Map<RowKey, Uint8Array> | undefined
   readonly #delta = new HashSum()
 
   constructor(state: KvState) {
@@ -29,6 +33,24 @@ export class RowWriter {
   /** The net change to the `live` digest from all rows written so far, modulo 2^64. */
   get delta(): Hash64 {
     return this.#delta.value
+  }
+
+  /** Returns undefined if the row must be prefetched. */
+  read(key: RowKey): Uint8Array | undefined {
+    return this.#kept?.get(key) ?? this.#state.row(key)
+  }
+
+  fetched(key: RowKey): Uint8Array {
+    return present(this.read(key), 'a prefetched row')
+  }
+
+  /** Makes a row that this entry has written readable. The state store returns only the rows of earlier entries. */
+  keep(key: RowKey, value: Uint8Array): void {
+    this.#kept = (this.#kept ?? new Map<RowKey, Uint8Array>()).set(key, value)
+  }
+
+  isKept(key: RowKey): boolean {
+    return this.#kept?.has(key) === true
   }
 
   /** Writes a row, or removes it if `value` is undefined. */
@@ -56,10 +78,14 @@ export const leaseRow = (lease: LeaseId): RowKey => `ll${idUnits(lease)}`
 /** The common prefix of all attachment rows of a lease, given the key of the lease's row. The attached key follows. */
 export const attachmentPrefix = (leaseRowKey: RowKey): RowKey => `lk${leaseRowKey.slice(2)}`
 export const sessionRow = (session: SessionId): RowKey => `ss${idUnits(session)}`
-/** The row that holds a session's results from one entry. */
-export const resultsRow = (session: SessionId, index: number): RowKey => `sr${idUnits(session)}${numberUnits(index)}`
 
-export const idempotencyRow = (key: string): RowKey => `sk${key}`
+export const RESULTS_PREFIX = 'sr'
+/** The row that holds a session's results from one entry. */
+export const resultsRow = (session: SessionId, index: number): RowKey =>
+  RESULTS_PREFIX + idUnits(session) + numberUnits(index)
+
+export const IDEMPOTENCY_PREFIX = 'sk'
+export const idempotencyRow = (key: string): RowKey => IDEMPOTENCY_PREFIX + key
 
 /**
  * The common prefix of a lock's queue rows. It includes the length of the name, so that one lock's prefix never starts
@@ -98,12 +124,13 @@ export function parseRow(row: RowKey): ParsedRow | undefined {
     case 'll':
       return { kind: 'lease', lease: id }
     case 'lk':
-      return { kind: 'attachment', lease: id, key: rest }
+      // Copy the key. A slice is an extra object that keeps the whole row key alive.
+      return { kind: 'attachment', lease: id, key: Buffer.from(rest, 'latin1').toString('latin1') }
     case 'ss':
       return { kind: 'session', session: id }
-    case 'sr':
+    case RESULTS_PREFIX:
       return { kind: 'results', session: id, index: Number.parseInt(unitsId(rest), 16) }
-    case 'sk':
+    case IDEMPOTENCY_PREFIX:
       return { kind: 'idempotency', key: row.slice(2) }
     case PURGE_ROW_PREFIX:
       return { kind: 'purge', key: row.slice(2) }
@@ -211,11 +238,12 @@ export const encodeIdempotency = (fields: IdempotencyFields): Buffer =>
     .bytes(fields.result)
     .finish()
 
+/** The result is a view of `value`. */
 export function decodeIdempotency(value: Uint8Array): IdempotencyFields {
   const reader = new ByteReader(value)
   const fingerprint = reader.bytes(ID_UNITS).toString('hex')
   const [expiresAtMs, index, ordinal] = [reader.varint(), reader.varint(), reader.varint()]
-  return { fingerprint, expiresAtMs, index, ordinal, result: Buffer.from(reader.bytes(reader.remaining)) }
+  return { fingerprint, expiresAtMs, index, ordinal, result: reader.bytes(reader.remaining) }
 }
 
 export interface QueueEntryFields {
@@ -238,5 +266,5 @@ export function decodeQueueEntry(value: Uint8Array): QueueEntryFields {
   const reader = new ByteReader(value)
   const leaseId = reader.bytes(ID_UNITS).toString('hex')
   const owner = reader.bytes(reader.varint()).toString('utf8')
-  return { leaseId, owner, value: Buffer.from(reader.bytes(reader.remaining)) }
+  return { leaseId, owner, value: reader.bytes(reader.remaining) }
 }

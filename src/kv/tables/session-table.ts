@@ -7,11 +7,14 @@ import { ExpiryQueue } from './expiry-queue.ts'
 import type { Expiring } from './expiry-queue.ts'
 import { KV_LIMITS } from '../limits.ts'
 import { ResultPage } from './result-page.ts'
-import type { ResultFilter } from './result-page.ts'
+import type { ResultRow, StoredResult } from './stored-results.ts'
 import { encodeSession, resultsRow, rowOf, sessionRow } from './rows.ts'
-import type { TableRow, RowWriter, SessionFields } from './rows.ts'
+import type { TableRow, RowSource, RowWriter, SessionFields } from './rows.ts'
 import { KEYS_PER_SLICE } from '../execution/slices.ts'
 import type { Steps } from '../execution/slices.ts'
+
+/** Memory of a page, excluding its resident part. */
+const PAGE_BYTES = 320
 
 export interface SessionRecord extends Expiring, SessionFields {
   readonly id: SessionId
@@ -33,6 +36,8 @@ export class SessionTable {
   /** Pages of the entry that is being applied. */
   #open: ResultPage[] = []
   #resultBytes = 0
+  /** The approximate memory of the pages. */
+  memoryBytes = 0
 
   /** Total size of all stored results. */
   get resultBytes(): number {
@@ -104,6 +109,7 @@ export class SessionTable {
       page = new ResultPage(rowOf(resultsRow(session.id, index)), index)
       session.pages.push(page)
       this.#open.push(page)
+      this.memoryBytes += PAGE_BYTES
     }
     this.#resultBytes += page.add(sequence, result)
     session.resultCount += 1
@@ -111,28 +117,30 @@ export class SessionTable {
   }
 
   /** The stored result for a sequence number. Undefined if it has not been executed or has been acknowledged. */
-  resultOf({ highestSequence, pages }: SessionRecord, sequence: number): CommandResult | undefined {
+  resultOf({ highestSequence, pages }: SessionRecord, sequence: number, rows?: RowSource): StoredResult | undefined {
     // The common case is a new sequence number.
     if (sequence > highestSequence) return undefined
     for (const page of pages) {
-      const result = page.result(sequence)
+      const result = page.result(sequence, rows)
       if (result !== undefined) return result
     }
     return undefined
   }
 
-  /** Replaces stored results in all sessions, in slices. The outcome does not depend on the iteration order. */
-  *replaceResults(filter: ResultFilter, writer: RowWriter): Steps<void> {
-    let searched = 0
+  /** The pages of all sessions. Their order differs between replicas. */
+  *resultRows(): Generator<ResultRow> {
     for (const { pages } of this.#sessions.values()) {
       for (const page of pages) {
-        const bytesBefore = page.bytes.length
-        if (page.replace(filter) && !page.isOpen) writer.write(page.row, page.bytes)
-        this.#resultBytes += page.bytes.length - bytesBefore
-        searched += page.left
-        if (searched < KEYS_PER_SLICE) continue
-        searched = 0
-        yield 'pause'
+        const { sizeBytes, residentBytes } = page
+        yield {
+          wanted: page.isPartial ? page.row.key : undefined,
+          sizeBytes,
+          replace: (filter, writer) => {
+            page.replace(filter, writer)
+            this.#resultBytes += page.sizeBytes - sizeBytes
+            this.memoryBytes += page.residentBytes - residentBytes
+          },
+        }
       }
     }
   }
@@ -154,7 +162,10 @@ export class SessionTable {
 
   /** Writes the rows of new results and changed sessions. Called at the end of the entry. */
   writeRows(writer: RowWriter): void {
-    for (const page of this.#open) if (page.left > 0) writer.write(page.row, page.close())
+    for (const page of this.#open) {
+      if (page.left > 0) page.close(writer)
+      this.memoryBytes += page.residentBytes
+    }
     this.#open = []
     for (const session of this.#dirty) writer.write(session.row, session.isGone ? undefined : encodeSession(session))
     this.#dirty.clear()
@@ -166,14 +177,14 @@ export class SessionTable {
   }
 
   /** Loads results from a stored row. All sessions must have been loaded first. */
-  loadResults(id: SessionId, index: number, row: TableRow, bytes: Uint8Array): void {
+  loadResults(id: SessionId, page: ResultPage): void {
     const session = present(this.#sessions.get(id), `session ${id}, whose results a row holds`)
-    const page = new ResultPage(row, index, bytes)
     page.acknowledge(session.acknowledgedBelow)
     session.pages.push(page)
     session.resultCount += page.left
     session.highestSequence = Math.max(session.highestSequence, page.highest)
-    this.#resultBytes += bytes.length
+    this.#resultBytes += page.sizeBytes
+    this.memoryBytes += PAGE_BYTES + page.residentBytes
   }
 
   #insert(id: SessionId, fields: SessionFields, row: TableRow): SessionRecord {
@@ -194,7 +205,8 @@ export class SessionTable {
 
   #drop(page: ResultPage, writer: RowWriter): void {
     page.left = 0
-    this.#resultBytes -= page.bytes.length
+    this.#resultBytes -= page.sizeBytes
+    this.memoryBytes -= PAGE_BYTES + page.residentBytes
     writer.write(page.row, undefined)
   }
 }

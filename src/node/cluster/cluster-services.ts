@@ -42,6 +42,7 @@ export interface ClusterServicesParts {
   readonly proposer: Proposer
   readonly writes: Writes
   readonly rejection: (command: ClientCommand) => QuorateError | undefined
+  readonly isPurgedRetry: (command: ClientCommand) => boolean
 }
 
 export class ClusterServices {

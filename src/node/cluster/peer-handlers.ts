@@ -34,6 +34,8 @@ export interface PeerHandlerParts {
   readonly onDeclaredLost: (reason: string, by: NodeId) => void
   /** Returns an error if this node must not propose the command. */
   readonly rejection: (command: ClientCommand) => QuorateError | undefined
+  /** Whether the command is a retry that may contain a purged value, and that its sender can respond to. */
+  readonly isPurgedRetry: (command: ClientCommand) => boolean
 }
 
 export function peerHandlers(parts: PeerHandlerParts): PeerHandlers {
@@ -86,7 +88,7 @@ export function peerHandlers(parts: PeerHandlerParts): PeerHandlers {
  * Validates a group that another node has forwarded to the leader, and adds it to the open entry. A rejection
  * guarantees that nothing was proposed.
  */
-function forwardHandler({ driver, proposer, rejection }: PeerHandlerParts): PeerHandlers['onForward'] {
+function forwardHandler({ driver, proposer, rejection, isPurgedRetry }: PeerHandlerParts): PeerHandlers['onForward'] {
   return (from, number, body, respond, term) => {
     const isLeader = driver.isActive && driver.raft.isLeader && (term ?? driver.raft.term) === driver.raft.term
     if (!isLeader) return respond(notProposed('NO_LEADER', 'This node is not the leader.'))
@@ -99,6 +101,8 @@ function forwardHandler({ driver, proposer, rejection }: PeerHandlerParts): Peer
     for (const command of commands) {
       const error = rejection(command)
       if (error !== undefined) return respond(notProposed(error.code, error.message))
+      // This code makes the sender try again. It responds to the retry itself once it has applied the purge.
+      if (isPurgedRetry(command)) return respond(notProposed('NO_LEADER', 'The sender has not applied a purge yet.'))
     }
     const valueReads = commands.reduce((reads, command) => reads + applyCostOf(command), 0)
     const tag = { member: from.id, boot: from.boot, number }

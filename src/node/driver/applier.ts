@@ -2,19 +2,20 @@
 // executes the commands and commits the result to the state. It runs synchronously while everything is in memory.
 // Otherwise it waits for the state store and resumes the same entry.
 import type { CommandResult } from '../../api/command-results.ts'
-import type { EntryBatch } from '../../api/log-entries.ts'
+import type { EntryBatch, GroupTag } from '../../api/log-entries.ts'
 import { decodeEntry } from '../../api/codec/command-codec.ts'
 import { assert } from '../../lib/assert.ts'
 import { type Deferred, deferred } from '../../lib/deferred.ts'
 import {
   type Execution,
+  initialMeta,
   keysWrittenBy,
   KvStateMachine,
   type LockChange,
   type CoordinationState,
 } from '../../kv/index.ts'
 import type { KeyString } from '../../lib/bytes.ts'
-import type { KeyChange, KvMeta } from '../../kv/types.ts'
+import type { KeyChange, KvMeta, StepRequest } from '../../kv/types.ts'
 import type { LogEntry, EntryId, LogIndex } from '../../raft/index.ts'
 import { decodeConfiguration } from '../configuration-codec.ts'
 import type { Clock, ClusterConfiguration, StateStore } from '../ports.ts'
@@ -27,6 +28,8 @@ export interface AppliedEntry {
   readonly batch: EntryBatch | undefined
   readonly results: readonly (readonly CommandResult[])[]
   readonly changes: readonly KeyChange[]
+  /** If this is not 0, the entry wrote too much to hold, and some of `changes` have an empty value instead. */
+  readonly omittedValueBytes: number
   /** Locks whose holder or value has changed. */
   readonly lockChanges: readonly LockChange[]
   readonly meta: KvMeta
@@ -36,6 +39,8 @@ export interface AppliedEntry {
 }
 
 export interface ApplierPort {
+  /** Whether a client of this node may be waiting for a group. Other results omit their key-value entries. */
+  readonly isAwaited: (tag: GroupTag) => boolean
   onApplied(applied: AppliedEntry): void
   /**
    * Reports that the applied index may have changed. Called when the queue is empty and whenever the applier yields.
@@ -130,6 +135,8 @@ export class Applier {
   resume(store: StateStore): void {
     assert(this.#isPaused, 'the applier was not paused')
     this.#store = store
+    // Drop the old tables first, because there may not be enough memory for both.
+    this.#machine = new KvStateMachine(initialMeta(), [])
     this.#machine = new KvStateMachine(store.meta, store.takeRows())
     this.#queue = []
     this.#head = 0
@@ -198,10 +205,18 @@ export class Applier {
     if (batch === undefined) {
       const configuration = entry.kind === 'configuration' ? decodeConfiguration(entry.data) : undefined
       const meta = this.#machine.applyNonNormal(entry)
-      this.#end(entry, { batch: undefined, results: [], changes: [], lockChanges: [], meta, configuration })
+      this.#end(entry, {
+        batch: undefined,
+        results: [],
+        changes: [],
+        omittedValueBytes: 0,
+        lockChanges: [],
+        meta,
+        configuration,
+      })
       return undefined
     }
-    const execution = this.#machine.begin(batch, entry, this.#store)
+    const execution = this.#machine.begin(batch, entry, this.#store, this.#port.isAwaited)
     const fetching = this.#execute(execution)
     if (fetching !== undefined) return this.#finishAfter(fetching, execution, entry, batch)
     this.#end(entry, { batch, ...execution.finish() })
@@ -214,11 +229,16 @@ export class Applier {
    */
   #execute(execution: Execution): Promise<void> | undefined {
     for (let wanted = execution.next(); wanted !== undefined; wanted = execution.next()) {
-      const fetching = wanted === 'pause' ? this.#yield() : this.#store.prefetch(wanted, this.#keysAhead)
+      const fetching = this.#perform(wanted)
       if (fetching !== undefined) return fetching
       execution.execute()
     }
     return undefined
+  }
+
+  #perform(wanted: StepRequest): Promise<void> | undefined {
+    if (wanted === 'pause') return this.#yield()
+    return wanted === 'flush' ? this.#store.flush() : this.#store.prefetch(wanted, this.#keysAhead)
   }
 
   /**

@@ -124,6 +124,7 @@ export class NodeDriver {
       () => this.#pump(),
     )
     this.applier = new Applier(deps.clock, deps.states.current, {
+      isAwaited: ({ member, boot }) => member === deps.raft.id && boot === deps.raft.boot,
       onApplied: (applied) => {
         this.raft.applied(applied.id.index)
         if (applied.configuration !== undefined) this.#owner.onConfiguration(applied.configuration)

@@ -8,8 +8,8 @@ import type { StateStore } from '../ports.ts'
 
 /** The number of samples read at startup. Sampling delays a compaction by at most 1/SAMPLES of the history. */
 const SAMPLES = 256
-/** Bounds that read a single revision. */
-const BOUNDS = { recordsMax: 1, bytesMax: 1 }
+/** Bounds that read a single revision, or the start of a very large one. */
+const BOUNDS = { recordsMax: 1, bytesMax: 1, revisionBytesMax: 4 * 1_048_576 }
 
 export class HistoryLimits {
   readonly #limits: RetentionLimits
@@ -23,8 +23,8 @@ export class HistoryLimits {
     this.#retention = this.#begin(store)
   }
 
-  observe(meta: KvMeta, changes: readonly KeyChange[]): void {
-    this.#retention.observe(meta, changes)
+  observe(meta: KvMeta, changes: readonly KeyChange[], omittedValueBytes: number): void {
+    this.#retention.observe(meta, changes, omittedValueBytes)
   }
 
   onInstalled(store: StateStore): void {

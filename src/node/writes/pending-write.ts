@@ -20,6 +20,8 @@ export interface WriteAuthor {
 export interface QueuedWrite extends SlotHolder {
   readonly command: ClientCommand
   readonly author: WriteAuthor
+  /** Increases with each write that this node accepts. */
+  readonly arrival: number
   /** The size of the encoded command. */
   readonly sizeBytes: number
   readonly timeoutMs: number

@@ -2,6 +2,8 @@
 // node forwards to the leader. Each caller gets its result when this node has applied the group.
 //
 // A write fails as `not-applied` only when that is certain. If it has time left, it is retried instead.
+//
+// Writes that access the same key are proposed in the order in which they were submitted.
 import { checkClientCommand } from '../../api/command-validation.ts'
 import { HISTORY_VERSION } from '../../api/cluster-version.ts'
 import type { ClientCommand } from '../../api/commands.ts'
@@ -18,6 +20,7 @@ import { ByteWriter, DecodeError } from '../../lib/bytes.ts'
 import { TransientMap, TransientSet } from '../../lib/transient.ts'
 import type { Boot, EntryId, LogIndex, NodeId, Term } from '../../raft/index.ts'
 import { LIMITS } from '../limits.ts'
+import { AppendLimiter } from './append-limiter.ts'
 import { timingUntil, graceMs, holdMs, LOST_GRACE_MS, writeTimedOut } from './pending-write.ts'
 import type { QueuedWrite, Submission, WriteAuthor, WriteCallback } from './pending-write.ts'
 import { leadershipLost, noLeader, overloaded, shuttingDown, unauthenticated } from '../errors.ts'
@@ -44,6 +47,8 @@ export interface WritePort {
   forward(to: NodeId, number: number, body: Uint8Array, respond: (response: ForwardResponse) => void, term?: Term): void
   /** Returns an error if this node must not propose the command now, for example because disk space is low. */
   rejection(command: ClientCommand): QuorateError | undefined
+  /** Returns the result of a retry that must not be proposed, because it may contain a purged value. */
+  resultOfPurgedRetry(command: ClientCommand): CommandResult | undefined
 }
 
 export class Writes {
@@ -53,7 +58,7 @@ export class Writes {
   readonly #self: { readonly id: NodeId; readonly boot: Boot }
   readonly #port: WritePort
   readonly #proposer: Pick<Proposer, 'add'>
-  /** Writes that have not been sent yet, in arrival order except for requeued ones. */
+  /** Writes that have not been sent yet, in arrival order unless `#isAdmissionDue` is set. */
   #queue: QueuedWrite[] = []
   /**
    * Set when a write arrives or a leader becomes known. Requeuing alone does not trigger a flush, because the writes
@@ -69,11 +74,10 @@ export class Writes {
   #checkedChanges = -1
   #isClosed = false
   #nextNumber = 1
+  #arrivals = 0
   readonly #outstanding = new TransientSet<QueuedWrite>()
   #outstandingBytes = 0
-  /** Active appends are queued or proposed. Deferred appends wait, in arrival order, for an active one to complete. */
-  readonly #activeAppends = new Set<QueuedWrite>()
-  readonly #deferredAppends = new Set<QueuedWrite>()
+  readonly #appends = new AppendLimiter()
   readonly #submissions = new TransientMap<Submission>()
   /** Submissions by the log index of their entry. */
   readonly #byIndex = new TransientMap<Submission[]>()
@@ -106,6 +110,7 @@ export class Writes {
     const write: QueuedWrite = {
       command,
       author,
+      arrival: this.#arrivals++,
       sizeBytes,
       timeoutMs,
       deadlineMs: now + timeoutMs,
@@ -117,37 +122,23 @@ export class Writes {
     }
     this.#outstanding.add(write)
     this.#outstandingBytes += write.sizeBytes
-    if (command.op === 'append' && !this.#admitAppend(write)) return
+    if (!this.#appends.admit(write)) {
+      // The write waits for appends, not for a leader, so only its deadline applies.
+      write.heldUntilMs = Infinity
+      return
+    }
     this.#queue.push(write)
     if (!this.#port.isLeader || this.#port.isBootstrapping) this.#isAdmissionDue = true
     this.#requestFlush()
   }
 
-  /** Returns false if the append is deferred. */
-  #admitAppend(write: QueuedWrite): boolean {
-    const hasSlot = this.#activeAppends.size < LIMITS.activeAppendsMax
-    if (hasSlot) this.#activeAppends.add(write)
-    else {
-      // The append waits for a slot, not for a leader, so only its deadline applies.
-      write.heldUntilMs = Infinity
-      this.#deferredAppends.add(write)
-    }
-    return hasSlot
-  }
-
-  /** Passes the slot of a completed append to the oldest deferred one, which is checked again before it is sent. */
-  #releaseAppend(write: QueuedWrite): void {
-    this.#deferredAppends.delete(write)
-    if (!this.#activeAppends.delete(write)) return
-    const [next] = this.#deferredAppends
-    if (next === undefined) return
-    this.#deferredAppends.delete(next)
-    this.#activeAppends.add(next)
-    next.heldUntilMs = this.#clock.now() + holdMs(next.timeoutMs)
-    this.#queue.push(next)
+  /** Queues a write that had to wait, or was certainly not applied. It is checked again before it is sent. */
+  readonly #resume = (write: QueuedWrite): void => {
+    write.isProposed = false
+    write.heldUntilMs = this.#clock.now() + holdMs(write.timeoutMs)
+    this.#queue.push(write)
     this.#isAdmissionDue = true
     this.#checkedChanges = -1
-    this.#requestFlush()
   }
 
   /** Sends the queued writes. Called when a leader may have become reachable. */
@@ -197,8 +188,8 @@ export class Writes {
     for (const submission of this.#submissions.values()) {
       if (submission.term === undefined || submission.term >= term) continue
       this.#requeue(submission)
-      this.#requestFlush()
     }
+    this.retry()
   }
 
   /**
@@ -237,6 +228,7 @@ export class Writes {
       else if (submission.writes.every((write) => write.isDone)) this.#forget(submission)
     }
     this.#queue = this.#queue.filter((write) => !write.isDone)
+    this.#appends.refresh()
     this.retry()
   }
 
@@ -250,7 +242,7 @@ export class Writes {
     this.#queue = []
   }
 
-  #admission(command: ClientCommand, sizeBytes: number): QuorateError | undefined {
+  #admission(command: ClientCommand, sizeBytes: number): CommandResult | QuorateError | undefined {
     if (this.#isClosed) return shuttingDown()
     if (sizeBytes > LIMITS.commandBytesMax) {
       const allowed = `at most ${LIMITS.commandBytesMax} are allowed`
@@ -260,7 +252,11 @@ export class Writes {
     const isLeaderless = !this.#port.isLeader && this.#port.leaderId === undefined
     if (isLeaderless && this.#queue.length >= LIMITS.heldRequestsMax) return noLeader()
     // The cluster version is about to change, so the write is checked when it leaves the queue.
-    return this.#port.isBootstrapping ? undefined : this.#port.rejection(command)
+    return this.#port.isBootstrapping ? undefined : this.#outcomeWithoutProposal(command)
+  }
+
+  #outcomeWithoutProposal(command: ClientCommand): CommandResult | QuorateError | undefined {
+    return this.#port.resultOfPurgedRetry(command) ?? this.#port.rejection(command)
   }
 
   #isFull(command: ClientCommand): boolean {
@@ -281,6 +277,7 @@ export class Writes {
     this.#isFlushDue = false
     const leader = this.#port.leaderId
     if ((!this.#port.isLeader && leader === undefined) || this.#port.isBootstrapping) return
+    if (this.#isAwaitingEarlierTerm) return
     if (this.#isAdmissionDue) this.#admitAgain()
     if (this.#checkedChanges !== this.#port.auth.changes) this.#checkAgain()
     const queue = this.#queue
@@ -292,16 +289,25 @@ export class Writes {
     }
   }
 
+  /** Groups of an earlier term may have to be sent again. Later writes would overtake them if they were sent now. */
+  get #isAwaitingEarlierTerm(): boolean {
+    const { term } = this.#port
+    if (term <= this.#appliedTerm) return false
+    for (const submission of this.#submissions.values()) if ((submission.term ?? term) < term) return true
+    return false
+  }
+
   /**
    * Rechecks whether the queued writes are admissible, given the leader's release and, if this node is now the leader,
-   * its free disk space.
+   * its free disk space. Restores their arrival order.
    */
   #admitAgain(): void {
-    this.#isAdmissionDue = false
     for (const write of this.#queue) {
-      const rejection = write.isDone ? undefined : this.#port.rejection(write.command)
+      const rejection = write.isDone ? undefined : this.#outcomeWithoutProposal(write.command)
       if (rejection !== undefined) this.#resolve(write, rejection)
     }
+    this.#queue.sort((a, b) => a.arrival - b.arrival)
+    this.#isAdmissionDue = false
   }
 
   readonly #anonymous: WriteAuthor = {
@@ -426,15 +432,7 @@ export class Writes {
   /** Requeues writes that were certainly not applied. They wait for the next leader if they have time left. */
   #requeue(submission: Submission): void {
     this.#forget(submission)
-    this.#isAdmissionDue = true
-    this.#checkedChanges = -1
-    const now = this.#clock.now()
-    for (const write of submission.writes) {
-      if (write.isDone) continue
-      write.isProposed = false
-      write.heldUntilMs = now + holdMs(write.timeoutMs)
-      this.#queue.push(write)
-    }
+    for (const write of submission.writes) if (!write.isDone) this.#resume(write)
   }
 
   #fail(submission: Submission, error: QuorateError): void {
@@ -451,7 +449,7 @@ export class Writes {
     write.isDone = true
     this.#outstanding.delete(write)
     this.#outstandingBytes -= write.sizeBytes
-    if (write.command.op === 'append') this.#releaseAppend(write)
+    if (this.#appends.end(write, this.#resume)) this.#requestFlush()
     write.done(outcome, timing)
   }
 }

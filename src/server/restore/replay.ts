@@ -15,6 +15,7 @@ export class Replay {
   constructor(store: StateStore, clock: Clock) {
     this.#store = store
     this.#applier = new Applier(clock, store, {
+      isAwaited: () => false,
       onApplied: () => {},
       onProgress: () => {
         if (this.#waiting !== undefined && store.meta.index >= this.#waiting.index) this.#waiting.reached.resolve()

@@ -1,12 +1,20 @@
 // Holds the reads and writes of the entry being applied. Apply is synchronous, so its reads are prefetched and held
 // here until the commit, because the cache might evict them. Later commands in the entry see its writes immediately;
 // all other readers see them after the commit.
+//
+// A small entry can read and write a large amount of data, so the bytes are counted. Reads are released between
+// commands, and writes are flushed to the journal.
 import { singleKeyOf } from '../../api/ranges.ts'
 import { assert } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
-import type { KeyChange, KeyPointer, KeyRecord, KvMeta, RangeRead, ReadSet, StateRow } from '../../kv/types.ts'
+import { PURGE_ROW_PREFIX } from '../../kv/history/purges.ts'
+import type { KeyChange, KeyPointer, KeyRecord, KvMeta, RangeRead, ReadSet, RowKey, StateRow } from '../../kv/types.ts'
 import type { Cache } from './cache/cache.ts'
 import { EncodedChanges } from './table/encoded-changes.ts'
+import { FlushedEntry } from './table/flushed-entry.ts'
+import { encodePointer } from './format/record-codec.ts'
+import { StoredPairs } from './format/stored-value.ts'
+import { pointerBytes } from './reads/key-reader.ts'
 import type { KeyReader } from './reads/key-reader.ts'
 import { isRevisionBefore, isRowKey } from './format/keys.ts'
 import { EMPTY_OVERLAY, overlayWith } from './table/overlay.ts'
@@ -16,6 +24,7 @@ import type { PinnedState } from './reads/pinned-state.ts'
 import { isFullyLoaded } from './format/known-key.ts'
 import type { KnownKey } from './format/known-key.ts'
 import type { RowChange } from './disk/rows.ts'
+import { Generation } from './table/table.ts'
 import type { EntryChanges, WriteBehindTable } from './table/table.ts'
 
 /** Buffers up to this size are reused for the next entry. */
@@ -28,6 +37,10 @@ const KEPT_BYTES_MAX = 2 * 1024 * 1024
 const ENCODED_VALUE_BYTES_MAX = 2 * 1024 * 1024
 /** A range scan yields to the event loop after this many keys. */
 const KEYS_PER_TURN = 512
+/** A key's name is written to its record, its pointer and, for a deletion, the purge list. */
+const KEY_COPIES = 3
+/** Memory of a scanned key, excluding its name. */
+const SCANNED_KEY_BYTES = 256
 
 export interface StagingOptions {
   readonly table: WriteBehindTable
@@ -37,6 +50,10 @@ export interface StagingOptions {
   readonly pin: (staged: Overlay) => PinnedState
   readonly views: OpenViews
   readonly onReadEnded: () => void
+  /** Reads committed rows, all of which must exist. */
+  readonly readRows: (keys: readonly RowKey[]) => Promise<Map<RowKey, Uint8Array>>
+  /** The limit for held reads, and separately for staged writes. */
+  readonly bytesMax: number
 }
 
 export class Staging implements EntryChanges {
@@ -44,13 +61,19 @@ export class Staging implements EntryChanges {
   changes: KeyChange[] = []
   readonly encoded = new EncodedChanges()
   rows: RowChange[] = []
+  /** The changes that precede `changes`, if there are any. */
+  flushed: FlushedEntry | undefined
   #valueBytes = 0
+  #writtenBytes = 0
+  #readBytes = 0
   /**
-   * The keys visible to the entry's commands: those that were prefetched, and those it has written. Written keys always
-   * have their record.
+   * The keys visible to the entry's commands: those that were prefetched, and those it has written. Written keys have
+   * their record until they are flushed.
    */
   #known = new Map<KeyString, KnownKey>()
   #ranges = new Map<RangeRead, readonly KeyString[]>()
+  /** The rows of the latest prefetch that had any. */
+  #fetchedRows: Map<RowKey, Uint8Array> | undefined
 
   constructor(options: StagingOptions) {
     this.#options = options
@@ -72,6 +95,21 @@ export class Staging implements EntryChanges {
     return keys
   }
 
+  row(key: RowKey): Uint8Array | undefined {
+    return this.#fetchedRows?.get(key)
+  }
+
+  get isFull(): boolean {
+    return this.#writtenBytes > this.#options.bytesMax
+  }
+
+  release(): void {
+    if (this.#readBytes <= this.#options.bytesMax) return
+    this.#readBytes = 0
+    this.#ranges = new Map()
+    this.#known = new Map(this.changes.map((change) => [change.record.key, change]))
+  }
+
   put(change: KeyChange): void {
     const { pointer } = change
     const { at } = change.record
@@ -85,19 +123,37 @@ export class Staging implements EntryChanges {
       this.#options.views.noteNewHistory(at, this.#known.get(change.record.key)?.pointer)
     this.#known.set(change.record.key, change)
     this.changes.push(change)
-    this.#valueBytes += change.record.value?.length ?? 0
+    const valueBytes = change.record.value?.length ?? 0
+    this.#valueBytes += valueBytes
+    this.#writtenBytes += KEY_COPIES * change.record.key.length + valueBytes
     if (this.#valueBytes <= ENCODED_VALUE_BYTES_MAX) this.encoded.add(change)
   }
 
   putRow(row: StateRow, value: Uint8Array | undefined, isNew: boolean): void {
     assert(isRowKey(row.key), 'a row outside the keyspaces of rows')
     this.rows.push({ row, value, isNew })
+    this.#writtenBytes += row.key.length + (value?.length ?? 0)
+  }
+
+  /** Removes the staged writes, and returns them as the next part of the journal. */
+  takePart(): Generation {
+    const { changes, encoded } = this
+    const flushed = (this.flushed ??= new FlushedEntry())
+    const part = new Generation(flushed.parts)
+    // The rows of purges stay, because the commit must announce them to readers.
+    const isKept = ({ row }: RowChange): boolean => row.key.startsWith(PURGE_ROW_PREFIX)
+    part.add({ changes, encoded, rows: this.rows.filter((row) => !isKept(row)) })
+    flushed.add(changes, part.records)
+    for (const { record } of changes) this.#known.set(record.key, flushed.keys.get(record.key)!)
+    this.#clearWrites(this.rows.filter(isKept))
+    return part
   }
 
   /** Moves the entry's changes into the table and updates the cache. */
   commit(meta: KvMeta): void {
     const { table, cache, views } = this.#options
-    const { changes, encoded } = this
+    const { changes } = this
+    if (this.flushed !== undefined) this.#commitFlushed(this.flushed)
     const committed = table.active.changes
     const first = committed.count
     table.commit(this, meta)
@@ -107,37 +163,80 @@ export class Staging implements EntryChanges {
       views.counts.note(record)
     }
     this.#known = new Map()
-    this.changes = []
-    this.#valueBytes = 0
-    encoded.clear(KEPT_BYTES_MAX)
-    this.rows = []
     this.#ranges = new Map()
+    this.#fetchedRows = undefined
+    this.#readBytes = 0
+    this.#clearWrites([])
   }
 
-  /** Returns whether the whole read set is in memory. If so, it is held until the commit. */
-  isKnown({ pointers, records, ranges }: ReadSet): boolean {
+  #commitFlushed(flushed: FlushedEntry): void {
+    const { table, cache, views } = this.#options
+    // Readers expect the records of one revision to be either all on disk or all in the table.
+    assert(this.changes.length === 0 && table.active.meta === undefined, 'an entry was flushed only in part')
+    table.active.flushed = flushed
+    this.flushed = undefined
+    const pairs = new StoredPairs()
+    for (const [key, { pointer }] of flushed.keys) {
+      pairs.clear()
+      encodePointer(pairs, key, pointer!)
+      cache.set(key, pointerBytes(pairs.value))
+    }
+    for (const change of flushed.changes) views.counts.note(change)
+  }
+
+  #clearWrites(rows: RowChange[]): void {
+    this.changes = []
+    this.#valueBytes = 0
+    this.#writtenBytes = 0
+    this.encoded.clear(KEPT_BYTES_MAX)
+    this.rows = rows
+  }
+
+  /** Returns whether the whole read set is in memory. If so, it is held. */
+  isKnown({ pointers, records, ranges, rows }: ReadSet): boolean {
     return (
+      rows === undefined &&
       pointers.every((key) => this.#hold(key, this.#inMemory(key))) &&
-      records.every((key) => this.#hold(key, this.#loadedInMemory(key))) &&
+      records.every((key) => this.#hold(key, this.#counted(this.#loadedInMemory(key)))) &&
       ranges.every((read) => this.#resolveSingle(read))
     )
   }
 
   /** Fetches the read set. The same engine call also caches the keys in `ahead`, which later entries need. */
-  async fetch({ pointers, records, ranges }: ReadSet, ahead: readonly KeyString[] = []): Promise<void> {
-    const { table, keys, onReadEnded } = this.#options
+  async fetch(wanted: ReadSet, ahead: readonly KeyString[] = []): Promise<void> {
+    const { table, keys, onReadEnded, readRows } = this.#options
+    const { pointers, ranges, rows } = wanted
+    if (rows !== undefined) this.#fetchedRows = await readRows(rows)
+    if (this.flushed !== undefined) await this.#fetchFlushedRecords(wanted.records)
+    const records = wanted.records.filter((key) => !this.#isFlushed(key))
     const mark = table.mark()
     try {
       // The lookups start together, so that one engine call fetches all missing pointers and a second one fetches the
       // records.
       const [known, whole] = await Promise.all([keys.lookUp(pointers), keys.whole(records), keys.lookUp(ahead)])
       for (const [index, key] of pointers.entries()) this.#pin(mark, key, known[index]!)
-      for (const [index, key] of records.entries()) this.#pin(mark, key, whole[index]!)
+      for (const [index, key] of records.entries()) this.#pin(mark, key, this.#counted(whole[index]!))
     } finally {
       table.release(mark)
       onReadEnded()
     }
     for (const read of ranges) if (!this.#resolveSingle(read)) await this.#fetchRange(read)
+  }
+
+  /** Reads back the records that this entry has flushed. */
+  async #fetchFlushedRecords(keys: readonly KeyString[]): Promise<void> {
+    const found = new Map(keys.filter((key) => this.#isFlushed(key)).map((key) => [key, this.#inMemory(key)!]))
+    await this.#attachRecords(this.#options.pin(EMPTY_OVERLAY), found)
+    for (const [key, known] of found) this.#known.set(key, this.#counted(known))
+  }
+
+  #isFlushed(key: KeyString): boolean {
+    return this.flushed?.keys.has(key) === true
+  }
+
+  #counted<Known extends KnownKey | undefined>(known: Known): Known {
+    this.#readBytes += known?.record?.value?.length ?? 0
+    return known
   }
 
   /** Resolves a single-key range without a scan if the key is in memory. */
@@ -157,7 +256,10 @@ export class Staging implements EntryChanges {
     const state = this.#options.pin(overlayWith(EMPTY_OVERLAY, this.#changed()))
     const found = await this.#walk(state, read)
     if (read.wantsRecords) await this.#attachRecords(state, found)
-    for (const [key, known] of found) this.#known.set(key, known)
+    for (const [key, known] of found) {
+      this.#known.set(key, known)
+      this.#readBytes += SCANNED_KEY_BYTES + key.length
+    }
     this.#ranges.set(read, [...found.keys()])
   }
 
@@ -167,7 +269,7 @@ export class Staging implements EntryChanges {
     while (found.size < keysMax) {
       const keys = await scan.next(Math.min(KEYS_PER_TURN, keysMax - found.size))
       if (keys.length === 0) break
-      for (const { key, known } of keys) if (isLive(known)) found.set(key, this.#loadedInMemory(key) ?? known)
+      for (const { key, known } of keys) if (isLive(known)) found.set(key, this.#known.get(key) ?? known)
     }
     return found
   }
@@ -181,13 +283,13 @@ export class Staging implements EntryChanges {
 
   /** The entry's changes so far. */
   #changed(): Map<KeyString, KnownKey> {
-    const changed = new Map<KeyString, KnownKey>()
+    const changed = new Map<KeyString, KnownKey>(this.flushed?.keys)
     for (const { record } of this.changes) changed.set(record.key, this.#fetched(record.key))
     return changed
   }
 
   /**
-   * Holds a key until the commit. Otherwise it could leave memory before apply reads it, because the table drops
+   * Holds a key until its release. Otherwise it could leave memory before apply reads it, because the table drops
    * written batches and the cache evicts keys.
    */
   #hold(key: KeyString, known: KnownKey | undefined): boolean {
@@ -201,8 +303,12 @@ export class Staging implements EntryChanges {
    * committed in between.
    */
   #pin(mark: number, key: KeyString, known: KnownKey): void {
+    if (this.#isFlushed(key)) return void this.#hold(key, this.#inMemory(key))
     const held = this.#known.get(key)
-    if (held === undefined || !isFullyLoaded(held)) this.#known.set(key, this.#options.table.find(key, mark) ?? known)
+    // The table has only the pointers of an earlier entry that was flushed.
+    const newer = this.#options.table.find(key, mark)
+    const latest = newer !== undefined && isFullyLoaded(newer) ? newer : known
+    if (held === undefined || !isFullyLoaded(held)) this.#known.set(key, latest)
   }
 
   /**
@@ -210,12 +316,13 @@ export class Staging implements EntryChanges {
    * since it was stored.
    */
   #inMemory(key: KeyString): KnownKey | undefined {
-    return this.#known.get(key) ?? this.#options.keys.known(key, false)
+    return this.#known.get(key) ?? this.flushed?.keys.get(key) ?? this.#options.keys.known(key, false)
   }
 
   #loadedInMemory(key: KeyString): KnownKey | undefined {
     const held = this.#known.get(key)
-    const known = held !== undefined && isFullyLoaded(held) ? held : this.#options.keys.known(key, true)
+    if (held !== undefined && isFullyLoaded(held)) return held
+    const known = this.#isFlushed(key) ? undefined : this.#options.keys.known(key, true)
     return known !== undefined && isFullyLoaded(known) ? known : undefined
   }
 

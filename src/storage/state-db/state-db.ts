@@ -2,13 +2,13 @@
 // table, the cache and the databases.
 import { assert, present } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
-import { PurgeIndex } from '../../kv/history/purges.ts'
-import type { Purges } from '../../kv/history/purges.ts'
+import type { PurgeIndex, Purges } from '../../kv/history/purges.ts'
 import type {
   KeyChange,
   KeyPointer,
   KeyRecord,
   KvMeta,
+  LoadedRow,
   RangeRead,
   ReadSet,
   Revision,
@@ -21,6 +21,7 @@ import type {
   ClusterConfiguration,
   DigestCheckpoint,
   LatestRecord,
+  HistoryBounds,
   HistoryPage,
   Logger,
   StateSnapshot,
@@ -34,7 +35,6 @@ import { Cache, KEY_BYTES } from './cache/cache.ts'
 import type { EngineLimiter } from './disk/engine-limiter.ts'
 import { InFlightCalls } from './disk/in-flight-calls.ts'
 import { ChangeReader } from './reads/change-reader.ts'
-import type { HistoryBounds } from './reads/change-reader.ts'
 import type { EngineRow, StateEngine } from './disk/engine.ts'
 import { decodeStored } from './format/decode-stored.ts'
 import { withoutPurgedValue } from './format/erased-record.ts'
@@ -49,11 +49,13 @@ import { ScanThrottle } from './reads/scan-throttle.ts'
 import type { StateDbLimits } from './limits.ts'
 import { PinnedState } from './reads/pinned-state.ts'
 import { PointReader } from './disk/point-reader.ts'
+import { getRows } from './disk/rows.ts'
 import { SizeMeter } from './cache/size-meter.ts'
 import type { DigestShares } from './snapshots/state-check.ts'
 import { OpenSnapshots } from './snapshots/snapshot-sender.ts'
 import type { CopiedState } from './snapshots/snapshot-source.ts'
 import { Staging } from './staging.ts'
+import { recoverWrites } from './disk/stored-state.ts'
 import type { StoredState } from './disk/stored-state.ts'
 import { WriteBehindTable } from './table/table.ts'
 import type { Generation, HistoryRemoval } from './table/table.ts'
@@ -67,6 +69,8 @@ export const CHECKPOINTS_KEPT = 16
 const REWRITE_PAUSE_MS_MAX = 200
 /** The size of the key filter as a fraction of the cache limit. It does not count towards that limit. */
 const FILTER_SHARE = 1 / 16
+/** The bytes that an entry may stage before it is flushed, as a fraction of the table's limit. */
+const STAGED_SHARE = 1 / 4
 
 export interface StateDbOptions extends DigestShares {
   readonly engine: StateEngine
@@ -82,7 +86,7 @@ export interface StateDbOptions extends DigestShares {
 }
 
 export class StateDb implements StateStore {
-  readonly purges = new PurgeIndex()
+  readonly purges: PurgeIndex
   #configuration: ClusterConfiguration
   readonly #options: StateDbOptions
   readonly #table = new WriteBehindTable()
@@ -99,7 +103,9 @@ export class StateDb implements StateStore {
   readonly #staging: Staging
   readonly #changes: ChangeReader
   /** The rows loaded from disk. Undefined after `takeRows` has been called. */
-  #rows: ReadonlyMap<RowKey, Uint8Array> | undefined
+  #rows: Iterable<LoadedRow> | undefined
+  /** The latest write of a journal part. */
+  #flushing: Promise<void> | undefined
   #failure: StateFailedError | undefined
   #closing: Promise<void> | undefined
   readonly #snapshots: OpenSnapshots
@@ -122,7 +128,7 @@ export class StateDb implements StateStore {
     this.#persistedMeta = stored.meta
     this.#checkpoints = stored.checkpoints
     this.#rows = stored.rows
-    for (const [row, value] of stored.rows) this.purges.addRow(row, value)
+    this.purges = stored.purges
     this.#filter = new KeyFilter(Math.max(1, limits.cacheBytesMax * FILTER_SHARE))
     this.#cache = new Cache(limits.cacheBytesMax, this.#filter)
     const operationCount = this.#operationCount
@@ -133,6 +139,7 @@ export class StateDb implements StateStore {
     this.#writeBehind = new WriteBehind({
       ...parts,
       batchMarkers: stored.batchMarkers,
+      persistedIndex: () => this.#persistedMeta.index,
       afterBatch: (generation) => this.#history.rotatePartition(generation),
       onWritten: (generation) => this.#written(generation),
       onFailure: (error) => this.#fail(error),
@@ -148,6 +155,8 @@ export class StateDb implements StateStore {
       pin: (staged) => this.#pin(run, staged),
       views: this.#views,
       onReadEnded,
+      readRows: (keys) => this.drain().then(() => run(() => getRows(engine, where, keys))),
+      bytesMax: limits.tableBytesMax * STAGED_SHARE,
     })
     this.#changes = new ChangeReader({ ...parts, points })
     this.#history = new HistoryRemover({
@@ -163,7 +172,12 @@ export class StateDb implements StateStore {
     const onFailure = (error: unknown): void => this.#fail(error)
     this.#size = new SizeMeter({ engine, clock, logger, cacheBytesMax: limits.cacheBytesMax, run, onFailure })
     this.#size.refresh(stored.meta.liveKeys)
-    this.#snapshots = new OpenSnapshots({ ...options, run: (call) => this.#runGated(call), operationCount })
+    this.#snapshots = new OpenSnapshots({
+      ...options,
+      copy: () => this.#copy(),
+      run: (call) => this.#runGated(call),
+      operationCount,
+    })
     const compactRevision = (): Revision => this.#meta.compactRevision
     const [state, views, filter] = [this.#pin(run), this.#views, this.#filter] as const
     this.#startupScan = new StartupScan({ ...options, state, views, filter, compactRevision, onFailure })
@@ -193,7 +207,7 @@ export class StateDb implements StateStore {
 
   // ------------------------------------------------------------------------------------------ for the state machine
 
-  takeRows(): ReadonlyMap<RowKey, Uint8Array> {
+  takeRows(): Iterable<LoadedRow> {
     const rows = present(this.#rows, 'the list of rows, which can be taken only once,')
     this.#rows = undefined
     return rows
@@ -211,6 +225,26 @@ export class StateDb implements StateStore {
     return this.#staging.keysOf(read)
   }
 
+  row(key: RowKey): Uint8Array | undefined {
+    return this.#staging.row(key)
+  }
+
+  get isFull(): boolean {
+    return this.#staging.isFull
+  }
+
+  release(): void {
+    this.#staging.release()
+  }
+
+  flush(): Promise<void> {
+    return this.#run(async () => {
+      await this.drain()
+      this.#flushing = this.#writeBehind.writePart(this.#staging.takePart())
+      await this.#flushing
+    })
+  }
+
   put(change: KeyChange): void {
     this.#staging.put(change)
   }
@@ -225,7 +259,7 @@ export class StateDb implements StateStore {
       meta.index > this.#meta.index && meta.revision >= this.#meta.revision,
       `entry ${meta.index} at revision ${meta.revision} was committed after entry ${this.#meta.index} at revision ${this.#meta.revision}`,
     )
-    this.#changesMade += this.#staging.changes.length
+    this.#changesMade += this.#staging.changes.length + (this.#staging.flushed?.changes.length ?? 0)
     for (const { row, value } of this.#staging.rows) this.purges.addRow(row.key, value)
     this.#staging.commit(meta)
     this.#meta = meta
@@ -359,7 +393,7 @@ export class StateDb implements StateStore {
       await engine.rewrite(await open(), {
         step,
         transform: (row) => this.#withoutPurgedValue(purges, row),
-        settle: () => this.drain(),
+        settle: () => Promise.resolve(this.#flushing).then(() => this.drain()),
         commit: () => commit((error) => this.#fail(error)),
       })
     } catch (error) {
@@ -398,6 +432,19 @@ export class StateDb implements StateStore {
     await this.#snapshots.close()
     await this.#writeBehind.close()
     await this.#options.engine.close()
+  }
+
+  /** A copy may contain a part of an entry, like the state after a crash. */
+  async #copy(): Promise<CopiedState> {
+    const copy = await this.#options.copy()
+    try {
+      await recoverWrites(copy.engine, this.#options.limiter, copy.where)
+      return copy
+    } catch (error) {
+      if (error instanceof StateCorruptionError) this.#fail(error)
+      await copy.dispose()
+      throw error
+    }
   }
 
   #written(generation: Generation): void {

@@ -25,7 +25,7 @@ it('a state from an older release is migrated once at startup, without data loss
     const { logger, messages } = heard()
     const { current: store } = await fixture.open({ logger })
     expect(messages.filter((message) => message.startsWith('migrated the state'))).toHaveLength(isFirst ? 1 : 0)
-    expect(store.takeRows().get('lrow')).toEqual(bytes('a row'))
+    expect(new Map(store.takeRows()).get('lrow')).toEqual(bytes('a row'))
     expect(textOf(await latestOf(store, `key/${KEYS - 1}`))).toBe(`${KEYS - 1}`)
     expect(store.meta.liveKeys).toBe(KEYS)
     await new Writer(store).entry([['another', bytes('entry')]])

@@ -65,7 +65,8 @@ class Machine {
       const batch = { clusterTimeMs, wallMs: 1e12 + clusterTimeMs, groups: [{ tag: TAG, commands }] }
       const run = this.kv.begin(batch, { term: 1, index: this.store.meta.index + 1 }, this.store)
       for (let wanted = run.next(); wanted !== undefined; wanted = run.next()) {
-        if (wanted !== 'pause') await this.store.prefetch(wanted)
+        if (wanted === 'flush') await this.store.flush()
+        else if (wanted !== 'pause') await this.store.prefetch(wanted)
         run.execute()
       }
       const { compactRevision } = this.store.meta

@@ -1,13 +1,13 @@
-// Stores the state machine's rows: leases, sessions and locks. Their content is opaque here. The state machine keeps
-// all rows in memory, so they are read once when the state is opened and only written afterwards.
+// Stores the state machine's rows: leases, sessions and locks. Their content is opaque here. They are all read when
+// the state is opened. After that, the state machine asks only for rows that are too large to keep in memory.
 import { putLatin1 } from '../../../lib/bytes.ts'
 import type { Hash64 } from '../../../lib/hash.ts'
 import type { RowKey, StateRow } from '../../../kv/types.ts'
 import type { EngineCallRunner } from './engine-limiter.ts'
-import { decodeStored } from '../format/decode-stored.ts'
+import { corruptionAt, decodeStored } from '../format/decode-stored.ts'
 import { scanRows } from './engine.ts'
 import type { Engine } from './engine.ts'
-import { ROW_KEYSPACES, keyspaceRange, rowKeyOf } from '../format/keys.ts'
+import { ROW_KEYSPACES, keyspaceRange, rowKeyBytes, rowKeyOf } from '../format/keys.ts'
 import { openValue, sealInto, storedLength } from '../format/stored-value.ts'
 
 const ROWS_PER_CALL = 512
@@ -102,6 +102,23 @@ class ReusedBuffers {
 export function decodeRow(key: Buffer, stored: Buffer): Uint8Array {
   const reader = openValue(key, stored)
   return reader.bytes(reader.remaining)
+}
+
+/** Reads rows that must exist. */
+export async function getRows(
+  engine: Engine,
+  where: string,
+  keys: readonly RowKey[],
+): Promise<Map<RowKey, Uint8Array>> {
+  const names = keys.map(rowKeyBytes)
+  const found = await engine.getMany(names)
+  return new Map(
+    names.map((name, nth) => {
+      const stored = found[nth]
+      if (stored === undefined) throw corruptionAt(where, name, 'a row is missing')
+      return [keys[nth]!, decodeStored(where, name, stored, decodeRow)]
+    }),
+  )
 }
 
 /** Reads all rows in chunks. */

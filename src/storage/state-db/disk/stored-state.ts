@@ -3,11 +3,13 @@ import { ByteWriter } from '../../../lib/bytes.ts'
 import type { ByteReader } from '../../../lib/bytes.ts'
 import { HashSum } from '../../../lib/hash.ts'
 import type { Hash64 } from '../../../lib/hash.ts'
-import type { KvMeta, Revision, RowKey } from '../../../kv/types.ts'
+import { PurgeIndex } from '../../../kv/history/purges.ts'
+import { PackedRows } from '../../../kv/tables/packed-rows.ts'
+import type { KvMeta, Revision } from '../../../kv/types.ts'
 import type { LogIndex } from '../../../raft/types.ts'
 import { readConfiguration, writeConfiguration } from '../../../node/configuration-codec.ts'
 import type { ClusterConfiguration, DigestCheckpoint } from '../../../node/ports.ts'
-import type { EngineLimiter } from './engine-limiter.ts'
+import type { EngineCallRunner, EngineLimiter } from './engine-limiter.ts'
 import { scanRows } from './engine.ts'
 import type { Engine, StateEngine } from './engine.ts'
 import { decodeStored } from '../format/decode-stored.ts'
@@ -23,6 +25,7 @@ import {
 } from '../format/meta-codec.ts'
 import { writeFencedIndex, migrateRows } from './fence-migration.ts'
 import type { FenceMigrationOptions } from './fence-migration.ts'
+import { finishJournal } from './journal.ts'
 import { readRows } from './rows.ts'
 import type { RowDigest } from './rows.ts'
 import { VALUE_FORMAT, beginValue, openValue, sealValue } from '../format/stored-value.ts'
@@ -48,7 +51,8 @@ export interface TrustedMeta extends StoredMeta {
 }
 
 export interface StoredState extends TrustedMeta {
-  readonly rows: ReadonlyMap<RowKey, Uint8Array>
+  readonly rows: PackedRows
+  readonly purges: PurgeIndex
   /** The rows' contribution to the digest. */
   readonly rowsDigest: Hash64
 }
@@ -77,30 +81,37 @@ export interface StoredStateOptions extends FenceMigrationOptions {
   readonly rowDigest: RowDigest
 }
 
-/**
- * Loads a state, and throws if it is corrupt. Removes records left by a batch that a crash interrupted; the Raft log
- * contains those entries or their replacements.
- */
+/** Loads a state, and throws if it is corrupt. */
 export async function openStoredState(options: StoredStateOptions): Promise<StoredState> {
   const { engine, limiter, where, rowDigest } = options
+  await recoverWrites(engine, limiter, where)
   const trusted = await readTrustedMeta(engine, limiter, where)
-  await removeRecordsAfter(engine, limiter, trusted.meta.revision)
   await engine.dropPartitionsBelow(trusted.historyProgress)
   if (trusted.fencedIndex !== trusted.meta.index) await migrateRows(options, trusted.meta.index)
-  const rows = new Map<RowKey, Uint8Array>()
+  const rows = new PackedRows()
+  const purges = new PurgeIndex()
   const digest = new HashSum()
   for await (const piece of readRows(engine, limiter, where)) {
     for (const [key, value] of piece) {
-      rows.set(key, value)
-      digest.add(rowDigest(key, value))
+      const share = rowDigest(key, value)
+      rows.add(key, value, share)
+      purges.addRow(key, value)
+      digest.add(share)
     }
   }
-  return { ...trusted, rows, rowsDigest: digest.value }
+  return { ...trusted, rows, purges, rowsDigest: digest.value }
 }
 
-async function removeRecordsAfter(engine: Engine, limiter: EngineLimiter, revision: Revision): Promise<void> {
+/**
+ * Completes or undoes a write that was in progress during a crash, or while the state was copied. The Raft log contains
+ * the entries whose records are removed, or their replacements.
+ */
+export async function recoverWrites(engine: Engine, limiter: EngineCallRunner, where: string): Promise<void> {
+  const applied = async (): Promise<KvMeta> => (await limiter.run(() => readStoredMeta(engine, where))).meta
+  await finishJournal(engine, limiter, where, (await applied()).index)
+  const surplus = recordsAfter((await applied()).revision)
   const batch = engine.batch()
-  for await (const rows of scanRows(engine, limiter, recordsAfter(revision), ROWS_PER_CALL))
+  for await (const rows of scanRows(engine, limiter, surplus, ROWS_PER_CALL))
     for (const [key] of rows) batch.delete(key)
   await limiter.run(() => batch.write())
 }

@@ -123,7 +123,17 @@ export const NODE_KEY = {
   history: Buffer.from('nhistory'),
   /** The index of the last entry written with the read fence (fence-migration.ts). */
   fenced: Buffer.from('nfenced'),
+  /** The commit row of the journal (journal.ts). */
+  journal: Buffer.from('njournal'),
 } as const
+
+/** Returns the key of a part of the journal. Parts sort by number. */
+export const journalKey = (part: number): Buffer => Buffer.from(`njournal/${part.toString(16).padStart(8, '0')}`)
+
+export const journalRange = (): { gte: Buffer; lt: Buffer } => ({
+  gte: Buffer.from('njournal/'),
+  lt: Buffer.from('njournal0'),
+})
 
 const PURGE_PREFIX = 'npurge/'
 

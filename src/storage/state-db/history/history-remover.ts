@@ -75,14 +75,14 @@ export class HistoryRemover {
   }
 
   /** Starts a new partition if one is due. Called between batches. */
-  async rotatePartition({ meta, changes }: Generation): Promise<void> {
+  async rotatePartition({ meta, changes, flushed, records }: Generation): Promise<void> {
     const { engine, onFailure } = this.#options
-    if (meta === undefined || changes.records === undefined) return
+    if (meta === undefined || records === undefined) return
     const latest = engine.partitions.at(-1)!
     const revision = meta.revision + 1
     // If LevelDB lost the end of its log, entries older than the latest partition are applied again.
     if (revision <= latest.from) return
-    this.#meter.add(changes.count, changes.records.bytes)
+    this.#meter.add(changes.count + (flushed?.changes.length ?? 0), records.bytes)
     const history = countWritten(meta.advance, this.#target, revision)
     const liveKeys = meta.liveKeys + estimateVersionCount(meta.past)
     const next = this.#meter.next({ latest, revision, liveKeys, history })

@@ -11,6 +11,9 @@ import type { KeyChange, KeyRecord, KvMeta, Revision, RevisionId } from '../../.
 import { EncodedChanges } from './encoded-changes.ts'
 import type { ChangesPart } from './encoded-changes.ts'
 import type { EngineRow } from '../disk/engine.ts'
+import { joinRecords } from './flushed-entry.ts'
+import type { FlushedEntry } from './flushed-entry.ts'
+import type { BatchRecords } from '../disk/batch-markers.ts'
 import { EMPTY_OVERLAY, overlayWith } from './overlay.ts'
 import type { Overlay } from './overlay.ts'
 import { purgeItemOf, PurgeListWriter } from '../disk/purge-list.ts'
@@ -37,7 +40,9 @@ export class Generation {
   /** The total size of the values above LARGE_VALUE_BYTES. */
   largeValueBytes = 0
   readonly number: number
-  /** All changes, in order. */
+  /** The first entry, if its changes are in the journal. */
+  flushed: FlushedEntry | undefined
+  /** All other changes, in order. */
   readonly changes: EncodedChanges
   /** True once a reader references `changes`, after which its buffer must not be reused. */
   isShared = false
@@ -68,15 +73,19 @@ export class Generation {
   #frozenCount = 0
 
   /** `changes` must be empty. */
-  constructor(number: number, removal: PendingRemoval, changes: EncodedChanges) {
+  constructor(number: number, removal = nothingRemoved(), changes = new EncodedChanges()) {
     this.number = number
     this.removal = removal
     this.changes = changes
   }
 
   get sizeBytes(): number {
-    const found = this.#latest.size * FOUND_KEY_BYTES
+    const found = this.#latest.size * FOUND_KEY_BYTES + (this.flushed?.sizeBytes ?? 0)
     return this.changes.sizeBytes + found + this.rows.sizeBytes + this.removal.bytes + this.nextRemoval.bytes
+  }
+
+  get records(): BatchRecords | undefined {
+    return joinRecords(this.flushed?.records, this.changes.records)
   }
 
   get isEmpty(): boolean {
@@ -85,7 +94,7 @@ export class Generation {
 
   find(key: KeyString): KnownKey | undefined {
     const change = this.#latestOf(key)
-    if (change === undefined) return this.#removed.has(key) ? ABSENT : undefined
+    if (change === undefined) return this.flushed?.keys.get(key) ?? (this.#removed.has(key) ? ABSENT : undefined)
     this.isShared = true
     return this.changes.knownKey(change)
   }
@@ -94,11 +103,11 @@ export class Generation {
   removedKeys(): readonly KeyString[] {
     // Only tombstones that are already on disk are removed. If this generation changes the key, that change is newer
     // than the tombstone, so the pointer must stay.
-    return [...this.#removed].filter((key) => this.#latestOf(key) === undefined)
+    return [...this.#removed].filter((key) => this.#latestOf(key) === undefined && !this.flushed?.keys.has(key))
   }
 
-  /** Adds one entry. */
-  add({ changes, encoded, rows }: EntryChanges, meta: KvMeta): void {
+  /** Adds one entry, or a part of one if `meta` is omitted. */
+  add({ changes, encoded, rows }: EntryChanges, meta?: KvMeta): void {
     this.changes.append(encoded)
     if (encoded.count < changes.length) this.changes.addAll(changes.slice(encoded.count))
     for (const { record } of changes) {
@@ -136,7 +145,7 @@ export class Generation {
   freeze(): Overlay {
     this.isShared = true
     const { changes } = this
-    const changed = new Map<KeyString, KnownKey>()
+    const changed = new Map<KeyString, KnownKey>(this.#overlay === EMPTY_OVERLAY ? this.flushed?.keys : undefined)
     for (; this.#frozenCount < changes.count; this.#frozenCount++)
       changed.set(changes.key(this.#frozenCount), changes.knownKey(this.#frozenCount))
     this.#overlay = overlayWith(this.#overlay, changed)
@@ -199,7 +208,7 @@ export interface HistoryRemoval {
 }
 
 export class WriteBehindTable {
-  #active = new Generation(1, nothingRemoved(), new EncodedChanges())
+  #active = new Generation(1)
   #writing: Generation | undefined
   /** Buffer of a written generation, reused by the next one. */
   #spare: EncodedChanges | undefined
@@ -248,7 +257,7 @@ export class WriteBehindTable {
 
   /** Returns an immutable copy of all changes not known to be on disk. */
   freeze(): FrozenTable {
-    const parts = this.#newestFirst().filter(({ changes }) => changes.count > 0)
+    const parts = this.#newestFirst().filter(({ changes, flushed }) => changes.count > 0 || flushed !== undefined)
     return { layers: parts.map((part) => part.freeze()), changes: parts.map(({ changes }) => changes) }
   }
 

@@ -10,7 +10,9 @@ import { deferred } from '../../../lib/deferred.ts'
 import type { Deferred } from '../../../lib/deferred.ts'
 import type { Clock, Timer } from '../../../node/ports.ts'
 import type { EngineLimiter } from '../disk/engine-limiter.ts'
-import type { StateEngine } from '../disk/engine.ts'
+import type { StateBatch, StateEngine } from '../disk/engine.ts'
+import { finishJournal, JournalPart } from '../disk/journal.ts'
+import type { LogIndex } from '../../../raft/types.ts'
 import { encodeGeneration } from './generation-encoder.ts'
 import type { Generation, WriteBehindTable } from './table.ts'
 import { addBatchMarker } from '../disk/batch-markers.ts'
@@ -18,11 +20,14 @@ import type { BatchMarkers } from '../disk/batch-markers.ts'
 
 export interface WriteBehindOptions {
   readonly engine: StateEngine
+  readonly where: string
   readonly limiter: EngineLimiter
   readonly clock: Clock
   readonly table: WriteBehindTable
   readonly limits: { readonly batchBytes: number; readonly batchDelayMs: number; readonly tableBytesMax: number }
   readonly batchMarkers: BatchMarkers
+  /** Returns the applied index on disk. */
+  readonly persistedIndex: () => LogIndex
   /** Called after each batch, before the next one starts. */
   readonly afterBatch: (generation: Generation) => Promise<void>
   readonly onWritten: (generation: Generation) => void
@@ -82,6 +87,14 @@ export class WriteBehind {
     await done.promise
   }
 
+  /** Writes a part of the entry being applied to the journal. All earlier entries must be on disk. */
+  async writePart(part: Generation): Promise<void> {
+    const { engine, limiter } = this.#options
+    const batch = new JournalPart(engine.batch(), part.number)
+    await this.#encode(part, batch)
+    await limiter.run(() => batch.write())
+  }
+
   /**
    * Stops starting batches, and resolves when the current one has succeeded or failed. Removals queued after a drain
    * are dropped; the next history walk finds them again.
@@ -139,15 +152,22 @@ export class WriteBehind {
   }
 
   async #write(generation: Generation): Promise<void> {
-    const { engine, limiter, clock } = this.#options
-    const batch = engine.batch()
-    for (const _turn of encodeGeneration(generation, batch)) {
-      await new Promise<void>((resolve) => clock.soon(resolve))
-    }
-    const batchMarkers = addBatchMarker(batch, this.#writer, this.#batchMarkers, generation.changes.records)
+    const { engine, limiter, where, persistedIndex } = this.#options
+    const lastPart = generation.flushed && new JournalPart(engine.batch(), generation.flushed.parts)
+    const batch = lastPart ?? engine.batch()
+    await this.#encode(generation, batch)
+    const batchMarkers = addBatchMarker(batch, this.#writer, this.#batchMarkers, generation.records)
+    lastPart?.commit(persistedIndex())
     await limiter.run(() => batch.write())
+    if (lastPart !== undefined) await finishJournal(engine, limiter, where, persistedIndex())
     await this.#options.afterBatch(generation)
     this.#batchMarkers = batchMarkers
+  }
+
+  async #encode(generation: Generation, batch: StateBatch): Promise<void> {
+    for (const _turn of encodeGeneration(generation, batch)) {
+      await new Promise<void>((resolve) => this.#options.clock.soon(resolve))
+    }
   }
 
   #written(generation: Generation): void {

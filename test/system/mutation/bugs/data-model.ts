@@ -18,8 +18,8 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
     patches: [
       src(
         'kv/tables/coordination-tables.ts',
-        'this.sessions.loadResults(parsed.session, parsed.index, row, Buffer.from(value))',
-        'void [parsed.index, value, row]',
+        'this.sessions.loadResults(session, page)',
+        'void [session, page]',
       ),
     ],
     suites: ['test/kv/state-machine-model.test.ts', 'test/node/cluster-locks.test.ts'],
@@ -125,8 +125,8 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
     patches: [
       src(
         'storage/state-db/staging.ts',
-        'if (held === undefined || !isFullyLoaded(held)) this.#known.set',
-        'if (held === undefined || held !== undefined) this.#known.set',
+        'if (held === undefined || !isFullyLoaded(held))',
+        'if (held === undefined || held !== undefined)',
       ),
     ],
     suites: ['test/storage/state-db/state-db.test.ts'],

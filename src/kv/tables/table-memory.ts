@@ -1,0 +1,50 @@
+// Decides whether the tables have room for a command, given the memory that a node can spend on them. This is a check
+// at admission: the replicated limits (../limits.ts) are the same on every node, and may allow more than a node holds.
+//
+// Each class of leases, and the sessions, have a reserve, so that one kind of traffic cannot starve the others.
+// Idempotency keys are not counted. Their limit is small enough, and only new keys evict expired ones.
+import type { Command, TxnOperation } from '../../api/commands.ts'
+import { isCoordination } from '../../api/operations/table.ts'
+import type { CoordinationTables } from './coordination-tables.ts'
+import { classOf } from './lease-quota.ts'
+import type { LeaseClass } from './lease-quota.ts'
+
+const RESERVE_SHARE = 1 / 32
+
+/** Returns what the tables have too many of, if the command would add to it. */
+export function excessOf(tables: CoordinationTables, command: Command, bytesMax: number): string | undefined {
+  const { leaseTable, locks, sessions } = tables
+  if (leaseTable.memoryBytes() + locks.memoryBytes + sessions.memoryBytes < bytesMax) return undefined
+  const reserveBytes = bytesMax * RESERVE_SHARE
+  if (sessions.memoryBytes >= reserveBytes && growsSession(tables, command)) return 'unacknowledged writes of sessions'
+  for (const grown of classesGrownBy(tables, command)) {
+    const isQueued = grown === 'lock' || grown === 'election'
+    if (leaseTable.memoryBytes(grown) + (isQueued ? locks.memoryBytes : 0) >= reserveBytes)
+      return isQueued ? 'locks and elections' : 'leases and keys with a lease or a TTL'
+  }
+  return undefined
+}
+
+/** A write that acknowledges earlier results must be accepted, because nothing else frees them. */
+function growsSession({ sessions }: CoordinationTables, command: Command): boolean {
+  const dedup = 'dedup' in command ? command.dedup : undefined
+  if (dedup?.kind !== 'session' || isCoordination(command)) return false
+  return dedup.acknowledgedBelow <= (sessions.get(dedup.session)?.acknowledgedBelow ?? -1)
+}
+
+function classesGrownBy(tables: CoordinationTables, command: Command | TxnOperation): readonly LeaseClass[] {
+  const { leaseTable } = tables
+  if (command.op === 'txn')
+    return [...command.success, ...command.failure].flatMap((one) => classesGrownBy(tables, one))
+  if (command.op === 'lock') return [command.kind]
+  if (command.op === 'lease-grant') return [classOf({ isPrivate: false, ttlMs: command.ttlMs })]
+  if (command.op === 'proclaim') {
+    const current = tables.locks.holder('election', command.name)?.value.length ?? Infinity
+    return command.value.length > current ? ['election'] : []
+  }
+  if (command.op !== 'put' && command.op !== 'revise') return []
+  const current = leaseTable.get(leaseTable.leaseOf(command.key))
+  if (command.op === 'put' && command.ttlMs !== undefined) return current?.isPrivate === true ? [] : ['ttl']
+  const lease = leaseTable.get((command.op === 'put' ? command.lease : command.newLease) ?? '')
+  return lease === undefined || current !== undefined ? [] : [lease.leaseClass]
+}
