@@ -2,7 +2,7 @@
 // disk.
 import { assert } from '../../../lib/assert.ts'
 import type { KeyRecord, KvMeta, Revision, RevisionId } from '../../../kv/types.ts'
-import type { HistoryPage } from '../../../node/ports.ts'
+import type { HistoryBounds, HistoryPage } from '../../../node/ports.ts'
 import { corruptionAt, decodeStored } from '../format/decode-stored.ts'
 import { recordsOf } from '../table/encoded-changes.ts'
 import type { ChangesPart } from '../table/encoded-changes.ts'
@@ -24,11 +24,6 @@ export interface ChangeReaderOptions {
   /** Returns the metadata as of the last committed entry. */
   readonly meta: () => KvMeta
   readonly limiter: EngineLimiter
-}
-
-export interface HistoryBounds {
-  readonly recordsMax: number
-  readonly bytesMax: number
 }
 
 export class ChangeReader {
@@ -66,10 +61,10 @@ export class ChangeReader {
   }
 
   async recordFrom(from: Revision): Promise<KeyRecord | undefined> {
-    const { table, engine, limiter, where } = this.#options
+    const { table, engine, limiter, where, meta } = this.#options
     const recent = table.recordsFrom(from)
     const gte = recordKey({ revision: from, sub: 0 })
-    const lt = recordKey(firstOf(recent) ?? { revision: Number.MAX_SAFE_INTEGER, sub: 0 })
+    const lt = recordKey(firstOf(recent) ?? { revision: meta().revision + 1, sub: 0 })
     const [row] = Buffer.compare(gte, lt) < 0 ? await limiter.run(() => engine.rows({ gte, lt }, 1)) : []
     if (row !== undefined) return decodeStored(where, row[0], row[1], decodeRecord)
     for (const record of recordsOf(recent)) return record
@@ -121,7 +116,7 @@ class PageBuilder {
   add(record: KeyRecord): boolean {
     if (this.#isFull) return false
     if (this.#records.at(-1)?.at.revision !== record.at.revision) this.#revisionStart = this.#records.length
-    const { recordsMax, bytesMax } = this.#bounds
+    const { recordsMax, bytesMax, revisionBytesMax = Infinity } = this.#bounds
     this.#bytes += record.key.length + (record.value?.length ?? 0)
     const isOver = this.#records.length >= recordsMax || this.#bytes > bytesMax
     if (isOver && this.#revisionStart > 0) {
@@ -130,6 +125,7 @@ class PageBuilder {
       return false
     }
     this.#records.push(record)
+    this.#isFull = this.#bytes > revisionBytesMax
     return true
   }
 

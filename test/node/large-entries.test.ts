@@ -1,0 +1,35 @@
+// Whole nodes with entries that write more than they can hold, and with tables that are full.
+import { expect, it } from 'vitest'
+import { NO_CONDITION } from '../../src/api/commands.ts'
+import { rangeOfKey } from '../../src/api/ranges.ts'
+import { encodeCommand } from '../../src/api/codec/command-codec.ts'
+import { ByteWriter } from '../../src/lib/bytes.ts'
+import { put } from '../kv/replica.ts'
+import { MemoryCluster } from '../support/memory-cluster.ts'
+
+it('a watch receives the values that its entry could not hold', async () => {
+  const cluster = await MemoryCluster.started(1, { isNew: true })
+  await cluster.mustPut('n1', 'large', Buffer.alloc(1_500_000))
+  const reader = cluster.watch('n1', { range: rangeOfKey('small') })
+  await cluster.advance(200)
+  const append = { op: 'append', key: 'large', value: Buffer.of(1), condition: NO_CONDITION }
+  // Release 0.4.0 could put this many appends into one entry.
+  const commands = [...Array.from({ length: 18 }, () => append), put('small', 'the value')]
+  const body = new ByteWriter()
+  for (const command of commands) encodeCommand(body, command)
+  const group = { body: body.finish(), commands: commands.length, valueReads: 0 }
+  cluster.node('n1').$services.proposer.add({ member: cluster.idOf('n1'), boot: 0, number: 1 }, group, () => {})
+  await cluster.until(() => reader.arrays.length > 0)
+  expect(reader.arrays.flat().map(({ entry }) => Buffer.from(entry.value).toString())).toEqual(['the value'])
+  expect(cluster.failures).toEqual(new Map())
+  await cluster.close()
+})
+
+it('a node rejects new leases when its tables are full, and still accepts other writes', async () => {
+  const cluster = await MemoryCluster.started(1, { isNew: true, settingsOf: () => ({ tableMemoryBytes: 1 }) })
+  await cluster.must('n1', put('first', '', { ttlMs: 60_000 }))
+  const outcome = await cluster.answer(cluster.write('n1', put('second', '', { ttlMs: 60_000 })))
+  expect(outcome).toMatchObject({ code: 'OVERLOADED', outcome: 'not-applied' })
+  await cluster.mustPut('n1', 'second', '')
+  await cluster.close()
+})
