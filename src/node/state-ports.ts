@@ -37,8 +37,8 @@ export interface StateStore extends KvState {
   takeRows(): Iterable<LoadedRow>
   /**
    * Loads the records that the next commands of an entry will read. Returns undefined if they are all in memory. They
-   * stay in memory, along with those of the entry's earlier commands, until they are released. If a disk read is necessary,
-   * the keys returned by `ahead` are also loaded into the cache for later entries.
+   * stay in memory until `release` or `commitEntry`. If a disk read is necessary, the keys returned by `ahead` are also
+   * loaded into the cache for later entries.
    */
   prefetch(wanted: ReadSet, ahead?: () => readonly KeyString[]): Promise<void> | undefined
   put(change: KeyChange): void

@@ -1,5 +1,5 @@
-// Decides how much memory a node may spend on the tables of leases, locks and sessions. They live in the JavaScript heap,
-// which Node.js limits to half of a small container.
+// Decides how much memory a node may spend on the tables of leases, locks and sessions. They live in the JavaScript
+// heap, which Node.js limits to half of a small container.
 import { getHeapStatistics } from 'node:v8'
 
 /** The part of a container that a node needs for everything else. */

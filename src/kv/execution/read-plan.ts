@@ -22,7 +22,7 @@ const RECORD_BYTES_PER_STEP_MAX = 4 * 1_048_576
  */
 const UNKNOWN_RECORD_BYTES = KV_LIMITS.txnReadBytesMax / 16 + 1
 
-/** The approximate size of the record that a pointer refers to. It affects only memory use and speed, never a result. */
+/** The approximate size of a pointer's record. It affects only memory use and speed, never a result. */
 export function recordBytesOf(pointer: KeyPointer | undefined): number {
   if (pointer === undefined || pointer.isTombstone) return 0
   return pointer.weight === undefined ? UNKNOWN_RECORD_BYTES : pointer.weight * UNIT_BYTES

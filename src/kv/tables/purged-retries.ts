@@ -6,17 +6,20 @@ import { decodeResult } from '../../api/codec/result-codec.ts'
 import { returnsEntries, visitKeys } from '../../api/operations/table.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { singleKeyOf } from '../../api/ranges.ts'
-import type { CoordinationTables } from './coordination-tables.ts'
+import type { IdempotencyTable } from './idempotency-table.ts'
+import type { SessionTable } from './session-table.ts'
 import type { StoredResult } from './stored-results.ts'
+
+interface RetryTables {
+  readonly sessions: SessionTable
+  readonly idempotency: IdempotencyTable
+  readonly purgeRows: ReadonlyMap<KeyString, unknown>
+}
 
 /**
  * A result with key-value entries is never returned here. Only apply can tell whether the client may still read them.
  */
-export function resultOfPurgedRetry(
-  tables: CoordinationTables,
-  command: Command,
-  nowMs: number,
-): CommandResult | undefined {
+export function resultOfPurgedRetry(tables: RetryTables, command: Command, nowMs: number): CommandResult | undefined {
   const stored =
     'dedup' in command && command.dedup !== undefined ? storedResultOf(tables, command.dedup, nowMs) : undefined
   if (stored === undefined || typeof stored === 'string') return undefined
@@ -29,7 +32,7 @@ export function resultOfPurgedRetry(
 }
 
 function storedResultOf(
-  { sessions, idempotency }: CoordinationTables,
+  { sessions, idempotency }: RetryTables,
   dedup: DedupId,
   nowMs: number,
 ): StoredResult | undefined {

@@ -5,14 +5,22 @@
 // Idempotency keys are not counted. Their limit is small enough, and only new keys evict expired ones.
 import type { Command, TxnOperation } from '../../api/commands.ts'
 import { isCoordination } from '../../api/operations/table.ts'
-import type { CoordinationTables } from './coordination-tables.ts'
 import { classOf } from './lease-quota.ts'
 import type { LeaseClass } from './lease-quota.ts'
+import type { LeaseTable } from './lease-table.ts'
+import type { LockTable } from './lock-table.ts'
+import type { SessionTable } from './session-table.ts'
+
+interface CountedTables {
+  readonly leaseTable: LeaseTable
+  readonly locks: LockTable
+  readonly sessions: SessionTable
+}
 
 const RESERVE_SHARE = 1 / 32
 
 /** Returns what the tables have too many of, if the command would add to it. */
-export function excessOf(tables: CoordinationTables, command: Command, bytesMax: number): string | undefined {
+export function excessOf(tables: CountedTables, command: Command, bytesMax: number): string | undefined {
   const { leaseTable, locks, sessions } = tables
   if (leaseTable.memoryBytes() + locks.memoryBytes + sessions.memoryBytes < bytesMax) return undefined
   const reserveBytes = bytesMax * RESERVE_SHARE
@@ -26,13 +34,13 @@ export function excessOf(tables: CoordinationTables, command: Command, bytesMax:
 }
 
 /** A write that acknowledges earlier results must be accepted, because nothing else frees them. */
-function growsSession({ sessions }: CoordinationTables, command: Command): boolean {
+function growsSession({ sessions }: CountedTables, command: Command): boolean {
   const dedup = 'dedup' in command ? command.dedup : undefined
   if (dedup?.kind !== 'session' || isCoordination(command)) return false
   return dedup.acknowledgedBelow <= (sessions.get(dedup.session)?.acknowledgedBelow ?? -1)
 }
 
-function classesGrownBy(tables: CoordinationTables, command: Command | TxnOperation): readonly LeaseClass[] {
+function classesGrownBy(tables: CountedTables, command: Command | TxnOperation): readonly LeaseClass[] {
   const { leaseTable } = tables
   if (command.op === 'txn')
     return [...command.success, ...command.failure].flatMap((one) => classesGrownBy(tables, one))

@@ -1,5 +1,5 @@
-// Limits the appends that a node has proposed but not yet applied, including those in transactions. Each append rewrites
-// a whole value, so a long backlog in the log would delay every read and write behind it.
+// Limits the appends that a node has proposed but not yet applied, including those in transactions. Each append
+// rewrites a whole value, so a long backlog in the log would delay every read and write behind it.
 //
 // Further appends wait here. So does every write that depends on a waiting one, and they all leave in arrival order.
 import type { ClientCommand } from '../../api/commands.ts'
@@ -29,7 +29,7 @@ export class AppendLimiter {
     return false
   }
 
-  /** Called when a write is completed. Passes the writes that may now continue to `resume`, and returns whether there were any. */
+  /** Called when a write is completed. Resumes the writes that may now continue. Returns false if there are none. */
   end(write: QueuedWrite, resume: (next: QueuedWrite) => void): boolean {
     if (this.#active.size === 0) return false
     this.#activeAppends -= this.#active.get(write) ?? 0

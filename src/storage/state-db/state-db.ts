@@ -131,18 +131,17 @@ export class StateDb implements StateStore {
     this.purges = stored.purges
     this.#filter = new KeyFilter(Math.max(1, limits.cacheBytesMax * FILTER_SHARE))
     this.#cache = new Cache(limits.cacheBytesMax, this.#filter)
-    const operationCount = this.#operationCount
+    const [table, operationCount] = [this.#table, this.#operationCount]
     this.#scanThrottle = new ScanThrottle(clock, operationCount)
-    const table = this.#table
     const meta = (): KvMeta => this.#meta
-    const parts = { engine, where, limiter, clock, table, limits, stored, meta }
+    const onFailure = (error: unknown): void => this.#fail(error)
+    const parts = { engine, where, limiter, clock, table, limits, stored, meta, onFailure }
     this.#writeBehind = new WriteBehind({
       ...parts,
       batchMarkers: stored.batchMarkers,
       persistedIndex: () => this.#persistedMeta.index,
       afterBatch: (generation) => this.#history.rotatePartition(generation),
       onWritten: (generation) => this.#written(generation),
-      onFailure: (error) => this.#fail(error),
     })
     const points = new PointReader(engine, limiter)
     const onReadEnded = (): void => this.#writeBehind.checkRoom()
@@ -167,9 +166,7 @@ export class StateDb implements StateStore {
       pin: () => this.#pin(run),
       persistedRevision: () => this.#persistedMeta.revision,
       remove: (removal) => this.#removed(removal),
-      onFailure: (error) => this.#fail(error),
     })
-    const onFailure = (error: unknown): void => this.#fail(error)
     this.#size = new SizeMeter({ engine, clock, logger, cacheBytesMax: limits.cacheBytesMax, run, onFailure })
     this.#size.refresh(stored.meta.liveKeys)
     this.#snapshots = new OpenSnapshots({

@@ -56,6 +56,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
       'kv/history/retained-versions.ts',
       'kv/history/revision-gaps.ts',
       'kv/history/purges.ts',
+      'kv/tables/packed-rows.ts',
       'kv/history/skip-list.ts',
       'api/ranges.ts',
       'api/cluster-version.ts',

@@ -1,6 +1,6 @@
 // What stays in memory of an entry whose changes were flushed to the journal (disk/journal.ts) while it was applied:
-// the pointer of each changed key. The records are on disk. Once the entry is committed, this is the oldest layer of its
-// generation.
+// the pointer of each changed key. The records are on disk. Once the entry is committed, this is the oldest layer of
+// its generation.
 import type { KeyString } from '../../../lib/bytes.ts'
 import type { KeyChange, KeyRecord } from '../../../kv/types.ts'
 import type { BatchRecords } from '../disk/batch-markers.ts'
