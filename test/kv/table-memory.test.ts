@@ -20,6 +20,8 @@ const inSession = (sequence, acknowledgedBelow = 0) => ({
   dedup: { kind: 'session', session: idOf(1), sequence, acknowledgedBelow },
 })
 
+const txn = (key) => ({ op: 'txn', compares: [], success: [], failure: [put(key, '', { ttlMs: 1 })] })
+
 let replica
 beforeEach(() => {
   replica = new Replica()
@@ -58,7 +60,6 @@ it.each([
 })
 
 it('a key can get a new TTL when the tables are full, also in a transaction', () => {
-  const txn = (key) => ({ op: 'txn', compares: [], success: [], failure: [put(key, '', { ttlMs: 1 })] })
   replica.entry(Array.from({ length: 200 }, (_, nth) => put(`k${nth}`, '', { ttlMs: 1 })))
   expect([excessOf(txn('k1')), excessOf(txn('new'))]).toEqual([undefined, expect.any(String)])
 })

@@ -9,8 +9,14 @@ import type { Outcome, Sent } from './write-fixture.ts'
 
 const keyOf = (command: ClientCommand): string => ('key' in command ? command.key : command.op)
 
+let fixture: WriteFixture
+const appendTo = (key) => ({ op: 'append', key, value: new Uint8Array(1), condition: NO_CONDITION })
+const remove = (key) => ({ op: 'delete', key, condition: NO_CONDITION, wantsPrevious: false })
+const txn = (...success) => ({ op: 'txn', compares: [], success, failure: [] })
+const submit = (command) => fixture.writes.submit(command, 60_000, () => {})
+const sentOps = () => (fixture.clock.settle(), fixture.sent.flatMap(({ commands }) => commands.map(({ op }) => op)))
+
 describe('the write path', () => {
-  let fixture: WriteFixture
   beforeEach(() => {
     fixture = new WriteFixture()
   })
@@ -40,12 +46,6 @@ describe('the write path', () => {
   })
 
   describe('keeps the order of writes', () => {
-    const append = (key) => ({ op: 'append', key, value: new Uint8Array(1), condition: NO_CONDITION })
-    const remove = (key) => ({ op: 'delete', key, condition: NO_CONDITION, wantsPrevious: false })
-    const txn = (...success) => ({ op: 'txn', compares: [], success, failure: [] })
-    const submit = (command) => fixture.writes.submit(command, 60_000, () => {})
-    const sent = () => (fixture.clock.settle(), fixture.sent.flatMap(({ commands }) => commands.map(({ op }) => op)))
-
     it.each([
       ['a write to the key', [remove('a')]],
       ['a range deletion', [{ op: 'delete-range', range: { from: 'a', to: 'b' } }]],
@@ -53,23 +53,23 @@ describe('the write path', () => {
       ['a revocation', [{ op: 'lease-revoke', lease: '0000000000000001' }]],
       ['an unlock', [{ op: 'unlock', kind: 'lock', name: 'lock', token: 1 }]],
     ])('behind a waiting append: %s', (_what, later) => {
-      submit(txn(...Array.from({ length: LIMITS.activeAppendsMax }, (_, nth) => append(`other${nth}`))))
-      for (const command of [{ ...append('a'), fence: { lock: 'lock', token: 1 } }, ...later]) submit(command)
+      submit(txn(...Array.from({ length: LIMITS.activeAppendsMax }, (_, nth) => appendTo(`other${nth}`))))
+      for (const command of [{ ...appendTo('a'), fence: { lock: 'lock', token: 1 } }, ...later]) submit(command)
       fixture.put('unrelated')
-      expect(sent()).toEqual(['txn', 'put'])
+      expect(sentOps()).toEqual(['txn', 'put'])
       fixture.apply({ index: 1, term: 1 }, fixture.sent[0])
-      expect(sent().slice(2)).toEqual(['append', ...later.map(({ op }) => op)])
+      expect(sentOps().slice(2)).toEqual(['append', ...later.map(({ op }) => op)])
     })
 
     it('when a new leader lacks an earlier write', () => {
       fixture.clusterVersion = CLUSTER_VERSION_MAX
-      submit(append('a'))
-      expect(sent()).toEqual(['append'])
+      submit(appendTo('a'))
+      expect(sentOps()).toEqual(['append'])
       fixture.term = 2
       submit(remove('a'))
-      expect(sent()).toEqual(['append'])
+      expect(sentOps()).toEqual(['append'])
       fixture.apply({ index: 1, term: 2 }, undefined)
-      expect(sent()).toEqual(['append', 'append', 'delete'])
+      expect(sentOps()).toEqual(['append', 'append', 'delete'])
     })
   })
 

@@ -2,7 +2,6 @@
 // as a row. It has a lease, and is removed when that lease expires or is revoked.
 import type { LockKind } from '../../api/commands.ts'
 import { assert } from '../../lib/assert.ts'
-import { EMPTY_BYTES } from '../../lib/bytes.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import type { QueueEntry } from './lease-table.ts'
 import { encodeQueueEntry, lockPrefix, queueEntryRow, rowOf } from './rows.ts'
@@ -16,9 +15,10 @@ const ENTRY_BYTES = 600
 const memoryOf = ({ name, owner, value }: QueueEntry): number =>
   ENTRY_BYTES + 3 * name.length + 2 * owner.length + value.length
 
+const NO_VALUE = Buffer.alloc(0)
+
 /** Copies a value into memory of its own. A view or a pooled copy would keep a much larger buffer alive. */
-const ownCopy = (value: Uint8Array): Uint8Array =>
-  value.length === 0 ? EMPTY_BYTES : Buffer.alloc(value.length, value)
+const ownCopy = (value: Uint8Array): Uint8Array => (value.length === 0 ? NO_VALUE : Buffer.alloc(value.length, value))
 
 export class LockTable {
   /** The approximate memory of the queue entries. */

@@ -140,8 +140,6 @@ export class Staging implements EntryChanges {
     const { changes, encoded } = this
     const flushed = (this.flushed ??= new FlushedEntry())
     const part = new Generation(flushed.parts)
-    // The rows of purges stay, because the commit must announce them to readers.
-    const isKept = ({ row }: RowChange): boolean => row.key.startsWith(PURGE_ROW_PREFIX)
     part.add({ changes, encoded, rows: this.rows.filter((row) => !isKept(row)) })
     flushed.add(changes, part.records)
     for (const { record } of changes) this.#known.set(record.key, flushed.keys.get(record.key)!)
@@ -334,3 +332,6 @@ export class Staging implements EntryChanges {
 }
 
 const isLive = ({ pointer }: KnownKey): boolean => pointer !== undefined && !pointer.isTombstone
+
+/** The rows of purges are not flushed, because the commit must announce them to readers. */
+const isKept = ({ row }: RowChange): boolean => row.key.startsWith(PURGE_ROW_PREFIX)

@@ -18,6 +18,8 @@ const LEASE = '0000000000000001'
 const append = (key, text) => ({ op: 'append', key, value: Buffer.from(text), condition: NO_CONDITION })
 const txn = (success) => ({ op: 'txn', compares: [], success, failure: [] })
 
+const swap = (key, dedup) => put(key, `${key} `.repeat(200), { wantsPrevious: true, dedup })
+
 const FIRST = [
   RAISE,
   { op: 'lease-grant', lease: LEASE, ttlMs: 1e6 },
@@ -149,7 +151,6 @@ it('reads the values of a flushed entry that is still in the table', async () =>
 it.each(FIXTURES)('keeps large stored results on disk, and replays and purges them (%s)', async (_name, create) => {
   const fixture = await create()
   const session = '00000000000000a1'
-  const swap = (key, dedup) => put(key, `${key} `.repeat(200), { wantsPrevious: true, dedup })
   const retried = ['kept', 'secret'].flatMap((key, nth) => [
     swap(key, { kind: 'key', key, fingerprint: '0'.repeat(16) }),
     swap(key, { kind: 'session', session, sequence: nth + 1, acknowledgedBelow: 0 }),
