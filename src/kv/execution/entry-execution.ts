@@ -273,7 +273,8 @@ export class EntryExecution implements Execution {
     const outcome = this.#deduplicator.check(dedup, command)
     if (outcome?.kind !== 'replayed') return outcome && this.#commands.rejected(outcome.reason)
     if (typeof outcome.result === 'string') return outcome.result
-    return { kind: 'replayed', revision: this.#keys.revision, result: decodeResult(outcome.result) }
+    // Without the copy, the values in the result would keep their whole page in memory.
+    return { kind: 'replayed', revision: this.#keys.revision, result: decodeResult(Buffer.from(outcome.result)) }
   }
 
   #storeResult(dedup: DedupId, result: CommandResult): CommandResult {
@@ -446,8 +447,14 @@ export class EntryExecution implements Execution {
   }
 }
 
-const hasEntries = (result: CommandResult): boolean =>
-  result.kind === 'txn' || ((result.kind === 'put' || result.kind === 'deleted') && result.previous !== undefined)
+function hasEntries(result: CommandResult): boolean {
+  if (result.kind === 'replayed') return hasEntries(result.result)
+  return (
+    result.kind === 'txn' || ((result.kind === 'put' || result.kind === 'deleted') && result.previous !== undefined)
+  )
+}
 
-const withoutEntries = (result: CommandResult): CommandResult =>
-  result.kind === 'txn' ? { ...result, results: [] } : ({ ...result, previous: undefined } as CommandResult)
+function withoutEntries(result: CommandResult): CommandResult {
+  if (result.kind === 'replayed') return { ...result, result: withoutEntries(result.result) } as CommandResult
+  return result.kind === 'txn' ? { ...result, results: [] } : ({ ...result, previous: undefined } as CommandResult)
+}

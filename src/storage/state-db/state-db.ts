@@ -139,7 +139,6 @@ export class StateDb implements StateStore {
     this.#writeBehind = new WriteBehind({
       ...parts,
       batchMarkers: stored.batchMarkers,
-      persistedIndex: () => this.#persistedMeta.index,
       afterBatch: (generation) => this.#history.rotatePartition(generation),
       onWritten: (generation) => this.#written(generation),
     })

@@ -7,6 +7,9 @@ import { NO_CONDITION } from '../../../src/api/commands.ts'
 import { encodeResult } from '../../../src/api/codec/result-codec.ts'
 import { ALL_KEYS, rangeOfPrefix } from '../../../src/api/ranges.ts'
 import { deferred } from '../../../src/lib/deferred.ts'
+import { journalRange, META_KEY } from '../../../src/storage/state-db/format/keys.ts'
+import { stateFormatOf } from '../../../src/storage/state-db/format/meta-codec.ts'
+import { openValue } from '../../../src/storage/state-db/format/stored-value.ts'
 import { anyCommand, KEYS } from '../../kv/command-samples.ts'
 import { put, Replica } from '../../kv/replica.ts'
 import { AppliedState, entryOf, KV_OPTIONS } from './applied-state.ts'
@@ -135,6 +138,73 @@ it('is atomic for readers, snapshots and crashes at every write', async () => {
   )
 })
 
+/** Applies `LARGE`, and returns the state that a crash before each write would leave. */
+async function crashesDuringLarge(first) {
+  const crashes = []
+  let isRecording = false
+  const fixture = await memoryFixture(async (kind, work) => {
+    await Promise.resolve()
+    if (kind === 'write' && isRecording) crashes.push(await fixture.crash())
+    return work()
+  })
+  const state = await AppliedState.open(fixture, TINY)
+  await state.apply(first)
+  await state.store.drain()
+  isRecording = true
+  await state.apply(LARGE)
+  await state.store.close()
+  return crashes
+}
+
+async function withEngine({ store }, use) {
+  const engine = await store.open((await store.list()).at(-1), 'existing')
+  const result = await use(engine)
+  await engine.close()
+  return result
+}
+
+const formatOf = (fixture) =>
+  withEngine(fixture, async (engine) =>
+    openValue(META_KEY.format, (await engine.getMany([META_KEY.format]))[0]).varint(),
+  )
+
+const partsOf = (fixture) => withEngine(fixture, (engine) => engine.rows(journalRange(), 100))
+
+it.each([1, 6])(
+  'has a format that older releases reject while the journal is committed (version %i)',
+  async (version) => {
+    const seen = new Set()
+    for (const crashed of await crashesDuringLarge([{ op: 'raise-version', version }, ...FIRST.slice(1)])) {
+      if ((await partsOf(crashed)).length === 0) continue
+      const isRejected = (await formatOf(crashed)) > stateFormatOf(CLUSTER_VERSION_MAX)
+      const { store } = await AppliedState.open(crashed, TINY)
+      expect(isRejected).toBe(store.meta.index === 2)
+      await store.close()
+      expect([await formatOf(crashed), await partsOf(crashed)]).toEqual([stateFormatOf(version), []])
+      seen.add(isRejected)
+    }
+    expect(seen).toEqual(new Set([false, true]))
+  },
+)
+
+it('reports corruption if any part of a committed journal is lost', async () => {
+  let cases = 0
+  for (const crashed of await crashesDuringLarge(FIRST)) {
+    if ((await formatOf(crashed)) === stateFormatOf(CLUSTER_VERSION_MAX)) continue
+    for (const [key] of await partsOf(crashed)) {
+      const damaged = await crashed.crash()
+      await withEngine(damaged, async (engine) => {
+        const batch = engine.batch()
+        batch.delete(key)
+        await batch.write()
+      })
+      await expect(AppliedState.open(damaged, TINY)).rejects.toThrow('a batch of its journal is missing')
+      cases++
+    }
+  }
+  expect(cases).toBeGreaterThan(3)
+})
+
 it('reads the values of a flushed entry that is still in the table', async () => {
   const state = await AppliedState.open(await memoryFixture(), {
     ...TINY,
@@ -165,6 +235,9 @@ it.each(FIXTURES)('keeps large stored results on disk, and replays and purges th
   state = await AppliedState.open(fixture)
   expect(state.applier.coordination.resultBytes).toBe(resultBytes)
   expect(await retry(state)).toEqual(first)
+  state.isAwaited = false
+  expect((await state.apply(retried)).map(({ result }) => result.previous)).toEqual(retried.map(() => undefined))
+  state.isAwaited = true
   const [, ...afterPurge] = await state.apply([{ op: 'purge', purgedKey: 'secret' }, ...retried])
   expect(afterPurge.map(({ result }) => result.reason)).toEqual([
     undefined,

@@ -16,6 +16,7 @@ import { decodeStored } from '../format/decode-stored.ts'
 import { StateCorruptionError, StateDirectoryError } from '../format/errors.ts'
 import { META_KEY, NODE_KEY, describeKey, recordsAfter } from '../format/keys.ts'
 import {
+  JOURNAL_FORMAT_OFFSET,
   STATE_FORMAT_MAX,
   STATE_FORMAT_MIN,
   readCheckpoints,
@@ -108,7 +109,8 @@ export async function openStoredState(options: StoredStateOptions): Promise<Stor
  */
 export async function recoverWrites(engine: Engine, limiter: EngineCallRunner, where: string): Promise<void> {
   const applied = async (): Promise<KvMeta> => (await limiter.run(() => readStoredMeta(engine, where))).meta
-  await finishJournal(engine, limiter, where, (await applied()).index)
+  await applied() // Rejects the state of a newer release before anything is written.
+  await finishJournal(engine, limiter, where)
   const surplus = recordsAfter((await applied()).revision)
   const batch = engine.batch()
   for await (const rows of scanRows(engine, limiter, surplus, ROWS_PER_CALL))
@@ -149,8 +151,9 @@ function checkFormat(where: string, stored: Buffer | undefined): void {
   const bytes = required(where, META_KEY.format, stored)
   const envelope = bytes[0] ?? 0
   // A newer envelope cannot be decoded, but its first byte shows that it is newer.
-  const format =
+  const number =
     envelope > VALUE_FORMAT ? STATE_FORMAT_MAX + 1 : decode(where, META_KEY.format, bytes, (r) => r.varint())
+  const format = number >= JOURNAL_FORMAT_OFFSET + STATE_FORMAT_MIN ? number - JOURNAL_FORMAT_OFFSET : number
   if (format >= STATE_FORMAT_MIN && format <= STATE_FORMAT_MAX) return
   const isNewer = format > STATE_FORMAT_MAX
   throw new StateDirectoryError(

@@ -123,7 +123,7 @@ export const NODE_KEY = {
   history: Buffer.from('nhistory'),
   /** The index of the last entry written with the read fence (fence-migration.ts). */
   fenced: Buffer.from('nfenced'),
-  /** The commit row of the journal (journal.ts). */
+  /** The progress row of the journal (journal.ts). */
   journal: Buffer.from('njournal'),
 } as const
 

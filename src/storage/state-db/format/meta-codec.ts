@@ -21,6 +21,8 @@ import type { SnapshotMeta } from '../../../raft/types.ts'
 export const STATE_FORMAT_MIN = 8
 export const stateFormatOf = (clusterVersion: number): number => STATE_FORMAT_MIN + clusterVersion - 1
 export const STATE_FORMAT_MAX = stateFormatOf(CLUSTER_VERSION_MAX)
+/** Added to the format while a committed journal has not been fully replayed (disk/journal.ts). */
+export const JOURNAL_FORMAT_OFFSET = 1_000
 
 export function writeMeta(writer: ByteWriter, meta: KvMeta): void {
   writer.varint(meta.term).varint(meta.index).varint(meta.clusterTimeMs).varint(meta.revision)

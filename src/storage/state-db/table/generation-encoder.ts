@@ -67,6 +67,7 @@ function encodeNotes(generation: Generation, batch: EngineBatch, writer: ByteWri
   if (meta === undefined) return
   writeFencedIndex(batch, writer, meta.index)
   put(META_KEY.applied, (into) => writeMeta(into, meta))
-  // The format of cluster version 1 was written when the state was created.
-  if (meta.clusterVersion > 1) put(META_KEY.format, (into) => into.varint(stateFormatOf(meta.clusterVersion)))
+  // The format of cluster version 1 was written when the state was created, but a journal replaces it.
+  if (meta.clusterVersion > 1 || generation.flushed !== undefined)
+    put(META_KEY.format, (into) => into.varint(stateFormatOf(meta.clusterVersion)))
 }

@@ -4,7 +4,7 @@
 //
 // Batches must be synced. LevelDB switches log files without syncing the old one, so after a power failure the
 // surviving unsynced batches would not form a prefix.
-import { assert } from '../../../lib/assert.ts'
+import { assert, present } from '../../../lib/assert.ts'
 import { ByteWriter } from '../../../lib/bytes.ts'
 import { deferred } from '../../../lib/deferred.ts'
 import type { Deferred } from '../../../lib/deferred.ts'
@@ -12,7 +12,6 @@ import type { Clock, Timer } from '../../../node/ports.ts'
 import type { EngineLimiter } from '../disk/engine-limiter.ts'
 import type { StateBatch, StateEngine } from '../disk/engine.ts'
 import { finishJournal, JournalPart } from '../disk/journal.ts'
-import type { LogIndex } from '../../../raft/types.ts'
 import { encodeGeneration } from './generation-encoder.ts'
 import type { Generation, WriteBehindTable } from './table.ts'
 import { addBatchMarker } from '../disk/batch-markers.ts'
@@ -26,8 +25,6 @@ export interface WriteBehindOptions {
   readonly table: WriteBehindTable
   readonly limits: { readonly batchBytes: number; readonly batchDelayMs: number; readonly tableBytesMax: number }
   readonly batchMarkers: BatchMarkers
-  /** Returns the applied index on disk. */
-  readonly persistedIndex: () => LogIndex
   /** Called after each batch, before the next one starts. */
   readonly afterBatch: (generation: Generation) => Promise<void>
   readonly onWritten: (generation: Generation) => void
@@ -152,14 +149,14 @@ export class WriteBehind {
   }
 
   async #write(generation: Generation): Promise<void> {
-    const { engine, limiter, where, persistedIndex } = this.#options
+    const { engine, limiter, where } = this.#options
     const lastPart = generation.flushed && new JournalPart(engine.batch(), generation.flushed.parts)
     const batch = lastPart ?? engine.batch()
     await this.#encode(generation, batch)
     const batchMarkers = addBatchMarker(batch, this.#writer, this.#batchMarkers, generation.records)
-    lastPart?.commit(persistedIndex())
+    lastPart?.commit(present(generation.meta, 'the metadata of a flushed entry').clusterVersion)
     await limiter.run(() => batch.write())
-    if (lastPart !== undefined) await finishJournal(engine, limiter, where, persistedIndex())
+    if (lastPart !== undefined) await finishJournal(engine, limiter, where)
     await this.#options.afterBatch(generation)
     this.#batchMarkers = batchMarkers
   }
