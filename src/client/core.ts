@@ -28,6 +28,7 @@ import { ReadBatcher } from './batches/read-batcher.ts'
 import { changesKeys, metadataQuery, ChangeMetadataSource } from './batches/change-metadata.ts'
 import type { RequestKind } from './network/retry-policy.ts'
 import type { SessionWriter } from './batches/session-writer.ts'
+import { WriteOrder } from './batches/write-order.ts'
 import { CallQueue } from './batches/call-queue.ts'
 import type { CallQueueLimits } from './batches/call-queue.ts'
 import type { BatchedReadOptions } from './batches/pending-read.ts'
@@ -57,6 +58,7 @@ export class ClientCore implements CallHost {
   discovery: Discovery | undefined
   sessions: SessionWriter | undefined
   readonly metadata: ChangeMetadataSource
+  readonly order: WriteOrder = new WriteOrder(this)
   #isClosed = false
   /** Work that removes something from the store when the client is closed. */
   readonly #finishing = new Set<Promise<void>>()
@@ -144,11 +146,26 @@ export class ClientCore implements CallHost {
     return this.run({ ...request, query: [...request.query, ...query] }, { timeoutMs: resolved.timeoutMs, signal })
   }
 
-  /** Executes a command, exactly once if it uses a session. Throws if the store rejects it. */
-  async write(command: ClientCommand, options: WriteCallOptions): Promise<AcceptedResult> {
-    if (this.metadata.isEmpty(options.note) || !changesKeys(command)) return this.#execute(command, options)
-    const { annotation, timeoutMs } = await this.metadata.of(options)
-    return this.#execute(annotation === undefined ? command : { ...command, annotation }, { ...options, timeoutMs })
+  /**
+   * Executes a command, exactly once if it uses a session. Throws if the store rejects it. `checking` must succeed
+   * before the command is sent. Commands that change keys start in the order of the calls.
+   */
+  async write(command: ClientCommand, options: WriteCallOptions, checking?: Promise<void>): Promise<AcceptedResult> {
+    if (!changesKeys(command)) {
+      if (checking !== undefined) await checking
+      return this.#execute(command, options)
+    }
+    const isPlain = this.metadata.isEmpty(options.note)
+    if (checking === undefined && !this.order.mustWait) {
+      if (isPlain) return this.#execute(command, options)
+      const annotation = this.metadata.ifSupported(options.note)
+      if (annotation !== undefined) return this.#execute({ ...command, annotation }, options)
+    }
+    const preparing = Promise.all([isPlain ? undefined : this.metadata.of(options), checking])
+    return this.order.run(options, preparing, ([resolved], timeoutMs) => {
+      const annotation = resolved?.annotation
+      return this.#execute(annotation === undefined ? command : { ...command, annotation }, { ...options, timeoutMs })
+    })
   }
 
   async #execute(command: ClientCommand, options: WriteCallOptions): Promise<AcceptedResult> {

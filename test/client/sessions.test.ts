@@ -2,6 +2,7 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
 import { ClientSession, SESSION } from '../../src/client/batches/session.ts'
+import { setIssuer } from '../../src/client/values/store-identity.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { ModelCluster } from './model-cluster.ts'
 import type { RequestOutcome } from './model-cluster.ts'
@@ -62,6 +63,49 @@ describe('a write in a session', () => {
     ])
     expect(later.revision).toBeGreaterThan(large.revision)
     expect(other.revision).toBeLessThan(later.revision)
+  })
+
+  test('is not overtaken while it probes the cluster version, or afterwards', async () => {
+    await using client = cluster.client()
+    for (const _round of ['with a probe', 'without one']) {
+      await Promise.all([client.put('k', 'a', { note: 'why' }), client.put('k', 'b'), client.append('k', 'c')])
+      expect((await client.get('k'))!.text()).toBe('bc')
+    }
+  })
+
+  test('is not overtaken while it checks the issuer of its lease', async () => {
+    await using issuer = cluster.client()
+    const { id } = await issuer.lease({ ttlMs: 60_000 })
+    await using client = cluster.client()
+    const lease = setIssuer({ id }, { name: 'main' })
+    await Promise.all([client.put('k', 'a', { lease }), client.put('k', 'b')])
+    expect(cluster.requests.some(({ path }) => path.startsWith('/version'))).toBe(true)
+    expect((await client.get('k'))!.text()).toBe('b')
+  })
+
+  test("keeps its own timeout behind another write's probe", async () => {
+    await using client = cluster.client()
+    cluster.fate = ({ path }) => (path.startsWith('/v1/cluster') ? 'lost request' : 'answered')
+    const noted = client.put('k', 'a', { note: 'why', timeoutMs: 60_000 })
+    await expect(client.put('k', 'b', { timeoutMs: 20 })).rejects.toMatchObject({
+      code: 'TIMEOUT',
+      outcome: 'not-applied',
+    })
+    cluster.fate = () => 'answered'
+    await noted
+    await client.put('k', 'c')
+  })
+
+  test('shares its request with the other writes to a hot key', async () => {
+    await using client = cluster.client()
+    await client.add('n')
+    const before = cluster.batches
+    const count = async () => {
+      for (let round = 0; round < 10; round++) await client.add('n')
+    }
+    await Promise.all(Array.from({ length: 100 }, count))
+    expect((await client.get('n'))!.text()).toBe('1001')
+    expect(cluster.batches - before).toBeLessThanOrEqual(12)
   })
 
   test('that was rejected is rejected again on every retry', async () => {

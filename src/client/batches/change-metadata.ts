@@ -13,6 +13,7 @@ import { Call } from '../network/call.ts'
 import type { CallHost, WriteCallOptions } from '../network/call-host.ts'
 import { clusterRequest } from '../network/requests.ts'
 import { ClientError, argumentError } from '../values/client-error.ts'
+import { timeoutError, waitFor } from './write-order.ts'
 
 /**
  * Bounds on the interval between probes while an upgrade is unfinished. Writes omit the client's name in the meantime.
@@ -58,6 +59,13 @@ export class ChangeMetadataSource {
     return { ...(client === '' ? {} : { client }), ...(note === '' ? {} : { note }) }
   }
 
+  /** Returns the metadata for a write if the cluster is known to support it. */
+  ifSupported(note = ''): ChangeAnnotation | undefined {
+    const annotation = { client: this.#client, note }
+    check(annotation)
+    return this.#isSupported ? annotation : undefined
+  }
+
   /**
    * Resolves the metadata for a write. If the probe fails or the upgrade is unfinished, the name is omitted and a write
    * with a note is rejected.
@@ -73,7 +81,7 @@ export class ChangeMetadataSource {
     while (mustProbe() && !isAborted(signal)) {
       const isOwn = this.#probe === undefined
       this.#probe ??= this.#probeVersion(name, timeoutMs)
-      failure = await this.#awaitProbe(this.#probe, isOwn ? undefined : untilMs, signal)
+      failure = await waitFor(this.#host.context, this.#probe, isOwn ? undefined : untilMs, signal)
       // A probe started by another write may have had a shorter timeout, so try again.
       if (isOwn || clock.now() >= untilMs) break
     }
@@ -109,25 +117,6 @@ export class ChangeMetadataSource {
       this.#probe = undefined
     }
   }
-
-  /** Waits for the probe. Resolves early at `untilMs` or when the signal is aborted. */
-  #awaitProbe(
-    probe: Promise<ClientError | undefined>,
-    untilMs: number | undefined,
-    signal: AbortSignal | undefined,
-  ): Promise<ClientError | undefined> {
-    const { clock, abortListeners } = this.#host.context
-    return new Promise((resolve, reject) => {
-      const end = (failure?: ClientError): void => {
-        timer?.cancel()
-        unlisten?.()
-        resolve(failure)
-      }
-      const timer = untilMs === undefined ? undefined : clock.after(Math.max(0, untilMs - clock.now()), () => end())
-      const unlisten = signal && abortListeners.add(signal, () => end())
-      probe.then(end, reject)
-    })
-  }
 }
 
 /** A new cluster is about to raise its version, so the probe is retried until it has. */
@@ -142,12 +131,6 @@ const isAborted = (signal: AbortSignal | undefined): boolean => signal?.aborted 
 
 const UPGRADE_HINT =
   'notes are not supported until the cluster upgrade is finished; run quorate upgrade finish, or omit the note'
-
-const timeoutError = (name: string, timeoutMs: number): ClientError =>
-  new ClientError('TIMEOUT', `${name} failed: no response within ${timeoutMs} ms`, {
-    outcome: 'not-applied',
-    retryable: true,
-  })
 
 function check(annotation: ChangeAnnotation): void {
   try {

@@ -45,11 +45,11 @@ export class SessionWriter implements Batcher<PendingWrite> {
   readonly #sender: BatchSender
   /** Writes that have not been sent, in order. */
   #queue: PendingWrite[] = []
-  readonly #inFlight = new Set<readonly PendingWrite[]>()
+  /** The batches in flight, with the keys of their unsettled writes. The keys are computed on demand. */
+  readonly #inFlight = new Map<readonly PendingWrite[], { keys: AccessedKeys; writes: number } | undefined>()
   /** Writes that return to the queue when a batch ends, in order. */
   #held: PendingWrite[] = []
-  /** The keys of the batches in flight and of the held writes. Computed on demand. */
-  #busy: AccessedKeys | undefined
+  #heldKeys = new AccessedKeys()
   /** True if the queue contains settled writes. */
   #hasSettled = false
   readonly #all: Deadlines<PendingWrite>
@@ -171,13 +171,13 @@ export class SessionWriter implements Batcher<PendingWrite> {
   }
 
   #takeBatch(session: ClientSession): PendingWrite[] {
-    const busy = this.#inFlight.size === 0 ? undefined : (this.#busy ??= this.#busyKeys())
+    const busy = this.#inFlight.size === 0 ? [] : [...this.#keysInFlight(), this.#heldKeys]
     const batch: PendingWrite[] = []
     let bytes = 0
     let taken = 0
     for (const pending of this.#queue) {
-      if (busy?.overlaps(pending.command) === true) {
-        busy.add(pending.command)
+      if (busy.some((keys) => keys.overlaps(pending.command))) {
+        this.#heldKeys.add(pending.command)
         this.#held.push(pending)
       } else {
         bytes += pending.bytes
@@ -192,23 +192,28 @@ export class SessionWriter implements Batcher<PendingWrite> {
     return batch
   }
 
-  #busyKeys(): AccessedKeys {
-    const busy = new AccessedKeys()
-    for (const writes of [...this.#inFlight, this.#held])
-      for (const { command, isSettled } of writes) if (!isSettled) busy.add(command)
-    return busy
+  /** Hashes the keys of a batch once, and again only if some of its writes have settled. */
+  *#keysInFlight(): Generator<AccessedKeys> {
+    for (let [batch, known] of this.#inFlight) {
+      const unsettled = batch.filter(({ isSettled }) => !isSettled)
+      if (known?.writes !== unsettled.length) {
+        known = { keys: new AccessedKeys(), writes: unsettled.length }
+        for (const { command } of unsettled) known.keys.add(command)
+        this.#inFlight.set(batch, known)
+      }
+      yield known.keys
+    }
   }
 
   async #sendBatch(session: ClientSession, batch: readonly PendingWrite[]): Promise<void> {
-    this.#inFlight.add(batch)
-    this.#busy = undefined
+    this.#inFlight.set(batch, undefined)
     try {
       await this.#sender.send(batch, (part) => this.#request(session, part))
     } finally {
       this.#inFlight.delete(batch)
-      this.#busy = undefined
       if (this.#held.length > 0) this.#queue = this.#held.filter(isWaiting).concat(this.#queue)
       this.#held = []
+      this.#heldKeys = new AccessedKeys()
       this.#limiter.leave()
     }
   }

@@ -14,8 +14,8 @@ interface IssuedObjects extends CallOptions {
 }
 
 /**
- * Returns undefined if the write may proceed, so that it keeps its position among the client's writes. Otherwise asks a
- * node, because the client's knowledge may be missing or outdated. The codes are those that the store would return.
+ * Returns undefined if the write may proceed. Otherwise asks a node, because the client's knowledge may be missing or
+ * outdated. The codes are those that the store would return.
  */
 export function checkIssuers(
   core: ClientCore,

@@ -119,11 +119,10 @@ export class Transaction {
       compares.push({ range: rangeOfKey(key), operator: '=', target: 'modRevision', operand: revision })
     const success = [...this.#writes.values()].map(({ operation }) => operation)
     const { timeoutMs, signal } = this.#options
-    const checking = checkIssuers(this.#core, { timeoutMs, signal, fence }, this.#leases)
-    if (checking !== undefined) await checking
     const result = await this.#core.write(
       { op: 'txn', compares, success, failure: [], ...fenceOf(fence) },
       { name: 'transaction', timeoutMs, signal, note },
+      checkIssuers(this.#core, { timeoutMs, signal, fence }, this.#leases),
     )
     if (result.kind !== 'txn') throw unexpectedResultError('transaction', result)
     return result.succeeded

@@ -89,8 +89,7 @@ export class Txn<Then extends Steps = readonly [], Else extends Steps = readonly
     const { timeoutMs, signal, note, fence } = options
     const command: TxnCommand = { ...this.#command(), ...fenceOf(fence) }
     const checking = checkIssuers(this.#core, options, this.#leases())
-    if (checking !== undefined) await checking
-    const result = await this.#core.write(command, { name: 'txn', timeoutMs, signal, note })
+    const result = await this.#core.write(command, { name: 'txn', timeoutMs, signal, note }, checking)
     if (result.kind !== 'txn') throw unexpectedResultError('txn', result)
     return this.#outcome(result)
   }

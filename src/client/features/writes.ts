@@ -17,6 +17,7 @@ import { ALLOWED, checkOptions } from '../values/option-checks.ts'
 import { unexpectedResultError } from '../values/result-errors.ts'
 import { checkIssuers } from './issuing-store.ts'
 import { addResult, deleteRangeResult, deleteResult, putResult } from './results.ts'
+import type { ClientRequest } from '../network/requests.ts'
 import type { AddResult, DeleteRangeResult } from './results.ts'
 
 export async function put(
@@ -26,32 +27,52 @@ export async function put(
   options: PutOptions,
 ): Promise<PutResult> {
   checkOptions(options, ALLOWED.put)
-  const checking = checkIssuers(core, options)
-  if (checking !== undefined) await checking
-  if (core.sessions === undefined) return core.runWrite(putRequest(key, value, options), options)
+  if (core.sessions === undefined) return runAlone(core, putRequest(key, value, options), options)
   const { timeoutMs, signal, prev, note } = options
   const command = putCommand(key, value, options)
   const request = { name: 'put', timeoutMs, signal, note }
+  const checking = checkIssuers(core, options)
   // Only `prev` can make the result too large for a session. Plain puts skip that check, which saves a promise.
-  if (prev === true || !core.metadata.isEmpty(note)) return putResult(await core.write(command, request), key)
+  const isPlain = prev !== true && core.metadata.isEmpty(note) && checking === undefined && !core.order.mustWait
+  if (!isPlain) return putResult(await core.write(command, request, checking), key)
   return putResult(core.answer('put', await core.writeInSession(command, request)), key)
 }
 
 export async function remove(core: ClientCore, key: Key, options: DeleteOptions): Promise<DeleteResult> {
   checkOptions(options, ALLOWED.delete)
+  if (core.sessions === undefined) return runAlone(core, deleteRequest(key, options), options)
+  const { timeoutMs, signal, note } = options
+  return deleteResult(
+    await core.write(
+      deleteCommand(key, options),
+      { name: 'delete', timeoutMs, signal, note },
+      checkIssuers(core, options),
+    ),
+    key,
+  )
+}
+
+/** Sends the write of a client without sessions. */
+async function runAlone<T>(
+  core: ClientCore,
+  request: ClientRequest<T>,
+  options: PutOptions | DeleteOptions,
+): Promise<T> {
   const checking = checkIssuers(core, options)
   if (checking !== undefined) await checking
-  if (core.sessions === undefined) return core.runWrite(deleteRequest(key, options), options)
-  const { timeoutMs, signal, note } = options
-  return deleteResult(await core.write(deleteCommand(key, options), { name: 'delete', timeoutMs, signal, note }), key)
+  return core.runWrite(request, options)
 }
 
 export async function add(core: ClientCore, key: Key, by: bigint | number, options: AddOptions): Promise<AddResult> {
   checkOptions(options, ALLOWED.add)
-  const checking = checkIssuers(core, options)
-  if (checking !== undefined) await checking
   const { timeoutMs, signal, note } = options
-  return addResult(await core.write(addCommand(key, by, options), { name: 'add', timeoutMs, signal, note }))
+  return addResult(
+    await core.write(
+      addCommand(key, by, options),
+      { name: 'add', timeoutMs, signal, note },
+      checkIssuers(core, options),
+    ),
+  )
 }
 
 export async function append(
@@ -61,20 +82,21 @@ export async function append(
   options: AddOptions,
 ): Promise<PutResult> {
   checkOptions(options, ALLOWED.add)
-  const checking = checkIssuers(core, options)
-  if (checking !== undefined) await checking
   const { timeoutMs, signal, note } = options
   const command = appendCommand(key, value, options)
-  return putResult(await core.write(command, { name: 'append', timeoutMs, signal, note }), key)
+  return putResult(
+    await core.write(command, { name: 'append', timeoutMs, signal, note }, checkIssuers(core, options)),
+    key,
+  )
 }
 
 export async function deleteRange(core: ClientCore, options: DeleteRangeOptions): Promise<DeleteRangeResult> {
   checkOptions(options, ALLOWED.deleteRange)
-  const checking = checkIssuers(core, options)
-  if (checking !== undefined) await checking
   const { timeoutMs, signal, note } = options
   const command = deleteRangeCommand(options)
-  return deleteRangeResult(await core.write(command, { name: 'deleteRange', timeoutMs, signal, note }))
+  return deleteRangeResult(
+    await core.write(command, { name: 'deleteRange', timeoutMs, signal, note }, checkIssuers(core, options)),
+  )
 }
 
 /** Resolves with the number of deleted keys. */
