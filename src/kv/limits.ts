@@ -35,7 +35,7 @@ export const KV_LIMITS = {
   sessionResultsMax: 1_000,
   /** Size of one stored result. */
   resultBytesMax: 16 * 1_024,
-  /** Total size of the results stored for sessions and idempotency keys. They are kept in memory. */
+  /** Total size of the results stored for sessions and idempotency keys. */
   resultsBytesMax: 256 * 1_048_576,
   idempotencyKeysMax: 100_000,
   /** From cluster version 6, coordination commands may exceed the two limits above by these amounts. */

@@ -459,7 +459,9 @@ export class QuorateNode implements facade.NodeFacade {
   }
 
   #memoryRejection(command: ClientCommand): QuorateError | undefined {
-    const excess = this.#driver.applier.coordination.excessOf(command, this.#options.tableMemoryBytes ?? Infinity)
+    const { tableMemoryBytes = Infinity } = this.#options
+    const { clusterTimeMs } = this.#ports.states.current.meta
+    const excess = this.#driver.applier.coordination.excessOf(command, tableMemoryBytes, clusterTimeMs)
     return excess === undefined ? undefined : tablesFull(excess)
   }
 

@@ -33,3 +33,24 @@ it('a node rejects new leases when its tables are full, and still accepts other 
   await cluster.mustPut('n1', 'second', '')
   await cluster.close()
 })
+
+it('a leader with full tables rejects only the forwarded writes that would enlarge them', async () => {
+  const small = new Map()
+  const settingsOf = (name) => (small.size === 0 || small.get(name) ? { tableMemoryBytes: 1 } : {})
+  const cluster = await MemoryCluster.started(3, { isNew: true, settingsOf })
+  const [follower] = cluster.followers
+  small.set(follower, false)
+  await cluster.stop(follower)
+  await cluster.start(follower)
+  const lease = '0000000000000001'
+  await cluster.must(follower, { op: 'lease-grant', lease, ttlMs: 60_000 })
+  await cluster.must(follower, put('first', '', { ttlMs: 60_000 }))
+  const withTtl = (key) => put(key, '', { ttlMs: 60_000 })
+  const commands = [withTtl('a'), withTtl('b'), { op: 'lease-keep-alive', lease }, withTtl('c'), put('plain', '')]
+  const outcomes = []
+  for (const heard of commands.map((command) => cluster.write(follower, command)))
+    outcomes.push(await cluster.answer(heard))
+  expect(outcomes.map(({ code }) => code)).toEqual(['OVERLOADED', 'OVERLOADED', undefined, 'OVERLOADED', undefined])
+  expect(outcomes[0].message).toMatch(/more memory\.$/)
+  await cluster.close()
+})

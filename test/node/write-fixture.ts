@@ -30,6 +30,7 @@ export class WriteFixture implements WritePort {
   isBootstrapping = false
   term = 1
   auth = { mode: 'off', revision: 0, changes: 0 }
+  coordination: WritePort['coordination'] = { lease: () => undefined, lock: () => ({ holder: undefined, queue: [] }) }
   refused: QuorateError | undefined
   readonly sent: Sent[] = []
   readonly valueReads: number[] = []

@@ -13,6 +13,9 @@ let fixture: WriteFixture
 const appendTo = (key) => ({ op: 'append', key, value: new Uint8Array(1), condition: NO_CONDITION })
 const remove = (key) => ({ op: 'delete', key, condition: NO_CONDITION, wantsPrevious: false })
 const txn = (...success) => ({ op: 'txn', compares: [], success, failure: [] })
+const revoke = (lease) => ({ op: 'lease-revoke', lease })
+const unlock = (name) => ({ op: 'unlock', kind: 'lock', name, token: 1 })
+const [WITH_KEY, WITH_LOCK, OTHER] = ['0000000000000001', '0000000000000002', '0000000000000003']
 const submit = (command) => fixture.writes.submit(command, 60_000, () => {})
 const sentOps = () => (fixture.clock.settle(), fixture.sent.flatMap(({ commands }) => commands.map(({ op }) => op)))
 
@@ -45,13 +48,32 @@ describe('the write path', () => {
     expect(sentKeys().slice(max)).toEqual(['put', 'first', 'second'])
   })
 
+  it('does not group writes that another one has held up with new writes', () => {
+    for (const key of ['rejected', 'held up']) fixture.put(key)
+    fixture.clock.settle()
+    fixture.sent[0]!.answer({ kind: 'not-proposed', code: 'OVERLOADED', detail: 'Full. [commands 0-0]' })
+    fixture.put('new')
+    fixture.clock.settle()
+    expect(fixture.sent.slice(1).map(({ commands }) => commands.map(keyOf))).toEqual([['held up'], ['new']])
+  })
+
   describe('keeps the order of writes', () => {
+    beforeEach(() => {
+      const leases = { lock: WITH_LOCK, 'with key': WITH_KEY }
+      fixture.coordination = {
+        lease: (id) => ({ keys: [id === WITH_KEY ? 'a' : 'z'] }),
+        lock: (_kind, name) => ({ holder: { token: 1, lease: leases[name] ?? OTHER }, queue: [] }),
+      }
+    })
+
     it.each([
       ['a write to the key', [remove('a')]],
       ['a range deletion', [{ op: 'delete-range', range: { from: 'a', to: 'b' } }]],
       ['a transaction, and a write that follows it', [txn(remove('a'), remove('b')), remove('b')]],
-      ['a revocation', [{ op: 'lease-revoke', lease: '0000000000000001' }]],
-      ['an unlock', [{ op: 'unlock', kind: 'lock', name: 'lock', token: 1 }]],
+      ['a revocation of its lease', [revoke(WITH_KEY)]],
+      ['a revocation of the lease of its fence', [revoke(WITH_LOCK)]],
+      ['an unlock that deletes its key', [unlock('with key')]],
+      ['an unlock', [unlock('lock')]],
     ])('behind a waiting append: %s', (_what, later) => {
       submit(txn(...Array.from({ length: LIMITS.activeAppendsMax }, (_, nth) => appendTo(`other${nth}`))))
       for (const command of [{ ...appendTo('a'), fence: { lock: 'lock', token: 1 } }, ...later]) submit(command)
@@ -59,6 +81,20 @@ describe('the write path', () => {
       expect(sentOps()).toEqual(['txn', 'put'])
       fixture.apply({ index: 1, term: 1 }, fixture.sent[0])
       expect(sentOps().slice(2)).toEqual(['append', ...later.map(({ op }) => op)])
+    })
+
+    it('without delaying the release of other locks and leases', () => {
+      submit(txn(...Array.from({ length: LIMITS.activeAppendsMax }, (_, nth) => appendTo(`other${nth}`))))
+      submit({ ...appendTo('a'), fence: { lock: 'lock', token: 1 } })
+      for (const command of [unlock('other'), revoke(OTHER)]) submit(command)
+      expect(sentOps()).toEqual(['txn', 'unlock', 'lease-revoke'])
+    })
+
+    it('when a write that is not applied yet attaches the key to the revoked lease', () => {
+      submit(txn(...Array.from({ length: LIMITS.activeAppendsMax }, (_, nth) => appendTo(`other${nth}`))))
+      submit({ ...appendTo('a'), op: 'put', contentType: '', wantsPrevious: false, lease: OTHER })
+      for (const command of [appendTo('a'), revoke(OTHER)]) submit(command)
+      expect(sentOps()).toEqual(['txn', 'put'])
     })
 
     it('when a new leader lacks an earlier write', () => {

@@ -18,17 +18,17 @@ export class AccessedKeys {
   }
 
   overlaps(command: Command): boolean {
-    if ('key' in command) return this.#hasKey(command.key)
+    if ('key' in command) return this.hasKey(command.key)
     let isFound = false
     visit(
       command,
-      (key) => (isFound ||= this.#hasKey(key)),
+      (key) => (isFound ||= this.hasKey(key)),
       (range) => (isFound ||= this.#hasKeyIn(range)),
     )
     return isFound
   }
 
-  #hasKey(key: KeyString): boolean {
+  hasKey(key: KeyString): boolean {
     return this.#keys.has(key) || (this.#ranges.length > 0 && this.#ranges.some((range) => isInRange(range, key)))
   }
 

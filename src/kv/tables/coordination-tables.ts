@@ -13,7 +13,7 @@ import { LeaseTable } from './lease-table.ts'
 import type { LeaseRecord, QueueEntry } from './lease-table.ts'
 import { KV_LIMITS } from '../limits.ts'
 import { LockTable } from './lock-table.ts'
-import { resultOfPurgedRetry } from './purged-retries.ts'
+import { resultOfPurgedRetry, storedResultOf } from './purged-retries.ts'
 import { ResultPage } from './result-page.ts'
 import { residentPartOf } from './stored-results.ts'
 import { excessOf } from './table-memory.ts'
@@ -137,8 +137,10 @@ export class CoordinationTables implements CoordinationState {
     return leases.length + sessions.length === 0 ? undefined : { op: 'expire', leases, sessions }
   }
 
-  excessOf(command: Command, bytesMax: number): string | undefined {
-    return excessOf(this, command, bytesMax)
+  excessOf(command: Command, bytesMax: number, clusterTimeMs: number): string | undefined {
+    const excess = excessOf(this, command, bytesMax)
+    // The retry of an applied command adds nothing, and its client needs the stored result.
+    return excess !== undefined && storedResultOf(this, command, clusterTimeMs) === undefined ? excess : undefined
   }
 
   resultOfPurgedRetry(command: Command, clusterTimeMs: number): CommandResult | undefined {

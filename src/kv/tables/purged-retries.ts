@@ -1,6 +1,6 @@
 // Recognizes a retry that would bring a purged value back into the Raft log. The retry has no effect on the state, but
 // its entry would contain the values of the original request. The node responds with the stored result instead.
-import type { Command, DedupId } from '../../api/commands.ts'
+import type { Command } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { decodeResult } from '../../api/codec/result-codec.ts'
 import { returnsEntries, visitKeys } from '../../api/operations/table.ts'
@@ -20,8 +20,7 @@ interface RetryTables {
  * A result with key-value entries is never returned here. Only apply can tell whether the client may still read them.
  */
 export function resultOfPurgedRetry(tables: RetryTables, command: Command, nowMs: number): CommandResult | undefined {
-  const stored =
-    'dedup' in command && command.dedup !== undefined ? storedResultOf(tables, command.dedup, nowMs) : undefined
+  const stored = storedResultOf(tables, command, nowMs)
   if (stored === undefined || typeof stored === 'string') return undefined
   const result = decodeResult(stored)
   if (result.kind === 'refused' && result.reason === 'result-purged') return result
@@ -31,11 +30,14 @@ export function resultOfPurgedRetry(tables: RetryTables, command: Command, nowMs
   return isPurged && !returnsEntries(command) ? result : undefined
 }
 
-function storedResultOf(
+/** Returns undefined unless the command is the retry of an applied one. */
+export function storedResultOf(
   { sessions, idempotency }: RetryTables,
-  dedup: DedupId,
+  command: Command,
   nowMs: number,
 ): StoredResult | undefined {
+  const dedup = 'dedup' in command ? command.dedup : undefined
+  if (dedup === undefined) return undefined
   if (dedup.kind === 'key') {
     const found = idempotency.find(dedup.key, nowMs)
     return found?.fingerprint === dedup.fingerprint ? found.result : undefined

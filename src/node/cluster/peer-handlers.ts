@@ -12,6 +12,7 @@ import type { Clock, ForwardResponse, IncarnationRegistry, Logger, PeerHandlers 
 import type { Proposer } from '../writes/proposer.ts'
 import type { StartGuard } from './start-guard.ts'
 import type { Upgrade } from './upgrade.ts'
+import { withPositions } from '../writes/write-groups.ts'
 import type { Writes } from '../writes/writes.ts'
 
 export interface PeerHandlerParts {
@@ -100,6 +101,11 @@ function forwardHandler({ driver, proposer, rejection, isPurgedRetry }: PeerHand
     }
     for (const command of commands) {
       const error = rejection(command)
+      if (error?.code === 'OVERLOADED') {
+        // This depends on the leader's memory, so the sender cannot tell which commands are affected.
+        const positions = commands.flatMap((one, at) => (rejection(one)?.message === error.message ? [at] : []))
+        return respond(notProposed(error.code, withPositions(error.message, positions)))
+      }
       if (error !== undefined) return respond(notProposed(error.code, error.message))
       // This code makes the sender try again. It responds to the retry itself once it has applied the purge.
       if (isPurgedRetry(command)) return respond(notProposed('NO_LEADER', 'The sender has not applied a purge yet.'))

@@ -2,20 +2,33 @@
 // rewrites a whole value, so a long backlog in the log would delay every read and write behind it.
 //
 // Further appends wait here. So does every write that depends on a waiting one, and they all leave in arrival order.
-import type { ClientCommand } from '../../api/commands.ts'
+import type { ClientCommand, LeaseId, TxnOperation } from '../../api/commands.ts'
 import { AccessedKeys } from '../../api/operations/accessed-keys.ts'
 import { appendsIn } from '../../api/operations/table.ts'
+import type { CoordinationState } from '../../kv/index.ts'
+import type { KeyString } from '../../lib/bytes.ts'
 import { LIMITS } from '../limits.ts'
 import type { QueuedWrite } from './pending-write.ts'
 
+export type LeaseSource = Pick<CoordinationState, 'lease' | 'lock'>
+
 export class AppendLimiter {
+  readonly #tables: () => LeaseSource
+  readonly #outstanding: () => Iterable<QueuedWrite>
   /** The appends of each write that is queued or proposed. */
   readonly #active = new Map<QueuedWrite, number>()
   #activeAppends = 0
   readonly #waiting = new Set<QueuedWrite>()
   /** What the waiting writes access. Until the next `refresh`, it also covers writes that have left. */
   #accessed = new AccessedKeys()
-  #hasFence = false
+  /** The locks and elections that the fences of those writes name. */
+  readonly #fences = new Set<KeyString>()
+
+  /** `outstanding` returns all writes that the node has accepted but not completed. */
+  constructor(tables: () => LeaseSource, outstanding: () => Iterable<QueuedWrite>) {
+    this.#tables = tables
+    this.#outstanding = outstanding
+  }
 
   /** Returns false if the write must wait. */
   admit(write: QueuedWrite): boolean {
@@ -46,7 +59,7 @@ export class AppendLimiter {
   /** Forgets the keys of the writes that have left. Called periodically. */
   refresh(): void {
     this.#accessed = new AccessedKeys()
-    this.#hasFence = false
+    this.#fences.clear()
     for (const { command } of this.#waiting) this.#note(command)
   }
 
@@ -60,13 +73,34 @@ export class AppendLimiter {
 
   #note(command: ClientCommand): void {
     this.#accessed.add(command)
-    this.#hasFence ||= 'fence' in command && command.fence !== undefined
+    if ('fence' in command && command.fence !== undefined) this.#fences.add(command.fence.lock)
   }
 
-  /** A revocation deletes keys that only apply knows, and an unlock invalidates a fence. */
+  /** A revocation and an unlock both delete the keys of a lease, and may invalidate a fence. */
   #dependsOnWaiting(command: ClientCommand): boolean {
-    return (
-      command.op === 'lease-revoke' || (command.op === 'unlock' && this.#hasFence) || this.#accessed.overlaps(command)
-    )
+    if (command.op === 'lease-revoke') return this.#holdsFence(command.lease) || this.#hasWaitingKey(command.lease)
+    if (command.op !== 'unlock') return this.#accessed.overlaps(command)
+    if (this.#fences.has(command.name)) return true
+    const { holder, queue } = this.#tables().lock(command.kind, command.name)
+    const entry = [holder, ...queue].find((one) => one?.token === command.token)
+    return entry !== undefined && this.#hasWaitingKey(entry.lease)
+  }
+
+  #holdsFence(lease: LeaseId): boolean {
+    const holds = (name: KeyString): boolean =>
+      (['lock', 'election'] as const).some((kind) => this.#tables().lock(kind, name).holder?.lease === lease)
+    return [...this.#fences].some(holds)
+  }
+
+  /** Whether a waiting write accesses a key that the lease has, or that an outstanding write attaches to it. */
+  #hasWaitingKey(lease: LeaseId): boolean {
+    const isWaiting = (key: KeyString): boolean => this.#accessed.hasKey(key)
+    const attaches = (command: ClientCommand | TxnOperation): boolean => {
+      if (command.op === 'txn') return command.success.some(attaches) || command.failure.some(attaches)
+      if (command.op === 'put') return command.lease === lease && isWaiting(command.key)
+      return command.op === 'revise' && command.newLease === lease && isWaiting(command.key)
+    }
+    for (const { command } of this.#outstanding()) if (attaches(command)) return true
+    return this.#tables().lease(lease)?.keys.some(isWaiting) === true
   }
 }

@@ -31,6 +31,8 @@ export interface QueuedWrite extends SlotHolder {
   heldUntilMs: number
   /** The write may have reached a log, so its outcome is `unknown` if it fails now. */
   isProposed: boolean
+  /** The leader rejected its group because of other writes. It is not grouped with new ones, or that could recur. */
+  wasHeldUp: boolean
   isDone: boolean
   readonly done: WriteCallback
 }

@@ -21,8 +21,9 @@ export function takeBatch(
     const write = queue[next]!
     if (write.isDone) continue
     const reads = applyCostOf(write.command)
+    const isMixed = write.wasHeldUp !== writes[0]?.wasHeldUp
     const isOver = sizeBytes + write.sizeBytes > LIMITS.batchBytesMax || valueReads + reads > LIMITS.batchValueReadsMax
-    if (writes.length > 0 && isOver) break
+    if (writes.length > 0 && (isOver || isMixed)) break
     sizeBytes += write.sizeBytes
     valueReads += reads
     writes.push(write)
@@ -36,8 +37,32 @@ export function authStampFor(writes: readonly QueuedWrite[], authRevision: numbe
   return { authRevision, accounts, of }
 }
 
+/** Keeps the detail short. Further commands are rejected when they are sent again. */
+const RUNS_MAX = 64
+const POSITIONS = / \[commands ([\d,-]+)\]$/
+
+/**
+ * Appends the ascending positions of the rejected commands to the detail of a rejection, as in `[commands 0-0,2-5]`.
+ * The response has no field for them, and older releases treat them as a part of the message.
+ */
+export function withPositions(detail: string, positions: readonly number[]): string {
+  const runs: [number, number][] = []
+  for (const position of positions) {
+    const last = runs.at(-1)
+    if (last?.[1] === position - 1) last[1] = position
+    else runs.push([position, position])
+  }
+  const listed = runs.slice(0, RUNS_MAX).map((run) => run.join('-'))
+  return `${detail} [commands ${listed.join(',')}]`
+}
+
+export const withoutPositions = (detail: string): string => detail.replace(POSITIONS, '')
+
 /** The writes that made the leader reject their whole group. The others can be sent again without them. */
-export function rejectedWrites(code: string, writes: readonly QueuedWrite[]): readonly QueuedWrite[] {
+export function rejectedWrites(code: string, detail: string, writes: readonly QueuedWrite[]): readonly QueuedWrite[] {
+  const runs = POSITIONS.exec(detail)?.[1]?.split(',')
+  if (runs !== undefined)
+    return runs.map((run) => run.split('-').map(Number)).flatMap(([first, last = 0]) => writes.slice(first, last + 1))
   if (code === 'VALUE_TOO_LARGE')
     return writes.filter(({ command }) => largestValueOf(command) > WIRE_LIMITS.valueBytesMaxV5)
   if (code === 'UPGRADE_PENDING') {

@@ -3,7 +3,8 @@
 //
 // A write fails as `not-applied` only when that is certain. If it has time left, it is retried instead.
 //
-// Writes that access the same key are proposed in the order in which they were submitted.
+// Writes that access the same key are proposed in the order in which they were submitted. The exception is a
+// forwarded group that the leader rejects: groups that are already in transit overtake it.
 import { checkClientCommand } from '../../api/command-validation.ts'
 import { HISTORY_VERSION } from '../../api/cluster-version.ts'
 import type { ClientCommand } from '../../api/commands.ts'
@@ -21,13 +22,14 @@ import { TransientMap, TransientSet } from '../../lib/transient.ts'
 import type { Boot, EntryId, LogIndex, NodeId, Term } from '../../raft/index.ts'
 import { LIMITS } from '../limits.ts'
 import { AppendLimiter } from './append-limiter.ts'
+import type { LeaseSource } from './append-limiter.ts'
 import { timingUntil, graceMs, holdMs, LOST_GRACE_MS, writeTimedOut } from './pending-write.ts'
 import type { QueuedWrite, Submission, WriteAuthor, WriteCallback } from './pending-write.ts'
 import { leadershipLost, noLeader, overloaded, shuttingDown, unauthenticated } from '../errors.ts'
 import type { RequestTiming } from '../request-timing.ts'
 import type { Clock, ForwardResponse } from '../ports.ts'
 import type { EntryTimes } from '../driver/driver-metrics.ts'
-import { rejectedWrites, takeBatch, authStampFor, withoutClient } from './write-groups.ts'
+import { rejectedWrites, takeBatch, authStampFor, withoutClient, withoutPositions } from './write-groups.ts'
 import type { Proposer } from './proposer.ts'
 import { WriteTiming, WritePhaseHistograms } from './write-timing.ts'
 
@@ -37,6 +39,7 @@ export interface WritePort {
   readonly leaderId: NodeId | undefined
   readonly appliedIndex: LogIndex
   readonly auth: AuthState
+  readonly coordination: LeaseSource
   readonly clusterVersion: number
   /** True while a new cluster has yet to raise its cluster version. */
   readonly isBootstrapping: boolean
@@ -77,7 +80,10 @@ export class Writes {
   #arrivals = 0
   readonly #outstanding = new TransientSet<QueuedWrite>()
   #outstandingBytes = 0
-  readonly #appends = new AppendLimiter()
+  readonly #appends = new AppendLimiter(
+    () => this.#port.coordination,
+    () => this.#outstanding.values(),
+  )
   readonly #submissions = new TransientMap<Submission>()
   /** Submissions by the log index of their entry. */
   readonly #byIndex = new TransientMap<Submission[]>()
@@ -116,6 +122,7 @@ export class Writes {
       deadlineMs: now + timeoutMs,
       heldUntilMs: now + holdMs(timeoutMs),
       isProposed: false,
+      wasHeldUp: false,
       isDone: false,
       place: -1,
       done,
@@ -389,10 +396,13 @@ export class Writes {
 
   #onRejected(submission: Submission, code: string, detail: string): void {
     if (code === 'NO_LEADER') return this.#requeue(submission)
-    const error = new QuorateError(isErrorCode(code) ? code : 'INTERNAL', detail, { outcome: 'not-applied' })
-    const rejected = rejectedWrites(code, submission.writes)
+    const error = new QuorateError(isErrorCode(code) ? code : 'INTERNAL', withoutPositions(detail), {
+      outcome: 'not-applied',
+    })
+    const rejected = rejectedWrites(code, detail, submission.writes)
     if (rejected.length === 0) return this.#fail(submission, error)
     for (const write of rejected) this.#resolve(write, error)
+    for (const write of submission.writes) write.wasHeldUp = true
     this.#requeue(submission)
   }
 
