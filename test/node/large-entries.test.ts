@@ -7,6 +7,8 @@ import { ByteWriter } from '../../src/lib/bytes.ts'
 import { put } from '../kv/replica.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 
+const withTtl = (key) => put(key, '', { ttlMs: 60_000 })
+
 it('a watch receives the values that its entry could not hold', async () => {
   const cluster = await MemoryCluster.started(1, { isNew: true })
   await cluster.mustPut('n1', 'large', Buffer.alloc(1_500_000))
@@ -45,7 +47,6 @@ it('a leader with full tables rejects only the forwarded writes that would enlar
   const lease = '0000000000000001'
   await cluster.must(follower, { op: 'lease-grant', lease, ttlMs: 60_000 })
   await cluster.must(follower, put('first', '', { ttlMs: 60_000 }))
-  const withTtl = (key) => put(key, '', { ttlMs: 60_000 })
   const commands = [withTtl('a'), withTtl('b'), { op: 'lease-keep-alive', lease }, withTtl('c'), put('plain', '')]
   const outcomes = []
   for (const heard of commands.map((command) => cluster.write(follower, command)))

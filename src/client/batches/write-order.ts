@@ -28,9 +28,11 @@ export class WriteOrder {
     const untilMs = context.clock.now() + timeoutMs
     const earlier = this.#last
     const started = deferred<void>()
-    const last: Promise<unknown> = Promise.all([earlier, started.promise]).then(() => {
-      if (this.#last === last) this.#last = undefined
-    })
+    const last: Promise<unknown> = Promise.resolve(earlier)
+      .then(() => started.promise)
+      .finally(() => {
+        if (this.#last === last) this.#last = undefined
+      })
     this.#last = last
     let result: Promise<Result>
     try {

@@ -455,6 +455,6 @@ function hasEntries(result: CommandResult): boolean {
 }
 
 function withoutEntries(result: CommandResult): CommandResult {
-  if (result.kind === 'replayed') return { ...result, result: withoutEntries(result.result) } as CommandResult
+  if (result.kind === 'replayed') return { ...result, result: withoutEntries(result.result) }
   return result.kind === 'txn' ? { ...result, results: [] } : ({ ...result, previous: undefined } as CommandResult)
 }

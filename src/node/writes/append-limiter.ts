@@ -10,10 +10,10 @@ import type { KeyString } from '../../lib/bytes.ts'
 import { LIMITS } from '../limits.ts'
 import type { QueuedWrite } from './pending-write.ts'
 
-export type LeaseSource = Pick<CoordinationState, 'lease' | 'lock'>
+export type LeasesAndLocks = Pick<CoordinationState, 'lease' | 'lock'>
 
 export class AppendLimiter {
-  readonly #tables: () => LeaseSource
+  readonly #tables: () => LeasesAndLocks
   readonly #outstanding: () => Iterable<QueuedWrite>
   /** The appends of each write that is queued or proposed. */
   readonly #active = new Map<QueuedWrite, number>()
@@ -25,7 +25,7 @@ export class AppendLimiter {
   readonly #fences = new Set<KeyString>()
 
   /** `outstanding` returns all writes that the node has accepted but not completed. */
-  constructor(tables: () => LeaseSource, outstanding: () => Iterable<QueuedWrite>) {
+  constructor(tables: () => LeasesAndLocks, outstanding: () => Iterable<QueuedWrite>) {
     this.#tables = tables
     this.#outstanding = outstanding
   }

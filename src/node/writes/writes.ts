@@ -22,7 +22,7 @@ import { TransientMap, TransientSet } from '../../lib/transient.ts'
 import type { Boot, EntryId, LogIndex, NodeId, Term } from '../../raft/index.ts'
 import { LIMITS } from '../limits.ts'
 import { AppendLimiter } from './append-limiter.ts'
-import type { LeaseSource } from './append-limiter.ts'
+import type { LeasesAndLocks } from './append-limiter.ts'
 import { timingUntil, graceMs, holdMs, LOST_GRACE_MS, writeTimedOut } from './pending-write.ts'
 import type { QueuedWrite, Submission, WriteAuthor, WriteCallback } from './pending-write.ts'
 import { leadershipLost, noLeader, overloaded, shuttingDown, unauthenticated } from '../errors.ts'
@@ -39,7 +39,7 @@ export interface WritePort {
   readonly leaderId: NodeId | undefined
   readonly appliedIndex: LogIndex
   readonly auth: AuthState
-  readonly coordination: LeaseSource
+  readonly coordination: LeasesAndLocks
   readonly clusterVersion: number
   /** True while a new cluster has yet to raise its cluster version. */
   readonly isBootstrapping: boolean

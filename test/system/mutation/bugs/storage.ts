@@ -125,8 +125,8 @@ export const STORAGE_BUGS: readonly Bug[] = [
     patches: [
       state(
         'table/write-behind.ts',
-        'lastPart?.commit(persistedIndex())\n    await limiter.run(() => batch.write())\n',
-        'lastPart?.commit(persistedIndex())\n    const apart = engine.batch()\n    if (generation.meta !== undefined) {\n      beginValue(this.#writer.reset())\n      writeMeta(this.#writer, generation.meta)\n      apart.put(META_KEY.applied, sealValue(this.#writer, META_KEY.applied))\n    }\n    await limiter.run(() => apart.write())\n    await limiter.run(() => batch.write())\n',
+        'await limiter.run(() => batch.write())\n    if (lastPart',
+        'const apart = engine.batch()\n    if (generation.meta !== undefined) {\n      beginValue(this.#writer.reset())\n      writeMeta(this.#writer, generation.meta)\n      apart.put(META_KEY.applied, sealValue(this.#writer, META_KEY.applied))\n    }\n    await limiter.run(() => apart.write())\n    await limiter.run(() => batch.write())\n    if (lastPart',
       ),
     ],
     suites: ['test/storage/state-db/state-db.test.ts', SWEEP],
