@@ -17,13 +17,13 @@ import type { Endpoint } from './network/endpoints.ts'
 import { endpointUrl } from './network/endpoint-address.ts'
 import { pause } from './network/pause.ts'
 import { isTooLarge, writeInTwoPhases } from './batches/large-results.ts'
+import { restrictToStore } from './network/requests.ts'
 import type { ClientRequest } from './network/requests.ts'
 import type { GetResult } from './values/entry.ts'
 import type { Key } from './values/keys.ts'
 import type { CallOptions } from './values/options.ts'
 import type { WriteOutcome } from './batches/pending-write.ts'
 import { isRejection, preconditionError, rejectionError, unexpectedResultError } from './values/result-errors.ts'
-import { formatStoreIdentity } from './values/store-identity.ts'
 import { ReadBatcher } from './batches/read-batcher.ts'
 import { changesKeys, metadataQuery, ChangeMetadataSource } from './batches/change-metadata.ts'
 import type { RequestKind } from './network/retry-policy.ts'
@@ -328,6 +328,5 @@ export function commandRequest(
     onFailure: () => void attempts.count++,
     isApart: isUrgent,
   })
-  if (onlyIn === undefined) return request
-  return { ...request, headers: { ...request.headers, 'quorate-store': formatStoreIdentity(onlyIn) } }
+  return restrictToStore(request, onlyIn)
 }

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
 import { ClientSession, SESSION } from '../../src/client/batches/session.ts'
-import { setIssuer } from '../../src/client/values/store-identity.ts'
+import { setIssuer } from '../../src/client/values/issuer.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { ModelCluster } from './model-cluster.ts'
 import type { RequestOutcome } from './model-cluster.ts'

@@ -4,6 +4,7 @@ import { request as requestHttp } from 'node:http'
 import { request as requestHttps } from 'node:https'
 import type { StoreLocation } from '../../api/json/stores.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
+import { formatStoreIdentity } from '../../api/store-identity.ts'
 import { MAIN_STORE, storeMemberName } from '../../api/stores.ts'
 import { withPortOffset } from '../../client/network/endpoint-address.ts'
 import { write } from '../shared/data-io.ts'
@@ -66,7 +67,7 @@ export async function checkStatus(io: DataIo, options: CommonOptions): Promise<v
 
 /** Nodes of 0.4.0 reveal only the name of their store, as a prefix of their own. */
 const isNodeOf = ({ name, id }: Pick<StoreOffset, 'name' | 'id'>, node = '', store?: string): boolean =>
-  store === undefined ? node.startsWith(storeMemberName(name, '')) : store === `${name} ${id}`
+  store === undefined ? node.startsWith(storeMemberName(name, '')) : store === formatStoreIdentity({ name, id })
 
 /** Looks up a store. The result is ready if the store exists, and its report is the store's location. */
 const locate = (endpoint: string, store: string, timeoutMs: number): Promise<Readiness> =>

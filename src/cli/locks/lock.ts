@@ -1,9 +1,9 @@
 // `quorate lock` and `quorate elect`: holds a lock or leadership while a command runs, or until Ctrl-C.
-import { issuerOf } from '../../client/values/store-identity.ts'
+import { issuerOf } from '../../client/values/issuer.ts'
 import type { CallOptions, Leader } from '../../client/index.ts'
 import { ClientError } from '../../client/index.ts'
-import { formatStoreIdentity } from '../../client/values/store-identity.ts'
-import type { StoreIdentity } from '../../client/values/store-identity.ts'
+import { formatStoreIdentity } from '../../api/store-identity.ts'
+import type { StoreIdentity } from '../../api/store-identity.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import type { ElectCommandOptions, LockCommandOptions } from '../shared/data-options.ts'

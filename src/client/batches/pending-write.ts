@@ -3,6 +3,7 @@ import type { ClientCommand, PutCommand } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { isCoordination } from '../../api/operations/table.ts'
 import type { Outcome } from '../../api/errors.ts'
+import type { StoreIdentity } from '../../api/store-identity.ts'
 import type { AttemptFailure } from '../network/responses.ts'
 import type { CallContext } from '../network/call.ts'
 import { ClientError } from '../values/client-error.ts'
@@ -22,6 +23,7 @@ export class PendingWrite extends PendingCall<WriteOutcome> {
   readonly bytes: number
   protected readonly kind = 'repeatable'
   readonly command: ClientCommand
+  readonly onlyIn: StoreIdentity | undefined
   #batcher: Batcher<PendingWrite> | undefined
   #session: ClientSession | undefined
   #sequence = 0
@@ -30,9 +32,14 @@ export class PendingWrite extends PendingCall<WriteOutcome> {
   /** An earlier attempt may have been applied. */
   #isUnknown = false
 
-  constructor(command: ClientCommand, options: PendingOptions & { readonly bytes: number }, context: CallContext) {
+  constructor(
+    command: ClientCommand,
+    options: PendingOptions & { readonly bytes: number; readonly onlyIn?: StoreIdentity | undefined },
+    context: CallContext,
+  ) {
     super(options, context)
     this.command = command
+    this.onlyIn = options.onlyIn
     this.bytes = options.bytes + NUMBER_BYTES_MAX
     this.listen(context)
   }

@@ -4,6 +4,7 @@ import { encodeBatchRequest } from '../../api/codec/batch-codec.ts'
 import type { ClientCommand } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { ERRORS } from '../../api/errors.ts'
+import { isOtherStore } from '../../api/store-identity.ts'
 import { ResponseError, unexpected } from '../network/responses.ts'
 import { Call } from '../network/call.ts'
 import { ClientError } from '../values/client-error.ts'
@@ -13,6 +14,7 @@ import { randomId } from '../values/random-id.ts'
 import type { ClientRequest } from '../network/requests.ts'
 import { rejectionError } from '../values/result-errors.ts'
 import { ClientSession, SESSION } from './session.ts'
+import { storeIdentityOf } from '../network/store-tracking.ts'
 import type { TransportResponse } from '../network/transport.ts'
 
 /** Timeout for closing the session. If closing fails, the session expires on its own. */
@@ -33,7 +35,9 @@ export class SessionOpener {
 
   /** The session for new writes, or undefined if one must be opened. */
   get session(): ClientSession | undefined {
-    if (this.#session?.isUsable(this.#host.context.clock.now()) === false) this.#session = undefined
+    const { clock, store } = this.#host.context
+    if (this.#session?.isUsable(clock.now()) === false || isOtherStore(this.#session?.store, store.identity))
+      this.#session = undefined
     return this.#session
   }
 
@@ -116,7 +120,7 @@ export class SessionOpener {
       }
       if (item.result.kind !== 'session' || item.result.session !== id)
         throw unexpected(response, 'the request to open a session returned a different result')
-      return new ClientSession(id, sentAtMs)
+      return new ClientSession(id, sentAtMs, storeIdentityOf(response))
     })
   }
 }

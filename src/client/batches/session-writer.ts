@@ -10,11 +10,13 @@ import type { ClientCommand, DedupId } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { AccessedKeys } from '../../api/operations/accessed-keys.ts'
+import { isOtherStore } from '../../api/store-identity.ts'
 import { ResponseError } from '../network/responses.ts'
 import type { AttemptFailure } from '../network/responses.ts'
 import { batchRequest, checkCommand, parseCommandOutcomes, failureOfItem, worseOf } from './batch-request.ts'
 import { BATCH_BYTES_MAX, BatchSender } from './batch-sender.ts'
 import { ClientError } from '../values/client-error.ts'
+import { wrongIssuerError } from '../values/issuer.ts'
 import { isRejection } from '../values/result-errors.ts'
 import type { CallHost, WriteCallOptions } from '../network/call-host.ts'
 import { Deadlines } from '../network/deadlines.ts'
@@ -72,11 +74,11 @@ export class SessionWriter implements Batcher<PendingWrite> {
   /** Adds a write to a batch. `calledAtMs` is set if the call was queued first. */
   write(command: ClientCommand, options: WriteCallOptions, calledAtMs?: number): Promise<WriteOutcome> {
     const { context, timeoutMs } = this.#host
-    const { name, signal } = options
+    const { name, signal, onlyIn } = options
     const bytes = checkCommand(command)
     const pending = new PendingWrite(
       command,
-      { name, signal, bytes, timeoutMs: options.timeoutMs ?? timeoutMs, calledAtMs },
+      { name, signal, bytes, timeoutMs: options.timeoutMs ?? timeoutMs, calledAtMs, onlyIn },
       context,
     )
     if (pending.isSettled) return pending.promise
@@ -176,7 +178,9 @@ export class SessionWriter implements Batcher<PendingWrite> {
     let bytes = 0
     let taken = 0
     for (const pending of this.#queue) {
-      if (busy.some((keys) => keys.overlaps(pending.command))) {
+      if (isOtherStore(pending.onlyIn, session.store))
+        pending.fail(wrongIssuerError('fence', pending.onlyIn!, session.store!))
+      else if (busy.some((keys) => keys.overlaps(pending.command))) {
         this.#heldKeys.add(pending.command)
         this.#held.push(pending)
       } else {

@@ -3,6 +3,7 @@
 // section 6.3).
 import { assert } from '../../lib/assert.ts'
 import type { SessionId } from '../../api/commands.ts'
+import type { StoreIdentity } from '../../api/store-identity.ts'
 
 export const SESSION = {
   /** The store expires a session after this much idle time. */
@@ -21,6 +22,8 @@ export const SESSION = {
 
 export class ClientSession {
   readonly id: SessionId
+  /** Sessions do not survive a restore, so a write in this session cannot be applied in any other store. */
+  readonly store: StoreIdentity | undefined
   /** The lowest unresolved number, or the next number if there is none. */
   #lowest = 1
   /** Resolved numbers above `#lowest`. The set stays small, because most responses arrive in order. */
@@ -28,8 +31,9 @@ export class ClientSession {
   #next = 1
   #usableUntilMs: number
 
-  constructor(id: SessionId, usedAtMs: number) {
+  constructor(id: SessionId, usedAtMs: number, store?: StoreIdentity) {
     this.id = id
+    this.store = store
     this.#usableUntilMs = usedAtMs + SESSION.usableMs
   }
 

@@ -1,21 +1,39 @@
 // Rejects a lock, a leadership or a lease that is used in a store other than the one that issued it. A store cannot
 // detect a foreign fence itself, because the tokens of every store start at 1.
-import type { ClientCore } from '../core.ts'
+import type { ClientCommand } from '../../api/commands.ts'
+import type { AcceptedResult, ClientCore } from '../core.ts'
 import { readRequest } from '../network/requests.ts'
 import { storeIdentityOf } from '../network/store-tracking.ts'
-import { isOtherStore, issuerOf } from '../values/store-identity.ts'
-import type { StoreIdentity } from '../values/store-identity.ts'
-import { argumentError } from '../values/client-error.ts'
-import type { CallOptions } from '../values/options.ts'
+import { isOtherStore } from '../../api/store-identity.ts'
+import { issuerOf, wrongIssuerError } from '../values/issuer.ts'
+import type { StoreIdentity } from '../../api/store-identity.ts'
+import type { CallOptions, NotedOptions } from '../values/options.ts'
 
-interface IssuedObjects extends CallOptions {
+interface IssuedObjects extends NotedOptions {
   readonly fence?: unknown
   readonly lease?: unknown
 }
 
 /**
+ * Executes a write that may use a fence or leases. A fenced write is applied only in the store that issued the fence,
+ * even if that store is replaced while the write is being retried. Otherwise `readFrom` can name its store.
+ */
+export function writeAsIssued(
+  core: ClientCore,
+  command: ClientCommand,
+  name: string,
+  options: IssuedObjects,
+  leases?: readonly unknown[],
+  readFrom?: StoreIdentity,
+): Promise<AcceptedResult> {
+  const { timeoutMs, signal, note, fence } = options
+  const onlyIn = issuerOf(fence) ?? readFrom
+  return core.write(command, { name, timeoutMs, signal, note, onlyIn }, checkIssuers(core, options, leases))
+}
+
+/**
  * Returns undefined if the write may proceed. Otherwise asks a node, because the client's knowledge may be missing or
- * outdated. The codes are those that the store would return.
+ * outdated.
  */
 export function checkIssuers(
   core: ClientCore,
@@ -45,12 +63,7 @@ async function rejectForeign(
 ): Promise<void> {
   const request = readRequest('identifying the store', '/version', storeIdentityOf, { takesTimeout: false })
   const own = (await core.run(request, options)) ?? core.context.store.identity
-  if (isOtherStore(ofFence, own)) throw argumentError('PRECONDITION_FAILED', mismatch('fence', ofFence!, own!))
+  if (isOtherStore(ofFence, own)) throw wrongIssuerError('fence', ofFence!, own!)
   const foreign = ofLeases.find((issuer) => isOtherStore(issuer, own))
-  if (foreign !== undefined) throw argumentError('LEASE_NOT_FOUND', mismatch('lease', foreign, own!))
+  if (foreign !== undefined) throw wrongIssuerError('lease', foreign, own!)
 }
-
-const mismatch = (what: string, issuer: StoreIdentity, own: StoreIdentity): string =>
-  issuer.name === own.name
-    ? `the ${what} belongs to another store named ${own.name}: of another cluster, or from before it was restored or created again`
-    : `the ${what} belongs to the store ${issuer.name} and is not valid in the store ${own.name}`

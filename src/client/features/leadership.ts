@@ -6,9 +6,9 @@ import { keyString } from '../values/keys.ts'
 import type { Key } from '../values/keys.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
 import type { CallOptions } from '../values/options.ts'
-import { setIssuer } from '../values/store-identity.ts'
+import { setIssuer } from '../values/issuer.ts'
 import { rejectionError } from '../values/result-errors.ts'
-import { checkIssuers } from './issuing-store.ts'
+import { writeAsIssued } from './issuing-store.ts'
 import { leaveQueue } from './lock.ts'
 import type { HeldLock } from './lock-queue.ts'
 
@@ -44,10 +44,9 @@ export class Leadership {
     checkOptions(options, ALLOWED.call)
     const { name, token } = this
     const command = { op: 'proclaim', name: keyString(name), token, value: valueBytes(value) } as const
-    await checkIssuers(this.#core, { ...options, fence: this })?.catch((error: unknown) => {
+    await writeAsIssued(this.#core, command, 'proclaim', { ...options, fence: this }).catch((error: unknown) => {
       throw hasCode(error, 'PRECONDITION_FAILED') ? rejectionError('proclaim', 'token-not-found', 0) : error
     })
-    await this.#core.write(command, { ...options, name: 'proclaim' })
   }
 
   /** Gives up leadership. Succeeds even if it was already lost. */

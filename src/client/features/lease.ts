@@ -5,7 +5,7 @@ import { hasCode, Supervisor } from '../network/supervisor.ts'
 import { ClientError, argumentError } from '../values/client-error.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
 import type { CallOptions } from '../values/options.ts'
-import { setIssuer } from '../values/store-identity.ts'
+import { setIssuer } from '../values/issuer.ts'
 import { grant, KEEP_ALIVE_MS_MAX, keepRenewing, newTerm, validUntilMs, whileHeld } from './lease-renewal.ts'
 import type { LeaseTerm } from './lease-renewal.ts'
 

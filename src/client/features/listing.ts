@@ -12,6 +12,7 @@ import type { Key } from '../values/keys.ts'
 import { freshness, readRequest } from '../network/requests.ts'
 import type { ClientRequest } from '../network/requests.ts'
 import type { CountOptions, ListOptions, PageOptions, RangeOptions } from '../values/options.ts'
+import { CursorStore } from '../network/store-tracking.ts'
 import type { TransportResponse } from '../network/transport.ts'
 
 export interface Page {
@@ -115,11 +116,12 @@ export async function* listEntries(
   onRevision: (revision: number) => void = () => {},
 ): AsyncGenerator<Entry, void, undefined> {
   const { limit = Infinity, pageSize, ...rest } = options
+  const store = new CursorStore()
   let left = limit
   let cursor: string | undefined
   do {
     const size = Math.min(left, pageSize ?? WIRE_LIMITS.pageEntriesDefault)
-    const page: Page = await core.run(pageRequest({ ...rest, cursor, limit: size }), options)
+    const page: Page = await store.read(core, pageRequest({ ...rest, cursor, limit: size }), options)
     if (cursor === undefined) onRevision(page.revision)
     yield* page.entries
     left -= page.entries.length

@@ -1,4 +1,5 @@
 // Held locks, and the holders and waiters of locks and elections as others see them. lock-queue.ts acquires them.
+import { isOtherStore } from '../../api/store-identity.ts'
 import { isObject } from '../../lib/objects.ts'
 import { successfulJson, unexpected } from '../network/responses.ts'
 import type { ClientCore } from '../core.ts'
@@ -6,7 +7,7 @@ import { decodeText } from '../values/entry.ts'
 import { isCount, valueOfJson } from '../values/json.ts'
 import { keyString, keyText } from '../values/keys.ts'
 import type { Key } from '../values/keys.ts'
-import { issuerOf, setIssuer } from '../values/store-identity.ts'
+import { issuerOf, setIssuer } from '../values/issuer.ts'
 import type { Lease } from './lease.ts'
 import { pathOf } from './lock-queue.ts'
 import type { HeldLock, LockIdentity } from './lock-queue.ts'
@@ -76,12 +77,19 @@ export async function leaveQueue(
   options: CallOptions,
 ): Promise<void> {
   lease.abandon(`the ${kind} was released`)
+  const call = { ...options, name: 'release', isRepeatable: true, onlyIn: issuerOf(held) }
+  const unlock = { op: 'unlock', kind, name: keyString(name), token: held.token } as const
+  // In a store that was restored or created again, the same token may belong to another holder. Lease IDs are unique.
+  const revoke = (): Promise<unknown> =>
+    core.write({ op: 'lease-revoke', lease: lease.id }, { ...call, onlyIn: undefined })
   try {
-    const command = { op: 'unlock', kind, name: keyString(name), token: held.token } as const
-    // In a store that was created again, the same token may belong to another holder.
-    await core.write(command, { ...options, name: 'release', isRepeatable: true, onlyIn: issuerOf(held) })
+    if (isOtherStore(call.onlyIn, core.context.store.identity)) await revoke()
+    else
+      await core
+        .write(unlock, call)
+        .catch((error: unknown) => (hasCode(error, 'PRECONDITION_FAILED') ? revoke() : Promise.reject(error)))
   } catch (error) {
-    if (!hasCode(error, 'NOT_FOUND') && !hasCode(error, 'PRECONDITION_FAILED')) throw error
+    if (!hasCode(error, 'NOT_FOUND') && !hasCode(error, 'LEASE_NOT_FOUND')) throw error
   }
 }
 

@@ -14,9 +14,11 @@ import type { Key } from '../values/keys.ts'
 import { leaseIdOf, checkOptions, ALLOWED } from '../values/option-checks.ts'
 import { getRequest } from '../network/requests.ts'
 import type { CallOptions, FenceOption, Lifetime, NotedOptions } from '../values/options.ts'
-import { checkIssuers } from './issuing-store.ts'
+import { writeAsIssued } from './issuing-store.ts'
 import { pause } from '../network/pause.ts'
 import { backoffMs } from '../network/retry-policy.ts'
+import { CursorStore } from '../network/store-tracking.ts'
+import { hasCode } from '../network/supervisor.ts'
 import type { TransportResponse } from '../network/transport.ts'
 
 export interface TransactionOptions extends NotedOptions {
@@ -50,6 +52,7 @@ export class Transaction {
   readonly #read = new Map<KeyString, { readonly revision: number; readonly entry: Entry | undefined }>()
   readonly #writes = new Map<KeyString, { readonly operation: TxnOperation; readonly entry: Entry | undefined }>()
   readonly #leases: Lifetime['lease'][] = []
+  readonly #store = new CursorStore()
   #first: Promise<Reading> | undefined
 
   constructor(core: ClientCore, options: CallOptions) {
@@ -77,14 +80,12 @@ export class Transaction {
   }
 
   #fetch(key: Key, revision: number | undefined): Promise<Reading> {
-    const operation = getRequest(key, { revision })
-    return this.#core.run(
-      {
-        ...operation,
-        parse: (response) => ({ entry: operation.parse(response), revision: requiredRevision(response) }),
-      },
-      this.#options,
-    )
+    const request = getRequest(key, { revision })
+    const parse = (response: TransportResponse): Reading => ({
+      entry: request.parse(response),
+      revision: requiredRevision(response),
+    })
+    return this.#store.read(this.#core, { ...request, parse }, this.#options)
   }
 
   /** Writes a value when the transaction commits. */
@@ -118,14 +119,24 @@ export class Transaction {
     for (const [key, { revision }] of this.#read)
       compares.push({ range: rangeOfKey(key), operator: '=', target: 'modRevision', operand: revision })
     const success = [...this.#writes.values()].map(({ operation }) => operation)
-    const { timeoutMs, signal } = this.#options
-    const result = await this.#core.write(
-      { op: 'txn', compares, success, failure: [], ...fenceOf(fence) },
-      { name: 'transaction', timeoutMs, signal, note },
-      checkIssuers(this.#core, { timeoutMs, signal, fence }, this.#leases),
-    )
-    if (result.kind !== 'txn') throw unexpectedResultError('transaction', result)
-    return result.succeeded
+    const command = { op: 'txn', compares, success, failure: [], ...fenceOf(fence) } as const
+    const options = { ...this.#options, fence, note }
+    try {
+      const result = await writeAsIssued(
+        this.#core,
+        command,
+        'transaction',
+        options,
+        this.#leases,
+        this.#store.identity,
+      )
+      if (result.kind !== 'txn') throw unexpectedResultError('transaction', result)
+      return result.succeeded
+    } catch (error) {
+      // Without a fence, this code means that the store was replaced after the first read.
+      if (fence === undefined && hasCode(error, 'PRECONDITION_FAILED')) return false
+      throw error
+    }
   }
 }
 
@@ -148,7 +159,7 @@ export async function runTransaction<T>(
       const value = await body(transaction)
       if (await transaction.commit(fence, note)) return value
     } catch (error) {
-      // The revision of the first read was compacted during this attempt. Retry, as after a conflict.
+      // The revision of the first read was compacted, or the store was replaced. Retry, as after a conflict.
       if (!(error instanceof ClientError) || error.code !== 'COMPACTED') throw error
     }
     if (attempt >= attempts) {

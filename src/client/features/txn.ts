@@ -7,7 +7,7 @@ import { unexpectedResultError } from '../values/result-errors.ts'
 import type { ClientCore } from '../core.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
 import type { FenceOption, NotedOptions } from '../values/options.ts'
-import { checkIssuers } from './issuing-store.ts'
+import { writeAsIssued } from './issuing-store.ts'
 import type { TxnStep } from './txn-steps.ts'
 
 export interface CommitOptions extends NotedOptions {
@@ -86,10 +86,8 @@ export class Txn<Then extends Steps = readonly [], Else extends Steps = readonly
   /** Executes the transaction atomically, at a single store revision. */
   async commit(options: CommitOptions = {}): Promise<TxnOutcome<Then, Else>> {
     checkOptions(options, ALLOWED.commit)
-    const { timeoutMs, signal, note, fence } = options
-    const command: TxnCommand = { ...this.#command(), ...fenceOf(fence) }
-    const checking = checkIssuers(this.#core, options, this.#leases())
-    const result = await this.#core.write(command, { name: 'txn', timeoutMs, signal, note }, checking)
+    const command: TxnCommand = { ...this.#command(), ...fenceOf(options.fence) }
+    const result = await writeAsIssued(this.#core, command, 'txn', options, this.#leases())
     if (result.kind !== 'txn') throw unexpectedResultError('txn', result)
     return this.#outcome(result)
   }

@@ -2,7 +2,8 @@
 // writes.
 import type { DeleteResult, PutResult } from '../network/responses.ts'
 import type { ClientCore } from '../core.ts'
-import { deleteRequest, putRequest } from '../network/requests.ts'
+import { deleteRequest, putRequest, restrictToStore } from '../network/requests.ts'
+import { issuerOf } from '../values/issuer.ts'
 import { addCommand, appendCommand, deleteCommand, deleteRangeCommand, putCommand } from '../values/commands.ts'
 import type { Key } from '../values/keys.ts'
 import type {
@@ -15,7 +16,7 @@ import type {
 } from '../values/options.ts'
 import { ALLOWED, checkOptions } from '../values/option-checks.ts'
 import { unexpectedResultError } from '../values/result-errors.ts'
-import { checkIssuers } from './issuing-store.ts'
+import { checkIssuers, writeAsIssued } from './issuing-store.ts'
 import { addResult, deleteRangeResult, deleteResult, putResult } from './results.ts'
 import type { ClientRequest } from '../network/requests.ts'
 import type { AddResult, DeleteRangeResult } from './results.ts'
@@ -28,28 +29,19 @@ export async function put(
 ): Promise<PutResult> {
   checkOptions(options, ALLOWED.put)
   if (core.sessions === undefined) return runAlone(core, putRequest(key, value, options), options)
-  const { timeoutMs, signal, prev, note } = options
+  const { timeoutMs, signal, prev, note, fence, lease } = options
   const command = putCommand(key, value, options)
-  const request = { name: 'put', timeoutMs, signal, note }
-  const checking = checkIssuers(core, options)
   // Only `prev` can make the result too large for a session. Plain puts skip that check, which saves a promise.
-  const isPlain = prev !== true && core.metadata.isEmpty(note) && checking === undefined && !core.order.mustWait
-  if (!isPlain) return putResult(await core.write(command, request, checking), key)
-  return putResult(core.answer('put', await core.writeInSession(command, request)), key)
+  const isPlain = prev !== true && fence === undefined && lease === undefined
+  if (!isPlain || !core.metadata.isEmpty(note) || core.order.mustWait)
+    return putResult(await writeAsIssued(core, command, 'put', options), key)
+  return putResult(core.answer('put', await core.writeInSession(command, { name: 'put', timeoutMs, signal })), key)
 }
 
 export async function remove(core: ClientCore, key: Key, options: DeleteOptions): Promise<DeleteResult> {
   checkOptions(options, ALLOWED.delete)
   if (core.sessions === undefined) return runAlone(core, deleteRequest(key, options), options)
-  const { timeoutMs, signal, note } = options
-  return deleteResult(
-    await core.write(
-      deleteCommand(key, options),
-      { name: 'delete', timeoutMs, signal, note },
-      checkIssuers(core, options),
-    ),
-    key,
-  )
+  return deleteResult(await writeAsIssued(core, deleteCommand(key, options), 'delete', options), key)
 }
 
 /** Sends the write of a client without sessions. */
@@ -60,19 +52,12 @@ async function runAlone<T>(
 ): Promise<T> {
   const checking = checkIssuers(core, options)
   if (checking !== undefined) await checking
-  return core.runWrite(request, options)
+  return core.runWrite(restrictToStore(request, issuerOf(options.fence)), options)
 }
 
 export async function add(core: ClientCore, key: Key, by: bigint | number, options: AddOptions): Promise<AddResult> {
   checkOptions(options, ALLOWED.add)
-  const { timeoutMs, signal, note } = options
-  return addResult(
-    await core.write(
-      addCommand(key, by, options),
-      { name: 'add', timeoutMs, signal, note },
-      checkIssuers(core, options),
-    ),
-  )
+  return addResult(await writeAsIssued(core, addCommand(key, by, options), 'add', options))
 }
 
 export async function append(
@@ -82,21 +67,12 @@ export async function append(
   options: AddOptions,
 ): Promise<PutResult> {
   checkOptions(options, ALLOWED.add)
-  const { timeoutMs, signal, note } = options
-  const command = appendCommand(key, value, options)
-  return putResult(
-    await core.write(command, { name: 'append', timeoutMs, signal, note }, checkIssuers(core, options)),
-    key,
-  )
+  return putResult(await writeAsIssued(core, appendCommand(key, value, options), 'append', options), key)
 }
 
 export async function deleteRange(core: ClientCore, options: DeleteRangeOptions): Promise<DeleteRangeResult> {
   checkOptions(options, ALLOWED.deleteRange)
-  const { timeoutMs, signal, note } = options
-  const command = deleteRangeCommand(options)
-  return deleteRangeResult(
-    await core.write(command, { name: 'deleteRange', timeoutMs, signal, note }, checkIssuers(core, options)),
-  )
+  return deleteRangeResult(await writeAsIssued(core, deleteRangeCommand(options), 'deleteRange', options))
 }
 
 /** Resolves with the number of deleted keys. */

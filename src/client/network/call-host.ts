@@ -2,7 +2,7 @@
 // cancel.
 import type { Prng } from '../../lib/prng.ts'
 import type { CallOptions } from '../values/options.ts'
-import type { StoreIdentity } from '../values/store-identity.ts'
+import type { StoreIdentity } from '../../api/store-identity.ts'
 import type { Call, CallContext } from './call.ts'
 
 export interface CallHost {
@@ -30,7 +30,7 @@ export interface WriteCallOptions extends CallOptions {
   readonly note?: string | undefined
   /** The command is idempotent and needs no session. */
   readonly isRepeatable?: boolean
-  /** With `isRepeatable`: any other store rejects the command with PRECONDITION_FAILED. */
+  /** In any other store, the command fails with PRECONDITION_FAILED. */
   readonly onlyIn?: StoreIdentity | undefined
   /** Bypasses the call queue and uses separate connections. Used for keep-alives. */
   readonly isUrgent?: boolean

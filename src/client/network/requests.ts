@@ -1,4 +1,6 @@
 // Describes the client's HTTP requests as plain data: path, headers, body and response parser.
+import { formatStoreIdentity } from '../../api/store-identity.ts'
+import type { StoreIdentity } from '../../api/store-identity.ts'
 import type { MemberRequest, MembersAnswer } from '../../api/json/members.ts'
 import type { ClusterStatus, NodeStatus } from '../../api/json/status.ts'
 import { parseDelete, parseGet, parsePut, parseText } from './responses.ts'
@@ -192,3 +194,9 @@ function applyCondition(options: PutOptions & DeleteOptions, headers: Record<str
   if (options.ifExists === true) headers['if-match'] = '*'
   return options.ifRevision === undefined ? [] : [`cas=${options.ifRevision}`]
 }
+
+/** Makes any other store reject the request with PRECONDITION_FAILED. */
+export const restrictToStore = <T>(request: ClientRequest<T>, store: StoreIdentity | undefined): ClientRequest<T> =>
+  store === undefined
+    ? request
+    : { ...request, headers: { ...request.headers, 'quorate-store': formatStoreIdentity(store) } }

@@ -1,8 +1,10 @@
 // Tracks which store a client talks to, and which one it is meant to talk to.
 import { MAIN_STORE } from '../../api/stores.ts'
 import { ClientError } from '../values/client-error.ts'
-import { isOtherStore, parseStoreIdentity } from '../values/store-identity.ts'
-import type { StoreIdentity } from '../values/store-identity.ts'
+import { isOtherStore, parseStoreIdentity } from '../../api/store-identity.ts'
+import type { StoreIdentity } from '../../api/store-identity.ts'
+import type { CallOptions } from '../values/options.ts'
+import type { ClientRequest } from './requests.ts'
 import { header } from './responses.ts'
 import type { TransportResponse } from './transport.ts'
 
@@ -16,14 +18,30 @@ export function storeIdentityOf(response: ResponseHeaders): StoreIdentity | unde
 
 /** Detects that a cursor is about to be used in another store, whose revisions and tokens are unrelated. */
 export class CursorStore {
-  #identity: StoreIdentity | undefined
+  identity: StoreIdentity | undefined
 
   /** Returns true if the response comes from a different store than the earlier ones. */
   advance(response: ResponseHeaders): boolean {
     const seen = storeIdentityOf(response)
-    const isOther = isOtherStore(seen, this.#identity)
-    if (seen?.id !== undefined) this.#identity = seen
+    const isOther = isOtherStore(seen, this.identity)
+    if (seen?.id !== undefined) this.identity = seen
     return isOther
+  }
+
+  /** Runs one of several reads that must come from the same store. */
+  async read<T>(
+    runner: { run<R>(request: ClientRequest<R>, options: CallOptions): Promise<R> },
+    request: ClientRequest<T>,
+    options: CallOptions,
+  ): Promise<T> {
+    let isReplaced = false
+    const parse = (response: TransportResponse): T => {
+      isReplaced ||= this.advance(response)
+      return request.parse(response)
+    }
+    return runner.run({ ...request, parse }, options).finally(() => {
+      if (isReplaced) throw storeReplaced(request.name)
+    })
   }
 }
 

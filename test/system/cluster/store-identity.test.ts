@@ -2,6 +2,7 @@
 import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
+import { deferred } from '../../../src/lib/deferred.ts'
 import { Client } from '../../../src/client/index.ts'
 import { run } from '../../cli/data-harness.ts'
 import { call, StoreCluster } from '../../support/store-cluster.ts'
@@ -145,4 +146,58 @@ test('long-lived objects follow a store that is created again on the same port',
   }
   await fence.release()
   expect((await fresh.lockInfo('job')).holder.token).toBe(successor.token)
+})
+
+test('fences, transactions and listings do not cross into a store that is created again', async () => {
+  await using client = new Client({ endpoints: urlOf(staging) })
+  const { port } = await staging.createStore('jobs', { on: ['n1'] })
+  const long = { ttlMs: 3_600_000 }
+  const fill = async (value) => {
+    const store = await client.store('jobs')
+    for (const key of ['a', 'b']) await store.put(key, value)
+    return [await store.lock('job', long), await store.election('boss').campaign(value, long)]
+  }
+  const [fence, leadership] = await fill('old')
+  // These clients have seen only the old store, and have no session in it.
+  const unaware = async (options) => {
+    const store = await client.store('jobs', options)
+    await store.get('a')
+    return store
+  }
+  const writers = await Promise.all([{}, { sessions: false }, { sessions: false }].map(unaware))
+  const listing = (await unaware()).list({ pageSize: 1 })[Symbol.asyncIterator]()
+  await listing.next()
+
+  const seen = []
+  const { promise: replaced, resolve } = deferred()
+  const transactions = [{}, { sessions: false }].flatMap((options) =>
+    [false, true].map(async (readsAgain) =>
+      (await unaware(options)).transaction(async (one) => {
+        const a = (await one.get('a')).text()
+        seen.push(a)
+        await replaced
+        const b = readsAgain ? (await one.get('b')).text() : a
+        one.put('c', a + b)
+        return a + b
+      }),
+    ),
+  )
+  await expect.poll(() => seen.length).toBe(4)
+  await staging.dropStore('jobs')
+  await staging.createStore('jobs', { on: ['n1'], port })
+  const successors = await fill('new')
+  resolve()
+
+  expect(successors.map(({ token }) => token)).toEqual([fence.token, leadership.token])
+  expect(await Promise.all(transactions)).toEqual(Array(4).fill('newnew'))
+  const rejected = { code: 'PRECONDITION_FAILED', outcome: 'not-applied' }
+  await expect(writers[0].put('k', '1', { fence })).rejects.toMatchObject(rejected)
+  await expect(writers[1].put('k', '1', { fence })).rejects.toMatchObject(rejected)
+  await expect(writers[2].add('k', 1, { fence })).rejects.toMatchObject(rejected)
+  await expect(listing.next()).rejects.toMatchObject({ code: 'COMPACTED' })
+  await expect(leadership.proclaim('late')).rejects.toMatchObject({
+    code: expect.stringMatching(/NOT_FOUND|SESSION_EXPIRED/),
+  })
+  await expect(leadership.proclaim('late')).rejects.toMatchObject({ code: 'NOT_FOUND' })
+  await writers[0].put('k', '1', { fence: successors[0] })
 })

@@ -1,6 +1,7 @@
 // The guard runs for every request before its handler. It checks Host, Origin and the TLS requirements, rejects new
 // requests during shutdown, and responds to unknown paths and methods.
 import { QuorateError } from '../../../api/errors.ts'
+import { isOtherStore, parseStoreIdentity } from '../../../api/store-identity.ts'
 import { ALLOW, ALLOW_ANYWHERE, KEY_ROUTE } from '../../../api/routes.ts'
 import type { Responder } from '../responses/responder.ts'
 import { isEncrypted } from '../connections/tls-acceptor.ts'
@@ -128,7 +129,7 @@ export class RequestGuard {
   /** A node that does not know its store's id yet compares only the name. */
   #checkStore(expected: string): void {
     const { store: own = expected } = this.#responder.node.nodeInfo()
-    if (`${expected} `.startsWith(`${own} `) || own.startsWith(`${expected} `)) return
+    if (!isOtherStore(parseStoreIdentity(expected), parseStoreIdentity(own))) return
     throw new QuorateError('PRECONDITION_FAILED', `Quorate-Store names another store; this is ${own}.`)
   }
 

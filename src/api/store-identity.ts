@@ -18,13 +18,3 @@ export const formatStoreIdentity = ({ name, id }: StoreIdentity): string => (id 
 /** Whether the two are known to be different stores. */
 export const isOtherStore = (a: StoreIdentity | undefined, b: StoreIdentity | undefined): boolean =>
   a !== undefined && b !== undefined && (a.name !== b.name || (a.id !== b.id && ![a.id, b.id].includes(undefined)))
-
-/** Marks a lock, leadership or lease. The symbol is registered, so that other copies of the client know it too. */
-const ISSUER = Symbol.for('quorate.issuingStore')
-
-export const setIssuer = <T extends object>(object: T, store: StoreIdentity | undefined): T =>
-  Object.defineProperty(object, ISSUER, { value: store })
-
-/** Returns undefined for a lease ID or a plain `{ name, token }`. */
-export const issuerOf = (object: unknown): StoreIdentity | undefined =>
-  (object as { readonly [ISSUER]?: StoreIdentity } | undefined)?.[ISSUER]
