@@ -5,6 +5,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { messageOf } from './lib/errors.ts'
 
 /** CommonJS bundles have no `import.meta.url`. */
 const MODULE_URL: string | undefined = import.meta.url
@@ -41,7 +42,7 @@ export async function loadModule<T>(loading: Promise<T>): Promise<T> {
 /** Adds the remedy to an error from loading the server's modules, if bundling is the likely cause. */
 function explainLoadFailure(error: unknown): unknown {
   if (packageRoot() !== undefined) return error
-  const [reason] = (error instanceof Error ? error.message : String(error)).trim().split('\n')
+  const [reason] = messageOf(error).trim().split('\n')
   return bundlingError(`loading a dependency failed (${reason})`, { cause: error })
 }
 

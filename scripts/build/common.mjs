@@ -25,7 +25,7 @@ export { default as Pool } from 'undici/lib/dispatcher/pool.js'
 
 /** Prepended to undici's modules, to shadow the globals that fake timers replace. */
 const REAL_TIMERS = `const { setTimeout, clearTimeout, setImmediate, clearImmediate, queueMicrotask } =
-  require(${JSON.stringify(resolve('src/client/network/real-timers.ts'))});`
+  require(${JSON.stringify(resolve('src/client/connection/real-timers.ts'))});`
 
 /**
  * Keeps every package external, except the client's copy of undici. undici loads built-in modules with `require`, which

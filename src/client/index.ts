@@ -2,43 +2,43 @@
 /// <reference types="node" preserve="true" />
 export { Client } from './client.ts'
 export type { Shards } from './client.ts'
-export type { ClientStores } from './features/client-stores.ts'
+export type { ClientStores } from './cluster/client-stores.ts'
 export type { ClientPorts } from './open-core.ts'
-export { ClientError } from './values/client-error.ts'
-export type { ClientErrorCode } from './values/client-error.ts'
-export { Entry, GetResult } from './values/entry.ts'
-export type { Key } from './values/keys.ts'
-export type { Moment } from './values/moment.ts'
-export type { DeleteResult, PutResult } from './network/responses.ts'
-export type { AddResult, DeleteRangeResult, RangeAnswer } from './features/results.ts'
-export type { Change, Difference, DiffResult, FoundMoment, PastKeys, RevertResult } from './features/history.ts'
-export type { ClientEvents, ClientListener } from './features/connection-events.ts'
-export type { Page } from './features/listing.ts'
-export type { Scan } from './features/scan.ts'
-export type { VersionInfo } from './network/admin-responses.ts'
-export { op, when } from './features/txn-steps.ts'
-export type { Comparison, TxnPutOptions, TxnRangeOptions, TxnStep } from './features/txn-steps.ts'
-export type { CommitOptions, ResultsOf, Txn, TxnOutcome } from './features/txn.ts'
-export type { Transaction, TransactionOptions } from './features/transaction.ts'
-export type { Watcher, WatchOptions } from './features/watch.ts'
-export type { WatchEvent } from './features/change-feed.ts'
-export type { RecoveryState } from './network/supervisor.ts'
-export type { Mirror, MirrorChange, MirrorOptions } from './features/mirror.ts'
-export type { Lease, LeaseOptions } from './features/lease.ts'
-export type { LeaseInfo, LeaseSummary } from './features/lease-info.ts'
-export type { Leader, Lock, LockInfo, LockPlace } from './features/lock.ts'
-export type { LockOptions } from './features/lock-queue.ts'
-export type { CampaignOptions, Election, ObserveOptions } from './features/election.ts'
-export type { Leadership } from './features/leadership.ts'
-export type { Candidacy, LeadOptions } from './features/candidacy.ts'
-export type { Registration, RegistrationOptions } from './recipes/registration.ts'
-export type { Counter } from './recipes/counter.ts'
-export type { Hold, LineOptions } from './recipes/wait-queue.ts'
-export type { ReadWriteLock } from './recipes/read-write-lock.ts'
-export type { Semaphore } from './recipes/semaphore.ts'
-export type { Settings, SettingsOptions } from './recipes/settings.ts'
-export type { SettingChanges, SettingValues } from './recipes/setting-values.ts'
-export type { SchemaOutput, StandardSchema } from './values/schema.ts'
+export { ClientError } from './errors/client-error.ts'
+export type { ClientErrorCode } from './errors/client-error.ts'
+export { Entry, GetResult } from './entries/entry.ts'
+export type { Key } from './entries/keys.ts'
+export type { Moment } from './options/moment.ts'
+export type { DeleteResult, PutResult } from './connection/responses.ts'
+export type { AddResult, DeleteRangeResult, RangeAnswer } from './keys/results.ts'
+export type { Change, Difference, DiffResult, FoundMoment, PastKeys, RevertResult } from './history/history.ts'
+export type { ClientEvents, ClientListener } from './cluster/connection-events.ts'
+export type { Page } from './keys/listing.ts'
+export type { Scan } from './keys/scan.ts'
+export type { VersionInfo } from './connection/admin-responses.ts'
+export { op, when } from './transactions/txn-steps.ts'
+export type { Comparison, TxnPutOptions, TxnRangeOptions, TxnStep } from './transactions/txn-steps.ts'
+export type { CommitOptions, ResultsOf, Txn, TxnOutcome } from './transactions/txn.ts'
+export type { Transaction, TransactionOptions } from './transactions/transaction.ts'
+export type { Watcher, WatchOptions } from './watches/watch.ts'
+export type { WatchEvent } from './watches/change-feed.ts'
+export type { RecoveryState } from './connection/supervisor.ts'
+export type { Mirror, MirrorChange, MirrorOptions } from './watches/mirror.ts'
+export type { Lease, LeaseOptions } from './coordination/lease.ts'
+export type { LeaseInfo, LeaseSummary } from './coordination/lease-info.ts'
+export type { Leader, Lock, LockInfo, LockPlace } from './coordination/lock.ts'
+export type { LockOptions } from './coordination/lock-queue.ts'
+export type { CampaignOptions, Election, ObserveOptions } from './coordination/election.ts'
+export type { Leadership } from './coordination/leadership.ts'
+export type { Candidacy, LeadOptions } from './coordination/candidacy.ts'
+export type { Registration, RegistrationOptions } from './coordination/registration.ts'
+export type { Counter } from './keys/counter.ts'
+export type { Hold, LineOptions } from './coordination/wait-queue.ts'
+export type { ReadWriteLock } from './coordination/read-write-lock.ts'
+export type { Semaphore } from './coordination/semaphore.ts'
+export type { Settings, SettingsOptions } from './settings/settings.ts'
+export type { SettingChanges, SettingValues } from './settings/setting-values.ts'
+export type { SchemaOutput, StandardSchema } from './options/schema.ts'
 export type {
   AddOptions,
   CallOptions,
@@ -67,7 +67,7 @@ export type {
   ScanOptions,
   StoreOptions,
   WriteConditions,
-} from './values/options.ts'
+} from './options/options.ts'
 export type {
   Account,
   AuthMode,
@@ -82,9 +82,9 @@ export type {
   Role,
   Self,
   TokenInfo,
-} from './features/client-auth.ts'
-export type { TlsClientOptions } from './values/options.ts'
-export { Cancellation, TransportError } from './network/transport.ts'
+} from './cluster/client-auth.ts'
+export type { TlsClientOptions } from './options/options.ts'
+export { Cancellation, TransportError } from './connection/transport.ts'
 export type {
   ClientClock,
   Transport,
@@ -92,7 +92,7 @@ export type {
   TransportRequest,
   TransportResponse,
   TransportStream,
-} from './network/transport.ts'
+} from './connection/transport.ts'
 export type { Outcome } from '../api/errors.ts'
 export type { Compare, CompareOperator } from '../api/commands.ts'
 export type { MembersAnswer } from '../api/json/members.ts'
@@ -107,5 +107,5 @@ export type {
   StoreLocation,
   StoreStatus,
 } from '../api/json/stores.ts'
-export type { PurgeResult } from './features/purge.ts'
+export type { PurgeResult } from './history/purge.ts'
 export type { ClusterStatus, MemberStatus, NodeRole, NodeStatus } from '../api/json/status.ts'

@@ -197,11 +197,9 @@ export class ByteWriter {
   }
 
   varint(value: number): this {
-    let rest = value
-    for (; rest > 0x7fffffff; rest = Math.floor(rest / 128)) this.uint8((rest % 128) | 0x80)
-    // 32-bit shifts are faster than divisions.
-    for (; rest >= 0x80; rest >>>= 7) this.uint8((rest & 0x7f) | 0x80)
-    return this.uint8(rest)
+    const at = this.#grow(varintLength(value))
+    writeVarint(this.#bytes, at, value)
+    return this
   }
 
   bytes(value: Uint8Array): this {
@@ -253,6 +251,17 @@ export class ByteWriter {
     }
     return at
   }
+}
+
+/** Returns the offset after the varint. */
+export function writeVarint(target: Uint8Array, offset: number, value: number): number {
+  let at = offset
+  let rest = value
+  for (; rest > 0x7fffffff; rest = Math.floor(rest / 128)) target[at++] = (rest % 128) | 0x80
+  // 32-bit shifts are faster than divisions.
+  for (; rest >= 0x80; rest >>>= 7) target[at++] = (rest & 0x7f) | 0x80
+  target[at] = rest
+  return at + 1
 }
 
 /** The encoded length of a varint. */

@@ -1,10 +1,10 @@
 // Fetches a reducer's partition of the map outputs from the workers that hold them.
 import { open } from 'node:fs/promises'
-import { setTimeout as pause } from 'node:timers/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { Agent, request } from 'undici'
+import { messageOf } from '../lib/errors.ts'
 import { ConcurrencyLimiter } from '../lib/concurrency-limiter.ts'
 import { JobError } from './job-error.ts'
-import { messageOf } from './job-module.ts'
 import { runsOf } from './run-file.ts'
 
 /** Timeouts and retries for an unresponsive worker. After the last try, its outputs are considered lost. */
@@ -75,7 +75,7 @@ async function fetchWithRetries(
     options.signal.throwIfAborted()
     const result = await fetchOne(output, options, dispatcher)
     if (result !== 'silence' || tries === RETRY.tries || !options.isAlive(output.url)) return result
-    await pause(RETRY.pauseMs, undefined, { signal: options.signal })
+    await sleep(RETRY.pauseMs, undefined, { signal: options.signal })
   }
 }
 

@@ -1,6 +1,7 @@
 // Defines and loads the job module, which contains the user's functions.
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { messageOf } from '../lib/errors.ts'
 import { isObjectOrArray } from '../lib/objects.ts'
 import { JobError } from './job-error.ts'
 
@@ -55,5 +56,3 @@ export async function loadJobModule(path: string): Promise<JobModule> {
   }
   return source as unknown as JobModule
 }
-
-export const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))

@@ -1,6 +1,6 @@
 // Serializes intermediate and output values as JSON. A value that JSON would silently alter is an error.
+import { messageOf } from '../lib/errors.ts'
 import { JobError } from './job-error.ts'
-import { messageOf } from './job-module.ts'
 
 /** A value that cannot be represented in JSON. */
 export class ValueError extends JobError {}

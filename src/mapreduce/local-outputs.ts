@@ -1,8 +1,8 @@
 // Manages map outputs on a worker's local disk. They are served to remote reducers and kept until the job ends.
 import { mkdir, readdir, rm, rmdir } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
+import { messageOf } from '../lib/errors.ts'
 import { JobError } from './job-error.ts'
-import { messageOf } from './job-module.ts'
 import { namesOf } from './pool.ts'
 import type { JobRecord, WorkerPool } from './pool.ts'
 

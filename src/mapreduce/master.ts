@@ -1,13 +1,13 @@
 // The master assigns a pool's tasks. It is whichever process holds the pool's lock, and it keeps all of its state in
 // the store.
 import { hostname } from 'node:os'
+import { messageOf } from '../lib/errors.ts'
 import { ClientError, op, when } from '../client/index.ts'
 import type { Lock, Mirror } from '../client/index.ts'
 import type { ChangeNotifier } from './notifier.ts'
 import { decide } from './decide.ts'
 import type { MasterDecision } from './decide.ts'
 import { JobError } from './job-error.ts'
-import { messageOf } from './job-module.ts'
 import { retryUntilDone } from './retry.ts'
 import { publishResult, removeWork } from './publish-result.ts'
 import { namesOf } from './pool.ts'

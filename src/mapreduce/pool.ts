@@ -3,7 +3,7 @@
 // The pool's keys and lock share a prefix that contains the id.
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { setTimeout as pause } from 'node:timers/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { Client } from '../client/index.ts'
 import { JobError } from './job-error.ts'
 
@@ -31,7 +31,7 @@ export async function openPool(client: Client, folder: string): Promise<WorkerPo
   for (let read = 0; read < READS.count; read++) {
     const found = (await readFile(path, 'utf8')).trim()
     if (ID.test(found)) return { client, folder, id: found }
-    await pause(READS.everyMs)
+    await sleep(READS.everyMs)
   }
   throw new JobError(`${path} does not contain a valid pool id; delete it while no job is running here`)
 }

@@ -2,8 +2,8 @@
 // and its successor repeats them all.
 import { access, mkdir, readdir, rename, rm } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
+import { messageOf } from '../lib/errors.ts'
 import { JobError } from './job-error.ts'
-import { messageOf } from './job-module.ts'
 import type { JobRecord } from './pool.ts'
 
 /** Name of a reducer's file in the result. */

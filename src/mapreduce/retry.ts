@@ -1,5 +1,5 @@
 // Retries calls to the store indefinitely, so that a temporary loss of the leader does not fail a long-running job.
-import { setTimeout as pause } from 'node:timers/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { ClientError } from '../client/index.ts'
 
 const PAUSE_MS = 500
@@ -17,7 +17,7 @@ export async function retryUntilDone<T>(signal: AbortSignal, call: () => Promise
       if (!(error instanceof ClientError) || error.code === 'CLOSED') throw error
       // LOCKED means that the maximum wait for a lock expired, so wait again.
       if (!error.retryable && error.outcome !== 'unknown' && error.code !== 'LOCKED') throw error
-      await pause(PAUSE_MS, undefined, { signal })
+      await sleep(PAUSE_MS, undefined, { signal })
     }
   }
 }

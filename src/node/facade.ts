@@ -271,9 +271,8 @@ export interface NodeInfo {
   readonly store?: string | undefined
 }
 
-type Done<T> = (outcome: T | QuorateError) => void
 /** `timing` is passed only for requests that involved replication or a read index. */
-type MeasuredDone<T> = (outcome: T | QuorateError, timing?: RequestTiming) => void
+export type Done<T> = (outcome: T | QuorateError, timing?: RequestTiming) => void
 
 /** Distinguishes this node from others that have used the same address at a different time. */
 export interface ServingIdentity {
@@ -375,9 +374,9 @@ export interface SelfReport {
 export interface NodeFacade {
   nodeInfo(): NodeInfo
   /** Calls back exactly once. A rejection by the state machine is a result, not an error. */
-  write(command: ClientCommand, timeoutMs: number, done: MeasuredDone<CommandResult>): void
+  write(command: ClientCommand, timeoutMs: number, done: Done<CommandResult>): void
   /** Calls back exactly once, possibly before it returns. */
-  read(key: KeyString, options: NodeReadOptions, done: MeasuredDone<NodeReadResult>): void
+  read(key: KeyString, options: NodeReadOptions, done: Done<NodeReadResult>): void
   /** Reads a key at a past revision. Fails with COMPACTED if that version is no longer available. */
   readAtRevision(key: KeyString, revision: number, options: NodeReadOptions, done: Done<NodeReadResult>): void
   list(request: ListRequest, options: NodeReadOptions, done: Done<NodeListResult>): void

@@ -1,5 +1,6 @@
 // Ports are the interfaces through which the node uses disks, networks, clocks and loggers. Storage and transport
 // implement them for production. The simulator and the tests implement them in memory.
+import type { Timer, Timers } from '../lib/timers.ts'
 import type { MemberInfo } from './configuration.ts'
 import type { RequestPhase } from './request-timing.ts'
 import type { StateSnapshot } from './state-ports.ts'
@@ -18,15 +19,11 @@ import type {
 
 // ---------------------------------------------------------------------------------------------------------------- time
 
-export interface Timer {
-  cancel(): void
-}
+export type { Timer }
 
-export interface Clock {
+export interface Clock extends Timers {
   /** Monotonic milliseconds from an arbitrary origin, possibly fractional. Never the wall clock. */
   now(): number
-  /** Calls back once, no earlier than `delayMs` from now. */
-  after(delayMs: number, callback: () => void): Timer
   /** Calls back after the input of this event loop turn has been read, before the loop waits for more. */
   soon(callback: () => void): void
 }

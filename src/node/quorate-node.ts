@@ -1,5 +1,8 @@
 // A node connects the driver, the services, the peer request handlers and the facade that the front ends use. It owns
 // no sockets or files, and reaches them only through ports.
+import type { Done } from './facade.ts'
+import { sleep } from '../lib/timers.ts'
+import { messageOf } from '../lib/errors.ts'
 import type { AuthMode } from '../api/auth.ts'
 import { MAIN_STORE } from '../api/stores.ts'
 import type { ClientCommand, LeaseId, LockCommand, LockKind } from '../api/commands.ts'
@@ -41,8 +44,6 @@ export type { NodeOptions, NodePorts } from './node-options.ts'
 
 /** The interval of the sweep, which times out overdue requests. It runs even before the node is active. */
 const SWEEP_MS = 50
-
-type Done<T> = (outcome: T | QuorateError) => void
 
 export class QuorateNode implements facade.NodeFacade {
   readonly #options: NodeOptions
@@ -403,12 +404,12 @@ export class QuorateNode implements facade.NodeFacade {
         .catch((error: unknown) =>
           logger.info(
             {},
-            `stopping without a leadership transfer: the other members will elect a new leader (${reasonOf(error)})`,
+            `stopping without a leadership transfer: the other members will elect a new leader (${messageOf(error)})`,
           ),
         )
     }
     while (this.#services.hasPendingRequests && clock.now() < deadlineMs && this.#driver.isActive)
-      await new Promise<void>((resolve) => void clock.after(TICK_MS, resolve))
+      await sleep(clock, TICK_MS)
     this.#space.stop()
     this.#sweepTimer?.cancel()
     this.#cluster.stop()
@@ -479,5 +480,3 @@ export class QuorateNode implements facade.NodeFacade {
     })
   }
 }
-
-const reasonOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))

@@ -1,6 +1,8 @@
 // Decides whether a node with an empty data directory bootstraps a new cluster with the members in --initial-cluster or
 // joins a running one. This lets the same command serve for the first start, an added machine and a replaced disk.
 import type { Logger as PinoLogger } from 'pino'
+import { sleep } from '../lib/timers.ts'
+import { messageOf } from '../lib/errors.ts'
 import { checkNoEarlierBackups } from '../backup/schedule/bootstrap-guard.ts'
 import { clusterId, memberId, peerSecrets, tokenMark, type NodeConfig } from './config/index.ts'
 import { parseDiscoveryResponse, type DiscoveryResponse } from '../node/members/discovery.ts'
@@ -64,7 +66,7 @@ export async function retireUnusableDirectory(
   const { whenLost, join, initialCluster } = config
   const isAlone = join.length === 0 && initialCluster.length <= 1
   if (whenLost === 'stop' || isAlone || !UNUSABLE.has((error as { code?: unknown }).code)) return false
-  logger.error({}, error instanceof Error ? error.message : String(error))
+  logger.error({}, messageOf(error))
   if ((await new ClusterSearch(config, logger, network).run()) === undefined) return false
   await retire(config, logger, 'the data directory of this node is damaged')
   return true
@@ -130,7 +132,7 @@ class ClusterSearch {
         this.#logger.warn({}, `waiting for a member of a running cluster: ${reasons.join('; ')}`)
         warnAtMs = this.#clock.now() + WARN_EVERY_MS
       }
-      await new Promise<void>((resolve) => void this.#clock.after(PROBE_EVERY_MS, resolve))
+      await sleep(this.#clock, PROBE_EVERY_MS)
     }
   }
 
@@ -175,7 +177,7 @@ class ClusterSearch {
       )
       return response
     } catch (error) {
-      this.#reasons.set(address, error instanceof Error ? error.message : String(error))
+      this.#reasons.set(address, messageOf(error))
       return undefined
     }
   }

@@ -1,4 +1,5 @@
 // The composition root: starts a node from its configuration. This is the only module that knows every adapter.
+import { systemClock } from '../system-clock.ts'
 import { CLUSTER_VERSION_MAX } from '../api/cluster-version.ts'
 import type { BackupStatus } from '../api/json/status.ts'
 import type { StoreList } from '../api/json/stores.ts'
@@ -21,7 +22,7 @@ import { recordHash, rowHash } from '../kv/digest.ts'
 import { initialMeta } from '../kv/index.ts'
 import { reasonToStop } from '../node/cluster/lost-cluster-fencing.ts'
 import { LIMITS } from '../node/limits.ts'
-import type { Clock, MemberStore, MemberInfo, PeerHello } from '../node/ports.ts'
+import type { MemberStore, MemberInfo, PeerHello } from '../node/ports.ts'
 import { type NodeOptions, type NodePorts, QuorateNode } from '../node/quorate-node.ts'
 import type { Boot } from '../raft/index.ts'
 import { RequestReporter } from './observability/slow-requests.ts'
@@ -77,18 +78,6 @@ export interface StoreRole {
   /** Set for a node of `main` on a machine that hosts stores. */
   readonly onMachineRequest?: NodePorts['onMachineRequest']
   readonly startupCheck?: StoreService['startupCheck']
-}
-
-/** The process's monotonic clock and timers. */
-export const systemClock: Clock = {
-  now: () => performance.now(),
-  after: (delayMs, callback) => {
-    const timer = setTimeout(callback, Math.max(0, delayMs))
-    return { cancel: () => clearTimeout(timer) }
-  },
-  soon: (callback) => {
-    setImmediate(callback)
-  },
 }
 
 const NETWORK = { clock: systemClock, random: randomBytes, version: VERSION }

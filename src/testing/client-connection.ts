@@ -1,6 +1,6 @@
 // One connection between a client and a node of a test cluster. It carries one request, buffers everything while the
 // node is frozen, and can be reset or silenced.
-import type { TransportRequest } from '../client/network/transport.ts'
+import type { TransportRequest } from '../client/connection/transport.ts'
 import type { MemoryServer, ResponseSink, ServedRequest } from '../server/embed/memory-server.ts'
 
 /** The process at the node's end of a connection. */

@@ -1,6 +1,6 @@
 // Starts one node of a test cluster: the real node code on an in-memory disk.
 import { CLUSTER_VERSION_MAX } from '../api/cluster-version.ts'
-import { randomId } from '../client/values/random-id.ts'
+import { randomId } from '../client/sessions/random-id.ts'
 import { MemoryServer } from '../server/embed/memory-server.ts'
 import { MainStore } from '../server/stores/main-store.ts'
 import { StoreAdmin } from '../server/stores/store-admin.ts'

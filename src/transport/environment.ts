@@ -26,5 +26,3 @@ export function track(environment: TransportEnvironment, connection: PeerConnect
   environment.connections.add(connection)
   void connection.closed.then(() => environment.connections.delete(connection))
 }
-
-export const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))

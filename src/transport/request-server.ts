@@ -1,9 +1,9 @@
 // The server side of forward and discovery connections. It passes forwarded commands and control requests to the
 // driver, and sends back the responses.
+import { messageOf } from '../lib/errors.ts'
 import { assert, AssertionError } from '../lib/assert.ts'
 import type { ForwardResponse, PeerHello } from '../node/ports.ts'
 import type { PeerConnection, FrameHandler } from './connection.ts'
-import { messageOf } from './environment.ts'
 import type { TransportEnvironment } from './environment.ts'
 import { FRAME } from './frame.ts'
 import type { Frame, OutgoingFrame } from './frame.ts'

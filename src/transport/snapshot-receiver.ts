@@ -1,11 +1,11 @@
 // Receives a snapshot and passes its chunks to the driver as an async iterable. When too many chunks are unconsumed, it
 // stops reading the socket, so that TCP applies backpressure to the sender.
+import { messageOf } from '../lib/errors.ts'
 import { AssertionError } from '../lib/assert.ts'
 import { DecodeError } from '../lib/bytes.ts'
 import type { PeerHello, Timer } from '../node/ports.ts'
 import type { Term } from '../raft/types.ts'
 import type { PeerConnection, FrameHandler } from './connection.ts'
-import { messageOf } from './environment.ts'
 import type { TransportEnvironment } from './environment.ts'
 import { FRAME } from './frame.ts'
 import type { Frame } from './frame.ts'

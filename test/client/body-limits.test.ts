@@ -2,8 +2,8 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { Client, TransportError } from '../../src/client/index.ts'
 import type { ClientOptions, Transport } from '../../src/client/index.ts'
-import { SYSTEM_CLOCK } from '../../src/client/network/transport.ts'
-import { UndiciTransport } from '../../src/client/network/undici-transport.ts'
+import { SYSTEM_CLOCK } from '../../src/client/connection/transport.ts'
+import { UndiciTransport } from '../../src/client/connection/undici-transport.ts'
 import { ModelCluster } from './model-cluster.ts'
 
 const MIB = 1_048_576

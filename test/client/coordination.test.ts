@@ -8,7 +8,7 @@ import { FakeTransport, neverResponds } from '../support/fake-transport.ts'
 import type { FakeEndpoint } from '../support/fake-transport.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 import { decodeBatchRequest, encodeBatchResponse } from '../../src/api/codec/batch-codec.ts'
-import { SYSTEM_CLOCK } from '../../src/client/network/transport.ts'
+import { SYSTEM_CLOCK } from '../../src/client/connection/transport.ts'
 import { ModelCluster } from './model-cluster.ts'
 
 let cluster: ModelCluster

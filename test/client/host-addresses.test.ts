@@ -7,7 +7,7 @@ import type { AddressInfo, Socket } from 'node:net'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Cancellation, Client } from '../../src/client/index.ts'
 import type { ClientOptions } from '../../src/client/index.ts'
-import { UndiciTransport } from '../../src/client/network/undici-transport.ts'
+import { UndiciTransport } from '../../src/client/connection/undici-transport.ts'
 import { CertificateAuthority } from '../../src/server/tls/issue.ts'
 import { listenApp } from '../server/http/harness.ts'
 

@@ -1,6 +1,6 @@
 // Tests that every binary key survives encoding in a request path, proxies and URL parsers.
 import { describe, expect, test } from 'vitest'
-import { keyPath } from '../../src/client/values/keys.ts'
+import { keyPath } from '../../src/client/entries/keys.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { SEED } from '../support/seed.ts'
 

@@ -12,7 +12,7 @@ import type {
   TransportResponse,
   TransportStream,
 } from '../../src/client/index.ts'
-import { UndiciTransport } from '../../src/client/network/undici-transport.ts'
+import { UndiciTransport } from '../../src/client/connection/undici-transport.ts'
 import { buildApp } from '../../src/server/http/app.ts'
 import type { HttpApp } from '../../src/server/http/app.ts'
 import { Prng } from '../../src/lib/prng.ts'

@@ -1,7 +1,7 @@
 // Tests that a lease's TTL counts from its request, and that a retried write's timeout counts from the original call.
 import { expect, test } from 'vitest'
 import { decodeBatchRequest, encodeBatchResponse } from '../../src/api/codec/batch-codec.ts'
-import { writeInTwoPhases } from '../../src/client/batches/large-results.ts'
+import { writeInTwoPhases } from '../../src/client/sessions/large-results.ts'
 import { Client } from '../../src/client/index.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { BATCH_TYPE } from '../support/batch-responses.ts'

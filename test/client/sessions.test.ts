@@ -1,8 +1,8 @@
 // Tests that writes in a session are retried after any failure and applied exactly once.
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
-import { ClientSession, SESSION } from '../../src/client/batches/session.ts'
-import { setIssuer } from '../../src/client/values/issuer.ts'
+import { ClientSession, SESSION } from '../../src/client/sessions/session.ts'
+import { setIssuer } from '../../src/client/errors/issuer.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { ModelCluster } from './model-cluster.ts'
 import type { RequestOutcome } from './model-cluster.ts'

@@ -2,7 +2,7 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { Client, TransportError } from '../../src/client/index.ts'
 import type { ClientOptions } from '../../src/client/index.ts'
-import { withPortOffset } from '../../src/client/network/endpoint-address.ts'
+import { withPortOffset } from '../../src/client/connection/endpoint-address.ts'
 import { FakeTransport, healthyNode, problemResponse } from '../support/fake-transport.ts'
 import type { FakeEndpoint } from '../support/fake-transport.ts'
 

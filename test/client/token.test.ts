@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
-import { withToken } from '../../src/client/network/token.ts'
-import { Cancellation } from '../../src/client/network/transport.ts'
-import type { Transport, TransportRequest, TransportResponse } from '../../src/client/network/transport.ts'
+import { withToken } from '../../src/client/connection/token.ts'
+import { Cancellation } from '../../src/client/connection/transport.ts'
+import type { Transport, TransportRequest, TransportResponse } from '../../src/client/connection/transport.ts'
 import { ModelCluster } from './model-cluster.ts'
 
 let folder: string

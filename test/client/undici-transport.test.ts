@@ -3,7 +3,7 @@ import { createServer } from 'node:net'
 import type { AddressInfo, Server, Socket } from 'node:net'
 import { afterEach, expect, test } from 'vitest'
 import { Cancellation, TransportError } from '../../src/client/index.ts'
-import { UndiciTransport } from '../../src/client/network/undici-transport.ts'
+import { UndiciTransport } from '../../src/client/connection/undici-transport.ts'
 import { refusedEndpoint } from '../support/scripted-node.ts'
 
 const closing: (() => Promise<void>)[] = []

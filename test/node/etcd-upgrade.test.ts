@@ -1,11 +1,11 @@
 // Transactions from etcd clients in a cluster whose upgrade is not finished, so that newer operations are unavailable.
 import { afterAll, beforeAll, expect, it } from 'vitest'
+import { systemClock } from '../../src/system-clock.ts'
 import { MemoryBudget, Reservation } from '../../src/server/budget/memory-budget.ts'
 import { EtcdServer } from '../../src/server/etcd/server.ts'
 import { TxnRequest } from '../../src/server/etcd/messages.ts'
 import { decode, encode } from '../../src/server/etcd/protobuf.ts'
 import { txn } from '../../src/server/etcd/txn.ts'
-import { systemClock } from '../../src/server/start-node.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 
 let cluster

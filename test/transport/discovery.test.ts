@@ -1,7 +1,7 @@
 // Tests requests to a node that the caller knows only by its address.
 import { randomBytes } from 'node:crypto'
 import { afterEach, expect, it } from 'vitest'
-import { systemClock } from '../../src/server/start-node.ts'
+import { systemClock } from '../../src/system-clock.ts'
 import { isWaitingToJoin, SILENT } from '../../src/transport/discovery.ts'
 import { TestCluster, until } from './support/network.ts'
 

@@ -1,4 +1,4 @@
-// Errors for unusable backups. Their messages are shown to the operator and say what to do.
+// Errors for unusable backups and archives. Their messages are shown to the operator and say what to do.
 export type BackupErrorCode = 'NOT_A_BACKUP' | 'INCOMPLETE' | 'DAMAGED' | 'NEWER_FORMAT' | 'KEY_NEEDED' | 'WRONG_KEY'
 
 export class BackupError extends Error {
@@ -10,3 +10,31 @@ export class BackupError extends Error {
     this.code = code
   }
 }
+
+export type ArchiveErrorCode =
+  | 'NO_BACKUP'
+  | 'SEVERAL_CLUSTERS'
+  | 'DAMAGED'
+  | 'MISSING_OBJECT'
+  | 'NO_FOLDER'
+  | 'NO_KEYS'
+  | 'BAD_KEY'
+  | 'BAD_PLACE'
+  | 'PLACE_FAILED'
+
+/** An archive failure. Its message is shown to the operator and says what to do. */
+export class ArchiveError extends Error {
+  override readonly name = 'ArchiveError'
+  readonly code: ArchiveErrorCode
+
+  constructor(code: ArchiveErrorCode, message: string, options?: ErrorOptions) {
+    super(message, options)
+    this.code = code
+  }
+}
+
+const DAMAGE: ReadonlySet<string> = new Set(['DAMAGED', 'INCOMPLETE', 'NOT_A_BACKUP', 'MISSING_OBJECT'])
+
+/** Whether an error means that a backup is damaged or missing, as opposed to an unavailable backend or a wrong key. */
+export const isBackupDamage = (error: unknown): error is ArchiveError | BackupError =>
+  (error instanceof ArchiveError || error instanceof BackupError) && DAMAGE.has(error.code)

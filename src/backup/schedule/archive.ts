@@ -1,6 +1,7 @@
 // Reads and writes the backups in one storage backend: base backups (full copies of the state) and the log segments
 // between them.
 import { createHash } from 'node:crypto'
+import { ArchiveError, isBackupDamage } from '../format/errors.ts'
 import { compressed, decompressed } from '../format/compression.ts'
 import { readBackup, readPreamble, writeBackup } from '../format/frames.ts'
 import type { OpenedBackup, BackupPart } from '../format/frames.ts'
@@ -18,7 +19,6 @@ import {
   chunkName,
 } from './names.ts'
 import type { LogSegmentName } from './names.ts'
-import { ArchiveError, isBackupDamage } from './backend.ts'
 import type { ArchiveBackend } from './backend.ts'
 
 /** Size of a base backup chunk. It is small enough to buffer in memory and to resend after an error. */

@@ -1,5 +1,6 @@
 // Prevents the accidental bootstrap of an empty cluster. If all nodes lose their disks at once, their unchanged command
 // lines would create an empty cluster with the same id. Existing backups reveal that there was an earlier cluster.
+import { messageOf } from '../../lib/errors.ts'
 import { BackupError } from '../format/errors.ts'
 import type { Preamble } from '../format/preamble.ts'
 import { isComplete } from './archive.ts'
@@ -23,7 +24,7 @@ export async function checkNoEarlierBackups(
 ): Promise<void> {
   if (config.foundsEmpty) return
   const bases = await earlierBases(config, clusterId, isSame).catch((error: unknown) => {
-    const reason = error instanceof Error ? error.message : String(error)
+    const reason = messageOf(error)
     const advice = 'Fix the problem or, if there was no earlier cluster, start the nodes once with --found-empty'
     const message = `cannot check for backups of an earlier cluster before bootstrapping: ${reason}. ${advice}`
     throw Object.assign(new Error(message, { cause: error }), { code: 'PLACE_FAILED' })

@@ -1,10 +1,10 @@
 // An archive backend that stores backups in a directory, such as a mounted network drive.
 import { promises as fs } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { ArchiveError } from '../format/errors.ts'
 import { makeDirectories } from '../../storage/make-directories.ts'
 import { nodeFileSystem } from '../../storage/node-file-system.ts'
 import { MountGuard } from './mount-guard.ts'
-import { ArchiveError } from './backend.ts'
 import type { ArchiveBackend } from './backend.ts'
 
 /** Suffix of a file that is still being written. */

@@ -1,7 +1,7 @@
 // Detects a backup directory whose drive is not mounted. Backups written to the bare mount point would fill the local
 // disk and be hidden once the drive is mounted again. The check is skipped on systems that lack the files below.
 import { promises as fs } from 'node:fs'
-import { ArchiveError } from './backend.ts'
+import { ArchiveError } from '../format/errors.ts'
 
 /** The files that list the current mounts and the configured mounts. */
 const SYSTEM = { mounts: '/proc/self/mountinfo', table: '/etc/fstab' }

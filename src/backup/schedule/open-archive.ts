@@ -1,9 +1,9 @@
 // Opens an archive from settings or command-line arguments.
 import { promises as fs } from 'node:fs'
+import { ArchiveError } from '../format/errors.ts'
 import { Archive } from './archive.ts'
 import { DirectoryBackend } from './directory-backend.ts'
 import { SubprocessBackend } from './subprocess-backend.ts'
-import { ArchiveError } from './backend.ts'
 import type { ArchiveBackend } from './backend.ts'
 
 export interface OpenArchiveOptions {
@@ -32,7 +32,7 @@ export async function openArchive(options: OpenArchiveOptions): Promise<Archive>
 
 async function bucketBackend({ to, region, endpoint, signal, onNotice }: OpenArchiveOptions): Promise<ArchiveBackend> {
   // Imported lazily, because it loads an HTTP client that only S3 backups need.
-  const { openBucket } = await import('./s3-environment.ts')
+  const { openBucket } = await import('../s3/s3-environment.ts')
   return openBucket({ url: to, region, endpoint, signal, onNotice })
 }
 

@@ -1,5 +1,8 @@
 // Writes scheduled backups: periodic base backups, and every entry of the log. Only one node writes them at a time;
 // that node is said to have the backup duty.
+import { isBackupDamage } from '../format/errors.ts'
+import { sleep } from '../../lib/timers.ts'
+import { messageOf } from '../../lib/errors.ts'
 import type { BackupStatus } from '../../api/json/status.ts'
 import type { Preamble } from '../format/preamble.ts'
 import { preambleOf } from '../format/preamble.ts'
@@ -8,8 +11,6 @@ import type { ServingIdentity, LogCopy, StateCopy, StateSummary } from '../../no
 import type { Clock, Logger } from '../../node/ports.ts'
 import type { Archive } from './archive.ts'
 import { clusterName } from './names.ts'
-import { pause } from './pause.ts'
-import { isBackupDamage } from './backend.ts'
 import { verifyChain, findChain, EMPTY_CHAIN } from './chain.ts'
 import { removeOutdated, IncompleteBaseTracker } from './retention.ts'
 
@@ -140,7 +141,7 @@ export class BackupScheduler {
       // Use a short delay until the first log copy, because only then does the node start retaining entries for
       // backups.
       const delayMs = Math.min(this.#logAtMs === undefined ? FIRST_COPY_MS : RENEW_DUTY_MS, logEveryMs)
-      await pause(delayMs, signal, this.#clock)
+      await sleep(this.#clock, delayMs, signal)
     }
   }
 
@@ -318,7 +319,7 @@ export class BackupScheduler {
     const { baseAgeMs = null, logAgeMs = null } = this.status ?? {}
     this.#failedAtMs = this.#clock.now()
     this.#hasDuty = false
-    const reason = error instanceof Error ? error.message : String(error)
+    const reason = messageOf(error)
     this.#logger.warn(
       { place: this.#archive.backend.name, baseAgeMs, logAgeMs },
       `the scheduled backup failed: ${reason}. Retrying in ${RETRY_DELAY_MS / 1_000} s`,

@@ -1,12 +1,12 @@
 // Runs the directory backend in a child process. A slow or hung network drive blocks I/O threads, and a process cannot
 // exit while they are blocked. The node can kill the child instead.
 import type { ChildProcess } from 'node:child_process'
+import { ArchiveError } from '../format/errors.ts'
 import { deferred } from '../../lib/deferred.ts'
 import type { Deferred } from '../../lib/deferred.ts'
 import { IS_SOURCE, packageFile } from '../../package-root.ts'
 import { forkChild } from '../../subprocess/fork-child.ts'
 import type { SubprocessResponse, SubprocessRequest } from './subprocess-main.ts'
-import { ArchiveError } from './backend.ts'
 import type { ArchiveBackend } from './backend.ts'
 
 /** The script of the child process, relative to the package. */

@@ -1,7 +1,7 @@
 // Entry point of the child process that accesses a backup directory on behalf of `SubprocessBackend`.
+import type { ArchiveErrorCode } from '../format/errors.ts'
+import { ArchiveError } from '../format/errors.ts'
 import { DirectoryBackend } from './directory-backend.ts'
-import { ArchiveError } from './backend.ts'
-import type { ArchiveErrorCode } from './backend.ts'
 
 export interface SubprocessRequest {
   readonly number: number

@@ -2,9 +2,10 @@
 // the node.
 import { randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
+import { systemClock } from '../../system-clock.ts'
+import { messageOf } from '../../lib/errors.ts'
 import { credentialsOf, newToken } from '../../server/http/parsing/credentials.ts'
 import { discoverAsUnregistered, NoResponseError } from '../../transport/discovery.ts'
-import { systemClock } from '../../server/start-node.ts'
 import { VERSION } from '../../version.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
@@ -53,7 +54,7 @@ async function run({ io, shards }: CommandContext, options: RescueOptions): Prom
     await applyToAll(shards.slice(1), register, { applied: shards.slice(0, 1), remedy })
     return EXIT.ok
   } catch (error) {
-    const message = `cannot create an admin token: ${error instanceof Error ? error.message : String(error)}`
+    const message = `cannot create an admin token: ${messageOf(error)}`
     if (error instanceof NoResponseError) throw new CommandFailure('UNAVAILABLE', EXIT.unavailable, message)
     if (error instanceof CommandFailure && error.code !== 'OUTPUT') throw error
     throw new CommandFailure('REJECTED', EXIT.notApplied, message)

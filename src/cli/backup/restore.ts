@@ -1,6 +1,7 @@
 // `quorate restore`: creates the data directory for the first node of a new cluster, from a backup or from a node of a
 // lost cluster.
 import { promises as fs } from 'node:fs'
+import { systemClock } from '../../system-clock.ts'
 import { machineOfMember, MAIN_STORE } from '../../api/stores.ts'
 import { readAdminToken } from '../../server/config/admin-token.ts'
 import { asMachines, checkMembersDead, lostClustersOf } from '../../server/restore/lost-members.ts'
@@ -10,7 +11,6 @@ import type { RecoveryPoint } from '../../server/restore/from-archive.ts'
 import type { RestoreResult, RestoreDestination } from '../../server/restore/staging-directory.ts'
 import { resolveSource, storeOfDirectory } from '../../server/restore/store-sources.ts'
 import { createLogger } from '../../server/observability/logger.ts'
-import { systemClock } from '../../server/start-node.ts'
 import { isArchive, planArchiveRestore } from './archive.ts'
 import type { ArchivePlan, RestoreTargetOptions } from './archive.ts'
 import { verifyChecksums, openBackup, readKey, reportFileError, toCommandFailure } from './backup.ts'

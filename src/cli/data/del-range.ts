@@ -2,7 +2,7 @@
 // during which other clients can see it partly deleted. Rerunning an interrupted command deletes the remaining keys.
 import { ClientError } from '../../client/index.ts'
 import type { Client, DeleteRangeResult } from '../../client/index.ts'
-import { rangeOf } from '../../client/values/commands.ts'
+import { rangeOf } from '../../client/options/commands.ts'
 import { keyToBytes } from '../../lib/bytes.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'

@@ -1,5 +1,6 @@
 // `quorate add`, `append`, `txn` and `compact`.
 import { readFile } from 'node:fs/promises'
+import { messageOf } from '../../lib/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { decodeFileText, FileTextError } from '../../server/config/file-text.ts'
 import { write } from '../shared/data-io.ts'
@@ -59,7 +60,7 @@ async function contentOf(io: DataIo, file: string, signal: AbortSignal): Promise
   try {
     return await readFile(file)
   } catch (error) {
-    throw new CommandFailure('BAD_REQUEST', EXIT.usage, `${file} cannot be read: ${(error as Error).message}`)
+    throw new CommandFailure('BAD_REQUEST', EXIT.usage, `${file} cannot be read: ${messageOf(error)}`)
   }
 }
 

@@ -3,6 +3,7 @@
 import { X509Certificate } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { messageOf } from '../../lib/errors.ts'
 import { makeDirectories } from '../../storage/make-directories.ts'
 import { CertificateAuthority, DAY_MS } from '../../server/tls/issue.ts'
 import { DevError } from './dev-plan.ts'
@@ -25,7 +26,7 @@ export function prepareCertificates(dataDir: string): DevCertificates {
     writeFileSync(files.certFile, cert)
     writeFileSync(files.caFile, authority.cert)
   } catch (error) {
-    throw new DevError(`${directory} cannot be written: ${error instanceof Error ? error.message : String(error)}`)
+    throw new DevError(`${directory} cannot be written: ${messageOf(error)}`)
   }
   return files
 }

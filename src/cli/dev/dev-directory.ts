@@ -2,6 +2,7 @@
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { messageOf } from '../../lib/errors.ts'
 import { lockDirectory } from '../../storage/directory-lock.ts'
 import { inspectDirectory, retireDirectory } from '../../storage/directory-state.ts'
 import { DataDirectoryError } from '../../storage/errors.ts'
@@ -36,9 +37,7 @@ async function withDataDirErrors<T>(dataDir: string, use: () => Promise<T>): Pro
   try {
     return await use()
   } catch (error) {
-    throw new DevError(
-      `--data-dir ${dataDir} cannot be used: ${error instanceof Error ? error.message : String(error)}`,
-    )
+    throw new DevError(`--data-dir ${dataDir} cannot be used: ${messageOf(error)}`)
   }
 }
 

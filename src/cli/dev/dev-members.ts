@@ -3,6 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { messageOf } from '../../lib/errors.ts'
 import type { ClusterStatus } from '../../api/json/status.ts'
 import { retireDirectory } from '../../storage/directory-state.ts'
 import type { DevNode } from './dev-plan.ts'
@@ -141,7 +142,7 @@ class MembershipClient {
         return await attempt()
       } catch (error) {
         signal.throwIfAborted()
-        const reason = error instanceof Error ? error.message : String(error)
+        const reason = messageOf(error)
         if (!reported.has(reason) && performance.now() > quietUntilMs) {
           reported.add(reason)
           onWait(reason)

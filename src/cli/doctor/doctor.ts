@@ -1,5 +1,5 @@
 // `quorate doctor`: queries every node and reports each problem with its impact and its remedy.
-import { setTimeout as pause } from 'node:timers/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { STORES_VERSION } from '../../api/cluster-version.ts'
 import type { Client } from '../../client/index.ts'
 import { ClientError } from '../../client/index.ts'
@@ -71,7 +71,7 @@ export async function gatherTwice(
   const before = await gather(client, endpoints, signal)
   if (!hasAnyStatus(before)) return [before, before]
   // After an abort, the next request rejects.
-  await pause(intervalMs, undefined, { signal }).catch(() => {})
+  await sleep(intervalMs, undefined, { signal }).catch(() => {})
   const samples = new Map(before.map((node) => [node.endpoint, node.samples]))
   const reports = await gather(client, endpoints, signal)
   return [before, reports.map((node) => measuredSince(samples.get(node.endpoint), node))]

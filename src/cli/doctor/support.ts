@@ -5,6 +5,7 @@ import { arch, cpus, platform, release, totalmem } from 'node:os'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { createGzip } from 'node:zlib'
+import { messageOf } from '../../lib/errors.ts'
 import { VERSION } from '../../version.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
@@ -44,7 +45,7 @@ export const bundle = (io: DataIo, file: string, options: CommonOptions): Promis
     const text = lines.map((line) => `${JSON.stringify(line)}\n`)
     await pipeline(Readable.from(text), createGzip(), createWriteStream(file, { mode: 0o600 })).catch(
       (error: unknown) => {
-        throw new CommandFailure('OUTPUT', EXIT.notApplied, `${file} cannot be written: ${(error as Error).message}`)
+        throw new CommandFailure('OUTPUT', EXIT.notApplied, `${file} cannot be written: ${messageOf(error)}`)
       },
     )
     const missing = access({ nodes: reports }).map(({ what, why }) => `${what}: ${why}`)

@@ -1,5 +1,5 @@
 // `quorate top`: shows recent request rates and load for each node. On a terminal, the table is redrawn in place.
-import { setTimeout as pause } from 'node:timers/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
@@ -30,7 +30,7 @@ export const top = (io: DataIo, options: CommonOptions): Promise<void> =>
         const rows = reports.map((node) => rowOf(node, before.get(node.endpoint), now.get(node.endpoint)!))
         if (before.size > 0) await write(io.stdout, `${io.stdout.isTTY === true ? CLEAR : ''}${tableText(HEAD, rows)}`)
         before = now
-        await pause(REFRESH_MS, undefined, { signal }).catch(() => {})
+        await sleep(REFRESH_MS, undefined, { signal }).catch(() => {})
       }
       return exitCodeOfStop(signal)
     },

@@ -1,7 +1,7 @@
 // The checkpoint of an etcd import, which is stored as a key in this store.
 import { isObject } from '../../lib/objects.ts'
 import type { Entry } from '../../client/index.ts'
-import { isCount } from '../../client/values/json.ts'
+import { isCount } from '../../client/entries/json.ts'
 import { keyToBytes } from '../../lib/bytes.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { CommandFailure, EXIT, displayBytes } from '../shared/output.ts'

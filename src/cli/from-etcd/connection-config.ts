@@ -1,6 +1,7 @@
 // Builds the etcd connection settings from the command's options, and explains connection errors in terms of its flags.
 import { readFileSync } from 'node:fs'
-import { adviceByCode } from '../../client/network/tls-advice.ts'
+import { messageOf } from '../../lib/errors.ts'
+import { adviceByCode } from '../../client/connection/tls-advice.ts'
 import { CommandFailure, EXIT } from '../shared/output.ts'
 import type { EtcdOptions } from './etcd-options.ts'
 
@@ -68,7 +69,7 @@ function contentOf(path: string, flag: string): string {
   try {
     return readFileSync(path, 'utf8').replaceAll('\ufeff', '')
   } catch (error) {
-    throw usageError(`${flag} cannot be read: ${(error as Error).message}`)
+    throw usageError(`${flag} cannot be read: ${messageOf(error)}`)
   }
 }
 

@@ -1,7 +1,7 @@
 // The connection to etcd. It uses one member at a time and fails over to the next.
 import { connect } from 'node:http2'
 import type { ClientHttp2Session } from 'node:http2'
-import { setTimeout as pause } from 'node:timers/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { Encodable } from '../../server/etcd/schema.ts'
 import { CODE, ETCD, GrpcError } from '../../server/etcd/status.ts'
 import { describeConnectionError } from './connection-config.ts'
@@ -58,7 +58,7 @@ export class EtcdConnection {
         if (nth < this.#config.endpoints.length) continue
         const limitMs = this.#hasResponded || this.#config.waitsForFirstContact ? patienceMs : 0
         if (performance.now() - startMs >= limitMs) throw error
-        await pause(TIMES.between, undefined, { signal: this.#signal })
+        await sleep(TIMES.between, undefined, { signal: this.#signal })
       }
     }
   }

@@ -1,8 +1,8 @@
 // Maps an etcd key to its desired state in this store.
-import { putCommand } from '../../client/values/commands.ts'
+import { putCommand } from '../../client/options/commands.ts'
 import { ClientError } from '../../client/index.ts'
-import { keyOfString } from '../../client/values/keys.ts'
-import { checkCommand } from '../../client/batches/batch-request.ts'
+import { keyOfString } from '../../client/entries/keys.ts'
+import { checkCommand } from '../../client/calls/batch-request.ts'
 import type { KeyValue } from '../../server/etcd/messages.ts'
 import { ZERO_ID } from '../../server/etcd/schema.ts'
 import { keyFromBytes } from '../../lib/bytes.ts'

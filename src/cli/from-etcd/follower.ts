@@ -1,6 +1,6 @@
 // Replicates etcd's changes as they happen, and monitors the lag. Each etcd transaction is applied atomically unless it
 // exceeds this store's transaction limits. Consecutive transactions may be combined.
-import { setTimeout as pause } from 'node:timers/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { ImportBatch } from './write-batch.ts'
 import type { ImportDestination } from './destination.ts'
 import type { RevisionBatch } from './revision-reader.ts'
@@ -104,7 +104,7 @@ export class EtcdFollower {
       await onStatus(this.status)
       const isQuiet = performance.now() - this.#changedAtMs > quietMs
       if (destination.hasLostKeys || (this.status.behind === undefined && isQuiet)) throw new ResyncRequiredError()
-      await pause(TIMES.look, undefined, { signal }).catch(() => {})
+      await sleep(TIMES.look, undefined, { signal }).catch(() => {})
     }
   }
 

@@ -1,6 +1,7 @@
 // `quorate import --from-etcd`: copies the keys of a running etcd, then replicates its changes until Ctrl-C. After any
 // interruption, the same command resumes the import.
-import { setTimeout as pause } from 'node:timers/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { messageOf } from '../../lib/errors.ts'
 import { ClientError } from '../../client/index.ts'
 import { ETCD, GrpcError } from '../../server/etcd/status.ts'
 import type { DataIo } from '../shared/data-io.ts'
@@ -206,11 +207,11 @@ class EtcdImport {
   async #backOff(failure: unknown): Promise<void> {
     const { signal } = this.#context
     if (signal.aborted) return
-    const text = failure instanceof Error ? failure.message : String(failure)
+    const text = messageOf(failure)
     if (text !== '' && text !== this.#lastFailure) await this.#display.printNotice(`${text}; retrying`)
     this.#lastFailure = text
     if (text !== '') this.#display.reset()
-    await pause(TIMES.retry, undefined, { signal }).catch(() => {})
+    await sleep(TIMES.retry, undefined, { signal }).catch(() => {})
   }
 
   /** Finishes the import after a signal, and resolves with the exit code. */
@@ -256,7 +257,7 @@ class EtcdImport {
     } catch (error) {
       const failure = deadline.aborted
         ? `the final check did not finish within ${TIMES.finalCheck / 1_000} s`
-        : (error as Error).message
+        : messageOf(error)
       return { status: { ...follower.status, behind: undefined }, failure }
     } finally {
       source.close()

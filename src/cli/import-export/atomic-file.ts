@@ -3,6 +3,7 @@
 import { open, realpath, rename, rm, stat } from 'node:fs/promises'
 import type { FileHandle } from 'node:fs/promises'
 import { dirname } from 'node:path'
+import { messageOf } from '../../lib/errors.ts'
 import { CommandFailure, EXIT } from '../shared/output.ts'
 
 export class AtomicFile {
@@ -64,6 +65,6 @@ async function orFailure<T>(path: string, step: () => Promise<T>): Promise<T> {
   try {
     return await step()
   } catch (error) {
-    throw new CommandFailure('OUTPUT', EXIT.notApplied, `${path} cannot be written: ${(error as Error).message}`)
+    throw new CommandFailure('OUTPUT', EXIT.notApplied, `${path} cannot be written: ${messageOf(error)}`)
   }
 }

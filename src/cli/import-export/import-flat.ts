@@ -1,6 +1,6 @@
 // Reads a flat JSON object, such as {"shop/theme": "dark", "shop/port": 8080}, in which each member is a key and its
 // value.
-import { LONE_SURROGATE } from '../../client/values/keys.ts'
+import { LONE_SURROGATE } from '../../client/entries/keys.ts'
 import { InputError } from './import-entry.ts'
 import type { EntryReader, ImportedEntry, InputEnd } from './import-entry.ts'
 import { JsonChunks, membersOf } from './import-json.ts'

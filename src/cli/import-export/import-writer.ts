@@ -1,12 +1,12 @@
 // Writes imported entries in batched transactions through the client's session. Entries that are already identical are
 // not written.
 import type { PutCommand } from '../../api/commands.ts'
-import { checkCommand } from '../../client/batches/batch-request.ts'
+import { checkCommand } from '../../client/calls/batch-request.ts'
 import { ClientError } from '../../client/index.ts'
 import type { Client, Key } from '../../client/index.ts'
-import { putCommand } from '../../client/values/commands.ts'
-import { OCTET_STREAM } from '../../client/values/entry.ts'
-import { keyOfString, keyString } from '../../client/values/keys.ts'
+import { putCommand } from '../../client/options/commands.ts'
+import { OCTET_STREAM } from '../../client/entries/entry.ts'
+import { keyOfString, keyString } from '../../client/entries/keys.ts'
 import { equalBytes, keyFromBytes, keyToBytes } from '../../lib/bytes.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import type { ImportedEntry } from './import-entry.ts'

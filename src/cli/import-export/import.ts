@@ -1,7 +1,7 @@
 // `quorate import`: writes the entries of a file to the store. A file is validated before the first write, which is not
 // possible for a pipe. Identical keys are skipped, so rerunning the command resumes an interrupted import.
 import { ClientError } from '../../client/index.ts'
-import { boundString } from '../../client/values/keys.ts'
+import { boundString } from '../../client/entries/keys.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import type { KeyOptions, NoteCommandOptions } from '../shared/data-options.ts'

@@ -1,5 +1,5 @@
 // `quorate lock` and `quorate elect`: holds a lock or leadership while a command runs, or until Ctrl-C.
-import { issuerOf } from '../../client/values/issuer.ts'
+import { issuerOf } from '../../client/errors/issuer.ts'
 import type { CallOptions, Leader } from '../../client/index.ts'
 import { ClientError } from '../../client/index.ts'
 import { formatStoreIdentity } from '../../api/store-identity.ts'

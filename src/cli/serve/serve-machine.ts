@@ -1,4 +1,5 @@
 // The processes of a machine: the one that runs the node of `main` and the store supervisor, and one for each store.
+import { systemClock } from '../../system-clock.ts'
 import type { NodeConfig } from '../../server/config/index.ts'
 import { createLogger } from '../../server/observability/logger.ts'
 import type { NodeLog } from '../../server/observability/logger.ts'
@@ -31,7 +32,7 @@ export function serveMachine(config: NodeConfig, warnings: readonly string[]): v
   let supervisor: StoreSupervisor | undefined
   let started: StartedNode | undefined
   const start = async () => {
-    const { startWith, systemClock } = await import('../../server/start-node.ts')
+    const { startWith } = await import('../../server/start-node.ts')
     const stores = await import('../../server/stores/supervisor.ts')
     if (supervisor === undefined) {
       supervisor = new stores.StoreSupervisor(config, log, {

@@ -1,10 +1,15 @@
 // A transport that fails immediately if no endpoint accepts connections. Applications retry until their timeout,
 // because the nodes may be restarting. For an interactive command, the more likely cause is that no node is running.
-import { ResponseError } from '../../client/network/responses.ts'
-import { WrongStoreError } from '../../client/network/store-tracking.ts'
-import { TransportError } from '../../client/network/transport.ts'
-import type { Transport, TransportRequest, TransportResponse, TransportStream } from '../../client/network/transport.ts'
-import { tlsAdvice } from '../../client/network/tls-advice.ts'
+import { ResponseError } from '../../client/connection/responses.ts'
+import { WrongStoreError } from '../../client/connection/store-tracking.ts'
+import { TransportError } from '../../client/connection/transport.ts'
+import type {
+  Transport,
+  TransportRequest,
+  TransportResponse,
+  TransportStream,
+} from '../../client/connection/transport.ts'
+import { tlsAdvice } from '../../client/connection/tls-advice.ts'
 
 export class FailFastTransport implements Transport {
   readonly #transport: Required<Transport>

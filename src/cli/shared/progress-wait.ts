@@ -1,7 +1,7 @@
 // The polling loop of every command that waits for the cluster. It gives up when nothing has improved for too long.
 // Only a new best value counts, so that a node that merely runs, keeps up with writes, or restarts its copy again and
 // again cannot extend the wait forever.
-import { setTimeout as pause } from 'node:timers/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { ClientError } from '../../client/index.ts'
 import type { CommandContext } from './run-command.ts'
 import { WaitLine } from './wait-line.ts'
@@ -54,7 +54,7 @@ export async function waitWithProgress<T>(
       }
       await line.show(problems.length === 0 ? text : `${text}: ${problems.join(' ')}`)
       // After an abort, the next poll rejects.
-      await pause(POLL_MS, undefined, { signal }).catch(() => {})
+      await sleep(POLL_MS, undefined, { signal }).catch(() => {})
     }
   } finally {
     await line.end()

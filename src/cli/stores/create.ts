@@ -1,10 +1,10 @@
 // `quorate store create`. The admin token is written before the command waits, because it cannot be retrieved again.
-import { setTimeout as pause } from 'node:timers/promises'
-import { locationsOf } from '../../client/features/client-stores.ts'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { locationsOf } from '../../client/cluster/client-stores.ts'
 import { ClientError } from '../../client/index.ts'
 import type { CreatedStore, StoreLocation } from '../../client/index.ts'
-import { withPortOffset } from '../../client/network/endpoint-address.ts'
-import type { ExpectedStore } from '../../client/network/store-tracking.ts'
+import { withPortOffset } from '../../client/connection/endpoint-address.ts'
+import type { ExpectedStore } from '../../client/connection/store-tracking.ts'
 import { isEmptyFile, restrictToOwner, SecretFile } from '../auth/secret-file.ts'
 import { write } from '../shared/data-io.ts'
 import type { DataIo } from '../shared/data-io.ts'
@@ -105,7 +105,7 @@ async function waitForPorts(
       const results = await Promise.all(live.map((url) => failureAt(withPortOffset(url, offset), expected)))
       failures = results.filter((failure) => failure !== undefined)
       if (failures.length === 0 || performance.now() > deadlineMs) break
-      await pause(100)
+      await sleep(100)
     }
     if (failures.length === 0) continue
     const message = `${name} is healthy, but its port is not reachable from here (${failures[0]}); open or publish the port`

@@ -1,8 +1,8 @@
 // `quorate store list`, `move`, `balance`, `adopt` and `drop`.
 import { withoutShard } from '../../api/stores.ts'
-import { locationsOf } from '../../client/features/client-stores.ts'
+import { locationsOf } from '../../client/cluster/client-stores.ts'
 import type { StoreStatus } from '../../client/index.ts'
-import { withPortOffset } from '../../client/network/endpoint-address.ts'
+import { withPortOffset } from '../../client/connection/endpoint-address.ts'
 import { sizeText } from '../cluster/status.ts'
 import { confirm } from '../data/read-stdin.ts'
 import { write } from '../shared/data-io.ts'

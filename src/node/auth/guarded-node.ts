@@ -4,6 +4,7 @@
 // Reads are authorized when they complete, because the local state may have been behind when they arrived. A request
 // that a possibly stale state denies is checked again once the state is current, so a new token works immediately on
 // every node.
+import type { Done } from '../facade.ts'
 import type { ClusterRight } from '../../api/auth.ts'
 import type { ClientCommand, KeyRange, LeaseId, LockCommand, LockKind } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
@@ -24,8 +25,6 @@ import { checkedCopy, checkedEntries, sinkWithCleanup, handleWithCleanup } from 
 import { scopedToAccount, redactResult } from './guarded-writes.ts'
 import type { OpenRequests } from './open-requests.ts'
 import type { FairShare, RequestShares } from './fair-share.ts'
-
-type Done<T> = (outcome: T | QuorateError, timing?: facade.RequestTiming) => void
 
 /** The underlying node. Writes carry their author, because they may have to be authorized again. */
 export interface UnguardedNode extends Omit<facade.NodeFacade, 'write' | 'acquire'> {

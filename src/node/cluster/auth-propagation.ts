@@ -1,5 +1,6 @@
 // Waits until the other members have applied a permission change, because they authorize stale reads from their local
 // state.
+import { sleep } from '../../lib/timers.ts'
 import type { LogIndex, NodeId } from '../../raft/index.ts'
 import { parseStateDigests } from '../integrity/state-digests.ts'
 import type { Clock, PeerTransport } from '../ports.ts'
@@ -23,7 +24,7 @@ export async function awaitPropagation(
       if (transport.hello(member) === undefined) return
       const sums = parseStateDigests(await transport.control(member, 'state-sums', {}, leftMs).catch(() => undefined))
       if (sums === undefined || sums.isWaiting || sums.configuration[0] >= index) return
-      await new Promise<void>((resolve) => void clock.after(RETRY_MS, resolve))
+      await sleep(clock, RETRY_MS)
     }
   }
   await Promise.all(others.map(follow))

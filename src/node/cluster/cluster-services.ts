@@ -1,5 +1,6 @@
 // Wires up the services that manage the cluster itself: registration, start numbers, membership, upgrades, consistency
 // checks and operator requests.
+import { sleep } from '../../lib/timers.ts'
 import type { ClientCommand } from '../../api/commands.ts'
 import type { PurgeStatus } from '../../api/json/purge.ts'
 import { QuorateError } from '../../api/errors.ts'
@@ -201,7 +202,7 @@ export class ClusterServices {
           if (this.#joining?.isDone === false) this.#joining.start()
           return
         }
-        await new Promise<void>((resolve) => void this.#ports.clock.after(REGISTER_RETRY_MS, resolve))
+        await sleep(this.#ports.clock, REGISTER_RETRY_MS)
       }
     } catch (error) {
       driver.fail(error)

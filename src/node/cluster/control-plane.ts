@@ -1,5 +1,6 @@
 // Handles cluster-level requests: status, leadership transfer, membership and upgrades. Any node accepts them and
 // forwards them to the leader.
+import { messageOf } from '../../lib/errors.ts'
 import { ERRORS, type ErrorCode, QuorateError } from '../../api/errors.ts'
 import { MAIN_STORE } from '../../api/stores.ts'
 import type { MemberRequest, MembersAnswer } from '../../api/json/members.ts'
@@ -304,7 +305,7 @@ export class ControlPlane {
     const response = await this.#ports.transport.control(leaderId, kind, body, timeoutMs).catch((error: unknown) => {
       throw new QuorateError(
         'NO_LEADER',
-        `The request to the leader failed: ${error instanceof Error ? error.message : String(error)}.`,
+        `The request to the leader failed: ${messageOf(error)}.`,
         // A membership request may have reached the leader, so its outcome is unknown.
         kind === 'members' ? { outcome: 'unknown' } : {},
       )

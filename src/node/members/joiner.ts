@@ -1,4 +1,5 @@
 // Runs on a new member. It sends join requests to the known members until it is part of the configuration.
+import { messageOf } from '../../lib/errors.ts'
 import type { RaftNode } from '../../raft/index.ts'
 import { isMember as isInConfiguration } from '../../raft/quorum.ts'
 import type { Clock, Logger, PeerTransport, Timer } from '../ports.ts'
@@ -57,7 +58,7 @@ export class Joiner {
     if (member !== undefined) {
       const reason = await transport
         .control(member.id, 'join', { id, name, peer, isRejoining }, ASK_TIMEOUT_MS)
-        .then(rejectionIn, (error: unknown) => (error instanceof Error ? error.message : String(error)))
+        .then(rejectionIn, messageOf)
       if (reason === undefined) this.#reason = 'it is waiting for a snapshot from the leader'
       else if (reason !== this.#reason) {
         this.#reason = reason

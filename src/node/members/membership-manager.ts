@@ -1,5 +1,6 @@
 // Executes membership changes on the leader, one at a time: operator requests, join requests, and automatic changes
 // such as promotions.
+import { sleep } from '../../lib/timers.ts'
 import { MEMBERSHIP_VERSION } from '../../api/cluster-version.ts'
 import { QuorateError } from '../../api/errors.ts'
 import type { MemberChange, MembersAnswer } from '../../api/json/members.ts'
@@ -217,7 +218,7 @@ export class MembershipManager {
           'UNREACHABLE_ADDRESS',
           `The leader cannot reach ${name} at its advertised address ${peer}. If this persists, check the firewall, or set --peer-advertise to an address that the other members can reach.`,
         )
-      await new Promise<void>((resolve) => void clock.after(DIAL_BACK_POLL_MS, resolve))
+      await sleep(clock, DIAL_BACK_POLL_MS)
     }
   }
 

@@ -1,6 +1,8 @@
 // Removes purged values from this node's files. The state records which purges have been applied, and the pointer file
 // records the last purge whose values have been erased. Every step is idempotent, so after a crash the work simply
 // restarts.
+import { sleep } from '../../lib/timers.ts'
+import { messageOf } from '../../lib/errors.ts'
 import type { PreviousCopy } from '../../api/json/purge.ts'
 import type { LogIndex, RaftNode, SnapshotMeta } from '../../raft/index.ts'
 import type { Clock, DiskSpace, Logger, RaftStorage, StateStorage } from '../ports.ts'
@@ -72,7 +74,7 @@ export class Eraser {
     } catch (error) {
       // An erasure is expected to fail when the node stops, or when a snapshot replaces its state.
       if (!isActive() || store !== states.current) return
-      this.#error = error instanceof Error ? error.message : String(error)
+      this.#error = messageOf(error)
       this.#retryAtMs = clock.now() + RETRY_MS
       logger.warn({ index, error: this.#error }, `erasing purged values failed; retrying in ${RETRY_MS / 1_000} s`)
     } finally {
@@ -118,7 +120,7 @@ export class Eraser {
     for (;;) {
       if (!isActive()) throw new Error('this node is shutting down')
       if (await condition()) return
-      await new Promise<void>((resolve) => void clock.after(POLL_MS, resolve))
+      await sleep(clock, POLL_MS)
     }
   }
 }

@@ -1,4 +1,5 @@
 // Collects the progress of erasing purged values from all members.
+import { sleep } from '../../lib/timers.ts'
 import { PURGE_VERSION } from '../../api/cluster-version.ts'
 import { isErasing, isPreviousCopy } from '../../api/json/purge.ts'
 import type { MemberPurgeStatus, PurgeStatus } from '../../api/json/purge.ts'
@@ -47,7 +48,7 @@ export async function purgeStatus(parts: PurgeStatusParts, request: PurgeStatusR
     const complete = members.every(({ state }) => state === 'erased')
     const status = { complete, members, ...(previousCopies.length > 0 && { previousCopies }) }
     if (!isErasing(status) || clock.now() + POLL_MS >= untilMs || !isActive()) return status
-    await new Promise<void>((resolve) => void clock.after(POLL_MS, resolve))
+    await sleep(clock, POLL_MS)
   }
 }
 

@@ -21,6 +21,7 @@ import type {
   RevisionAtTime,
   NodeReadResult,
   NodeReadOptions,
+  Done,
 } from '../facade.ts'
 import { historyPage, revisionAt } from './history.ts'
 import { LIMITS } from '../limits.ts'
@@ -29,8 +30,6 @@ import { compacted, type PinPort, RevisionPin } from './revision-pin.ts'
 import type { Clock, ListItem, ListPage, StateView } from '../ports.ts'
 import { overloaded, shuttingDown, stateUnreadable } from '../errors.ts'
 import { type Reads, toEntry } from './reads.ts'
-
-type Done<T> = (outcome: T | QuorateError) => void
 
 /** A listing that is reading the state. */
 interface Pending {

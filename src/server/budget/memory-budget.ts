@@ -1,16 +1,11 @@
 // The memory budget for the requests and responses of all protocols. README.md explains the rules.
+import { systemClock } from '../../system-clock.ts'
+import type { Timer, Timers } from '../../lib/timers.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { TransientSet } from '../../lib/transient.ts'
 import type { SlotHolder } from '../../lib/transient.ts'
 import { BUDGET_LIMITS, SMALL_BYTES, SWEEPS, TINY_BYTES } from './limits.ts'
 import type { BudgetLimits } from './limits.ts'
-
-interface Timer {
-  cancel(): void
-}
-
-/** Schedules a callback to run once after the delay. */
-export type SetTimer = (delayMs: number, callback: () => void) => Timer
 
 /** The callback of a request for memory. It is called without an error if the bytes were reserved. */
 export type Granted = (error?: QuorateError) => void
@@ -31,11 +26,6 @@ interface Waiter {
   readonly done: Granted
 }
 
-const systemTimer: SetTimer = (delayMs, callback) => {
-  const timer = setTimeout(callback, delayMs)
-  return { cancel: () => clearTimeout(timer) }
-}
-
 export const budgetExhausted = (): QuorateError =>
   new QuorateError(
     'OVERLOADED',
@@ -44,7 +34,7 @@ export const budgetExhausted = (): QuorateError =>
 
 /** Tracks the reserved bytes of one server. Requests access it through a `Reservation`. */
 export class MemoryBudget {
-  readonly setTimer: SetTimer
+  readonly setTimer: Timers['after']
   readonly #limits: BudgetLimits
   /** The total of all reservations except `#exempt`. */
   #usedBytes = 0
@@ -62,7 +52,7 @@ export class MemoryBudget {
   #sweepTimer: Timer | undefined
   #isGrantDue = false
 
-  constructor(setTimer: SetTimer = systemTimer, limits: BudgetLimits = BUDGET_LIMITS) {
+  constructor(setTimer: Timers['after'] = systemClock.after, limits: BudgetLimits = BUDGET_LIMITS) {
     this.setTimer = setTimer
     this.#limits = limits
   }

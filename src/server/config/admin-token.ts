@@ -1,6 +1,7 @@
 // Reads the initial admin token. The node keeps only its hash.
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
+import { messageOf } from '../../lib/errors.ts'
 
 /** A shorter token could be brute-forced from its hash, which is included in backups. */
 const CHARACTERS_MIN = 32
@@ -11,7 +12,7 @@ export function readAdminToken(path: string): { readonly hash: string } | { read
   try {
     token = readFileSync(path, 'utf8').trim()
   } catch (error) {
-    return { problem: `--admin-token-file: ${path} cannot be read: ${(error as Error).message}` }
+    return { problem: `--admin-token-file: ${path} cannot be read: ${messageOf(error)}` }
   }
   if (token.length < CHARACTERS_MIN || !/^[!-~]+$/.test(token))
     return {

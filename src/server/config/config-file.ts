@@ -1,5 +1,6 @@
 // Reads the config file, a JSON object of settings.
 import { readFileSync } from 'node:fs'
+import { messageOf } from '../../lib/errors.ts'
 import { countMembers, scanJson } from '../../lib/json-members.ts'
 import { decodeFileText, FileTextError } from './file-text.ts'
 import { SETTING_NAMES } from './settings.ts'
@@ -39,7 +40,7 @@ export function readConfigFile({ flags, env }: ConfigInput): ConfigFile | undefi
 
 /** Returns the parser's message on one line, adding the line number that Node.js 20 omits. */
 function reasonOf(error: unknown, text: string): string {
-  const reason = (error instanceof Error ? error.message : String(error)).replaceAll(/\s+/g, ' ')
+  const reason = messageOf(error).replaceAll(/\s+/g, ' ')
   const position = / at position (\d+)$/.exec(reason)?.[1]
   if (position === undefined) return reason
   return `${reason} (line ${text.slice(0, Number(position)).split(/\r\n|\r|\n/).length})`

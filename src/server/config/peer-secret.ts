@@ -1,6 +1,7 @@
 // Reads the secret shared by all nodes from an environment variable or a file. There is no flag for it, because other
 // users can see a process's arguments.
 import { readFileSync } from 'node:fs'
+import { messageOf } from '../../lib/errors.ts'
 import { encodingOf } from './file-text.ts'
 import type { MergedSettings } from './sources.ts'
 import type { ConfigInput } from './settings.ts'
@@ -69,7 +70,7 @@ function readSecretFile(path: string, from: string): PeerSecret {
     // Do not print the path: the variable may contain the secret itself by mistake.
     if (ALSO_VARIABLES.has(from))
       return invalid(`${from} must be the path of a file that can be read (${(error as NodeJS.ErrnoException).code})`)
-    return invalid(`${from}: ${path} cannot be read: ${error instanceof Error ? error.message : String(error)}`)
+    return invalid(`${from}: ${path} cannot be read: ${messageOf(error)}`)
   }
   const source = `${from} (${path})`
   const found = checked(secretOf(bytes), source)

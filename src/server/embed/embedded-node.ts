@@ -1,8 +1,8 @@
 // The handle that `startNode` returns for an embedded node. With the option `reuse`, several handles share one node.
 import { Client } from '../../client/client.ts'
 import type { ClientPorts } from '../../client/open-core.ts'
-import type { ClientOptions } from '../../client/values/options.ts'
-import type { Transport } from '../../client/network/transport.ts'
+import type { ClientOptions } from '../../client/options/options.ts'
+import type { Transport } from '../../client/connection/transport.ts'
 import type { ListeningAddress } from '../running-node.ts'
 
 /** Owns the running node, in this thread or in a worker thread. */

@@ -1,12 +1,12 @@
 // The client transport for a node in the same process. It passes requests to a `MemoryServer` without sockets.
-import { TransportError } from '../../client/network/transport.ts'
+import { TransportError } from '../../client/connection/transport.ts'
 import type {
   Transport,
   TransportFailure,
   TransportRequest,
   TransportResponse,
   TransportStream,
-} from '../../client/network/transport.ts'
+} from '../../client/connection/transport.ts'
 import type { ResponseSink, MemoryServer, ServedRequest } from './memory-server.ts'
 
 /** The in-memory network between clients and nodes. */

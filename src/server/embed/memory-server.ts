@@ -1,13 +1,13 @@
 // Adapts the in-memory transport to the route handlers. It serves clients in the same process, without a socket.
 import { EventEmitter } from 'node:events'
+import { systemClock } from '../../system-clock.ts'
 import { MemoryBudget } from '../budget/memory-budget.ts'
-import type { TransportRequest } from '../../client/network/transport.ts'
+import type { TransportRequest } from '../../client/connection/transport.ts'
 import { Responder } from '../http/responses/responder.ts'
 import type { NodeFor, ResponderLog } from '../http/responses/responder.ts'
 import { RequestMeter } from '../http/responses/request-meter.ts'
 import type { HttpAppOptions } from '../http/app.ts'
 import { StreamRegistry } from '../http/connections/streams.ts'
-import { systemAfter } from '../http/context.ts'
 import type { HttpContext } from '../http/context.ts'
 import type { FlatHeaders, HttpConnection, HttpReply, HttpRequest } from '../http/exchange.ts'
 import { handlersOf, randomLeaseId } from '../http/handlers.ts'
@@ -60,7 +60,7 @@ export class MemoryServer {
 
   constructor(options: MemoryServerOptions) {
     const { node, logger: log, onAssertionFailure } = options
-    const { after = systemAfter, wallMs = Date.now, newLeaseId = randomLeaseId } = options
+    const { after = systemClock.after, wallMs = Date.now, newLeaseId = randomLeaseId } = options
     const nodeFor: NodeFor = options.nodeFor ?? ((credentials, caller) => node.nodeFor(credentials, caller))
     const responder = new Responder({ node, nodeFor, log, onAssertionFailure, budget: new MemoryBudget(after) })
     const meter = new RequestMeter()

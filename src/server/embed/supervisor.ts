@@ -1,10 +1,11 @@
 // Runs an embedded node in the current thread. Restarts it whenever `quorate serve` would, and connects clients to it
 // without sockets.
+import { systemClock } from '../../system-clock.ts'
 import type { NodeConfig } from '../config/index.ts'
 import { deferred } from '../../lib/deferred.ts'
 import type { Deferred } from '../../lib/deferred.ts'
 import { shouldRestart } from '../restart-policy.ts'
-import { startWith, systemClock } from '../start-node.ts'
+import { startWith } from '../start-node.ts'
 import type { ListeningAddress, OpenPorts, StartedNode } from '../start-node.ts'
 import { VERSION } from '../../version.ts'
 import { MemoryServer } from './memory-server.ts'

@@ -1,6 +1,7 @@
 // The entry point of a worker thread that runs a node. It posts events to the parent thread, and closes the node on any
 // message from the parent.
 import { parentPort, workerData } from 'node:worker_threads'
+import { messageOf } from '../../lib/errors.ts'
 import { ConfigError } from '../config/index.ts'
 import { present } from '../../lib/assert.ts'
 import type { Logger } from '../../node/ports.ts'
@@ -12,7 +13,7 @@ const port = present(parentPort ?? undefined, 'the port of a thread')
 const post = (message: WorkerMessage): void => port.postMessage(message)
 
 const serializeError = (error: unknown): SerializedWorkerError => ({
-  message: error instanceof Error ? error.message : String(error),
+  message: messageOf(error),
   code: (error as { code?: string }).code,
   problems: error instanceof ConfigError ? error.problems : undefined,
 })

@@ -1,7 +1,7 @@
 // Encodes and decodes protobuf messages. Decoding is bounded: malformed input throws a DecodeError, and memory use
 // stays proportional to the input size.
 import { present } from '../../lib/assert.ts'
-import { asBuffer, ByteWriter, DecodeError, hexWord } from '../../lib/bytes.ts'
+import { asBuffer, ByteWriter, DecodeError, hexWord, varintLength } from '../../lib/bytes.ts'
 import type { Encodable, ProtoMessage, NamedField } from './schema.ts'
 import { DeferredField, ZERO_ID } from './schema.ts'
 
@@ -141,6 +141,8 @@ export const decode = <T extends object>(message: ProtoMessage<T>, bytes: Uint8A
 
 const START_BYTES = 16_384
 const KEPT_BYTES_MAX = 1_048_576
+/** Negative numbers are sign-extended to 64 bits. */
+const NEGATIVE_BYTES = 10
 /** Maximum size of a tag followed by a length or a varint. */
 const PREFIX_BYTES_MAX = 16
 
@@ -296,20 +298,13 @@ export function fieldLength(field: NamedField, value: unknown, isNeeded: boolean
     return length === 0 && !isNeeded ? 0 : tagLength + varintLength(length) + length
   }
   if (!isNeeded && isDefault(field, value)) return 0
-  if (field.kind !== 'id') return tagLength + varintLength(Number(value))
+  if (field.kind !== 'id') return tagLength + (Number(value) < 0 ? NEGATIVE_BYTES : varintLength(Number(value)))
   return tagLength + pairLength(hexWord(value as string, 0), hexWord(value as string, 8))
 }
 
 function contentLength({ kind, message }: NamedField, value: unknown): number {
   if (message !== undefined) return encodedLength(message(), value as object)
   return kind === 'text' ? Buffer.byteLength(value as string) : (value as Uint8Array).length
-}
-
-function varintLength(value: number): number {
-  if (value < 0) return 10
-  let length = 1
-  for (let limit = 0x80; value >= limit; limit *= 0x80) length++
-  return length
 }
 
 /** Encodes the tag and length that precede the content of a length-delimited field. */

@@ -4,12 +4,13 @@ import Fastify from 'fastify'
 import { METHODS } from 'node:http'
 import type { Socket } from 'node:net'
 import type { FastifyBaseLogger, FastifyInstance } from 'fastify'
+import { sleep } from '../../lib/timers.ts'
+import { systemClock } from '../../system-clock.ts'
 import type { LeaseId } from '../../api/commands.ts'
 import type { MemoryBudget } from '../budget/memory-budget.ts'
 import { assert } from '../../lib/assert.ts'
 import type { AssertionError } from '../../lib/assert.ts'
 import type { NodeFacade } from '../../node/facade.ts'
-import { systemAfter } from './context.ts'
 import type { HttpContext } from './context.ts'
 import { handlersOf, randomLeaseId } from './handlers.ts'
 import type { RouteHandlerOptions } from './handlers.ts'
@@ -114,7 +115,14 @@ export function buildApp(options: HttpAppOptions): HttpApp {
     serveHttp2: protocolHandler && ((socket) => connect(protocolHandler, socket, connections, acceptor)),
   })
   const { newLeaseId = randomLeaseId, wallMs = Date.now } = options
-  const context: HttpContext = { responder, streams, newLeaseId, wallMs, after: systemAfter, afterInput: setImmediate }
+  const context: HttpContext = {
+    responder,
+    streams,
+    newLeaseId,
+    wallMs,
+    after: systemClock.after,
+    afterInput: setImmediate,
+  }
   const handlers = handlersOf(context, { ...options, gateway: protocolHandler }, meter)
   const guard = new RequestGuard(responder, new HostPolicy(options), acceptor)
   const dispatcher = new Dispatcher({ responder, meter, guard, handlers })
@@ -134,7 +142,7 @@ export function buildApp(options: HttpAppOptions): HttpApp {
     if (responder.isLeaving) {
       // A client that was idle since the announcement has not seen it, so serve it until its connection closes.
       connections.drain()
-      await new Promise((resolve) => setTimeout(resolve, HTTP_LIMITS.closingIdleMs))
+      await sleep(systemClock, HTTP_LIMITS.closingIdleMs)
     }
     responder.drain()
     streams.drain()

@@ -1,4 +1,5 @@
 // The route handler type, and the context shared by all handlers of a server.
+import type { Timers } from '../../lib/timers.ts'
 import type { LeaseId } from '../../api/commands.ts'
 import type { RoutePath } from '../../api/routes.ts'
 import type { Responder } from './responses/responder.ts'
@@ -23,14 +24,7 @@ export interface HttpContext {
   readonly newLeaseId: () => LeaseId
   /** Returns Unix time in milliseconds, used to resolve relative times such as `2h`. */
   readonly wallMs: () => number
-  /** Schedules a one-shot timer. */
-  readonly after: (delayMs: number, callback: () => void) => { cancel(): void }
+  readonly after: Timers['after']
   /** Calls back once all requests that have already arrived are read. */
   readonly afterInput: (callback: () => void) => void
-}
-
-/** Implements `after` with the system timers. */
-export const systemAfter: HttpContext['after'] = (delayMs, callback) => {
-  const timer = setTimeout(callback, delayMs)
-  return { cancel: () => clearTimeout(timer) }
 }

@@ -2,8 +2,8 @@
 // unchanged.
 import { promises as fs } from 'node:fs'
 import { tmpdir } from 'node:os'
+import { systemClock } from '../../system-clock.ts'
 import { createLogger } from '../observability/logger.ts'
-import { systemClock } from '../start-node.ts'
 import type { RestoreDestination } from './staging-directory.ts'
 
 export async function dryRunRestore(restore: (destination: RestoreDestination) => Promise<unknown>): Promise<void> {

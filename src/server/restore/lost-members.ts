@@ -2,11 +2,11 @@
 // cluster must be unreachable, and the operator must declare it dead.
 import { randomBytes } from 'node:crypto'
 import { connect } from 'node:net'
+import { systemClock } from '../../system-clock.ts'
 import { machineOfMember, MAIN_STORE } from '../../api/stores.ts'
 import type { LostCluster } from '../../node/ports.ts'
 import { isWaitingToJoin, SILENT } from '../../transport/discovery.ts'
 import { VERSION } from '../../version.ts'
-import { systemClock } from '../start-node.ts'
 
 const PROBE_TIMEOUT_MS = 2_000
 const CALLER = {

@@ -1,5 +1,6 @@
 // Access to the store `main` through its local node: the catalog, the members, and the supervisors on their machines.
 import { randomUUID } from 'node:crypto'
+import { sleep } from '../../lib/timers.ts'
 import { STORES_VERSION } from '../../api/cluster-version.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { QuorateError } from '../../api/errors.ts'
@@ -178,7 +179,7 @@ export class MainStore {
   }
 
   #pause(): Promise<void> {
-    return new Promise((resolve) => void this.#clock.after(POLL_MS, resolve))
+    return sleep(this.#clock, POLL_MS)
   }
 
   #hasChangedSince({ version }: StoreCatalog, timeoutMs: number): Promise<boolean> {

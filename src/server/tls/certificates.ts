@@ -4,6 +4,7 @@ import { createHash, createPrivateKey, X509Certificate } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { createSecureContext } from 'node:tls'
 import type { Logger } from 'pino'
+import { messageOf } from '../../lib/errors.ts'
 
 /** PEM text, as passed to `tls.createSecureContext`. */
 export interface TlsCredentials {
@@ -172,7 +173,7 @@ async function readAll({ certFile, keyFile, clientCaFile }: CertificateFiles): P
       .digest('hex')
     return { credentials: { cert, key, ca }, fingerprint }
   } catch (error) {
-    const fault = `a file cannot be read: ${error instanceof Error ? error.message : String(error)}`
+    const fault = `a file cannot be read: ${messageOf(error)}`
     return { fault, fingerprint: fault }
   }
 }
@@ -214,7 +215,7 @@ function validate({ cert, key, ca }: TlsCredentials, files: CertificateFiles): s
   try {
     createSecureContext({ cert, key, ca })
   } catch (error) {
-    return `${certFile} cannot be used: ${error instanceof Error ? error.message : String(error)}`
+    return `${certFile} cannot be used: ${messageOf(error)}`
   }
   return undefined
 }

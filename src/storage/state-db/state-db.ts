@@ -1,5 +1,6 @@
 // Implements StateStore, the on-disk state of the state machine. This class connects the staging area, the write-behind
 // table, the cache and the databases.
+import { sleep } from '../../lib/timers.ts'
 import { assert, present } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import type { PurgeIndex, Purges } from '../../kv/history/purges.ts'
@@ -376,7 +377,7 @@ export class StateDb implements StateStore {
       const startedMs = clock.now()
       const result = await limiter.run(copy)
       const pauseMs = Math.min(clock.now() - startedMs, REWRITE_PAUSE_MS_MAX)
-      if (foreground.isActive()) await new Promise<void>((resolve) => void clock.after(pauseMs, resolve))
+      if (foreground.isActive()) await sleep(clock, pauseMs)
       return result
     }
     this.#calls.begin()

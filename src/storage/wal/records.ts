@@ -1,7 +1,7 @@
 // Encodes frame bodies (FORMAT.md): the records of one write in the order in which they take effect, and the start
 // frame of a segment. Decoding validates every byte. Decoded entry data is a view of the frame.
 import { unreachable } from '../../lib/assert.ts'
-import { DecodeError, ByteReader, varintLength } from '../../lib/bytes.ts'
+import { DecodeError, ByteReader, varintLength, writeVarint } from '../../lib/bytes.ts'
 import type { ConfState, LogEntry, EntryId, EntryKind, HardState, NodeId, SnapshotMeta } from '../../raft/index.ts'
 import type { Epoch } from './frame.ts'
 
@@ -113,12 +113,7 @@ export class RecordWriter {
   }
 
   #varint(value: number): void {
-    let rest = value
-    while (rest >= 0x80) {
-      this.#target[this.#at++] = (rest % 128) | 0x80
-      rest = Math.floor(rest / 128)
-    }
-    this.#target[this.#at++] = rest
+    this.#at = writeVarint(this.#target, this.#at, value)
   }
 }
 

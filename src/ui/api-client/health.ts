@@ -1,11 +1,12 @@
 // Polls the health of the node and the cluster for the header, and tracks whether that information is current. Views
 // also read through this file, which falls back to stale reads when there is no quorum.
+import { messageOf } from '../../lib/errors.ts'
 import type { ClusterStatus, NodeStatus } from '../../api/json/status.ts'
 import { clock, now } from '../components/clock.ts'
 import { poll, Observable, useObservable } from '../components/store.ts'
 import { ageOf, CURRENT_MS } from '../model/clock-reading.ts'
 import type { ClockReading } from '../model/clock-reading.ts'
-import { json, messageOf, parse, request, RequestError } from './request.ts'
+import { json, parse, request, RequestError } from './request.ts'
 import type { ApiRequestOptions } from './request.ts'
 
 export interface PolledHealth {

@@ -47,8 +47,6 @@ const proxyError = (status: number): RequestError =>
     outcome: 'unknown',
   })
 
-export const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))
-
 /** How far the node's clock is ahead of the browser's. */
 let skewMs = 0
 /**

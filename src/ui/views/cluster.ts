@@ -1,5 +1,6 @@
 // The Cluster view: overall health, the state of each member, and operator actions.
 import { useState } from 'preact/hooks'
+import { messageOf } from '../../lib/errors.ts'
 import type { ClusterStatus, HealthReport, MemberStatus, NodeStatus } from '../../api/json/status.ts'
 import { highlightProps } from '../components/highlight.ts'
 import { html } from '../components/html.ts'
@@ -14,7 +15,7 @@ import type { ClusterAction } from '../model/cluster-actions.ts'
 import { changeText, count, duration, size, roleOf, stateOf, summarize } from '../model/format.ts'
 import { backupScope } from '../model/stores.ts'
 import { refreshHealth, useHealth } from '../api-client/health.ts'
-import { messageOf, BASE_URL, request, token } from '../api-client/request.ts'
+import { BASE_URL, request, token } from '../api-client/request.ts'
 import { storeList, useIsMain } from '../api-client/stores.ts'
 import { StoreTable } from './stores.ts'
 

@@ -1,5 +1,6 @@
 // The history of a prefix. Selecting a change previews the state before it, which the user can restore with one revert.
 import { useEffect, useMemo, useState } from 'preact/hooks'
+import { messageOf } from '../../lib/errors.ts'
 import { html } from '../components/html.ts'
 import { IconButton } from '../components/icons.ts'
 import { List } from '../components/list.ts'
@@ -13,7 +14,7 @@ import type { TimelineStep } from '../model/history.ts'
 import { count, plural } from '../model/format.ts'
 import { revertFolder, readDifferences } from '../api-client/history.ts'
 import type { ChangedValue, FolderDiff, FolderRevert } from '../api-client/history.ts'
-import { messageOf, RequestError } from '../api-client/request.ts'
+import { RequestError } from '../api-client/request.ts'
 import { Texts, useValueAt } from './key-history.ts'
 import { TimelineRow, Restore, UpgradeNotice, useHistory } from './timeline.ts'
 

@@ -1,5 +1,6 @@
 // The jump dialog, which finds any key, lock or node by part of its name.
 import { useEffect, useRef, useState } from 'preact/hooks'
+import { messageOf } from '../../lib/errors.ts'
 import { Dialog } from '../components/dialog.ts'
 import { html } from '../components/html.ts'
 import { Icon } from '../components/icons.ts'
@@ -8,7 +9,6 @@ import { COMMAND_KEY } from '../components/platform.ts'
 import type { UiKey } from '../model/key-names.ts'
 import { findTargets, FOUND_MAX, keyTarget } from '../api-client/search.ts'
 import type { JumpTarget, JumpTargets } from '../api-client/search.ts'
-import { messageOf } from '../api-client/request.ts'
 
 /** Recently opened keys, most recent first. */
 const recent = new Set<UiKey>()

@@ -1,5 +1,6 @@
 // The history of one key. Each earlier value can be compared with the current value and restored.
 import { useEffect, useState } from 'preact/hooks'
+import { messageOf } from '../../lib/errors.ts'
 import { Editor } from '../components/editor.ts'
 import { html } from '../components/html.ts'
 import { List } from '../components/list.ts'
@@ -12,7 +13,6 @@ import type { TimelineChange } from '../model/history.ts'
 import { shortSize } from '../model/format.ts'
 import { readKey, saveKey } from '../api-client/keys.ts'
 import type { LoadedKey } from '../api-client/keys.ts'
-import { messageOf } from '../api-client/request.ts'
 import { TimelineRow, Restore, UpgradeNotice, useHistory } from './timeline.ts'
 
 interface Props {

@@ -1,6 +1,7 @@
 // Loads the rows of the key list, either a folder's contents or search results, and reloads them when the store
 // changes.
 import { useEffect, useRef, useState } from 'preact/hooks'
+import { messageOf } from '../../lib/errors.ts'
 import { useObservable } from '../components/store.ts'
 import type { UiKey } from '../model/key-names.ts'
 import { count, plural } from '../model/format.ts'
@@ -8,7 +9,7 @@ import { health } from '../api-client/health.ts'
 import { listVersion } from '../api-client/keys.ts'
 import { findKeys, listPage } from '../api-client/listing.ts'
 import type { KeyListRow } from '../api-client/listing.ts'
-import { messageOf, RequestError } from '../api-client/request.ts'
+import { RequestError } from '../api-client/request.ts'
 
 export interface KeyListing {
   /** The prefix that all rows share. */

@@ -1,5 +1,6 @@
 // The editing state of one key. It loads, saves and deletes the key, detects concurrent changes, and preserves unsaved
 // edits.
+import { messageOf } from '../../lib/errors.ts'
 import { confirmAction, notify } from '../components/notifications.ts'
 import { Observable } from '../components/store.ts'
 import type { JsonSyntaxError } from '../model/json-text.ts'
@@ -7,7 +8,7 @@ import { labelOf } from '../model/key-names.ts'
 import type { UiKey } from '../model/key-names.ts'
 import { readMetadata, deleteKey, readKey, saveKey } from '../api-client/keys.ts'
 import type { LoadedKey } from '../api-client/keys.ts'
-import { messageOf, nodeNow, RequestError } from '../api-client/request.ts'
+import { nodeNow, RequestError } from '../api-client/request.ts'
 import type { ValueHandle } from './value-editor.ts'
 
 type Bytes = Uint8Array<ArrayBuffer>

@@ -1,6 +1,7 @@
 // The Locks view: locks, elections and leases, with their holders, waiters and remaining TTLs.
 import type { ComponentChild } from 'preact'
 import { useState } from 'preact/hooks'
+import { messageOf } from '../../lib/errors.ts'
 import { highlightProps } from '../components/highlight.ts'
 import { html } from '../components/html.ts'
 import { confirmAction, notify } from '../components/notifications.ts'
@@ -11,7 +12,7 @@ import { encodeKey, keyOfDocument, labelOf } from '../model/key-names.ts'
 import type { UiKey } from '../model/key-names.ts'
 import { count, duration, holderOf, plural } from '../model/format.ts'
 import { readJson, useHealth } from '../api-client/health.ts'
-import { messageOf, write } from '../api-client/request.ts'
+import { write } from '../api-client/request.ts'
 import { TimeLeft } from './key-metadata.ts'
 
 interface Contender {

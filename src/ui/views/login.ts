@@ -1,8 +1,9 @@
 // The login form, for clusters that require a token, and the account button in the header.
 import { useEffect, useState } from 'preact/hooks'
+import { messageOf } from '../../lib/errors.ts'
 import { html } from '../components/html.ts'
 import { useObservable } from '../components/store.ts'
-import { isLoginNeeded, json, messageOf, token } from '../api-client/request.ts'
+import { isLoginNeeded, json, token } from '../api-client/request.ts'
 
 /** Returns the account that the token belongs to, or an empty string if the token is invalid. */
 const readAccount = async (): Promise<string> => (await json<{ account: string }>('/v1/auth/self')).account

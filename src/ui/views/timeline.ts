@@ -1,6 +1,7 @@
 // Code shared by the key and folder histories: paginated loading, timeline rows, and the restore form.
 import type { ComponentChildren } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
+import { messageOf } from '../../lib/errors.ts'
 import { html } from '../components/html.ts'
 import { dateOf } from '../model/history.ts'
 import type { Attribution, TimelineChange } from '../model/history.ts'
@@ -8,7 +9,7 @@ import { useHealth } from '../api-client/health.ts'
 import { readChanges } from '../api-client/history.ts'
 import type { HistoryScope } from '../api-client/history.ts'
 import { recordsMetadata } from '../api-client/change-metadata.ts'
-import { messageOf, nodeNow } from '../api-client/request.ts'
+import { nodeNow } from '../api-client/request.ts'
 
 interface History {
   /** Newest first. */

@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest'
 import { Archive } from '../../../src/backup/schedule/archive.ts'
 import { DirectoryBackend } from '../../../src/backup/schedule/directory-backend.ts'
 import { newLogName } from '../../../src/backup/schedule/names.ts'
-import { S3Backend } from '../../../src/backup/schedule/s3-backend.ts'
+import { S3Backend } from '../../../src/backup/s3/s3-backend.ts'
 import { KEYS, MockS3, REGION } from './mock-s3.ts'
 import { temporaryDirectory } from './test-source.ts'
 

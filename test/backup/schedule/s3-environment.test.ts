@@ -3,7 +3,7 @@
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { openBucket } from '../../../src/backup/schedule/s3-environment.ts'
+import { openBucket } from '../../../src/backup/s3/s3-environment.ts'
 import { KEYS, MockS3, REGION } from './mock-s3.ts'
 import { temporaryDirectory } from './test-source.ts'
 

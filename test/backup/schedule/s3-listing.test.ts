@@ -1,7 +1,7 @@
 // Tests listings from services that paginate differently from AWS. Either all names are returned, or the listing fails.
 import { expect, test } from 'vitest'
-import { listAllNames } from '../../../src/backup/schedule/s3-listing.ts'
-import { S3Backend } from '../../../src/backup/schedule/s3-backend.ts'
+import { listAllNames } from '../../../src/backup/s3/s3-listing.ts'
+import { S3Backend } from '../../../src/backup/s3/s3-backend.ts'
 import { KEYS, MockS3, REGION } from './mock-s3.ts'
 
 const NAMES = ['a/1', 'a/2', 'a/3', 'a/4', 'a/5', 'a0/x', 'b-b/x', 'b/1', 'b/2', 'c/1', 'top']

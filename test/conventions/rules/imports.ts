@@ -91,6 +91,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
     inside: [
       'lib',
       'backup/format',
+      'backup/s3',
       'node/ports.ts',
       'raft/types.ts',
       'storage/make-directories.ts',
@@ -99,15 +100,20 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
       'package-root.ts',
     ],
     types: ['node/facade.ts', 'api/json/status.ts'],
-    outside: ['aws4fetch', 'undici', 'node:child_process', 'node:crypto', 'node:fs', 'node:path', 'node:url'],
+    outside: ['node:child_process', 'node:crypto', 'node:fs', 'node:path', 'node:url'],
+  },
+  'backup/s3': {
+    inside: ['lib', 'backup/format/errors.ts', 'system-clock.ts'],
+    types: ['backup/schedule/backend.ts'],
+    outside: ['aws4fetch', 'undici', 'node:crypto', 'node:fs', 'node:path'],
   },
   'backup/format': {
     inside: ['lib', 'api/cluster-version.ts'],
     outside: ['node:crypto', 'node:stream', 'node:util', 'node:zlib'],
   },
-  'server/budget': { inside: ['lib', 'api'], types: ['node/facade.ts'], outside: [] },
+  'server/budget': { inside: ['lib', 'api', 'system-clock.ts'], types: ['node/facade.ts'], outside: [] },
   'server/http': {
-    inside: ['lib', 'api', 'backup/format', 'server/budget'],
+    inside: ['lib', 'api', 'backup/format', 'server/budget', 'system-clock.ts'],
     types: ['node/facade.ts'],
     outside: [
       'fastify',
@@ -131,7 +137,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
     ],
     outside: ['node:crypto', 'node:http2', 'node:net'],
   },
-  'server/tls': { inside: [], outside: ['pino', 'node:crypto', 'node:fs/promises', 'node:net', 'node:tls'] },
+  'server/tls': { inside: ['lib'], outside: ['pino', 'node:crypto', 'node:fs/promises', 'node:net', 'node:tls'] },
   client: {
     inside: ['lib', 'api'],
     outside: ['undici', 'node:dns', 'node:fs', 'node:net', 'node:os', 'node:perf_hooks', 'node:timers', 'node:tls'],
@@ -166,7 +172,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
   },
   /** Runs in the browser and uses only the HTTP API. */
   ui: {
-    inside: ['lib/lines.ts'],
+    inside: ['lib/lines.ts', 'lib/errors.ts'],
     types: ['api/json/status.ts', 'api/json/stores.ts'],
     outside: ['preact', 'htm', 'uplot', '@codemirror/*', '@lezer/highlight', 'style-mod'],
   },

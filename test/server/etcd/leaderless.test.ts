@@ -1,8 +1,8 @@
 // Streams that require a leader, as those of the Go client do, on a node that has none.
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest'
+import { systemClock } from '../../../src/system-clock.ts'
 import { EtcdServer } from '../../../src/server/etcd/server.ts'
 import { monitorLeader } from '../../../src/server/etcd/call-state.ts'
-import { systemClock } from '../../../src/server/start-node.ts'
 import { LOCAL, RealCluster, until } from '../../support/real-cluster.ts'
 import { bytes, Client } from './harness.ts'
 

@@ -5,10 +5,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pino from 'pino'
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
+import { systemClock } from '../../../src/system-clock.ts'
 import { ERRORS, QuorateError } from '../../../src/api/errors.ts'
 import { Writes } from '../../../src/node/writes/writes.ts'
 import { loadConfig } from '../../../src/server/config/index.ts'
-import { startNode, systemClock } from '../../../src/server/start-node.ts'
+import { startNode } from '../../../src/server/start-node.ts'
 import { bytes, openNode } from '../etcd/harness.ts'
 
 const read = (path) => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8')

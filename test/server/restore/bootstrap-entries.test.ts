@@ -2,12 +2,12 @@
 // and when.
 import pino from 'pino'
 import { expect, it } from 'vitest'
+import { systemClock } from '../../../src/system-clock.ts'
 import { CLUSTER_VERSION_MAX, STORES_VERSION } from '../../../src/api/cluster-version.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import { firstNumber, newAdministrator, bootstrapEntries } from '../../../src/server/restore/bootstrap-entries.ts'
 import { Replay } from '../../../src/server/restore/replay.ts'
 import { StagingDirectory } from '../../../src/server/restore/staging-directory.ts'
-import { systemClock } from '../../../src/server/start-node.ts'
 import { openStates, temporaryDirectory } from '../../backup/schedule/test-source.ts'
 
 const NOW_MS = Date.UTC(2027)

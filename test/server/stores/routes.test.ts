@@ -1,10 +1,10 @@
 // The routes of /v1/stores on a real in-memory node. Only the responses of the other machines are scripted.
 import { Value } from 'typebox/value'
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { systemClock } from '../../../src/system-clock.ts'
 import { QuorateError } from '../../../src/api/errors.ts'
 import * as schemas from '../../../src/api/json/schemas.ts'
 import { catalogOwner } from '../../../src/api/stores.ts'
-import { systemClock } from '../../../src/server/start-node.ts'
 import { MemoryServer } from '../../../src/server/embed/memory-server.ts'
 import { planRestore } from '../../../src/server/stores/catalog-changes.ts'
 import { MainStore } from '../../../src/server/stores/main-store.ts'

@@ -2,7 +2,7 @@
 import { mkdir, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { systemClock } from '../../../src/server/start-node.ts'
+import { systemClock } from '../../../src/system-clock.ts'
 import { MainStore } from '../../../src/server/stores/main-store.ts'
 import {
   inspectStore,

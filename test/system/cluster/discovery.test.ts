@@ -4,7 +4,7 @@ import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { afterEach, expect, it } from 'vitest'
 import { Client } from '../../../src/client/index.ts'
-import { SYSTEM_CLOCK } from '../../../src/client/network/transport.ts'
+import { SYSTEM_CLOCK } from '../../../src/client/connection/transport.ts'
 import { LOCAL, RealCluster, type RealNode, until } from '../../support/real-cluster.ts'
 import { LONG_MS, pauseFor, printResult } from '../../support/scale.ts'
 

@@ -1,7 +1,7 @@
 // What the parts of one run share: the cluster, the time, the trace and the violations.
 import { setMaxListeners } from 'node:events'
-import { memoryPorts } from '../../../src/client/network/memory-endpoints.ts'
-import type { ClientClock } from '../../../src/client/network/transport.ts'
+import { memoryPorts } from '../../../src/client/connection/memory-endpoints.ts'
+import type { ClientClock } from '../../../src/client/connection/transport.ts'
 import type { TestCluster } from '../../../src/testing/index.ts'
 import { Trace } from '../simulation/trace.ts'
 

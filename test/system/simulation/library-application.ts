@@ -1,6 +1,6 @@
 // A typical application of the client library: it watches keys across node failures, and works under locks and
 // automatically renewed leases. Everything that the library reports is checked against the model.
-import { ClientError } from '../../../src/client/values/client-error.ts'
+import { ClientError } from '../../../src/client/errors/client-error.ts'
 import type { Client } from '../../../src/client/client.ts'
 import type { WatchEvent } from '../../../src/client/index.ts'
 import type { Prng } from '../../../src/lib/prng.ts'

@@ -1,9 +1,9 @@
 // A client that runs the real library of src/client over simulated HTTP, including endpoint selection, retries and
 // deadlines. The history records the outcomes that the library reports.
 import { Client } from '../../../src/client/client.ts'
-import { ClientError } from '../../../src/client/values/client-error.ts'
-import type { Entry } from '../../../src/client/values/entry.ts'
-import type { WriteConditions } from '../../../src/client/values/options.ts'
+import { ClientError } from '../../../src/client/errors/client-error.ts'
+import type { Entry } from '../../../src/client/entries/entry.ts'
+import type { WriteConditions } from '../../../src/client/options/options.ts'
 import type { ClientCommand, Condition } from '../../../src/api/commands.ts'
 import type { CommandResult } from '../../../src/api/command-results.ts'
 import type { Prng } from '../../../src/lib/prng.ts'

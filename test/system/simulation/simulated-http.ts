@@ -1,13 +1,13 @@
 // Simulated HTTP between a client and the nodes: requests and responses have latency, and connections are refused or
 // break midway. The production handlers serve every request, through the in-memory server.
 import { decodeBatchRequest } from '../../../src/api/codec/batch-codec.ts'
-import { TransportError } from '../../../src/client/network/transport.ts'
+import { TransportError } from '../../../src/client/connection/transport.ts'
 import type {
   Transport,
   TransportRequest,
   TransportResponse,
   TransportStream,
-} from '../../../src/client/network/transport.ts'
+} from '../../../src/client/connection/transport.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
 import type { QuorateNode } from '../../../src/node/quorate-node.ts'
 import type { MemoryServer } from '../../../src/server/embed/memory-server.ts'

@@ -1,6 +1,7 @@
 // Parses JSON request bodies, which must be UTF-8, have limited depth, and contain no duplicate fields. Duplicates are
 // rejected because JSON.parse uses the last one, whereas a proxy that inspects requests may use the first. A byte-order
 // mark is skipped, because some editors write one.
+import { messageOf } from '../../../lib/errors.ts'
 import { QuorateError } from '../../../api/errors.ts'
 import { countMembers, scanJson } from '../../../lib/json-members.ts'
 import { rejectEncoding, wrongMediaType } from './body.ts'
@@ -56,5 +57,4 @@ const isUtf16 = ([first, second]: Uint8Array): boolean =>
   first === 0 || second === 0 || (first === 0xff && second === 0xfe) || (first === 0xfe && second === 0xff)
 
 /** Returns the parser's message on one line. The message may quote the body. */
-const reasonOf = (error: unknown): string =>
-  (error instanceof Error ? error.message : String(error)).replaceAll(/[\s\p{Cc}]+/gu, ' ')
+const reasonOf = (error: unknown): string => messageOf(error).replaceAll(/[\s\p{Cc}]+/gu, ' ')

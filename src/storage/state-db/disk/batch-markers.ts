@@ -10,6 +10,7 @@
 // make SSTables overlap and be compacted repeatedly (docs/decisions/two-databases.md), so each marker names the last
 // record of its batch instead. Opening looks up that record for every batch that may still be in the log, except below
 // the compact revision, where it may have been removed.
+import { messageOf } from '../../../lib/errors.ts'
 import { ByteReader, ByteWriter, DecodeError } from '../../../lib/bytes.ts'
 import type { Revision, RevisionId } from '../../../kv/types.ts'
 import type { EngineLimiter } from './engine-limiter.ts'
@@ -130,7 +131,7 @@ function decodeBatchMarker([key, stored]: EngineRow, where: string): BatchMarker
     if (!batchMarkerKey(number).equals(key)) throw new DecodeError('a batch marker is stored under the wrong key')
     return { number, oldest, recordBytes, lastRecord: isSameChange(lastRecord, NO_RECORD) ? undefined : lastRecord }
   } catch (error) {
-    throw new StateCorruptionError(where, (error as Error).message, error)
+    throw new StateCorruptionError(where, messageOf(error), error)
   }
 }
 

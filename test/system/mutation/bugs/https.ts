@@ -48,7 +48,7 @@ export const HTTPS_BUGS: readonly Bug[] = [
     what: 'a client that was given https addresses sends its data to a member that advertises http',
     patches: [
       {
-        file: 'src/client/network/discovery.ts',
+        file: 'src/client/connection/discovery.ts',
         find: "(this.#mustEncrypt && !address.startsWith('https:'))",
         replace: 'false',
       },

@@ -131,7 +131,7 @@ export const NODE_BUGS: readonly Bug[] = [
     id: 'H1',
     what: 'the client writes keys with dots into the path, where URL parsers fold them',
     isStarred: true,
-    patches: [src('client/values/keys.ts', '[A-Za-z0-9_~-]+(?:\\.[A-Za-z0-9_~-]+)*`', '[A-Za-z0-9_~.-]+`')],
+    patches: [src('client/entries/keys.ts', '[A-Za-z0-9_~-]+(?:\\.[A-Za-z0-9_~-]+)*`', '[A-Za-z0-9_~.-]+`')],
     suites: ['test/client/keys.test.ts'],
     beyondSimulation: 'its requests do not pass a URL parser',
   },
@@ -154,7 +154,7 @@ export const NODE_BUGS: readonly Bug[] = [
     isStarred: true,
     patches: [
       src(
-        'client/network/call.ts',
+        'client/connection/call.ts',
         "  const code = error.kind === 'broken' ? 'CONNECTION_LOST' : 'UNEXPECTED_ANSWER'\n  return {\n    kind: error.kind,\n    code,\n    outcome: 'unknown'",
         "  const code = error.kind === 'broken' ? 'CONNECTION_LOST' : 'UNEXPECTED_ANSWER'\n  return {\n    kind: error.kind,\n    code,\n    outcome: 'not-applied'",
       ),
@@ -174,12 +174,12 @@ export const NODE_BUGS: readonly Bug[] = [
     isStarred: true,
     patches: [
       src(
-        'client/network/retry-policy.ts',
+        'client/connection/retry-policy.ts',
         "if (outcome === 'unknown' && (kind === 'write' || kind === 'admin')) return 'fail'",
         '',
       ),
       src(
-        'client/network/retry-policy.ts',
+        'client/connection/retry-policy.ts',
         "broken: ['elsewhere', 'fail', 'fail']",
         "broken: ['elsewhere', 'elsewhere', 'elsewhere']",
       ),

@@ -57,7 +57,7 @@ export const STALE_STATE_BUGS: readonly Bug[] = [
     what: 'a client measures its lease from a late keepalive response, and continues after it has expired',
     patches: [
       src(
-        'client/features/lease-renewal.ts',
+        'client/coordination/lease-renewal.ts',
         'Math.max(term.renewedAtMs, sentAtMs)',
         'Math.max(term.renewedAtMs, clock.now())',
       ),

@@ -1,0 +1,84 @@
+// Sends a batch, normally as one request. If a proxy rejects the request as too large (413), the batch is sent in parts
+// of half that size, until the parts are accepted or a single call is rejected.
+//
+// The parts are sent one after another, so the calls of a batch keep their order. A write keeps its sequence number, so
+// it is applied once even if an earlier attempt of the whole batch reached a node.
+import { Call } from '../connection/call.ts'
+import type { CallHost } from '../connection/call-host.ts'
+import type { ClientRequest } from '../connection/requests.ts'
+import { ClientError } from '../errors/client-error.ts'
+import { isWaiting } from './pending-call.ts'
+import type { InFlightBatch, PendingCall } from './pending-call.ts'
+
+/**
+ * Maximum total size of the calls in one batch. With the format byte, the body has at most 1 MiB, which is the limit on
+ * a log entry and the default limit of nginx. A single command may be larger.
+ */
+export const BATCH_BYTES_MAX = 1_048_576 - 1
+
+/** How long a proxy's limit is remembered. It may be raised, or later requests may take another route. */
+const LIMIT_KEPT_MS = 60_000
+
+type BatchedCall = Pick<PendingCall<unknown>, 'bytes' | 'callerDeadlineMs' | 'isSettled' | 'batchInFlight' | 'fail'>
+type RequestBuilder<T> = (calls: readonly T[], batchInFlight: InFlightBatch) => ClientRequest<void>
+
+export class BatchSender {
+  readonly #host: CallHost
+  /** The size of the parts, if a request was recently rejected. */
+  #limit: { readonly bytes: number; readonly untilMs: number } | undefined
+
+  constructor(host: CallHost) {
+    this.#host = host
+  }
+
+  /** Resolves when each call has settled or has left the batch. */
+  async send<T extends BatchedCall>(batch: readonly T[], requestOf: RequestBuilder<T>): Promise<void> {
+    const { context } = this.#host
+    for (let unsent = batch; unsent.length > 0; unsent = unsent.filter(isWaiting)) {
+      const nowMs = context.clock.now()
+      const part = this.#firstPart(unsent, nowMs)
+      unsent = unsent.slice(part.length)
+      let deadlineMs = nowMs + 1
+      for (const { callerDeadlineMs } of part) deadlineMs = Math.max(deadlineMs, callerDeadlineMs)
+      const batchInFlight = trackBatch(part.length, () => call.close())
+      const settings = { timeoutMs: deadlineMs - nowMs, signal: undefined }
+      const call = new Call(context, requestOf(part, batchInFlight), settings)
+      for (const pending of part) pending.batchInFlight = batchInFlight
+      try {
+        await this.#host.track(call)
+      } catch (error) {
+        if (!(error instanceof ClientError)) throw error
+        const failed = part.filter((pending) => pending.batchInFlight === batchInFlight)
+        if (error.status === 413 && part.length > 1) {
+          this.#lowerLimit(part)
+          unsent = [...failed, ...unsent]
+        } else for (const pending of failed) pending.fail(error)
+      }
+    }
+  }
+
+  #firstPart<T extends BatchedCall>(calls: readonly T[], nowMs: number): readonly T[] {
+    if (this.#limit !== undefined && nowMs >= this.#limit.untilMs) this.#limit = undefined
+    if (this.#limit === undefined) return calls
+    let bytesLeft = this.#limit.bytes
+    const end = calls.findIndex(({ bytes }) => (bytesLeft -= bytes) < 0)
+    return end === -1 ? calls : calls.slice(0, Math.max(1, end))
+  }
+
+  #lowerLimit(rejected: readonly BatchedCall[]): void {
+    const half = rejected.reduce((sum, { bytes }) => sum + bytes, 0) / 2
+    const untilMs = this.#host.context.clock.now() + LIMIT_KEPT_MS
+    this.#limit = { bytes: Math.min(half, this.#limit?.bytes ?? half), untilMs }
+  }
+}
+
+/** Counts the unsettled calls in a request, and calls `close` to cancel the request when none remain. */
+function trackBatch(calls: number, close: () => void): InFlightBatch {
+  let left = calls
+  return {
+    settled: () => {
+      left--
+      if (left === 0) close()
+    },
+  }
+}

@@ -1,0 +1,85 @@
+// A single-key read in a batch.
+import type { BatchRead, BatchReadResponse } from '../../api/codec/batch-reads.ts'
+import { asBuffer } from '../../lib/bytes.ts'
+import type { CallContext } from '../connection/call.ts'
+import { GetResult, OCTET_STREAM } from '../entries/entry.ts'
+import { keyString } from '../entries/keys.ts'
+import type { Key } from '../entries/keys.ts'
+import { checkFreshness } from '../options/option-checks.ts'
+import type { GetOptions } from '../options/options.ts'
+import { PendingCall } from './pending-call.ts'
+import type { Batcher, PendingOptions } from './pending-call.ts'
+
+export interface BatchedReadOptions extends GetOptions {
+  /** Receives the store revision of the read, even if the key does not exist. */
+  readonly onRevision?: (revision: number) => void
+}
+
+/** Maximum size of a read apart from its key: the operation, the flags, the key's length and two varints. */
+const OVERHEAD_BYTES_MAX = 1 + 1 + 2 + 2 * 8
+
+export class PendingRead extends PendingCall<GetResult | undefined> {
+  readonly item: BatchRead
+  readonly bytes: number
+  protected readonly kind = 'read'
+  protected readonly outcome = 'not-applied'
+  readonly #key: Key
+  readonly #onRevision: BatchedReadOptions['onRevision']
+  #batcher: Batcher<PendingRead> | undefined
+
+  constructor(
+    key: Key,
+    options: BatchedReadOptions,
+    { timeoutMs, calledAtMs }: Pick<PendingOptions, 'timeoutMs' | 'calledAtMs'>,
+    context: CallContext,
+  ) {
+    const { consistency, maxStaleMs, minRevision, signal } = options
+    checkFreshness(options)
+    const isStale = consistency === 'stale' || maxStaleMs !== undefined
+    super({ name: 'get', timeoutMs, signal, calledAtMs }, context)
+    this.#key = key
+    this.#onRevision = options.onRevision
+    this.item = {
+      op: 'read',
+      key: keyString(key),
+      consistency: isStale ? 'stale' : 'linearizable',
+      maxStaleMs,
+      minRevision,
+    }
+    this.bytes = this.item.key.length + OVERHEAD_BYTES_MAX
+    this.listen(context)
+  }
+
+  /** Registers the batcher to notify when the read settles. */
+  join(batcher: Batcher<PendingRead>): void {
+    this.#batcher = batcher
+  }
+
+  found({ revision, stalenessMs, entry, ttlMs }: BatchReadResponse): void {
+    if (!this.isSettled) this.#onRevision?.(revision)
+    if (entry === undefined) return this.resolve(undefined)
+    const { value, contentType, createRevision, modRevision, version, lease, origin } = entry
+    const facts = {
+      key: this.#key,
+      // Copy small values, so that they do not keep the whole response in memory.
+      value: value.length < COPIED_BYTES_MAX ? Buffer.from(value) : asBuffer(value),
+      contentType: contentType === '' ? OCTET_STREAM : contentType,
+      revision: modRevision,
+      createRevision,
+      version,
+      lease: lease === '' ? undefined : lease,
+      ttlMs,
+      modifiedAt: origin && new Date(origin.atMs),
+      modifiedBy: origin?.client === '' ? undefined : origin?.client,
+      note: origin?.note === '' ? undefined : origin?.note,
+    }
+    this.resolve(new GetResult(facts, { storeRevision: revision, stalenessMs }))
+  }
+
+  protected leave(): void {
+    this.#batcher?.settled(this)
+  }
+}
+
+/** Smaller values are copied. Larger values are views into the response buffer, whose size is bounded. */
+const COPIED_BYTES_MAX = 65_536

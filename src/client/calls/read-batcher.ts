@@ -1,0 +1,218 @@
+// Batches the single-key reads made in one turn of the event loop. A slow read delays the rest of its batch, so reads
+// share a batch only if they have the same consistency and timeout.
+import { encodeBatchRequest } from '../../api/codec/batch-codec.ts'
+import { WIRE_LIMITS } from '../../api/limits.ts'
+import { ResponseError } from '../connection/responses.ts'
+import type { AttemptFailure } from '../connection/responses.ts'
+import { batchRequest, failureOfItem, parseReadOutcomes, worseOf } from './batch-request.ts'
+import type { BatchReadOutcome } from './batch-request.ts'
+import { BATCH_BYTES_MAX, BatchSender } from './batch-sender.ts'
+import type { CallHost } from '../connection/call-host.ts'
+import { Deadlines } from '../connection/deadlines.ts'
+import type { GetResult } from '../entries/entry.ts'
+import { BatchLimiter } from './batch-limiter.ts'
+import type { Key } from '../entries/keys.ts'
+import type { ClientRequest } from '../connection/requests.ts'
+import { isWaiting } from './pending-call.ts'
+import type { InFlightBatch, Batcher } from './pending-call.ts'
+import { PendingRead } from './pending-read.ts'
+import { microtask } from '../../lib/microtask.ts'
+import type { BatchedReadOptions } from './pending-read.ts'
+
+/** Maximum requests in flight per queue. */
+const REQUESTS_MAX = 64
+
+/** Lower bound for the adaptive limit on reads per batch. */
+const BATCH_READS_MIN = 2
+
+/** Idle queues are dropped once there are this many. Most applications use one or two. */
+const QUEUES_KEPT = 16
+
+export class ReadBatcher {
+  readonly #host: CallHost
+  readonly #all: Deadlines<PendingRead>
+  readonly #sender: BatchSender
+  /** Keyed by consistency and timeout. */
+  readonly #queues = new Map<string | number, ReadQueue>()
+
+  constructor(host: CallHost) {
+    this.#host = host
+    this.#all = new Deadlines(host.context.clock)
+    this.#sender = new BatchSender(host)
+  }
+
+  /** Number of unsettled reads. */
+  get pending(): number {
+    return this.#all.size
+  }
+
+  /**
+   * Adds a read to a batch. `knownRevision` is the highest revision that the client has seen. `calledAtMs` is set if
+   * the call was queued first.
+   */
+  read(
+    key: Key,
+    options: BatchedReadOptions,
+    knownRevision: number,
+    calledAtMs?: number,
+  ): Promise<GetResult | undefined> {
+    const { context, timeoutMs } = this.#host
+    const pending = new PendingRead(key, options, { timeoutMs: options.timeoutMs ?? timeoutMs, calledAtMs }, context)
+    if (pending.isSettled) return pending.promise
+    this.#all.add(pending)
+    this.#queueOf(pending, knownRevision).add(pending)
+    return pending.promise
+  }
+
+  /** Rejects all reads with CLOSED. */
+  end(): void {
+    for (const pending of this.#all.all()) pending.interrupt('CLOSED')
+  }
+
+  /**
+   * Groups reads by what they wait for. Linearizable reads wait for a leader, reads with `minRevision` wait for the
+   * node to catch up, and other stale reads do not wait. A revision that the client has not seen may never arrive, so
+   * such a read is batched only with reads that have the same `minRevision`.
+   */
+  #queueOf({ item, timeoutMs }: PendingRead, knownRevision: number): ReadQueue {
+    const { consistency, minRevision = 0 } = item
+    const isUnseen = minRevision > knownRevision
+    const awaits = isUnseen ? minRevision : consistency === 'stale' && minRevision > 0 ? 'known' : 'nothing'
+    // A numeric key avoids building a string in the common case.
+    const isPlain = consistency === 'linearizable' && !isUnseen
+    const name = isPlain ? timeoutMs : `${consistency} ${awaits} ${timeoutMs}`
+    let queue = this.#queues.get(name)
+    if (queue === undefined) {
+      if (this.#queues.size >= QUEUES_KEPT) this.#dropIdleQueues()
+      queue = new ReadQueue(this.#host, this.#all, this.#sender)
+      this.#queues.set(name, queue)
+    }
+    return queue
+  }
+
+  #dropIdleQueues(): void {
+    for (const [name, queue] of this.#queues) if (queue.isIdle) this.#queues.delete(name)
+  }
+}
+
+/** A queue of reads that can share a request. */
+class ReadQueue implements Batcher<PendingRead> {
+  readonly #host: CallHost
+  /** The unsettled reads of all queues. */
+  readonly #all: Deadlines<PendingRead>
+  readonly #sender: BatchSender
+  readonly #limiter: BatchLimiter
+  #queue: PendingRead[] = []
+  /** True if the queue contains settled reads. */
+  #hasSettled = false
+  #isScheduled = false
+  /** The current limit on reads per batch; see `#adaptBatchSize`. */
+  #readsMax: number = WIRE_LIMITS.batchCommandsMax
+
+  constructor(host: CallHost, all: Deadlines<PendingRead>, sender: BatchSender) {
+    this.#host = host
+    this.#all = all
+    this.#sender = sender
+    this.#limiter = new BatchLimiter(host.context.clock, REQUESTS_MAX, () => this.#schedule())
+  }
+
+  get isIdle(): boolean {
+    return this.#queue.length === 0 && this.#limiter.isIdle
+  }
+
+  add(pending: PendingRead): void {
+    pending.join(this)
+    this.#queue.push(pending)
+    this.#schedule()
+  }
+
+  settled(pending: PendingRead): void {
+    this.#all.delete(pending)
+    if (pending.batchInFlight === undefined) this.#hasSettled = true
+    this.#host.ended()
+  }
+
+  /** Schedules a send for the end of this turn of the event loop. */
+  #schedule(): void {
+    if (this.#isScheduled) return
+    this.#isScheduled = true
+    microtask(() => {
+      this.#isScheduled = false
+      this.#send()
+    })
+  }
+
+  #send(): void {
+    if (this.#hasSettled) this.#queue = this.#queue.filter(isWaiting)
+    this.#hasSettled = false
+    while (this.#queue.length > 0 && this.#limiter.enter()) void this.#sendBatch(this.#takeBatch())
+  }
+
+  #takeBatch(): PendingRead[] {
+    let bytes = 0
+    let count = 0
+    for (const pending of this.#queue) {
+      bytes += pending.bytes
+      if (count > 0 && (bytes > BATCH_BYTES_MAX || count === this.#readsMax)) break
+      count++
+    }
+    return this.#queue.splice(0, count)
+  }
+
+  /**
+   * A node reads every key of a batch, including those that it omits from a full response, so resending all omitted
+   * reads together would take quadratic time. After a truncated response, batches are limited to the number of reads
+   * that it returned. The limit doubles after each response that was at most half full.
+   */
+  #adaptBatchSize(outcomes: readonly BatchReadOutcome[], responseBytes: number): void {
+    let returned = 0
+    for (const { kind } of outcomes) if (kind !== 'left-out') returned++
+    if (returned < outcomes.length) this.#readsMax = Math.max(BATCH_READS_MIN, returned)
+    else if (2 * responseBytes <= WIRE_LIMITS.batchReadBytesMax)
+      this.#readsMax = Math.min(2 * this.#readsMax, WIRE_LIMITS.batchCommandsMax)
+  }
+
+  async #sendBatch(batch: readonly PendingRead[]): Promise<void> {
+    try {
+      await this.#sender.send(batch, (part, batchInFlight) => this.#request(part, batchInFlight))
+    } finally {
+      this.#limiter.leave()
+    }
+  }
+
+  /** Builds the request for a batch. Each attempt includes only the unsettled reads. */
+  #request(batch: readonly PendingRead[], batchInFlight: InFlightBatch): ClientRequest<void> {
+    let sent: readonly PendingRead[] = []
+    /** Requeues a read that the node omitted because the response was full. */
+    const leaveOut = (pending: PendingRead): void => {
+      if (!isWaiting(pending)) return
+      pending.batchInFlight = undefined
+      batchInFlight.settled()
+      this.#queue.push(pending)
+    }
+    return batchRequest({
+      name: batch.length === 1 ? 'get' : `a batch of ${batch.length} gets`,
+      kind: 'read',
+      body: () => {
+        sent = batch.filter((pending) => isWaiting(pending) && pending.batchInFlight === batchInFlight)
+        for (const pending of sent) pending.attempted()
+        return encodeBatchRequest(sent.map(({ item }) => item))
+      },
+      parse: (response) => {
+        const outcomes = parseReadOutcomes(response, sent.length)
+        this.#adaptBatchSize(outcomes, response.body.length)
+        let failure: AttemptFailure | undefined
+        for (const [at, outcome] of outcomes.entries()) {
+          const pending = sent[at]!
+          if (outcome.kind === 'read') pending.found(outcome)
+          else if (outcome.kind === 'left-out') leaveOut(pending)
+          else failure = worseOf('read', failure, pending.attemptFailed(failureOfItem(outcome)))
+        }
+        if (failure !== undefined) throw new ResponseError(failure)
+      },
+      onFailure: (failure) => {
+        for (const pending of sent) pending.attemptEnded(failure)
+      },
+    })
+  }
+}

@@ -1,0 +1,25 @@
+// Streams a backup from one node. An interrupted backup cannot resume on another node, because each node produces
+// different bytes.
+import type { ClientCore } from '../core.ts'
+import { readChunks } from '../connection/attempts.ts'
+import { retryUntilTimeout, Supervisor } from '../connection/supervisor.ts'
+import type { CallOptions } from '../options/options.ts'
+
+/** The node first copies its state, which can take a while on a slow disk. */
+const SILENCE_MS_MAX = 60_000
+
+/** Tries each node until one starts streaming. Throws if the connection breaks after that. */
+export async function* readBackup(core: ClientCore, options: CallOptions): AsyncGenerator<Uint8Array, void> {
+  const supervisor = new Supervisor(core, { ...options, name: 'backup' })
+  const request = {
+    path: '/v1/backup',
+    query: [`timeout=${supervisor.timeoutMs}ms`],
+    headMsMax: SILENCE_MS_MAX,
+    silenceMsMax: SILENCE_MS_MAX,
+    onHead: () => supervisor.markLive(),
+  }
+  yield* supervisor.stream(
+    () => readChunks(supervisor, request),
+    (failure) => (supervisor.hasBeenLive ? 'end' : retryUntilTimeout(failure)),
+  )
+}

@@ -1,0 +1,65 @@
+// Finds the endpoints of a store or of its shards. A store's port on every machine is that of `main` plus an offset.
+import type { ShardsLocation, StoreLocation } from '../../api/json/stores.ts'
+import { MAIN_STORE } from '../../api/stores.ts'
+import type { ClientCore } from '../core.ts'
+import { withPortOffset } from '../connection/endpoint-address.ts'
+import { pause } from '../connection/pause.ts'
+import { ExpectedStore } from '../connection/store-tracking.ts'
+import type { StoreIdentity } from '../../api/store-identity.ts'
+import { argumentError, ClientError } from '../errors/client-error.ts'
+import type { CallOptions } from '../options/options.ts'
+import { ClientStores, locationsOf } from './client-stores.ts'
+
+const POLL_MS = 200
+
+/** Returns each shard, or the single store. Waits while any of them is bootstrapping. */
+export async function findStores(
+  core: ClientCore,
+  configured: readonly string[],
+  { name, isSharded }: { readonly name: string; readonly isSharded: boolean },
+  { timeoutMs = core.timeoutMs, signal }: CallOptions,
+): Promise<readonly ExpectedStore[]> {
+  const { clock, endpoints, store } = core.context
+  const stores = new ClientStores(core)
+  const deadlineMs = clock.now() + timeoutMs
+  for (let leftMs = timeoutMs; leftMs >= Math.min(timeoutMs, POLL_MS); leftMs = Math.floor(deadlineMs - clock.now())) {
+    const locations = locationsOf(await stores.locate(name, { timeoutMs: leftMs, signal }))
+    checkSharding(name, locations, isSharded)
+    if (locations.every(({ phase }) => phase === 'running')) {
+      // A client never verifies or removes its configured endpoints, so discovered addresses are passed on only if all
+      // configured ones are failing.
+      const isUsable = endpoints.all.some(({ url, failuresInRow }) => failuresInRow === 0 && configured.includes(url))
+      const urls = isUsable ? configured : endpoints.all.map(({ url }) => url)
+      // Nodes of 0.4.0 do not name their store, but only `main` can locate others.
+      store.identity ??= { name: MAIN_STORE }
+      return locations.map((location) => expectedStore(location, urls, () => stores.locate(location.name)))
+    }
+    await pause(core.context, POLL_MS, signal)
+  }
+  const message = `the store ${name} is still bootstrapping after ${timeoutMs} ms; all its machines must be running`
+  throw new ClientError('NOT_READY', message, { outcome: 'not-applied', retryable: true })
+}
+
+/** `urls` are those of `main`, and `locate` asks it for the store again. */
+export function expectedStore(
+  location: StoreLocation,
+  urls: readonly string[],
+  locate: () => Promise<StoreLocation | ShardsLocation>,
+): ExpectedStore {
+  const endpoints = urls.map((url) => withPortOffset(url, location.offset))
+  return new ExpectedStore(identityOf(location), endpoints, async () => identityOf(locationsOf(await locate())[0]!))
+}
+
+/** The id in the location of `main` is not the one that its nodes report. */
+const identityOf = ({ name, id }: StoreLocation): StoreIdentity => (name === MAIN_STORE ? { name } : { name, id })
+
+function checkSharding(name: string, locations: readonly StoreLocation[], isExpected: boolean): void {
+  const isSharded = locations[0]!.name !== name
+  if (isSharded === isExpected) return
+  throw argumentError(
+    'BAD_PARAMETER',
+    isSharded
+      ? `the store ${name} is sharded; use client.shards('${name}'), or client.store('${name}.0') for one shard`
+      : `the store ${name} is not sharded; use client.store('${name}')`,
+  )
+}

@@ -1,0 +1,202 @@
+// Describes the client's HTTP requests as plain data: path, headers, body and response parser.
+import { formatStoreIdentity } from '../../api/store-identity.ts'
+import type { StoreIdentity } from '../../api/store-identity.ts'
+import type { MemberRequest, MembersAnswer } from '../../api/json/members.ts'
+import type { ClusterStatus, NodeStatus } from '../../api/json/status.ts'
+import { parseDelete, parseGet, parsePut, parseText } from './responses.ts'
+import type { DeleteResult, AttemptFailure, PutResult } from './responses.ts'
+import {
+  parseCluster,
+  parseMembers,
+  parseClusterVersion,
+  parseStatus,
+  parseTransfer,
+  parseVersion,
+} from './admin-responses.ts'
+import type { VersionInfo } from './admin-responses.ts'
+import { argumentError } from '../errors/client-error.ts'
+import { valueBytes } from '../options/commands.ts'
+import type { GetResult } from '../entries/entry.ts'
+import { keyPath, nameTarget } from '../entries/keys.ts'
+import type { Key } from '../entries/keys.ts'
+import { momentText } from '../options/moment.ts'
+import { checkConditions, checkFreshness, checkLifetime, leaseIdOf } from '../options/option-checks.ts'
+import type { DeleteOptions, FenceOption, GetOptions, PutOptions, ReadOptions } from '../options/options.ts'
+import type { RequestKind } from './retry-policy.ts'
+import type { TransportRequest, TransportResponse } from './transport.ts'
+
+export interface ClientRequest<T> {
+  /** The method name used in error messages, such as `put`. */
+  readonly name: string
+  readonly kind: RequestKind
+  readonly method: TransportRequest['method']
+  readonly path: string
+  /** Escaped query parameters, excluding the `timeout` that each attempt adds. */
+  readonly query: readonly string[]
+  readonly headers: Readonly<Record<string, string>>
+  /** Called for each attempt. */
+  readonly body?: (() => Uint8Array) | undefined
+  /** The route accepts the `timeout` parameter. */
+  readonly takesTimeout: boolean
+  /** Bypasses the connection limit. See {@link TransportRequest}. */
+  readonly isApart?: boolean | undefined
+  /** Throws a ResponseError if the response is an error or is malformed. */
+  readonly parse: (response: TransportResponse) => T
+  /** Called after each failed attempt. */
+  readonly onFailure?: ((failure: AttemptFailure) => void) | undefined
+}
+
+const NO_HEADERS: Readonly<Record<string, string>> = {}
+
+export function getRequest(key: Key, options: GetOptions): ClientRequest<GetResult | undefined> {
+  const query = freshness(options)
+  if (options.revision !== undefined) query.push(`revision=${options.revision}`)
+  if (options.at !== undefined) query.push(`at=${encodeURIComponent(momentText(options.at))}`)
+  return readRequest('get', keyPath(key), (response) => parseGet(response, key), { query })
+}
+
+/** Returns the query parameters for a read's consistency options. */
+export function freshness(options: ReadOptions): string[] {
+  checkFreshness(options)
+  const { consistency, minRevision, maxStaleMs } = options
+  const query: string[] = []
+  if (consistency === 'stale') query.push('consistency=stale')
+  if (maxStaleMs !== undefined) query.push(`maxStale=${maxStaleMs}ms`)
+  if (minRevision !== undefined) query.push(`minRevision=${minRevision}`)
+  return query
+}
+
+export function putRequest(key: Key, value: string | Uint8Array, options: PutOptions): ClientRequest<PutResult> {
+  checkLifetime(options)
+  const { contentType, prev = false, ttlMs, lease, fence } = options
+  const headers: Record<string, string> = {}
+  if (contentType !== undefined) headers['content-type'] = contentType
+  const query = applyCondition(options, headers)
+  if (prev) query.push('prev')
+  if (ttlMs !== undefined) query.push(`ttl=${ttlMs}ms`)
+  if (lease !== undefined) query.push(`lease=${leaseIdOf(lease)!}`)
+  query.push(...fenceQuery(fence))
+  const body = valueBytes(value)
+  return {
+    name: 'put',
+    kind: 'write',
+    method: 'PUT',
+    path: keyPath(key),
+    query,
+    headers,
+    body: () => body,
+    takesTimeout: true,
+    parse: (response) => parsePut(response, key, prev),
+  }
+}
+
+export function deleteRequest(key: Key, options: DeleteOptions): ClientRequest<DeleteResult> {
+  const { prev = false, fence } = options
+  const headers: Record<string, string> = {}
+  const query = applyCondition(options, headers)
+  if (prev) query.push('prev')
+  query.push(...fenceQuery(fence))
+  return {
+    name: 'delete',
+    kind: 'write',
+    method: 'DELETE',
+    path: keyPath(key),
+    query,
+    headers,
+    takesTimeout: true,
+    parse: (response) => parseDelete(response, key, prev),
+  }
+}
+
+export const metricsRequest = (): ClientRequest<string> =>
+  readRequest('metrics', '/metrics', parseText, { takesTimeout: false })
+
+export const transferRequest = (to: string | undefined): ClientRequest<void> => ({
+  name: 'transferLeadership',
+  kind: 'admin',
+  method: 'POST',
+  path: '/v1/leader/transfer',
+  query: [],
+  headers: { 'content-type': 'application/json' },
+  body: () => Buffer.from(JSON.stringify(to === undefined ? {} : { to })),
+  takesTimeout: false,
+  parse: parseTransfer,
+})
+
+export function raiseVersionRequest(without: unknown = []): ClientRequest<number> {
+  if (!Array.isArray(without))
+    throw argumentError('BAD_PARAMETER', 'the option without must be an array of member names')
+  return {
+    name: 'finishUpgrade',
+    kind: 'admin',
+    method: 'POST',
+    path: '/v1/cluster/version',
+    query: [],
+    headers: { 'content-type': 'application/json' },
+    body: () => Buffer.from(JSON.stringify({ without })),
+    takesTimeout: false,
+    parse: parseClusterVersion,
+  }
+}
+
+const METHOD_NAMES: Readonly<Record<MemberRequest['action'], string>> = {
+  remove: 'removeMembers',
+  promote: 'promoteMembers',
+  demote: 'demoteMembers',
+  replace: 'replaceMember',
+  distrust: 'distrustMember',
+  cancel: 'cancelMemberChange',
+}
+
+/** Membership changes are idempotent, so they can be retried. */
+export function memberChangeRequest(change: MemberRequest): ClientRequest<MembersAnswer> {
+  const { action } = change
+  const names = change.names.join(',')
+  const body = change.action === 'replace' ? { by: change.by } : {}
+  const paths: Partial<Record<typeof action, string>> = { remove: '/v1/members', cancel: '/v1/cluster/change' }
+  return {
+    name: METHOD_NAMES[action],
+    kind: 'repeatable',
+    method: paths[action] === undefined ? 'POST' : 'DELETE',
+    path: paths[action] ?? `/v1/members/${names}/${action}`,
+    query: action === 'remove' ? [`names=${names}`] : [],
+    headers: { 'content-type': 'application/json' },
+    body: () => Buffer.from(JSON.stringify(body)),
+    takesTimeout: true,
+    parse: parseMembers,
+  }
+}
+
+const WITHOUT_TIMEOUT = { takesTimeout: false } as const
+
+export const statusRequest = (): ClientRequest<NodeStatus> =>
+  readRequest('status', '/v1/status', parseStatus, WITHOUT_TIMEOUT)
+export const clusterRequest = (): ClientRequest<ClusterStatus> =>
+  readRequest('cluster', '/v1/cluster', parseCluster, WITHOUT_TIMEOUT)
+export const versionRequest = (): ClientRequest<VersionInfo> =>
+  readRequest('version', '/version', parseVersion, WITHOUT_TIMEOUT)
+
+/** Builds a GET request. */
+export const readRequest = <T>(
+  name: string,
+  path: string,
+  parse: (response: TransportResponse) => T,
+  { query = [], headers = NO_HEADERS, takesTimeout = true }: Partial<ClientRequest<T>> = {},
+): ClientRequest<T> => ({ name, kind: 'read', method: 'GET', path, query, headers, takesTimeout, parse })
+
+const fenceQuery = (fence: FenceOption | undefined): string[] =>
+  fence === undefined ? [] : [`fence=${nameTarget(fence.name)}:${fence.token}`]
+
+/** Adds a write's precondition to its headers, or returns it as a query parameter. */
+function applyCondition(options: PutOptions & DeleteOptions, headers: Record<string, string>): string[] {
+  checkConditions(options)
+  if (options.ifAbsent === true) headers['if-none-match'] = '*'
+  if (options.ifExists === true) headers['if-match'] = '*'
+  return options.ifRevision === undefined ? [] : [`cas=${options.ifRevision}`]
+}
+
+/** Makes any other store reject the request with PRECONDITION_FAILED. */
+export const restrictToStore = <T>(request: ClientRequest<T>, store: StoreIdentity | undefined): ClientRequest<T> =>
+  store === undefined
+    ? request
+    : { ...request, headers: { ...request.headers, 'quorate-store': formatStoreIdentity(store) } }

@@ -1,0 +1,124 @@
+// Tracks which store a client talks to, and which one it is meant to talk to.
+import { MAIN_STORE } from '../../api/stores.ts'
+import { ClientError } from '../errors/client-error.ts'
+import { isOtherStore, parseStoreIdentity } from '../../api/store-identity.ts'
+import type { StoreIdentity } from '../../api/store-identity.ts'
+import type { CallOptions } from '../options/options.ts'
+import type { ClientRequest } from './requests.ts'
+import { header } from './responses.ts'
+import type { TransportResponse } from './transport.ts'
+
+export type ResponseHeaders = Pick<TransportResponse, 'headers'>
+
+/** Returns undefined for a proxy, and for a node of 0.4.0 or earlier. */
+export function storeIdentityOf(response: ResponseHeaders): StoreIdentity | undefined {
+  const text = header(response, 'quorate-store')
+  return text === undefined ? undefined : parseStoreIdentity(text)
+}
+
+/** Detects that a cursor is about to be used in another store, whose revisions and tokens are unrelated. */
+export class CursorStore {
+  identity: StoreIdentity | undefined
+
+  /** Returns true if the response comes from a different store than the earlier ones. */
+  advance(response: ResponseHeaders): boolean {
+    const seen = storeIdentityOf(response)
+    const isOther = isOtherStore(seen, this.identity)
+    if (seen?.id !== undefined) this.identity = seen
+    return isOther
+  }
+
+  /** Runs one of several reads that must come from the same store. */
+  async read<T>(
+    runner: { run<R>(request: ClientRequest<R>, options: CallOptions): Promise<R> },
+    request: ClientRequest<T>,
+    options: CallOptions,
+  ): Promise<T> {
+    let isReplaced = false
+    const parse = (response: TransportResponse): T => {
+      isReplaced ||= this.advance(response)
+      return request.parse(response)
+    }
+    return runner.run({ ...request, parse }, options).finally(() => {
+      if (isReplaced) throw storeReplaced(request.name)
+    })
+  }
+}
+
+export const storeReplaced = (name: string): ClientError =>
+  new ClientError(
+    'COMPACTED',
+    `${name} failed: the store was restored or created again, so its earlier revisions are gone; list the range again`,
+    { outcome: 'not-applied', retryable: false, status: 410, details: { compactRevision: 0 } },
+  )
+
+/** What a client has learned from responses about the store that it talks to. */
+export class RespondingStore {
+  identity: StoreIdentity | undefined
+  /** The highest revision seen in that store. */
+  lastRevision = 0
+  #header: string | undefined
+
+  constructor(identity: StoreIdentity | undefined) {
+    this.identity = identity
+  }
+
+  observe(response: ResponseHeaders): void {
+    const text = header(response, 'quorate-store')
+    if (text === undefined || text === this.#header) return
+    this.#header = text
+    const seen = parseStoreIdentity(text)
+    if (isOtherStore(seen, this.identity)) this.lastRevision = 0
+    else if (seen.id === undefined && this.identity !== undefined) return
+    this.identity = seen
+  }
+
+  observeRevision(revision: number): void {
+    if (revision > this.lastRevision) this.lastRevision = revision
+  }
+}
+
+/** The store that a client was opened for. The transport accepts only connections to its nodes. */
+export class ExpectedStore {
+  readonly endpoints: readonly string[]
+  readonly #locate: () => Promise<StoreIdentity>
+  #identity: StoreIdentity
+  #locating: Promise<StoreIdentity> | undefined
+
+  /** `locate` asks `main` which store has that name now. */
+  constructor(identity: StoreIdentity, endpoints: readonly string[], locate: () => Promise<StoreIdentity>) {
+    this.#identity = identity
+    this.endpoints = endpoints
+    this.#locate = locate
+  }
+
+  get identity(): StoreIdentity {
+    return this.#identity
+  }
+
+  /** Rejects unless the response comes from a node of the store. */
+  async check(response: ResponseHeaders & { readonly status: number }): Promise<void> {
+    const { name } = this.#identity
+    const node = header(response, 'quorate-node')
+    if (node === undefined)
+      throw new Error(`HEAD /version returned status ${response.status}, but not from a node of the store ${name}`)
+    // Nodes of 0.4.0 reveal only the name of their store, as a prefix of their own.
+    const seen =
+      storeIdentityOf(response) ?? (name === MAIN_STORE || node.startsWith(`${name}.`) ? { name } : undefined)
+    if (seen?.name !== name)
+      throw new WrongStoreError(
+        `its node ${node} belongs to ${seen?.name ?? 'another store'}, not to the store ${name}`,
+      )
+    if (!isOtherStore(seen, this.#identity)) return
+    this.#locating ??= this.#locate().finally(() => (this.#locating = undefined))
+    this.#identity = await this.#locating
+    if (isOtherStore(seen, this.#identity))
+      throw new WrongStoreError(`its node ${node} belongs to a store ${name} of another cluster, or to an earlier one`)
+  }
+}
+
+export class WrongStoreError extends Error {
+  constructor(finding: string) {
+    super(`${finding}; check where that port is forwarded`)
+  }
+}

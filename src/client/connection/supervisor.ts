@@ -1,0 +1,374 @@
+// Keeps one long-lived object running: a stream, a mirror, settings, a lease or a waiter. The object supplies an
+// attempt, which resumes from the object's own cursor, and a policy for errors. The supervisor owns everything else:
+// the resource slot, cancellation, the choice of node, backoff, listener calls and reporting.
+//
+//   opening ──► live ◄──► recovering ──► degraded ──► live
+//
+// Any state can change to `ended`, which is final and releases everything.
+import { messageOf } from '../../lib/errors.ts'
+import { deferred } from '../../lib/deferred.ts'
+import { ClientError } from '../errors/client-error.ts'
+import type { RecoveryOptions } from '../options/options.ts'
+import { warn } from '../errors/warning.ts'
+import { failureOf } from './call.ts'
+import type { CallContext } from './call.ts'
+import type { CallHost } from './call-host.ts'
+import { isLiteralAddress } from './endpoint-address.ts'
+import type { Endpoint } from './endpoints.ts'
+import { pause } from './pause.ts'
+import { ResponseError } from './responses.ts'
+import type { AttemptFailure } from './responses.ts'
+import { backoffMs, decide, isEndpointDown } from './retry-policy.ts'
+import { inBackground, TransportError } from './transport.ts'
+import type { ClientClock } from './transport.ts'
+
+/**
+ * - `opening`: has not been live yet.
+ * - `live`: a node that has a leader responds.
+ * - `recovering`: is retrying after a failure.
+ * - `degraded`: is still retrying, and has reported why.
+ * - `ended`: was closed or aborted, or has failed permanently.
+ */
+export type RecoveryState = 'opening' | 'live' | 'recovering' | 'degraded' | 'ended'
+
+const RECOVERY = {
+  /** Transient failures are reported after this time. Added to a stream's limit on silence, it makes 20 s. */
+  reportAfterMs: 8_000,
+  /** An object is stable after this long without a failure. Only then are its backoff and its reports reset. */
+  stableMs: 1_000,
+  /** Bounds on the timeout of one attempt. */
+  attemptMsMin: 500,
+  attemptMsMax: 5_000,
+  /** An attempt needs at least this much time before the deadline. */
+  leftMsMin: 50,
+} as const
+
+export interface Failure {
+  readonly error: unknown
+  /** The failure ends without intervention, as an outage does. A missing permission is not transient. */
+  readonly isTransient: boolean
+  /** Attempts have been failing for `timeoutMs`. */
+  readonly isOverdue: boolean
+}
+
+/**
+ * Decides what follows a failure:
+ * - `retry`: retries, and reports the failure if it persists.
+ * - `report`: retries, and reports it immediately.
+ * - `restart`: retries without a report, because the next attempt may wait a long time and reports its own failures.
+ * - `end`: throws the error.
+ */
+export type ErrorPolicy = (failure: Failure) => 'retry' | 'report' | 'restart' | 'end'
+
+export const retryUntilTimeout: ErrorPolicy = ({ isTransient, isOverdue }) =>
+  isTransient && !isOverdue ? 'retry' : 'end'
+export const retryTransient: ErrorPolicy = ({ isTransient }) => (isTransient ? 'retry' : 'end')
+export const retryAll: ErrorPolicy = ({ isTransient }) => (isTransient ? 'retry' : 'report')
+
+export interface SupervisedObject extends RecoveryOptions {
+  /** The method name used in error messages, such as `watch`. */
+  readonly name: string
+  /** Names the object in reports, such as `the mirror of "config/"`. Omit it if failures reach the caller otherwise. */
+  readonly subject?: string
+  /** No attempt starts or continues after this time on the client's clock. */
+  readonly deadlineMs?: number
+  /** Replaces the client's clock for the supervisor's timers. */
+  readonly clock?: ClientClock
+  /** The work is part of another supervised object, whose `signal` ends it. It takes no slot of its own. */
+  readonly isNested?: boolean
+}
+
+type Ending = 'closed' | 'aborted' | 'client closed'
+
+export class Supervisor {
+  readonly context: CallContext
+  readonly name: string
+  readonly timeoutMs: number
+  readonly #options: SupervisedObject
+  readonly #controller = new AbortController()
+  readonly #ready = deferred<void>()
+  readonly #unregister: (() => void) | undefined
+  readonly #unlisten: (() => void) | undefined
+  #state: RecoveryState = 'opening'
+  #ending: Ending | undefined
+  #hasBeenLive = false
+  /** When the object was created, or last changed between being live and not being live. */
+  #sinceMs: number
+  /** The node in use. It is kept until an attempt fails. */
+  #endpoint: Endpoint | undefined
+  /** The endpoints that have failed since the last backoff. */
+  readonly #tried = new Set<Endpoint>()
+  #pauses = 0
+  #failures = 0
+  #lastError: unknown
+  /** The codes of the errors that have been reported since the object was last stable. */
+  readonly #reported = new Set<string | undefined>()
+  #reportTimer: { cancel(): void } | undefined
+
+  /** Throws OVERLOADED if the client has no free slot, and CLOSED if it is closed. */
+  constructor(host: CallHost, options: SupervisedObject) {
+    const { name, signal, clock, timeoutMs = host.timeoutMs } = options
+    this.context = clock === undefined ? host.context : { ...host.context, clock }
+    this.name = name
+    this.timeoutMs = timeoutMs
+    this.#options = options
+    this.#sinceMs = this.context.clock.now()
+    // Callers need not await `ready`, so its rejection must not be unhandled.
+    this.#ready.promise.catch(() => {})
+    if (options.isNested !== true) this.#unregister = host.register({ close: () => this.#end('client closed') })
+    this.#unlisten = signal && this.context.abortListeners.add(signal, () => this.#end('aborted'))
+    if (signal?.aborted === true) this.#end('aborted')
+  }
+
+  get state(): RecoveryState {
+    return this.#state
+  }
+
+  /** Aborted when the object ends. Pass it to everything that an attempt waits for. */
+  get signal(): AbortSignal {
+    return this.#controller.signal
+  }
+
+  /** Resolves when the object is first live. Rejects if it ends before that. */
+  get ready(): Promise<void> {
+    return this.#ready.promise
+  }
+
+  get hasBeenLive(): boolean {
+    return this.#hasBeenLive
+  }
+
+  get ending(): Ending | undefined {
+    return this.#ending
+  }
+
+  /** The most recent failure, unless the object has been live since. */
+  get lastError(): unknown {
+    return this.#lastError
+  }
+
+  /**
+   * How long an attempt waits for a node to respond: a third of `timeoutMs`, which leaves time for other nodes. It is
+   * longer if there is no other node, or if all have failed once and may merely be slow.
+   */
+  get attemptMs(): number {
+    const { timeoutMs, context } = this
+    const shortMs = Math.max(RECOVERY.attemptMsMin, timeoutMs / 3)
+    // The time to open may be limited to `timeoutMs`, so a long attempt does not cross that point.
+    const openingMs = this.#hasBeenLive ? 0 : this.#sinceMs + timeoutMs - context.clock.now()
+    const longMs = openingMs > 0 ? Math.max(shortMs, openingMs) : timeoutMs
+    const { all } = context.endpoints
+    const isPatient = (all.length === 1 && isLiteralAddress(all[0]!.origin)) || (this.#pauses > 0 && !this.#isStable)
+    return Math.max(1, Math.min(isPatient ? longMs : shortMs, timeoutMs, RECOVERY.attemptMsMax, this.#leftMs))
+  }
+
+  get #isStable(): boolean {
+    return this.#state === 'live' && this.context.clock.now() - this.#sinceMs >= RECOVERY.stableMs
+  }
+
+  get #leftMs(): number {
+    return (this.#options.deadlineMs ?? Infinity) - this.context.clock.now()
+  }
+
+  /** Returns the node for the current attempt. */
+  selectEndpoint({ wantsLeader }: { readonly wantsLeader: boolean }): Endpoint {
+    const { endpoints, clock } = this.context
+    return (this.#endpoint ??= endpoints.choose({ wantsLeader, tried: this.#tried, nowMs: clock.now() }))
+  }
+
+  /** Records that the object is up to date with a node that has a leader. */
+  markLive(): void {
+    if (this.#state === 'live' || this.#state === 'ended') return
+    this.#state = 'live'
+    this.#hasBeenLive = true
+    this.#sinceMs = this.context.clock.now()
+    this.#lastError = undefined
+    this.#failures = 0
+    this.#reportTimer?.cancel()
+    this.#reportTimer = undefined
+    this.#ready.resolve()
+  }
+
+  /** Retries `attempt` until it resolves. Rejects if the policy gives up, or with `cancellation` if the object ends. */
+  async run<T>(attempt: () => Promise<T>, policy: ErrorPolicy): Promise<T> {
+    for (;;) {
+      if (this.signal.aborted) throw this.cancellation()
+      try {
+        return await attempt()
+      } catch (error) {
+        await this.#recover(error, policy)
+      }
+    }
+  }
+
+  /** Like `run`, but yields the items of each attempt. Ends the object when it returns, throws or is left. */
+  async *stream<T>(attempt: () => AsyncIterable<T>, policy: ErrorPolicy): AsyncGenerator<T, void> {
+    try {
+      while (!this.signal.aborted) {
+        try {
+          for await (const item of attempt()) {
+            // The attempt's cursor has already passed this item, so it is delivered even if the object has ended.
+            yield item
+            if (this.signal.aborted) break
+          }
+          break
+        } catch (error) {
+          await this.#recover(error, policy)
+        }
+      }
+      if (this.#ending === 'aborted' || this.#ending === 'client closed') throw this.cancellation()
+    } finally {
+      this.close()
+    }
+  }
+
+  /** Ends the object when `work` settles. Rejects if `work` fails, unless the cause is that the object has ended. */
+  async endAfter(work: Promise<unknown>): Promise<void> {
+    try {
+      await work
+    } catch (error) {
+      if (this.signal.aborted) return
+      this.#ready.reject(error as Error)
+      throw error
+    } finally {
+      this.close()
+    }
+  }
+
+  /** Resolves when the object has ended. */
+  whenEnded(): Promise<void> {
+    if (this.signal.aborted) return Promise.resolve()
+    return new Promise((resolve) => void this.context.abortListeners.add(this.signal, resolve))
+  }
+
+  /** Calls an application's listener. If it throws or rejects, the error is reported. */
+  notify<A extends unknown[]>(listener: (...values: A) => unknown, ...values: A): void {
+    guarded(
+      () => listener(...values),
+      (error) => this.report(`a listener for ${this.#options.subject} failed`, error),
+    )
+  }
+
+  /** Passes a problem to `onProblem`, or emits it as a process warning. */
+  report(message: string, cause?: unknown): void {
+    const { onProblem = warn } = this.#options
+    const problem = cause === undefined ? new Error(message) : new Error(`${message}: ${messageOf(cause)}`, { cause })
+    guarded(
+      () => onProblem(problem),
+      (error) => {
+        warn(problem)
+        warn(error)
+      },
+    )
+  }
+
+  /** Reports a failure that is being retried. Each error code is reported once until the object is stable again. */
+  degrade(error: unknown, message: string): void {
+    const code = error instanceof ClientError ? error.code : undefined
+    if (this.#state === 'ended' || this.#options.subject === undefined) return
+    this.#state = 'degraded'
+    if (this.#reported.has(code)) return
+    this.#reported.add(code)
+    this.report(message, error)
+  }
+
+  close(): void {
+    this.#end('closed')
+  }
+
+  /** The error for work that was interrupted because the object ended. */
+  cancellation(): ClientError {
+    const facts = { outcome: 'not-applied', retryable: false } as const
+    if (this.#ending === 'client closed')
+      return new ClientError('CLOSED', `${this.name} was cancelled: the client was closed`, facts)
+    const why = this.#ending === 'aborted' ? 'its signal was aborted' : 'it was closed'
+    const cause: unknown = this.#options.signal?.reason
+    return new ClientError('ABORTED', `${this.name} was cancelled: ${why}`, { ...facts, cause })
+  }
+
+  #end(why: Ending): void {
+    if (this.#state === 'ended') return
+    this.#state = 'ended'
+    this.#ending = why
+    this.#reportTimer?.cancel()
+    this.#unregister?.()
+    this.#unlisten?.()
+    if (!this.#hasBeenLive) this.#ready.reject(this.cancellation())
+    this.#controller.abort(this.#options.signal?.reason)
+  }
+
+  /** Handles a failed attempt, and resolves when the next one may start. Throws if the policy gives up. */
+  async #recover(thrown: unknown, policy: ErrorPolicy): Promise<void> {
+    if (this.signal.aborted) return
+    const { endpoints, clock, prng } = this.context
+    const failure = attemptFailureOf(thrown)
+    const error = failure === undefined ? thrown : errorOf(this.name, failure, ++this.#failures)
+    const decision = failure && decide('read', failure.kind, failure.outcome)
+    this.#recordFailure(error, failure)
+    // A ClientError comes from a call, which has already been retried until its timeout.
+    const isOverdue = failure === undefined || clock.now() - this.#sinceMs >= this.timeoutMs
+    const verdict = policy({ error, isTransient: decision ? decision !== 'fail' : isOutage(error), isOverdue })
+    const isImmediate = decision === 'elsewhere' && endpoints.hasUntried(this.#tried, clock.now())
+    const pauseMs = isImmediate ? 0 : backoffMs(this.#pauses++, failure?.retryAfterMs ?? 0, prng)
+    if (verdict === 'end' || pauseMs + RECOVERY.leftMsMin > this.#leftMs) throw error
+    // The policy may have called `onProblem`, which may have closed the object.
+    if (verdict === 'retry' && !this.signal.aborted)
+      this.#reportTimer ??= inBackground(clock).after(RECOVERY.reportAfterMs, () => this.#reportDelay())
+    if (verdict === 'report')
+      this.degrade(error, `cannot recover ${this.#options.subject} until this error is resolved`)
+    if (isImmediate) return
+    this.#tried.clear()
+    await pause(this.context, pauseMs, this.signal)
+  }
+
+  #recordFailure(error: unknown, failure: AttemptFailure | undefined): void {
+    const nowMs = this.context.clock.now()
+    if (this.#state === 'live') {
+      if (this.#isStable) {
+        this.#pauses = 0
+        this.#reported.clear()
+        this.#tried.clear()
+      }
+      this.#state = 'recovering'
+      this.#sinceMs = nowMs
+    }
+    this.#lastError = error
+    const endpoint = this.#endpoint
+    this.#endpoint = undefined
+    if (endpoint === undefined || failure === undefined) return
+    this.#tried.add(endpoint)
+    if (isEndpointDown(failure.kind)) this.context.endpoints.down(endpoint, nowMs, failure.message)
+  }
+
+  #reportDelay(): void {
+    const message = `could not recover ${this.#options.subject} within ${RECOVERY.reportAfterMs / 1_000} s; still retrying`
+    if (this.#state !== 'degraded') this.degrade(this.#lastError, message)
+  }
+}
+
+/** Calls `action`, and passes whatever it throws or rejects with to `onError`. */
+function guarded(action: () => unknown, onError: (error: unknown) => void): void {
+  try {
+    const result = action()
+    if (result !== undefined) Promise.resolve(result).catch(onError)
+  } catch (error) {
+    onError(error)
+  }
+}
+
+export const attemptFailureOf = (error: unknown): AttemptFailure | undefined =>
+  error instanceof ResponseError || error instanceof TransportError ? failureOf(error, undefined) : undefined
+
+export const hasCode = (error: unknown, code: ClientError['code']): error is ClientError =>
+  error instanceof ClientError && error.code === code
+
+/** A proxy in front of an unavailable cluster responds with its own error page, and a stalled node with 408. */
+export const isOutage = (error: unknown): boolean =>
+  error instanceof ClientError &&
+  (error.retryable || error.code === 'UNEXPECTED_ANSWER' || error.code === 'REQUEST_TIMEOUT')
+
+function errorOf(name: string, failure: AttemptFailure, attempts: number): ClientError {
+  const { code, message, retryable, status, details, cause } = failure
+  const facts = { outcome: 'not-applied', retryable, status, details, attempts, cause } as const
+  return new ClientError(code, `${name} failed: ${message}`, facts)
+}

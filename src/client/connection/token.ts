@@ -1,0 +1,119 @@
+// Adds the bearer token to requests. A token file is reloaded periodically, and immediately when a node rejects the
+// token, so that the token can be rotated without a restart.
+import { readFileSync } from 'node:fs'
+import { messageOf } from '../../lib/errors.ts'
+import { argumentError } from '../errors/client-error.ts'
+import type { ClientOptions } from '../options/options.ts'
+import type { Transport, TransportRequest, TransportResponse, TransportStream } from './transport.ts'
+
+const READ_MS = 1_000
+
+export function withToken(transport: Transport, { token, tokenFile }: ClientOptions): Transport {
+  if (token !== undefined && tokenFile !== undefined)
+    throw argumentError('BAD_PARAMETER', 'set either token or tokenFile, not both')
+  if (tokenFile !== undefined) return new AuthorizedTransport(transport, new TokenFile(tokenFile))
+  if (token === undefined) return transport
+  const own = checked(token, 'the option token')
+  return new AuthorizedTransport(transport, { current: () => own, latest: () => own })
+}
+
+interface TokenSource {
+  current(): string
+  /** Reloads the token immediately. */
+  latest(): string
+}
+
+class AuthorizedTransport implements Transport {
+  readonly #transport: Transport
+  readonly #source: TokenSource
+  readonly stream?: (request: TransportRequest) => Promise<TransportStream>
+
+  constructor(transport: Transport, source: TokenSource) {
+    this.#transport = transport
+    this.#source = source
+    if (transport.stream !== undefined)
+      this.stream = (request) =>
+        this.#authorized(
+          request,
+          (complete) => transport.stream!(complete),
+          (rejected) => rejected.close(),
+        )
+  }
+
+  send(request: TransportRequest): Promise<TransportResponse> {
+    return this.#authorized(request, (complete) => this.#transport.send(complete))
+  }
+
+  close(): Promise<void> {
+    return this.#transport.close()
+  }
+
+  /**
+   * Retries once if the token was rejected and a newer one is available. This is safe, because a 401 has no side
+   * effects.
+   */
+  async #authorized<T extends { readonly status: number }>(
+    request: TransportRequest,
+    send: (complete: TransportRequest) => Promise<T>,
+    drop: (rejected: T) => void = () => {},
+  ): Promise<T> {
+    if (request.isAnonymous === true) return send(request)
+    const token = this.#source.current()
+    const response = await send(withHeader(request, token))
+    if (response.status !== 401 || request.cancellation.isCancelled) return response
+    // Another request may have loaded a newer token while this one was in flight.
+    const latest = this.#source.latest()
+    if (latest === token) return response
+    drop(response)
+    return send(withHeader(request, latest))
+  }
+}
+
+const withHeader = (request: TransportRequest, token: string): TransportRequest => ({
+  ...request,
+  headers: { ...request.headers, authorization: `Bearer ${token}` },
+})
+
+class TokenFile implements TokenSource {
+  readonly #path: string
+  #token: string
+  #readAtMs = performance.now()
+
+  constructor(path: string) {
+    this.#path = path
+    this.#token = this.#read()
+  }
+
+  current(): string {
+    return performance.now() - this.#readAtMs >= READ_MS ? this.latest() : this.#token
+  }
+
+  latest(): string {
+    this.#readAtMs = performance.now()
+    try {
+      this.#token = this.#read()
+    } catch {
+      // The file is being replaced. Keep using the previous token.
+    }
+    return this.#token
+  }
+
+  #read(): string {
+    let text: string
+    try {
+      text = readFileSync(this.#path, 'utf8')
+    } catch (error) {
+      throw argumentError('BAD_PARAMETER', `the token file cannot be read: ${messageOf(error)}`)
+    }
+    return checked(text.replace(/^\ufeff/, '').trim(), `the file ${this.#path}`)
+  }
+}
+
+/** Checks that the token is a valid header value. The error message must not include the token. */
+function checked(token: string, source: string): string {
+  if (/^[!-~]+$/.test(token)) return token
+  throw argumentError(
+    'BAD_PARAMETER',
+    `${source} must contain a token: one line of printable ASCII characters without spaces`,
+  )
+}

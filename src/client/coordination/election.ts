@@ -1,0 +1,111 @@
+// Leader elections. Candidates wait in a queue; the first one is the leader and publishes a value to observers.
+import { argumentError } from '../errors/client-error.ts'
+import { valueBytes } from '../options/commands.ts'
+import type { ClientCore } from '../core.ts'
+import { keyString, keyText } from '../entries/keys.ts'
+import type { Key } from '../entries/keys.ts'
+import { Candidacy } from './candidacy.ts'
+import type { LeadOptions } from './candidacy.ts'
+import { Leadership } from './leadership.ts'
+import { leaderOf, leaderRequest } from './lock.ts'
+import type { Leader } from './lock.ts'
+import { acquire, pathOf } from './lock-queue.ts'
+import type { LockOptions } from './lock-queue.ts'
+import { ALLOWED, checkOptions } from '../options/option-checks.ts'
+import type { CallOptions, RecoveryOptions } from '../options/options.ts'
+import { readDocuments, streamEnded } from '../connection/attempts.ts'
+import { CursorStore } from '../connection/store-tracking.ts'
+import type { ResponseHeaders } from '../connection/store-tracking.ts'
+import { retryTransient, retryUntilTimeout, Supervisor } from '../connection/supervisor.ts'
+
+export type CampaignOptions = LockOptions
+
+export interface ObserveOptions extends RecoveryOptions {
+  /** If true and the cluster is unavailable at startup, the observer waits instead of throwing after `timeoutMs`. */
+  readonly waitForCluster?: boolean | undefined
+}
+
+/** An election, identified by its name. */
+export class Election {
+  readonly name: Key
+  readonly #core: ClientCore
+
+  constructor(core: ClientCore, name: Key) {
+    keyString(name)
+    this.#core = core
+    this.name = name
+  }
+
+  /**
+   * Joins the election and resolves once this candidate is the leader. `value`, such as an address, is published to
+   * observers and may have up to 4,096 bytes.
+   */
+  async campaign(value: string | Uint8Array = '', options: CampaignOptions = {}): Promise<Leadership> {
+    checkOptions(options, ALLOWED.campaign)
+    const queue = { kind: 'election', name: this.name } as const
+    const held = await acquire(this.#core, queue, { ...options, value: valueBytes(value) })
+    return new Leadership(this.#core, this.name, held)
+  }
+
+  /**
+   * Campaigns until the candidate is closed, also after the leadership was lost. `work` is called each time that this
+   * candidate is elected, and must stop when `leadership.signal` is aborted. If `work` throws, the candidate reports
+   * the error, resigns and campaigns again. If `work` returns, it remains the leader.
+   */
+  lead(value: string | Uint8Array, work: (leadership: Leadership) => unknown, options: LeadOptions = {}): Candidacy {
+    checkOptions(options, ALLOWED.lead)
+    if (typeof work !== 'function')
+      throw argumentError('BAD_PARAMETER', 'the second argument must be a function: lead(value, work, options)')
+    return new Candidacy(this.#core, this.name, work, { ...options, value: valueBytes(value) })
+  }
+
+  /** Reads the current leader (linearizably). Resolves with undefined if there is none. */
+  async leader(options: CallOptions = {}): Promise<Leader | undefined> {
+    checkOptions(options, ALLOWED.call)
+    return this.#core.run(leaderRequest(this.name), options)
+  }
+
+  /**
+   * Yields the current leader, then each change of leader or value; undefined means that there is no leader. A slow
+   * consumer receives only the latest state. The iterator survives node failures and never goes back to an earlier
+   * leader.
+   */
+  async *observe(options: ObserveOptions = {}): AsyncGenerator<Leader | undefined, void> {
+    checkOptions(options, ALLOWED.observe)
+    const subject = `the observer of the election ${JSON.stringify(keyText(this.name))}`
+    const supervisor = new Supervisor(this.#core, { ...options, name: 'observe', subject })
+    let last: Leader | undefined
+    let hasYielded = false
+    let highest = 0
+    const store = new CursorStore()
+    let isReplaced = false
+    // The tokens of a store that was created again start at 1.
+    const onHead = (head: ResponseHeaders): void => {
+      if (store.advance(head)) [highest, isReplaced] = [0, true]
+    }
+    const request = { path: pathOf({ kind: 'election', name: this.name }), query: ['watch'], onHead }
+    async function* attempt(): AsyncGenerator<Leader | undefined, never> {
+      for await (const { event, leader } of readDocuments(supervisor, request)) {
+        if (event !== 'leader') continue
+        supervisor.markLive()
+        const next = leader === null ? undefined : leaderOf(leader)
+        // After a reconnect, the new node may lag behind the previous one.
+        if (next !== undefined && next.token < highest) continue
+        if (hasYielded && !isReplaced && isSame(next, last)) continue
+        isReplaced = false
+        highest = Math.max(highest, next?.token ?? 0)
+        last = next
+        hasYielded = true
+        yield next
+      }
+      throw streamEnded()
+    }
+    const whileOpening = options.waitForCluster === true ? retryTransient : retryUntilTimeout
+    yield* supervisor.stream(attempt, (failure) => (hasYielded ? retryTransient : whileOpening)(failure))
+  }
+}
+
+function isSame(a: Leader | undefined, b: Leader | undefined): boolean {
+  if (a === undefined || b === undefined) return a === b
+  return a.token === b.token && Buffer.compare(a.value, b.value) === 0
+}

@@ -1,0 +1,172 @@
+// The requests that grant, renew and revoke a lease. Leases, waiters, registrations and candidates share them.
+import { WIRE_LIMITS } from '../../api/limits.ts'
+import type { AcceptedResult, ClientCore } from '../core.ts'
+import { pause } from '../connection/pause.ts'
+import { hasCode, isOutage, retryTransient, Supervisor } from '../connection/supervisor.ts'
+import type { ErrorPolicy } from '../connection/supervisor.ts'
+import { inBackground } from '../connection/transport.ts'
+import type { ClientClock } from '../connection/transport.ts'
+import { ClientError } from '../errors/client-error.ts'
+import type { CallOptions } from '../options/options.ts'
+import { randomId } from '../sessions/random-id.ts'
+import { unexpectedResultError } from '../errors/result-errors.ts'
+import { leaseRequest } from './lease-info.ts'
+
+/** The default TTL of locks, permits and registrations. */
+const TTL_MS_DEFAULT = 15_000
+
+/** Maximum interval between keep-alives. It prevents timer overflow and ensures that a lost lease is detected. */
+export const KEEP_ALIVE_MS_MAX = 600_000
+
+/** A revocation is retried for the TTL of its lease, but at least this long. The limit bounds the number of retries. */
+const DISCARD_MS_MIN = 60_000
+
+/** What the client knows about one of its leases. */
+export interface LeaseTerm {
+  readonly id: string
+  readonly ttlMs: number
+  /** When the last request that granted or renewed the lease was sent. The store counts the TTL from a later time. */
+  renewedAtMs: number
+  /** False as long as no request can have created the lease. */
+  mayExist: boolean
+  /**
+   * Counts the renewals that succeeded after `validUntilMs`. Such a renewal does not prove that the lease has existed
+   * throughout: it may have expired, and a delayed duplicate of the first request may have created it again.
+   */
+  lapses: number
+}
+
+/** Chooses the ID of a lease that is about to be granted. */
+export const newTerm = (core: ClientCore, ttlMs = TTL_MS_DEFAULT): LeaseTerm => ({
+  id: randomId(core.prng),
+  ttlMs,
+  renewedAtMs: core.context.clock.now(),
+  mayExist: false,
+  lapses: 0,
+})
+
+/** The client relies on a lease for 90% of its TTL, so it gives the lease up before the store can expire it. */
+export const validUntilMs = ({ renewedAtMs, ttlMs }: LeaseTerm): number => renewedAtMs + ttlMs * 0.9
+
+export const renewalDueMs = ({ renewedAtMs, ttlMs }: LeaseTerm): number =>
+  renewedAtMs + Math.min(ttlMs / 3, KEEP_ALIVE_MS_MAX)
+
+/** Wraps a clock for the timers of a lease that the application holds. */
+export const whileHeld = (clock: ClientClock): ClientClock => ({
+  now: () => clock.now(),
+  after: (...timer) => clock.whileHeld?.(...timer) ?? clock.after(...timer),
+})
+
+/** Grants a lease. Returns false if its ID was already in use at the first attempt. */
+export async function grant(core: ClientCore, term: LeaseTerm, { timeoutMs, signal }: CallOptions): Promise<boolean> {
+  const { id: lease, ttlMs, mayExist } = term
+  term.mayExist = true
+  try {
+    await core.write({ op: 'lease-grant', lease, ttlMs }, { name: 'lease', isRepeatable: true, timeoutMs, signal })
+    return true
+  } catch (error) {
+    // After a retry, a conflict is with the earlier attempt.
+    if (hasCode(error, 'CONFLICT')) return error.attempts > 1
+    if (error instanceof ClientError && error.outcome === 'not-applied') term.mayExist = mayExist
+    throw error
+  }
+}
+
+/**
+ * Renews a lease. Keep-alives are idempotent, so they need no session. They bypass the call queue, where the lease
+ * could expire.
+ */
+export async function keepAlive(
+  core: ClientCore,
+  lease: string,
+  options: CallOptions,
+): Promise<Extract<AcceptedResult, { kind: 'lease' }>> {
+  const result = await core.write(
+    { op: 'lease-keep-alive', lease },
+    { ...options, name: 'keepAlive', isRepeatable: true, isUrgent: true },
+  )
+  if (result.kind !== 'lease') throw unexpectedResultError('keepAlive', result)
+  return result
+}
+
+/** Renews a lease once, and records it in `term`. `skippedMs` of simulated time do not count towards a lapse. */
+export async function renew(core: ClientCore, term: LeaseTerm, signal: AbortSignal, skippedMs = 0): Promise<void> {
+  const { clock, endpoints } = core.context
+  // A client whose requests arrive but whose responses are lost must let its lease expire, or it would block a queue.
+  if (clock.now() - skippedMs >= validUntilMs(term))
+    await core.run({ ...leaseRequest(term.id), isApart: true }, { timeoutMs: WIRE_LIMITS.timeoutMsDefault, signal })
+  const sentAtMs = clock.now()
+  const leftMs = validUntilMs(term) - sentAtMs
+  // A call with a single endpoint makes one attempt, so leave time for another. A proxy may choose a different node.
+  const shareMs = endpoints.all.length === 1 ? Math.max(leftMs / 2, Math.min(leftMs, 1_000)) : leftMs
+  const timeoutMs = leftMs > 0 ? Math.min(WIRE_LIMITS.timeoutMsMax, Math.ceil(shareMs)) : WIRE_LIMITS.timeoutMsDefault
+  await keepAlive(core, term.id, { timeoutMs, signal })
+  if (clock.now() - skippedMs >= validUntilMs(term)) term.lapses++
+  term.renewedAtMs = Math.max(term.renewedAtMs, sentAtMs)
+}
+
+const retryUntilGone: ErrorPolicy = ({ error }) => (hasCode(error, 'LEASE_NOT_FOUND') ? 'end' : 'retry')
+
+export async function renewWhenDue(core: ClientCore, supervisor: Supervisor, term: LeaseTerm): Promise<void> {
+  const { context, signal } = supervisor
+  const dueInMs = renewalDueMs(term) - context.clock.now()
+  if (dueInMs > 0) await pause(context, dueInMs, signal, { renews: term.id })
+  if (signal.aborted) throw supervisor.cancellation()
+  const isSkipped = dueInMs > 0 && core.context.clock.skipsIdleTime === true
+  await renew(core, term, signal, isSkipped ? context.clock.now() - renewalDueMs(term) : 0)
+}
+
+/** Renews a lease until the supervisor ends or the lease no longer exists. Rejects with the reason. */
+export function keepRenewing(
+  core: ClientCore,
+  supervisor: Supervisor,
+  term: LeaseTerm,
+  onLapse = (): void => {},
+): Promise<never> {
+  const attempt = async (): Promise<never> => {
+    for (;;) {
+      const { lapses } = term
+      await renewWhenDue(core, supervisor, term)
+      if (term.lapses !== lapses) onLapse()
+      supervisor.markLive()
+    }
+  }
+  return supervisor.run(attempt, retryUntilGone)
+}
+
+/**
+ * Revokes a lease that the application has no handle for. It also works while the client is closing. If the cluster is
+ * unavailable for `timeoutMs`, it resolves with the error and retries in the background for a limited time.
+ */
+export async function discardLease(
+  core: ClientCore,
+  { id, ttlMs }: Pick<LeaseTerm, 'id' | 'ttlMs'>,
+  timeoutMs: number,
+): Promise<ClientError | undefined> {
+  const revoke = async (limitMs: number): Promise<void> => {
+    await core.writeWhileClosing({ op: 'lease-revoke', lease: id }, 'revoke', limitMs).catch((error: unknown) => {
+      if (!hasCode(error, 'LEASE_NOT_FOUND')) throw error
+    })
+  }
+  try {
+    await revoke(timeoutMs)
+    return undefined
+  } catch (error) {
+    if (!(error instanceof ClientError)) throw error
+    const retry = async (): Promise<void> => {
+      const clock = inBackground(core.context.clock)
+      const deadlineMs = clock.now() + Math.max(ttlMs, DISCARD_MS_MIN)
+      const supervisor = new Supervisor(core, {
+        name: 'revoke',
+        clock,
+        deadlineMs,
+        signal: core.closed,
+        isNested: true,
+      })
+      await supervisor.endAfter(supervisor.run(() => revoke(core.timeoutMs), retryTransient))
+    }
+    // If this fails too, or the client is closed, the lease expires. The caller already has the error.
+    if (isOutage(error)) retry().catch(() => {})
+    return error
+  }
+}

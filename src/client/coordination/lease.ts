@@ -1,0 +1,124 @@
+// Leases with automatic keep-alives. The client considers a lease lost once 90% of its TTL has passed since the last
+// successful request was sent, so the lease's signal is aborted before the store can expire it.
+import type { ClientCore } from '../core.ts'
+import { hasCode, Supervisor } from '../connection/supervisor.ts'
+import { ClientError, argumentError } from '../errors/client-error.ts'
+import { ALLOWED, checkOptions } from '../options/option-checks.ts'
+import type { CallOptions } from '../options/options.ts'
+import { setIssuer } from '../errors/issuer.ts'
+import { grant, KEEP_ALIVE_MS_MAX, keepRenewing, newTerm, validUntilMs, whileHeld } from './lease-renewal.ts'
+import type { LeaseTerm } from './lease-renewal.ts'
+
+export interface LeaseOptions extends CallOptions {
+  /** TTL in milliseconds. The lease expires if it is not renewed within this time. */
+  readonly ttlMs: number
+}
+
+const NOT_RENEWED = 'the lease could not be renewed in time'
+
+/**
+ * A lease. Its keys are deleted when it expires or is revoked. The client keeps it alive until `revoke` is called. If
+ * the client is closed first, the lease expires after its TTL.
+ */
+export class Lease {
+  readonly id: string
+  /** TTL in milliseconds. */
+  readonly ttlMs: number
+  readonly #core: ClientCore
+  readonly #controller = new AbortController()
+  readonly #supervisor: Supervisor
+  readonly #term: LeaseTerm
+  #expiry: { cancel(): void } | undefined
+
+  constructor(core: ClientCore, term: LeaseTerm) {
+    this.#core = core
+    this.#term = term
+    this.id = term.id
+    this.ttlMs = term.ttlMs
+    setIssuer(this, core.context.store.identity)
+    const supervisor = new Supervisor(core, { name: 'keepAlive', clock: whileHeld(core.context.clock) })
+    this.#supervisor = supervisor
+    core.context.abortListeners.add(supervisor.signal, () => {
+      this.#end('the client was closed; the lease will expire after its TTL')
+    })
+    this.#checkExpiry()
+    // After a blocked event loop, a late response can be handled before the timer that checks the expiry.
+    const onLapse = (): void => this.#end(NOT_RENEWED)
+    keepRenewing(core, supervisor, term, onLapse).catch((error: unknown) =>
+      this.#end('the lease no longer exists', error),
+    )
+  }
+
+  /**
+   * This signal is aborted when the lease is revoked or may have been lost. It is aborted before the store can expire
+   * the lease.
+   */
+  get signal(): AbortSignal {
+    return this.#controller.signal
+  }
+
+  /** Milliseconds until `signal` is aborted if no further keep-alive succeeds. 0 if the lease is lost. */
+  get remainingMs(): number {
+    return this.signal.aborted ? 0 : Math.max(0, validUntilMs(this.#term) - this.#core.context.clock.now())
+  }
+
+  /** Revokes the lease and atomically deletes its keys. Succeeds even if the lease no longer exists. */
+  async revoke(options: CallOptions = {}): Promise<void> {
+    this.#end('the lease was revoked')
+    try {
+      await this.#core.write({ op: 'lease-revoke', lease: this.id }, { ...options, name: 'revoke', isRepeatable: true })
+    } catch (error) {
+      if (!hasCode(error, 'LEASE_NOT_FOUND')) throw error
+    }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.revoke()
+  }
+
+  /** Stops the keep-alives without notifying the store. */
+  abandon(why: string): void {
+    this.#end(why)
+  }
+
+  /** Ends the lease if it was not renewed in time. Otherwise checks again when that could next be the case. */
+  #checkExpiry(): void {
+    const { clock } = this.#supervisor.context
+    const leftMs = validUntilMs(this.#term) - clock.now()
+    if (leftMs <= 0) return this.#end(NOT_RENEWED, this.#supervisor.lastError)
+    this.#expiry = clock.after(Math.min(leftMs, KEEP_ALIVE_MS_MAX), () => this.#checkExpiry(), 'liveness-check')
+  }
+
+  #end(why: string, cause?: unknown): void {
+    if (this.signal.aborted) return
+    this.#expiry?.cancel()
+    const facts = { outcome: 'not-applied', retryable: false, cause } as const
+    this.#controller.abort(new ClientError('LEASE_NOT_FOUND', why, facts))
+    this.#supervisor.close()
+  }
+}
+
+/** Grants a lease. The client chooses the ID, so that the store can recognize a retry. */
+export async function grantLease(core: ClientCore, options: LeaseOptions): Promise<Lease> {
+  checkOptions(options, ALLOWED.lease)
+  const { ttlMs } = options
+  if (ttlMs === undefined) throw argumentError('BAD_PARAMETER', 'the option ttlMs is required for a lease')
+  // Reserve the slot first, so that a granted lease cannot exceed the client's limit.
+  const releaseSlot = core.register({ close: () => {} })
+  let term: LeaseTerm
+  try {
+    do term = newTerm(core, ttlMs)
+    while (!(await grant(core, term, options)))
+  } finally {
+    releaseSlot()
+  }
+  const lease = new Lease(core, term)
+  if (lease.signal.aborted) throw leaseTooShort()
+  return lease
+}
+
+export const leaseTooShort = (): ClientError =>
+  new ClientError('LEASE_NOT_FOUND', 'the lease expired before the response arrived; use a longer ttlMs', {
+    outcome: 'unknown',
+    retryable: true,
+  })

@@ -1,0 +1,191 @@
+// The queues of locks and elections, as a protocol for waiter.ts. A command joins the queue, and a long poll waits for
+// the entry to reach its head.
+import type { LockCommand, LockKind } from '../../api/commands.ts'
+import { WAIT_WHILE_RENEWED_MS } from '../../api/commands.ts'
+import type { CommandResult } from '../../api/command-results.ts'
+import { WIRE_LIMITS } from '../../api/limits.ts'
+import { EMPTY_BYTES } from '../../lib/bytes.ts'
+import { isObject } from '../../lib/objects.ts'
+import type { SequenceTicket } from '../sessions/session-writer.ts'
+import { commandRequest } from '../core.ts'
+import type { ClientCore } from '../core.ts'
+import { awaitSharedAttempt, sendOnce } from '../connection/attempts.ts'
+import { pause } from '../connection/pause.ts'
+import { readRequest } from '../connection/requests.ts'
+import type { ClientRequest } from '../connection/requests.ts'
+import { successfulJson } from '../connection/responses.ts'
+import { attemptFailureOf } from '../connection/supervisor.ts'
+import type { Supervisor } from '../connection/supervisor.ts'
+import { argumentError } from '../errors/client-error.ts'
+import { isCount } from '../entries/json.ts'
+import { keyString, keyText, nameTarget } from '../entries/keys.ts'
+import type { Key } from '../entries/keys.ts'
+import type { RecoveryOptions } from '../options/options.ts'
+import { randomId } from '../sessions/random-id.ts'
+import { isRejection, rejectionError, unexpectedResultError } from '../errors/result-errors.ts'
+import type { Lease } from './lease.ts'
+import { waitInQueue } from './waiter.ts'
+import type { QueueProtocol, WaiterEntry } from './waiter.ts'
+
+export interface LockOptions extends RecoveryOptions {
+  /** TTL in milliseconds. The lock is lost if the client cannot renew it within this time. Default: 15,000. */
+  readonly ttlMs?: number | undefined
+  /**
+   * Maximum time to wait in the queue in milliseconds, in addition to `timeoutMs`. With 0, the call rejects with LOCKED
+   * immediately if the lock is held. Default: one day.
+   */
+  readonly waitMs?: number | undefined
+  /** Identifies the holder in `lockInfo` and the CLI, up to 200 bytes. Default: the host name and process ID. */
+  readonly owner?: string | undefined
+}
+
+const OWNER_BYTES_MAX = 200
+
+const POLL = {
+  /** The length of one long poll. It bounds the time to notice a silent node, and trips no proxy's timeout. */
+  waitMs: 5_000,
+  /** The interval of plain reads at a node of 0.4.0 or earlier, which has no long poll. */
+  fallbackMs: 100,
+} as const
+
+export interface LockIdentity {
+  readonly kind: LockKind
+  readonly name: Key
+}
+
+/** The head of a queue, which holds the lock. */
+export interface HeldLock {
+  readonly token: number
+  readonly lease: Lease
+}
+
+export const pathOf = ({ kind, name }: LockIdentity): string =>
+  `/v1/${kind === 'lock' ? 'locks' : 'elections'}/${nameTarget(name)}`
+
+type QueueOptions = LockOptions & { readonly value?: Uint8Array }
+
+/** Joins the queue and waits to reach its head. Rejects with LOCKED after `waitMs`. */
+export async function acquire(core: ClientCore, queue: LockIdentity, options: QueueOptions): Promise<HeldLock> {
+  const untilMs = core.context.clock.now() + (options.waitMs ?? WIRE_LIMITS.waitMsMax)
+  const deadlineMs = untilMs + (options.timeoutMs ?? core.timeoutMs)
+  const protocol = new LockProtocol(core, queue, options, untilMs)
+  const { turn, lease } = await waitInQueue(core, protocol, { ...options, deadlineMs }).finally(() =>
+    protocol.releaseTicket(undefined),
+  )
+  return { token: turn, lease }
+}
+
+/** The turn is the fencing token. */
+class LockProtocol implements QueueProtocol<number> {
+  readonly name: string
+  readonly subject: string
+  readonly #core: ClientCore
+  readonly #path: string
+  readonly #command: Omit<LockCommand, 'lease' | 'ttlMs' | 'waitMs'>
+  readonly #untilMs: number
+  readonly #joins = { count: 0 }
+  /** All attempts of one join share this sequence number, so that the store ignores a late duplicate. */
+  #ticket: SequenceTicket | undefined
+
+  constructor(core: ClientCore, queue: LockIdentity, options: QueueOptions, untilMs: number) {
+    const { kind, name } = queue
+    if (Buffer.byteLength(options.owner ?? '') > OWNER_BYTES_MAX)
+      throw argumentError('BAD_PARAMETER', `the option owner must have at most ${OWNER_BYTES_MAX} bytes`)
+    const owner = `${options.owner ?? core.context.processName}/${randomId(core.prng)}`
+    this.name = kind === 'lock' ? 'lock' : 'campaign'
+    this.subject = `the wait for the ${kind} ${JSON.stringify(keyText(name))}`
+    this.#core = core
+    this.#path = pathOf(queue)
+    this.#command = { op: 'lock', kind, name: keyString(name), owner, value: options.value ?? EMPTY_BYTES }
+    this.#untilMs = untilMs
+  }
+
+  async join(supervisor: Supervisor, entry: WaiterEntry): Promise<number | undefined> {
+    this.#ticket ??= await this.#takeTicket(supervisor)
+    const mayHaveExisted = entry.mayExist
+    if (!mayHaveExisted) entry.renewedAtMs = this.#core.context.clock.now()
+    let result = await this.#send(supervisor, entry)
+    // If the session has expired or is full, join without it.
+    if (isRejection(result, 'session-gone') || isRejection(result, 'too-many-sequences')) {
+      entry.mayExist = mayHaveExisted
+      result = await this.#send(supervisor, entry)
+    }
+    // An earlier attempt has created the entry.
+    if (isRejection(result, 'lease-exists')) return undefined
+    if (result.kind === 'refused') entry.mayExist = mayHaveExisted
+    const joined = this.#core.answer(this.name, { result, attempts: this.#joins.count })
+    if (joined.kind !== 'lock') throw unexpectedResultError(this.name, joined)
+    return joined.isHeld ? joined.token : undefined
+  }
+
+  releaseTicket(result: CommandResult | undefined): void {
+    this.#ticket?.release(result)
+    this.#ticket = undefined
+  }
+
+  async #takeTicket(supervisor: Supervisor): Promise<SequenceTicket | undefined> {
+    const { sessions } = this.#core
+    if (sessions === undefined || sessions.opener.session !== undefined) return sessions?.takeTicket()
+    const opening = sessions.opener.openWith((request) => sendOnce(supervisor, request, {}))
+    await awaitSharedAttempt(supervisor, opening).catch((error: unknown) => {
+      if (attemptFailureOf(error)?.details?.['reason'] !== 'too-many-sessions') throw error
+    })
+    return sessions.takeTicket()
+  }
+
+  async #send(supervisor: Supervisor, entry: WaiterEntry): Promise<CommandResult> {
+    if (supervisor.signal.aborted) throw supervisor.cancellation()
+    const waitMs = this.#leftMs > 0 ? WAIT_WHILE_RENEWED_MS : 0
+    const dedup = this.#ticket && { dedup: this.#ticket.dedup }
+    const command = { ...this.#command, lease: entry.id, ttlMs: entry.ttlMs, waitMs, ...dedup }
+    const request = commandRequest(command, { name: this.name, kind: 'repeatable', attempts: this.#joins })
+    const mayHaveExisted = entry.mayExist
+    entry.mayExist = true
+    // An abort does not cancel this request. The revocation could otherwise overtake it and leave the entry behind.
+    const result = await sendOnce(supervisor, request, { signal: this.#core.closed }).catch((error: unknown) => {
+      if (attemptFailureOf(error)?.outcome === 'not-applied') entry.mayExist = mayHaveExisted
+      if (this.#ticket?.isBlocking() === true) this.releaseTicket(undefined)
+      throw error
+    })
+    this.releaseTicket(result)
+    return result.kind === 'replayed' ? result.result : result
+  }
+
+  async awaitTurn(supervisor: Supervisor, entry: WaiterEntry): Promise<number | undefined> {
+    let hasLongPoll = true
+    while (!entry.isGone) {
+      // After a failure, the next node must respond immediately, so that a second silent node costs little time.
+      const waitMs = supervisor.state === 'live' && hasLongPoll ? Math.min(POLL.waitMs, this.#leftMs) : 0
+      const query = hasLongPoll ? [`lease=${entry.id}`, `wait=${waitMs}ms`] : []
+      try {
+        const token = await sendOnce(supervisor, this.#pollRequest(entry.id, query), { waitMs })
+        if (token !== undefined) return token
+      } catch (error) {
+        const code = attemptFailureOf(error)?.code
+        if (code === 'LEASE_NOT_FOUND') break
+        if (code !== 'BAD_PARAMETER' || !hasLongPoll) throw error
+        hasLongPoll = false
+        continue
+      }
+      supervisor.markLive()
+      if (this.#leftMs === 0) throw rejectionError(this.name, 'locked', this.#joins.count)
+      if (!hasLongPoll) await pause(supervisor.context, POLL.fallbackMs, supervisor.signal)
+    }
+    return undefined
+  }
+
+  /** Resolves with the token if the lease holds the lock. */
+  #pollRequest(lease: string, query: readonly string[]): ClientRequest<number | undefined> {
+    const parse: ClientRequest<number | undefined>['parse'] = (response) => {
+      if (response.status === 204) return undefined
+      const { holder, leader } = successfulJson(response)
+      const head = holder ?? leader
+      return isObject(head) && head['lease'] === lease && isCount(head['token']) ? head['token'] : undefined
+    }
+    return readRequest(this.name, this.#path, parse, { query })
+  }
+
+  get #leftMs(): number {
+    return Math.max(0, Math.ceil(this.#untilMs - this.#core.context.clock.now()))
+  }
+}

@@ -1,0 +1,176 @@
+// Held locks, and the holders and waiters of locks and elections as others see them. lock-queue.ts acquires them.
+import { isOtherStore } from '../../api/store-identity.ts'
+import { isObject } from '../../lib/objects.ts'
+import { successfulJson, unexpected } from '../connection/responses.ts'
+import type { ClientCore } from '../core.ts'
+import { decodeText } from '../entries/entry.ts'
+import { isCount, valueOfJson } from '../entries/json.ts'
+import { keyString, keyText } from '../entries/keys.ts'
+import type { Key } from '../entries/keys.ts'
+import { issuerOf, setIssuer } from '../errors/issuer.ts'
+import type { Lease } from './lease.ts'
+import { pathOf } from './lock-queue.ts'
+import type { HeldLock, LockIdentity } from './lock-queue.ts'
+import { readRequest } from '../connection/requests.ts'
+import type { ClientRequest } from '../connection/requests.ts'
+import type { CallOptions } from '../options/options.ts'
+import { hasCode } from '../connection/supervisor.ts'
+import type { TransportResponse } from '../connection/transport.ts'
+import { warn } from '../errors/warning.ts'
+
+/**
+ * A held lock. The client keeps it alive until `release` is called. Pass it as `fence` to the writes that it protects.
+ */
+export class Lock {
+  readonly name: Key
+  /** The fencing token. Each holder has a higher token than the previous one. */
+  readonly token: number
+  readonly #core: ClientCore
+  readonly #lease: Lease
+
+  constructor(core: ClientCore, name: Key, held: HeldLock) {
+    this.#core = core
+    this.name = name
+    this.token = held.token
+    this.#lease = held.lease
+    setIssuer(this, core.context.store.identity)
+  }
+
+  /**
+   * This signal is aborted after `release`, or when the lock may have been lost. It is aborted before another client
+   * can acquire the lock. Stop the protected work when this happens.
+   */
+  get signal(): AbortSignal {
+    return this.#lease.signal
+  }
+
+  /** Releases the lock. Succeeds even if it was already lost. */
+  async release(options: CallOptions = {}): Promise<void> {
+    await leaveQueue(this.#core, { kind: 'lock', name: this.name, held: this }, this.#lease, options)
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.release()
+  }
+}
+
+/** Calls `body` and then releases the lock, whether `body` returns or throws. */
+export async function runLocked<T>(
+  lock: Lock,
+  body: (lock: Lock) => Promise<T> | T,
+  timeoutMs: number | undefined,
+): Promise<T> {
+  try {
+    return await body(lock)
+  } finally {
+    // Rejecting here would hide the result of `body`, and a retryable error would invite the caller to run it again.
+    await lock.release({ timeoutMs }).catch((error: unknown) => {
+      warn(`the lock ${keyText(lock.name)} was not released and will expire after its TTL`, error)
+    })
+  }
+}
+
+export async function leaveQueue(
+  core: ClientCore,
+  { kind, name, held }: LockIdentity & { readonly held: { readonly token: number } },
+  lease: Lease,
+  options: CallOptions,
+): Promise<void> {
+  lease.abandon(`the ${kind} was released`)
+  const call = { ...options, name: 'release', isRepeatable: true, onlyIn: issuerOf(held) }
+  const unlock = { op: 'unlock', kind, name: keyString(name), token: held.token } as const
+  // In a store that was restored or created again, the same token may belong to another holder. Lease IDs are unique.
+  const revoke = (): Promise<unknown> =>
+    core.write({ op: 'lease-revoke', lease: lease.id }, { ...call, onlyIn: undefined })
+  try {
+    if (isOtherStore(call.onlyIn, core.context.store.identity)) await revoke()
+    else
+      await core
+        .write(unlock, call)
+        .catch((error: unknown) => (hasCode(error, 'PRECONDITION_FAILED') ? revoke() : Promise.reject(error)))
+  } catch (error) {
+    if (!hasCode(error, 'NOT_FOUND') && !hasCode(error, 'LEASE_NOT_FOUND')) throw error
+  }
+}
+
+/** The holder of a lock, or one of its waiters. */
+export interface LockPlace {
+  /** The fencing token. */
+  readonly token: number
+  /** The request's `owner` option, followed by `/` and a random ID. */
+  readonly owner: string
+  /** ID of the lease that holds this queue position. */
+  readonly lease: string
+}
+
+export interface LockInfo {
+  /** Undefined if the lock is free. */
+  readonly holder: LockPlace | undefined
+  /** The waiters, starting with the next holder. */
+  readonly queue: readonly LockPlace[]
+}
+
+export const lockInfoRequest = (name: Key): ClientRequest<LockInfo> =>
+  readRequest('lock', pathOf({ kind: 'lock', name }), (response) => {
+    const { holder, queue } = successfulJson(response)
+    if (!Array.isArray(queue)) throw unexpected(response, 'the body has no "queue"')
+    const waiter = (value: unknown): LockPlace => waiterOf(value) ?? rejectWaiter(response)
+    return { holder: holder === null ? undefined : waiter(holder), queue: (queue as unknown[]).map(waiter) }
+  })
+
+const rejectWaiter = (response: TransportResponse): never => {
+  throw unexpected(response, 'a queue entry lacks a field')
+}
+
+/** The leader of an election. */
+export interface Leader {
+  /** The fencing token. Each leader has a higher token than the previous one. */
+  readonly token: number
+  /** The campaign's `owner` option, followed by `/` and a random ID. */
+  readonly owner: string
+  /** The value that the leader has published. */
+  readonly value: Uint8Array
+  /** Decodes the value as UTF-8. Throws a TypeError if it is not valid UTF-8. */
+  text(): string
+  /** Parses the value as JSON. Throws a SyntaxError if it is not valid JSON. */
+  json(): unknown
+}
+
+class ElectionLeader implements Leader {
+  readonly token: number
+  readonly owner: string
+  readonly value: Uint8Array
+
+  constructor({ token, owner }: LockPlace, value: Uint8Array) {
+    this.token = token
+    this.owner = owner
+    this.value = value
+  }
+
+  text(): string {
+    return decodeText(this.value)
+  }
+
+  json(): unknown {
+    return JSON.parse(this.text()) as unknown
+  }
+}
+
+export const leaderRequest = (name: Key): ClientRequest<Leader | undefined> =>
+  readRequest('election', pathOf({ kind: 'election', name }), (response) => {
+    const { leader } = successfulJson(response)
+    return leader === null ? undefined : (leaderOf(leader) ?? rejectWaiter(response))
+  })
+
+function waiterOf(value: unknown): LockPlace | undefined {
+  if (!isObject(value)) return undefined
+  const { token, owner, lease } = value
+  if (!isCount(token) || typeof owner !== 'string' || typeof lease !== 'string') return undefined
+  return { token, owner, lease }
+}
+
+export function leaderOf(value: unknown): Leader | undefined {
+  const waiter = waiterOf(value)
+  const proclaimed = isObject(value) ? valueOfJson(value) : undefined
+  return waiter === undefined || proclaimed === undefined ? undefined : new ElectionLeader(waiter, proclaimed)
+}

@@ -1,0 +1,27 @@
+// A distributed counting semaphore.
+import { argumentError } from '../errors/client-error.ts'
+import type { ClientCore } from '../core.ts'
+import { acquireHold } from './wait-queue.ts'
+import type { Hold, LineOptions } from './wait-queue.ts'
+
+/** A semaphore with a fixed number of permits, granted in FIFO order. Its keys are stored under `<name>/`. */
+export class Semaphore {
+  readonly name: string
+  /** Maximum number of holders. All clients must use the same value. */
+  readonly permits: number
+  readonly #core: ClientCore
+
+  constructor(core: ClientCore, name: string, permits: number) {
+    if (!Number.isSafeInteger(permits) || permits < 1)
+      throw argumentError('BAD_PARAMETER', 'the number of permits must be a positive integer')
+    this.#core = core
+    this.name = name
+    this.permits = permits
+  }
+
+  /** Waits for a free permit and acquires it. Pass a `signal` to limit the wait. */
+  acquire(options: LineOptions = {}): Promise<Hold> {
+    const mayProceed = (before: readonly string[]): boolean => before.length < this.permits
+    return acquireHold(this.#core, { prefix: `${this.name}/`, kind: 'permit', mayProceed }, options)
+  }
+}

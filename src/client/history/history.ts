@@ -1,0 +1,361 @@
+// History operations on a key or range: listing changes, diffs between two points in time, and rollback.
+import { isObject } from '../../lib/objects.ts'
+import type { JsonObject } from '../../lib/objects.ts'
+import { WIRE_LIMITS } from '../../api/limits.ts'
+import { successfulJson, unexpected } from '../connection/responses.ts'
+import { readRequest } from '../connection/requests.ts'
+import type { ClientRequest } from '../connection/requests.ts'
+import type { TransportResponse } from '../connection/transport.ts'
+import type { ClientCore } from '../core.ts'
+import { ClientError, argumentError } from '../errors/client-error.ts'
+import type { Entry } from '../entries/entry.ts'
+import { entryOfJson, isCount, isTime, keyOfJson, textOf, valueOfJson } from '../entries/json.ts'
+import { boundString, keyString, keyText } from '../entries/keys.ts'
+import type { Key } from '../entries/keys.ts'
+import { momentText } from '../options/moment.ts'
+import type { Moment } from '../options/moment.ts'
+import { ALLOWED, checkOptions } from '../options/option-checks.ts'
+import type { DiffOptions, HistoryOptions, RangeOptions, RevertOptions } from '../options/options.ts'
+import { keyParameter, rangeQuery } from '../keys/listing.ts'
+
+/** A key, or a range: `{ prefix }`, or `{ from, to }`. */
+export type PastKeys = Key | RangeOptions | { readonly key: Key }
+
+/** One change of a key. */
+export interface Change {
+  readonly key: Key
+  /** The key as a string. Invalid UTF-8 appears as U+FFFD, so use `key` instead in further calls. */
+  readonly keyText: string
+  readonly type: 'put' | 'delete'
+  /** Store revision of the change. */
+  readonly revision: number
+  /** The key's version: 1 on creation, plus 1 for each change. Undefined for a deletion. */
+  readonly version: number | undefined
+  /** Size of the value in bytes. Undefined for a deletion. */
+  readonly bytes: number | undefined
+  /** Set if the value was purged. `value` is then missing and `bytes` is 0. */
+  readonly erased?: true
+  /** Present only with `values: true`. */
+  readonly value: Uint8Array | undefined
+  readonly contentType: string | undefined
+  /** The key's lease or, for a deletion, the lease whose expiry or revocation caused it. */
+  readonly lease: string | undefined
+  /** Undefined for changes made before cluster version 5. */
+  readonly modifiedAt: Date | undefined
+  /** The account that made the change. */
+  readonly account: string | undefined
+  /** The unverified `name` of a client without an account. */
+  readonly client: string | undefined
+  /** The note attached to the change. */
+  readonly note: string | undefined
+}
+
+/** The revision that was current at a point in time. */
+export interface FoundMoment {
+  readonly revision: number
+  /** When the revision was written, if known. */
+  readonly at: Date | undefined
+}
+
+export interface Difference {
+  readonly key: Key
+  /** Undefined if the key did not exist. */
+  readonly before: Entry | undefined
+  readonly after: Entry | undefined
+}
+
+export interface DiffResult {
+  readonly from: FoundMoment
+  readonly to: FoundMoment
+  /** The keys whose values differ, in key order. */
+  readonly keys: readonly Difference[]
+  /** Keys that changed, but whose earlier value is no longer retained. */
+  readonly unknown: readonly Key[]
+}
+
+export interface RevertResult {
+  /** Store revision after the call. */
+  readonly revision: number
+  /** The point in time that the keys were rolled back to. */
+  readonly to: FoundMoment
+  /** The keys that were written, or would be with `dryRun`. */
+  readonly keys: readonly { readonly key: Key; readonly type: 'put' | 'delete'; readonly precedenceOnly?: true }[]
+  /** Keys that were left unchanged because they have or had a lease. */
+  readonly skipped: readonly Key[]
+  /** Changed keys that `except` excluded. */
+  readonly excluded: readonly Key[]
+  /** The total numbers of skipped and excluded keys. Each response lists at most 1,000 of each. */
+  readonly skippedCount: number
+  readonly excludedCount: number
+  /** The number of transactions used, or that would be used with `dryRun`. */
+  readonly transactions: number
+}
+
+/** Reads changes page by page, newest first. */
+export async function* listChanges(
+  core: ClientCore,
+  keys: PastKeys,
+  options: HistoryOptions,
+): AsyncGenerator<Change, void, undefined> {
+  const { limit = Infinity, pageSize = WIRE_LIMITS.pageEntriesDefault } = options
+  const query = [...keysQuery(keys), ...momentsQuery(options), ...(options.values === true ? ['values'] : [])]
+  let left = limit
+  let cursor: string | undefined
+  do {
+    const paging = cursor === undefined ? [] : [`cursor=${encodeURIComponent(cursor)}`]
+    const page: ChangePage = await core.run(
+      pageRequest([...query, `limit=${Math.min(left, pageSize)}`, ...paging]),
+      options,
+    )
+    yield* page.changes
+    left -= page.changes.length
+    cursor = page.cursor
+  } while (cursor !== undefined && left > 0)
+}
+
+export async function diff(core: ClientCore, keys: PastKeys, options: DiffOptions): Promise<DiffResult> {
+  checkOptions(options, ALLOWED.diff)
+  if ((options.since as unknown) === undefined)
+    throw argumentError('BAD_PARAMETER', 'diff requires the option since, the point in time to compare with')
+  const query = [...keysQuery(keys), ...momentsQuery(options)]
+  const read = (paging: readonly string[]): Promise<Paged<DiffResult>> =>
+    core.run(readRequest('diff', '/v1/diff', parseDiff, { query: [...query, ...paging] }), options)
+  const limit = `limit=${WIRE_LIMITS.pageEntriesMax}`
+  let page = await read([limit]).catch((error: unknown) => {
+    // Nodes of release 0.3.0 reject the parameter limit.
+    if (error instanceof ClientError && error.code === 'BAD_PARAMETER' && /limit/.test(error.message)) return read([])
+    throw error
+  })
+  const pages = [page]
+  while (page.cursor !== undefined) {
+    page = await read([limit, `cursor=${page.cursor}`])
+    pages.push(page)
+  }
+  const { from, to } = pages[0]!
+  return { from, to, keys: pages.flatMap((one) => one.keys), unknown: pages.flatMap((one) => one.unknown) }
+}
+
+export async function revert(core: ClientCore, keys: PastKeys, options: RevertOptions): Promise<RevertResult> {
+  // The generic check treats `to` as a key, but here it is a point in time.
+  checkOptions(isObject(options) ? { ...options, to: undefined } : options, ALLOWED.revert)
+  const { to, ifRevision, dryRun, batches, except, note, onProgress } = options
+  if ((to as unknown) === undefined)
+    throw argumentError('BAD_PARAMETER', 'revert requires the option to, the point in time to roll back to')
+  const document = {
+    ...keysField(keys),
+    to: momentText(to),
+    ifRevision,
+    dryRun,
+    batches,
+    except,
+    ...core.metadata.members(note),
+  }
+  const request = (cursor: string | undefined): ClientRequest<Paged<RevertResult>> => ({
+    name: 'revert',
+    kind: dryRun === true ? 'read' : 'write',
+    method: 'POST',
+    path: '/v1/revert',
+    query: [],
+    headers: { 'content-type': 'application/json' },
+    body: () => Buffer.from(JSON.stringify({ ...document, cursor })),
+    takesTimeout: true,
+    parse: parseRevert,
+  })
+  const pages: RevertResult[] = []
+  let done = 0
+  let cursor: string | undefined
+  do {
+    const page: Paged<RevertResult> = await core.run(request(cursor), options).catch((error: unknown) => {
+      throw dryRun === true || done === 0 ? error : incomplete(error, done, pages[0]!.to)
+    })
+    pages.push(page)
+    done += page.keys.length
+    onProgress?.(done)
+    cursor = page.cursor
+  } while (cursor !== undefined)
+  return merged(pages)
+}
+
+function merged(pages: readonly RevertResult[]): RevertResult {
+  const sum = (name: 'skippedCount' | 'excludedCount' | 'transactions'): number =>
+    pages.reduce((total, page) => total + page[name], 0)
+  return {
+    revision: pages.reduce((max, { revision }) => Math.max(max, revision), 0),
+    to: pages[0]!.to,
+    keys: pages.flatMap((page) => page.keys),
+    skipped: pages.flatMap((page) => page.skipped),
+    excluded: pages.flatMap((page) => page.excluded),
+    skippedCount: sum('skippedCount'),
+    excludedCount: sum('excludedCount'),
+    transactions: sum('transactions'),
+  }
+}
+
+/** Earlier batches were applied, so the outcome of the call is never `not-applied`. */
+function incomplete(error: unknown, done: number, { revision }: FoundMoment): unknown {
+  if (!(error instanceof ClientError)) return error
+  const { code, retryable, status, details, attempts } = error
+  const message = `the revert stopped after at least ${done} keys; to resume it, revert to r${revision} again: ${error.message}`
+  return new ClientError(code, message, { outcome: 'unknown', retryable, status, details, attempts, cause: error })
+}
+
+// Requests
+
+const isKey = (keys: PastKeys): keys is Key => typeof keys === 'string' || keys instanceof Uint8Array
+
+/** Returns the key if `keys` selects a single key, and undefined for a range. */
+function singleOf(keys: PastKeys): Key | undefined {
+  if (isKey(keys)) return keys
+  if (typeof keys !== 'object' || (keys as unknown) === null)
+    throw argumentError('BAD_PARAMETER', 'the first argument must be a key, { prefix }, or { from, to }')
+  if (!('key' in keys)) {
+    checkOptions(keys, ALLOWED.range)
+    return undefined
+  }
+  checkOptions(keys, ALLOWED.oneKey)
+  return keys.key
+}
+
+function keysQuery(keys: PastKeys): string[] {
+  const key = singleOf(keys)
+  if (key === undefined) return rangeQuery(keys as RangeOptions)
+  keyString(key)
+  return [keyParameter('key', key)]
+}
+
+function keysField(keys: PastKeys): object {
+  const key = singleOf(keys)
+  if (key !== undefined) {
+    keyString(key)
+    return keyField('key', key)
+  }
+  const { prefix, from, to } = keys as RangeOptions
+  if (prefix === undefined || from !== undefined || to !== undefined)
+    throw argumentError('BAD_PARAMETER', "revert takes a key or { prefix }; use prefix: '' for all keys")
+  boundString(prefix)
+  return keyField('prefix', prefix)
+}
+
+/** Binary keys are sent in base64url. */
+const keyField = (name: string, key: Key): object =>
+  typeof key === 'string' ? { [name]: key } : { [`${name}64`]: Buffer.from(key).toString('base64url') }
+
+const momentsQuery = (options: {
+  readonly since?: Moment | undefined
+  readonly until?: Moment | undefined
+}): string[] =>
+  (['since', 'until'] as const).flatMap((name) => {
+    const moment = options[name]
+    return moment === undefined ? [] : [`${name}=${encodeURIComponent(momentText(moment))}`]
+  })
+
+// Responses
+
+type Paged<T> = T & { readonly cursor: string | undefined }
+
+interface ChangePage {
+  readonly changes: readonly Change[]
+  readonly cursor: string | undefined
+}
+
+const pageRequest = (query: readonly string[]): ClientRequest<ChangePage> =>
+  readRequest('history', '/v1/history', parsePage, { query })
+
+function parsePage(response: TransportResponse): ChangePage {
+  const { changes, more, cursor } = successfulJson(response)
+  if (more === true && typeof cursor !== 'string')
+    throw unexpected(response, 'the body has no "cursor" for the next page')
+  return {
+    changes: listed(response, 'changes', changes, changeOfJson),
+    cursor: more === true ? (cursor as string) : undefined,
+  }
+}
+
+function parseDiff(response: TransportResponse): Paged<DiffResult> {
+  const { from, to, keys, unknown = [], cursor } = successfulJson(response)
+  return {
+    cursor: textOf(cursor),
+    from: momentIn(response, from),
+    to: momentIn(response, to),
+    keys: listed(response, 'keys', keys, differenceOfJson),
+    unknown: listed(response, 'unknown', unknown, keyOfJson),
+  }
+}
+
+function parseRevert(response: TransportResponse): Paged<RevertResult> {
+  const { revision, to, keys, skipped, excluded = [], ...rest } = successfulJson(response)
+  if (!isCount(revision)) throw unexpected(response, 'the body has no "revision"')
+  return {
+    revision,
+    to: momentIn(response, to),
+    keys: listed(response, 'keys', keys, (item) => {
+      const key = keyOfJson(item)
+      return key !== undefined && isType(item['type'])
+        ? { key, type: item['type'], ...(item['precedenceOnly'] === true && { precedenceOnly: true as const }) }
+        : undefined
+    }),
+    skipped: listed(response, 'skipped', skipped, keyOfJson),
+    excluded: listed(response, 'excluded', excluded, keyOfJson),
+    // Nodes of release 0.3.0 do not send the following fields.
+    skippedCount: countIn(rest['skippedCount']) ?? (skipped as unknown[]).length,
+    excludedCount: countIn(rest['excludedCount']) ?? 0,
+    transactions: countIn(rest['transactions']) ?? Math.min(1, (keys as unknown[]).length),
+    cursor: textOf(rest['cursor']),
+  }
+}
+
+function listed<T>(
+  response: TransportResponse,
+  name: string,
+  list: unknown,
+  read: (item: JsonObject) => T | undefined,
+): T[] {
+  if (!Array.isArray(list)) throw unexpected(response, `the body has no "${name}"`)
+  return (list as readonly unknown[]).map((item) => {
+    const value = isObject(item) ? read(item) : undefined
+    if (value === undefined) throw unexpected(response, `an item in "${name}" lacks a field`)
+    return value
+  })
+}
+
+function momentIn(response: TransportResponse, moment: unknown): FoundMoment {
+  if (!isObject(moment) || !isCount(moment['revision']))
+    throw unexpected(response, 'the body has no revision for the point in time')
+  const { revision, at } = moment
+  return { revision, at: isTime(at) ? new Date(at) : undefined }
+}
+
+function differenceOfJson(item: JsonObject): Difference | undefined {
+  const key = keyOfJson(item)
+  const { before, after } = item
+  if (key === undefined) return undefined
+  const [was, is] = [before, after].map((entry) => (isObject(entry) ? entryOfJson(entry, key) : undefined))
+  return (was === undefined) === (before === null) && (is === undefined) === (after === null)
+    ? { key, before: was, after: is }
+    : undefined
+}
+
+const isType = (type: unknown): type is 'put' | 'delete' => type === 'put' || type === 'delete'
+const countIn = (value: unknown): number | undefined => (isCount(value) ? value : undefined)
+
+function changeOfJson(item: JsonObject): Change | undefined {
+  const key = keyOfJson(item)
+  const { type, revision, modifiedAt } = item
+  if (key === undefined || !isType(type) || !isCount(revision)) return undefined
+  return {
+    key,
+    keyText: keyText(key),
+    type,
+    revision,
+    version: countIn(item['version']),
+    bytes: countIn(item['bytes']),
+    ...(item['erased'] === true ? { erased: true as const } : {}),
+    value: valueOfJson(item),
+    contentType: textOf(item['contentType']),
+    lease: textOf(item['lease']),
+    modifiedAt: isTime(modifiedAt) ? new Date(modifiedAt) : undefined,
+    account: textOf(item['account']),
+    client: textOf(item['client']),
+    note: textOf(item['note']),
+  }
+}

@@ -1,0 +1,42 @@
+// A counter stored in one key as a decimal 64-bit integer.
+import { asBuffer } from '../../lib/bytes.ts'
+import { ClientError } from '../errors/client-error.ts'
+import { addCommand } from '../options/commands.ts'
+import type { ClientCore } from '../core.ts'
+import { keyString } from '../entries/keys.ts'
+import type { Key } from '../entries/keys.ts'
+import type { CallOptions, NotedOptions } from '../options/options.ts'
+import { addResult } from './results.ts'
+
+/** An atomic 64-bit counter stored in one key. */
+export class Counter {
+  readonly key: Key
+  readonly #core: ClientCore
+
+  constructor(core: ClientCore, key: Key) {
+    keyString(key)
+    this.#core = core
+    this.key = key
+  }
+
+  /**
+   * Adds to the counter and resolves with its new value. If all callers add positive numbers, each gets a unique value.
+   */
+  async add(by: bigint | number = 1, options: NotedOptions = {}): Promise<bigint> {
+    const command = addCommand(this.key, by, {})
+    return addResult(await this.#core.write(command, { ...options, name: 'add' })).value
+  }
+
+  /** Reads the counter. Resolves with 0 if the key does not exist. */
+  async value(options: CallOptions = {}): Promise<bigint> {
+    const entry = await this.#core.get(this.key, options)
+    // Latin-1 decoding cannot fail, so binary values are rejected by the pattern below.
+    const text = entry === undefined ? '0' : asBuffer(entry.value).toString('latin1')
+    const value = /^-?\d{1,19}$/.test(text) ? BigInt(text) : undefined
+    if (value !== undefined && BigInt.asIntN(64, value) === value) return value
+    throw new ClientError('NOT_A_NUMBER', 'the value of this key is not a decimal 64-bit integer', {
+      outcome: 'not-applied',
+      retryable: false,
+    })
+  }
+}

@@ -1,0 +1,69 @@
+// Rejects a lock, a leadership or a lease that is used in a store other than the one that issued it. A store cannot
+// detect a foreign fence itself, because the tokens of every store start at 1.
+import type { ClientCommand } from '../../api/commands.ts'
+import type { AcceptedResult, ClientCore } from '../core.ts'
+import { readRequest } from '../connection/requests.ts'
+import { storeIdentityOf } from '../connection/store-tracking.ts'
+import { isOtherStore } from '../../api/store-identity.ts'
+import { issuerOf, wrongIssuerError } from '../errors/issuer.ts'
+import type { StoreIdentity } from '../../api/store-identity.ts'
+import type { CallOptions, NotedOptions } from '../options/options.ts'
+
+interface IssuedObjects extends NotedOptions {
+  readonly fence?: unknown
+  readonly lease?: unknown
+}
+
+/**
+ * Executes a write that may use a fence or leases. A fenced write is applied only in the store that issued the fence,
+ * even if that store is replaced while the write is being retried. Otherwise `readFrom` can name its store.
+ */
+export function writeAsIssued(
+  core: ClientCore,
+  command: ClientCommand,
+  name: string,
+  options: IssuedObjects,
+  leases?: readonly unknown[],
+  readFrom?: StoreIdentity,
+): Promise<AcceptedResult> {
+  const { timeoutMs, signal, note, fence } = options
+  const onlyIn = issuerOf(fence) ?? readFrom
+  return core.write(command, { name, timeoutMs, signal, note, onlyIn }, checkIssuers(core, options, leases))
+}
+
+/**
+ * Returns undefined if the write may proceed. Otherwise asks a node, because the client's knowledge may be missing or
+ * outdated.
+ */
+export function checkIssuers(
+  core: ClientCore,
+  options: IssuedObjects,
+  leases?: readonly unknown[],
+): Promise<void> | undefined {
+  const { fence, lease } = options
+  if (fence === undefined && lease === undefined && leases === undefined) return undefined
+  const { store, endpoints } = core.context
+  // A restored store keeps its leases, so only the name counts for them. Their IDs are unique anyway.
+  const ofLeases = (leases ?? [lease]).flatMap((one) => issuerOf(one) ?? []).map(({ name }) => ({ name }))
+  const ofFence = issuerOf(fence)
+  // Without keep-alives, the client may not have noticed that its store was replaced.
+  const isEnded = (fence as { readonly signal?: AbortSignal } | undefined)?.signal?.aborted === true
+  const isUnknown = isEnded || (store.identity === undefined && endpoints.responses === 0)
+  const isSuspect = (issuer: StoreIdentity | undefined): boolean =>
+    issuer !== undefined && (isUnknown || isOtherStore(issuer, store.identity))
+  if (!isSuspect(ofFence) && !ofLeases.some(isSuspect)) return undefined
+  return rejectForeign(core, options, ofFence, ofLeases)
+}
+
+async function rejectForeign(
+  core: ClientCore,
+  options: CallOptions,
+  ofFence: StoreIdentity | undefined,
+  ofLeases: readonly StoreIdentity[],
+): Promise<void> {
+  const request = readRequest('identifying the store', '/version', storeIdentityOf, { takesTimeout: false })
+  const own = (await core.run(request, options)) ?? core.context.store.identity
+  if (isOtherStore(ofFence, own)) throw wrongIssuerError('fence', ofFence!, own!)
+  const foreign = ofLeases.find((issuer) => isOtherStore(issuer, own))
+  if (foreign !== undefined) throw wrongIssuerError('lease', foreign, own!)
+}

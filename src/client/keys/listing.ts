@@ -1,0 +1,130 @@
+// Range reads: single pages, full listings and counts.
+import { isObject } from '../../lib/objects.ts'
+import { WIRE_LIMITS } from '../../api/limits.ts'
+import { requiredNumber, successfulJson, unexpected } from '../connection/responses.ts'
+import { rangeOf } from '../options/commands.ts'
+import { argumentError } from '../errors/client-error.ts'
+import type { ClientCore } from '../core.ts'
+import type { Entry } from '../entries/entry.ts'
+import { entryOfJson, isCount, isStringArray, keyOfJson } from '../entries/json.ts'
+import { boundString } from '../entries/keys.ts'
+import type { Key } from '../entries/keys.ts'
+import { freshness, readRequest } from '../connection/requests.ts'
+import type { ClientRequest } from '../connection/requests.ts'
+import type { CountOptions, ListOptions, PageOptions, RangeOptions } from '../options/options.ts'
+import { CursorStore } from '../connection/store-tracking.ts'
+import type { TransportResponse } from '../connection/transport.ts'
+
+export interface Page {
+  readonly entries: readonly Entry[]
+  /** With `separator`, the distinct common prefixes, each up to and including the separator. */
+  readonly prefixes: readonly Key[]
+  /** Store revision of the page. */
+  readonly revision: number
+  /** Pass this to read the next page. Undefined on the last page. */
+  readonly cursor: string | undefined
+}
+
+export function pageRequest(options: PageOptions): ClientRequest<Page> {
+  const { limit, cursor, reverse, keysOnly, separator, revision } = options
+  if (limit !== undefined && limit > WIRE_LIMITS.pageEntriesMax)
+    throw argumentError(
+      'BAD_PARAMETER',
+      `a page has at most ${WIRE_LIMITS.pageEntriesMax} entries; use list() to read more`,
+    )
+  const query = rangeQuery(options)
+  if (limit !== undefined) query.push(`limit=${limit}`)
+  if (cursor !== undefined) query.push(`cursor=${encodeURIComponent(cursor)}`)
+  if (separator !== undefined) query.push(`separator=${encodeURIComponent(separator)}`)
+  if (reverse === true) query.push('reverse')
+  if (keysOnly === true) query.push('keysOnly')
+  if (revision !== undefined) query.push(`revision=${revision}`)
+  query.push(...freshness(options))
+  return readRequest('list', '/v1/kv', (response) => parsePage(response, keysOnly === true), {
+    query,
+    headers: HEADERS,
+  })
+}
+
+export function countRequest(options: CountOptions): ClientRequest<number> {
+  const query = [...rangeQuery(options), 'countOnly']
+  if (options.revision !== undefined) query.push(`revision=${options.revision}`)
+  query.push(...freshness(options))
+  return readRequest('count', '/v1/kv', parseCount, { query, headers: HEADERS })
+}
+
+const HEADERS = { accept: 'application/json' } as const
+
+function parseCount(response: TransportResponse): number {
+  const { count } = successfulJson(response)
+  if (!isCount(count)) throw unexpected(response, 'the body has no "count"')
+  return count
+}
+
+/** Returns the query parameters for a range. An unbounded range has none. */
+export function rangeQuery(options: RangeOptions): string[] {
+  rangeOf(options)
+  return (['prefix', 'from', 'to'] as const).flatMap((name) => {
+    const bound = options[name]
+    return bound === undefined || boundString(bound) === '' ? [] : [keyParameter(name, bound)]
+  })
+}
+
+/** Returns the query parameter for a key: plain text if it needs no escaping, and base64url otherwise. */
+export function keyParameter(name: string, key: Key): string {
+  const text = boundString(key)
+  return PLAIN.test(text) ? `${name}=${text}` : `${name}64=${Buffer.from(text, 'latin1').toString('base64url')}`
+}
+const PLAIN = /^[A-Za-z0-9_~./-]+$/
+
+function parsePage(response: TransportResponse, keysOnly: boolean): Page {
+  const { revision, entries, prefixes = [], prefixes64 = [], more, cursor } = successfulJson(response)
+  requiredNumber(response, 'quorate-revision')
+  if (!isCount(revision) || !Array.isArray(entries) || typeof more !== 'boolean')
+    throw unexpected(response, 'the body is not a page of a listing')
+  if (more && typeof cursor !== 'string') throw unexpected(response, 'the body has no "cursor" for the next page')
+  return {
+    entries: (entries as readonly unknown[]).map((entry) => {
+      const read = isObject(entry) ? entryOfJson(entry, undefined, { keysOnly }) : undefined
+      if (read === undefined) throw unexpected(response, 'an item in "entries" lacks a field')
+      return read
+    }),
+    prefixes: [
+      ...texts(response, prefixes).map((key) => keyOfJson({ key })!),
+      ...texts(response, prefixes64).map((key64) => keyOfJson({ key64 }) ?? rejectPrefixes(response)),
+    ],
+    revision,
+    cursor: more ? (cursor as string) : undefined,
+  }
+}
+
+function texts(response: TransportResponse, list: unknown): string[] {
+  return isStringArray(list) ? list : rejectPrefixes(response)
+}
+
+const rejectPrefixes = (response: TransportResponse): never => {
+  throw unexpected(response, '"prefixes" is not an array of strings')
+}
+
+/**
+ * Lists a range page by page, at the revision of the first page. Calls `onRevision` with that revision before yielding
+ * the first entry.
+ */
+export async function* listEntries(
+  core: ClientCore,
+  options: ListOptions,
+  onRevision: (revision: number) => void = () => {},
+): AsyncGenerator<Entry, void, undefined> {
+  const { limit = Infinity, pageSize, ...rest } = options
+  const store = new CursorStore()
+  let left = limit
+  let cursor: string | undefined
+  do {
+    const size = Math.min(left, pageSize ?? WIRE_LIMITS.pageEntriesDefault)
+    const page: Page = await store.read(core, pageRequest({ ...rest, cursor, limit: size }), options)
+    if (cursor === undefined) onRevision(page.revision)
+    yield* page.entries
+    left -= page.entries.length
+    cursor = page.cursor
+  } while (cursor !== undefined && left > 0)
+}

@@ -1,0 +1,124 @@
+// Key reads: single keys, JSON values, and several keys at one revision.
+import type { ClientCore } from '../core.ts'
+import { getRequest } from '../connection/requests.ts'
+import { argumentError, ClientError } from '../errors/client-error.ts'
+import { GetResult } from '../entries/entry.ts'
+import { keyString } from '../entries/keys.ts'
+import type { Key } from '../entries/keys.ts'
+import { ALLOWED, checkOptions } from '../options/option-checks.ts'
+import type { GetJsonOptions, GetManyOptions, GetOptions } from '../options/options.ts'
+import { isSchema, issuesText } from '../options/schema.ts'
+
+export function get(core: ClientCore, key: Key, options: GetOptions): Promise<GetResult | undefined> {
+  // The batch endpoint does not support historical reads.
+  const isHistorical = options.revision !== undefined || options.at !== undefined
+  return isHistorical ? core.run(getRequest(key, options), options) : core.get(key, options)
+}
+
+export async function getJson(core: ClientCore, key: Key, options: Partial<GetJsonOptions>): Promise<unknown> {
+  if (isSchema(options)) throw argumentError('BAD_PARAMETER', 'pass the schema as an option: getJson(key, { schema })')
+  checkOptions(options, ALLOWED.getJson)
+  const entry = await get(core, key, options)
+  if (entry === undefined) return undefined
+  let value: unknown
+  try {
+    value = entry.json()
+  } catch {
+    // The parser's error quotes the value, which may be a secret, so it is neither in the message nor the cause.
+    throw invalidValue(entry, 'is not valid JSON', [{ message: `cannot parse its ${entry.value.length} bytes` }])
+  }
+  if (options.schema === undefined) return value
+  const result = await options.schema['~standard'].validate(value)
+  if (result.issues !== undefined) throw invalidValue(entry, 'does not match the schema', result.issues)
+  return result.value
+}
+
+function invalidValue(
+  { keyText, revision }: GetResult,
+  problem: string,
+  issues: Parameters<typeof issuesText>[0],
+): ClientError {
+  const message = `getJson failed: the value of ${keyText} ${problem}: ${issuesText(issues)}`
+  const details = { revision, issues }
+  return new ClientError('INVALID_VALUE', message, { outcome: 'not-applied', retryable: false, details })
+}
+
+export async function getMany(
+  core: ClientCore,
+  keys: readonly Key[],
+  options: GetManyOptions,
+): Promise<(GetResult | undefined)[]> {
+  checkOptions(options, ALLOWED.getMany)
+  const isArray: boolean = Array.isArray(keys)
+  if (!isArray) throw argumentError('BAD_PARAMETER', 'getMany takes an array of keys')
+  // Validate every key first, so that an invalid one cannot leave earlier reads running without a handler.
+  for (const key of keys) keyString(key)
+
+  const { clock } = core.context
+  const deadlineMs = clock.now() + (options.timeoutMs ?? core.timeoutMs)
+  const readAll = chunkedReader(core, options.timeoutMs ?? core.timeoutMs, deadlineMs)
+  // Copy the array, because the caller could modify it between requests.
+  const wanted = [...keys]
+  if (options.revision !== undefined)
+    return readAll(wanted, (key, timeoutMs) => get(core, key, { ...options, timeoutMs }))
+  for (;;) {
+    try {
+      return await readSnapshot(core, wanted, options, readAll)
+    } catch (error) {
+      // The snapshot's revision was compacted between the two rounds of reads.
+      if (!(error instanceof ClientError) || error.code !== 'COMPACTED' || clock.now() >= deadlineMs) throw error
+    }
+  }
+}
+
+/** Calls `read` for each item with the remaining time, and resolves with the results in order. */
+type ChunkedReader = <T, R>(items: readonly T[], read: (item: T, timeoutMs: number) => Promise<R>) => Promise<R[]>
+
+/** Creates a reader that starts at most `inflightMax` reads at a time, so that one call cannot overload its client. */
+function chunkedReader(core: ClientCore, timeoutMs: number, deadlineMs: number): ChunkedReader {
+  let isFirst = true
+  const nextTimeoutMs = (): number => {
+    // The first chunk keeps the caller's timeout, because only reads with equal timeouts share a batch.
+    const leftMs = isFirst ? timeoutMs : Math.ceil(deadlineMs - core.context.clock.now())
+    isFirst = false
+    if (leftMs > 0) return leftMs
+    const message = `getMany failed: not all keys were read within ${timeoutMs} ms; raise timeoutMs or read fewer keys`
+    throw new ClientError('TIMEOUT', message, { outcome: 'not-applied', retryable: true })
+  }
+  return async <T, R>(items: readonly T[], read: (item: T, timeoutMs: number) => Promise<R>) => {
+    const results: R[] = []
+    while (results.length < items.length) {
+      const leftMs = nextTimeoutMs()
+      const chunk = items.slice(results.length, results.length + core.inflightMax)
+      for (const result of await Promise.all(chunk.map((item) => read(item, leftMs)))) results.push(result)
+    }
+    return results
+  }
+}
+
+/**
+ * Reads the keys at one revision. The first round is batched, and different batches may see different revisions. The
+ * lowest of them becomes the snapshot's revision; like all the others, it satisfies the requested consistency. A key
+ * that was read at a higher revision is read again, unless its entry shows that it has not changed since the snapshot.
+ */
+async function readSnapshot(
+  core: ClientCore,
+  keys: readonly Key[],
+  options: GetManyOptions,
+  readAll: ChunkedReader,
+): Promise<(GetResult | undefined)[]> {
+  const readAt: number[] = []
+  const entries = await readAll([...keys.keys()], (at, timeoutMs) =>
+    core.get(keys[at]!, { ...options, timeoutMs, onRevision: (revision) => (readAt[at] = revision) }),
+  )
+  const revision = readAt.reduce((lowest, next) => Math.min(lowest, next), Infinity)
+  const stalenessMs = entries[readAt.indexOf(revision)]?.stalenessMs
+  const mayHaveChanged = (at: number): boolean =>
+    readAt[at] !== revision && (entries[at]?.revision ?? Infinity) > revision
+  await readAll([...keys.keys()].filter(mayHaveChanged), async (at, timeoutMs) => {
+    entries[at] = await get(core, keys[at]!, { ...options, revision, minRevision: revision, timeoutMs })
+  })
+  return entries.map((entry, at) =>
+    readAt[at] === revision ? entry : entry && new GetResult(entry, { storeRevision: revision, stalenessMs }),
+  )
+}

@@ -1,0 +1,97 @@
+// Writes to keys, ranges and leases. Client returns these promises directly, because an extra promise would slow small
+// writes.
+import type { DeleteResult, PutResult } from '../connection/responses.ts'
+import type { ClientCore } from '../core.ts'
+import { deleteRequest, putRequest, restrictToStore } from '../connection/requests.ts'
+import { issuerOf } from '../errors/issuer.ts'
+import { addCommand, appendCommand, deleteCommand, deleteRangeCommand, putCommand } from '../options/commands.ts'
+import type { Key } from '../entries/keys.ts'
+import type {
+  AddOptions,
+  CallOptions,
+  DeleteOptions,
+  DeleteRangeOptions,
+  NotedOptions,
+  PutOptions,
+} from '../options/options.ts'
+import { ALLOWED, checkOptions } from '../options/option-checks.ts'
+import { unexpectedResultError } from '../errors/result-errors.ts'
+import { checkIssuers, writeAsIssued } from './issuing-store.ts'
+import { addResult, deleteRangeResult, deleteResult, putResult } from './results.ts'
+import type { ClientRequest } from '../connection/requests.ts'
+import type { AddResult, DeleteRangeResult } from './results.ts'
+
+export async function put(
+  core: ClientCore,
+  key: Key,
+  value: string | Uint8Array,
+  options: PutOptions,
+): Promise<PutResult> {
+  checkOptions(options, ALLOWED.put)
+  if (core.sessions === undefined) return runAlone(core, putRequest(key, value, options), options)
+  const { timeoutMs, signal, prev, note, fence, lease } = options
+  const command = putCommand(key, value, options)
+  // Only `prev` can make the result too large for a session. Plain puts skip that check, which saves a promise.
+  const isPlain = prev !== true && fence === undefined && lease === undefined
+  if (!isPlain || !core.metadata.isEmpty(note) || core.order.mustWait)
+    return putResult(await writeAsIssued(core, command, 'put', options), key)
+  return putResult(core.answer('put', await core.writeInSession(command, { name: 'put', timeoutMs, signal })), key)
+}
+
+export async function remove(core: ClientCore, key: Key, options: DeleteOptions): Promise<DeleteResult> {
+  checkOptions(options, ALLOWED.delete)
+  if (core.sessions === undefined) return runAlone(core, deleteRequest(key, options), options)
+  return deleteResult(await writeAsIssued(core, deleteCommand(key, options), 'delete', options), key)
+}
+
+/** Sends the write of a client without sessions. */
+async function runAlone<T>(
+  core: ClientCore,
+  request: ClientRequest<T>,
+  options: PutOptions | DeleteOptions,
+): Promise<T> {
+  const checking = checkIssuers(core, options)
+  if (checking !== undefined) await checking
+  return core.runWrite(restrictToStore(request, issuerOf(options.fence)), options)
+}
+
+export async function add(core: ClientCore, key: Key, by: bigint | number, options: AddOptions): Promise<AddResult> {
+  checkOptions(options, ALLOWED.add)
+  return addResult(await writeAsIssued(core, addCommand(key, by, options), 'add', options))
+}
+
+export async function append(
+  core: ClientCore,
+  key: Key,
+  value: string | Uint8Array,
+  options: AddOptions,
+): Promise<PutResult> {
+  checkOptions(options, ALLOWED.add)
+  return putResult(await writeAsIssued(core, appendCommand(key, value, options), 'append', options), key)
+}
+
+export async function deleteRange(core: ClientCore, options: DeleteRangeOptions): Promise<DeleteRangeResult> {
+  checkOptions(options, ALLOWED.deleteRange)
+  return deleteRangeResult(await writeAsIssued(core, deleteRangeCommand(options), 'deleteRange', options))
+}
+
+/** Resolves with the number of deleted keys. */
+export async function revokeLease(core: ClientCore, lease: string, options: NotedOptions): Promise<number> {
+  const result = await core.write({ op: 'lease-revoke', lease }, { ...options, name: 'revoke' })
+  if (result.kind !== 'lease-revoked') throw unexpectedResultError('revoke', result)
+  return result.count
+}
+
+/** Resolves with the lowest readable revision. */
+export async function compact(core: ClientCore, revision: number, options: CallOptions): Promise<number> {
+  const result = await core.write({ op: 'compact', revision }, { ...options, name: 'compact' })
+  if (result.kind !== 'compacted') throw unexpectedResultError('compact', result)
+  return result.revision
+}
+
+/** Resolves with the store revision. */
+export async function advanceRevision(core: ClientCore, revision: number, options: CallOptions): Promise<number> {
+  const result = await core.write({ op: 'advance-revision', revision }, { ...options, name: 'advanceRevision' })
+  if (result.kind !== 'advanced') throw unexpectedResultError('advanceRevision', result)
+  return result.revision
+}

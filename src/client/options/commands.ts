@@ -1,0 +1,143 @@
+// Builds state machine commands from the arguments of client calls.
+import { NO_CONDITION } from '../../api/commands.ts'
+import type {
+  AddCommand,
+  AppendCommand,
+  Condition,
+  DeleteCommand,
+  DeleteRangeCommand,
+  Fence,
+  KeyRange,
+  PutCommand,
+} from '../../api/commands.ts'
+import { WIRE_LIMITS } from '../../api/limits.ts'
+import { rangeOfPrefix } from '../../api/ranges.ts'
+import { argumentError } from '../errors/client-error.ts'
+import { boundString, keyString, LONE_SURROGATE } from '../entries/keys.ts'
+import type { Key } from '../entries/keys.ts'
+import { checkConditions, checkLifetime, leaseIdOf } from './option-checks.ts'
+import type {
+  AddOptions,
+  DeleteOptions,
+  DeleteRangeOptions,
+  FenceOption,
+  PutOptions,
+  RangeOptions,
+  WriteConditions,
+} from './options.ts'
+
+export function putCommand(key: Key, value: string | Uint8Array, options: PutOptions): PutCommand {
+  checkLifetime(options)
+  const { contentType, prev = false, ttlMs, lease, fence } = options
+  const plain: PutCommand = {
+    op: 'put',
+    key: keyString(key),
+    value: valueBytes(value),
+    contentType: storedContentType(contentType),
+    condition: conditionOf(options),
+    wantsPrevious: prev,
+  }
+  if (ttlMs === undefined && lease === undefined && fence === undefined) return plain
+  return {
+    ...plain,
+    ...(ttlMs === undefined ? {} : { ttlMs }),
+    ...(lease === undefined ? {} : { lease: leaseIdOf(lease)! }),
+    ...fenceOf(fence),
+  }
+}
+
+export function deleteCommand(key: Key, options: DeleteOptions): DeleteCommand {
+  const { prev = false, fence } = options
+  const condition = conditionOf(options)
+  return { op: 'delete', key: keyString(key), condition, wantsPrevious: prev, ...fenceOf(fence) }
+}
+
+export function deleteRangeCommand(options: DeleteRangeOptions): DeleteRangeCommand {
+  const { prefix, from, to, fence } = options
+  // Omitting the range by mistake must not delete the whole store.
+  if (prefix === undefined && from === undefined && to === undefined)
+    throw argumentError('BAD_PARAMETER', "deleteRange needs prefix, from or to; use prefix: '' to delete all keys")
+  return { op: 'delete-range', range: rangeOf({ prefix, from, to }), ...fenceOf(fence) }
+}
+
+export function addCommand(key: Key, by: bigint | number, options: AddOptions): AddCommand {
+  if (typeof by === 'number' && !Number.isSafeInteger(by))
+    throw argumentError('BAD_PARAMETER', 'the number to add must be a safe integer; use a bigint for larger values')
+  const number = BigInt(by)
+  if (BigInt.asIntN(64, number) !== number)
+    throw argumentError('BAD_PARAMETER', 'the number to add must fit in a signed 64-bit integer')
+  return { op: 'add', key: keyString(key), by: number, condition: conditionOf(options), ...fenceOf(options.fence) }
+}
+
+export const appendCommand = (key: Key, value: string | Uint8Array, options: AddOptions): AppendCommand => ({
+  op: 'append',
+  key: keyString(key),
+  value: valueBytes(value),
+  condition: conditionOf(options),
+  ...fenceOf(options.fence),
+})
+
+/** Converts range options to a key range. With no prefix and no bounds, the range covers all keys. */
+export function rangeOf({ prefix, from, to }: RangeOptions): KeyRange {
+  if (prefix !== undefined) {
+    if (from !== undefined || to !== undefined)
+      throw argumentError('BAD_PARAMETER', 'a range takes either prefix, or from and to, not both')
+    return rangeOfPrefix(boundString(prefix))
+  }
+  // A request cannot express an empty upper bound, because empty means unbounded.
+  if (to?.length === 0) throw argumentError('BAD_PARAMETER', 'the option "to" is empty; omit it for an unbounded range')
+  return { from: boundString(from ?? ''), to: to === undefined ? undefined : boundString(to) }
+}
+
+export function fenceOf(fence: FenceOption | undefined): { fence?: Fence } {
+  return fence === undefined ? {} : { fence: { lock: keyString(fence.name), token: fence.token } }
+}
+
+function conditionOf(options: WriteConditions): Condition {
+  checkConditions(options)
+  if (options.ifAbsent === true) return { kind: 'revision', revision: 0 }
+  if (options.ifExists === true) return { kind: 'exists' }
+  return options.ifRevision === undefined ? NO_CONDITION : { kind: 'revision', revision: options.ifRevision }
+}
+
+/**
+ * Normalizes a content type as the HTTP API does, with '' for the default. The form type also counts as the default,
+ * because curl sends it unless told otherwise.
+ */
+function storedContentType(contentType: string | undefined): string {
+  if (contentType === undefined || contentType === 'application/octet-stream') return ''
+  return FORM.test(contentType) ? '' : contentType
+}
+const FORM = /^application\/x-www-form-urlencoded[ \t]*(?:;|$)/i
+
+export function jsonText(value: unknown): string {
+  const text = JSON.stringify(value) as string | undefined
+  if (text === undefined)
+    throw argumentError('BAD_REQUEST', `a value of type ${typeof value} cannot be serialized as JSON`)
+  return text
+}
+
+export function valueBytes(value: string | Uint8Array): Uint8Array {
+  let bytes: Uint8Array
+  if (typeof value === 'string') {
+    if (LONE_SURROGATE.test(value))
+      throw argumentError(
+        'BAD_REQUEST',
+        'the value is not well-formed Unicode (a lone surrogate); pass a Uint8Array instead',
+      )
+    bytes = Buffer.from(value, 'utf8')
+  } else if (value instanceof Uint8Array) {
+    bytes = value
+  } else {
+    throw argumentError(
+      'BAD_REQUEST',
+      `a value must be a string or a Uint8Array, not ${typeof value}; use putJson for JSON`,
+    )
+  }
+  if (bytes.length > WIRE_LIMITS.valueBytesMax)
+    throw argumentError(
+      'VALUE_TOO_LARGE',
+      `the value has ${bytes.length} bytes; the limit is ${WIRE_LIMITS.valueBytesMax}`,
+    )
+  return bytes
+}

@@ -1,0 +1,248 @@
+// Validates options before anything is sent. Unknown options are rejected, so that a misspelled `ifRevision` cannot
+// turn into an unconditional write.
+import { WIRE_LIMITS } from '../../api/limits.ts'
+import { MEMBER_NAME } from '../../api/json/members.ts'
+import { argumentError } from '../errors/client-error.ts'
+import type { Lifetime, ReadOptions, WriteConditions } from './options.ts'
+import { isSchema } from './schema.ts'
+
+const CALL = ['timeoutMs', 'signal'] as const
+const RECOVERY = [...CALL, 'onProblem'] as const
+const READ = [...CALL, 'consistency', 'maxStaleMs', 'minRevision'] as const
+const RANGE = ['prefix', 'from', 'to'] as const
+const PAGE = [...READ, ...RANGE, 'revision', 'limit', 'cursor', 'reverse', 'keysOnly', 'separator'] as const
+const LIFETIME = ['ttlMs', 'lease'] as const
+const CONDITIONS = ['ifRevision', 'ifAbsent', 'ifExists'] as const
+const CLIENT = [
+  'name',
+  'timeoutMs',
+  'readFrom',
+  'followAdvertised',
+  'inflightMax',
+  'waitingMax',
+  'sessions',
+  'tls',
+  'token',
+  'tokenFile',
+] as const
+
+export const ALLOWED = {
+  client: new Set<string>(['endpoints', ...CLIENT]),
+  store: new Set<string>([...CLIENT, 'signal']),
+  createStore: new Set<string>([...CALL, 'on', 'port', 'shards']),
+  call: new Set<string>(CALL),
+  get: new Set<string>([...READ, 'revision', 'at']),
+  getJson: new Set<string>([...READ, 'revision', 'at', 'schema']),
+  getMany: new Set<string>([...READ, 'revision']),
+  count: new Set<string>([...READ, ...RANGE, 'revision']),
+  page: new Set<string>(PAGE),
+  list: new Set<string>([...READ, ...RANGE, 'revision', 'limit', 'pageSize', 'reverse', 'keysOnly']),
+  listPrefix: new Set<string>([...READ, 'revision', 'limit', 'pageSize', 'reverse', 'keysOnly']),
+  scan: new Set<string>([...CALL, ...RANGE, 'revision']),
+  range: new Set<string>(RANGE),
+  oneKey: new Set<string>(['key']),
+  history: new Set<string>([...CALL, 'since', 'until', 'values', 'limit', 'pageSize']),
+  diff: new Set<string>([...CALL, 'since', 'until']),
+  revert: new Set<string>([...CALL, 'to', 'ifRevision', 'dryRun', 'batches', 'onProgress', 'except', 'note']),
+  put: new Set<string>([...CALL, ...CONDITIONS, ...LIFETIME, 'contentType', 'prev', 'fence', 'note']),
+  putJson: new Set<string>([...CALL, ...CONDITIONS, ...LIFETIME, 'prev', 'fence', 'note']),
+  delete: new Set<string>([...CALL, 'ifRevision', 'ifExists', 'prev', 'fence', 'note']),
+  deleteRange: new Set<string>([...CALL, ...RANGE, 'fence', 'note']),
+  add: new Set<string>([...CALL, ...CONDITIONS, 'fence', 'note']),
+  noted: new Set<string>([...CALL, 'note']),
+  finishUpgrade: new Set<string>([...CALL, 'without']),
+  replaceMember: new Set<string>([...CALL, 'by']),
+  compact: new Set<string>([...CALL, 'revision']),
+  newToken: new Set<string>([...CALL, 'ttlMs', 'note', 'token']),
+  commit: new Set<string>([...CALL, 'fence', 'note']),
+  transaction: new Set<string>([...CALL, 'attempts', 'fence', 'note']),
+  lease: new Set<string>([...CALL, 'ttlMs']),
+  watch: new Set<string>([...RANGE, 'key', 'revision', 'initial', 'prev', ...RECOVERY]),
+  mirror: new Set<string>([...RECOVERY, 'waitForCluster', 'keysOnly']),
+  observe: new Set<string>([...RECOVERY, 'waitForCluster']),
+  settings: new Set<string>([...RECOVERY, 'ignoreUnknownKeys', 'fallbackToDefaults']),
+  lock: new Set<string>([...RECOVERY, 'ttlMs', 'waitMs', 'owner']),
+  line: new Set<string>([...RECOVERY, 'ttlMs']),
+  campaign: new Set<string>([...RECOVERY, 'ttlMs', 'waitMs', 'owner']),
+  lead: new Set<string>([...RECOVERY, 'ttlMs', 'owner']),
+} as const
+
+/** The default for `options` parameters. It is recognized by identity, so calls without options skip validation. */
+export const NO_OPTIONS = Object.freeze({})
+
+/** Throws a ClientError for the first unknown option or invalid value. */
+export function checkOptions(options: object, allowed: ReadonlySet<string>): void {
+  if (options === NO_OPTIONS) return
+  if (typeof options !== 'object' || options === null)
+    throw argumentError('BAD_PARAMETER', `options must be an object${rangeHint(options, allowed)}`)
+  for (const [name, value] of Object.entries(options) as [string, unknown][]) {
+    if (!allowed.has(name))
+      throw argumentError('BAD_PARAMETER', `unknown option ${name}; valid options are ${[...allowed].join(', ')}`)
+    if (value === undefined) continue
+    const expectation = expectationOf(name, value)
+    if (expectation !== undefined) throw argumentError('BAD_PARAMETER', `the option ${name} must be ${expectation}`)
+  }
+}
+
+/** Returns advice for a caller that passed a string to a method that takes a range, and '' otherwise. */
+function rangeHint(options: unknown, allowed: ReadonlySet<string>): string {
+  if (typeof options !== 'string' || !allowed.has('prefix')) return ''
+  return `; pass { prefix } to select the keys under a prefix${allowed.has('key') ? ', or { key } for one key' : ''}`
+}
+
+const isMemberName = (name: unknown): boolean => typeof name === 'string' && MEMBER_NAME.test(name)
+const MEMBER_NAME_RULE = '1 to 64 letters, digits, dots, underscores or hyphens'
+
+/** Validates member names, which are inserted into request paths unescaped. */
+export function checkNames(names: readonly string[]): void {
+  if (Array.isArray(names) && names.length > 0 && names.every(isMemberName)) return
+  throw argumentError('BAD_PARAMETER', `expected a non-empty array of member names, each with ${MEMBER_NAME_RULE}`)
+}
+
+const BOOLEAN_OPTIONS: ReadonlySet<string> = new Set([
+  'ifAbsent',
+  'ifExists',
+  'prev',
+  'sessions',
+  'reverse',
+  'keysOnly',
+  'initial',
+  'values',
+  'dryRun',
+  'ignoreUnknownKeys',
+  'fallbackToDefaults',
+  'waitForCluster',
+])
+
+const STRING_OPTIONS: ReadonlySet<string> = new Set([
+  'cursor',
+  'separator',
+  'owner',
+  'name',
+  'note',
+  'token',
+  'tokenFile',
+])
+
+/** Returns a description of the valid values if `value` is invalid, and undefined otherwise. */
+function expectationOf(name: string, value: unknown): string | undefined {
+  if (STRING_OPTIONS.has(name)) return typeof value === 'string' ? undefined : 'a string'
+  if (BOOLEAN_OPTIONS.has(name)) return typeof value === 'boolean' ? undefined : 'true or false'
+  switch (name) {
+    case 'timeoutMs':
+      return durationExpectation(value, 1, WIRE_LIMITS.timeoutMsMax)
+    case 'ttlMs':
+      return isIntegerInRange(value, 1, WIRE_LIMITS.ttlMsMax) ? undefined : 'a positive integer (milliseconds)'
+    case 'waitMs':
+      return durationExpectation(value, 0, WIRE_LIMITS.waitMsMax)
+    case 'pageSize':
+      return isIntegerInRange(value, 1, WIRE_LIMITS.pageEntriesMax)
+        ? undefined
+        : `an integer from 1 to ${WIRE_LIMITS.pageEntriesMax}`
+    case 'limit':
+    case 'attempts':
+    case 'inflightMax':
+      return isIntegerInRange(value, 1, Number.MAX_SAFE_INTEGER) ? undefined : 'a positive integer'
+    case 'waitingMax':
+    case 'maxStaleMs':
+    case 'minRevision':
+    case 'ifRevision':
+    case 'revision':
+      return isIntegerInRange(value, 0, NUMBER_MAX) ? undefined : 'a non-negative integer of at most 15 digits'
+    case 'consistency':
+      return value === 'linearizable' || value === 'stale' ? undefined : "'linearizable' or 'stale'"
+    case 'followAdvertised':
+      return value === 'verified' || typeof value === 'boolean' ? undefined : "'verified', true or false"
+    case 'readFrom':
+      return value === 'leader' || value === 'any' ? undefined : "'leader' or 'any'"
+    case 'key':
+    case 'prefix':
+    case 'from':
+    case 'to':
+      return typeof value === 'string' || value instanceof Uint8Array ? undefined : 'a string or a Uint8Array'
+    case 'by':
+      return isMemberName(value) ? undefined : `a name of ${MEMBER_NAME_RULE}`
+    case 'lease':
+      return leaseIdOf(value) === undefined ? 'a Lease or a lease ID of 16 hexadecimal digits' : undefined
+    case 'schema':
+      return isSchema(value) ? undefined : 'a Standard Schema, such as one from Zod or Valibot'
+    case 'onProblem':
+      return typeof value === 'function' ? undefined : 'a function'
+    case 'fence':
+    case 'signal':
+    case 'tls':
+      return objectExpectation(name, value)
+    case 'contentType':
+      return typeof value === 'string' && CONTENT_TYPE.test(value) ? undefined : CONTENT_TYPE_RULE
+    default:
+      return undefined
+  }
+}
+
+function objectExpectation(name: 'fence' | 'signal' | 'tls', value: unknown): string | undefined {
+  if (name === 'fence') return isFence(value) ? undefined : 'a Lock or { name, token }'
+  if (name === 'signal') return value instanceof AbortSignal ? undefined : 'an AbortSignal'
+  return isTls(value) ? undefined : 'an object with ca, cert and key, each PEM text or a file path'
+}
+
+/** The HTTP API accepts numbers of up to 15 digits. */
+const NUMBER_MAX = 999_999_999_999_999
+const CONTENT_TYPE = new RegExp(`^[!-~][ -~]{0,${WIRE_LIMITS.contentTypeBytesMax - 1}}(?<! )$`)
+const CONTENT_TYPE_RULE = `1 to ${WIRE_LIMITS.contentTypeBytesMax} printable ASCII characters, such as text/plain`
+
+const isIntegerInRange = (value: unknown, min: number, max: number): boolean =>
+  Number.isSafeInteger(value) && (value as number) >= min && (value as number) <= max
+
+const durationExpectation = (value: unknown, min: number, max: number): string | undefined =>
+  isIntegerInRange(value, min, max) ? undefined : `an integer from ${min} to ${max} (milliseconds)`
+
+const LEASE_ID = /^[0-7][0-9a-f]{15}$/
+
+/** Returns the ID of a Lease, or the argument itself if it is a lease ID. Returns undefined for anything else. */
+export function leaseIdOf(lease: unknown): string | undefined {
+  const id: unknown = typeof lease === 'object' && lease !== null ? (lease as { id?: unknown }).id : lease
+  return typeof id === 'string' && LEASE_ID.test(id) && id !== '0000000000000000' ? id : undefined
+}
+
+const TLS_NAMES: ReadonlySet<string> = new Set(['ca', 'cert', 'key'])
+
+function isTls(tls: unknown): boolean {
+  if (typeof tls !== 'object' || tls === null) return false
+  return Object.entries(tls).every(
+    ([name, value]) =>
+      TLS_NAMES.has(name) && (value === undefined || typeof value === 'string' || value instanceof Uint8Array),
+  )
+}
+
+function isFence(fence: unknown): boolean {
+  if (typeof fence !== 'object' || fence === null) return false
+  const { name, token } = fence as { name?: unknown; token?: unknown }
+  return (typeof name === 'string' || name instanceof Uint8Array) && isIntegerInRange(token, 1, NUMBER_MAX)
+}
+
+export function checkFreshness({ consistency, maxStaleMs }: ReadOptions): void {
+  if (consistency === 'linearizable' && maxStaleMs !== undefined)
+    throw argumentError(
+      'BAD_PARAMETER',
+      "maxStaleMs cannot be combined with consistency: 'linearizable'; omit one of them",
+    )
+}
+
+export function checkLifetime({ ttlMs, lease }: Lifetime): void {
+  if (ttlMs !== undefined && lease !== undefined)
+    throw argumentError('BAD_PARAMETER', 'a write takes either ttlMs or lease, not both')
+}
+
+export function checkConditions(conditions: WriteConditions): void {
+  let count = conditions.ifRevision === undefined ? 0 : 1
+  if (conditions.ifAbsent === true) count++
+  if (conditions.ifExists === true) count++
+  if (count > 1)
+    throw argumentError('BAD_PARAMETER', 'a write takes at most one condition: ifRevision, ifAbsent or ifExists')
+}
+
+export function checkLeaseId(id: string): string {
+  const lease = leaseIdOf(id)
+  if (lease === undefined) throw argumentError('BAD_PARAMETER', 'a lease ID must have 16 hexadecimal digits')
+  return lease
+}

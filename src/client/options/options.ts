@@ -1,0 +1,292 @@
+// Option types and defaults for the client and its calls. Validation is in option-checks.ts.
+import { WIRE_LIMITS } from '../../api/limits.ts'
+import type { Key } from '../entries/keys.ts'
+import type { Moment } from './moment.ts'
+import type { StandardSchema } from './schema.ts'
+
+export interface CallOptions {
+  /**
+   * Timeout for the whole call, including retries, in milliseconds (1 to 60,000). Default: the client's `timeoutMs`.
+   */
+  readonly timeoutMs?: number | undefined
+  /** Aborts the call, which then rejects with ABORTED. If a write was already sent, its outcome is `unknown`. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/** Options of objects that outlive failures, such as watches, mirrors and waiters. */
+export interface RecoveryOptions extends CallOptions {
+  /**
+   * Called when the object has been unable to recover for eight seconds, when it keeps retrying an error that needs
+   * intervention, and when a listener throws. The original error is the `cause`. Default: emit a process warning.
+   */
+  readonly onProblem?: ((problem: Error) => unknown) | undefined
+}
+
+/** Options that control the consistency of a read. */
+export interface ReadOptions extends CallOptions {
+  /**
+   * - `linearizable` (default): the read sees every write that was acknowledged before the call.
+   * - `stale`: a single node responds from its local state, which may lag.
+   */
+  readonly consistency?: 'linearizable' | 'stale' | undefined
+  /** Maximum acceptable lag in milliseconds. Implies `consistency: 'stale'`. */
+  readonly maxStaleMs?: number | undefined
+  /**
+   * Makes the node wait until it has applied this revision. Pass `client.lastRevision` to see your own writes in a
+   * stale read.
+   */
+  readonly minRevision?: number | undefined
+}
+
+export interface GetOptions extends ReadOptions {
+  /** Reads the key as of this store revision. Rejects with COMPACTED if the revision has been compacted. */
+  readonly revision?: number | undefined
+  /**
+   * Reads the key as of a point in time: a Date, an age such as `2h`, or a revision. Rejects with COMPACTED if the
+   * history does not reach back that far. Cannot be combined with `revision`.
+   */
+  readonly at?: Moment | undefined
+}
+
+export interface GetJsonOptions<S extends StandardSchema = StandardSchema> extends GetOptions {
+  /** Validates the parsed value with a Standard Schema, such as one from Zod or Valibot. */
+  readonly schema: S
+}
+
+export type GetManyOptions = Omit<GetOptions, 'at'>
+
+/** A key range, given as `prefix` or as `from` and `to`. If all three are omitted, the range covers all keys. */
+export interface RangeOptions {
+  /** Selects the keys that start with this prefix. Cannot be combined with `from` or `to`. */
+  readonly prefix?: Key | undefined
+  /** Start of the range, inclusive. Default: unbounded. */
+  readonly from?: Key | undefined
+  /** End of the range, exclusive. Default: unbounded. */
+  readonly to?: Key | undefined
+}
+
+export interface CountOptions extends ReadOptions, RangeOptions {
+  /** Reads the range as of this store revision. Rejects with COMPACTED if the revision has been compacted. */
+  readonly revision?: number | undefined
+}
+
+export interface PageOptions extends CountOptions {
+  /** Maximum number of entries and prefixes on the page. Default 100, at most 1,000. */
+  readonly limit?: number | undefined
+  /**
+   * The `cursor` from the previous page. All other options must stay the same. Every page is read at the revision of
+   * the first page.
+   */
+  readonly cursor?: string | undefined
+  /** Returns keys in descending order. */
+  readonly reverse?: boolean | undefined
+  /** Returns entries with an empty `value`. */
+  readonly keysOnly?: boolean | undefined
+  /**
+   * Lists one level, like a directory: keys that contain this separator after the prefix are grouped into `prefixes`.
+   */
+  readonly separator?: string | undefined
+}
+
+export interface ListOptions extends Omit<PageOptions, 'limit' | 'cursor' | 'separator'> {
+  /** Maximum total number of entries. Default: unlimited. `timeoutMs` applies to each page. */
+  readonly limit?: number | undefined
+  /** Entries per request. Default 100, at most 1,000. */
+  readonly pageSize?: number | undefined
+}
+
+export interface ScanOptions extends RangeOptions {
+  /** Reads the range as of this store revision. Rejects with COMPACTED if the revision has been compacted. */
+  readonly revision?: number | undefined
+  /**
+   * Timeout in milliseconds for the first entry, and for the next entry after a disconnect. Default: the client's
+   * `timeoutMs`.
+   */
+  readonly timeoutMs?: number | undefined
+  /** Aborts the scan. The `for await` loop then throws ABORTED. */
+  readonly signal?: AbortSignal | undefined
+}
+
+export interface HistoryOptions extends CallOptions {
+  /** Includes only changes after this point in time. */
+  readonly since?: Moment | undefined
+  /** Includes only changes up to this point in time. */
+  readonly until?: Moment | undefined
+  /** Includes the value of each change. */
+  readonly values?: boolean | undefined
+  /** Maximum total number of changes. Default: unlimited. `timeoutMs` applies to each page. */
+  readonly limit?: number | undefined
+  /** Changes per request. Default 100, at most 1,000. */
+  readonly pageSize?: number | undefined
+}
+
+export interface DiffOptions extends CallOptions {
+  /** The earlier point in time. */
+  readonly since: Moment
+  /** The later point in time. Default: now. */
+  readonly until?: Moment | undefined
+}
+
+export interface RevertOptions extends NotedOptions {
+  /** The point in time to roll back to. */
+  readonly to: Moment
+  /** Writes only if no affected key has changed since this revision, typically the one returned by a `dryRun`. */
+  readonly ifRevision?: number | undefined
+  /** Reports what would change, without writing. */
+  readonly dryRun?: boolean | undefined
+  /** Allows a large rollback to use several transactions. After a failure, call `revert` again to resume. */
+  readonly batches?: boolean | undefined
+  /** With `batches`, called after each request with the number of keys processed so far. */
+  readonly onProgress?: ((keys: number) => void) | undefined
+  /** Keys to leave unchanged. An item that ends with a slash is a prefix. */
+  readonly except?: readonly string[] | undefined
+}
+
+export interface NotedOptions extends CallOptions {
+  /**
+   * The reason for the write, recorded in the history: one line of up to 200 characters. Rejected with UPGRADE_PENDING
+   * below cluster version 5.
+   */
+  readonly note?: string | undefined
+}
+
+export interface DeleteRangeOptions extends NotedOptions, RangeOptions {
+  /** Deletes only while this lock is held. */
+  readonly fence?: FenceOption | undefined
+}
+
+/**
+ * The precondition of a write. Set at most one of these options. If it is not satisfied, the call rejects with
+ * PRECONDITION_FAILED.
+ */
+export interface WriteConditions {
+  /** Writes only if the key's `revision` equals this value. 0 means that the key must not exist. */
+  readonly ifRevision?: number | undefined
+  /** Writes only if the key does not exist. */
+  readonly ifAbsent?: boolean | undefined
+  /** Writes only if the key exists. */
+  readonly ifExists?: boolean | undefined
+}
+
+/**
+ * A lock or leadership that protects a write: the store rejects the write with PRECONDITION_FAILED unless this token
+ * holds the lock or leads the election. Pass a `Lock`, a `Leadership`, or the name and token of one.
+ */
+export interface FenceOption {
+  readonly name: Key
+  readonly token: number
+}
+
+/** The lifetime of a key. Set either `ttlMs` or `lease`. Without them, the key does not expire. */
+export interface Lifetime {
+  /** Deletes the key after this many milliseconds. A later `put` replaces the TTL. */
+  readonly ttlMs?: number | undefined
+  /** Attaches the key to a `Lease` or lease ID. The key is deleted when the lease expires or is revoked. */
+  readonly lease?: string | { readonly id: string } | undefined
+}
+
+export interface PutOptions extends NotedOptions, WriteConditions, Lifetime {
+  /** Writes only while this lock is held. */
+  readonly fence?: FenceOption | undefined
+  /** Media type to store with the value, up to 255 bytes. Default: `application/octet-stream`. */
+  readonly contentType?: string | undefined
+  /** Returns the replaced entry as `previous`. */
+  readonly prev?: boolean | undefined
+}
+
+export type PutJsonOptions = Omit<PutOptions, 'contentType'>
+
+export interface DeleteOptions extends NotedOptions, Omit<WriteConditions, 'ifAbsent'> {
+  /** Returns the deleted entry as `previous`. */
+  readonly prev?: boolean | undefined
+  /** Deletes only while this lock is held. */
+  readonly fence?: FenceOption | undefined
+}
+
+export interface AddOptions extends NotedOptions, WriteConditions {
+  /** Writes only while this lock is held. */
+  readonly fence?: FenceOption | undefined
+}
+
+export interface FinishUpgradeOptions extends CallOptions {
+  /** Names of permanently lost members, which the upgrade does not wait for. */
+  readonly without?: readonly string[] | undefined
+}
+
+export interface ReplaceMemberOptions extends CallOptions {
+  /** Name of the new member. Default: the name of the lost member. */
+  readonly by?: string | undefined
+}
+
+export interface ClientOptions {
+  /**
+   * Base URLs of the nodes, such as `http://127.0.0.1:7700`, as an array or a comma-separated string. A URL may include
+   * a gateway path: `http://gateway/store`.
+   */
+  readonly endpoints: string | readonly string[]
+  /**
+   * The author to record in the history, such as `ada@laptop`, up to 100 characters. It is not verified. For
+   * authenticated requests, the account is recorded instead.
+   */
+  readonly name?: string | undefined
+  /** Default timeout for each call in milliseconds (1 to 60,000). Default: 5,000. */
+  readonly timeoutMs?: number | undefined
+  /** `leader` (default) sends reads to the leader; `any` spreads them over all nodes. Both are linearizable. */
+  readonly readFrom?: 'leader' | 'any' | undefined
+  /**
+   * Controls which of the members' advertised addresses are used in addition to `endpoints`. Following them lets you
+   * replace members without restarting the application.
+   * - `verified` (default): addresses at which the expected node of the same cluster responds. This skips addresses
+   *   that are only reachable inside a container network.
+   * - `true`: all addresses.
+   * - `false`: none.
+   */
+  readonly followAdvertised?: 'verified' | boolean | undefined
+  /**
+   * If true (default), writes carry session sequence numbers, so they are retried across crashes and leader changes and
+   * applied exactly once. If false, a write whose response is lost fails with the outcome `unknown`.
+   */
+  readonly sessions?: boolean | undefined
+  /** Maximum number of calls in flight. Default 10,000. */
+  readonly inflightMax?: number | undefined
+  /**
+   * Maximum number of calls queued once `inflightMax` is reached. Time in the queue counts toward `timeoutMs`. Further
+   * calls are rejected with OVERLOADED. Default: 100,000, or 0 if `inflightMax` is set.
+   */
+  readonly waitingMax?: number | undefined
+  /** The trusted CA and the client certificate for `https:` endpoints. */
+  readonly tls?: TlsClientOptions | undefined
+  /** The bearer token, for stores that require authentication. */
+  readonly token?: string | undefined
+  /** Path of a file that contains the token. The file is reloaded when it changes. Cannot be combined with `token`. */
+  readonly tokenFile?: string | undefined
+}
+
+/**
+ * The options of a store's client. Each defaults to the parent client's value, except `token` and `tokenFile`, because
+ * every store has its own accounts. `timeoutMs` also limits the time to open the store.
+ */
+export interface StoreOptions extends Omit<ClientOptions, 'endpoints'> {
+  /** Aborts opening the store. It does not affect later calls. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/** Each field is PEM text or the path of a PEM file. Changes to a file apply to new connections. */
+export interface TlsClientOptions {
+  /** The CAs to trust. Default: those built into Node.js, plus those in NODE_EXTRA_CA_CERTS. */
+  readonly ca?: string | Uint8Array | undefined
+  /** The client certificate, for nodes started with `--tls-client-ca`. */
+  readonly cert?: string | Uint8Array | undefined
+  /** The private key of `cert`. */
+  readonly key?: string | Uint8Array | undefined
+}
+
+export const DEFAULTS = {
+  timeoutMs: WIRE_LIMITS.timeoutMsDefault,
+  readFrom: 'leader',
+  followAdvertised: 'verified',
+  sessions: true,
+  /** Bounds memory use when an application starts calls without awaiting them. */
+  inflightMax: 10_000,
+  waitingMax: 100_000,
+} as const

@@ -1,0 +1,108 @@
+// A write in a session, with its sequence number and its outcome so far.
+import type { ClientCommand, PutCommand } from '../../api/commands.ts'
+import type { CommandResult } from '../../api/command-results.ts'
+import { isCoordination } from '../../api/operations/table.ts'
+import type { Outcome } from '../../api/errors.ts'
+import type { StoreIdentity } from '../../api/store-identity.ts'
+import type { AttemptFailure } from '../connection/responses.ts'
+import type { CallContext } from '../connection/call.ts'
+import { ClientError } from '../errors/client-error.ts'
+import { PendingCall } from '../calls/pending-call.ts'
+import type { Batcher, PendingOptions } from '../calls/pending-call.ts'
+import type { ClientSession } from './session.ts'
+
+export interface WriteOutcome {
+  readonly result: CommandResult
+  readonly attempts: number
+}
+
+/** Maximum session overhead per command: a tag byte, an ID and two varints. */
+const NUMBER_BYTES_MAX = 1 + 8 + 2 * 8
+
+export class PendingWrite extends PendingCall<WriteOutcome> {
+  readonly bytes: number
+  protected readonly kind = 'repeatable'
+  readonly command: ClientCommand
+  readonly onlyIn: StoreIdentity | undefined
+  #batcher: Batcher<PendingWrite> | undefined
+  #session: ClientSession | undefined
+  #sequence = 0
+  /** An attempt is in flight, and may still be applied. */
+  #isInFlight = false
+  /** An earlier attempt may have been applied. */
+  #isUnknown = false
+
+  constructor(
+    command: ClientCommand,
+    options: PendingOptions & { readonly bytes: number; readonly onlyIn?: StoreIdentity | undefined },
+    context: CallContext,
+  ) {
+    super(options, context)
+    this.command = command
+    this.onlyIn = options.onlyIn
+    this.bytes = options.bytes + NUMBER_BYTES_MAX
+    this.listen(context)
+  }
+
+  get isCoordination(): boolean {
+    return isCoordination(this.command)
+  }
+
+  /** Registers the batcher to notify when the write settles. */
+  join(batcher: Batcher<PendingWrite>): void {
+    this.#batcher = batcher
+  }
+
+  /** Assigns the session's next sequence number, which every attempt reuses. */
+  number(session: ClientSession): void {
+    this.#session = session
+    this.#sequence = session.take()
+  }
+
+  /** Returns the command for the next attempt, tagged with its session and sequence number. */
+  numbered(session: string, acknowledgedBelow: number): ClientCommand {
+    this.attempted()
+    this.#isInFlight = true
+    const dedup = { kind: 'session', session, sequence: this.#sequence, acknowledgedBelow } as const
+    const { command } = this
+    if (command.op !== 'put' || hasOptionalFields(command)) return { dedup, ...command } as ClientCommand
+    // Fast path for a plain put: copying it with a spread takes as long as encoding it.
+    const { key, value, contentType, condition, wantsPrevious } = command
+    return { op: 'put', key, value, contentType, condition, wantsPrevious, dedup }
+  }
+
+  succeed(result: CommandResult): void {
+    this.resolve({ result, attempts: this.attempts })
+  }
+
+  /**
+   * Records only the first failure of an attempt. An error for this write is reported before the failure of the whole
+   * request.
+   */
+  override attemptEnded(failure: AttemptFailure): void {
+    if (!this.#isInFlight) return
+    this.#isInFlight = false
+    super.attemptEnded(failure)
+    if (failure.outcome === 'unknown') this.#isUnknown = true
+  }
+
+  /** Rejects the write because no session could be opened. */
+  failUnsent(error: ClientError): void {
+    const { code, outcome, retryable, status, details, attempts, cause } = error
+    const message = `${this.name} failed: ${error.message}`
+    this.fail(new ClientError(code, message, { outcome, retryable, status, details, attempts, cause }))
+  }
+
+  protected get outcome(): Outcome {
+    return this.#isUnknown || this.#isInFlight ? 'unknown' : 'not-applied'
+  }
+
+  protected leave(): void {
+    // Acknowledge the sequence number, so that the store rejects any duplicate that is still in transit.
+    this.#session?.resolve(this.#sequence)
+    this.#batcher?.settled(this)
+  }
+}
+
+const hasOptionalFields = ({ ttlMs, lease, fence, annotation }: PutCommand): boolean =>
+  ttlMs !== undefined || lease !== undefined || fence !== undefined || annotation !== undefined

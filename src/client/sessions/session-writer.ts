@@ -1,0 +1,265 @@
+// Sends writes in the client's session, where they are numbered, retried until a response arrives, and applied exactly
+// once. Writes made in one turn of the event loop share a request.
+//
+// Concurrent requests can overtake each other, so a write is held back while another request has a write to its key.
+//
+// If the session has expired in the store, its unacknowledged writes fail as `unknown`. They are never resent in a new
+// session, because that could apply them twice.
+import { encodeBatchRequest } from '../../api/codec/batch-codec.ts'
+import type { ClientCommand, DedupId } from '../../api/commands.ts'
+import type { CommandResult } from '../../api/command-results.ts'
+import { WIRE_LIMITS } from '../../api/limits.ts'
+import { AccessedKeys } from '../../api/operations/accessed-keys.ts'
+import { isOtherStore } from '../../api/store-identity.ts'
+import { ResponseError } from '../connection/responses.ts'
+import type { AttemptFailure } from '../connection/responses.ts'
+import { batchRequest, checkCommand, parseCommandOutcomes, failureOfItem, worseOf } from '../calls/batch-request.ts'
+import { BATCH_BYTES_MAX, BatchSender } from '../calls/batch-sender.ts'
+import { ClientError } from '../errors/client-error.ts'
+import { wrongIssuerError } from '../errors/issuer.ts'
+import { isRejection } from '../errors/result-errors.ts'
+import type { CallHost, WriteCallOptions } from '../connection/call-host.ts'
+import { Deadlines } from '../connection/deadlines.ts'
+import { BatchLimiter } from '../calls/batch-limiter.ts'
+import type { ClientRequest } from '../connection/requests.ts'
+import { isWaiting } from '../calls/pending-call.ts'
+import type { Batcher } from '../calls/pending-call.ts'
+import { PendingWrite } from './pending-write.ts'
+import type { WriteOutcome } from './pending-write.ts'
+import { SessionOpener } from './session-opener.ts'
+import type { ClientSession } from './session.ts'
+import { microtask } from '../../lib/microtask.ts'
+
+const REQUESTS_MAX = 8
+
+/** A sequence number for a command that is sent and retried outside of the batches. */
+export interface SequenceTicket {
+  readonly dedup: DedupId
+  /** Whether the unresolved number may be holding up other writes. */
+  isBlocking(): boolean
+  /** Call it once, when the command will not be sent again. */
+  release(result: CommandResult | undefined): void
+}
+
+export class SessionWriter implements Batcher<PendingWrite> {
+  readonly #host: CallHost
+  readonly opener: SessionOpener
+  readonly #sender: BatchSender
+  /** Writes that have not been sent, in order. */
+  #queue: PendingWrite[] = []
+  /** The batches in flight, with the keys of their unsettled writes. The keys are computed on demand. */
+  readonly #inFlight = new Map<readonly PendingWrite[], { keys: AccessedKeys; writes: number } | undefined>()
+  /** Writes that return to the queue when a batch ends, in order. */
+  #held: PendingWrite[] = []
+  #heldKeys = new AccessedKeys()
+  /** True if the queue contains settled writes. */
+  #hasSettled = false
+  readonly #all: Deadlines<PendingWrite>
+  readonly #limiter: BatchLimiter
+  #isScheduled = false
+
+  constructor(host: CallHost) {
+    this.#host = host
+    this.opener = new SessionOpener(host, (rejection) => this.#onFull(rejection))
+    this.#sender = new BatchSender(host)
+    this.#all = new Deadlines(host.context.clock)
+    this.#limiter = new BatchLimiter(host.context.clock, REQUESTS_MAX, () => this.#schedule())
+  }
+
+  /** Number of unsettled writes. */
+  get pending(): number {
+    return this.#all.size
+  }
+
+  /** Adds a write to a batch. `calledAtMs` is set if the call was queued first. */
+  write(command: ClientCommand, options: WriteCallOptions, calledAtMs?: number): Promise<WriteOutcome> {
+    const { context, timeoutMs } = this.#host
+    const { name, signal, onlyIn } = options
+    const bytes = checkCommand(command)
+    const pending = new PendingWrite(
+      command,
+      { name, signal, bytes, timeoutMs: options.timeoutMs ?? timeoutMs, calledAtMs, onlyIn },
+      context,
+    )
+    if (pending.isSettled) return pending.promise
+    pending.join(this)
+    this.#all.add(pending)
+    this.#queue.push(pending)
+    this.#schedule()
+    return pending.promise
+  }
+
+  /** Returns undefined if no session is open, or if all its numbers are in use. */
+  takeTicket(): SequenceTicket | undefined {
+    const { session } = this.opener
+    if (session?.hasCapacity !== true) return undefined
+    const sequence = session.take()
+    const sentAtMs = this.#host.context.clock.now()
+    return {
+      dedup: { kind: 'session', session: session.id, sequence, acknowledgedBelow: session.acknowledgedBelow },
+      isBlocking: () => !session.hasCapacity,
+      release: (result) => {
+        if (isRejection(result, 'session-gone')) this.opener.lost(session)
+        else if (result !== undefined) session.used(sentAtMs)
+        session.resolve(sequence)
+        this.#schedule()
+      },
+    }
+  }
+
+  settled(pending: PendingWrite): void {
+    this.#all.delete(pending)
+    if (pending.batchInFlight === undefined) this.#hasSettled = true
+    this.#host.ended()
+    if (this.#all.size === 0) this.opener.cancelOpening()
+  }
+
+  /** Rejects all writes with CLOSED. */
+  end(): void {
+    for (const pending of this.#all.all()) pending.interrupt('CLOSED')
+  }
+
+  /** Closes the session. */
+  leave(): Promise<void> {
+    return this.opener.leave()
+  }
+
+  /** Schedules a send for the end of this turn of the event loop. */
+  #schedule(): void {
+    if (this.#isScheduled || this.#queue.length === 0) return
+    this.#isScheduled = true
+    microtask(() => {
+      this.#isScheduled = false
+      this.#send()
+    })
+  }
+
+  #send(): void {
+    // Filter only when needed, because thousands of writes may be waiting for the limiter.
+    if (this.#hasSettled) this.#queue = this.#queue.filter(isWaiting)
+    this.#hasSettled = false
+    if (this.#queue.length === 0) return
+    const session = this.opener.session
+    if (session === undefined) {
+      void this.#open()
+      return
+    }
+    while (this.#queue.length > 0 && session.hasCapacity && this.#limiter.enter()) {
+      const batch = this.#takeBatch(session)
+      if (batch.length === 0) this.#limiter.leave()
+      else void this.#sendBatch(session, batch)
+    }
+  }
+
+  async #open(): Promise<void> {
+    if (this.opener.isOpening) return
+    const waiting = [...this.#queue]
+    try {
+      await this.opener.open(Math.max(...waiting.map(({ callerDeadlineMs }) => callerDeadlineMs)))
+    } catch (error) {
+      if (!(error instanceof ClientError)) throw error
+      // Writes queued in the meantime may have later deadlines, so they get another attempt.
+      for (const pending of waiting) pending.failUnsent(error)
+    }
+    this.#schedule()
+  }
+
+  /**
+   * Called when the store has reached its session limit. Queued coordination writes receive the rejection immediately,
+   * so that ClientCore can send them without a session.
+   */
+  #onFull(rejection: CommandResult): void {
+    for (const pending of this.#queue) if (pending.isCoordination) pending.succeed(rejection)
+  }
+
+  #takeBatch(session: ClientSession): PendingWrite[] {
+    const busy = this.#inFlight.size === 0 ? [] : [...this.#keysInFlight(), this.#heldKeys]
+    const batch: PendingWrite[] = []
+    let bytes = 0
+    let taken = 0
+    for (const pending of this.#queue) {
+      if (isOtherStore(pending.onlyIn, session.store))
+        pending.fail(wrongIssuerError('fence', pending.onlyIn!, session.store!))
+      else if (busy.some((keys) => keys.overlaps(pending.command))) {
+        this.#heldKeys.add(pending.command)
+        this.#held.push(pending)
+      } else {
+        bytes += pending.bytes
+        const isFull = bytes > BATCH_BYTES_MAX || batch.length === WIRE_LIMITS.batchCommandsMax
+        if (batch.length > 0 && (isFull || !session.hasCapacity)) break
+        pending.number(session)
+        batch.push(pending)
+      }
+      taken++
+    }
+    this.#queue.splice(0, taken)
+    return batch
+  }
+
+  /** Hashes the keys of a batch once, and again only if some of its writes have settled. */
+  *#keysInFlight(): Generator<AccessedKeys> {
+    for (let [batch, known] of this.#inFlight) {
+      const unsettled = batch.filter(({ isSettled }) => !isSettled)
+      if (known?.writes !== unsettled.length) {
+        known = { keys: new AccessedKeys(), writes: unsettled.length }
+        for (const { command } of unsettled) known.keys.add(command)
+        this.#inFlight.set(batch, known)
+      }
+      yield known.keys
+    }
+  }
+
+  async #sendBatch(session: ClientSession, batch: readonly PendingWrite[]): Promise<void> {
+    this.#inFlight.set(batch, undefined)
+    try {
+      await this.#sender.send(batch, (part) => this.#request(session, part))
+    } finally {
+      this.#inFlight.delete(batch)
+      if (this.#held.length > 0) this.#queue = this.#held.filter(isWaiting).concat(this.#queue)
+      this.#held = []
+      this.#heldKeys = new AccessedKeys()
+      this.#limiter.leave()
+    }
+  }
+
+  /** Builds the request for a batch. Each attempt includes only the unsettled writes. */
+  #request(session: ClientSession, batch: readonly PendingWrite[]): ClientRequest<void> {
+    let sent: readonly PendingWrite[] = []
+    let sentAtMs = 0
+    const { clock } = this.#host.context
+    return batchRequest({
+      name: batch.length === 1 ? batch[0]!.name : `a batch of ${batch.length} writes`,
+      kind: 'repeatable',
+      body: () => {
+        sent = batch.filter(({ isSettled }) => !isSettled)
+        sentAtMs = clock.now()
+        const { id, acknowledgedBelow } = session
+        let bytes = 1
+        for (const pending of sent) bytes += pending.bytes
+        return encodeBatchRequest(
+          sent.map((pending) => pending.numbered(id, acknowledgedBelow)),
+          bytes,
+        )
+      },
+      parse: (response) => {
+        const outcomes = parseCommandOutcomes(response, sent.length)
+        session.used(sentAtMs)
+        let failure: AttemptFailure | undefined
+        for (let at = 0; at < outcomes.length; at++) {
+          const outcome = outcomes[at]!
+          if (outcome.kind === 'result') this.#onResult(session, sent[at]!, outcome.result)
+          else failure = worseOf('repeatable', failure, sent[at]!.attemptFailed(failureOfItem(outcome)))
+        }
+        if (failure !== undefined) throw new ResponseError(failure)
+      },
+      onFailure: (failure) => {
+        for (const pending of sent) pending.attemptEnded(failure)
+      },
+    })
+  }
+
+  #onResult(session: ClientSession, pending: PendingWrite, result: CommandResult): void {
+    if (isRejection(result, 'session-gone')) this.opener.lost(session)
+    pending.succeed(result)
+  }
+}

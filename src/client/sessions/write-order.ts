@@ -1,0 +1,82 @@
+// Keeps a client's writes in call order when some of them must first ask a node, for the cluster version or for the
+// store's identity. Such requests run concurrently, but each write starts only after all earlier ones have started.
+import { deferred } from '../../lib/deferred.ts'
+import type { CallContext } from '../connection/call.ts'
+import type { CallHost, WriteCallOptions } from '../connection/call-host.ts'
+import { ClientError } from '../errors/client-error.ts'
+
+export class WriteOrder {
+  readonly #host: CallHost
+  /** Resolves when every write so far has started or failed. Undefined if they all have. */
+  #last: Promise<unknown> | undefined
+
+  constructor(host: CallHost) {
+    this.#host = host
+  }
+
+  get mustWait(): boolean {
+    return this.#last !== undefined
+  }
+
+  /** Calls `start` with the result of `preparing` and the remaining time. It must enqueue the write synchronously. */
+  async run<Prepared, Result>(
+    { name, timeoutMs = this.#host.timeoutMs, signal }: WriteCallOptions,
+    preparing: Promise<Prepared>,
+    start: (prepared: Prepared, leftMs: number) => Promise<Result>,
+  ): Promise<Result> {
+    const { context } = this.#host
+    const untilMs = context.clock.now() + timeoutMs
+    const earlier = this.#last
+    const started = deferred<void>()
+    const last: Promise<unknown> = Promise.resolve(earlier)
+      .then(() => started.promise)
+      .finally(() => {
+        if (this.#last === last) this.#last = undefined
+      })
+    this.#last = last
+    let result: Promise<Result>
+    try {
+      const prepared = await preparing
+      const isNext =
+        earlier === undefined ||
+        (await waitFor(
+          context,
+          earlier.then(() => true),
+          untilMs,
+          signal,
+        ))
+      // The write itself reports an abort.
+      if (isNext !== true && signal?.aborted !== true) throw timeoutError(name, timeoutMs)
+      result = start(prepared, Math.max(1, Math.floor(untilMs - context.clock.now())))
+    } finally {
+      started.resolve()
+    }
+    return await result
+  }
+}
+
+/** Waits for a promise. Resolves early with undefined at `untilMs`, or when the signal is aborted. */
+export function waitFor<T>(
+  { clock, abortListeners }: CallContext,
+  promise: Promise<T>,
+  untilMs: number | undefined,
+  signal: AbortSignal | undefined,
+): Promise<T | undefined> {
+  if (signal?.aborted === true) return Promise.resolve(undefined)
+  return new Promise((resolve, reject) => {
+    const end = (value?: T): void => {
+      timer?.cancel()
+      unlisten?.()
+      resolve(value)
+    }
+    const timer = untilMs === undefined ? undefined : clock.after(Math.max(0, untilMs - clock.now()), () => end())
+    const unlisten = signal && abortListeners.add(signal, () => end())
+    promise.then(end, reject)
+  })
+}
+
+export const timeoutError = (name: string, timeoutMs: number): ClientError =>
+  new ClientError('TIMEOUT', `${name} failed: no response within ${timeoutMs} ms`, {
+    outcome: 'not-applied',
+    retryable: true,
+  })

@@ -1,0 +1,339 @@
+// Typed application settings stored under a prefix and kept up to date by a watch. Invalid values are reported and
+// ignored.
+import { deferred } from '../../lib/deferred.ts'
+import type { JsonObject } from '../../lib/objects.ts'
+import type { ClientCore } from '../core.ts'
+import { Txn } from '../transactions/txn.ts'
+import { op } from '../transactions/txn-steps.ts'
+import { follow } from '../watches/change-feed.ts'
+import type { WatchEvent } from '../watches/change-feed.ts'
+import { getRequest } from '../connection/requests.ts'
+import { pause } from '../connection/pause.ts'
+import { retryAll, retryUntilTimeout, Supervisor } from '../connection/supervisor.ts'
+import type { ErrorPolicy, RecoveryState } from '../connection/supervisor.ts'
+import { inBackground } from '../connection/transport.ts'
+import { ClientError, argumentError } from '../errors/client-error.ts'
+import type { Entry } from '../entries/entry.ts'
+import { ALLOWED, checkOptions } from '../options/option-checks.ts'
+import type { CallOptions, NotedOptions } from '../options/options.ts'
+import { changesIn, firstValid, groupOf, isGroup, settingsOf, textFor, storedSetting } from './setting-values.ts'
+import type {
+  ParsedSetting,
+  SettingGroup,
+  SettingDefinition,
+  SettingChanges,
+  SettingValues,
+  StoredSetting,
+} from './setting-values.ts'
+import { UnknownSettings } from './unknown-settings.ts'
+
+/** Maximum number of consecutive invalid values to skip when searching the history for the last valid one. */
+const LOOK_BACK_MAX = 20
+
+export interface SettingsOptions extends CallOptions {
+  /**
+   * Called when a value is invalid, a key matches no setting, a listener throws, or the settings cannot be read.
+   * Default: emit a process warning.
+   */
+  readonly onProblem?: ((problem: Error) => void) | undefined
+  /**
+   * If true, keys under the prefix that match no setting are not reported. Use it if the prefix also holds other data.
+   */
+  readonly ignoreUnknownKeys?: boolean | undefined
+  /**
+   * If true and the store is unavailable at startup, `settings` resolves with the defaults within `timeoutMs` instead
+   * of rejecting. The stored values are then loaded in the background. Every setting needs a default.
+   */
+  readonly fallbackToDefaults?: boolean | undefined
+}
+
+/**
+ * Each setting has its own default or schema. With one schema for all settings, a single invalid value would block the
+ * others.
+ */
+export type Defaults<D> = D & { readonly '~standard'?: never }
+
+interface State extends ParsedSetting {
+  /**
+   * Identifies the stored value, even an invalid one. The revision alone is not enough, because a re-created store can
+   * reuse it.
+   */
+  readonly source: string | undefined
+}
+
+type Listener<D> = (values: SettingValues<D>, previous: SettingValues<D>) => unknown
+
+/** Live application settings. They do not keep the process alive. */
+export class Settings<D extends object> implements AsyncDisposable {
+  readonly #core: ClientCore
+  readonly #prefix: string
+  readonly #options: SettingsOptions
+  readonly #group: SettingGroup
+  readonly #settings: readonly SettingDefinition[]
+  readonly #keys: ReadonlySet<string>
+  readonly #unknown: UnknownSettings | undefined
+  readonly #supervisor: Supervisor
+  readonly #listeners = new Set<Listener<D>>()
+  /** Calls to `set` that are waiting for `values` to reach a revision. */
+  readonly #waiting = new Map<AbortController, number>()
+  #states: ReadonlyMap<SettingDefinition, State> = new Map()
+  #values: SettingValues<D> | undefined
+  #revision = -1
+  /**
+   * Problems that have not been reported yet. A set removes duplicates, because one stored value can be invalid for
+   * several settings.
+   */
+  readonly #problems = new Set<string>()
+  #ended: Promise<void> = Promise.resolve()
+
+  private constructor(core: ClientCore, prefix: string, definitions: D, options: SettingsOptions) {
+    checkOptions(options, ALLOWED.settings)
+    if (typeof prefix !== 'string') throw argumentError('BAD_PARAMETER', 'the prefix of settings must be a string')
+    if (typeof definitions !== 'object' || definitions === null || '~standard' in definitions)
+      throw argumentError(
+        'BAD_PARAMETER',
+        'settings() requires an object with a default or schema for each setting, such as { timeout: 30 }',
+      )
+    this.#core = core
+    this.#prefix = prefix === '' || prefix.endsWith('/') ? prefix : `${prefix}/`
+    this.#options = options
+    this.#group = groupOf(definitions, this.#prefix)
+    this.#settings = settingsOf(this.#group)
+    this.#keys = new Set(this.#settings.flatMap(({ keys }) => keys))
+    if (options.ignoreUnknownKeys !== true) this.#unknown = new UnknownSettings(this.#group, this.#prefix)
+    const subject = `the settings under ${this.#prefix}`
+    const clock = inBackground(core.context.clock)
+    this.#supervisor = new Supervisor(core, { ...options, name: 'settings', subject, clock })
+  }
+
+  /** @internal */
+  static async open<D extends object>(
+    core: ClientCore,
+    prefix: string,
+    definitions: D,
+    options: SettingsOptions = {},
+  ): Promise<Settings<D>> {
+    const settings = new Settings(core, prefix, definitions, options)
+    await settings.#open()
+    return settings
+  }
+
+  /** An immutable snapshot of the current values. Each change replaces the whole object. */
+  get values(): SettingValues<D> {
+    return this.#values!
+  }
+
+  /** False while `fallbackToDefaults` is in effect and nothing has been read from the store yet. */
+  get isLoaded(): boolean {
+    return this.#revision >= 0
+  }
+
+  /** Whether the settings are following a node that has a leader. It can take 12 seconds to notice a silent node. */
+  get isCurrent(): boolean {
+    return this.state === 'live'
+  }
+
+  get state(): RecoveryState {
+    return this.#supervisor.state
+  }
+
+  /**
+   * Writes settings in one transaction, and resolves once `values` reflects them. If the watch is disconnected, it
+   * resolves at the timeout and `values` catches up later. Rejects with BAD_PARAMETER, writing nothing, if any value is
+   * invalid.
+   */
+  async set(changes: SettingChanges<D>, options: NotedOptions = {}): Promise<void> {
+    checkOptions(options, ALLOWED.noted)
+    const changed = changesIn(this.#group, changes)
+    const texts = await Promise.all(changed.map(([setting, value]) => textFor(setting, value)))
+    if (texts.length === 0) return
+    const { timeoutMs = this.#core.timeoutMs, signal } = options
+    const endMs = this.#core.context.clock.now() + timeoutMs
+    const steps = changed.map(([{ keys }], at) => op.put(keys[0]!, texts[at]!))
+    const { revision } = await new Txn(this.#core, [], steps, []).commit(options)
+    await this.#waitForRevision(revision, endMs, signal)
+  }
+
+  /**
+   * Calls `listener` after each change with the new and the previous values. Returns a function that removes the
+   * listener.
+   */
+  onChange(listener: Listener<D>): () => void {
+    this.#listeners.add(listener)
+    return () => this.#listeners.delete(listener)
+  }
+
+  /** Stops the updates. The values remain readable. */
+  async close(): Promise<void> {
+    this.#supervisor.close()
+    await this.#ended
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.close()
+  }
+
+  /** Resolves when `values` reaches the revision, or at `endMs` at the latest. */
+  async #waitForRevision(revision: number, endMs: number, signal: AbortSignal | undefined): Promise<void> {
+    const { context } = this.#core
+    if (this.#revision >= revision || this.#supervisor.signal.aborted || signal?.aborted === true) return
+    const applied = new AbortController()
+    this.#waiting.set(applied, revision)
+    const unlisten = signal && context.abortListeners.add(signal, () => applied.abort())
+    await pause(context, Math.max(0, endMs - context.clock.now()), applied.signal)
+    unlisten?.()
+    this.#waiting.delete(applied)
+  }
+
+  #wake(revision: number): void {
+    for (const [applied, awaited] of this.#waiting) if (awaited <= revision) applied.abort()
+  }
+
+  /** Rejects if the initial load fails. After that, every failure is retried until the settings are closed. */
+  async #open(): Promise<void> {
+    const supervisor = this.#supervisor
+    let defaults: ReadonlyMap<SettingDefinition, State> | undefined
+    const fallback = deferred<void>()
+    const policy: ErrorPolicy = (failure) => {
+      if (this.#values !== undefined) return retryAll(failure)
+      if (defaults === undefined || !failure.isTransient) return retryUntilTimeout(failure)
+      this.#states = defaults
+      this.#values = valuesOf(this.#group, defaults, undefined) as SettingValues<D>
+      const message = `using the defaults for the settings under ${this.#prefix} until the store is available`
+      supervisor.degrade(failure.error, message)
+      fallback.resolve()
+      return 'retry'
+    }
+    const run = async (): Promise<void> => {
+      if (this.#options.fallbackToDefaults === true) defaults = await this.#defaults()
+      await this.#follow(policy)
+    }
+    // Only the initial load can fail, and `ready` then rejects with the same error.
+    this.#ended = supervisor
+      .endAfter(run())
+      .catch(() => {})
+      .then(() => this.#wake(Infinity))
+    await Promise.race([supervisor.ready, fallback.promise])
+  }
+
+  /** Returns undefined if a setting has no default. */
+  async #defaults(): Promise<ReadonlyMap<SettingDefinition, State> | undefined> {
+    const states = new Map<SettingDefinition, State>()
+    for (const setting of this.#settings) {
+      const found = await firstValid(setting, [undefined])
+      if (!('value' in found)) return undefined
+      states.set(setting, { ...found, source: undefined })
+    }
+    return states
+  }
+
+  #follow(policy: ErrorPolicy): Promise<void> {
+    const entries = new Map<string, Entry>()
+    return follow(
+      this.#core,
+      this.#supervisor,
+      { prefix: this.#prefix, isBackground: true, policy },
+      {
+        restart: () => {
+          entries.clear()
+          this.#unknown?.startListing()
+        },
+        apply: async (event, isComplete) => {
+          if (event.kind === 'delete') {
+            entries.delete(event.keyText)
+            this.#unknown?.delete(event.keyText)
+          } else if (event.kind === 'put') {
+            if (this.#keys.has(event.keyText)) entries.set(event.keyText, event.entry)
+            this.#unknown?.put(event.entry)
+          }
+          // Apply the initial listing, and all changes in a transaction, as one update.
+          if (isComplete) await this.#apply(entries, event)
+        },
+      },
+    )
+  }
+
+  async #apply(entries: ReadonlyMap<string, Entry>, { kind, revision }: WatchEvent): Promise<void> {
+    // Unknown keys are reported first, because a typo may be the reason that a required setting is missing.
+    const unknown = this.#unknown?.takeReport()
+    if (unknown !== undefined) this.#supervisor.report(unknown)
+    const states = new Map<SettingDefinition, State>()
+    for (const setting of this.#settings) states.set(setting, await this.#stateOf(setting, entries, kind === 'sync'))
+    for (const problem of this.#problems) this.#supervisor.report(problem)
+    this.#problems.clear()
+    const previous = this.#values
+    const values = valuesOf(this.#group, states, previous as JsonObject | undefined) as SettingValues<D>
+    this.#states = states
+    this.#values = values
+    this.#revision = revision
+    if (previous !== undefined && values !== previous)
+      for (const listener of this.#listeners) this.#supervisor.notify(listener, values, previous)
+    this.#wake(revision)
+  }
+
+  /** `isListed` is true after a full listing, when changes (including the last valid value) may have been missed. */
+  async #stateOf(setting: SettingDefinition, entries: ReadonlyMap<string, Entry>, isListed: boolean): Promise<State> {
+    const known = this.#states.get(setting)
+    const stored = storedSetting(setting, entries)
+    const source = stored && JSON.stringify(stored)
+    if (known !== undefined && known.source === source) return known
+    const found = await firstValid(setting, stored?.candidates ?? [undefined])
+    if ('value' in found) return { ...kept(found, known), source }
+    const valid = isListed ? await this.#lastValid(setting, stored) : known
+    const problem =
+      stored === undefined
+        ? `the setting ${setting.keys[0]} is missing and has no default`
+        : `the setting ${stored.key}${stored.by === undefined ? '' : `, written by ${stored.by},`} ${found.problem}`
+    if (valid === undefined) throw argumentError('BAD_PARAMETER', problem)
+    this.#problems.add(`${problem}; using ${valid.candidate === undefined ? 'the default' : 'the last valid value'}`)
+    return { ...kept(valid, known), source }
+  }
+
+  /**
+   * Finds the last valid value in the history, so that processes that start later use the same value. Falls back to the
+   * current value, then to the default.
+   */
+  async #lastValid(setting: SettingDefinition, invalid: StoredSetting | undefined): Promise<ParsedSetting | undefined> {
+    const { signal } = this.#supervisor
+    let stored = invalid
+    for (let steps = 0; steps < LOOK_BACK_MAX && stored !== undefined && stored.revision > 1; steps++) {
+      const revision = stored.revision - 1
+      const options = { timeoutMs: this.#options.timeoutMs, signal }
+      const reads = setting.keys.map((key) => this.#core.run(getRequest(key, { revision }), options))
+      const earlier = await Promise.all(reads).catch((error: unknown) => {
+        if (error instanceof ClientError && !error.retryable) return undefined
+        throw error
+      })
+      if (earlier === undefined) break
+      stored = storedSetting(setting, new Map(earlier.flatMap((entry) => (entry ? [[entry.keyText, entry]] : []))))
+      const found = await firstValid(setting, stored?.candidates ?? [undefined])
+      if ('value' in found) return found
+    }
+    const known = this.#states.get(setting)
+    if (known !== undefined) return known
+    const fallback = await firstValid(setting, [undefined])
+    return 'value' in fallback ? fallback : undefined
+  }
+}
+
+/** Reuses the previous value if it is equal, so that applications can detect changes with `===`. */
+const kept = (found: ParsedSetting, known: ParsedSetting | undefined): ParsedSetting =>
+  known !== undefined &&
+  found.candidate !== undefined &&
+  JSON.stringify(found.candidate) === JSON.stringify(known.candidate)
+    ? known
+    : found
+
+/** Builds the `values` object, reusing unchanged groups. */
+function valuesOf(
+  group: SettingGroup,
+  states: ReadonlyMap<SettingDefinition, State>,
+  previous: JsonObject | undefined,
+): JsonObject {
+  const members = [...group].map(([name, member]) => {
+    const before = previous?.[name]
+    return [name, isGroup(member) ? valuesOf(member, states, before as JsonObject) : states.get(member)!.value] as const
+  })
+  if (previous !== undefined && members.every(([name, value]) => Object.is(value, previous[name]))) return previous
+  return Object.freeze(Object.fromEntries(members))
+}

@@ -1,0 +1,171 @@
+// Optimistic transactions. Each attempt reads at one store revision and buffers its writes. The commit is a single
+// atomic command that succeeds only if every key read is unchanged; otherwise the function is called again.
+import type { Compare, TxnOperation } from '../../api/commands.ts'
+import { rangeOfKey } from '../../api/ranges.ts'
+import type { KeyString } from '../../lib/bytes.ts'
+import { requiredNumber } from '../connection/responses.ts'
+import { ClientError } from '../errors/client-error.ts'
+import { deleteCommand, fenceOf, jsonText, putCommand } from '../options/commands.ts'
+import { unexpectedResultError } from '../errors/result-errors.ts'
+import type { ClientCore } from '../core.ts'
+import { Entry, OCTET_STREAM } from '../entries/entry.ts'
+import { keyString } from '../entries/keys.ts'
+import type { Key } from '../entries/keys.ts'
+import { leaseIdOf, checkOptions, ALLOWED } from '../options/option-checks.ts'
+import { getRequest } from '../connection/requests.ts'
+import type { CallOptions, FenceOption, Lifetime, NotedOptions } from '../options/options.ts'
+import { writeAsIssued } from '../keys/issuing-store.ts'
+import { pause } from '../connection/pause.ts'
+import { backoffMs } from '../connection/retry-policy.ts'
+import { CursorStore } from '../connection/store-tracking.ts'
+import { hasCode } from '../connection/supervisor.ts'
+import type { TransportResponse } from '../connection/transport.ts'
+
+export interface TransactionOptions extends NotedOptions {
+  /**
+   * Maximum number of attempts before rejecting with CONFLICT. Default: 16. `timeoutMs` applies to each read and commit
+   * separately.
+   */
+  readonly attempts?: number | undefined
+  /** Commits only while this lock is held. */
+  readonly fence?: FenceOption | undefined
+}
+
+const ATTEMPTS_DEFAULT = 16
+
+interface Reading {
+  readonly entry: Entry | undefined
+  /** Store revision of the read. */
+  readonly revision: number
+}
+
+const requiredRevision = (response: TransportResponse): number => requiredNumber(response, 'quorate-revision')
+
+/**
+ * The argument passed to a transaction function. Writes are buffered, and applied atomically after the function
+ * returns.
+ */
+export class Transaction {
+  readonly #core: ClientCore
+  readonly #options: CallOptions
+  /** The revision of each key when it was first read, or 0 if it did not exist. */
+  readonly #read = new Map<KeyString, { readonly revision: number; readonly entry: Entry | undefined }>()
+  readonly #writes = new Map<KeyString, { readonly operation: TxnOperation; readonly entry: Entry | undefined }>()
+  readonly #leases: Lifetime['lease'][] = []
+  readonly #store = new CursorStore()
+  #first: Promise<Reading> | undefined
+
+  constructor(core: ClientCore, options: CallOptions) {
+    this.#core = core
+    this.#options = options
+  }
+
+  /**
+   * Reads a key at the store revision of the transaction's first read. Resolves with undefined if the key does not
+   * exist. For a key written in this transaction, returns the buffered value with a `revision` of 0.
+   */
+  async get(key: Key): Promise<Entry | undefined> {
+    const name = keyString(key)
+    const written = this.#writes.get(name)
+    if (written !== undefined) return written.entry
+    const known = this.#read.get(name)
+    if (known !== undefined) return known.entry
+    // The first read fixes the store revision for all later reads.
+    const first = this.#first
+    const reading = this.#fetch(key, first === undefined ? undefined : (await first).revision)
+    this.#first ??= reading
+    const { entry } = await reading
+    this.#read.set(name, { revision: entry?.revision ?? 0, entry })
+    return entry
+  }
+
+  #fetch(key: Key, revision: number | undefined): Promise<Reading> {
+    const request = getRequest(key, { revision })
+    const parse = (response: TransportResponse): Reading => ({
+      entry: request.parse(response),
+      revision: requiredRevision(response),
+    })
+    return this.#store.read(this.#core, { ...request, parse }, this.#options)
+  }
+
+  /** Writes a value when the transaction commits. */
+  put(key: Key, value: string | Uint8Array, options: Lifetime & { readonly contentType?: string } = {}): void {
+    checkOptions(options, PUT_OPTIONS)
+    const operation = putCommand(key, value, options)
+    const { contentType = OCTET_STREAM, ttlMs, lease } = options
+    const id = lease === undefined ? undefined : leaseIdOf(lease)
+    const counters = { revision: 0, createRevision: 0, version: 0 }
+    const entry = new Entry({ key, value: operation.value, contentType, ...counters, lease: id, ttlMs })
+    this.#writes.set(operation.key, { operation, entry })
+    if (lease !== undefined) this.#leases.push(lease)
+  }
+
+  /** Writes `JSON.stringify(value)` when the transaction commits. */
+  putJson(key: Key, value: unknown, options: Lifetime = {}): void {
+    this.put(key, jsonText(value), { ...options, contentType: 'application/json' })
+  }
+
+  /** Deletes a key when the transaction commits. */
+  delete(key: Key): void {
+    const operation = deleteCommand(key, {})
+    this.#writes.set(operation.key, { operation, entry: undefined })
+  }
+
+  /** Called by the client after the function returns. Resolves with false if a key that was read has changed. */
+  async commit(fence: FenceOption | undefined, note?: string): Promise<boolean> {
+    // All reads share one revision, so a read-only transaction needs no validation.
+    if (this.#writes.size === 0) return true
+    const compares: Compare[] = []
+    for (const [key, { revision }] of this.#read)
+      compares.push({ range: rangeOfKey(key), operator: '=', target: 'modRevision', operand: revision })
+    const success = [...this.#writes.values()].map(({ operation }) => operation)
+    const command = { op: 'txn', compares, success, failure: [], ...fenceOf(fence) } as const
+    const options = { ...this.#options, fence, note }
+    try {
+      const result = await writeAsIssued(
+        this.#core,
+        command,
+        'transaction',
+        options,
+        this.#leases,
+        this.#store.identity,
+      )
+      if (result.kind !== 'txn') throw unexpectedResultError('transaction', result)
+      return result.succeeded
+    } catch (error) {
+      // Without a fence, this code means that the store was replaced after the first read.
+      if (fence === undefined && hasCode(error, 'PRECONDITION_FAILED')) return false
+      throw error
+    }
+  }
+}
+
+const PUT_OPTIONS = new Set(['ttlMs', 'lease', 'contentType'])
+
+/**
+ * Calls the function until its transaction commits, with a backoff between attempts. Resolves with the function's
+ * result.
+ */
+export async function runTransaction<T>(
+  core: ClientCore,
+  body: (transaction: Transaction) => Promise<T> | T,
+  options: TransactionOptions,
+): Promise<T> {
+  checkOptions(options, ALLOWED.transaction)
+  const { attempts = ATTEMPTS_DEFAULT, fence, note, timeoutMs, signal } = options
+  for (let attempt = 1; ; attempt++) {
+    const transaction = new Transaction(core, { timeoutMs, signal })
+    try {
+      const value = await body(transaction)
+      if (await transaction.commit(fence, note)) return value
+    } catch (error) {
+      // The revision of the first read was compacted, or the store was replaced. Retry, as after a conflict.
+      if (!(error instanceof ClientError) || error.code !== 'COMPACTED') throw error
+    }
+    if (attempt >= attempts) {
+      const message = `transaction failed: other clients changed the keys that it read in each of ${attempt} attempts; retry, or raise the option attempts`
+      throw new ClientError('CONFLICT', message, { outcome: 'not-applied', retryable: true, attempts: attempt })
+    }
+    await pause(core.context, backoffMs(attempt - 1, 0, core.context.prng), signal)
+  }
+}

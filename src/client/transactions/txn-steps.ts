@@ -1,0 +1,171 @@
+// The building blocks of a transaction: comparisons (`when`) and operations (`op`). Each operation carries its result
+// type, so the results of a transaction form a typed tuple.
+import { WIRE_LIMITS } from '../../api/limits.ts'
+import type { Compare, CompareOperator, KeyRange, TxnOperation } from '../../api/commands.ts'
+import type { TxnOperationResult } from '../../api/command-results.ts'
+import { rangeOfKey } from '../../api/ranges.ts'
+import type { DeleteResult, PutResult } from '../connection/responses.ts'
+import { argumentError } from '../errors/client-error.ts'
+import {
+  addCommand,
+  appendCommand,
+  deleteCommand,
+  deleteRangeCommand,
+  putCommand,
+  rangeOf,
+  valueBytes,
+} from '../options/commands.ts'
+import { unexpectedResultError } from '../errors/result-errors.ts'
+import type { Entry } from '../entries/entry.ts'
+import { entryOfResult } from '../entries/entry.ts'
+import { keyString } from '../entries/keys.ts'
+import type { Key } from '../entries/keys.ts'
+import { checkOptions, leaseIdOf } from '../options/option-checks.ts'
+import type { Lifetime, PutOptions, RangeOptions } from '../options/options.ts'
+import { addResult, deleteRangeResult, deleteResult, putResult, rangeResult } from '../keys/results.ts'
+import type { AddResult, DeleteRangeResult, RangeAnswer } from '../keys/results.ts'
+
+/** An operation in a transaction, created with `op`. */
+export interface TxnStep<R> {
+  readonly operation: TxnOperation
+  /** Converts the result of this operation. */
+  readonly read: (result: TxnOperationResult) => R
+  /** The `lease` options of this operation and of those nested in it. */
+  readonly leases?: readonly Lifetime['lease'][]
+}
+
+export type TxnPutOptions = Lifetime & Pick<PutOptions, 'contentType' | 'prev'>
+
+export interface TxnRangeOptions extends RangeOptions {
+  /** Maximum number of entries. Default 100, at most 1,000. */
+  readonly limit?: number | undefined
+  /** Returns keys in descending order. */
+  readonly reverse?: boolean | undefined
+  /** Returns entries with an empty `value`. */
+  readonly keysOnly?: boolean | undefined
+}
+
+const TXN_ALLOWED = {
+  put: new Set(['ttlMs', 'lease', 'contentType', 'prev']),
+  delete: new Set(['prev']),
+  range: new Set(['prefix', 'from', 'to', 'limit', 'reverse', 'keysOnly']),
+  bounds: new Set(['prefix', 'from', 'to']),
+} as const
+
+/** Creates transaction operations. Each operation sees the effects of the previous ones. */
+export const op = {
+  /** Writes a value. */
+  put(key: Key, value: string | Uint8Array, options: TxnPutOptions = {}): TxnStep<PutResult> {
+    checkOptions(options, TXN_ALLOWED.put)
+    const leases = options.lease !== undefined && { leases: [options.lease] }
+    return { operation: putCommand(key, value, options), read: (result) => putResult(result, key), ...leases }
+  },
+
+  /** Deletes a key. If it does not exist, `deleted` is false. */
+  delete(key: Key, options: { readonly prev?: boolean } = {}): TxnStep<DeleteResult> {
+    checkOptions(options, TXN_ALLOWED.delete)
+    return { operation: deleteCommand(key, options), read: (result) => deleteResult(result, key) }
+  },
+
+  /** Deletes all keys in a range. */
+  deleteRange(options: RangeOptions): TxnStep<DeleteRangeResult> {
+    checkOptions(options, TXN_ALLOWED.bounds)
+    return { operation: deleteRangeCommand(options), read: deleteRangeResult }
+  },
+
+  /** Adds to a counter. A missing key counts as 0. */
+  add(key: Key, by: bigint | number): TxnStep<AddResult> {
+    return { operation: addCommand(key, by, {}), read: addResult }
+  },
+
+  append(key: Key, value: string | Uint8Array): TxnStep<PutResult> {
+    return { operation: appendCommand(key, value, {}), read: (result) => putResult(result, key) }
+  },
+
+  /** Reads a key. The result is undefined if it does not exist. */
+  get(key: Key): TxnStep<Entry | undefined> {
+    const range = rangeOfKey(keyString(key))
+    return {
+      operation: { op: 'get', range, limit: 1, reverse: false, keysOnly: false, countOnly: false },
+      read(result) {
+        if (result.kind !== 'range') throw unexpectedResultError('get', result)
+        const [entry] = result.entries
+        return entry && entryOfResult(entry, key)
+      },
+    }
+  },
+
+  /** Reads up to `limit` entries from a range. */
+  range(options: TxnRangeOptions): TxnStep<RangeAnswer> {
+    checkOptions(options, TXN_ALLOWED.range)
+    const { limit = WIRE_LIMITS.pageEntriesDefault, reverse = false, keysOnly = false } = options
+    if (limit > WIRE_LIMITS.pageEntriesMax)
+      throw argumentError(
+        'BAD_PARAMETER',
+        `a transaction reads at most ${WIRE_LIMITS.pageEntriesMax} entries of a range`,
+      )
+    return {
+      operation: { op: 'get', range: rangeOf(options), limit, reverse, keysOnly, countOnly: false },
+      read(result) {
+        if (result.kind !== 'range') throw unexpectedResultError('range', result)
+        return rangeResult(result)
+      },
+    }
+  },
+
+  /** Counts the keys in a range. */
+  count(options: RangeOptions): TxnStep<number> {
+    checkOptions(options, TXN_ALLOWED.bounds)
+    const range = rangeOf(options)
+    return {
+      operation: { op: 'get', range, limit: 0, reverse: false, keysOnly: false, countOnly: true },
+      read(result) {
+        if (result.kind !== 'range') throw unexpectedResultError('count', result)
+        return result.count
+      },
+    }
+  },
+} as const
+
+/** Creates comparisons on one key, or on every key in a range. */
+export interface Comparison {
+  /** Compares the entry's `version`, which is 0 if the key does not exist. */
+  version(operator: CompareOperator, operand: number): Compare
+  /** Compares the entry's `createRevision`, which is 0 if the key does not exist. */
+  createRevision(operator: CompareOperator, operand: number): Compare
+  /** Compares the entry's `revision`, which is 0 if the key does not exist. */
+  revision(operator: CompareOperator, operand: number): Compare
+  /** Compares the value bytewise. Always fails for a missing key, even with `!=`. */
+  value(operator: CompareOperator, operand: string | Uint8Array): Compare
+  /** Compares the entry's lease with a `Lease`, a lease ID, or undefined for no lease. */
+  lease(operator: CompareOperator, operand: string | { readonly id: string } | undefined): Compare
+  /** Succeeds if the key exists. */
+  readonly exists: Compare
+  /** Succeeds if the key does not exist. */
+  readonly isAbsent: Compare
+}
+
+/** Starts a comparison on one key, or on every key in a range (`{ prefix }` or `{ from, to }`). */
+export function when(keys: Key | RangeOptions): Comparison {
+  const range: KeyRange =
+    typeof keys === 'string' || keys instanceof Uint8Array ? rangeOfKey(keyString(keys)) : rangeOf(keys)
+  return {
+    version: (operator, operand) => ({ range, operator, target: 'version', operand: natural(operand) }),
+    createRevision: (operator, operand) => ({ range, operator, target: 'createRevision', operand: natural(operand) }),
+    revision: (operator, operand) => ({ range, operator, target: 'modRevision', operand: natural(operand) }),
+    value: (operator, operand) => ({ range, operator, target: 'value', operand: valueBytes(operand) }),
+    lease(operator, operand) {
+      const lease = operand === undefined ? '' : leaseIdOf(operand)
+      if (lease === undefined)
+        throw argumentError('BAD_PARAMETER', 'a lease must be compared with a Lease, a lease ID or undefined')
+      return { range, operator, target: 'lease', operand: lease }
+    },
+    exists: { range, operator: '>', target: 'version', operand: 0 },
+    isAbsent: { range, operator: '=', target: 'version', operand: 0 },
+  }
+}
+
+function natural(operand: number): number {
+  if (Number.isSafeInteger(operand) && operand >= 0) return operand
+  throw argumentError('BAD_PARAMETER', 'versions and revisions must be compared with non-negative integers')
+}

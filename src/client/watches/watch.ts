@@ -1,0 +1,110 @@
+// A watch as an async iterator. change-feed.ts tracks its position across node failures.
+import type { ClientCore } from '../core.ts'
+import { hasCode, retryTransient, retryUntilTimeout, Supervisor } from '../connection/supervisor.ts'
+import { argumentError } from '../errors/client-error.ts'
+import { rangeOf } from '../options/commands.ts'
+import { keyString, keyText } from '../entries/keys.ts'
+import type { Key } from '../entries/keys.ts'
+import { ALLOWED, checkOptions } from '../options/option-checks.ts'
+import type { RangeOptions, RecoveryOptions } from '../options/options.ts'
+import { ChangeFeed } from './change-feed.ts'
+import type { WatchEvent } from './change-feed.ts'
+
+export interface WatchOptions extends RangeOptions, RecoveryOptions {
+  /** Watches a single key. Cannot be combined with a range. */
+  readonly key?: Key | undefined
+  /**
+   * The first revision to deliver. Default: the next change. The watch fails with COMPACTED if the revision has been
+   * compacted.
+   */
+  readonly revision?: number | undefined
+  /**
+   * Starts with a `put` event for each existing entry, followed by one `sync` event. Cannot be combined with
+   * `revision`.
+   */
+  readonly initial?: boolean | undefined
+  /** Adds the replaced or deleted entry to each event, as `previous`. */
+  readonly prev?: boolean | undefined
+  /**
+   * Timeout for the first connection in milliseconds. Reconnection has no timeout. Default: the client's `timeoutMs`.
+   */
+  readonly timeoutMs?: number | undefined
+  /** Aborts the watch. The `for await` loop then throws ABORTED. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/** A watch. Consume it with a single `for await` loop. Leaving the loop closes the watch. */
+export class Watcher implements AsyncIterableIterator<WatchEvent> {
+  readonly #supervisor: Supervisor
+  readonly #feed: ChangeFeed
+  readonly #events: AsyncGenerator<WatchEvent, void>
+  /**
+   * The first event is requested in the constructor, so that a watch starts when it is created rather than when it is
+   * first read.
+   */
+  #first: Promise<IteratorResult<WatchEvent, void>> | undefined
+  #isLooped = false
+
+  constructor(core: ClientCore, options: WatchOptions) {
+    checkOptions(options, ALLOWED.watch)
+    const { key, revision, initial } = options
+    const range = rangeOf(options)
+    if (key !== undefined && (range.from !== '' || range.to !== undefined))
+      throw argumentError('BAD_PARAMETER', 'a watch takes either key or a range (prefix, from, to), not both')
+    if (key !== undefined) keyString(key)
+    if (initial === true && revision !== undefined)
+      throw argumentError('BAD_PARAMETER', 'a watch takes either initial or revision, not both')
+    const subject = `the watch of ${JSON.stringify(keyText(key ?? options.prefix ?? options.from ?? ''))}`
+    this.#supervisor = new Supervisor(core, { ...options, name: 'watch', subject })
+    this.#feed = new ChangeFeed(core, this.#supervisor, { ...options })
+    this.#events = this.#supervisor.stream(
+      () => this.#feed.read(),
+      (failure) => (this.#feed.hasResponse ? retryTransient : retryUntilTimeout)(failure),
+    )
+    this.#first = this.#events.next()
+    // The consumer receives the error from `next`. This handler prevents an unhandled rejection until then.
+    this.#first.catch(() => {})
+  }
+
+  /**
+   * All changes up to this revision have been delivered. To resume in another watch, start at the next revision.
+   * Undefined until the first event or progress message.
+   */
+  get revision(): number | undefined {
+    return this.#feed.revision
+  }
+
+  /** Closing the client ends the loop without an error. */
+  [Symbol.asyncIterator](): this {
+    this.#isLooped = true
+    return this
+  }
+
+  /** Yields the same events as the watcher itself, but throws CLOSED when the client is closed. */
+  get untilClosed(): AsyncIterable<WatchEvent> {
+    return { [Symbol.asyncIterator]: () => this }
+  }
+
+  next(): Promise<IteratorResult<WatchEvent, void>> {
+    const first = this.#first
+    this.#first = undefined
+    return (first ?? this.#events.next()).catch((error: unknown) => {
+      if (this.#isLooped && hasCode(error, 'CLOSED')) return { done: true, value: undefined }
+      throw error
+    })
+  }
+
+  async return(): Promise<IteratorResult<WatchEvent, void>> {
+    this.close()
+    return this.#events.return()
+  }
+
+  /** Closes the watch. The `for await` loop ends normally. */
+  close(): void {
+    this.#supervisor.close()
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.return()
+  }
+}
