@@ -5,12 +5,14 @@ import { join } from 'node:path'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { changeMembers } from '../../src/cli/dev/dev-members.ts'
 import { nodeFileSystem } from '../../src/storage/node-file-system.ts'
+import { testCluster } from '../../src/testing/index.ts'
 import { json, ScriptedCluster } from '../support/scripted-node.ts'
-
-const member = (name: string, kind: string) => ({ name, kind, reachable: true, lagEntries: 0 })
 
 it('contacts the leaving nodes while their replacements join, and the replacements afterwards', async () => {
   await using cluster = await ScriptedCluster.start(['n1', 'n2'])
+  await using model = await testCluster({ nodes: 1 })
+  const status = await model.client().cluster()
+  const member = (name, kind) => ({ ...status.members[0], name, kind, reachable: true, lagEntries: 0 })
   const dataDir = await mkdtemp(join(tmpdir(), 'quorate-dev-members-'))
   await nodeFileSystem.makeDirectory(join(dataDir, 'n2'))
   const [n1, n2] = cluster.nodes.map(({ name, url }) => ({ name, url, membership: name === 'n1' ? 'joins' : 'leaves' }))
@@ -18,11 +20,15 @@ it('contacts the leaving nodes while their replacements join, and the replacemen
   const tokens = new Set()
   vi.stubEnv('QUORATE_TOKEN', 'of-an-administrator')
   onTestFinished(() => void vi.unstubAllEnvs())
-  cluster.script((request, response, socket) => {
+  cluster.script(async (request, response, socket) => {
     tokens.add(request.headers.authorization)
     if (request.method === 'DELETE') running.delete('n2')
     const members = [member('n2', 'voter'), ...(running.has('n1') ? [member('n1', 'learner')] : [])]
-    json(200, { tolerance: 0, members })(request, response, socket)
+    json(200, request.method === 'GET' ? { ...status, members } : await model.client().removeMembers(['n2']))(
+      request,
+      response,
+      socket,
+    )
   })
   const news = await changeMembers({
     nodes: [n1, n2],

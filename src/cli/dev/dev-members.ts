@@ -1,10 +1,11 @@
 // Resizes the running cluster of `quorate dev` to the requested number of nodes. It issues explicit membership
 // commands, so that the change takes only seconds.
-import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { messageOf } from '../../lib/errors.ts'
 import type { ClusterStatus } from '../../api/json/status.ts'
+import { Client } from '../../client/client.ts'
+import type { CallOptions } from '../../client/options/options.ts'
 import { retireDirectory } from '../../storage/directory-state.ts'
 import type { DevNode } from './dev-plan.ts'
 import type { DevSupervisor } from './dev-supervisor.ts'
@@ -27,29 +28,40 @@ export interface DevCluster {
 /** Resolves with a description of each change. */
 export async function changeMembers(cluster: DevCluster): Promise<readonly string[]> {
   const { nodes } = cluster
-  const joining = nodes.filter(({ membership: part }) => part === 'joins')
-  const leaving = nodes.filter(({ membership: part }) => part === 'leaves')
-  return [
-    ...(joining.length === 0 ? [] : [await add(cluster, clientExcluding(cluster, 'joins'), joining)]),
-    ...(leaving.length === 0 ? [] : [await remove(cluster, clientExcluding(cluster, 'leaves'), leaving)]),
-  ]
+  const joining = nodes.filter(({ membership }) => membership === 'joins')
+  const leaving = nodes.filter(({ membership }) => membership === 'leaves')
+  const changes: string[] = []
+  if (joining.length > 0) changes.push(await withClient(cluster, 'joins', (members) => add(cluster, members, joining)))
+  if (leaving.length > 0)
+    changes.push(await withClient(cluster, 'leaves', (members) => remove(cluster, members, leaving)))
+  return changes
 }
 
-/** Creates a client that contacts only the nodes that run both before and after the change. */
-const clientExcluding = (cluster: DevCluster, part: DevNode['membership']): MembershipClient =>
-  new MembershipClient(
-    cluster,
-    cluster.nodes.filter((node) => node.membership !== part).map(({ url }) => url),
-  )
+/**
+ * Contacts only the nodes that run both before and after the change. The token comes from the same variables as for
+ * other commands, and must be an admin token if authentication is enabled.
+ */
+async function withClient<T>(
+  cluster: DevCluster,
+  excluded: DevNode['membership'],
+  use: (members: MembershipClient) => Promise<T>,
+): Promise<T> {
+  const endpoints = cluster.nodes.filter(({ membership }) => membership !== excluded).map(({ url }) => url)
+  const { QUORATE_TOKEN_FILE: tokenFile = '', QUORATE_TOKEN: token = '' } = process.env
+  const credentials = tokenFile === '' ? { token: token.trim() || undefined } : { tokenFile }
+  const client = new Client({ endpoints, followAdvertised: false, timeoutMs: REQUEST_TIMEOUT_MS, ...credentials })
+  return use(new MembershipClient(cluster, client)).finally(() => client.close())
+}
 
 async function add({ supervisor }: DevCluster, members: MembershipClient, nodes: readonly DevNode[]): Promise<string> {
   const names = nodes.map(({ name }) => name)
   const { members: known } = await members.status()
   for (const name of names)
-    if (known.some((member) => member.name === name)) await members.order('POST', `/v1/members/${name}/replace`)
+    if (known.some((member) => member.name === name))
+      await members.change((client, options) => client.replaceMember(name, options))
   supervisor.start(nodes)
   const { voters, standbys } = await members.caughtUp(names)
-  if (voters.length > 0) await members.order('POST', `/v1/members/${voters.join(',')}/promote`)
+  if (voters.length > 0) await members.change((client, options) => client.promoteMembers(voters, options))
   const joined = `${list(names)} joined the cluster.`
   const [standby] = standbys
   return standby === undefined
@@ -66,7 +78,7 @@ async function remove(
   // Repeat the removal while any of these nodes is running, because a node may have been joining during the previous
   // attempt.
   while (names.some((name) => supervisor.isActive(name))) {
-    await members.order('DELETE', `/v1/members?names=${names.join(',')}`)
+    await members.change((client, options) => client.removeMembers(names, options))
     await sleep(RETRY_MS, undefined, { signal })
   }
   const directories = await Promise.all(names.map((name) => retireDirectory(join(dataDir, name))))
@@ -76,35 +88,24 @@ async function remove(
 const list = (items: readonly string[]): string =>
   items.length === 1 ? items[0]! : `${items.slice(0, -1).join(', ')} and ${items.at(-1)}`
 
-/**
- * Returns the Authorization header, if a token is set. The token comes from the same environment variables as for other
- * commands, and must be an admin token if authentication is enabled.
- */
-function authorization(): Readonly<Record<string, string>> {
-  const { QUORATE_TOKEN_FILE: file = '', QUORATE_TOKEN: own = '' } = process.env
-  const token = (file === '' ? own : readFileSync(file, 'utf8')).trim()
-  return token === '' ? {} : { Authorization: `Bearer ${token}` }
-}
-
 /** Calls the membership API. Requests are retried until they succeed, because the cluster may still be starting. */
 class MembershipClient {
   readonly #cluster: DevCluster
-  readonly #urls: readonly string[]
-  #requestCount = 0
+  readonly #client: Client
 
-  constructor(cluster: DevCluster, urls: readonly string[]) {
+  constructor(cluster: DevCluster, client: Client) {
     this.#cluster = cluster
-    this.#urls = urls
+    this.#client = client
   }
 
-  order(method: 'POST' | 'DELETE', path: string): Promise<unknown> {
-    return this.#retry(() => this.#request(method, path))
+  change(request: (client: Client, options: CallOptions) => Promise<unknown>): Promise<unknown> {
+    return this.#retry(() => request(this.#client, { signal: this.#cluster.signal }))
   }
 
   /** Resolves with the leader's view of the cluster. */
   status(): Promise<ClusterStatus> {
     return this.#retry(async () => {
-      const status = (await this.#request('GET', '/v1/cluster')) as ClusterStatus
+      const status = await this.#client.cluster({ signal: this.#cluster.signal })
       if (status.tolerance === null)
         throw new Error('the cluster has no leader: a majority of its voters must be running')
       return status
@@ -150,18 +151,5 @@ class MembershipClient {
       }
       await sleep(RETRY_MS, undefined, { signal })
     }
-  }
-
-  async #request(method: string, path: string): Promise<unknown> {
-    const { signal } = this.#cluster
-    const url = `${this.#urls[this.#requestCount++ % this.#urls.length]}${path}`
-    const response = await fetch(url, {
-      method,
-      headers: authorization(),
-      signal: AbortSignal.any([signal, AbortSignal.timeout(REQUEST_TIMEOUT_MS)]),
-    })
-    const body = (await response.json()) as { readonly detail?: string }
-    if (!response.ok) throw new Error(body.detail ?? `${method} ${url}: ${response.status}`)
-    return body
   }
 }

@@ -17,32 +17,15 @@ import type { MainStore } from './main-store.ts'
 import { recordTarget, registerRestore, rejectionText } from './pending-restore.ts'
 import { shift, shiftPeer } from './ports.ts'
 import type { Relay } from './relay.ts'
+import { Replica } from './replica.ts'
 import type { LocalStoreReport } from './reports.ts'
+import { StepProblems } from './step-problems.ts'
 import * as files from './store-directory.ts'
 
 /** The pause between steps, for a store that is changing and for an idle one. A change to the row ends it early. */
 const BUSY_PAUSE_MS = 200
 const IDLE_PAUSE_MS = 1_000
 const CATALOG_TIMEOUT_MS = 2_000
-const RESTART_DELAY_MS = { min: 250, max: 8_000 }
-/** The cause of a permanent failure can also be repaired elsewhere, for example by stopping a node of the same name. */
-const FAILED_DELAY_MS = 60_000
-/** A child is restarted with new addresses only after this long without a leader, so that an election can finish. */
-const LEADERLESS_MS = 5_000
-/** A child counts as starting for at most this long, because it may be waiting for its cluster. */
-const STARTING_MS_MAX = 10_000
-/** A child that has run for this long resets the restart delay. */
-const STABLE_MS = 10_000
-/** Errors that a retry is expected to resolve. They are reported only if they persist for STABLE_MS. */
-const TRANSIENT: ReadonlySet<unknown> = new Set([
-  'NO_LEADER',
-  'TIMEOUT',
-  'LEADERSHIP_LOST',
-  'NOT_READY',
-  'NOT_CAUGHT_UP',
-  'CHANGE_IN_PROGRESS',
-  'SHUTTING_DOWN',
-])
 
 export interface RunnerContext {
   readonly config: NodeConfig
@@ -65,25 +48,13 @@ export interface RunnerContext {
 export class StoreRunner {
   readonly #id: string
   readonly #context: RunnerContext
+  readonly #replica = new Replica()
+  readonly #problems = new StepProblems()
   #record: files.StoreRecord | undefined
   #row: StoreRow | undefined
-  #child: Child | undefined
-  /** The addresses at which the child looks for its peers. */
-  #childJoin: readonly string[] = []
-  #startingUntilMs = 0
-  /** When the child last had a leader, or was not running. */
-  #hadLeaderAtMs = 0
-  /** The stamp of the directory on which the latest child has failed permanently. */
-  #failedOn: string | undefined
   #isRestoring = false
   /** Whether a restore that is found in the directory has only just been written. */
   #isNew: boolean
-  #restart = { atMs: 0, delayMs: RESTART_DELAY_MS.min }
-  /** Why the child last exited, until it runs again. */
-  #exitProblem: string | undefined
-  #problem: string | undefined
-  /** The first and the latest time of a series of transient errors. */
-  #retrying: { readonly sinceMs: number; readonly atMs: number } | undefined
   #isStopping = false
   #wake = (): void => {}
 
@@ -95,11 +66,11 @@ export class StoreRunner {
   }
 
   get isHosting(): boolean {
-    return this.#child !== undefined
+    return this.#replica.child !== undefined
   }
 
   get isStarting(): boolean {
-    return this.isHosting && performance.now() < this.#startingUntilMs
+    return this.#replica.isStarting
   }
 
   holds(offset: number): boolean {
@@ -110,9 +81,10 @@ export class StoreRunner {
   async run(): Promise<void> {
     while (!this.#isStopping) {
       const woken = new Promise<void>((resolve) => (this.#wake = resolve))
-      const problems: string[] = []
-      const state = await this.#step(problems).catch((error: unknown) => this.#note(error, problems))
-      this.#setProblem(problems[0])
+      const state = await this.#step().catch(this.#problems.record)
+      const problem = this.#problems.endStep()
+      if (problem !== undefined && !this.#isStopping)
+        this.#context.logger.warn({ store: this.#name }, `store ${this.#name ?? this.#id}: ${problem}`)
       if (state === 'finished') return
       const timer = setTimeout(this.#wake, state === 'busy' ? BUSY_PAUSE_MS : IDLE_PAUSE_MS)
       await woken
@@ -134,13 +106,13 @@ export class StoreRunner {
   }
 
   async notify(notice: NodeNotice): Promise<void> {
-    await this.#child?.request({ kind: 'notify', notice })
+    await this.#replica.child?.request({ kind: 'notify', notice })
   }
 
   async report(): Promise<LocalStoreReport | undefined> {
     // A restore must show as soon as its command has returned.
-    if (this.#row === undefined) await this.#loadRecord([])
-    const [record, child] = [this.#record, this.#child]
+    if (this.#row === undefined) await this.#loadRecord(() => undefined)
+    const [record, child] = [this.#record, this.#replica.child]
     const name = this.#name
     const isRelaying = this.#context.relay.has(this.#id)
     const isGone = this.#row !== undefined && !isLive(this.#row) && child === undefined && !isRelaying
@@ -157,8 +129,8 @@ export class StoreRunner {
       child: (await child?.report()) ?? null,
       problem:
         (rejected && rejectionText(this.#context.config.dataDir, rejected)) ??
-        this.#exitProblem ??
-        this.#problem ??
+        this.#replica.exitProblem ??
+        this.#problems.current ??
         null,
     }
   }
@@ -177,15 +149,15 @@ export class StoreRunner {
     this.#wake()
   }
 
-  async #step(problems: string[]): Promise<'busy' | 'idle' | 'finished'> {
+  async #step(): Promise<'busy' | 'idle' | 'finished'> {
     const { dataDir } = this.#context.config
-    await this.#loadRecord(problems)
+    const note = this.#problems.record
+    await this.#loadRecord(note)
     if (this.#row === undefined) {
       if (this.#restored !== undefined) await this.#register(this.#restored)
       return (await files.hasFiles(dataDir, this.#id)) ? 'idle' : 'finished'
     }
     const facts = await this.#observe()
-    const note = (error: unknown): undefined => this.#note(error, problems)
     // A full disk must not keep the store from running on the record that it has.
     if (facts.directory !== 'absent') await this.#saveRecord(facts.row).catch(note)
     await this.#updateRelay(facts).catch(note)
@@ -198,18 +170,18 @@ export class StoreRunner {
     if (!isLive(row) && !facts.hasFiles) return 'finished'
     const { child } = facts
     const isSettling = typeof child === 'object' && (child.report?.notReady !== null || row.phase === 'bootstrapping')
-    return problems.length === 0 && (actions.length > 0 || isSettling || child === 'delayed') ? 'busy' : 'idle'
+    return this.#problems.isStepClean && (actions.length > 0 || isSettling || child === 'delayed') ? 'busy' : 'idle'
   }
 
   /**
    * A corrupt record is replaced if the catalog has the row. The record of a pending restore is read every time,
    * because an operator discards such a restore by deleting its directory.
    */
-  async #loadRecord(problems: string[]): Promise<void> {
+  async #loadRecord(onError: (error: unknown) => undefined): Promise<void> {
     const [main, { dataDir }] = [this.#context.main(), this.#context.config]
     const known = this.#record
     if (known === undefined || 'restored' in known) {
-      const found = await files.readRecord(dataDir, this.#id).catch((error: unknown) => this.#note(error, problems))
+      const found = await files.readRecord(dataDir, this.#id).catch(onError)
       // A concurrent call may have stored a newer record.
       if (this.#record === known) this.#record = found
       if (this.#restored !== undefined) this.#isRestoring = this.#restored.rejection === undefined
@@ -222,33 +194,22 @@ export class StoreRunner {
 
   async #observe(): Promise<StoreFacts> {
     const { config, main, isOffsetTaken, mayStart } = this.#context
-    const [id, child] = [this.#id, this.#child]
-    const report = await child?.report()
+    const [id, replica] = [this.#id, this.#replica]
+    const report = await replica.requestReport()
     const isMember = report?.isMember === true
-    if (isMember) this.#exitProblem = undefined
-    if (report !== undefined && report !== null) this.#startingUntilMs = 0
     if (isMember && (report.cluster !== null || report.notReady === null)) this.#isRestoring = false
     const directory = isMember ? 'used' : await files.inspectStore(config.dataDir, id)
     const hasFiles = directory !== 'absent' || (await files.hasFiles(config.dataDir, id))
-    if (this.#failedOn !== undefined && this.#failedOn !== (await files.directoryStamp(config.dataDir, id)))
-      this.#forgetFailure()
+    if (replica.failedOn !== undefined && replica.failedOn !== (await files.directoryStamp(config.dataDir, id)))
+      replica.forgetFailure()
     const row = this.#row!
-    const isDelayed = performance.now() < this.#restart.atMs || isOffsetTaken(id, row.offset) || !mayStart()
-    const stopped = !isDelayed ? 'stopped' : this.#failedOn === undefined ? 'delayed' : 'failed'
-    if (child === undefined || report?.hasLeader === true) this.#hadLeaderAtMs = performance.now()
-    const lacksAddresses =
-      performance.now() - this.#hadLeaderAtMs >= LEADERLESS_MS &&
-      this.#joinAddresses(row).some((address) => !this.#childJoin.includes(address))
     return {
       machine: config.name,
       row,
       confirmation: 'none',
       directory,
       hasFiles,
-      child:
-        child === undefined
-          ? stopped
-          : { report, hasRequestedLeadership: child.hasRequestedLeadership, lacksAddresses },
+      child: replica.describe(report, this.#joinAddresses(row), isOffsetTaken(id, row.offset) || !mayStart()),
       mainVersion: main()?.local.owner === row.owner ? main()!.node.nodeInfo().clusterVersion : 0,
     }
   }
@@ -282,14 +243,14 @@ export class StoreRunner {
       case 'mark-running':
         return this.#context.bootstraps.run(() => this.#markRunning())
       case 'lead':
-        return this.#child?.requestLeadership(logger)
+        return this.#replica.child?.requestLeadership(logger)
       case 'listen':
         await this.#context.relay.set(this.#id, undefined)
-        return this.#child?.request({ kind: 'listen' })
+        return this.#replica.child?.request({ kind: 'listen' })
       case 'promote':
       case 'remove':
       case 'raise-version':
-        return this.#child?.request(action)
+        return this.#replica.child?.request(action)
       default:
         return unreachable(action)
     }
@@ -307,37 +268,26 @@ export class StoreRunner {
       store: { name, offset },
       initialVersion: Math.max(STORES_VERSION, this.#context.main()?.node.nodeInfo().clusterVersion ?? 0),
     }
-    const [child, startedAtMs] = [new Child(program.path, setup), performance.now()]
-    this.#child = child
-    this.#failedOn = undefined
-    this.#childJoin = setup.config.join
-    this.#startingUntilMs = startedAtMs + STARTING_MS_MAX
+    const child = new Child(program.path, setup)
+    this.#replica.markRunning(child, setup.config.join)
     logger.info({ store: name, childPid: child.pid }, `${bootstraps ? 'bootstrapping' : 'starting'} the store ${name}`)
-    void child.exited.then((exit) => child.isStopping || this.#onExit(exit, performance.now() - startedAtMs, stamp))
+    void child.exited.then((exit) => child.isStopping || this.#onExit(exit, stamp))
   }
 
-  async #stopChild(): Promise<void> {
+  #stopChild(): Promise<void> {
     // A dropped store needs no flush, and its leader would wait in vain for another node to take over.
-    await this.#child?.stop(this.#row?.phase === 'dropped' ? 'SIGKILL' : 'SIGTERM')
-    this.#child = undefined
+    return this.#replica.stop(this.#row?.phase === 'dropped' ? 'SIGKILL' : 'SIGTERM')
   }
 
-  #onExit({ code, description }: ChildExit, uptimeMs: number, stamp: string): void {
+  #onExit({ code, description }: ChildExit, stamp: string): void {
     const { config, logger, program } = this.#context
-    const { min, max } = RESTART_DELAY_MS
-    const delayMs = uptimeMs >= STABLE_MS ? min : this.#restart.delayMs
-    this.#child = undefined
     this.#isRestoring = false
     const isPermanent = code === program.permanentFailure
-    this.#failedOn = isPermanent ? stamp : undefined
-    this.#restart = {
-      atMs: performance.now() + (isPermanent ? FAILED_DELAY_MS : delayMs),
-      delayMs: Math.min(max, 2 * delayMs),
-    }
     const consequence = isPermanent
       ? `is retried once a minute. If the store's other machines have its data, move ${files.nodeDirectory(config.dataDir, this.#id)} away; the node then rejoins automatically`
       : 'is being restarted'
-    this.#exitProblem = `the node ${description} and ${consequence}. See that machine's log for the reason.`
+    const problem = `the node ${description} and ${consequence}. See that machine's log for the reason.`
+    this.#replica.markExited(isPermanent ? stamp : undefined, problem)
     const isExpected = this.#row?.machines.includes(config.name) === false
     if (!isExpected)
       logger.warn({ store: this.#name }, `the node of the store ${this.#name} ${description} and ${consequence}`)
@@ -346,14 +296,8 @@ export class StoreRunner {
 
   #forgetCopy(): void {
     this.#record = undefined
-    this.#forgetFailure()
+    this.#replica.forgetFailure()
     this.#wake()
-  }
-
-  #forgetFailure(): void {
-    this.#failedOn = undefined
-    this.#exitProblem = undefined
-    this.#restart = { ...this.#restart, atMs: 0 }
   }
 
   /** Lists every machine, because the store may have moved since the row was read. The others refuse the connection. */
@@ -399,24 +343,5 @@ export class StoreRunner {
     this.#isNew = false
     if (main !== undefined)
       await registerRestore(main, this.#context, isNew ? await recordTarget(main, dataDir, found) : found)
-  }
-
-  #note(error: unknown, problems: string[]): undefined {
-    const { message, code } = error as NodeJS.ErrnoException
-    const atMs = performance.now()
-    const isRepeated = this.#retrying !== undefined && atMs - this.#retrying.atMs < STABLE_MS
-    const sinceMs = isRepeated ? this.#retrying!.sinceMs : atMs
-    if (TRANSIENT.has(code)) this.#retrying = { sinceMs, atMs }
-    if (!TRANSIENT.has(code)) problems.push(message)
-    else if (atMs - sinceMs >= STABLE_MS) problems.push(`a step is being retried automatically. Last error: ${message}`)
-    return undefined
-  }
-
-  /** A problem is not logged again if only its numbers change, such as the lag of a new member. */
-  #setProblem(problem: string | undefined): void {
-    const [before, now] = [this.#problem, problem].map((text) => text?.replace(/\d+/g, ''))
-    if (now !== undefined && now !== before && !this.#isStopping)
-      this.#context.logger.warn({ store: this.#name }, `store ${this.#name ?? this.#id}: ${problem}`)
-    this.#problem = problem
   }
 }
