@@ -26,10 +26,10 @@ export function handleAppendEntriesResponse(core: Core, message: AppendEntriesRe
   progress.isCommitAwaited = message.isCommitAwaited
   if (result.kind === 'rejected') {
     // Skips all entries of a conflicting term at once.
-    progress.rejected(result.index, core.log.lastWithTermAtMost(result.hint.index, result.hint.term))
+    progress.recordRejection(result.index, core.log.lastWithTermAtMost(result.hint.index, result.hint.term))
     return ACCEPTED
   }
-  if (progress.accepted(result.matchIndex)) {
+  if (progress.recordAccept(result.matchIndex)) {
     // A peer no longer needs a snapshot once its log has caught up with the entries in the leader's memory.
     const isServed = progress.state.kind !== 'snapshot' || progress.matchIndex < core.log.base.index
     if (!isServed) progress.becomeReplicate()
@@ -46,7 +46,7 @@ export function handleHeartbeatResponse(core: Core, message: HeartbeatResponse):
   if (progress === undefined) return dropped('not-a-member')
   if (!isNatural(message.readRound) || message.readRound > leader.reads.number) return dropped('malformed')
   recordResponse(core, leader, progress, message)
-  progress.heartbeatAcked(core.log.lastIndex)
+  progress.recordHeartbeatResponse(core.log.lastIndex)
   return ACCEPTED
 }
 
@@ -88,7 +88,7 @@ export function handleRequestSnapshot(core: Core, message: RequestSnapshot): Ste
   const progress = leader.peers.get(message.from)
   if (progress === undefined) return dropped('not-a-member')
   progress.isHeard = true
-  progress.lacksState()
+  progress.markStateless()
   if (progress.state.kind === 'snapshot') return ACCEPTED
   if (progress.state.kind === 'probe' && progress.state.pausedTicks > 0) return ACCEPTED
   needSnapshot(core, message.from, progress)

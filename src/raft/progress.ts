@@ -38,7 +38,15 @@ export interface ProgressLimits {
 export class PeerProgress {
   readonly #limits: ProgressLimits
   #state: ProgressState = { kind: 'probe', isSent: false, pausedTicks: 0 }
+  /**
+   * The peer durably holds the leader's log up to this index. It decreases only if the peer reports that it has lost
+   * entries.
+   */
   #matchIndex: LogIndex = 0
+  /**
+   * The first index of the next append. Invariant: 0 <= matchIndex < nextIndex. In the state `replicate`, the entries
+   * between the two are in flight.
+   */
   #nextIndex: LogIndex
 
   /**
@@ -110,7 +118,7 @@ export class PeerProgress {
   }
 
   /** Records a sent append of `count` entries up to `lastIndex`. */
-  sent(lastIndex: LogIndex, count: number, bytes: number): void {
+  recordAppend(lastIndex: LogIndex, count: number, bytes: number): void {
     const state = this.#state
     if (state.kind === 'probe') {
       state.isSent = true
@@ -123,7 +131,7 @@ export class PeerProgress {
   }
 
   /** Records that the peer durably holds all entries up to `matchIndex`. Returns whether the match index advanced. */
-  accepted(matchIndex: LogIndex): boolean {
+  recordAccept(matchIndex: LogIndex): boolean {
     const state = this.#state
     const hasAdvanced = matchIndex > this.#matchIndex
     const isProbeResponse = matchIndex >= this.#nextIndex - 1
@@ -143,7 +151,7 @@ export class PeerProgress {
    * was lost. A lost entry must not count as a replica and must be sent again. A late duplicate of an old rejection has
    * the same effect and costs one probe. This is safe, because the commit index never decreases.
    */
-  rejected(index: LogIndex, hintIndex: LogIndex): boolean {
+  recordRejection(index: LogIndex, hintIndex: LogIndex): boolean {
     const state = this.#state
     if (state.kind === 'snapshot') return false
     if (state.kind === 'replicate') {
@@ -160,7 +168,7 @@ export class PeerProgress {
   }
 
   /** The peer responded to a heartbeat, so all appends sent before it have either arrived or been lost. */
-  heartbeatAcked(lastIndex: LogIndex): void {
+  recordHeartbeatResponse(lastIndex: LogIndex): void {
     const state = this.#state
     if (state.kind === 'probe') {
       state.isSent = false
@@ -179,7 +187,7 @@ export class PeerProgress {
    * Records that the peer requested a snapshot. The peer resends the request once per election timeout until it
    * receives one.
    */
-  lacksState(): void {
+  markStateless(): void {
     this.#statelessTicks = 2 * this.#limits.electionTimeoutTicks
   }
 

@@ -111,7 +111,7 @@ function sendAppend(core: Core, leader: LeaderRole, { to, progress, prev, entrie
   for (const entry of entries) bytes += entryBytes(entry)
   const lastIndex = prev.index + entries.length
   const { commitIndex } = core.log
-  progress.sent(lastIndex, entries.length, bytes)
+  progress.recordAppend(lastIndex, entries.length, bytes)
   progress.sentCommitIndex = Math.max(progress.sentCommitIndex, Math.min(commitIndex, lastIndex))
   core.out.send({
     type: 'append-entries',

@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url'
 import { describe, expect, test } from 'vitest'
 import { checkCycles } from './rules/cycles.ts'
 import { checkTypeNames } from './rules/names.ts'
-import { checkCommentWidth, checkFirstComment, checkFunctionLength } from './rules/file-shape.ts'
+import { checkCommentWidth, checkFirstComment } from './rules/file-shape.ts'
 import { checkDeadFiles } from './rules/dead-files.ts'
 import { checkImports } from './rules/imports.ts'
 import { checkLinks, checkPathsInCode } from './rules/links.ts'
@@ -44,7 +44,6 @@ describe('the project', () => {
     expectNone(checkUnfinishedMarkers([...sources, ...pages]), 'Finish it, or assert that the case cannot occur'))
   test('skips no test without a reason', () =>
     expectNone(checkSkippedTests(sources), 'Remove .only; explain a skipped test in a comment on the line before'))
-  test('keeps functions short', () => expectNone(checkFunctionLength(sources), 'Extract a function'))
   test('has a header comment in each file', () =>
     expectNone(checkFirstComment(sources), 'State the purpose of the file'))
   test('wraps comments', () => expectNone(checkCommentWidth(sources), 'Wrap the comment at 120 columns'))

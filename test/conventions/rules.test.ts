@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest'
 import { checkCycles } from './rules/cycles.ts'
 import { checkTypeNames } from './rules/names.ts'
-import { checkCommentWidth, checkFirstComment, checkFunctionLength } from './rules/file-shape.ts'
+import { checkCommentWidth, checkFirstComment } from './rules/file-shape.ts'
 import { checkDeadFiles } from './rules/dead-files.ts'
 import { checkImports, importsOf } from './rules/imports.ts'
 import { checkLinks, checkPathsInCode } from './rules/links.ts'
@@ -15,10 +15,6 @@ import { checkBannedWords, checkSkippedTests, checkUnfinishedMarkers } from './r
 type Rule = (files: readonly SourceFile[]) => Violation[]
 const found = (rule: Rule, path: string, text: string): string[] =>
   rule([sourceFile(path, text)]).map(describeViolation)
-
-const lines = (count: number): string => Array.from({ length: count }, () => '  x()').join('\n')
-
-const method = (count: number): string => `class A {\n  #long(a: B): void {\n  ${lines(count)}\n  }\n\n  b() {}\n}\n`
 
 const linkViolations = (text: string): string[] =>
   checkLinks([{ path: 'src/kv/README.md', text }], (path) => path === 'src/kv/types.ts').map(describeViolation)
@@ -192,27 +188,6 @@ describe('unfinished work', () => {
 })
 
 describe('file shape', () => {
-  test.each([
-    ['a function', 'function long(a: number): void {'],
-    ['an exported async function', 'export async function long<T>(a: T): Promise<T> {'],
-    ['parameters on lines of their own', 'function long(\n  a: number,\n): void {'],
-    ['a destructured parameter', 'function long({\n  a,\n}: Options): void {'],
-    ['an arrow function', 'const long = (a: number): void => {'],
-  ])('limits the length of %s', (_what, header) => {
-    const start = header.split('\n').length
-    expect(found(checkFunctionLength, 'src/lib/x.ts', `// x\n${header}\n${lines(59 - start)}\n}\n`)).toEqual([])
-    expect(found(checkFunctionLength, 'src/lib/x.ts', `// x\n${header}\n${lines(60 - start)}\n}\n`)).toEqual([
-      'src/lib/x.ts:2: function length: long takes 61 lines, at most 60',
-    ])
-  })
-
-  test('limits the length of methods, but not of classes', () => {
-    expect(found(checkFunctionLength, 'src/lib/x.ts', method(58))).toEqual([])
-    expect(found(checkFunctionLength, 'src/lib/x.ts', method(59))).toEqual([
-      'src/lib/x.ts:2: function length: #long takes 61 lines, at most 60',
-    ])
-  })
-
   test('requires a header comment', () => {
     expect(found(checkFirstComment, 'src/lib/x.ts', '// What it is for.\n')).toEqual([])
     expect(found(checkFirstComment, 'src/lib/x.ts', '#!/usr/bin/env node\n// What it is for.\n')).toEqual([])

@@ -7,8 +7,8 @@ const LIMITS = { inflightMessagesMax: 3, inflightBytesMax: 100 }
 
 function replicating(matchIndex: number): PeerProgress {
   const progress = new PeerProgress(LIMITS, matchIndex + 1)
-  progress.sent(matchIndex, 0, 0)
-  progress.accepted(matchIndex)
+  progress.recordAppend(matchIndex, 0, 0)
+  progress.recordAccept(matchIndex)
   expect(progress.state.kind).toBe('replicate')
   return progress
 }
@@ -48,56 +48,56 @@ describe('progress', () => {
   test('a probe sends one append and waits for a heartbeat response before retrying', () => {
     const progress = new PeerProgress(LIMITS, 5)
     expect(progress.wantsAppend(9)).toBe(true)
-    progress.sent(9, 5, 10)
+    progress.recordAppend(9, 5, 10)
     expect(progress.wantsAppend(9)).toBe(false)
     expect(progress.nextIndex).toBe(5)
-    progress.heartbeatAcked(9)
+    progress.recordHeartbeatResponse(9)
     expect(progress.wantsAppend(9)).toBe(true)
   })
 
   test('replicating pipelines until the window is full, and an acknowledgement opens it', () => {
     const progress = replicating(4)
-    for (const index of [5, 6, 7]) progress.sent(index, 1, 10)
+    for (const index of [5, 6, 7]) progress.recordAppend(index, 1, 10)
     expect(progress.nextIndex).toBe(8)
     expect(progress.wantsAppend(9)).toBe(false)
-    progress.accepted(5)
+    progress.recordAccept(5)
     expect(progress.wantsAppend(9)).toBe(true)
   })
 
   test('an unreachable peer is probed from its match', () => {
     const progress = replicating(4)
-    progress.sent(8, 4, 10)
+    progress.recordAppend(8, 4, 10)
     progress.becomeProbe()
     expect(progress.nextIndex).toBe(5)
   })
 
   test('a lost last append is noticed when a heartbeat passes without progress', () => {
     const progress = replicating(4)
-    progress.sent(5, 1, 10)
-    progress.heartbeatAcked(5)
-    progress.heartbeatAcked(5)
+    progress.recordAppend(5, 1, 10)
+    progress.recordHeartbeatResponse(5)
+    progress.recordHeartbeatResponse(5)
     expect(progress.wantsAppend(5)).toBe(true)
   })
 
   test('a rejection and its hint never raise the match index', () => {
     const progress = new PeerProgress(LIMITS, 9)
-    progress.rejected(8, 6)
+    progress.recordRejection(8, 6)
     expect([progress.matchIndex, progress.nextIndex]).toEqual([0, 7])
   })
 
   test('the next index stays above the match index, and late rejections do not undo a match', () => {
     const progress = replicating(6)
     progress.becomeProbe()
-    expect(progress.rejected(3, 1)).toBe(false)
+    expect(progress.recordRejection(3, 1)).toBe(false)
     expect([progress.matchIndex, progress.nextIndex]).toEqual([6, 7])
-    progress.accepted(2)
+    progress.recordAccept(2)
     expect(progress.matchIndex).toBe(6)
   })
 
   test('a peer that rejects an entry it acknowledged has lost it, and receives it again', () => {
     const progress = replicating(6)
-    progress.rejected(6, 3)
-    progress.rejected(6, 3)
+    progress.recordRejection(6, 3)
+    progress.recordRejection(6, 3)
     expect([progress.matchIndex, progress.nextIndex]).toEqual([3, 4])
   })
 
@@ -106,7 +106,7 @@ describe('progress', () => {
     progress.becomeSnapshot()
     expect(progress.wantsAppend(9)).toBe(false)
     progress.becomeProbe(undefined, 2)
-    progress.heartbeatAcked(9)
+    progress.recordHeartbeatResponse(9)
     progress.tick()
     expect(progress.wantsAppend(9)).toBe(false)
     progress.tick()

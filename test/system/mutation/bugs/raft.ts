@@ -212,8 +212,8 @@ const LOG: readonly Bug[] = [
     patches: [
       core(
         'acknowledgements.ts',
-        '    progress.rejected(result.index, core.log',
-        '    if (result.hint.index <= core.log.lastIndex) progress.accepted(result.hint.index)\n    maybeCommit(core, leader)\n    progress.rejected(result.index, core.log',
+        '    progress.recordRejection(result.index, core.log',
+        '    if (result.hint.index <= core.log.lastIndex) progress.recordAccept(result.hint.index)\n    maybeCommit(core, leader)\n    progress.recordRejection(result.index, core.log',
       ),
     ],
     suites: [RANDOM],
