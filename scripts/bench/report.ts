@@ -1,10 +1,7 @@
 // Writes the results: measurements as JSON, tables as Markdown, charts as SVG.
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { goalRows } from './goals.ts'
-import type { Reached } from './goals.ts'
 import { barChart } from './bar-chart.ts'
-import { lineChart } from './chart.ts'
 import type { PartResult, Table } from './parts/part.ts'
 
 export interface RunDescription {
@@ -34,30 +31,17 @@ export function markdown(run: RunDescription, results: readonly NamedResult[]): 
   if (failures.length > 0) {
     sections.push(`**This run is incomplete.**\n\n${failures.map((failure) => `- ${failure}`).join('\n')}`)
   }
-  for (const { result } of results) sections.push(section(result))
-  sections.push(`## Goals\n\n${goalsTable(results.flatMap(({ result }) => result.goals))}`)
+  for (const result of results) sections.push(section(result))
   return `${sections.join('\n\n')}\n`
 }
-
-export const goalsTable = (reached: readonly Reached[]): string =>
-  markdownTable({
-    head: ['workload', 'goal', 'stretch goal', 'result: median (minimum to maximum)', 'verdict'],
-    rows: goalRows(reached),
-  })
 
 export const failuresOf = (results: readonly NamedResult[]): string[] =>
   results.flatMap(({ part, result }) => (result.failures ?? []).map((failure) => `${part}: ${failure}`))
 
-/** Returns the charts that have points. A chart has none if all its measurements had errors. */
-const drawable = ({ charts }: PartResult): PartResult['charts'] =>
-  charts.filter(({ chart }) =>
-    'groups' in chart ? chart.groups.length > 0 : chart.series.some(({ points }) => points.length > 0),
-  )
-
-function section(result: PartResult): string {
+function section({ part, result }: NamedResult): string {
   const parts = [`## ${result.title}`]
   for (const table of result.tables) parts.push(`### ${table.title}\n\n${markdownTable(table)}`)
-  for (const { name, chart } of drawable(result)) parts.push(`![${chart.title}](${name}.svg)`)
+  if (result.chart !== undefined) parts.push(`![${result.chart.title}](${part}.svg)`)
   if (result.notes.length > 0) parts.push(result.notes.map((note) => `- ${note}`).join('\n'))
   return parts.join('\n\n')
 }
@@ -66,8 +50,7 @@ function section(result: PartResult): string {
 export function writeReport(folder: string, run: RunDescription, results: readonly NamedResult[]): void {
   writeFileSync(join(folder, 'results.json'), `${JSON.stringify({ run, results }, undefined, 1)}\n`)
   writeFileSync(join(folder, 'results.md'), markdown(run, results))
-  for (const { result } of results) {
-    for (const { name, chart } of drawable(result))
-      writeFileSync(join(folder, `${name}.svg`), 'groups' in chart ? barChart(chart) : lineChart(chart))
+  for (const { part, result } of results) {
+    if (result.chart !== undefined) writeFileSync(join(folder, `${part}.svg`), barChart(result.chart))
   }
 }

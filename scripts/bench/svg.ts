@@ -1,7 +1,7 @@
-// SVG elements, colours and axis steps that all charts share.
+// SVG elements, colours and axis steps for the chart.
 
-/** The Okabe-Ito palette, which people with colour blindness can distinguish. */
-export const COLOURS = ['#0072b2', '#d55e00', '#009e73', '#cc79a7', '#e69f00', '#56b4e9', '#000000']
+/** From the Okabe-Ito palette, which people with colour blindness can distinguish. */
+export const COLOURS = ['#0072b2', '#d55e00']
 
 /** Wraps the elements in an image with a white background. */
 export const svgImage = (width: number, height: number, elements: readonly string[]): string =>
@@ -22,8 +22,8 @@ export function shorten(value: number): string {
 
 export const round = (value: number): string => value.toFixed(1)
 
-export const line = (x1: number, y1: number, x2: number, y2: number, colour: string, more = ''): string =>
-  `<line x1="${round(x1)}" y1="${round(y1)}" x2="${round(x2)}" y2="${round(y2)}" stroke="${colour}" ${more}/>`
+export const line = (x1: number, y1: number, x2: number, y2: number, colour: string): string =>
+  `<line x1="${round(x1)}" y1="${round(y1)}" x2="${round(x2)}" y2="${round(y2)}" stroke="${colour}"/>`
 
 export const text = (x: number, y: number, content: string, more = ''): string =>
   `<text x="${round(x)}" y="${round(y)}" ${more}>${escape(content)}</text>`

@@ -4,14 +4,13 @@ import { fileURLToPath } from 'node:url'
 import type { ClientLoadOptions } from './client-load.ts'
 import type { LoadResult } from './load-result.ts'
 import { BENCH_KEYS, BENCH_VALUE_BYTES } from './requests.ts'
-import { runText } from './run-json.ts'
+import { runProgram } from './run-program.ts'
 
 const GENERATOR = fileURLToPath(new URL('./client-load.ts', import.meta.url))
 
 const DEFAULTS = {
   callers: 64,
   batch: 128,
-  from: 0,
   seconds: 5,
   warmsUp: true,
   keys: BENCH_KEYS,
@@ -30,7 +29,7 @@ export async function runClientLoad(
   nodeArguments: readonly string[] = [],
 ): Promise<LoadResult> {
   const options: ClientLoadOptions = { ...DEFAULTS, ...request }
-  const output = await runText(
+  const output = await runProgram(
     execPath,
     [...nodeArguments, '--import', 'tsx', GENERATOR, JSON.stringify(options)],
     onStart,

@@ -1,31 +1,20 @@
-// Builds and runs the load generator with a store's Go client, from Debian's packages.
+// Builds and runs the load generator with etcd's Go client, from Debian's packages.
 import { execFile } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { fileURLToPath } from 'node:url'
-import { runJson } from './run-json.ts'
 import type { LoadResult } from './load-result.ts'
-
-export type GoStore = 'etcd' | 'nats' | 'zookeeper'
-
-export const GO_LOAD_INSTALL: Readonly<Record<GoStore, string>> = {
-  etcd: 'apt-get install golang-go golang-etcd-server-dev',
-  nats: 'apt-get install golang-go golang-github-nats-io-go-nats-dev',
-  zookeeper: 'apt-get install golang-go golang-github-samuel-go-zookeeper-dev',
-}
+import { runProgram } from './run-program.ts'
 
 const SOURCE = fileURLToPath(new URL('./go', import.meta.url))
 const DEBIAN_LIBRARIES = '/usr/share/gocode'
 
 /** Returns the path of the program, or the reason why it cannot be built. */
-export async function buildGoLoad(
-  store: GoStore,
-  folder: string,
-): Promise<{ readonly path: string } | { readonly absent: string }> {
+export async function buildGoLoad(folder: string): Promise<{ readonly path: string } | { readonly absent: string }> {
   const workspace = join(folder, 'go')
   mkdirSync(join(workspace, 'src'), { recursive: true })
-  const path = join(folder, `${store}-load`)
+  const path = join(folder, 'etcd-load')
   const env = {
     ...process.env,
     GO111MODULE: 'off',
@@ -34,7 +23,7 @@ export async function buildGoLoad(
     GOTOOLCHAIN: 'local',
   }
   try {
-    await promisify(execFile)('go', ['build', '-tags', store, '-o', path, '.'], { cwd: SOURCE, env })
+    await promisify(execFile)('go', ['build', '-o', path, '.'], { cwd: SOURCE, env })
     return { path }
   } catch (error) {
     const { code, stderr } = error as NodeJS.ErrnoException & { readonly stderr?: string }
@@ -44,7 +33,7 @@ export async function buildGoLoad(
 }
 
 export interface GoLoadOptions {
-  readonly endpoints: readonly string[]
+  readonly endpoint: string
   readonly op:
     | 'put'
     | 'put-if-exists'
@@ -66,28 +55,22 @@ export interface GoLoadOptions {
   readonly connections?: number
   readonly seconds?: number
   readonly keys?: number
-  /** For `fill`: the number of the first key. */
-  readonly from?: number
-  readonly keyBytes?: number
   readonly valueBytes?: number
   readonly batch?: number
-  /** Operations per second in an open loop. */
-  readonly rate?: number
   readonly timeoutMs?: number
   readonly seed?: number
 }
 
 const FLAGS: Readonly<Record<string, string>> = {
-  keyBytes: 'key-bytes',
   valueBytes: 'value-bytes',
   timeoutMs: 'timeout-ms',
   sequenceFile: 'sequence-file',
 }
 
-export function runGoLoad(path: string, options: GoLoadOptions): Promise<LoadResult> {
+export async function runGoLoad(path: string, options: GoLoadOptions): Promise<LoadResult> {
   const args = Object.entries(options).flatMap(([name, value]) => [
     `-${FLAGS[name] ?? name}`,
     Array.isArray(value) ? value.join(',') : String(value),
   ])
-  return runJson<LoadResult>(path, args)
+  return JSON.parse(await runProgram(path, args)) as LoadResult
 }

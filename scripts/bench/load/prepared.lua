@@ -44,9 +44,6 @@ function done(summary, latency)
   local seconds = summary.duration / 1000000
   local succeeded = summary.requests - errors.status
   io.write(string.format(
-    '\n{"operations":%d,"seconds":%.6f,"perSecond":%.3f,"errors":%d,"firstError":"%s",' ..
-    '"latency":{"p50":%d,"p99":%d,"p999":%d,"max":%d},"longestGap":0,"generatorCpu":%d,' ..
-    '"generatorLag":{"p99":0,"max":0},"series":[]}\n',
-    succeeded, seconds, succeeded / seconds, failed, first,
-    latency:percentile(50), latency:percentile(99), latency:percentile(99.9), latency.max, os.clock() * 1000000))
+    '\n{"operations":%d,"perSecond":%.3f,"errors":%d,"firstError":"%s","medianMicros":%d,"generatorCpu":%d}\n',
+    succeeded, succeeded / seconds, failed, first, latency:percentile(50), os.clock() * 1000000))
 end

@@ -1,14 +1,14 @@
-// Builds the HTTP requests for a put, a get and a bulk-load transaction, for the API of each store.
+// Builds the HTTP requests for a put and a get, and defines the keys and values of all loads.
 
 export type Dialect = 'quorate' | 'etcd'
 
-/** Default workload parameters. The growth part varies one parameter at a time. */
+/** The data of a workload, unless it has its own. */
 export const BENCH_KEYS = 10_000
 export const BENCH_VALUE_BYTES = 128
 
 const LETTERS = 'abcdefghijklmnopqrstuvwxyz0123456789'
 /** Maximum number of puts in a fill transaction. It equals etcd's default limit on operations per transaction. */
-export const FILL_KEYS = 128
+const FILL_KEYS = 128
 /** Maximum size of a fill transaction. It is below the request size limits of both stores. */
 const FILL_BYTES_MAX = 512 * 1024
 /** JSON overhead of one put, in bytes. */
@@ -67,26 +67,9 @@ export class Requests {
     return `${head('PUT', key, extras)}content-type: text/plain\r\ncontent-length: ${value.length}\r\n\r\n${value}`
   }
 
-  /** Builds a read request. Reads are linearizable by default in both stores. */
+  /** Builds a read request for Quorate. Reads of etcd use its Go client. */
   get(key: string, extras: RequestExtras = {}): string {
-    if (this.#dialect === 'etcd') return post('/v3/kv/range', `{"key":"${base64(key)}"}`)
     return `${head('GET', key, extras)}\r\n`
-  }
-
-  /** Writes the keys from number `from` up to `to`, exclusive, in one transaction. */
-  fill(from: number, to: number): string {
-    const puts: string[] = []
-    for (let at = from; at < to; at++) {
-      const key = keyName(at)
-      puts.push(
-        this.#dialect === 'etcd'
-          ? `{"request_put":{"key":"${base64(key)}","value":"${this.#value()}"}}`
-          : `{"put":{"key":"${key}","value":"${this.#value()}"}}`,
-      )
-    }
-    return this.#dialect === 'etcd'
-      ? post('/v3/kv/txn', `{"success":[${puts.join(',')}]}`)
-      : post('/v1/txn', `{"then":[${puts.join(',')}]}`)
   }
 
   #value(): string {

@@ -6,7 +6,7 @@ import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { fileURLToPath } from 'node:url'
-import { runText } from './run-json.ts'
+import { runProgram } from './run-program.ts'
 import type { LoadResult } from './load-result.ts'
 import { keyName, randomFrom, Requests } from './requests.ts'
 import type { RequestExtras } from './requests.ts'
@@ -46,7 +46,7 @@ export async function runWrk(options: WrkOptions): Promise<LoadResult> {
   const { url, connections, seconds, seed, sequenceFile } = options
   const args = ['-t1', `-c${connections}`, `-d${Math.ceil(seconds)}s`, '--timeout', '10s', '--latency', '-s', SCRIPT]
   const scriptArgs = [prepare(options), String(seed), ...(sequenceFile === undefined ? [] : [sequenceFile])]
-  const output = await runText('wrk', [...args, url, '--', ...scriptArgs])
+  const output = await runProgram('wrk', [...args, url, '--', ...scriptArgs])
   const line = output.split('\n').find((text) => text.startsWith('{'))
   if (line === undefined) throw new Error(`wrk printed no result: ${output.slice(-1_000)}`)
   return JSON.parse(line) as LoadResult

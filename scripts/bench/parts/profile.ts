@@ -4,15 +4,16 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { removeFolder, temporaryFolder } from '../cleanup.ts'
 import { runClientLoad } from '../load/client-run.ts'
+import { fillQuorate } from '../load/fill.ts'
+import { assertClean } from '../load/load-result.ts'
 import type { LoadResult } from '../load/load-result.ts'
+import { BENCH_KEYS, BENCH_VALUE_BYTES } from '../load/requests.ts'
 import { runWrk } from '../load/wrk.ts'
 import { breakdownOf } from '../profile/areas.ts'
 import type { Breakdown } from '../profile/areas.ts'
 import { sampleCpu } from '../profile/inspector.ts'
 import { freePorts } from '../systems/server-process.ts'
 import type { RunningSystem } from '../systems/system.ts'
-import { assertClean, DEFAULTS, fillKeys } from './drivers.ts'
-import { CHECK_PUTS } from './etcdctl-check.ts'
 import type { BenchContext, Part, PartResult, Table } from './part.ts'
 
 interface Load {
@@ -23,6 +24,10 @@ interface Load {
   readonly shape?: { readonly keys: number; readonly keyBytes: number; readonly valueBytes: number }
 }
 
+const DATA = { keys: BENCH_KEYS, valueBytes: BENCH_VALUE_BYTES }
+/** With so many keys, almost every put creates one. */
+const NEW_KEYS = { keys: 1_000_000_000, keyBytes: 256, valueBytes: 1_024 }
+
 const LOADS: readonly Load[] = [
   { name: 'PUT over HTTP, 256 clients', way: 'http', kind: 'put', clients: 256 },
   { name: 'GET over HTTP, 256 clients', way: 'http', kind: 'get', clients: 256 },
@@ -30,7 +35,13 @@ const LOADS: readonly Load[] = [
   { name: 'PUT by the TypeScript client, 1,000 callers', way: 'client', kind: 'put', clients: 1_000 },
   { name: 'GET by the TypeScript client, 1,000 callers', way: 'client', kind: 'get', clients: 1_000 },
   // This load runs last, because it leaves many keys behind.
-  { name: "PUT as in etcdctl's check, 1,000 callers", way: 'client', kind: 'put', clients: 1_000, shape: CHECK_PUTS },
+  {
+    name: 'PUT of new keys with 1 KiB values, 1,000 callers',
+    way: 'client',
+    kind: 'put',
+    clients: 1_000,
+    shape: NEW_KEYS,
+  },
 ]
 /** Seconds sampled in the middle of a load. */
 const SAMPLED_SECONDS = 5
@@ -63,8 +74,6 @@ export const profile: Part = {
   name: 'profile',
   runs: 'by name',
   summary: 'CPU time of an operation by function and by area, for leader, follower and client',
-  estimateSeconds: (context) =>
-    10 + loadsOf(context).length * (SAMPLED_SECONDS + 2 * MARGIN_SECONDS + WARM_UP_SECONDS + 2),
   run,
 }
 
@@ -77,7 +86,7 @@ async function run(context: BenchContext): Promise<PartResult> {
     nodeArguments: (node) => [`--inspect=127.0.0.1:${inspectors[node]}`],
   })
   try {
-    await fillKeys(context, system, 'quorate', DEFAULTS)
+    await fillQuorate(system.urls, DATA)
     const workloads: Workload[] = []
     for (const load of loadsOf(context)) {
       context.progress(`profile: ${load.name}`)
@@ -87,8 +96,6 @@ async function run(context: BenchContext): Promise<PartResult> {
     return {
       title: 'Profile',
       tables: workloads.flatMap((workload) => [areasTable(workload), ...functionTables(workload)]),
-      charts: [],
-      goals: [],
       notes: ['Sampling costs a few per cent of the throughput. A native function counts for the area of its caller.'],
       raw: workloads.map(rawOf),
     }
@@ -117,15 +124,7 @@ const rawOf = ({ name, perSecond, profiled }: Workload): unknown => ({
 })
 
 async function overHttp(system: RunningSystem, { name, kind, clients }: Load, folder: string): Promise<Workload> {
-  const { keys, valueBytes } = DEFAULTS
-  const asked = {
-    folder,
-    url: system.urls[0]!,
-    kind,
-    connections: clients,
-    keys,
-    valueBytes,
-  } as const
+  const asked = { ...DATA, folder, url: system.urls[0]!, kind, connections: clients }
   await runWrk({ ...asked, seconds: WARM_UP_SECONDS, seed: 0 })
   const seconds = SAMPLED_SECONDS + 2 * MARGIN_SECONDS
   return await sampled(name, serversOf(system), (onStart) => {

@@ -1,13 +1,13 @@
 // Measures the throughput of common single-key requests, each against its counterpart on etcd, and optionally against
 // another build of Quorate.
 import type { BarChart } from '../bar-chart.ts'
-import type { GoalId, Reached } from '../goals.ts'
+import { rangeCell, twoPlaces, whole } from '../format.ts'
 import type { GoLoadOptions } from '../load/go-load.ts'
 import { BENCH_KEYS, BENCH_VALUE_BYTES } from '../load/requests.ts'
 import type { WrkOptions } from '../load/wrk.ts'
-import { grpcFloor } from '../systems/reference-servers.ts'
-import { percent, rangeCell, reached, Results, twoPlaces, whole } from './comparison/results.ts'
-import { Comparison, secondsPerTrial } from './comparison/rounds.ts'
+import { grpcFloor } from '../systems/grpc-floor.ts'
+import { mainThreadCpu, Results } from './comparison/results.ts'
+import { Comparison } from './comparison/rounds.ts'
 import type { RoundOptions, Sample, Workload } from './comparison/rounds.ts'
 import { Testbed } from './comparison/testbed.ts'
 import type { Trial } from './comparison/testbed.ts'
@@ -20,15 +20,12 @@ const METADATA = Object.entries(PROXY).flat()
 const LEASED = 'lease/'
 
 interface Request {
-  /** The request's goal, which also identifies it. */
-  readonly id: GoalId
+  readonly id: string
   readonly name: string
   /** Quorate's request. Without it, Quorate gets the same call as etcd. */
   readonly http?: Pick<WrkOptions, 'kind' | 'query' | 'headers' | 'prefix'>
   /** The call of the Go client. Requests that share this object share the measurement of etcd. */
   readonly call: Pick<GoLoadOptions, 'op' | 'headers' | 'prefix'>
-  /** The request whose rate the goal refers to. By default it refers to etcd's. */
-  readonly relativeTo?: GoalId
 }
 
 const PUT = { op: 'put' } as const
@@ -41,21 +38,18 @@ const REQUESTS: readonly Request[] = [
     name: 'PUT with proxy headers',
     http: { kind: 'put', headers: PROXY },
     call: { op: 'put', headers: METADATA },
-    relativeTo: 'http-put',
   },
   {
     id: 'conditional-put',
     name: 'PUT with If-Match',
     http: { kind: 'put', headers: { 'If-Match': '*' } },
     call: { op: 'put-if-exists' },
-    relativeTo: 'http-put',
   },
   {
     id: 'ttl-put',
     name: 'PUT with a TTL',
     http: { kind: 'put', query: '?ttl=1h', prefix: LEASED },
     call: { op: 'put-with-lease', prefix: LEASED },
-    relativeTo: 'http-put',
   },
   { id: 'http-get', name: 'GET', http: { kind: 'get' }, call: GET },
   {
@@ -63,21 +57,19 @@ const REQUESTS: readonly Request[] = [
     name: 'GET with proxy headers',
     http: { kind: 'get', headers: PROXY },
     call: { op: 'get', headers: METADATA },
-    relativeTo: 'http-get',
   },
   {
     id: 'stale-get',
     name: 'Stale GET',
     http: { kind: 'get', query: '?consistency=stale' },
     call: { op: 'get-serializable' },
-    relativeTo: 'http-get',
   },
   { id: 'grpc-put', name: "Put through etcd's Go client", call: PUT },
   { id: 'grpc-get', name: "Get through etcd's Go client", call: GET },
 ]
 
 /** The order of the measurements, which keeps those that are compared with each other close in time. */
-const ORDER: readonly GoalId[] = [
+const ORDER: readonly string[] = [
   'grpc-get',
   'http-get',
   'proxied-get',
@@ -109,17 +101,13 @@ export const requests: Part = {
   name: 'requests',
   runs: 'always',
   summary: `PUT and GET with proxy headers, conditions, TTLs, stale reads and etcd's Go client, ${CALLERS} callers`,
-  estimateSeconds(context) {
-    const trials = REQUESTS.length * (context.baseline ? 2 : 1) + (context.etcd ? REQUESTS.length - 2 : 0) + 1
-    return 28 + trials * secondsPerTrial(context, optionsOf(context))
-  },
   run,
 }
 
 async function run(context: BenchContext): Promise<PartResult> {
   const testbed = new Testbed(context, { keys: BENCH_KEYS, valueBytes: BENCH_VALUE_BYTES })
   try {
-    const rows = await startRows(context, testbed)
+    const rows = await startRows(testbed)
     const comparison = new Comparison(context, 'requests', testbed)
     const ordered = rows.toSorted((a, b) => ORDER.indexOf(a.id) - ORDER.indexOf(b.id))
     const floor = {
@@ -131,12 +119,12 @@ async function run(context: BenchContext): Promise<PartResult> {
     const etcd = `etcd ${context.etcd?.version ?? ''}`.trim()
     const tables = [results.rateTable('Throughput', ['Quorate', etcd], rows), cpuTable(results, rows)]
     tables.push(floorTable(results, floor.trials[0], rows))
-    if (context.baseline !== undefined) tables.push(baselineTable(results, rows, context.baseline.name))
+    tables.push(...results.baselineTables(context.baseline, rows))
+    const chart = chartOf(context, results, rows)
     return {
       title: 'Requests',
       tables,
-      charts: [{ name: 'requests', chart: chartOf(context, results, rows) }],
-      goals: rows.flatMap((row) => goalOf(results, row, rows)),
+      ...(chart.groups.length > 0 && { chart }),
       ...comparison.summary(NOTES),
     }
   } finally {
@@ -144,10 +132,8 @@ async function run(context: BenchContext): Promise<PartResult> {
   }
 }
 
-async function startRows(context: BenchContext, testbed: Testbed): Promise<Row[]> {
-  const ours = await testbed.start(context.quorate, 'quorate')
-  const etcd = await testbed.start(context.etcd, 'etcd')
-  const baseline = await testbed.start(context.baseline, 'quorate')
+async function startRows(testbed: Testbed): Promise<Row[]> {
+  const { ours, etcd, baseline } = await testbed.startStores()
   const onEtcd = new Map(REQUESTS.map(({ call }) => [call, testbed.go(etcd, { ...call, clients: CALLERS })]))
   return REQUESTS.map((request) => {
     const { http, call } = request
@@ -160,12 +146,6 @@ async function startRows(context: BenchContext, testbed: Testbed): Promise<Row[]
   })
 }
 
-function goalOf(results: Results, { id, relativeTo, trials: [ours, etcd] }: Row, rows: readonly Row[]): Reached[] {
-  if (relativeTo === undefined) return reached(id, results.ratio(ours, etcd))
-  return reached(id, results.ratio(ours, rows.find((row) => row.id === relativeTo)!.trials[0]), percent)
-}
-
-const mainThread = ({ leaderMainThreadCpu }: Sample): number => leaderMainThreadCpu
 const generator = ({ result }: Sample): number => result.generatorCpu / result.operations
 
 const cpuTable = (results: Results, rows: readonly Row[]): Table => ({
@@ -173,7 +153,7 @@ const cpuTable = (results: Results, rows: readonly Row[]): Table => ({
   head: ['', "Main thread of Quorate's leader", "Quorate's load generator", "etcd's load generator"],
   rows: rows.map(({ name, trials: [ours, etcd] }) => [
     name,
-    results.cpuCell(ours, mainThread),
+    results.cpuCell(ours, mainThreadCpu),
     results.cpuCell(ours, generator),
     results.cpuCell(etcd, generator),
   ]),
@@ -185,21 +165,9 @@ function floorTable(results: Results, floor: Trial | undefined, rows: readonly R
   return {
     title: "The floor of gRPC on Node.js: gets through etcd's Go client",
     head: ['', 'Per second', 'Main thread, µs', 'Relative to etcd', 'Quorate, relative to it'],
-    rows: [[grpcFloor.name, rangeCell(results.summary(floor), whole), results.cpuCell(floor, mainThread), ...rates]],
+    rows: [[grpcFloor.name, rangeCell(results.summary(floor), whole), results.cpuCell(floor, mainThreadCpu), ...rates]],
   }
 }
-
-const baselineTable = (results: Results, rows: readonly Row[], baseline: string): Table => ({
-  title: 'Baseline',
-  head: ['', `${baseline}, per second`, 'CPU µs', "Leader's main thread, µs", 'Rate of this build, relative'],
-  rows: rows.map(({ name, trials: [ours, , old] }) => [
-    name,
-    rangeCell(results.summary(old), whole),
-    results.cpuCell(old, ({ serverCpu }) => serverCpu),
-    results.cpuCell(old, mainThread),
-    rangeCell(results.ratio(ours, old), twoPlaces),
-  ]),
-})
 
 function chartOf({ quorate, etcd, rounds }: BenchContext, results: Results, rows: readonly Row[]): BarChart {
   const legend = [quorate, etcd].flatMap((store) => (store ? [`${store.name} ${store.version.split(' ')[0]!}`] : []))

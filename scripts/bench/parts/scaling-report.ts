@@ -1,9 +1,8 @@
 // Projects the write capacity of a cluster from the CPU time of its busiest machine, and builds the tables.
-import type { Reached } from '../goals.ts'
+import { micros, rangeCell, twoPlaces, whole } from '../format.ts'
 import { median, summarize } from '../statistics.ts'
 import type { Summary } from '../statistics.ts'
 import { MACHINES_PER_SHARD } from '../systems/sharded-cluster.ts'
-import { micros, rangeCell, reached, twoPlaces, whole } from './comparison/results.ts'
 import type { Table } from './part.ts'
 
 /** What a cluster did during one interval. */
@@ -20,9 +19,6 @@ export interface ScalingPoint {
   /** One interval for each round. */
   readonly loaded: readonly CpuInterval[]
 }
-
-/** The number of machines that the goal refers to. */
-const GOAL_MACHINES = 9
 
 const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0)
 const coresOf = ({ micros: used, seconds }: CpuInterval): number => sum(used) / seconds / 1e6
@@ -70,6 +66,3 @@ export const scalingTable = (points: readonly ScalingPoint[]): Table => ({
     ]
   }),
 })
-
-export const scalingGoals = (points: readonly ScalingPoint[]): Reached[] =>
-  points.flatMap((point) => (point.machines === GOAL_MACHINES ? reached('scaling', capacityOf(point, points)) : []))

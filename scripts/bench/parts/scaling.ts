@@ -3,21 +3,20 @@
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { removeFolder, temporaryFolder } from '../cleanup.ts'
+import { mebibytes, micros, rangeCell, whole } from '../format.ts'
 import { checkBeside } from '../history.ts'
 import { runClientLoad } from '../load/client-run.ts'
 import type { ClientLoadRequest } from '../load/client-run.ts'
+import { assertClean } from '../load/load-result.ts'
 import { BENCH_KEYS, BENCH_VALUE_BYTES } from '../load/requests.ts'
 import { runWrk, WRK_INSTALL } from '../load/wrk.ts'
 import { anonymousBytes, cpuMicros, folderBytes, residentBytes } from '../measure.ts'
 import { median, summarize } from '../statistics.ts'
 import { MACHINES_PER_SHARD, SHARDED_STORE, ShardedCluster } from '../systems/sharded-cluster.ts'
 import { Attempts } from './attempt.ts'
-import { micros, rangeCell, whole } from './comparison/results.ts'
-import { revisionOf } from './comparison/testbed.ts'
-import { assertClean, LEAD_IN_SECONDS } from './drivers.ts'
+import { LEAD_IN_SECONDS, revisionOf } from './comparison/testbed.ts'
 import type { BenchContext, Part, PartResult } from './part.ts'
-import { mebibytes } from './restarts.ts'
-import { microsPerWrite, scalingGoals, scalingTable } from './scaling-report.ts'
+import { microsPerWrite, scalingTable } from './scaling-report.ts'
 import type { CpuInterval, ScalingPoint } from './scaling-report.ts'
 
 /** Writes per second, in total. Nine machines must sustain it on two slow cores. */
@@ -43,8 +42,6 @@ const SETTLE_MS = 1_500
 /** The smallest cluster in which a machine does not host the first shard. */
 const RELAY_MACHINES = 6
 const RELAY_CONNECTIONS = 64
-/** Estimated time to start a machine and its child. */
-const START_SECONDS = 3
 
 type CostRow = readonly [what: string, result: string]
 
@@ -52,11 +49,6 @@ export const scaling: Part = {
   name: 'scaling',
   runs: 'default',
   summary: 'projected write capacity of 3, 6 and 9 machines with shards; cost of an idle store and of the relay',
-  estimateSeconds({ rounds, seconds, machineCounts }) {
-    const each = (machines: number): number =>
-      machines * START_SECONDS + (machines / MACHINES_PER_SHARD) * WARM_UP_FACTOR * seconds + (rounds + 4) * seconds + 6
-    return machineCounts.reduce((total, machines) => total + each(machines), (rounds + 4) * seconds + 15)
-  },
   run,
 }
 
@@ -103,8 +95,6 @@ async function run(context: BenchContext): Promise<PartResult> {
   return {
     title: 'Scaling',
     tables: [scalingTable(points), { title: 'The cost of a store', head: ['', 'On one machine'], rows: costs }],
-    charts: [],
-    goals: scalingGoals(points),
     notes,
     failures: attempts.failures,
     raw: points,

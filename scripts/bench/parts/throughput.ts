@@ -1,8 +1,9 @@
 // Measures the two extremes of concurrency: the throughput of the TypeScript client, which batches the calls of many
 // callers, and the latency of a single client that sends one request at a time.
+import { rangeCell, twoPlaces, whole } from '../format.ts'
 import { BENCH_KEYS, BENCH_VALUE_BYTES } from '../load/requests.ts'
-import { medianLatencyMs, rangeCell, reached, Results, twoPlaces, whole } from './comparison/results.ts'
-import { Comparison, secondsPerTrial } from './comparison/rounds.ts'
+import { medianLatencyMs, Results } from './comparison/results.ts'
+import { Comparison } from './comparison/rounds.ts'
 import type { RoundOptions, Workload } from './comparison/rounds.ts'
 import { Testbed } from './comparison/testbed.ts'
 import type { BenchContext, Part, PartResult, Table } from './part.ts'
@@ -11,8 +12,6 @@ const CALLERS = 1_000
 /** More concurrent transactions would only queue. */
 const TXN_CALLERS = 16
 const TXN_PUTS = 128
-/** Additional time to start the generator with the TypeScript client, and for its longer lead-in. */
-const CLIENT_START_SECONDS = 2
 
 const batchedOptions = ({ seconds }: BenchContext): RoundOptions => ({ warmUpSeconds: seconds, hasLeadIn: true })
 /** A median latency does not depend on the first moments of a run. */
@@ -22,24 +21,19 @@ export const throughput: Part = {
   name: 'throughput',
   runs: 'default',
   summary: `the TypeScript client with ${whole(CALLERS)} callers, and the latency of a single HTTP client`,
-  estimateSeconds: (context) =>
-    12 +
-    (context.etcd ? 2 : 1) *
-      (3 * secondsPerTrial(context, batchedOptions(context)) + 2 * secondsPerTrial(context, singleOptions(context))) +
-    3 * (context.rounds + 1) * CLIENT_START_SECONDS,
   run,
 }
 
 async function run(context: BenchContext): Promise<PartResult> {
   const testbed = new Testbed(context, { keys: BENCH_KEYS, valueBytes: BENCH_VALUE_BYTES })
   try {
-    const ours = await testbed.start(context.quorate, 'quorate')
-    const etcd = await testbed.start(context.etcd, 'etcd')
+    const { ours, etcd, baseline } = await testbed.startStores()
     const batched = (name: string, kind: 'put' | 'get' | 'txn', callers: number): Workload => ({
       name: `${name}, ${whole(callers)} callers`,
       trials: [
         testbed.client(ours, { kind, callers, batch: TXN_PUTS }),
         testbed.go(etcd, { op: kind, clients: callers, batch: TXN_PUTS }),
+        testbed.client(baseline, { kind, callers, batch: TXN_PUTS }),
       ],
     })
     const single = (kind: 'put' | 'get'): Workload => ({
@@ -57,15 +51,8 @@ async function run(context: BenchContext): Promise<PartResult> {
       title: 'The TypeScript client, and a single client',
       tables: [
         results.rateTable("The TypeScript client, against etcd's Go client", ['Quorate', 'etcd'], [put, txn, get]),
+        ...results.baselineTables(context.baseline, [put, txn, get]),
         latencyTable(results, [onePut, oneGet]),
-      ],
-      charts: [],
-      goals: [
-        ...reached('client-put', results.ratio(put.trials[0], put.trials[1])),
-        ...reached('client-put-txn', results.ratio(put.trials[0], txn.trials[1])),
-        ...reached('client-get', results.ratio(get.trials[0], get.trials[1])),
-        ...reached('one-client-put', results.ratio(onePut.trials[1], onePut.trials[0], medianLatencyMs)),
-        ...reached('one-client-get', results.ratio(oneGet.trials[1], oneGet.trials[0], medianLatencyMs)),
       ],
       ...comparison.summary(),
     }

@@ -2,10 +2,10 @@
 // three get the same sequence of operations.
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { whole } from '../format.ts'
 import { operationSequence, ZIPFIAN_CONSTANT } from '../load/zipfian.ts'
-import { Results, whole } from './comparison/results.ts'
-import { Comparison, secondsPerTrial } from './comparison/rounds.ts'
-import type { RoundOptions } from './comparison/rounds.ts'
+import { Results } from './comparison/results.ts'
+import { Comparison } from './comparison/rounds.ts'
 import { Testbed } from './comparison/testbed.ts'
 import type { BenchContext, Part, PartResult } from './part.ts'
 
@@ -26,14 +26,10 @@ const NOTES = [
   `Differences from YCSB itself: the load comes from wrk and etcd's Go client instead of its Java client; a record is one opaque value, so an update replaces all of it instead of one field; keys have 16 bytes; a run lasts a fixed time and repeats a sequence of ${whole(SEQUENCE_LENGTH)} operations.`,
 ]
 
-const optionsOf = ({ seconds }: BenchContext): RoundOptions => ({ warmUpSeconds: seconds, hasLeadIn: false })
-
 export const ycsb: Part = {
   name: 'ycsb',
   runs: 'default',
   summary: 'YCSB workloads A, B and C with Zipfian keys',
-  estimateSeconds: (context) =>
-    22 + WORKLOADS.length * (context.etcd ? 3 : 1) * secondsPerTrial(context, optionsOf(context)),
   run,
 }
 
@@ -56,9 +52,9 @@ async function run(context: BenchContext): Promise<PartResult> {
     })
     const rows = workloads.flat()
     const comparison = new Comparison(context, 'ycsb', testbed)
-    await comparison.run(rows, optionsOf(context))
+    await comparison.run(rows, { warmUpSeconds: context.seconds, hasLeadIn: false })
     const table = new Results(comparison.samples).rateTable('Throughput', ['Quorate', 'etcd'], rows)
-    return { title: 'YCSB', tables: [table], charts: [], goals: [], ...comparison.summary(NOTES) }
+    return { title: 'YCSB', tables: [table], ...comparison.summary(NOTES) }
   } finally {
     await testbed.stop()
   }

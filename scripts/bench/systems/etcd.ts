@@ -4,10 +4,8 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { request } from 'undici'
 import { freePorts, ServerProcess } from './server-process.ts'
-import { peerAddresses, startedSystem, until } from './system.ts'
+import { startedSystem, until } from './system.ts'
 import type { RunningNode, RunningSystem, StartOptions, System } from './system.ts'
-
-export const ETCD_INSTALL = 'apt-get install etcd-server etcd-client'
 
 /** The maximum that etcd recommends. Large runs exceed the default of 2 GiB. */
 const QUOTA_BYTES = 8 * 1024 ** 3
@@ -31,41 +29,25 @@ export async function findEtcd(): Promise<System | undefined> {
 }
 
 async function start(dir: string, options: StartOptions): Promise<RunningSystem> {
-  const ports = await freePorts(3 * options.nodes)
-  const doors = await peerAddresses(ports, options)
-  const members = doors.map((door, at) => `m${at + 1}=http://127.0.0.1:${door}`).join(',')
-  const nodes = doors.map((door, at) => {
-    const name = `m${at + 1}`
+  const ports = await freePorts(2 * options.nodes)
+  const names = Array.from({ length: options.nodes }, (_, at) => `m${at + 1}`)
+  const peerUrlOf = (at: number): string => `http://127.0.0.1:${ports[2 * at + 1]}`
+  const members = names.map((name, at) => `${name}=${peerUrlOf(at)}`).join(',')
+  const nodes = names.map((name, at) => {
     const dataDir = join(dir, name)
     const url = `http://127.0.0.1:${ports[2 * at]}`
     const identity = ['--name', name, '--data-dir', dataDir, '--initial-cluster', members]
-    const { tls } = options
-    // Use a separate port: when etcd 3.4 serves HTTP and HTTPS on one port, some members close every plaintext gRPC
-    // connection.
-    const secureUrl = `https://127.0.0.1:${ports[2 * options.nodes + at]}`
-    const listens = tls === undefined ? url : `${url},${secureUrl}`
-    const secure = tls === undefined ? [] : ['--cert-file', tls.certFile, '--key-file', tls.keyFile]
-    const clients = ['--listen-client-urls', listens, '--advertise-client-urls', url, ...secure]
-    const peers = ['--listen-peer-urls', `http://127.0.0.1:${ports[2 * at + 1]}`]
-    const announced = ['--initial-advertise-peer-urls', `http://127.0.0.1:${door}`]
+    const clients = ['--listen-client-urls', url, '--advertise-client-urls', url]
+    const peers = ['--listen-peer-urls', peerUrlOf(at), '--initial-advertise-peer-urls', peerUrlOf(at)]
     const rest = ['--quota-backend-bytes', String(QUOTA_BYTES), '--logger', 'zap', '--log-level', 'warn']
-    const server = new ServerProcess('etcd', [
-      ...identity,
-      ...clients,
-      ...peers,
-      ...announced,
-      ...rest,
-      ...(options.flags ?? []),
-    ])
-    return node(name, url, dataDir, server.start(), tls && secureUrl)
+    return node(name, url, dataDir, new ServerProcess('etcd', [...identity, ...clients, ...peers, ...rest]).start())
   })
   return startedSystem(dir, nodes, isLeader)
 }
 
-const node = (name: string, url: string, dataDir: string, process: ServerProcess, secureUrl?: string): RunningNode => ({
+const node = (name: string, url: string, dataDir: string, process: ServerProcess): RunningNode => ({
   name,
   url,
-  secureUrl,
   dataDir,
   process,
   ready: () =>

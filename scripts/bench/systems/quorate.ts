@@ -6,10 +6,9 @@ import { fileURLToPath } from 'node:url'
 import { request } from 'undici'
 import type { NodeStatus } from '../../../src/api/json/status.ts'
 import { childEnvironment } from '../../../src/cli/dev/dev-plan.ts'
-import { Client } from '../../../src/client/index.ts'
 import { VERSION } from '../../../src/version.ts'
 import { freePorts, ServerProcess } from './server-process.ts'
-import { peerAddresses, pollMsFor, startedSystem, until } from './system.ts'
+import { pollMsFor, startedSystem, until } from './system.ts'
 import type { RunningNode, RunningSystem, StartOptions, System } from './system.ts'
 
 /** The environment variables that `quorate dev` and the container image also set. */
@@ -21,7 +20,7 @@ const SETTINGS = Object.entries(process.env)
   .map((setting) => setting.join('='))
 
 /** The built executable. */
-export const BIN = fileURLToPath(new URL('../../../dist/cli/quorate.cjs', import.meta.url))
+const BIN = fileURLToPath(new URL('../../../dist/cli/quorate.cjs', import.meta.url))
 
 export const quorate: System = {
   name: 'Quorate',
@@ -47,37 +46,25 @@ export function baselineIn(checkout: string): System | { readonly absent: string
 
 async function start(dir: string, options: StartOptions): Promise<RunningSystem> {
   const ports = options.ports ?? (await freePorts(2 * options.nodes))
-  const doors = await peerAddresses(ports, options)
-  const members = doors.map((door, at) => `n${at + 1}=127.0.0.1:${door}`).join(',')
-  const nodes = doors.map((door, at) => {
-    const name = `n${at + 1}`
+  const names = Array.from({ length: options.nodes }, (_, at) => `n${at + 1}`)
+  const members = names.map((name, at) => `${name}=127.0.0.1:${ports[2 * at + 1]}`).join(',')
+  const nodes = names.map((name, at) => {
     const dataDir = join(dir, name)
     const [listen, peers] = [`127.0.0.1:${ports[2 * at]}`, `127.0.0.1:${ports[2 * at + 1]}`]
-    const names = ['--name', name, '--data-dir', dataDir, '--initial-cluster', members]
-    const addresses = ['--listen', listen, '--peer-listen', peers, '--peer-advertise', `127.0.0.1:${door}`]
-    // The ballast file is disabled below, because it would inflate the measured disk writes.
-    const { tls } = options
-    const secure = tls === undefined ? [] : ['--tls-cert', tls.certFile, '--tls-key', tls.keyFile]
-    const rest = ['--ballast-size', '0', '--log-level', 'warn', ...secure, ...(options.flags ?? [])]
+    const identity = ['--name', name, '--data-dir', dataDir, '--initial-cluster', members]
+    const addresses = ['--listen', listen, '--peer-listen', peers, '--peer-advertise', peers]
+    const rest = ['--ballast-size', '0', '--log-level', 'warn', ...(options.flags ?? [])]
     const runtime = options.nodeArguments?.(at) ?? []
-    const args = [...runtime, options.bin ?? BIN, 'serve', ...names, ...addresses, ...rest]
+    const args = [...runtime, options.bin ?? BIN, 'serve', ...identity, ...addresses, ...rest]
     const server = new ServerProcess(execPath, args, ENVIRONMENT)
-    return node(name, `http://${listen}`, dataDir, server.start(), pollMsFor(options.nodes), tls && `https://${listen}`)
+    return node(name, `http://${listen}`, dataDir, server.start(), pollMsFor(options.nodes))
   })
   return startedSystem(dir, nodes, async (node) => (await statusOf(node.url))?.role === 'leader')
 }
 
-const node = (
-  name: string,
-  url: string,
-  dataDir: string,
-  process: ServerProcess,
-  pollMs: number,
-  secureUrl?: string,
-): RunningNode => ({
+const node = (name: string, url: string, dataDir: string, process: ServerProcess, pollMs: number): RunningNode => ({
   name,
   url,
-  secureUrl,
   dataDir,
   process,
   ready: () =>
@@ -111,16 +98,5 @@ async function answers(url: string): Promise<boolean> {
   } catch {
     // The node is down, suspended or starting. The caller will retry.
     return false
-  }
-}
-
-/** Compacts the history, keeping the last `kept` revisions. */
-export async function compactHistory({ urls }: RunningSystem, kept: number): Promise<void> {
-  const client = new Client({ endpoints: urls })
-  try {
-    const { revision } = await client.status()
-    await client.compact(Math.max(1, revision - kept))
-  } finally {
-    await client.close()
   }
 }

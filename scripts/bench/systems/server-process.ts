@@ -29,14 +29,9 @@ export class ServerProcess {
     return this.#child !== undefined && this.#child.exitCode === null && this.#child.signalCode === null
   }
 
-  /** The end of the log, across restarts. */
-  get output(): string {
-    return this.#output
-  }
-
-  start(extra: readonly string[] = []): this {
+  start(): this {
     if (this.isRunning) throw new Error(`${this.command} ${this.pid} is already running`)
-    const child = spawn(this.command, [...this.args, ...extra], {
+    const child = spawn(this.command, this.args, {
       stdio: ['ignore', 'pipe', 'pipe'],
       env: { ...process.env, NO_COLOR: '1', ...this.#environment },
     })
@@ -65,16 +60,11 @@ export class ServerProcess {
     this.#child?.kill(signal)
   }
 
-  /** Resolves when the process has exited. */
-  exit(): Promise<void> {
-    return this.#exited
-  }
-
-  /** Signals the process, even if it is stopped, and waits for its exit. */
-  async stop(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
+  /** Kills the process, even if it is stopped, and waits for its exit. */
+  async stop(): Promise<void> {
     if (this.isRunning) {
       this.signal('SIGCONT')
-      this.signal(signal)
+      this.signal('SIGKILL')
     }
     await this.#exited
   }

@@ -3,30 +3,16 @@ import { removeFolder } from '../cleanup.ts'
 import { cpuMicros } from '../measure.ts'
 import type { ServerProcess } from './server-process.ts'
 
-/** PEM files. */
-export interface TlsFiles {
-  readonly caFile: string
-  readonly certFile: string
-  readonly keyFile: string
-}
-
 export interface StartOptions {
   readonly nodes: number
   /** For Quorate: a client port and a peer port for each node. By default the kernel chooses them. */
   readonly ports?: readonly number[]
-  /** Additional command-line arguments for each node, in the syntax of the store. */
+  /** For Quorate: additional command-line arguments for each node. */
   readonly flags?: readonly string[]
   /** The executable of a different Quorate build. */
   readonly bin?: string
   /** Returns Node.js options for the node with this index. Stores that do not run on Node.js ignore it. */
   readonly nodeArguments?: (node: number) => readonly string[]
-  /**
-   * Starts a proxy in front of a node's peer port `listens`, and returns the port that the other nodes must dial. By
-   * default they dial the peer port directly.
-   */
-  readonly peerDoor?: (node: number, listens: number) => Promise<number>
-  /** If set, each node also serves HTTPS at its `secureUrl`. */
-  readonly tls?: TlsFiles
 }
 
 export interface System {
@@ -38,17 +24,9 @@ export interface System {
   start(dir: string, options: StartOptions): Promise<RunningSystem>
 }
 
-/** A process whose CPU time and memory are attributed to the store. */
-export interface RoleProcess {
-  readonly role: string
-  readonly pid: number
-}
-
 export interface RunningNode {
   readonly name: string
   readonly url: string
-  /** Set only if the system was started with `tls`. */
-  readonly secureUrl?: string | undefined
   readonly dataDir: string
   readonly process: ServerProcess
   /** Resolves when the node serves linearizable requests after `process.start()`. */
@@ -59,9 +37,8 @@ export interface RunningSystem {
   /** The initial leader comes first in this list and in the following ones. */
   readonly nodes: readonly RunningNode[]
   readonly urls: readonly string[]
-  readonly dataDirs: readonly string[]
-  /** The nodes' current processes. Process ids change when a node restarts. */
-  readonly processes: readonly RoleProcess[]
+  /** A node's process id changes when it restarts. */
+  readonly pids: readonly number[]
   /** Waits for a leader and returns its index in `nodes`. */
   leader(): Promise<number>
   /** Returns the same cluster with the current leader listed first. */
@@ -70,7 +47,7 @@ export interface RunningSystem {
   stop(): Promise<void>
 }
 
-/** The timeout is long enough for a store to load ten million keys at startup on a slow machine. */
+/** The timeout is long enough for 18 processes to start on a slow machine. */
 const WAIT_MS = 300_000
 const POLL_MS = 10
 
@@ -94,32 +71,22 @@ export async function until<T>(what: string, claim: () => Promise<T | undefined>
  */
 const REST_MICROS_MAX = 100_000
 
-/** Waits until all nodes have finished their background work, but no longer than `patienceMs`, if it is given. */
-export async function waitUntilIdle({ processes }: RunningSystem, patienceMs = Infinity): Promise<void> {
+/** Waits until all nodes have finished their background work, but no longer than `patienceMs`. */
+export async function waitUntilIdle({ pids }: RunningSystem, patienceMs: number): Promise<void> {
   const endMs = performance.now() + patienceMs
-  const used = (): number => processes.reduce((micros, { pid }) => micros + cpuMicros(pid), 0)
+  const used = (): number => pids.reduce((micros, pid) => micros + cpuMicros(pid), 0)
   await until('the nodes to be idle', async () => {
     const before = used()
     await new Promise((resolve) => setTimeout(resolve, 1_000))
-    return used() - before < REST_MICROS_MAX * processes.length || performance.now() > endMs ? true : undefined
+    return used() - before < REST_MICROS_MAX * pids.length || performance.now() > endMs ? true : undefined
   })
 }
 
-/** Returns the ports that nodes use to reach each other. `ports` holds a client port and a peer port for each node. */
-export async function peerAddresses(ports: readonly number[], options: StartOptions): Promise<number[]> {
-  const doors: number[] = []
-  for (let at = 0; at < options.nodes; at++) {
-    const listens = ports[2 * at + 1]!
-    doors.push(options.peerDoor === undefined ? listens : await options.peerDoor(at, listens))
-  }
-  return doors
-}
-
 /** Waits until each node serves. If one fails, all are stopped. */
-export async function startedSystem<Node extends RunningNode>(
+export async function startedSystem(
   dir: string,
-  nodes: readonly Node[],
-  isLeader: (node: Node) => Promise<boolean>,
+  nodes: readonly RunningNode[],
+  isLeader: (node: RunningNode) => Promise<boolean>,
 ): Promise<RunningSystem> {
   const stop = async (): Promise<void> => {
     await Promise.all(nodes.map(({ process }) => process.stop()))
@@ -135,12 +102,12 @@ export async function startedSystem<Node extends RunningNode>(
 }
 
 /** A running cluster with its leader first. */
-async function runningSystem<Node extends RunningNode>(
-  nodes: readonly Node[],
-  isLeader: (node: Node) => Promise<boolean>,
+async function runningSystem(
+  nodes: readonly RunningNode[],
+  isLeader: (node: RunningNode) => Promise<boolean>,
   stop: () => Promise<void>,
 ): Promise<RunningSystem> {
-  const leaderAmong = (list: readonly Node[]): Promise<number> =>
+  const leaderAmong = (list: readonly RunningNode[]): Promise<number> =>
     until(
       'a leader',
       async () => {
@@ -156,12 +123,8 @@ async function runningSystem<Node extends RunningNode>(
   return {
     nodes: ordered,
     urls: ordered.map(({ url }) => url),
-    dataDirs: ordered.map(({ dataDir }) => dataDir),
-    get processes() {
-      return ordered.map((node, at) => ({
-        role: at === 0 ? 'leader' : `follower ${at}`,
-        pid: node.process.pid,
-      }))
+    get pids() {
+      return ordered.map(({ process }) => process.pid)
     },
     leader: () => leaderAmong(ordered),
     leaderFirst: () => runningSystem(ordered, isLeader, stop),

@@ -9,7 +9,7 @@ const ENTRY_POINTS = [
   /^src\/.*-main\.ts$/,
   /^src\/(?:cli\/quorate\.cts|ui\/app\.ts)$/,
   /^test\/.*(?:\.(?:test|setup)\.ts|-worker\.(?:ts|mjs))$/,
-  /^scripts\/(?:(?:build|ci|release|simulation|bench\/standalone|deploy\/chart\/files|release\/try-kubernetes)\/[^/]+|.*\/index\.ts)$/,
+  /^scripts\/(?:(?:build|ci|release|simulation|deploy\/chart\/files|release\/try-kubernetes)\/[^/]+|.*\/index\.ts)$/,
 ]
 const PRODUCT_ENTRY_POINTS = /^src\//
 

@@ -3,14 +3,13 @@
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { verdictOn } from '../../../scripts/bench/goals.ts'
 import type { LoadResult } from '../../../scripts/bench/load/load-result.ts'
-import { percent, reached, Results } from '../../../scripts/bench/parts/comparison/results.ts'
+import { Results } from '../../../scripts/bench/parts/comparison/results.ts'
 import { Comparison } from '../../../scripts/bench/parts/comparison/rounds.ts'
 import { Testbed } from '../../../scripts/bench/parts/comparison/testbed.ts'
 import type { Subject, Trial } from '../../../scripts/bench/parts/comparison/testbed.ts'
 import type { BenchContext } from '../../../scripts/bench/parts/part.ts'
-import type { RunningSystem } from '../../../scripts/bench/systems/system.ts'
+import type { RunningSystem, System } from '../../../scripts/bench/systems/system.ts'
 
 /** Replaces the kernel's counter. Each lead-in uses 5,000 µs, and each measurement 10,000 µs. */
 const cpu = vi.hoisted(() => ({ micros: 0 }))
@@ -21,22 +20,17 @@ vi.mock('../../../scripts/bench/measure.ts', () => ({
 
 const resultOf = (perSecond: number, errors = 0): LoadResult => ({
   operations: perSecond,
-  seconds: 1,
   perSecond,
   errors,
   firstError: errors > 0 ? 'status 412' : '',
-  latency: { p50: 100, p99: 100, p999: 100, max: 100 },
-  longestGap: 0,
   generatorCpu: 0,
-  generatorLag: { p99: 0, max: 0 },
-  series: [],
 })
 
 /** A store with one process. `leaders` has the results of successive queries for the leader. */
 function subjectOf(name: string, leaders: number[] = [], url = ''): Subject {
   const system = {
     urls: [url],
-    processes: [{ role: 'leader', pid: 1 }],
+    pids: [1],
     leader: async () => leaders.shift() ?? 0,
     leaderFirst: async () => system,
   } as unknown as RunningSystem
@@ -83,10 +77,15 @@ test('a ratio is the median of the ratios of all rounds, with minimum and maximu
   const results = new Results((await compare(3, trials)).samples)
   const [row] = results.rateTable('', ['a', 'b'], [{ name: 'PUT', trials }]).rows
   expect(row).toEqual(['PUT', '200 (30 to 5,000)', '50', '100 (10 to 2,000)', '100', '2.50 (2.00 to 3.00)'])
-  expect(reached('http-put', results.ratio(trials[0], trials[1])).map(verdictOn)).toEqual(['reached'])
-  const [share] = reached('ttl-put', results.ratio(trials[1], trials[0]), percent)
-  expect([share!.text, verdictOn(share!)]).toEqual(['40 % (33 % to 50 %)', 'missed'])
-  expect(reached('http-put', results.ratio(trials[0], undefined))).toEqual([])
+  expect(results.ratio(trials[0], undefined)).toBeUndefined()
+})
+
+test('the baseline table compares the first trial with the third', async () => {
+  const trials = [300, 10, 200].map((rate) => trialOf(subjectOf('a'), rates(rate)))
+  const results = new Results((await compare(1, trials)).samples)
+  const [table] = results.baselineTables({ name: 'Old' } as System, [{ name: 'PUT', trials }])
+  expect(table!.rows).toEqual([['PUT', '200', '50', '25', '1.50']])
+  expect(results.baselineTables(undefined, [{ name: 'PUT', trials }])).toEqual([])
 })
 
 test('a measurement with errors or a change of leader is reported and taken again', async () => {

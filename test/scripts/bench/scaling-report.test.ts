@@ -1,7 +1,6 @@
 // The projected capacity follows from the busiest machine's CPU time per write, less its idle cost.
 import { expect, test } from 'vitest'
-import { verdictOn } from '../../../scripts/bench/goals.ts'
-import { scalingGoals, scalingTable } from '../../../scripts/bench/parts/scaling-report.ts'
+import { scalingTable } from '../../../scripts/bench/parts/scaling-report.ts'
 import type { ScalingPoint } from '../../../scripts/bench/parts/scaling-report.ts'
 
 /** Each machine spends its `perWrite` µs on each of 4,000 writes in two seconds, and its `idle` µs in each second. */
@@ -20,10 +19,8 @@ test('the machine that spends the most on writes determines the capacity', () =>
     ['3', '1', '2,000', '0.40', '150', '90', '1.00'],
     ['9', '3', '2,000', '0.61', '156', '36', '2.50'],
   ])
-  expect(scalingGoals([three, nine]).map((goal) => [goal.text, verdictOn(goal)])).toEqual([['2.50x', 'reached']])
 })
 
-test('there is no verdict without both 3 and 9 machines', () => {
-  expect(scalingGoals([three])).toEqual([])
-  expect(scalingGoals([nine])).toEqual([])
+test('there is no projection without a cluster of three machines', () => {
+  expect(scalingTable([nine]).rows[0]!.at(-1)).toBe('')
 })

@@ -1,7 +1,7 @@
-// Load generator with a store's Go client: puts, gets, listings and transactions of puts, in a closed loop, or in an open loop at a fixed rate.
-// Prints the result as one line of JSON (load-result.ts). A build tag selects the store.
+// Load generator with etcd's Go client: puts, gets, listings and transactions of puts, in a closed loop.
+// Prints the result as one line of JSON (load-result.ts).
 //
-// Built with Debian's packages: GO111MODULE=off GOPATH=<folder>:/usr/share/gocode go build -tags etcd (or nats, or zookeeper).
+// Built with Debian's packages: GO111MODULE=off GOPATH=<folder>:/usr/share/gocode go build
 package main
 
 import (
@@ -20,49 +20,26 @@ import (
 )
 
 var (
-	endpoints    = flag.String("endpoints", "http://127.0.0.1:2379", "addresses, with commas between them")
-	operation    = flag.String("op", "put", "put, get, txn, sequence, fill: each key once, in transactions; for etcd also put-if-exists, put-with-lease, get-serializable, and list, list-keys, count: all keys")
+	endpoint     = flag.String("endpoint", "", "the URL of a node")
+	operation    = flag.String("op", "put", "put, put-if-exists, put-with-lease, get, get-serializable, txn, sequence; fill: each key once, in transactions; list, list-keys, count: all keys")
 	sequenceFile = flag.String("sequence-file", "", "for the operation sequence: one number per line; n gets key n, keys+n puts it")
-	headers      = flag.String("headers", "", "for etcd: gRPC metadata of each call, as name,value,name,value")
+	headers      = flag.String("headers", "", "gRPC metadata of each call, as name,value,name,value")
 	clients      = flag.Int("clients", 64, "clients in a closed loop")
 	connections  = flag.Int("connections", 0, "connections that the clients share; 0: one for 16 clients")
 	seconds      = flag.Float64("seconds", 5, "how long")
 	keys         = flag.Int("keys", 10000, "how many different keys")
-	from         = flag.Int("from", 0, "the number of the first key to fill")
-	keyBytes     = flag.Int("key-bytes", 0, "pad keys to this length")
 	valueBytes   = flag.Int("value-bytes", 128, "length of a value")
 	prefix       = flag.String("prefix", "bench/", "what keys begin with")
 	batch        = flag.Int("batch", 128, "puts in a transaction")
-	rate         = flag.Float64("rate", 0, "open loop at so many operations a second; 0: closed loop")
 	timeoutMs    = flag.Int("timeout-ms", 5000, "how long an operation may take before it counts as an error")
 	seed         = flag.Int64("seed", 1, "of keys and values")
 )
-
-// Limit for concurrent requests of the open loop. Reaching it means that the store cannot sustain the rate.
-const outstandingMax = 20000
-
-const openLoopWorkers = 2000
 
 // Number of random values. There are enough that no store benefits from compressing repeated values.
 const valuesPrepared = 1000
 
 // Limit for the total size of the random values.
 const valuesBytesMax = 16 << 20
-
-// A connection to the store, safe for concurrent use. The file store_<tag>.go defines `connect`.
-type store interface {
-	put(ctx context.Context, key, value string) error
-	// Reports whether the key exists.
-	get(ctx context.Context, key string) (bool, error)
-	// Writes all keys, in one transaction if the store has transactions. Keys must be distinct.
-	putAll(ctx context.Context, keys, values []string) error
-	close()
-}
-
-// An optional capability of a store: reading all keys with the prefix and returning how many there are.
-type lister interface {
-	list(ctx context.Context, prefix, operation string) (int, error)
-}
 
 func main() {
 	flag.Parse()
@@ -73,12 +50,9 @@ func main() {
 		run.sequence = readSequence()
 		run.position = rand.New(rand.NewSource(*seed)).Int63n(int64(len(run.sequence)))
 	}
-	switch {
-	case *operation == "fill":
+	if *operation == "fill" {
 		run.fill()
-	case *rate > 0:
-		run.openLoop()
-	default:
+	} else {
 		run.closedLoop()
 	}
 	for _, conn := range conns {
@@ -96,14 +70,14 @@ func fail(err error) {
 	os.Exit(1)
 }
 
-func dial() []store {
+func dial() []etcd {
 	count := *connections
 	if count == 0 {
 		count = (*clients + 15) / 16
 	}
-	conns := make([]store, count)
+	conns := make([]etcd, count)
 	for at := range conns {
-		conn, err := connect(strings.Split(*endpoints, ","))
+		conn, err := connect()
 		if err != nil {
 			fail(err)
 		}
@@ -143,7 +117,7 @@ func readSequence() []int {
 	return sequence
 }
 
-func getExisting(ctx context.Context, conn store, number int) (int, error) {
+func getExisting(ctx context.Context, conn etcd, number int) (int, error) {
 	isThere, err := conn.get(ctx, key(number))
 	if err == nil && !isThere {
 		return 0, fmt.Errorf("missing key: fill the store first")
@@ -152,19 +126,15 @@ func getExisting(ctx context.Context, conn store, number int) (int, error) {
 }
 
 func key(number int) string {
-	text := fmt.Sprintf("%s%010d", *prefix, number)
-	if len(text) < *keyBytes {
-		text += strings.Repeat("x", *keyBytes-len(text))
-	}
-	return text
+	return fmt.Sprintf("%s%010d", *prefix, number)
 }
 
 // Performs one operation and returns the number of keys written or read.
-func (r *run) perform(conn store, dice *rand.Rand) (int, error) {
+func (r *run) perform(conn etcd, dice *rand.Rand) (int, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Duration(*timeoutMs)*time.Millisecond)
 	defer cancel()
 	switch *operation {
-	// The variants are implemented by store_etcd.go.
+	// The variants are implemented by etcd.go.
 	case "put", "put-if-exists", "put-with-lease":
 		return 1, conn.put(ctx, key(dice.Intn(*keys)), r.values[dice.Intn(len(r.values))])
 	case "get", "get-serializable":
@@ -176,11 +146,7 @@ func (r *run) perform(conn store, dice *rand.Rand) (int, error) {
 		}
 		return 1, conn.put(ctx, key(number-*keys), r.values[dice.Intn(len(r.values))])
 	case "list", "list-keys", "count":
-		from, isLister := conn.(lister)
-		if !isLister {
-			return 0, fmt.Errorf("this store has no listings here")
-		}
-		count, err := from.list(ctx, *prefix, *operation)
+		count, err := conn.list(ctx, *prefix, *operation)
 		if err == nil && count != *keys {
 			return 0, fmt.Errorf("%d keys instead of %d", count, *keys)
 		}
@@ -207,7 +173,7 @@ type run struct {
 	// The index of the last operation taken from the sequence.
 	position int64
 	sequence []int
-	conns    []store
+	conns    []etcd
 	values   []string
 	started  time.Time
 	ended    time.Time
@@ -230,51 +196,10 @@ func (r *run) closedLoop() {
 					return
 				}
 				count, err := r.perform(conn, dice)
-				r.record.add(start.Sub(r.started), time.Since(r.started), count, err)
+				r.record.add(time.Since(start), count, err)
 			}
 		}(at)
 	}
-	workers.Wait()
-	r.ended = time.Now()
-}
-
-// Requests start when they are due, independent of earlier ones. Latency counts from the due time.
-func (r *run) openLoop() {
-	r.started = time.Now()
-	total := int(*rate * *seconds)
-	due := make(chan int, outstandingMax)
-	var outstanding int64
-	var workers sync.WaitGroup
-	// A due request waits only if all workers are busy. The wait counts as latency.
-	for at := 0; at < openLoopWorkers; at++ {
-		workers.Add(1)
-		go func(at int) {
-			defer workers.Done()
-			dice := rand.New(rand.NewSource(*seed*7919 + int64(at)))
-			for number := range due {
-				intended := time.Duration(float64(number) / *rate * float64(time.Second))
-				count, err := r.perform(r.conns[number%len(r.conns)], dice)
-				r.record.add(intended, time.Since(r.started), count, err)
-				atomic.AddInt64(&outstanding, -1)
-			}
-		}(at)
-	}
-	for number := 0; number < total; {
-		now := time.Since(r.started)
-		for number < total && float64(number)/(*rate)*float64(time.Second) <= float64(now) {
-			intended := time.Duration(float64(number) / *rate * float64(time.Second))
-			r.record.late(now - intended)
-			if atomic.AddInt64(&outstanding, 1) > outstandingMax {
-				atomic.AddInt64(&outstanding, -1)
-				r.record.add(intended, now, 0, fmt.Errorf("more than %d requests were under way", outstandingMax))
-			} else {
-				due <- number
-			}
-			number++
-		}
-		time.Sleep(200 * time.Microsecond)
-	}
-	close(due)
 	workers.Wait()
 	r.ended = time.Now()
 }
@@ -282,18 +207,18 @@ func (r *run) openLoop() {
 // Writes each key once, so that every get finds its key.
 func (r *run) fill() {
 	r.started = time.Now()
-	next := int64(*from)
+	var next int64
 	var workers sync.WaitGroup
 	for at := 0; at < *clients; at++ {
 		workers.Add(1)
-		go func(conn store) {
+		go func(conn etcd) {
 			defer workers.Done()
 			for {
 				first := int(atomic.AddInt64(&next, int64(*batch))) - *batch
 				if first >= *keys {
 					return
 				}
-				start := time.Since(r.started)
+				start := time.Now()
 				names := make([]string, 0, *batch)
 				values := make([]string, 0, *batch)
 				for number := first; number < first+*batch && number < *keys; number++ {
@@ -301,7 +226,7 @@ func (r *run) fill() {
 					values = append(values, r.values[number%len(r.values)])
 				}
 				err := conn.putAll(context.Background(), names, values)
-				r.record.add(start, time.Since(r.started), len(names), err)
+				r.record.add(time.Since(start), len(names), err)
 			}
 		}(r.conns[at%len(r.conns)])
 	}

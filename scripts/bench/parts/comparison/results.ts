@@ -1,26 +1,17 @@
-// Medians, ratios, tables and goals of a comparison. Ratios are taken within a round.
-import { spread } from '../../goals.ts'
-import type { GoalId, Reached } from '../../goals.ts'
+// Medians, ratios and tables of a comparison. Ratios are taken within a round.
+import { micros, rangeCell, twoPlaces, whole } from '../../format.ts'
 import { summarize } from '../../statistics.ts'
 import type { Summary } from '../../statistics.ts'
+import type { System } from '../../systems/system.ts'
 import type { Table } from '../part.ts'
 import type { Sample, Samples, Workload } from './rounds.ts'
 import type { Trial } from './testbed.ts'
 
 type Quantity = (sample: Sample) => number
 
-export const perSecond: Quantity = ({ result }) => result.perSecond
-export const medianLatencyMs: Quantity = ({ result }) => result.latency.p50 / 1_000
-
-export const whole = (value: number): string => Math.round(value).toLocaleString('en-US')
-export const twoPlaces = (value: number): string => value.toFixed(2)
-export const times = (value: number): string => `${value.toFixed(2)}x`
-export const percent = (value: number): string => `${(100 * value).toFixed(0)} %`
-export const micros = (value: number): string => (value < 10 ? value.toFixed(1) : whole(value))
-
-/** Formats a median with its range, or returns an empty cell. */
-export const rangeCell = (summary: Summary | undefined, format: (value: number) => string): string =>
-  summary === undefined ? '' : spread(summary, format)
+const perSecond: Quantity = ({ result }) => result.perSecond
+export const medianLatencyMs: Quantity = ({ result }) => result.medianMicros! / 1_000
+export const mainThreadCpu: Quantity = ({ leaderMainThreadCpu }) => leaderMainThreadCpu
 
 export class Results {
   readonly #samples: Samples
@@ -71,11 +62,27 @@ export class Results {
     }
   }
 
+  /** Returns a table that compares the first trial of each workload with the third, or none without a baseline. */
+  baselineTables(baseline: System | undefined, workloads: readonly Workload[]): Table[] {
+    if (baseline === undefined) return []
+    const head = [
+      '',
+      `${baseline.name}, per second`,
+      'CPU µs',
+      "Leader's main thread, µs",
+      'Rate of this build, relative',
+    ]
+    const rows = workloads.map(({ name, trials: [ours, , old] }) => [
+      name,
+      rangeCell(this.summary(old), whole),
+      this.cpuCell(old, ({ serverCpu }) => serverCpu),
+      this.cpuCell(old, mainThreadCpu),
+      rangeCell(this.ratio(ours, old), twoPlaces),
+    ])
+    return [{ title: 'Baseline', head, rows }]
+  }
+
   #of(trial: Trial | undefined): readonly Sample[] {
     return (trial && this.#samples.get(trial)) ?? []
   }
 }
-
-/** Returns the result for a goal, or nothing if the ratio was not measured. */
-export const reached = (id: GoalId, ratio: Summary | undefined, format = times): Reached[] =>
-  ratio === undefined ? [] : [{ id, value: ratio.median, text: spread(ratio, format) }]

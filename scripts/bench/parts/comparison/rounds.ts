@@ -1,14 +1,14 @@
 // Warms up the trials of a comparison, checks linearizability under each load, and measures them in alternating rounds.
 import { checkBeside } from '../../history.ts'
+import { assertClean } from '../../load/load-result.ts'
 import type { LoadResult } from '../../load/load-result.ts'
 import { cpuMicros, mainThreadMicros } from '../../measure.ts'
 import { median } from '../../statistics.ts'
 import { waitUntilIdle } from '../../systems/system.ts'
 import type { RunningSystem } from '../../systems/system.ts'
 import { Attempts } from '../attempt.ts'
-import { assertClean, LEAD_IN_SECONDS } from '../drivers.ts'
 import type { BenchContext, PartResult } from '../part.ts'
-import { revisionOf } from './testbed.ts'
+import { absences, revisionOf } from './testbed.ts'
 import type { Subject, Testbed, Trial } from './testbed.ts'
 
 /** A row of a table: the same workload for each of the table's columns. */
@@ -47,14 +47,6 @@ interface Turn {
 /** The pause of the clients that record a history, which keeps their share of the load small. */
 const HISTORY_PAUSE_MS = 10
 const SETTLE_MS_MAX = 3_000
-/** Time to start a generator twice and to query the nodes. */
-const OVERHEAD_SECONDS = 0.2
-
-export const secondsPerTrial = (
-  { rounds, seconds }: BenchContext,
-  { warmUpSeconds, hasLeadIn }: RoundOptions,
-): number =>
-  warmUpSeconds + OVERHEAD_SECONDS + rounds * ((hasLeadIn ? LEAD_IN_SECONDS : 0) + seconds + OVERHEAD_SECONDS)
 
 export class Comparison {
   readonly samples = new Map<Trial, Sample[]>()
@@ -117,7 +109,7 @@ export class Comparison {
     return {
       notes: [
         ...notes,
-        ...this.#testbed.absences(),
+        ...absences(this.#context),
         ...(checked.length > 0 ? [`Linearizable histories under these loads: ${checked.join(', ')}.`] : []),
         ...(idle.length > 0 ? [`Cores used by the idle clusters: ${idle.join(', ')}.`] : []),
         ...this.#discarded,
@@ -153,7 +145,7 @@ export class Comparison {
   }
 }
 
-const cpuOf = ({ processes }: RunningSystem): number => processes.reduce((sum, { pid }) => sum + cpuMicros(pid), 0)
+const cpuOf = ({ pids }: RunningSystem): number => pids.reduce((sum, pid) => sum + cpuMicros(pid), 0)
 
 /** Throws if a request failed, if the leader changed, or if the store wrote less than the generator counted. */
 async function measure(trial: Trial, others: readonly Subject[], { round, seconds, hasLeadIn }: Turn): Promise<Sample> {
@@ -163,7 +155,7 @@ async function measure(trial: Trial, others: readonly Subject[], { round, second
     trial.isWrite && dialect !== undefined ? await revisionOf(system.urls[0]!, dialect) : undefined
   const counters = (): Record<'servers' | 'mainThread' | 'others' | 'micros', number> => ({
     servers: cpuOf(system),
-    mainThread: mainThreadMicros(system.processes[0]!.pid),
+    mainThread: mainThreadMicros(system.pids[0]!),
     others: others.reduce((sum, other) => sum + (isRunning(other) ? cpuOf(other.system) : 0), 0),
     micros: performance.now() * 1_000,
   })

@@ -3,17 +3,22 @@ import { request } from 'undici'
 import { removeFolder, temporaryFolder } from '../../cleanup.ts'
 import { runClientLoad } from '../../load/client-run.ts'
 import type { ClientLoadRequest } from '../../load/client-run.ts'
-import { GO_LOAD_INSTALL, runGoLoad } from '../../load/go-load.ts'
+import { fillEtcd, fillQuorate } from '../../load/fill.ts'
+import type { DataSet } from '../../load/fill.ts'
+import { runGoLoad } from '../../load/go-load.ts'
 import type { GoLoadOptions } from '../../load/go-load.ts'
 import type { LoadResult } from '../../load/load-result.ts'
 import type { Dialect } from '../../load/requests.ts'
 import { runWrk, WRK_INSTALL } from '../../load/wrk.ts'
 import type { WrkOptions } from '../../load/wrk.ts'
-import { ETCD_INSTALL } from '../../systems/etcd.ts'
 import type { RunningSystem, System } from '../../systems/system.ts'
-import { fillKeys, LEAD_IN_SECONDS } from '../drivers.ts'
-import type { Fill } from '../drivers.ts'
 import type { BenchContext } from '../part.ts'
+
+/**
+ * Unmeasured load before each measurement. An idle server starts slowly, because the machine may have reclaimed its
+ * memory.
+ */
+export const LEAD_IN_SECONDS = 1
 
 export interface Subject {
   readonly name: string
@@ -42,8 +47,10 @@ export interface Trial {
   drive(pass: Pass): Promise<LoadResult>
 }
 
-type WrkLoad = Omit<WrkOptions, 'folder' | 'url' | 'seconds' | 'seed' | keyof Fill>
-type GoLoad = Omit<GoLoadOptions, 'endpoints'>
+const ETCD_INSTALL = 'apt-get install etcd-server golang-go golang-etcd-server-dev'
+
+type WrkLoad = Omit<WrkOptions, 'folder' | 'url' | 'seconds' | 'seed' | keyof DataSet>
+type GoLoad = Omit<GoLoadOptions, 'endpoint'>
 
 /** Trials are undefined if their store or their generator is not installed. */
 export class Testbed {
@@ -51,9 +58,9 @@ export class Testbed {
   readonly folder = temporaryFolder('requests')
   readonly subjects: Subject[] = []
   readonly #context: BenchContext
-  readonly #data: Omit<Fill, 'from'>
+  readonly #data: DataSet
 
-  constructor(context: BenchContext, data: Omit<Fill, 'from'>) {
+  constructor(context: BenchContext, data: DataSet) {
     this.#context = context
     this.#data = data
   }
@@ -64,8 +71,18 @@ export class Testbed {
     this.#context.progress(`starting ${store.name}`)
     const subject = { name: store.name, dialect, system: await store.start(temporaryFolder('store'), { nodes: 3 }) }
     this.subjects.push(subject)
-    if (dialect !== undefined) await fillKeys(this.#context, subject.system, dialect, this.#data)
+    if (dialect === 'quorate') await fillQuorate(subject.system.urls, this.#data)
+    if (dialect === 'etcd') await fillEtcd(this.#context.etcdLoad!, subject.system.urls[0]!, this.#data)
     return subject
+  }
+
+  /** Starts and fills Quorate, etcd and the baseline. */
+  async startStores(): Promise<Record<'ours' | 'etcd' | 'baseline', Subject | undefined>> {
+    return {
+      ours: await this.start(this.#context.quorate, 'quorate'),
+      etcd: await this.start(this.#context.etcd, 'etcd'),
+      baseline: await this.start(this.#context.baseline, 'quorate'),
+    }
   }
 
   async stop(): Promise<void> {
@@ -81,14 +98,13 @@ export class Testbed {
     return { subject, generator: 'wrk', isWrite: load.kind === 'put', drive }
   }
 
-  /** Uses etcd's Go client and the leader, unless `program` names the generator of another store. */
-  go(subject: Subject | undefined, load: GoLoad, program?: string): Trial | undefined {
-    const path = program ?? this.#context.etcdLoad
+  /** Uses etcd's Go client and the leader. */
+  go(subject: Subject | undefined, load: GoLoad): Trial | undefined {
+    const path = this.#context.etcdLoad
     if (subject === undefined || path === undefined) return undefined
-    const drive = withLeadIn(({ urls, seconds, seed }) => {
-      const endpoints = program === undefined ? urls.slice(0, 1) : urls
-      return runGoLoad(path, { ...this.#data, ...load, endpoints, seconds, seed, timeoutMs: 10_000 })
-    })
+    const drive = withLeadIn(({ urls, seconds, seed }) =>
+      runGoLoad(path, { ...this.#data, ...load, endpoint: urls[0]!, seconds, seed, timeoutMs: 10_000 }),
+    )
     return { subject, generator: 'Go client', isWrite: load.op.startsWith('put'), drive }
   }
 
@@ -105,16 +121,14 @@ export class Testbed {
     // This generator does not pause after its lead-in, so the revision at the start of the measurement is unknown.
     return { subject, generator: 'TypeScript client', isWrite: false, drive }
   }
+}
 
-  /** Names the missing packages and how to install them. */
-  absences(): string[] {
-    const { hasWrk, etcd, etcdLoad } = this.#context
-    const notes = hasWrk ? [] : [`wrk is not installed (Debian: ${WRK_INSTALL}): HTTP was not measured.`]
-    if (etcd === undefined) notes.push(`etcd is not installed (Debian: ${ETCD_INSTALL}): it was not measured.`)
-    else if (etcdLoad === undefined)
-      notes.push(`etcd's Go client could not be built (Debian: ${GO_LOAD_INSTALL.etcd}): etcd was not measured.`)
-    return notes
-  }
+/** Names the missing packages and how to install them. */
+export function absences({ hasWrk, etcd }: BenchContext): string[] {
+  const notes = hasWrk ? [] : [`wrk is not installed (Debian: ${WRK_INSTALL}): HTTP was not measured.`]
+  if (etcd === undefined)
+    notes.push(`etcd or its Go client is missing (Debian: ${ETCD_INSTALL}): etcd was not measured.`)
+  return notes
 }
 
 const withLeadIn =

@@ -3,25 +3,23 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { HistoryGate } from '../../history.ts'
 import type { CheckedHistory } from '../../history.ts'
-import { Load } from '../../load/load.ts'
-import type { LoadOptions } from '../../load/load.ts'
-import type { LoadResult } from '../../load/load-result.ts'
 import { randomFrom } from '../../load/requests.ts'
 import type { Dialect } from '../../load/requests.ts'
-import { targetOf } from '../../load/run-load.ts'
+import { SteadyLoad } from '../../load/steady-load.ts'
+import type { SteadyLoadOptions, SteadyLoadResult } from '../../load/steady-load.ts'
 import { until } from '../../systems/system.ts'
 import type { RunningSystem } from '../../systems/system.ts'
 import type { Fault } from './faults.ts'
-import type { PeerNetwork } from './peer-network.ts'
 
 /**
  * Rates in order of preference. A machine that cannot sustain one uses the next, so that overload does not look like an
  * outage.
  */
 const RATES = [1_000, 500, 250, 125]
+const SEED = 1
 const TRIAL_SECONDS = 2
 const TRIAL_TIMEOUT_MS = 30_000
-const CALM_P99_MICROS = 500_000
+const CALM_P99_MS = 500
 /**
  * Total number of connections to all nodes. It is large enough that stalled writes leave connections free for later
  * writes.
@@ -37,20 +35,14 @@ const PHASE_MS = { min: 150, spread: 500 }
 /** The history clients add a small load: nine clients at ten requests per second each. */
 const HISTORY_PAUSE_MS = 100
 
-export interface Gap {
-  /** The time from the last successful write before the fault to the first one after it. */
-  readonly ms: number
-  /** The leader at the time of the fault. */
-  readonly leader: string
-}
-
 interface Success {
   readonly atMs: number
   readonly sentMs: number
 }
 
 export interface Series {
-  readonly gaps: readonly Gap[]
+  /** For each fault, the time from the last successful write before it to the first one after it. */
+  readonly gapsMs: readonly number[]
   /** Number of writes that succeeded, and number of writes that failed or timed out. */
   readonly successes: number
   readonly errors: number
@@ -61,27 +53,26 @@ export interface Series {
 export interface Cluster {
   readonly system: RunningSystem
   readonly dialect: Dialect
-  readonly network: PeerNetwork
 }
 
 export interface SeriesOptions {
   readonly cluster: Cluster
   readonly fault: Fault
   readonly count: number
-  readonly seed: number
   /** Writes per second. */
   readonly rate: number
+  readonly onGap: (ms: number) => void
 }
 
 export async function runSeries(options: SeriesOptions): Promise<Series> {
-  const { cluster, fault, rate, seed } = options
+  const { cluster, fault, rate } = options
   const { system, dialect } = cluster
   let successes: Success[] = []
-  const load = new Load(
-    // The load runs until it is stopped.
-    { ...loadOptions(cluster), rate, seed, seconds: 86_400 },
-    { onSuccess: (atMs, sentMs) => void successes.push({ atMs, sentMs }) },
-  )
+  const load = new SteadyLoad({
+    ...loadOptions(cluster),
+    rate,
+    onSuccess: (atMs, sentMs) => void successes.push({ atMs, sentMs }),
+  })
   const gate = new HistoryGate(system.urls, fault.name, {
     dialect,
     pauseMs: HISTORY_PAUSE_MS,
@@ -93,31 +84,30 @@ export async function runSeries(options: SeriesOptions): Promise<Series> {
     return taken
   }
   const loaded = load.run()
-  let gaps: readonly Gap[]
+  let gapsMs: readonly number[]
   try {
     const ended = loaded.then(({ firstError }) => {
       throw new Error(`the load ended before the faults did: ${firstError}`)
     })
-    gaps = await Promise.race([tearGaps(options, () => successes, takeSuccesses, gate), ended])
+    gapsMs = await Promise.race([injectFaults(options, () => successes, takeSuccesses, gate), ended])
   } catch (error) {
     await gate.close()
     throw error
   } finally {
     load.stop()
   }
-  const { operations, errors } = await loaded
-  return { gaps, successes: operations, errors, history: await gate.finish() }
+  const result = await loaded
+  return { gapsMs, successes: result.successes, errors: result.errors, history: await gate.finish() }
 }
 
-async function tearGaps(
-  { cluster, fault, count, seed, rate }: SeriesOptions,
+async function injectFaults(
+  { cluster: { system }, fault, count, rate, onGap }: SeriesOptions,
   successes: () => readonly Success[],
   takeSuccesses: () => readonly Success[],
   gate: HistoryGate,
-): Promise<readonly Gap[]> {
-  const { system, dialect, network } = cluster
-  const random = randomFrom(seed)
-  const gaps: Gap[] = []
+): Promise<readonly number[]> {
+  const random = randomFrom(SEED)
+  const gaps: number[] = []
   for (let at = 0; at < count; at++) {
     await stableLeader(system)
     gate.takeFreshKeys()
@@ -126,25 +116,23 @@ async function tearGaps(
     const leader = system.nodes[await system.leader()]!
     takeSuccesses()
     const beganMs = performance.now()
-    const undo = await fault.inject({ system, dialect, network, leader })
+    leader.process.signal(fault.signal)
     const what = `writes to succeed after: ${fault.name}`
     await until(what, async () => recovered(successes(), beganMs, rate) || undefined)
-    gaps.push({ ms: longestGap(takeSuccesses()), leader: leader.name })
-    await undo()
+    gaps.push(longestGap(takeSuccesses()))
+    onGap(gaps.at(-1)!)
+    await fault.undo(leader.process)
+    await leader.ready()
   }
   return gaps
 }
 
-const loadOptions = ({ system, dialect }: Cluster): Omit<LoadOptions, 'rate' | 'seconds'> => ({
-  targets: system.urls.map(targetOf),
+const loadOptions = ({ system, dialect }: Cluster): Omit<SteadyLoadOptions, 'rate'> => ({
+  urls: system.urls,
   dialect,
-  kind: 'put',
   connections: CONNECTIONS,
-  keys: 1_000,
-  valueBytes: 128,
-  seed: 1,
+  seed: SEED,
   timeoutMs: WRITE_TIMEOUT_MS,
-  isPrecise: false,
 })
 
 /**
@@ -152,16 +140,16 @@ const loadOptions = ({ system, dialect }: Cluster): Omit<LoadOptions, 'rate' | '
  * because abandoned requests would still load the store during the next trial.
  */
 export async function steadyRate(cluster: Cluster): Promise<number> {
-  const trial = (rate: number): Promise<LoadResult> =>
-    new Load({ ...loadOptions(cluster), rate, seconds: TRIAL_SECONDS, timeoutMs: TRIAL_TIMEOUT_MS }).run()
+  const trial = (rate: number): Promise<SteadyLoadResult> =>
+    new SteadyLoad({ ...loadOptions(cluster), rate, seconds: TRIAL_SECONDS, timeoutMs: TRIAL_TIMEOUT_MS }).run()
   // Warm up, so that V8 compiles the hot paths.
   let result = await trial(RATES[1]!)
   for (const rate of RATES) {
     result = await trial(rate)
-    if (result.errors === 0 && result.latency.p99 < CALM_P99_MICROS) return rate
+    if (result.errors === 0 && result.p99Ms < CALM_P99_MS) return rate
   }
   throw new Error(
-    `this machine cannot sustain ${RATES.at(-1)} writes a second: p99 ${result.latency.p99} us, ${result.errors} errors ${result.firstError}`,
+    `this machine cannot sustain ${RATES.at(-1)} writes a second: p99 ${result.p99Ms} ms, ${result.errors} errors ${result.firstError}`,
   )
 }
 
@@ -170,8 +158,8 @@ const recovered = (successes: readonly Success[], beganMs: number, rate: number)
   successes.filter(({ sentMs }) => sentMs > beganMs + ONSET_MS).length >= rate * RECOVERED_SECONDS
 
 /**
- * Returns the longest gap between successful writes. The outage may start shortly after the fault: responses in flight
- * still arrive, and a leadership transfer first waits for the new leader to catch up.
+ * Returns the longest gap between successful writes. The outage may start shortly after the fault, because responses
+ * in flight still arrive.
  */
 function longestGap(successes: readonly Success[]): number {
   let longest = 0

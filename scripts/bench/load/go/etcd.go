@@ -1,5 +1,3 @@
-//go:build etcd
-
 // etcd with its Go client over gRPC. Reads are linearizable by default.
 package main
 
@@ -16,6 +14,7 @@ import (
 
 const leaseSeconds = 3600
 
+// A connection, safe for concurrent use.
 type etcd struct {
 	client  *clientv3.Client
 	headers metadata.MD
@@ -23,17 +22,17 @@ type etcd struct {
 	options []clientv3.OpOption
 }
 
-func connect(endpoints []string) (store, error) {
+func connect() (etcd, error) {
 	// Errors are counted in the result. By default the client would also log each attempt.
 	silent := zap.NewProductionConfig()
 	silent.Level = zap.NewAtomicLevelAt(zap.FatalLevel)
 	client, err := clientv3.New(clientv3.Config{
-		Endpoints:   endpoints,
+		Endpoints:   []string{*endpoint},
 		DialTimeout: 5 * time.Second,
 		LogConfig:   &silent,
 	})
 	if err != nil {
-		return nil, err
+		return etcd{}, err
 	}
 	conn := etcd{client: client}
 	if *headers != "" {
@@ -48,7 +47,7 @@ func connect(endpoints []string) (store, error) {
 		defer cancel()
 		lease, err := client.Grant(ctx, leaseSeconds)
 		if err != nil {
-			return nil, err
+			return etcd{}, err
 		}
 		conn.options = []clientv3.OpOption{clientv3.WithLease(lease.ID)}
 	}

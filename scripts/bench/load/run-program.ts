@@ -4,19 +4,9 @@ import { killAtExit } from '../cleanup.ts'
 
 const COMPLAINT_KEPT = 2_000
 
-/** Aborting `signal` kills the program. */
-export async function runJson<T>(command: string, args: readonly string[], signal?: AbortSignal): Promise<T> {
-  return JSON.parse(await runText(command, args, undefined, signal)) as T
-}
-
 /** Returns the program's standard output. Calls `onOutput` when the first output arrives. */
-export async function runText(
-  command: string,
-  args: readonly string[],
-  onOutput?: () => void,
-  signal?: AbortSignal,
-): Promise<string> {
-  const child = spawn(command, args, { stdio: ['ignore', 'pipe', 'pipe'], signal })
+export async function runProgram(command: string, args: readonly string[], onOutput?: () => void): Promise<string> {
+  const child = spawn(command, args, { stdio: ['ignore', 'pipe', 'pipe'] })
   const forget = killAtExit(child)
   let output = ''
   let complaint = ''
