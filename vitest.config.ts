@@ -56,24 +56,33 @@ const QUICK_CLUSTERS = ['test/system/cluster/failover.test.ts']
 const STORES = 'test/system/cluster/store*.test.ts'
 const STORE_CAMPAIGN = 'test/system/cluster/store-campaign.test.ts'
 const OPERATIONS_CAMPAIGN = 'test/system/cluster/store-operations.test.ts'
-/** The unit tests that `npm test` includes: the core, except its slowest files, and the basics of each layer. */
+/**
+ * The unit tests that `npm test` includes, chosen by risk: the core, the code that runs only after a fault or under
+ * overload, and the basics of each API. The second list has the files that are too slow for what they add.
+ */
 const QUICK = find(
   [
-    'test/{api,conventions,kv,lib,raft,scripts,transport,ui}/**/*.test.ts',
-    'test/{backup/format,server/budget,server/config,storage/wal}/*.test.ts',
-    'test/cli/{data-commands,help,manual}.test.ts',
-    'test/client/{client,conveniences,sessions}.test.ts',
-    'test/node/{failover,reads,writes}.test.ts',
-    'test/server/etcd/{range,txn}.test.ts',
-    'test/server/http/{conditions,keys,leases,locks,openapi,ranges,readme,txn}.test.ts',
-    'test/server/stores/{catalog-changes,routes}.test.ts',
-    'test/storage/state-db/state-db.test.ts',
+    'test/{api,conventions,kv,lib,node,raft,transport}/**/*.test.ts',
+    'test/{server/budget,server/config,server/stores,storage,storage/wal}/*.test.ts',
+    'test/backup/format/frames.test.ts',
+    'test/cli/{help,manual}.test.ts',
+    'test/client/{client,connection-events,discovery,gateway,leader-following,remaining-time,retry-policy}.test.ts',
+    'test/client/{session-lifecycle,sessions,sessions-exhausted,settings,stores,timeouts,undici-transport}.test.ts',
+    'test/server/etcd/{kept-pages,large-responses,txn}.test.ts',
+    'test/server/http/{body,conditions,keys,leases,locks,openapi,readme,resource-release,txn,watch-compaction}.test.ts',
+    'test/storage/state-db/{codec,engine,formats,read-commit-race,read-fence,repeated-corruption,scrub}.test.ts',
+    'test/storage/state-db/{state-db,state-storage,stream-check,table,two-databases}.test.ts',
     'test/system/mutation/patches.test.ts',
   ],
   [
-    'test/kv/{reserves,skip-list}.test.ts',
-    'test/raft/{random,exploration/exploration}.test.ts',
-    'test/storage/wal/{conformance,crash}.test.ts',
+    'test/api/tables.test.ts',
+    'test/kv/{limit-release,reserves,retained-deletions,retained-versions,skip-list,table-memory}.test.ts',
+    'test/node/{cluster-locks,cluster-reads,expiry,history-limits,integrity}.test.ts',
+    'test/node/{large-entries,listings,purge,watch}.test.ts',
+    'test/raft/{invalid-messages,random,exploration/exploration}.test.ts',
+    'test/server/stores/{relay,supervisor}.test.ts',
+    'test/storage/{data-directory,wal/conformance,wal/crash}.test.ts',
+    'test/transport/{encryption,handshake,peer-exit}.test.ts',
   ],
 )
 /** `quick` and `rest` each run some of the cases in these files (test/support/cases.ts). */
