@@ -68,16 +68,15 @@ describe('the request path of a key', () => {
   })
 
   test('is distinct for random keys', () => {
-    const seed = `keys ${SEED}`
-    const prng = new Prng(seed)
+    const prng = new Prng(`keys ${SEED}`)
     const alphabet = Buffer.from('ab./~-_%+é?#', 'latin1')
     const seen = new Map<string, string>()
     for (let round = 0; round < 5_000; round++) {
       const key = Buffer.from(Array.from({ length: prng.between(1, 12) }, () => alphabet[prng.below(alphabet.length)]!))
       const target = keyPath(key)
-      expect(decode(target), `SEED=${seed}`).toEqual(key)
-      expect(parsed(target), `SEED=${seed}`).toBe(target)
-      expect(seen.get(target) ?? key.toString('hex'), `SEED=${seed}`).toBe(key.toString('hex'))
+      expect(decode(target), `SEED=${SEED}`).toEqual(key)
+      expect(parsed(target), `SEED=${SEED}`).toBe(target)
+      expect(seen.get(target) ?? key.toString('hex'), `SEED=${SEED}`).toBe(key.toString('hex'))
       seen.set(target, key.toString('hex'))
     }
   })

@@ -5,9 +5,10 @@ import { DeletionIndex, deletionsKnownFrom } from '../../src/kv/history/deletion
 import { KV_LIMITS } from '../../src/kv/limits.ts'
 import { UNIT_BYTES, decodeVersions } from '../../src/kv/history/retained-versions.ts'
 import { Prng } from '../../src/lib/prng.ts'
+import { casesOf, SEED } from '../support/seed.ts'
 import { deletion, put, Replica } from './replica.ts'
 
-const SEED = process.env['SEED'] ?? 'deletions'
+const CASES = casesOf('deletions')
 
 function started(version = 6) {
   const replica = new Replica()
@@ -92,8 +93,8 @@ describe('the state machine', () => {
   })
 })
 
-test(`the index stays small and never overlooks a lost deletion, seed ${SEED}`, () => {
-  const prng = new Prng(SEED)
+test(`the index stays small and never overlooks a lost deletion, SEED=${SEED}`, () => {
+  const prng = new Prng(CASES)
   const index = new DeletionIndex()
   const lost = new Map()
   const part = () => String.fromCodePoint(prng.chance(1, 4) ? prng.below(256) : prng.pick([0, 47, 97, 255]))

@@ -3,9 +3,10 @@ import { describe, expect, test } from 'vitest'
 import { Prng } from '../../src/lib/prng.ts'
 import { KV_LIMITS } from '../../src/kv/limits.ts'
 import { versionsAfterPut, decodeVersions, weightOf } from '../../src/kv/history/retained-versions.ts'
+import { casesOf, SEED } from '../support/seed.ts'
 import { deletion, put, Replica } from './replica.ts'
 
-const SEED = process.env['SEED'] ?? 'pasts'
+const CASES = casesOf('pasts')
 const UNIT = 256
 const MAX = KV_LIMITS.retainedBytesMax / UNIT
 const BRIEF_MAX = KV_LIMITS.shortLivedBytesMax / UNIT
@@ -47,8 +48,8 @@ describe('the retained versions of a key', () => {
     expect(pasts.values('a')).toEqual(Array.from({ length: 32 }, (_, nth) => 69 + nth))
   })
 
-  test(`stay within the limits and leave room for other keys, seed ${SEED}`, () => {
-    const prng = new Prng(SEED)
+  test(`stay within the limits and leave room for other keys, SEED=${SEED}`, () => {
+    const prng = new Prng(CASES)
     const pasts = new Pasts()
     for (let change = 0; change < 30_000; change++) {
       const key = `k${prng.below(prng.chance(1, 2) ? 20 : 1_500)}`

@@ -2,8 +2,9 @@
 import { describe, expect, test } from 'vitest'
 import { Prng } from '../../src/lib/prng.ts'
 import { TransientMap, TransientSet } from '../../src/lib/transient.ts'
+import { seedsOr } from '../support/seed.ts'
 
-const SEEDS = [1, 2, 3]
+const SEEDS = seedsOr(3)
 
 describe('A transient set', () => {
   test.each(SEEDS)('behaves like a Set (seed %i)', (seed) => {

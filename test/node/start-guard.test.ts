@@ -6,6 +6,7 @@ import { StartGuard } from '../../src/node/cluster/start-guard.ts'
 import { SimulatedFileSystem } from '../../src/testing/simulated-file-system.ts'
 import { openStarts } from '../../src/storage/start-registry.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
+import { casesOf, SEED } from '../support/seed.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 
 const RENEW_MS = 600_000
@@ -120,15 +121,15 @@ describe('a healthy member', () => {
   })
 
   it('is admitted after any number of restarts, whichever peers were running', async () => {
-    const seed = process.env['SEED'] ?? 'restarts'
-    const prng = new Prng(seed)
+    const cases = casesOf('restarts')
+    const prng = new Prng(cases)
     cluster = await MemoryCluster.started(3)
     for (let round = 0; round < 60; round++) {
       const name = `n${1 + prng.below(3)}`
       if (cluster.nodes.has(name)) cluster.crash(name)
       else await cluster.start(name)
       await cluster.advance(prng.below(60))
-      expect([...cluster.failures], `SEED=${seed} round ${round}`).toEqual([])
+      expect([...cluster.failures], `SEED=${SEED} round ${round}`).toEqual([])
     }
     for (const name of ['n1', 'n2', 'n3']) if (!cluster.nodes.has(name)) await cluster.start(name)
     await cluster.until(() => [...cluster.nodes.values()].every((node) => node.readiness().ok))

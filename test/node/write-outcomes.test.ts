@@ -5,9 +5,8 @@ import { QuorateError } from '../../src/api/errors.ts'
 import { present } from '../../src/lib/assert.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { type CapturedResult, MemoryCluster, type ReadOutcome, type WriteOutcome } from '../support/memory-cluster.ts'
+import { seedsOr } from '../support/seed.ts'
 
-const SEEDS = Number(process.env['HONESTY_SEEDS'] ?? 6)
-const FIRST_SEED = Number(process.env['HONESTY_FIRST_SEED'] ?? 1)
 const STEPS = 120
 
 interface Written {
@@ -185,8 +184,8 @@ class Run {
 }
 
 describe('outcomes under random faults', () => {
-  for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
-    it(`are accurate (HONESTY_FIRST_SEED=${seed} HONESTY_SEEDS=1)`, async () => {
+  for (const seed of seedsOr(6)) {
+    it(`are accurate (SEED=${seed})`, async () => {
       const prng = new Prng(seed)
       const logRetention = prng.chance(1, 2)
         ? { retainBytes: 2_000, retainEntries: 10 }

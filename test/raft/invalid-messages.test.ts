@@ -1,15 +1,13 @@
 // Messages are untrusted input. Whatever a peer sends, the core must return an outcome and keep its invariants.
-// RAFT_SEED=n runs one seed.
-import { env } from 'node:process'
 import { describe, expect, test } from 'vitest'
 import { Prng } from '../../src/lib/prng.ts'
 import type { ConfState, LogEntry, EntryId, Message } from '../../src/raft/index.ts'
 import { openConfiguration } from '../../src/raft/index.ts'
 import { RaftLog, entryBytes } from '../../src/raft/log.ts'
+import { seedsOr } from '../support/seed.ts'
 import { Bench, configuration, confOf, entry, jointOf, logOf } from './support/bench.ts'
 
-const seeds =
-  env['RAFT_SEED'] === undefined ? Array.from({ length: 60 }, (_, at) => at + 1) : [Number(env['RAFT_SEED'])]
+const seeds = seedsOr(60)
 
 /** Mostly plausible numbers, sometimes absurd ones. */
 function number(prng: Prng): number {
@@ -85,7 +83,7 @@ describe('invalid messages', () => {
           bench.step(randomMessage(prng))
         }
       } catch (error) {
-        throw new Error(`RAFT_SEED=${seed} npx vitest run --project unit test/raft/invalid-messages.test.ts`, {
+        throw new Error(`SEED=${seed} npx vitest run --project unit test/raft/invalid-messages.test.ts`, {
           cause: error,
         })
       }

@@ -1,20 +1,17 @@
 // Runs a small cluster on seeded random schedules with loss, duplication, reordering, crashes, slow disks, compaction,
 // transfers and membership changes. The properties of thesis figure 3.2 are checked after every step. Then the faults
-// stop, and the cluster must converge. RAFT_SEED=n runs one seed; RAFT_SEEDS=n sets the number of seeds.
-import { env } from 'node:process'
+// stop, and the cluster must converge.
 import { describe, expect, test } from 'vitest'
 import { Prng } from '../../src/lib/prng.ts'
 import type { ConfState, RaftNode } from '../../src/raft/index.ts'
 import { memberIds } from '../../src/raft/quorum.ts'
+import { seedsOr } from '../support/seed.ts'
 import type { Packet } from './support/cluster.ts'
 import { Cluster } from './support/cluster.ts'
 import { Safety } from './support/safety.ts'
 
 const STEPS = 600
-const seeds =
-  env['RAFT_SEED'] === undefined
-    ? Array.from({ length: Number(env['RAFT_SEEDS'] ?? 400) }, (_, at) => at + 1)
-    : [Number(env['RAFT_SEED'])]
+const seeds = seedsOr(400)
 
 interface Run {
   readonly trace: string
@@ -317,7 +314,7 @@ function run(seed: number): Run {
     const { changeCount, withdrawalCount } = schedule
     return { trace, safety, changeCount, withdrawalCount }
   } catch (error) {
-    throw new Error(`RAFT_SEED=${seed} npx vitest run --project unit test/raft/random.test.ts`, { cause: error })
+    throw new Error(`SEED=${seed} npx vitest run --project unit test/raft/random.test.ts`, { cause: error })
   }
 }
 

@@ -4,6 +4,7 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { Prng } from '../../src/lib/prng.ts'
 import type { RaftStorage } from '../../src/node/ports.ts'
 import type { LogEntry, LogIndex, SnapshotMeta } from '../../src/raft/index.ts'
+import { casesOf, SEED } from '../support/seed.ts'
 import { confState, contentOf, describeEntry, entries, hardState, marker, NODE_A, NODE_B, write } from './support.ts'
 
 export interface RaftStorageHarness {
@@ -279,8 +280,8 @@ export function raftStorageSuite(name: string, makeHarness: () => Promise<RaftSt
   })
 
   test(`${name}: matches a model over a random history, before and after each reopening`, async () => {
-    const seed = process.env['SEED'] ?? 'raft-storage'
-    const prng = new Prng(seed)
+    const cases = casesOf('raft-storage')
+    const prng = new Prng(cases)
     let base = { term: 0, index: 0 }
     let model: LogEntry[] = []
     let term = 1
@@ -307,11 +308,11 @@ export function raftStorageSuite(name: string, makeHarness: () => Promise<RaftSt
         await log.append(write({ snapshot: marker(base.index, base.term) }))
       } else if (choice === 17) {
         await reopen(base.index + 1)
-        expect((await contentOf(log)).marker ?? { term: 0, index: 0 }, `SEED=${seed}`).toMatchObject(base)
+        expect((await contentOf(log)).marker ?? { term: 0, index: 0 }, `SEED=${SEED}`).toMatchObject(base)
       }
       const slice = await log.read({ first: base.index + 1, ...everything })
-      expect(slice?.prev, `SEED=${seed} step ${step}`).toEqual(base)
-      expect(slice?.entries.map(describeEntry), `SEED=${seed} step ${step}`).toEqual(model.map(describeEntry))
+      expect(slice?.prev, `SEED=${SEED} step ${step}`).toEqual(base)
+      expect(slice?.entries.map(describeEntry), `SEED=${SEED} step ${step}`).toEqual(model.map(describeEntry))
     }
   })
 }

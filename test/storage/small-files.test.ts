@@ -7,6 +7,7 @@ import { openAmnesiaFlag } from '../../src/storage/amnesia-flag.ts'
 import { createIncarnations, openIncarnations } from '../../src/storage/incarnation-registry.ts'
 import { SimulatedFileSystem } from '../../src/testing/simulated-file-system.ts'
 import { readSmallFile, replaceSmallFile } from '../../src/storage/small-file.ts'
+import { casesOf, SEED } from '../support/seed.ts'
 import { NODE_A, NODE_B } from './support.ts'
 
 const random = (bytes: number): Uint8Array => new Uint8Array(bytes).fill(7)
@@ -24,8 +25,8 @@ describe('a small file', () => {
   })
 
   test('is old or new after a crash at any step, and new once the call has returned', async () => {
-    const seed = process.env['SEED'] ?? 'small-file'
-    const prng = new Prng(seed)
+    const cases = casesOf('small-file')
+    const prng = new Prng(cases)
     for (let number = 1; number <= 20; number++) {
       for (const keep of ['all', 'none', 'random'] as const) {
         const disk = new SimulatedFileSystem()
@@ -36,7 +37,7 @@ describe('a small file', () => {
         await replaceSmallFile(disk, '/note', { version: 'new' }).catch(() => (isDone = false))
         const survivor = disk.crash(keep === 'random' ? { keep, prng } : { keep })
         const { version } = (await readSmallFile(survivor, '/note')) as { version: string }
-        expect(isDone ? ['new'] : ['old', 'new'], `SEED=${seed} ${keep} ${number}`).toContain(version)
+        expect(isDone ? ['new'] : ['old', 'new'], `SEED=${SEED} ${keep} ${number}`).toContain(version)
         await replaceSmallFile(survivor, '/note', { version: 'newer' })
       }
     }

@@ -6,9 +6,10 @@ import { Prng } from '../../../src/lib/prng.ts'
 import * as m from '../../../src/server/etcd/messages.ts'
 import { decode, encode, encodedLength, encodeWithin } from '../../../src/server/etcd/protobuf.ts'
 import { ZERO_ID } from '../../../src/server/etcd/schema.ts'
+import { casesOf, SEED } from '../../support/seed.ts'
 
 const bytes = (text) => Buffer.from(text)
-const SEED = process.env['SEED'] ?? 'protobuf'
+const CASES = casesOf('protobuf')
 
 /** Encoded by Python's protobuf with the definitions of etcd. */
 const SAMPLES = [
@@ -121,7 +122,7 @@ function randomMessage(prng, { fields, empty }, depth = 0) {
 const ALL = Object.values(m).filter((value) => value.fields !== undefined)
 
 it('round-trips random messages', () => {
-  const prng = new Prng(SEED)
+  const prng = new Prng(CASES)
   for (let round = 0; round < 20; round++) {
     for (const message of ALL) {
       const value = randomMessage(prng, message)
@@ -131,7 +132,7 @@ it('round-trips random messages', () => {
 })
 
 it('computes the length of random messages, and encodes them only within a limit', () => {
-  const prng = new Prng(SEED)
+  const prng = new Prng(CASES)
   for (const message of ALL) {
     const value = randomMessage(prng, message)
     const whole = encode(message, value)
@@ -142,7 +143,7 @@ it('computes the length of random messages, and encodes them only within a limit
 })
 
 it('either decodes or rejects every truncated or corrupted message', () => {
-  const prng = new Prng(SEED)
+  const prng = new Prng(CASES)
   let refusals = 0
   for (let round = 0; round < 3_000; round++) {
     const message = ALL[prng.below(ALL.length)]

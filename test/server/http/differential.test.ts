@@ -10,12 +10,11 @@ import { Prng } from '../../../src/lib/prng.ts'
 import { Dispatcher } from '../../../src/server/http/ingress/dispatcher.ts'
 import { parseRequestHead } from '../../../src/server/http/ingress/request-head.ts'
 import { RawConnection } from '../../support/raw-http.ts'
+import { seedsOr } from '../../support/seed.ts'
 import { listenApp } from './harness.ts'
 import { ALLOWED_ORIGIN, conversationOf } from './request-generator.ts'
 
-/** For a longer run, set QUORATE_DIFFERENTIAL_SEEDS. A failure names its seed. */
-const FIRST_SEED = Number(process.env['QUORATE_DIFFERENTIAL_SEED'] ?? 1)
-const SEEDS = Number(process.env['QUORATE_DIFFERENTIAL_SEEDS'] ?? 400)
+const SEEDS = seedsOr(400)
 
 const digestOf = (value: object): number =>
   1 + Number.parseInt(hashToHex(new Hasher64().latin1(JSON.stringify(value)).finish()).slice(0, 8), 16)
@@ -85,11 +84,11 @@ describe('the fast path and Node’s parser', () => {
     const [fast, reference, spy] = [await openServer(true), await openServer(false), spyOnRequests()]
     let requestCount = 0
     let cutShortCount = 0
-    for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
+    for (const seed of SEEDS) {
       const packets = conversationOf(new Prng(seed))
       const found = await converse(fast, spy, packets)
       const expected = await converse(reference, spy, packets)
-      const context = `seed ${seed}: ${JSON.stringify(packets.map((packet) => packet.slice(0, 300)))}`
+      const context = `SEED=${seed}: ${JSON.stringify(packets.map((packet) => packet.slice(0, 300)))}`
       expect(found.requests, context).toEqual(expected.requests)
       // Whether a response is still pending at that point depends on timing, so either side may lack its last ones.
       const shortest = Math.min(...[found, expected].map((one) => (one.isCutShort ? one.responses.length : Infinity)))
@@ -98,10 +97,11 @@ describe('the fast path and Node’s parser', () => {
       if (shortest !== Infinity) cutShortCount++
     }
     expect([...fast.logged, ...reference.logged]).toEqual([])
+    if (SEEDS.length < 400) return
     // The comparison is meaningful only if both the fast path and the handover are used often.
     expect(fast.counts.byNode / requestCount).toBeGreaterThan(0.2)
     expect(fast.counts.byNode / requestCount).toBeLessThan(0.6)
-    expect(cutShortCount / SEEDS).toBeLessThan(0.15)
+    expect(cutShortCount / SEEDS.length).toBeLessThan(0.15)
   })
 
   it.each([

@@ -4,8 +4,9 @@ import type { KeyEntry } from '../../../src/api/command-results.ts'
 import { entryDocument, entryText } from '../../../src/server/http/responses/entry-json.ts'
 import type { ChangeMetadata } from '../../../src/api/change-metadata.ts'
 import { Prng } from '../../../src/lib/prng.ts'
+import { casesOf, SEED } from '../../support/seed.ts'
 
-const SEED = process.env['SEED'] ?? '20241121'
+const CASES = casesOf('20241121')
 
 const entry = (fields: Partial<KeyEntry> = {}): KeyEntry => ({
   key: 'k',
@@ -52,7 +53,7 @@ describe('the fast entry encoder', () => {
   })
 
   it('matches JSON.stringify for arbitrary entries', () => {
-    const prng = new Prng(SEED)
+    const prng = new Prng(CASES)
     for (let round = 0; round < 2_000; round++) {
       const of = entry({
         key: some(prng, 12),
@@ -65,7 +66,7 @@ describe('the fast entry encoder', () => {
       const shape = { keysOnly: prng.chance(1, 2), valueBytes: prng.pick([undefined, 0, 5]) }
       const ttlMs = prng.pick([undefined, 0, 1_500])
       const expected = JSON.stringify(entryDocument(of, { ...shape, ttlMs }))
-      expect(entryText(of, shape, ttlMs), `seed ${SEED}, round ${round}`).toBe(expected)
+      expect(entryText(of, shape, ttlMs), `SEED=${SEED}, round ${round}`).toBe(expected)
     }
   })
 })

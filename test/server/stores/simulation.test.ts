@@ -1,13 +1,13 @@
-// Simulates the supervisors' decisions under seeded faults. STORE_SEED=17 runs one seed, and STORE_SEEDS sets how many.
+// Simulates the supervisors' decisions under seeded faults.
 import { strict as assert } from 'node:assert'
 import { expect, test } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
 import { decide } from '../../../src/server/stores/decide.ts'
+import { seedsOr } from '../../support/seed.ts'
 import { NAMES, SimulatedStore } from './simulated-store.ts'
 
-const { STORE_SEED, STORE_SEEDS = 400 } = process.env
-const ALL_SEEDS = Array.from({ length: Number(STORE_SEEDS) }, (_, index) => index + 1)
-const SEEDS = STORE_SEED === undefined ? ALL_SEEDS : [Number(STORE_SEED)]
+const SEED_COUNT = 400
+const SEEDS = seedsOr(SEED_COUNT)
 
 function fault(store, prng, machine) {
   const { row, voters } = store
@@ -105,11 +105,11 @@ test('every seed keeps the invariants, and converges once the faults end', () =>
     try {
       for (const kind of Object.keys(simulate(seed, decide))) executed.add(kind)
     } catch (error) {
-      throw new Error(`STORE_SEED=${seed}: ${error.message}`, { cause: error })
+      throw new Error(`SEED=${seed}: ${error.message}`, { cause: error })
     }
   }
   // All eleven kinds of action occur.
-  expect(STORE_SEED === undefined ? executed.size : 11).toBe(11)
+  expect(SEEDS.length < SEED_COUNT ? 11 : executed.size).toBe(11)
 })
 
 const mapActions = (change) => (facts) => decide(facts).map((action) => change(action, facts))
@@ -147,6 +147,6 @@ const BUGS = {
 
 test.each(Object.entries(BUGS))('the simulation detects a supervisor that %s', (_, [broken, message]) => {
   expect(() => {
-    for (const seed of ALL_SEEDS) simulate(seed, broken)
+    for (let seed = 1; seed <= SEED_COUNT; seed++) simulate(seed, broken)
   }).toThrow(message)
 })

@@ -3,10 +3,11 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { KeyRecord } from '../../../src/kv/types.ts'
 import type { StateStore } from '../../../src/node/ports.ts'
+import { casesOf, SEED } from '../../support/seed.ts'
 import { FIXTURES, Writer, countRows, memoryFixture, textOf, until } from './support.ts'
 import type { StateFixture } from './support.ts'
 
-const SEED = process.env['SEED'] ?? '20240607'
+const CASES = casesOf('20240607')
 const homes: StateFixture[] = []
 
 afterEach(async () => {
@@ -46,7 +47,7 @@ async function readAll(store: StateStore, from: number, bounds: typeof LARGE): P
 
 describe.each(FIXTURES)('the changes over %s', (_name, makeFixture) => {
   it(`are complete and ordered from any revision, across disk and table (SEED=${SEED})`, async () => {
-    const prng = new Prng(`${SEED}/changes/${_name}`)
+    const prng = new Prng(`${CASES}/changes/${_name}`)
     const fixture = await fresh(makeFixture)
     const { current: store } = await fixture.open({ batchBytes: 3_000, batchDelayMs: 1 })
     const writer = new Writer(store)

@@ -5,10 +5,11 @@ import { ALL_KEYS, isInRange, rangeOfPrefix } from '../../../src/api/ranges.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { StateStore } from '../../../src/node/ports.ts'
 import { KeyCounts } from '../../../src/storage/state-db/reads/key-counts.ts'
+import { casesOf, SEED } from '../../support/seed.ts'
 import { startupScanFinished, memoryFixture, Writer } from './support.ts'
 import type { Write } from './support.ts'
 
-const SEED = process.env['SEED'] ?? '20261222'
+const CASES = casesOf('20261222')
 const VALUE = Buffer.from('x')
 const nameOf = (nth: number): string => `k/${String(nth).padStart(5, '0')}`
 const keys = (from: number, to: number): Write[] =>
@@ -69,7 +70,7 @@ describe('a key count', () => {
   })
 
   it(`is correct while keys are created and deleted during other counts (SEED=${SEED})`, async () => {
-    const prng = new Prng(`${SEED}/counts`)
+    const prng = new Prng(`${CASES}/counts`)
     const { open } = await counted()
     const store = await open()
     const writer = new Writer(store)

@@ -9,8 +9,9 @@ import { scanRows } from '../../../src/storage/state-db/disk/engine.ts'
 import type { Engine } from '../../../src/storage/state-db/disk/engine.ts'
 import { copyDatabase } from '../../../src/storage/state-db/disk/leveldb-copy.ts'
 import { LEVELDB_DEFAULTS, LevelDbStore } from '../../../src/storage/state-db/disk/leveldb-engine.ts'
+import { casesOf, SEED } from '../../support/seed.ts'
 
-const SEED = process.env['SEED'] ?? '20261221'
+const CASES = casesOf('20261221')
 const directories: string[] = []
 
 afterEach(async () => {
@@ -58,7 +59,7 @@ async function writeSome(engine: Engine, prng: Prng, latest: Map<string, string>
 const inOrder = (content: ReadonlyMap<string, string>) => [...content].toSorted(([a], [b]) => (a < b ? -1 : 1))
 
 it(`each copy contains all earlier writes, and affects neither the original nor later copies (SEED=${SEED})`, async () => {
-  const prng = new Prng(SEED)
+  const prng = new Prng(CASES)
   const store = storeIn(await directoryIn(tmpdir()))
   const engine = await store.open(1, 'new')
   const latest = new Map<string, string>()

@@ -3,9 +3,10 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { isInRange, rangeOfKey, rangeOfPrefix } from '../../../src/api/ranges.ts'
 import { Prng } from '../../../src/lib/prng.ts'
+import { casesOf, SEED } from '../../support/seed.ts'
 import { FIXTURES, Writer, textOf } from './support.ts'
 
-const SEED = process.env['SEED'] ?? '4711'
+const CASES = casesOf('4711')
 const homes = []
 
 afterEach(async () => {
@@ -28,8 +29,8 @@ async function allChanges(view, query) {
 }
 
 describe.each(FIXTURES)('the history of a range, %s', (_name, makeFixture) => {
-  it(`contains all its changes, seed ${SEED}`, async () => {
-    const prng = new Prng(SEED)
+  it(`contains all its changes, SEED=${SEED}`, async () => {
+    const prng = new Prng(CASES)
     const fixture = await makeFixture()
     homes.push(fixture)
     const states = await fixture.open()

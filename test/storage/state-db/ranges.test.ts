@@ -3,10 +3,11 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { ALL_KEYS, isInRange, rangeOfKey } from '../../../src/api/ranges.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { RangeRead } from '../../../src/kv/types.ts'
+import { casesOf, SEED } from '../../support/seed.ts'
 import { FIXTURES, Writer, textOf } from './support.ts'
 import type { StateFixture, Write } from './support.ts'
 
-const SEED = process.env['SEED'] ?? '20240607'
+const CASES = casesOf('20240607')
 const homes: StateFixture[] = []
 
 afterEach(async () => {
@@ -27,7 +28,7 @@ const wanted = (...ranges: RangeRead[]) => ({ pointers: [], records: [], ranges 
 
 describe.each(FIXTURES)('a range read during apply over %s', (_name, makeFixture) => {
   it(`includes keys on disk, in the table and in the current entry (SEED=${SEED})`, async () => {
-    const prng = new Prng(`${SEED}/range/${_name}`)
+    const prng = new Prng(`${CASES}/range/${_name}`)
     const fixture = await fresh(makeFixture)
     const { current: store } = await fixture.open({ cacheBytesMax: 5_000, batchBytes: 5_000, batchDelayMs: 1 })
     const state = new Map<string, string>()

@@ -5,9 +5,10 @@ import type { Deferred } from '../../../src/lib/deferred.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import { MemoryStore } from '../../../src/testing/memory-engine.ts'
 import { ReadFence } from '../../../src/storage/state-db/disk/read-fence.ts'
+import { casesOf, SEED } from '../../support/seed.ts'
 import { Writer, latestOf, memoryFixture } from './support.ts'
 
-const SEED = process.env['SEED'] ?? '20261221'
+const CASES = casesOf('20261221')
 const turn = () => new Promise((resolve) => setImmediate(resolve))
 
 describe('the read fence', () => {
@@ -83,7 +84,7 @@ it('the in-memory engine rejects access patterns that make LevelDB return old va
 
 it(`no read overlaps two batches during listings, snapshots, watches and history removal (SEED=${SEED})`, async () => {
   // The in-memory engine asserts this rule.
-  const prng = new Prng(SEED)
+  const prng = new Prng(CASES)
   const fixture = await memoryFixture(async (_kind, work) => {
     for (let turns = prng.below(6); turns > 0; turns--) await turn()
     return work()

@@ -9,9 +9,10 @@ import { Prng } from '../../../src/lib/prng.ts'
 import { initialMeta, KvStateMachine, recordHash, rowHash } from '../../../src/kv/index.ts'
 import { decodeVersions } from '../../../src/kv/history/retained-versions.ts'
 import { deletion, put } from '../../kv/replica.ts'
+import { casesOf, SEED } from '../../support/seed.ts'
 import { CONFIGURATION, countRows, FIXTURES, latestOf, mergedFiles, textOf, transfer, until } from './support.ts'
 
-const SEED = process.env['SEED'] ?? 'past'
+const CASES = casesOf('past')
 const KEYS = ['a', 'ab', 'b', 'c']
 const TAG = { member: '00000000000000a1', boot: 1, number: 0 }
 const homes = []
@@ -214,8 +215,8 @@ describe.each(FIXTURES)('retained versions over %s', (_name, makeFixture) => {
   it.each([
     ['one database', undefined],
     ['partitions', apart],
-  ])(`stay identical and complete with %s through crashes and snapshots, seed ${SEED}`, async (_kind, partitions) => {
-    const prng = new Prng(`${SEED} ${_kind}`)
+  ])(`stay identical and complete with %s through crashes and snapshots, SEED=${SEED}`, async (_kind, partitions) => {
+    const prng = new Prng(`${CASES} ${_kind}`)
     const { lives, log, write, compact } = randomLog(prng)
     const steady = await Machine.open(await keep(makeFixture), partitions)
     const shaken = await Machine.open(await keep(makeFixture), partitions)
@@ -256,7 +257,7 @@ describe.each(FIXTURES)('retained versions over %s', (_name, makeFixture) => {
   it('leave no trace of a value after an explicit compaction, with or without partitions', async () => {
     for (const partitions of [undefined, apart]) {
       const machine = await Machine.open(await keep(makeFixture), partitions)
-      const { log, write } = randomLog(new Prng(SEED))
+      const { log, write } = randomLog(new Prng(CASES))
       write(50)
       log.push({ clusterTimeMs: 1e9, commands: [put('b', 'secret'), put('b', 'hidden')] })
       await machine.catchUp(log)
@@ -287,7 +288,7 @@ describe.each(FIXTURES)('retained versions over %s', (_name, makeFixture) => {
 })
 
 it('a partition with skipped revisions is dropped without data loss, including after a restart', async () => {
-  const { lives, log, write, compact } = randomLog(new Prng(`${SEED} gaps`))
+  const { lives, log, write, compact } = randomLog(new Prng(`${CASES} gaps`))
   const machine = await Machine.open(await keep(FIXTURES[0][1]), { ...apart, revisionsMax: 4_000 })
   const writeRounds = async (rounds) => {
     for (let round = 0; round < rounds; round++) {

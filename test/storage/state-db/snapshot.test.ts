@@ -2,11 +2,12 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { StateStorage, StateStore } from '../../../src/node/ports.ts'
+import { casesOf, SEED } from '../../support/seed.ts'
 import { VirtualClock } from '../../support/virtual-clock.ts'
 import { FIXTURES, Writer, latestOf, memoryFixture, textOf, transfer } from './support.ts'
 import type { StateFixture } from './support.ts'
 
-const SEED = process.env['SEED'] ?? '7'
+const CASES = casesOf('7')
 const homes: StateFixture[] = []
 
 afterEach(async () => {
@@ -182,7 +183,7 @@ describe('a receiver', () => {
         return chunks
       })
     ).discard()
-    const prng = new Prng(`${SEED}/flip`)
+    const prng = new Prng(`${CASES}/flip`)
     for (let at = 0; at < size; at++) {
       const flip = (chunks: Buffer[]): Buffer[] => {
         const all = Buffer.concat(chunks)

@@ -3,10 +3,11 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { StateStorage } from '../../../src/node/ports.ts'
 import type { StateDb } from '../../../src/storage/state-db/state-db.ts'
+import { casesOf, SEED } from '../../support/seed.ts'
 import { FIXTURES, Writer, readsSynchronously, latestOf, textOf, until } from './support.ts'
 import type { StateFixture } from './support.ts'
 
-const SEED = process.env['SEED'] ?? '20240607'
+const CASES = casesOf('20240607')
 const homes: StateFixture[] = []
 
 afterEach(async () => {
@@ -211,7 +212,7 @@ describe.each(FIXTURES)('the state store over %s', (_name, makeFixture) => {
   })
 
   it(`matches a naive model through writes, reads, reopenings, crashes and compactions (SEED=${SEED})`, async () => {
-    const prng = new Prng(`${SEED}/${_name}`)
+    const prng = new Prng(`${CASES}/${_name}`)
     let fixture = await fresh(makeFixture)
     let storage: StateStorage = await fixture.open({ cacheBytesMax: 30_000, batchBytes: 3_000 })
     // The state after each entry, to compare with the state after a crash.

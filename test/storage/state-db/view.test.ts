@@ -4,10 +4,11 @@ import type { KeyRange } from '../../../src/api/commands.ts'
 import { ALL_KEYS, isInRange, rangeOfPrefix } from '../../../src/api/ranges.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { ListItem, ListQuery, StateStorage, StateStore, StateView } from '../../../src/node/ports.ts'
+import { casesOf, SEED } from '../../support/seed.ts'
 import { FIXTURES, Writer, latestOf, memoryFixture, textOf, until } from './support.ts'
 import type { StateFixture, Write } from './support.ts'
 
-const SEED = process.env['SEED'] ?? '20240607'
+const CASES = casesOf('20240607')
 const homes: StateFixture[] = []
 
 afterEach(async () => {
@@ -91,7 +92,7 @@ interface Open {
 
 describe.each(FIXTURES)('a view over %s', (_name, makeFixture) => {
   it(`matches a naive model through writes, batches, compactions and restarts (SEED=${SEED})`, async () => {
-    const prng = new Prng(`${SEED}/view/${_name}`)
+    const prng = new Prng(`${CASES}/view/${_name}`)
     const fixture = await fresh(makeFixture)
     const options = { cacheBytesMax: 30_000, batchBytes: 4_000, batchDelayMs: 1 }
     let storage: StateStorage = await fixture.open(options)

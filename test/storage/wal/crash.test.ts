@@ -5,11 +5,12 @@ import { beforeAll, describe, expect, test } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
 import { SimulatedFileSystem } from '../../../src/testing/simulated-file-system.ts'
 import type { FileOperation, Survival } from '../../../src/testing/simulated-file-system.ts'
+import { casesOf, SEED } from '../../support/seed.ts'
 import { contentOf, entries, openOn, withLog, write } from '../support.ts'
 import type { Content } from '../support.ts'
 import { expectedContents, HISTORY, runHistory, sameLog, sameVote, SEGMENT_BYTES } from './history.ts'
 
-const seed = process.env['SEED'] ?? 'crash'
+const cases = casesOf('crash')
 const options = { segmentBytes: SEGMENT_BYTES, seed: 'epochs' }
 
 let expected: Content[]
@@ -65,8 +66,8 @@ describe('a crash at any operation', () => {
   const survivals: readonly [string, () => Survival][] = [
     ['all of what was not synced', () => ({ keep: 'all' })],
     ['nothing of it', () => ({ keep: 'none' })],
-    ['a random part of it', () => ({ keep: 'random', prng: new Prng(seed) })],
-    ['another random part', () => ({ keep: 'random', prng: new Prng(`${seed}/2`) })],
+    ['a random part of it', () => ({ keep: 'random', prng: new Prng(cases) })],
+    ['another random part', () => ({ keep: 'random', prng: new Prng(`${cases}/2`) })],
     ['a torn last write', () => ({ keep: 'torn', bytesOfLastWrite: 700 })],
   ]
   test.each(survivals)('leaves the state before or after a write when %s survives', async (name, survival) => {
@@ -74,12 +75,12 @@ describe('a crash at any operation', () => {
     expect(operations).toBeGreaterThan(50)
     for (let number = 1; number <= operations; number++) {
       const { disk, acknowledged } = await crashAt(number)
-      await checkSurvivor(disk.crash(survival()), acknowledged, `SEED=${seed}: ${name}, at operation ${number}`)
+      await checkSurvivor(disk.crash(survival()), acknowledged, `SEED=${SEED}: ${name}, at operation ${number}`)
     }
   })
 
   test('followed by a crash at any recovery operation has the same result', async () => {
-    const prng = new Prng(`${seed}/double`)
+    const prng = new Prng(`${cases}/double`)
     const operations = await operationsOfHistory()
     for (let number = 3; number <= operations; number += 7) {
       const { disk, acknowledged } = await crashAt(number)
@@ -89,7 +90,7 @@ describe('a crash at any operation', () => {
           operation.number === second ? { kind: 'power-off' } : undefined
         const retried = survivor.clone({ fault })
         await openOn(retried, options).catch(() => {})
-        const what = `SEED=${seed}: at operation ${number}, then at ${second}`
+        const what = `SEED=${SEED}: at operation ${number}, then at ${second}`
         await checkSurvivor(retried.crash({ keep: 'random', prng }), acknowledged, what)
       }
     }

@@ -7,21 +7,18 @@ import { env } from 'node:process'
 import { expect, it, onTestFailed, onTestFinished } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
 import { printResult } from '../../support/scale.ts'
+import { IS_SEED_GIVEN, seedsOr } from '../../support/seed.ts'
 import { StoreCluster } from '../../support/store-cluster.ts'
 import { Operator } from './operations/operator.ts'
 import { PROCEDURES, shuffled } from './operations/procedures.ts'
 import { recover, storeFindings } from './operations/recovery.ts'
 import { Site } from './operations/site.ts'
 
-const GIVEN = env['OPERATIONS_SEEDS']
-const [, FIRST, LAST = FIRST] = /^(\d+)(?:-(\d+))?$/.exec(GIVEN ?? '1') ?? []
-if (FIRST === undefined) throw new Error('OPERATIONS_SEEDS must be a number, or a range such as 1-30')
-const SEEDS = Array.from({ length: Number(LAST) - Number(FIRST) + 1 }, (_, at) => Number(FIRST) + at)
-const ROUNDS = GIVEN === undefined ? 1 : 2
+const ROUNDS = IS_SEED_GIVEN ? 2 : 1
 /** Only detects a hang. Every wait has a limit of its own. */
 const TIMEOUT_MS = 900_000 * ROUNDS
 
-it.each(SEEDS)(
+it.each(seedsOr(1))(
   'seed %i: every procedure reaches its goal, loses no write, and leaves healthy stores',
   async (seed) => {
     const [trace, startMs] = [[], performance.now()]
@@ -38,7 +35,7 @@ it.each(SEEDS)(
     onTestFailed(() => {
       const file = join(tmpdir(), `quorate-operations-${seed}.log`)
       writeFileSync(file, site.logs)
-      printResult(`OPERATIONS_SEEDS=${seed} failed. The logs of the machines are in ${file}\n${trace.join('\n')}`)
+      printResult(`SEED=${seed} failed. The logs of the machines are in ${file}\n${trace.join('\n')}`)
     })
 
     const order = new Prng(`operations ${seed}`)

@@ -2,12 +2,13 @@
 // part or a torn prefix of the unsynced data. The node then restarts, and every client guarantee is checked. For a
 // sample of operations, power fails again during recovery.
 //
-// SWEEP_STRIDE=n covers every nth operation, SWEEP_AT=n only operation n, and SEED=s
+// SWEEP_STRIDE=n covers every nth operation, SWEEP_AT=n only operation n, and SEED=n
 // changes the random parts.
 import { env } from 'node:process'
 import { describe, expect, test } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { Survival } from '../../../src/testing/simulated-file-system.ts'
+import { casesOf, SEED } from '../../support/seed.ts'
 import type { Machine } from './machine.ts'
 import { Scenario } from './scenario.ts'
 
@@ -82,11 +83,11 @@ const LIVES: readonly Life[] = [
   },
 ]
 
-const seed = env['SEED'] ?? 'sweep'
+const cases = casesOf('sweep')
 const SURVIVALS: readonly [string, (at: number) => Survival, isBatchKept: boolean][] = [
   ['everything', () => ({ keep: 'all' }), true],
   ['nothing', () => ({ keep: 'none' }), false],
-  ['a random part', (at) => ({ keep: 'random', prng: new Prng(`${seed}/${at}`) }), false],
+  ['a random part', (at) => ({ keep: 'random', prng: new Prng(`${cases}/${at}`) }), false],
   ['a torn last write', () => ({ keep: 'torn', bytesOfLastWrite: 700 }), true],
 ]
 
@@ -140,7 +141,7 @@ function crashesAt(at: number): [string, Crash][] {
     { at, survival: survival(at), isBatchKept },
   ])
   if (at % AGAIN_EVERY !== 0) return crashes
-  const prng = new Prng(`${seed}/${at}/again`)
+  const prng = new Prng(`${cases}/${at}/again`)
   const again = prng.between(1, RECOVERY_OPERATIONS)
   const twice: Crash = { at, survival: { keep: 'random', prng }, isBatchKept: prng.chance(1, 2), again }
   return [...crashes, [`a random part kept, and again ${again} operations later`, twice]]
@@ -168,7 +169,7 @@ describe('a crash at any operation preserves all guarantees', () => {
           try {
             if ((await crash(life, how)) && how.again !== undefined) twice++
           } catch (error) {
-            throw new Error(`SEED=${seed} SWEEP_AT=${at}, ${what}: ${(error as Error).message}`, { cause: error })
+            throw new Error(`SEED=${SEED} SWEEP_AT=${at}, ${what}: ${(error as Error).message}`, { cause: error })
           }
         }
       }

@@ -1,6 +1,7 @@
 // Compares the checker with brute force on thousands of small generated histories with lost and corrupted responses.
 import { describe, expect, test } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
+import { casesOf, SEED } from '../../support/seed.ts'
 import { isLinearizableByBruteForce } from './brute-force.ts'
 import { checkHistory } from './checker.ts'
 import { generateHistory } from './generate.ts'
@@ -16,8 +17,7 @@ import { EMPTY_STORE, executeOnStore, QuorateStore } from './quorate-store.ts'
 import type { StoreState } from './quorate-store.ts'
 
 const HISTORIES = 1_000
-/** Prints with every failure; QUORATE_SEED repeats it. */
-const SEED = process.env['QUORATE_SEED'] ?? 'small histories'
+const CASES = casesOf('small histories')
 
 /** Runs both on every history, and asserts that the sample holds enough of each verdict to mean something. */
 function compare<Input, Output>(
@@ -26,13 +26,13 @@ function compare<Input, Output>(
   check: (history: readonly Operation<Input, Output>[]) => string,
   isTrue: (history: readonly Operation<Input, Output>[]) => boolean,
 ): void {
-  const root = new Prng(`${SEED}/${label}`)
+  const root = new Prng(`${CASES}/${label}`)
   let legal = 0
   for (let number = 0; number < HISTORIES; number++) {
     const history = generate(root.fork(String(number)))
     const expected = isTrue(history)
     legal += expected ? 1 : 0
-    const hint = `QUORATE_SEED='${SEED}', history ${number}: ${JSON.stringify(history)}`
+    const hint = `SEED=${SEED}, history ${number}: ${JSON.stringify(history)}`
     expect(check(history), hint).toBe(expected ? 'linearizable' : 'not-linearizable')
   }
   expect(legal).toBeGreaterThan(HISTORIES / 5)

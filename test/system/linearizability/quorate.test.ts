@@ -2,6 +2,7 @@
 // ones.
 import { describe, expect, test } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
+import { casesOf, SEED } from '../../support/seed.ts'
 import { checkHistory } from './checker.ts'
 import { generateHistory } from './generate.ts'
 import { HistoryRecorder } from './history.ts'
@@ -216,11 +217,11 @@ describe('an operation', () => {
   })
 })
 
-const SEED = process.env['QUORATE_SEED'] ?? 'large histories'
+const CASES = casesOf('large histories')
 
 /** Made by a store that is right, with values that are unique. */
 function honest(operations: number, keys: number, clients: number, lostPercent: number): History {
-  const prng = new Prng(`${SEED}/${operations}/${keys}/${clients}/${lostPercent}`)
+  const prng = new Prng(`${CASES}/${operations}/${keys}/${clients}/${lostPercent}`)
   let values = 0
   const store = new QuorateStore()
   return generateHistory<QuorateInput, QuorateOutput>({
@@ -248,7 +249,7 @@ function withoutStoreRevision(operation: History[number]): History[number] {
   return { client, input, invokedAt, outcome: { kind: 'completed', at, output: { ...output, revision: undefined } } }
 }
 
-describe(`correct histories (QUORATE_SEED='${SEED}')`, () => {
+describe(`correct histories (SEED=${SEED})`, () => {
   test.each([
     [2_000, 1, 16, 0],
     [2_000, 1, 16, 5],

@@ -2,6 +2,7 @@
 // correct one pass without a search.
 import { expect, test } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
+import { casesOf, SEED } from '../../support/seed.ts'
 import { checkHistory } from './checker.ts'
 import { generateHistory } from './generate.ts'
 import { completedAt, HistoryRecorder } from './history.ts'
@@ -13,8 +14,7 @@ import type { QuorateInput, QuorateOutput } from './models/quorate-types.ts'
 import { QuorateStore } from './quorate-store.ts'
 import { explains } from './witness.ts'
 
-/** Prints with every failure; QUORATE_SEED repeats it. */
-const SEED = process.env['QUORATE_SEED'] ?? 'witness'
+const CASES = casesOf('witness')
 
 type History = readonly Operation<QuorateInput, QuorateOutput>[]
 
@@ -80,9 +80,9 @@ function forgetful(
 
 test('the log order explains a correct history without a search, with a fifth of the responses lost', () => {
   for (let number = 0; number < 60; number++) {
-    const { history, log } = recorded(new Prng(`${SEED}/${number}`), 300, 0)
+    const { history, log } = recorded(new Prng(`${CASES}/${number}`), 300, 0)
     const result = checkHistory(quorateModel(), history, { propose: () => proposeOrder(history, log) })
-    expect(result, `QUORATE_SEED='${SEED}', history ${number}`).toEqual({
+    expect(result, `SEED=${SEED}, history ${number}`).toEqual({
       verdict: 'linearizable',
       steps: 0,
       isWitnessed: true,
@@ -93,7 +93,7 @@ test('the log order explains a correct history without a search, with a fifth of
 test('no order makes a history pass that the search rejects', () => {
   const verdicts = { linearizable: 0, refused: 0 }
   for (let number = 0; number < 500; number++) {
-    const prng = new Prng(`${SEED}/false/${number}`)
+    const prng = new Prng(`${CASES}/false/${number}`)
     const { history, log } = recorded(prng, 12, 30)
     // Without the rules for the whole, which come before any order and would refuse most of these.
     const model = { ...quorateModel({ isComplete: false }), checkWhole: () => undefined }
@@ -101,7 +101,7 @@ test('no order makes a history pass that the search rejects', () => {
     verdicts[isTrue ? 'linearizable' : 'refused']++
     const order = proposeOrder(history, log)
     for (const proposed of [order, shuffled(order, prng), byCompletion(history), byInvocation(history)]) {
-      const hint = `QUORATE_SEED='${SEED}', history ${number}`
+      const hint = `SEED=${SEED}, history ${number}`
       if (explains(model, history, proposed)) expect(isTrue, hint).toBe(true)
     }
   }

@@ -56,7 +56,7 @@ function judge(found: Found | 'hung'): Pick<Detection, 'result' | 'evidence'> {
 }
 
 function evidenceOf({ name, message }: { name: string; message: string }): string {
-  const seed = /\b\w*SEED=\S+/.exec(message)?.[0]
+  const seed = /\bSEED=\d+/.exec(message)?.[0]
   return seed === undefined ? name : `${seed}: ${name}`
 }
 

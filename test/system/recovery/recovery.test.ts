@@ -1,11 +1,10 @@
-// Runs the recovery campaign. SEED=17 selects one seed, RECOVERY_SEEDS=300 runs that many, and RECOVERY_TRACE=1 prints
-// every event.
+// Runs the recovery campaign. RECOVERY_TRACE=1 prints every event.
 import { env, stdout } from 'node:process'
 import { afterAll, expect, test } from 'vitest'
+import { IS_SEED_GIVEN, seedsOr } from '../../support/seed.ts'
 import { runSeed } from './run-seed.ts'
 
-const COUNT = Number(env['RECOVERY_SEEDS'] ?? 6)
-const SEEDS = env['SEED'] === undefined ? Array.from({ length: COUNT }, (_, at) => String(at + 1)) : [env['SEED']]
+const SEEDS = seedsOr(6).map(String)
 const print = (line: string): void => void stdout.write(`${line}\n`)
 
 const worst = new Map<string, { ms: number; seed: string }>()
@@ -22,7 +21,7 @@ test('a seed replays exactly', async () => {
 })
 
 afterAll(() => {
-  if (env['RECOVERY_SEEDS'] === undefined) return
+  if (!IS_SEED_GIVEN) return
   for (const [kind, { ms, seed }] of worst)
     print(`${kind.padEnd(20)} ${(ms / 1_000).toFixed(1).padStart(5)} s  seed ${seed}`)
 })

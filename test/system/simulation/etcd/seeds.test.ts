@@ -1,13 +1,14 @@
-// Fixed seeds with clients of the etcd API. `npm run simulate -- --etcd` runs any number of them.
+// Seeds with clients of the etcd API. `npm run simulate -- --etcd` runs any number of them.
 import { expect, it } from 'vitest'
 import { isWanted } from '../../../support/cases.ts'
+import { seedsOr } from '../../../support/seed.ts'
 import { runSeedTwice } from '../determinism.ts'
 import { expectPassed } from '../expect-passed.ts'
 import { runSeed } from '../run-seed.ts'
 import { addCounts } from '../situations.ts'
 
 /** The first eight are in `npm test`. */
-const SEEDS = Array.from({ length: 40 }, (_, at) => at + 1).filter((seed) => isWanted(seed <= 8))
+const SEEDS = seedsOr(40).filter((_, at) => isWanted(at < 8))
 
 it("the etcd API keeps etcd's guarantees under faults", async () => {
   const counts = {}
@@ -16,6 +17,7 @@ it("the etcd API keeps etcd's guarantees under faults", async () => {
     expectPassed(result, '--etcd ')
     addCounts(counts, result.situations)
   }
+  if (SEEDS.length < 8) return
   const exercised = ['etcd-read', 'etcd-write', 'etcd-event', 'etcd-progress', 'etcd-watch-resumed']
   const faults = ['partition', 'restart', 'etcd-watch-compacted']
   expect(Object.keys(counts)).toEqual(expect.arrayContaining([...exercised, ...faults]))
