@@ -122,7 +122,8 @@ async function readQuorate(url: string, listing: Listing): Promise<Reading> {
   const startMs = performance.now()
   let count = 0
   if (listing === 'count') {
-    const { body } = await request(`${url}/v1/kv?prefix=${PREFIX}&countOnly`)
+    const { body, statusCode } = await request(`${url}/v1/kv?prefix=${PREFIX}&countOnly`)
+    if (statusCode !== 200) throw new Error(`the count failed with ${statusCode}: ${await body.text()}`)
     count = ((await body.json()) as { readonly count: number }).count
   } else {
     const address = `${url}/v1/kv?prefix=${PREFIX}${listing === 'list-keys' ? '&keysOnly' : ''}`
