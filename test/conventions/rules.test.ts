@@ -7,7 +7,7 @@ import { checkDeadFiles } from './rules/dead-files.ts'
 import { checkImports, importsOf } from './rules/imports.ts'
 import { checkLinks, checkPathsInCode } from './rules/links.ts'
 import { checkModuleIndexes, checkManual } from './rules/indexes.ts'
-import { checkLayers } from './rules/layers.ts'
+import { checkLayers, LAYERS } from './rules/layers.ts'
 import { blankComments, describeViolation, sourceFile } from './rules/source.ts'
 import type { SourceFile, Violation } from './rules/source.ts'
 import { checkBannedWords, checkSkippedTests, checkUnfinishedMarkers } from './rules/words.ts'
@@ -243,16 +243,16 @@ describe('indexes', () => {
   })
 
   test('list each module and each subdirectory', () => {
+    const listed = LAYERS['client'].flat().filter((name) => !['keys', 'adapters'].includes(name))
     const pages = [
       { path: 'docs/architecture.md', text: 'other\n| [lib](x.md), `kv` | |' },
-      { path: 'src/client/README.md', text: '| `values/`, `network/` and `batches/` | |\n`features/`' },
+      { path: 'src/client/README.md', text: `| ${listed.map((name) => `\`${name}/\``).join(', ')} | |\n\`keys/\`` },
     ]
     const files = ['lib/a.ts', 'kv/b.ts', 'other/c.ts', 'd.ts'].map((path) => sourceFile(`src/${path}`, ''))
     const found = checkModuleIndexes(files, pages).map(describeViolation)
     expect(found.filter((text) => /architecture|client/.test(text))).toEqual([
       'docs/architecture.md:1: index: no table has other',
-      'src/client/README.md:1: index: no table has features',
-      'src/client/README.md:1: index: no table has recipes',
+      'src/client/README.md:1: index: no table has keys',
       'src/client/README.md:1: index: no table has adapters',
     ])
   })
