@@ -1,13 +1,13 @@
 // The process's monotonic clock and timers.
-import type { Clock } from './node/ports.ts'
+import type { Clock, Timer } from './node/ports.ts'
 
-export const systemClock: Clock = {
+export const systemClock = {
   now: () => performance.now(),
-  after: (delayMs, callback) => {
+  after: (delayMs, callback): Timer => {
     const timer = setTimeout(callback, Math.max(0, delayMs))
     return { cancel: () => clearTimeout(timer) }
   },
   soon: (callback) => {
     setImmediate(callback)
   },
-}
+} satisfies Clock

@@ -2,8 +2,8 @@
 
 export interface Deferred<T> {
   readonly promise: Promise<T>
-  resolve(value: T): void
-  reject(error: Error): void
+  resolve(this: void, value: T): void
+  reject(this: void, error: Error): void
 }
 
 export function deferred<T>(): Deferred<T> {

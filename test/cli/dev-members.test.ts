@@ -20,17 +20,14 @@ it('contacts the leaving nodes while their replacements join, and the replacemen
   const tokens = new Set()
   vi.stubEnv('QUORATE_TOKEN', 'of-an-administrator')
   onTestFinished(() => void vi.unstubAllEnvs())
-  cluster.script(async (request, response, socket) => {
+  const removal = await model.client().removeMembers(['n2'])
+  cluster.script((request, response, socket) => {
     tokens.add(request.headers.authorization)
     if (request.method === 'DELETE') running.delete('n2')
     const members = [member('n2', 'voter'), ...(running.has('n1') ? [member('n1', 'learner')] : [])]
-    json(200, request.method === 'GET' ? { ...status, members } : await model.client().removeMembers(['n2']))(
-      request,
-      response,
-      socket,
-    )
+    json(200, request.method === 'GET' ? { ...status, members } : removal)(request, response, socket)
   })
-  const news = await changeMembers({
+  const changes = await changeMembers({
     nodes: [n1, n2],
     dataDir,
     supervisor: {
@@ -40,7 +37,7 @@ it('contacts the leaving nodes while their replacements join, and the replacemen
     signal: AbortSignal.timeout(30_000),
     onWait: (reason) => expect.fail(reason),
   })
-  expect(news).toEqual([expect.stringMatching(/^n1 joined/), expect.stringMatching(/^n2 left/)])
+  expect(changes).toEqual([expect.stringMatching(/^n1 joined/), expect.stringMatching(/^n2 left/)])
   expect(cluster.requests.map(({ node, method }) => `${method} ${node}`)).toEqual(['GET n2', 'GET n2', 'DELETE n1'])
   expect([...tokens]).toEqual(['Bearer of-an-administrator'])
   await rm(dataDir, { recursive: true })

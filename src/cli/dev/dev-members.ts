@@ -50,7 +50,11 @@ async function withClient<T>(
   const { QUORATE_TOKEN_FILE: tokenFile = '', QUORATE_TOKEN: token = '' } = process.env
   const credentials = tokenFile === '' ? { token: token.trim() || undefined } : { tokenFile }
   const client = new Client({ endpoints, followAdvertised: false, timeoutMs: REQUEST_TIMEOUT_MS, ...credentials })
-  return use(new MembershipClient(cluster, client)).finally(() => client.close())
+  try {
+    return await use(new MembershipClient(cluster, client))
+  } finally {
+    await client.close()
+  }
 }
 
 async function add({ supervisor }: DevCluster, members: MembershipClient, nodes: readonly DevNode[]): Promise<string> {

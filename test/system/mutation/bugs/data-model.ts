@@ -16,11 +16,7 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
     what: 'stored session results are lost when a state is opened',
     isStarred: true,
     patches: [
-      src(
-        'kv/tables/coordination-tables.ts',
-        'this.sessions.loadResults(session, page)',
-        'void [session, page]',
-      ),
+      src('kv/tables/coordination-tables.ts', 'this.sessions.loadResults(session, page)', 'void [session, page]'),
     ],
     suites: ['test/kv/state-machine-model.test.ts', 'test/node/cluster-locks.test.ts'],
   },
