@@ -1,7 +1,6 @@
 // Option parsing shared by the scripts.
 import { exit, stderr, stdout } from 'node:process'
-import { parseArgs } from 'node:util'
-import type { ParseArgsConfig } from 'node:util'
+import { parseArgs, type ParseArgsConfig } from 'node:util'
 
 /** Parses the command line. Exits after `--help`, or with code 2 on an unknown option. */
 export function parseCommandLine<const T extends ParseArgsConfig>(

@@ -1,8 +1,7 @@
 // A node:http2 server that responds to every gRPC call with a constant message. It measures the cost of node:http2
 // alone, as an upper bound for gRPC throughput. It takes the port as its argument. etcd's clients accept the responses
 // to KV.Put and KV.Range, and any HTTP/2 request shows that it is ready.
-import { createServer } from 'node:http2'
-import type { ServerHttp2Stream } from 'node:http2'
+import { createServer, type ServerHttp2Stream } from 'node:http2'
 import { FRAME_HEADER_BYTES, withLength } from '../../src/server/etcd/frames.ts'
 import { PutResponse, RangeResponse } from '../../src/server/etcd/messages.ts'
 import { encode } from '../../src/server/etcd/protobuf.ts'

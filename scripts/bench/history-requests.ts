@@ -2,8 +2,7 @@
 import type { Pool } from 'undici'
 import type { HistoryRecorder } from '../../test/system/linearizability/history.ts'
 import type { RegisterInput, RegisterOutput } from '../../test/system/linearizability/models/register.ts'
-import { base64 } from './load/requests.ts'
-import type { Dialect } from './load/requests.ts'
+import { base64, type Dialect } from './load/requests.ts'
 
 export type Recorder = HistoryRecorder<RegisterInput, RegisterOutput>
 

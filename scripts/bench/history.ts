@@ -4,10 +4,12 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { Pool } from 'undici'
 import { checkHistory } from '../../test/system/linearizability/checker.ts'
 import { HistoryRecorder } from '../../test/system/linearizability/history.ts'
-import { registerModel } from '../../test/system/linearizability/models/register.ts'
-import type { RegisterInput, RegisterOutput } from '../../test/system/linearizability/models/register.ts'
-import { read, write } from './history-requests.ts'
-import type { Requester, Recorder, Register } from './history-requests.ts'
+import {
+  registerModel,
+  type RegisterInput,
+  type RegisterOutput,
+} from '../../test/system/linearizability/models/register.ts'
+import { read, write, type Requester, type Recorder, type Register } from './history-requests.ts'
 import type { Dialect } from './load/requests.ts'
 
 /** Number of keys in use at a time. */

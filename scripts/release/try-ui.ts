@@ -9,8 +9,7 @@ import { fill, load } from './try-ui/content.ts'
 import { EDITING } from './try-ui/editing.ts'
 import { FINDING } from './try-ui/finding.ts'
 import { OUTAGES } from './try-ui/outages.ts'
-import { launchBrowser, UiSession, watchFor } from './try-ui/session.ts'
-import type { Steps } from './try-ui/session.ts'
+import { launchBrowser, UiSession, watchFor, type Steps } from './try-ui/session.ts'
 import { tryStores } from './try-ui/stores.ts'
 
 const HELP = `npx tsx scripts/release/try-ui.ts [--keys 100000]

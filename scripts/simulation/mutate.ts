@@ -6,8 +6,7 @@ import Table from 'cli-table3'
 import type { Bug } from '../../test/system/mutation/bug.ts'
 import { BUGS, PENDING_BUGS } from '../../test/system/mutation/bugs.ts'
 import { MutationRunners } from '../../test/system/mutation/runner.ts'
-import { Control, detectBySimulation } from '../../test/system/mutation/simulation.ts'
-import type { Verdict } from '../../test/system/mutation/simulation.ts'
+import { Control, detectBySimulation, type Verdict } from '../../test/system/mutation/simulation.ts'
 import { parseCommandLine } from '../command-line.ts'
 
 const HELP = `npm run mutate -- [options]

@@ -1,13 +1,10 @@
 // npm run simulate: runs whole clusters with injected faults in simulated time (test/system/simulation).
 import { availableParallelism } from 'node:os'
 import process, { exit, stdout } from 'node:process'
-import { runCampaign } from '../../test/system/simulation/campaign.ts'
-import type { SeedReport, Totals } from '../../test/system/simulation/campaign.ts'
+import { runCampaign, type SeedReport, type Totals } from '../../test/system/simulation/campaign.ts'
 import { runSeedTwice } from '../../test/system/simulation/determinism.ts'
-import { runSeed } from '../../test/system/simulation/run-seed.ts'
-import type { SeedResult } from '../../test/system/simulation/run-seed.ts'
-import { SITUATIONS } from '../../test/system/simulation/situations.ts'
-import type { Situation } from '../../test/system/simulation/situations.ts'
+import { runSeed, type SeedResult } from '../../test/system/simulation/run-seed.ts'
+import { SITUATIONS, type Situation } from '../../test/system/simulation/situations.ts'
 import { parseCommandLine } from '../command-line.ts'
 
 const HELP = `npm run simulate -- [options]

@@ -2,8 +2,7 @@
 // revision at which the commands were authorized. Apply rejects the commands if permissions have been revoked since
 // that revision. A write therefore cannot take effect with a permission whose revocation has been acknowledged,
 // whichever node authorized the write.
-import { DecodeError } from '../lib/bytes.ts'
-import type { ByteReader, ByteWriter } from '../lib/bytes.ts'
+import { DecodeError, type ByteReader, type ByteWriter } from '../lib/bytes.ts'
 import { decodeList, decodeText, encodeList, encodeText, natural } from './codec/primitives.ts'
 import { AUTH_STAMP_NUMBER } from './operations/types.ts'
 

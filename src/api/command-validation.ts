@@ -1,7 +1,6 @@
 // Validates every client command before it is proposed, whether it arrived as JSON, as query parameters or in a binary
 // batch. Checks the documented limits and the rules that apply to a transaction as a whole.
-import type { KeyString } from '../lib/bytes.ts'
-import { DecodeError } from '../lib/bytes.ts'
+import { DecodeError, type KeyString } from '../lib/bytes.ts'
 import { check } from './codec/command-fields.ts'
 import type { ClientCommand, Command, KeyRange, TxnCommand, TxnOperation } from './commands.ts'
 import { WIRE_LIMITS } from './limits.ts'

@@ -24,8 +24,7 @@ import { registerMember } from './cluster/member-commands.ts'
 import { registerAuth } from './auth/auth-commands.ts'
 import { registerStore } from './stores/store-commands.ts'
 import { registerDoctor } from './doctor/doctor-commands.ts'
-import { processIo } from './shared/data-io.ts'
-import type { DataIo } from './shared/data-io.ts'
+import { processIo, type DataIo } from './shared/data-io.ts'
 
 export function registerDataCommands(program: Command, io: DataIo = processIo()): void {
   registerPut(program, io)

@@ -1,8 +1,7 @@
 // The digest detects diverging replicas. It consists of two sums of hashes, modulo 2^64: `live` covers the existing
 // keys and rows, and `history` covers every change ever made. The hash of a record depends only on its logical fields,
 // not on how or where it is stored.
-import { Hasher64, HashSum, ZERO_HASH } from '../lib/hash.ts'
-import type { Hash64 } from '../lib/hash.ts'
+import { Hasher64, HashSum, ZERO_HASH, type Hash64 } from '../lib/hash.ts'
 import type { KeyChange, Digest, KeyPointer, KeyRecord, RowKey } from './types.ts'
 
 /** Increment this whenever a hash is computed differently. Digests of different versions are not comparable. */

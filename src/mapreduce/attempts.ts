@@ -1,10 +1,7 @@
 // Runs a worker's task attempts in threads and records their outcomes in the store.
-import { taskIoOf } from './task-io.ts'
-import type { TaskIo, WorkerContext } from './task-io.ts'
-import { AttemptReporter } from './reports.ts'
-import type { TaskAttempt } from './reports.ts'
-import { failureOf, TaskThread } from './task-thread.ts'
-import type { TaskOutcome } from './task-thread.ts'
+import { taskIoOf, type TaskIo, type WorkerContext } from './task-io.ts'
+import { AttemptReporter, type TaskAttempt } from './reports.ts'
+import { failureOf, TaskThread, type TaskOutcome } from './task-thread.ts'
 import type { Task } from './task.ts'
 
 interface AbortSignals {

@@ -5,8 +5,7 @@ import { JobError, thrownBy } from './job-error.ts'
 import type { JobModule, JobValue } from './job-module.ts'
 import { jsonOf } from './json.ts'
 import { LIMITS } from './limits.ts'
-import { lineOf } from './run-file.ts'
-import type { RunFileWriter } from './run-file.ts'
+import { lineOf, type RunFileWriter } from './run-file.ts'
 
 /** `combine` is called when a key has accumulated this many values. */
 const COMBINED_AT = 64

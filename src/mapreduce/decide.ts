@@ -1,7 +1,13 @@
 // Computes the master's scheduling decisions as a pure function of the pool's state, so that a new master continues
 // where the previous one stopped.
-import { tasksOf } from './pool-state.ts'
-import type { TaskCompletion, JobState, PoolState, TaskState, WorkerState } from './pool-state.ts'
+import {
+  tasksOf,
+  type TaskCompletion,
+  type JobState,
+  type PoolState,
+  type TaskState,
+  type WorkerState,
+} from './pool-state.ts'
 
 export type MasterDecision =
   /** Assigns a task. `instead` lists the dead workers that it is still assigned to. */

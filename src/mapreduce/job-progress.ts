@@ -1,6 +1,5 @@
 // Summarizes a job's progress for display.
-import { tasksOf } from './pool-state.ts'
-import type { JobState } from './pool-state.ts'
+import { tasksOf, type JobState } from './pool-state.ts'
 
 export interface JobProgress {
   readonly total: number

@@ -3,8 +3,7 @@ import { mkdir, readdir, rm, rmdir } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { messageOf } from '../lib/errors.ts'
 import { JobError } from './job-error.ts'
-import { namesOf } from './pool.ts'
-import type { JobRecord, WorkerPool } from './pool.ts'
+import { namesOf, type JobRecord, type WorkerPool } from './pool.ts'
 
 export class LocalOutputs {
   /** URL of the server for these outputs. */

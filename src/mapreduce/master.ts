@@ -2,18 +2,14 @@
 // the store.
 import { hostname } from 'node:os'
 import { messageOf } from '../lib/errors.ts'
-import { ClientError, op, when } from '../client/index.ts'
-import type { Lock, Mirror } from '../client/index.ts'
+import { ClientError, op, when, type Lock, type Mirror } from '../client/index.ts'
 import type { ChangeNotifier } from './notifier.ts'
-import { decide } from './decide.ts'
-import type { MasterDecision } from './decide.ts'
+import { decide, type MasterDecision } from './decide.ts'
 import { JobError } from './job-error.ts'
 import { retryUntilDone } from './retry.ts'
 import { publishResult, removeWork } from './publish-result.ts'
-import { namesOf } from './pool.ts'
-import type { AssignmentRecord, JobRecord, WorkerPool } from './pool.ts'
-import { tasksOf } from './pool-state.ts'
-import type { JobState, PoolState } from './pool-state.ts'
+import { namesOf, type AssignmentRecord, type JobRecord, type WorkerPool } from './pool.ts'
+import { tasksOf, type JobState, type PoolState } from './pool-state.ts'
 
 const TIMES = {
   /** How long the pool has no master after one is killed. */

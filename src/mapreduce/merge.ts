@@ -2,8 +2,7 @@
 // buffer per run.
 import { rmSync } from 'node:fs'
 import { LIMITS } from './limits.ts'
-import { lineOf, RunFileWriter, RunReader, runsOf } from './run-file.ts'
-import type { SortedRun } from './run-file.ts'
+import { lineOf, RunFileWriter, RunReader, runsOf, type SortedRun } from './run-file.ts'
 
 export interface MergedGroup {
   readonly key: string

@@ -9,8 +9,7 @@ import { messageOf } from '../lib/errors.ts'
 import { JobError } from './job-error.ts'
 import type { LocalOutputs } from './local-outputs.ts'
 import type { PoolState } from './pool-state.ts'
-import { endOf, runsOf } from './run-file.ts'
-import type { SortedRun } from './run-file.ts'
+import { endOf, runsOf, type SortedRun } from './run-file.ts'
 
 export interface OutputListenAddress {
   readonly host: string

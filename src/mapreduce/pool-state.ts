@@ -1,7 +1,15 @@
 // The in-memory state of a pool, built from a mirror of its keys: workers, jobs and tasks.
 import type { Entry, Mirror } from '../client/index.ts'
-import { namesOf, taskName } from './pool.ts'
-import type { DoneRecord, FailureRecord, AssignmentRecord, JobRecord, WorkerPool, WorkerRecord } from './pool.ts'
+import {
+  namesOf,
+  taskName,
+  type DoneRecord,
+  type FailureRecord,
+  type AssignmentRecord,
+  type JobRecord,
+  type WorkerPool,
+  type WorkerRecord,
+} from './pool.ts'
 
 export interface TaskAssignment extends AssignmentRecord {
   readonly worker: string

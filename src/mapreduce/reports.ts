@@ -1,10 +1,8 @@
 // Records the outcomes of a worker's attempts in the store. A report is accepted only while the task is still assigned
 // to this worker.
-import { op, when } from '../client/index.ts'
-import type { Compare } from '../client/index.ts'
+import { op, when, type Compare } from '../client/index.ts'
 import { retryUntilDone } from './retry.ts'
-import { namesOf } from './pool.ts'
-import type { DoneRecord, FailureRecord, WorkerPool } from './pool.ts'
+import { namesOf, type DoneRecord, type FailureRecord, type WorkerPool } from './pool.ts'
 import type { TaskAssignment, JobState, TaskState } from './pool-state.ts'
 
 export interface TaskAttempt {

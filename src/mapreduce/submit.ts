@@ -6,10 +6,8 @@ import { JobError } from './job-error.ts'
 import { loadJobModule } from './job-module.ts'
 import { LIMITS } from './limits.ts'
 import { exists } from './publish-result.ts'
-import { namesOf, taskName } from './pool.ts'
-import type { JobRecord, WorkerPool } from './pool.ts'
-import { splitInputs } from './splits.ts'
-import type { InputFile, MapInput } from './splits.ts'
+import { namesOf, taskName, type JobRecord, type WorkerPool } from './pool.ts'
+import { splitInputs, type InputFile, type MapInput } from './splits.ts'
 
 export interface JobRequest {
   /** Paths are absolute or relative to the shared directory. */

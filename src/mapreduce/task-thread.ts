@@ -2,8 +2,7 @@
 // the thread's entry point.
 import { on } from 'node:events'
 import { fileURLToPath } from 'node:url'
-import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads'
-import type { MessagePort } from 'node:worker_threads'
+import { isMainThread, parentPort, Worker, workerData, type MessagePort } from 'node:worker_threads'
 import { messageOf } from '../lib/errors.ts'
 import { JobError, LostOutputsError } from './job-error.ts'
 import { runTask } from './run-task.ts'

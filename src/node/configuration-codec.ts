@@ -1,7 +1,6 @@
 // Encodes the cluster configuration for log entries, the stored state and snapshots. A configuration without
 // `membership` has the encoding that release 0.1.0 reads.
-import type { ByteReader, ByteWriter } from '../lib/bytes.ts'
-import { DecodeError } from '../lib/bytes.ts'
+import { DecodeError, type ByteReader, type ByteWriter } from '../lib/bytes.ts'
 import { beginConfiguration, openConfiguration, readConfState, writeConfState } from '../raft/conf-state-codec.ts'
 import type { ConfState } from '../raft/types.ts'
 import type { ClusterConfiguration, MemberInfo, MembershipState } from './configuration.ts'

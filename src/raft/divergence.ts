@@ -7,8 +7,7 @@
 // leader. If most members disagree with the leader, it loses its quorum (§6.2) and another is elected. If it still
 // leads after `LASTING_TIMEOUTS`, a majority agrees with it, and this node must stop.
 import type { Core } from './core.ts'
-import type { StepOutcome } from './ready.ts'
-import { ACCEPTED } from './ready.ts'
+import { ACCEPTED, type StepOutcome } from './ready.ts'
 import { becomeFollower } from './transitions.ts'
 import type { LogEntry, EntryId, LogIndex, NodeId, Term } from './types.ts'
 

@@ -10,8 +10,7 @@ import type {
 } from './messages.ts'
 import { winsTieBreak, tickFastElection, yieldToCandidate } from './fast-election.ts'
 import { voterIds, voteResult } from './quorum.ts'
-import type { StepOutcome } from './ready.ts'
-import { ACCEPTED, dropped } from './ready.ts'
+import { ACCEPTED, dropped, type StepOutcome } from './ready.ts'
 import type { FastElection, LeaderRole } from './roles.ts'
 import {
   abandonPreVote,

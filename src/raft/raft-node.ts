@@ -3,8 +3,7 @@
 // network or callback: the same inputs in the same order give the same outputs (README.md).
 import { unreachable } from '../lib/assert.ts'
 import { handleAppendEntriesResponse, handleHeartbeatResponse, handleRequestSnapshot } from './acknowledgements.ts'
-import type { RaftConfig, RaftInit } from './config.ts'
-import { assertConfig, assertInit } from './config.ts'
+import { assertConfig, assertInit, type RaftConfig, type RaftInit } from './config.ts'
 import { Core } from './core.ts'
 import { nextWrite, persisted, sendDeferredMessages } from './durability.ts'
 import {
@@ -21,17 +20,17 @@ import { Invariants } from './invariants.ts'
 import type { Message } from './messages.ts'
 import { hasQuorum } from './quorum.ts'
 import { handleReadIndex, handleReadIndexResponse, readIndex } from './reads.ts'
-import type {
-  ConfigurationOutcome,
-  PeerStatus,
-  ProposeOutcome,
-  RaftStatus,
-  ReadIndexOutcome,
-  Ready,
-  StepOutcome,
-  TransferOutcome,
+import {
+  dropped,
+  type ConfigurationOutcome,
+  type PeerStatus,
+  type ProposeOutcome,
+  type RaftStatus,
+  type ReadIndexOutcome,
+  type Ready,
+  type StepOutcome,
+  type TransferOutcome,
 } from './ready.ts'
-import { dropped } from './ready.ts'
 import { proposeConfiguration } from './reconfiguration.ts'
 import { flush, loaded, propose, reportSnapshot, reportUnreachable, tickLeader } from './replication.ts'
 import { reconcileTerm } from './terms.ts'

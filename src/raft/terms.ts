@@ -3,8 +3,7 @@
 import type { Core } from './core.ts'
 import { isLeaderLeaseActive } from './election.ts'
 import type { Message } from './messages.ts'
-import type { StepOutcome } from './ready.ts'
-import { dropped } from './ready.ts'
+import { dropped, type StepOutcome } from './ready.ts'
 import { becomeFollower } from './transitions.ts'
 
 /** Adapts term and role to the message. If it returns an outcome, the message is not handled further. */

@@ -1,8 +1,7 @@
 // Changes of role (§3.3). Each transition replaces the role object and aborts the pending reads of the old role.
 import { assert } from '../lib/assert.ts'
 import { EMPTY_BYTES } from '../lib/bytes.ts'
-import type { Core } from './core.ts'
-import { newFollower } from './core.ts'
+import { newFollower, type Core } from './core.ts'
 import { PeerProgress } from './progress.ts'
 import { memberIds } from './quorum.ts'
 import { LeaderReads } from './reads.ts'

@@ -2,11 +2,9 @@
 import { randomBytes } from 'node:crypto'
 import type { Logger as PinoLogger } from 'pino'
 import type { JoinTarget } from './bootstrap.ts'
-import { clusterId, memberId } from './config/index.ts'
-import type { InitialMember, NodeConfig } from './config/index.ts'
+import { clusterId, memberId, type InitialMember, type NodeConfig } from './config/index.ts'
 import type { ClusterConfiguration, MemberInfo } from '../node/ports.ts'
-import { openDataDirectory } from '../storage/data-directory.ts'
-import type { DataDirectory } from '../storage/data-directory.ts'
+import { openDataDirectory, type DataDirectory } from '../storage/data-directory.ts'
 
 type NewIdentity = Parameters<typeof openDataDirectory>[0]['identity']
 

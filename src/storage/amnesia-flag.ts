@@ -1,8 +1,7 @@
 // The `amnesia` file marks a log that has lost acknowledged entries. The node must not vote while the file exists, even
 // after another restart.
 import type { AmnesiaFlag } from '../node/ports.ts'
-import type { FileSystem } from './file-system.ts'
-import { directoryOf } from './file-system.ts'
+import { directoryOf, type FileSystem } from './file-system.ts'
 import { readSmallFile, replaceSmallFile } from './small-file.ts'
 
 /** `path` is `groups/0/amnesia` in the data directory. */

@@ -3,8 +3,7 @@
 // is free.
 import type { DiskSpace, Logger } from '../node/ports.ts'
 import { asError } from './errors.ts'
-import { createZeroFilled } from './file-system.ts'
-import type { FileSystem } from './file-system.ts'
+import { createZeroFilled, type FileSystem } from './file-system.ts'
 
 /**
  * At startup, the disk counts as full if it has less free space than this. The next log segment and a few SSTables need

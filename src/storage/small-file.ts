@@ -3,8 +3,7 @@
 // or the new version.
 import { crc32 } from '../lib/checksum.ts'
 import { CorruptionError } from './errors.ts'
-import { directoryOf, readWholeFile } from './file-system.ts'
-import type { FileSystem } from './file-system.ts'
+import { directoryOf, readWholeFile, type FileSystem } from './file-system.ts'
 
 /**
  * Returns the parsed content, or undefined if the file does not exist. Throws {@link CorruptionError} if it is corrupt.

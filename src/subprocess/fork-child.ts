@@ -1,6 +1,5 @@
 // Starts every child process of a node, so that a child shares nothing with the node by accident.
-import { fork } from 'node:child_process'
-import type { ChildProcess, ForkOptions } from 'node:child_process'
+import { fork, type ChildProcess, type ForkOptions } from 'node:child_process'
 import { closeSync, constants, fstatSync, openSync } from 'node:fs'
 import type { Readable } from 'node:stream'
 import { isatty } from 'node:tty'

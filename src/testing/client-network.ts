@@ -1,13 +1,11 @@
 // The simulated network between the clients and the nodes of a test cluster. The port of an endpoint selects the store.
 import { decodeBatchRequest } from '../api/codec/batch-codec.ts'
-import { memoryClusters } from '../client/connection/memory-endpoints.ts'
-import type { MemoryPorts } from '../client/connection/memory-endpoints.ts'
+import { memoryClusters, type MemoryPorts } from '../client/connection/memory-endpoints.ts'
 import type { ClientClock, RoutineTimer, TransportRequest } from '../client/connection/transport.ts'
 import { Prng } from '../lib/prng.ts'
 import type { MemoryServer } from '../server/embed/memory-server.ts'
 import { MemoryHttp } from '../server/embed/memory-http.ts'
-import { ClientConnection } from './client-connection.ts'
-import type { ServingProcess } from './client-connection.ts'
+import { ClientConnection, type ServingProcess } from './client-connection.ts'
 import type { LostCall } from './cluster-options.ts'
 import type { VirtualClock, VirtualTimerOptions } from './virtual-clock.ts'
 

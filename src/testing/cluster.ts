@@ -6,18 +6,20 @@ import { Client } from '../client/client.ts'
 import { memoryClusters } from '../client/connection/memory-endpoints.ts'
 import type { ClientOptions } from '../client/options/options.ts'
 import type { Logger, MemberInfo } from '../node/ports.ts'
-import { ClientNetwork } from './client-network.ts'
-import type { NodeLink } from './client-network.ts'
-import { checkOptions, millisecondsOf } from './cluster-options.ts'
-import type { Duration, LostCall, TestClusterOptions, Who } from './cluster-options.ts'
+import { ClientNetwork, type NodeLink } from './client-network.ts'
+import {
+  checkOptions,
+  millisecondsOf,
+  type Duration,
+  type LostCall,
+  type TestClusterOptions,
+  type Who,
+} from './cluster-options.ts'
 import { fakeTimers } from './fake-timers.ts'
-import { VirtualClock } from './virtual-clock.ts'
-import type { LeaseSource } from './virtual-clock.ts'
+import { VirtualClock, type LeaseSource } from './virtual-clock.ts'
 import { MemberDisk, WALL_MS } from './memory-member.ts'
-import { MemoryNetwork } from './memory-network.ts'
-import type { Delivery } from './memory-network.ts'
-import { openMember } from './open-member.ts'
-import type { MemberProcess } from './open-member.ts'
+import { MemoryNetwork, type Delivery } from './memory-network.ts'
+import { openMember, type MemberProcess } from './open-member.ts'
 import { registerStores, storeNames } from './test-stores.ts'
 
 /** A connected majority elects a leader within this many milliseconds, unless there is a bug. */

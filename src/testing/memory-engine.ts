@@ -11,8 +11,7 @@ import type {
   StateEngine,
 } from '../storage/state-db/disk/engine.ts'
 import { StateDirectoryError } from '../storage/state-db/format/errors.ts'
-import { PartitionedEngine } from '../storage/state-db/disk/partitioned-engine.ts'
-import type { PartitionStore } from '../storage/state-db/disk/partitioned-engine.ts'
+import { PartitionedEngine, type PartitionStore } from '../storage/state-db/disk/partitioned-engine.ts'
 
 /** Runs one disk operation at a time that the simulator chooses. It may reject to simulate a disk failure. */
 export type ScheduleWork = <T>(kind: 'read' | 'write', work: () => T) => Promise<T>

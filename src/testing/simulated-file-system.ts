@@ -5,10 +5,8 @@
 // simulated power failure, the current operation takes effect but is not made durable, and it and all later operations
 // reject.
 import { FileSystemError } from '../storage/errors.ts'
-import { directoryOf } from '../storage/file-system.ts'
-import type { FileHandle, FileSystem, OpenOptions } from '../storage/file-system.ts'
-import { SimulatedFile } from './simulated-file.ts'
-import type { Survival } from './simulated-file.ts'
+import { directoryOf, type FileHandle, type FileSystem, type OpenOptions } from '../storage/file-system.ts'
+import { SimulatedFile, type Survival } from './simulated-file.ts'
 
 export type { Survival }
 

@@ -1,18 +1,13 @@
 // One attempt to reach a peer: TCP connection, encryption and handshake. An attempt reports exactly one outcome:
 // accepted, rejected or failed. It may open several connections to find options that the peer accepts.
-import { connect } from 'node:net'
-import type { Socket } from 'node:net'
+import { connect, type Socket } from 'node:net'
 import type { MemberInfo, PeerHello } from '../node/ports.ts'
-import { PeerConnection } from './connection.ts'
-import type { FrameHandler, RejectedHandshake } from './connection.ts'
+import { PeerConnection, type FrameHandler, type RejectedHandshake } from './connection.ts'
 import { encryptOutbound } from './encryption.ts'
-import { track } from './environment.ts'
-import type { TransportEnvironment } from './environment.ts'
-import type { Channel } from './handshake-codec.ts'
-import { isFatalRejection, isPeerRejection } from './handshake-codec.ts'
+import { track, type TransportEnvironment } from './environment.ts'
+import { isFatalRejection, isPeerRejection, type Channel } from './handshake-codec.ts'
 import { CallerHandshake, SAME_SECRET_ADVICE } from './handshake.ts'
-import { initialDialOptions, optionsAfterRejection, plaintextFallback } from './dial-options.ts'
-import type { DialOptions } from './dial-options.ts'
+import { initialDialOptions, optionsAfterRejection, plaintextFallback, type DialOptions } from './dial-options.ts'
 
 export interface DialEvents {
   onAccepted(connection: PeerConnection, peer: PeerHello): FrameHandler

@@ -2,8 +2,14 @@
 // certificates are involved. The peer protocol's own handshake runs inside the TLS connection.
 import { constants, hkdfSync } from 'node:crypto'
 import type { Socket } from 'node:net'
-import { connect, createServer } from 'node:tls'
-import type { ConnectionOptions, SecureContextOptions, TlsOptions, TLSSocket } from 'node:tls'
+import {
+  connect,
+  createServer,
+  type ConnectionOptions,
+  type SecureContextOptions,
+  type TlsOptions,
+  type TLSSocket,
+} from 'node:tls'
 import { AssertionError } from '../lib/assert.ts'
 import { containEvents } from '../lib/contain.ts'
 import type { Clock } from '../node/ports.ts'

@@ -13,8 +13,7 @@ import { unreachable } from '../lib/assert.ts'
 import { DecodeError } from '../lib/bytes.ts'
 import type { Admission, MemberInfo, PeerHello, PeerRejection } from '../node/ports.ts'
 import type { NodeId } from '../raft/types.ts'
-import { encodeFrame, FRAME } from './frame.ts'
-import type { Frame, FrameType, OutgoingFrame } from './frame.ts'
+import { encodeFrame, FRAME, type Frame, type FrameType, type OutgoingFrame } from './frame.ts'
 import {
   decodeChallenge,
   decodeHello,
@@ -29,8 +28,12 @@ import {
   isEqualProof,
   NONCE_BYTES,
   proofOf,
+  type Challenge,
+  type Channel,
+  type Hello,
+  type HandshakeRejection,
+  type VersionRange,
 } from './handshake-codec.ts'
-import type { Challenge, Channel, Hello, HandshakeRejection, VersionRange } from './handshake-codec.ts'
 
 /** Callers that support this cluster version understand the rejection code `declared-lost`. */
 const DECLARED_LOST_SINCE = 5

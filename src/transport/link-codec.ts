@@ -2,8 +2,7 @@
 import { DecodeError } from '../lib/bytes.ts'
 import type { ControlKind, ForwardResponse } from '../node/ports.ts'
 import type { Term } from '../raft/types.ts'
-import { encodeFrame, FRAME } from './frame.ts'
-import type { Frame, OutgoingFrame } from './frame.ts'
+import { encodeFrame, FRAME, type Frame, type OutgoingFrame } from './frame.ts'
 import { HeaderReader, packHeader } from './header.ts'
 
 const CODE_LENGTH_MAX = 64

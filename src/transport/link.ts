@@ -2,8 +2,7 @@
 // backoff.
 import type { MemberInfo, PeerHello, Timer } from '../node/ports.ts'
 import type { PeerConnection, FrameHandler } from './connection.ts'
-import { dial } from './dial.ts'
-import type { DialAttempt } from './dial.ts'
+import { dial, type DialAttempt } from './dial.ts'
 import type { TransportEnvironment } from './environment.ts'
 import type { Channel } from './handshake-codec.ts'
 

@@ -1,15 +1,12 @@
 // The client side of a forward connection. It sends forwarded commands and control requests, and reports their results.
 // A forward is sent at most once. The result `unsent` guarantees that none of its bytes reached a socket.
-import { deferred } from '../lib/deferred.ts'
-import type { Deferred } from '../lib/deferred.ts'
+import { deferred, type Deferred } from '../lib/deferred.ts'
 import { TransientMap } from '../lib/transient.ts'
 import type { ControlKind, ForwardResponse, MemberInfo, PeerHello, Timer } from '../node/ports.ts'
 import type { Term } from '../raft/types.ts'
 import type { TransportEnvironment } from './environment.ts'
-import { FRAME } from './frame.ts'
-import type { Frame, OutgoingFrame } from './frame.ts'
-import type { LiveLink } from './link.ts'
-import { Link } from './link.ts'
+import { FRAME, type Frame, type OutgoingFrame } from './frame.ts'
+import { Link, type LiveLink } from './link.ts'
 import {
   decodeControlResponse,
   decodeForwardResponse,

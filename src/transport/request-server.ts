@@ -5,8 +5,7 @@ import { assert, AssertionError } from '../lib/assert.ts'
 import type { ForwardResponse, PeerHello } from '../node/ports.ts'
 import type { PeerConnection, FrameHandler } from './connection.ts'
 import type { TransportEnvironment } from './environment.ts'
-import { FRAME } from './frame.ts'
-import type { Frame, OutgoingFrame } from './frame.ts'
+import { FRAME, type Frame, type OutgoingFrame } from './frame.ts'
 import {
   decodeControl,
   decodeForward,

@@ -7,8 +7,7 @@ import type { PeerHello, Timer } from '../node/ports.ts'
 import type { Term } from '../raft/types.ts'
 import type { PeerConnection, FrameHandler } from './connection.ts'
 import type { TransportEnvironment } from './environment.ts'
-import { FRAME } from './frame.ts'
-import type { Frame } from './frame.ts'
+import { FRAME, type Frame } from './frame.ts'
 import {
   decodeSnapshotAbort,
   decodeSnapshotBegin,

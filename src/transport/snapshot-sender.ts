@@ -1,16 +1,13 @@
 // Sends a snapshot to a peer on a dedicated connection, as fast as the peer consumes it.
 import { messageOf } from '../lib/errors.ts'
 import { AssertionError } from '../lib/assert.ts'
-import { deferred } from '../lib/deferred.ts'
-import type { Deferred } from '../lib/deferred.ts'
+import { deferred, type Deferred } from '../lib/deferred.ts'
 import type { MemberInfo, StateSnapshot } from '../node/ports.ts'
 import type { Term } from '../raft/types.ts'
 import type { PeerConnection, FrameHandler } from './connection.ts'
-import { dial } from './dial.ts'
-import type { DialAttempt } from './dial.ts'
+import { dial, type DialAttempt } from './dial.ts'
 import type { TransportEnvironment } from './environment.ts'
-import { FRAME } from './frame.ts'
-import type { Frame } from './frame.ts'
+import { FRAME, type Frame } from './frame.ts'
 import {
   decodeSnapshotDone,
   encodeSnapshotAbort,

@@ -7,8 +7,9 @@ import {
   decodeBatchResponse,
   encodeBatchRequest,
   encodeBatchResponse,
+  type BatchItemResponse,
+  type BatchItem,
 } from '../../src/api/codec/batch-codec.ts'
-import type { BatchItemResponse, BatchItem } from '../../src/api/codec/batch-codec.ts'
 import { decodeCommands } from '../../src/api/codec/command-codec.ts'
 import { DecodeError } from '../../src/lib/bytes.ts'
 

@@ -1,8 +1,15 @@
 // Helpers for the codec tests: arbitrary commands and batches, and a simple batch encoder.
 import * as fc from 'fast-check'
 import { encodeCommand, encodeEntry } from '../../src/api/codec/command-codec.ts'
-import { NO_CONDITION } from '../../src/api/commands.ts'
-import type { ClientCommand, Command, Compare, Condition, KeyRange, DedupId } from '../../src/api/commands.ts'
+import {
+  NO_CONDITION,
+  type ClientCommand,
+  type Command,
+  type Compare,
+  type Condition,
+  type KeyRange,
+  type DedupId,
+} from '../../src/api/commands.ts'
 import type { EntryBatch, GroupTag } from '../../src/api/log-entries.ts'
 import { OPERATIONS } from '../../src/api/operations/table.ts'
 import { ByteWriter, keyFromBytes } from '../../src/lib/bytes.ts'

@@ -9,8 +9,7 @@ import {
   encodeEntry,
   encodedCommandLength,
 } from '../../src/api/codec/command-codec.ts'
-import { NO_CONDITION } from '../../src/api/commands.ts'
-import type { DeleteCommand, PutCommand } from '../../src/api/commands.ts'
+import { NO_CONDITION, type DeleteCommand, type PutCommand } from '../../src/api/commands.ts'
 import type { EntryBatch } from '../../src/api/log-entries.ts'
 import { DecodeError } from '../../src/lib/bytes.ts'
 import { batch, command, encodeBatch, encodeCommands } from './command-codec-samples.ts'

@@ -3,8 +3,14 @@ import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { decodeCommands, decodeClientCommands } from '../../src/api/codec/command-codec.ts'
 import { checkClientCommand } from '../../src/api/command-validation.ts'
-import { NO_CONDITION } from '../../src/api/commands.ts'
-import type { Command, Compare, PutCommand, TxnCommand, TxnOperation } from '../../src/api/commands.ts'
+import {
+  NO_CONDITION,
+  type Command,
+  type Compare,
+  type PutCommand,
+  type TxnCommand,
+  type TxnOperation,
+} from '../../src/api/commands.ts'
 import { WIRE_LIMITS } from '../../src/api/limits.ts'
 import { rangeOfKey, rangeOfPrefix } from '../../src/api/ranges.ts'
 import { DecodeError } from '../../src/lib/bytes.ts'

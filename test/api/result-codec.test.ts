@@ -7,10 +7,9 @@ import {
   decodeBatchResponse,
   encodeBatchRequest,
   encodeBatchResponse,
+  type BatchItemResponse,
 } from '../../src/api/codec/batch-codec.ts'
-import type { BatchItemResponse } from '../../src/api/codec/batch-codec.ts'
-import { NO_CONDITION } from '../../src/api/commands.ts'
-import type { ClientCommand } from '../../src/api/commands.ts'
+import { NO_CONDITION, type ClientCommand } from '../../src/api/commands.ts'
 import type { CommandResult, KeyEntry, TxnOperationResult } from '../../src/api/command-results.ts'
 import { decodeResult, encodeResult } from '../../src/api/codec/result-codec.ts'
 import { DecodeError } from '../../src/lib/bytes.ts'

@@ -1,9 +1,7 @@
 // The number of values that apply reads for a command, and the command's apply cost.
 import { expect, test } from 'vitest'
-import { NO_CONDITION } from '../../src/api/commands.ts'
-import type { ClientCommand, Command, TxnOperation } from '../../src/api/commands.ts'
-import { applyCostOf } from '../../src/api/operations/table.ts'
-import { valuesReadBy } from '../../src/api/operations/table.ts'
+import { NO_CONDITION, type ClientCommand, type Command, type TxnOperation } from '../../src/api/commands.ts'
+import { applyCostOf, valuesReadBy } from '../../src/api/operations/table.ts'
 
 const remove = { op: 'delete', key: 'k', condition: NO_CONDITION, wantsPrevious: false } as const
 const get = { op: 'get', range: { from: '', to: undefined }, limit: 1, reverse: false, keysOnly: false } as const

@@ -1,10 +1,8 @@
 // Tests finding and terminating the processes of a command, as a process group and as a process tree.
-import { spawn } from 'node:child_process'
-import type { ChildProcess } from 'node:child_process'
+import { spawn, type ChildProcess } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { afterEach, expect, test, vi } from 'vitest'
-import { processGroup, processTree } from '../../src/cli/locks/command-processes.ts'
-import type { CommandProcesses } from '../../src/cli/locks/command-processes.ts'
+import { processGroup, processTree, type CommandProcesses } from '../../src/cli/locks/command-processes.ts'
 import { listProcesses, processesOfPs, treeOf } from '../../src/cli/locks/process-table.ts'
 import { Terminator } from '../../src/cli/locks/terminator.ts'
 

@@ -4,8 +4,7 @@ import { QuorateError } from '../../src/api/errors.ts'
 import { ModelCluster } from '../client/model-cluster.ts'
 import { KV_LIMITS } from '../../src/kv/limits.ts'
 import { put } from '../kv/replica.ts'
-import { run } from './data-harness.ts'
-import type { Run, RunOptions } from './data-harness.ts'
+import { run, type Run, type RunOptions } from './data-harness.ts'
 
 const KEYS_PER_TXN = 125
 /** One more key than the CLI deletes in a batch. */

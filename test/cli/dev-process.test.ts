@@ -7,8 +7,7 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { Client } from '../../src/client/index.ts'
 import { claimBlock, until } from '../support/real-cluster.ts'
-import { commandLine, freeBasePort, isAlive, quorate } from './process-harness.ts'
-import type { RunningCli } from './process-harness.ts'
+import { commandLine, freeBasePort, isAlive, quorate, type RunningCli } from './process-harness.ts'
 
 let directory = ''
 let running: RunningCli | undefined

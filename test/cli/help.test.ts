@@ -1,6 +1,5 @@
 // Tests the help output, and that invalid usage is explained and exits with 2.
-import { CommanderError } from 'commander'
-import type { Command } from 'commander'
+import { CommanderError, type Command } from 'commander'
 import { describe, expect, it } from 'vitest'
 import { buildProgram, reportAsJson } from '../../src/cli/main.ts'
 import { SETTING_NAMES } from '../../src/server/config/settings.ts'

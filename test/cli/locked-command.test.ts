@@ -6,10 +6,8 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi 
 import { listProcesses } from '../../src/cli/locks/process-table.ts'
 import type { StopSignal } from '../../src/cli/shared/signals.ts'
 import { ModelCluster } from '../client/model-cluster.ts'
-import { run } from './data-harness.ts'
-import type { Run } from './data-harness.ts'
-import { hasTerminals, quorate, quorateOnTerminal } from './process-harness.ts'
-import type { TerminalSession } from './process-harness.ts'
+import { run, type Run } from './data-harness.ts'
+import { hasTerminals, quorate, quorateOnTerminal, type TerminalSession } from './process-harness.ts'
 
 let cluster: ModelCluster
 let directory = ''

@@ -1,9 +1,7 @@
 // Tests the output and exit codes of `quorate member` against a node with scripted membership.
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { json, problem, reset, ScriptedCluster } from '../support/scripted-node.ts'
-import type { Step } from '../support/scripted-node.ts'
-import { run } from './data-harness.ts'
-import type { Run, RunOptions } from './data-harness.ts'
+import { json, problem, reset, ScriptedCluster, type Step } from '../support/scripted-node.ts'
+import { run, type Run, type RunOptions } from './data-harness.ts'
 
 let cluster: ScriptedCluster
 

@@ -8,8 +8,7 @@ import { Readable } from 'node:stream'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { ModelCluster } from '../client/model-cluster.ts'
 import type { OutputStream } from '../../src/cli/shared/data-io.ts'
-import { run } from './data-harness.ts'
-import type { Run, RunOptions } from './data-harness.ts'
+import { run, type Run, type RunOptions } from './data-harness.ts'
 
 let cluster: ModelCluster
 beforeAll(async () => {

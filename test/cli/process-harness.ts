@@ -1,7 +1,6 @@
 // Runs the CLI as a real process and collects its output. It uses the compiled program if that is up to date, as after
 // `npm test`, and otherwise runs the sources through a loader, which takes seconds longer.
-import { spawn } from 'node:child_process'
-import type { ChildProcess } from 'node:child_process'
+import { spawn, type ChildProcess } from 'node:child_process'
 import { existsSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'

@@ -2,11 +2,14 @@
 // process.
 import { EventEmitter } from 'node:events'
 import { expect, it, vi } from 'vitest'
-import { CLOSE_DEADLINE_MS, superviseNode } from '../../src/cli/serve/serve-lifecycle.ts'
-import type { HostProcess, StoppableNode } from '../../src/cli/serve/serve-lifecycle.ts'
+import {
+  CLOSE_DEADLINE_MS,
+  superviseNode,
+  type HostProcess,
+  type StoppableNode,
+} from '../../src/cli/serve/serve-lifecycle.ts'
 import { SAME_SIGNAL_MS } from '../../src/cli/shared/signals.ts'
-import { deferred } from '../../src/lib/deferred.ts'
-import type { Deferred } from '../../src/lib/deferred.ts'
+import { deferred, type Deferred } from '../../src/lib/deferred.ts'
 import { createLogger } from '../../src/server/observability/logger.ts'
 
 class FakeProcess extends EventEmitter {

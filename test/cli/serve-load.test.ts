@@ -3,13 +3,11 @@
 import { execFileSync } from 'node:child_process'
 import { Agent, request } from 'node:http'
 import { mkdtempSync, rmSync } from 'node:fs'
-import { connect } from 'node:net'
-import type { Socket } from 'node:net'
+import { connect, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
-import { quorate } from './process-harness.ts'
-import type { RunningCli } from './process-harness.ts'
+import { quorate, type RunningCli } from './process-harness.ts'
 
 interface Served {
   readonly running: RunningCli

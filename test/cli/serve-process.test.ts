@@ -4,8 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest'
-import { commandLine, freeBasePort, quorate } from './process-harness.ts'
-import type { RunningCli } from './process-harness.ts'
+import { commandLine, freeBasePort, quorate, type RunningCli } from './process-harness.ts'
 
 let directory = ''
 let running: RunningCli | undefined

@@ -7,8 +7,7 @@ import { stores as checkStores } from '../../src/cli/doctor/checks/stores.ts'
 import { MetricSamples } from '../../src/cli/doctor/samples.ts'
 import { planBalance } from '../../src/cli/stores/balance.ts'
 import { unauthenticated } from '../../src/node/errors.ts'
-import { json, ok, problem, ScriptedCluster } from '../support/scripted-node.ts'
-import type { Step } from '../support/scripted-node.ts'
+import { json, ok, problem, ScriptedCluster, type Step } from '../support/scripted-node.ts'
 import { run } from './data-harness.ts'
 
 const store = (name: string, machines: readonly string[], facts: Partial<StoreStatus> = {}): StoreStatus => ({

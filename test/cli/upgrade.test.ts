@@ -1,9 +1,7 @@
 // Tests the output and exit codes of `quorate upgrade` for various mixes of members.
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { json, problem, ScriptedCluster } from '../support/scripted-node.ts'
-import type { Step } from '../support/scripted-node.ts'
-import { run } from './data-harness.ts'
-import type { Run } from './data-harness.ts'
+import { json, problem, ScriptedCluster, type Step } from '../support/scripted-node.ts'
+import { run, type Run } from './data-harness.ts'
 
 let cluster: ScriptedCluster
 

@@ -1,6 +1,5 @@
 // Tests how a backup stream ends when it is interrupted.
-import { createServer } from 'node:http'
-import type { Server } from 'node:http'
+import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { Client } from '../../src/client/index.ts'

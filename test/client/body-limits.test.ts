@@ -1,7 +1,6 @@
 // Tests that batches stay within 1 MiB, and that they are split for a proxy with a lower limit on request bodies.
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { Client, TransportError } from '../../src/client/index.ts'
-import type { ClientOptions, Transport } from '../../src/client/index.ts'
+import { Client, TransportError, type ClientOptions, type Transport } from '../../src/client/index.ts'
 import { SYSTEM_CLOCK } from '../../src/client/connection/transport.ts'
 import { UndiciTransport } from '../../src/client/connection/undici-transport.ts'
 import { ModelCluster } from './model-cluster.ts'

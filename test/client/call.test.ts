@@ -1,10 +1,14 @@
 // Tests deadlines, aborts and closing in simulated time, and the errors that they produce.
 import { describe, expect, test } from 'vitest'
-import { Client, ClientError, TransportError } from '../../src/client/index.ts'
-import type { ClientClock } from '../../src/client/index.ts'
+import { Client, ClientError, TransportError, type ClientClock } from '../../src/client/index.ts'
 import { Prng } from '../../src/lib/prng.ts'
-import { FakeTransport, healthyNode, neverResponds, problemResponse } from '../support/fake-transport.ts'
-import type { FakeEndpoint } from '../support/fake-transport.ts'
+import {
+  FakeTransport,
+  healthyNode,
+  neverResponds,
+  problemResponse,
+  type FakeEndpoint,
+} from '../support/fake-transport.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 
 const A = 'http://a:1'

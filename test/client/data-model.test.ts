@@ -1,8 +1,7 @@
 // Tests ranges, counters, transactions and historical reads.
 /* oxlint-disable unicorn/no-thenable, promise/valid-params -- the builder and the JSON of transactions say `then` */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { op, when } from '../../src/client/index.ts'
-import type { Client, Entry } from '../../src/client/index.ts'
+import { op, when, type Client, type Entry } from '../../src/client/index.ts'
 import { ModelCluster } from './model-cluster.ts'
 
 let cluster: ModelCluster

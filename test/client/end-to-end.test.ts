@@ -4,10 +4,8 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vit
 import pino from 'pino'
 import { QuorateError } from '../../src/api/errors.ts'
 import { Client } from '../../src/client/index.ts'
-import { buildApp } from '../../src/server/http/app.ts'
-import type { HttpApp } from '../../src/server/http/app.ts'
-import { startPausedNode } from '../support/observed-node.ts'
-import type { ObservedNode } from '../support/observed-node.ts'
+import { buildApp, type HttpApp } from '../../src/server/http/app.ts'
+import { startPausedNode, type ObservedNode } from '../support/observed-node.ts'
 
 let node: ObservedNode
 let app: HttpApp

@@ -2,10 +2,13 @@
 // call until a full collection: a Set that calls pass through, an object literal with a getter or with a closure after
 // a spread, or an AbortController per attempt.
 import { expect, test } from 'vitest'
-import { decodeBatchRequest, encodeBatchResponse } from '../../src/api/codec/batch-codec.ts'
-import type { BatchItemResponse, BatchItem } from '../../src/api/codec/batch-codec.ts'
-import { Client } from '../../src/client/index.ts'
-import type { Transport } from '../../src/client/index.ts'
+import {
+  decodeBatchRequest,
+  encodeBatchResponse,
+  type BatchItemResponse,
+  type BatchItem,
+} from '../../src/api/codec/batch-codec.ts'
+import { Client, type Transport } from '../../src/client/index.ts'
 import { BATCH_TYPE } from '../support/batch-responses.ts'
 import { leftInOldGeneration } from '../support/memory.ts'
 

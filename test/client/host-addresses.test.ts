@@ -2,11 +2,9 @@
 // respond. Each address is a relay on loopback, in front of the same node.
 import dns from 'node:dns'
 import { once } from 'node:events'
-import { connect, createServer } from 'node:net'
-import type { AddressInfo, Socket } from 'node:net'
+import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { Cancellation, Client } from '../../src/client/index.ts'
-import type { ClientOptions } from '../../src/client/index.ts'
+import { Cancellation, Client, type ClientOptions } from '../../src/client/index.ts'
 import { UndiciTransport } from '../../src/client/connection/undici-transport.ts'
 import { CertificateAuthority } from '../../src/server/tls/issue.ts'
 import { listenApp } from '../server/http/harness.ts'

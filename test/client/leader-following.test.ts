@@ -1,11 +1,9 @@
 // Tests endpoint selection: the leader if known, otherwise any node, and a failed node only as a last resort.
 import { beforeEach, describe, expect, test } from 'vitest'
-import { Client } from '../../src/client/index.ts'
-import type { ClientOptions } from '../../src/client/index.ts'
+import { Client, type ClientOptions } from '../../src/client/index.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { readsOf } from '../support/batch-responses.ts'
-import { FakeTransport, healthyNode } from '../support/fake-transport.ts'
-import type { FakeEndpoint } from '../support/fake-transport.ts'
+import { FakeTransport, healthyNode, type FakeEndpoint } from '../support/fake-transport.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 
 const URLS = ['http://a:1', 'http://b:1', 'http://c:1']

@@ -3,21 +3,20 @@
 import type { AddressInfo } from 'node:net'
 import pino from 'pino'
 import type { ClientCommand } from '../../src/api/commands.ts'
-import { Client, TransportError } from '../../src/client/index.ts'
-import type {
-  ClientClock,
-  ClientOptions,
-  Transport,
-  TransportRequest,
-  TransportResponse,
-  TransportStream,
+import {
+  Client,
+  TransportError,
+  type ClientClock,
+  type ClientOptions,
+  type Transport,
+  type TransportRequest,
+  type TransportResponse,
+  type TransportStream,
 } from '../../src/client/index.ts'
 import { UndiciTransport } from '../../src/client/connection/undici-transport.ts'
-import { buildApp } from '../../src/server/http/app.ts'
-import type { HttpApp } from '../../src/server/http/app.ts'
+import { buildApp, type HttpApp } from '../../src/server/http/app.ts'
 import { Prng } from '../../src/lib/prng.ts'
-import { startObservedNode } from '../support/observed-node.ts'
-import type { ObservedNode } from '../support/observed-node.ts'
+import { startObservedNode, type ObservedNode } from '../support/observed-node.ts'
 
 /**
  * What happens to a request: it succeeds, is lost before arriving, is executed but its response is lost, or is

@@ -10,10 +10,8 @@ import { BatchLimiter } from '../../src/client/calls/batch-limiter.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 import { BATCH_TYPE, readsOf } from '../support/batch-responses.ts'
-import { FakeTransport } from '../support/fake-transport.ts'
-import type { FakeEndpoint } from '../support/fake-transport.ts'
-import { ModelCluster } from './model-cluster.ts'
-import type { RequestOutcome } from './model-cluster.ts'
+import { FakeTransport, type FakeEndpoint } from '../support/fake-transport.ts'
+import { ModelCluster, type RequestOutcome } from './model-cluster.ts'
 import { SEED } from '../support/seed.ts'
 
 let cluster: ModelCluster

@@ -5,8 +5,7 @@ import { writeInTwoPhases } from '../../src/client/sessions/large-results.ts'
 import { Client } from '../../src/client/index.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { BATCH_TYPE } from '../support/batch-responses.ts'
-import { FakeTransport, neverResponds } from '../support/fake-transport.ts'
-import type { FakeEndpoint } from '../support/fake-transport.ts'
+import { FakeTransport, neverResponds, type FakeEndpoint } from '../support/fake-transport.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 
 test('a slow keep-alive response does not extend the lease', async () => {

@@ -1,12 +1,20 @@
 // Tests every combination of operation and failure in the retry table, against servers that produce each failure.
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { ERRORS } from '../../src/api/errors.ts'
-import type { ErrorCode } from '../../src/api/errors.ts'
+import { ERRORS, type ErrorCode } from '../../src/api/errors.ts'
 import { Client, ClientError } from '../../src/client/index.ts'
 import { decide, BACKOFF, backoffMs } from '../../src/client/connection/retry-policy.ts'
 import { Prng } from '../../src/lib/prng.ts'
-import { cut, garbage, ok, page, problem, refusedEndpoint, reset, ScriptedCluster } from '../support/scripted-node.ts'
-import type { Step } from '../support/scripted-node.ts'
+import {
+  cut,
+  garbage,
+  ok,
+  page,
+  problem,
+  refusedEndpoint,
+  reset,
+  ScriptedCluster,
+  type Step,
+} from '../support/scripted-node.ts'
 
 type Fate = 'repeated' | 'not-applied' | 'unknown'
 

@@ -2,8 +2,7 @@
 import { expect, test } from 'vitest'
 import { KV_LIMITS } from '../../src/kv/limits.ts'
 import { Prng } from '../../src/lib/prng.ts'
-import { ModelCluster } from './model-cluster.ts'
-import type { RequestOutcome } from './model-cluster.ts'
+import { ModelCluster, type RequestOutcome } from './model-cluster.ts'
 import { SEED } from '../support/seed.ts'
 
 test('bursts larger than the session window are applied exactly once under faults', async () => {

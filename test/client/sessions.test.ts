@@ -4,8 +4,7 @@ import { QuorateError } from '../../src/api/errors.ts'
 import { ClientSession, SESSION } from '../../src/client/sessions/session.ts'
 import { setIssuer } from '../../src/client/errors/issuer.ts'
 import { Prng } from '../../src/lib/prng.ts'
-import { ModelCluster } from './model-cluster.ts'
-import type { RequestOutcome } from './model-cluster.ts'
+import { ModelCluster, type RequestOutcome } from './model-cluster.ts'
 import { SEED } from '../support/seed.ts'
 
 let cluster: ModelCluster

@@ -1,10 +1,8 @@
 // Tests `client.store`, `client.shards` and `client.stores` against scripted nodes.
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { Client, TransportError } from '../../src/client/index.ts'
-import type { ClientOptions } from '../../src/client/index.ts'
+import { Client, TransportError, type ClientOptions } from '../../src/client/index.ts'
 import { withPortOffset } from '../../src/client/connection/endpoint-address.ts'
-import { FakeTransport, healthyNode, problemResponse } from '../support/fake-transport.ts'
-import type { FakeEndpoint } from '../support/fake-transport.ts'
+import { FakeTransport, healthyNode, problemResponse, type FakeEndpoint } from '../support/fake-transport.ts'
 
 const MAIN = 'http://n1:7700'
 const at = (name: string, offset: number, phase = 'running') => ({ name, id: 'a', phase, offset, port: 7700 + offset })

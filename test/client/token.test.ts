@@ -5,8 +5,12 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
 import { withToken } from '../../src/client/connection/token.ts'
-import { Cancellation } from '../../src/client/connection/transport.ts'
-import type { Transport, TransportRequest, TransportResponse } from '../../src/client/connection/transport.ts'
+import {
+  Cancellation,
+  type Transport,
+  type TransportRequest,
+  type TransportResponse,
+} from '../../src/client/connection/transport.ts'
 import { ModelCluster } from './model-cluster.ts'
 
 let folder: string

@@ -1,18 +1,18 @@
 // Type tests for the client. The type checker verifies this file; it does nothing at run time.
 /* oxlint-disable promise/valid-params -- the builder of transactions says `then` */
 import { expectTypeOf, test } from 'vitest'
-import { op } from '../../src/client/index.ts'
-import type {
-  AddResult,
-  Change,
-  Client,
-  ClientError,
-  DeleteResult,
-  Entry,
-  GetResult,
-  Moment,
-  PutResult,
-  StandardSchema,
+import {
+  op,
+  type AddResult,
+  type Change,
+  type Client,
+  type ClientError,
+  type DeleteResult,
+  type Entry,
+  type GetResult,
+  type Moment,
+  type PutResult,
+  type StandardSchema,
 } from '../../src/client/index.ts'
 
 test('calls have the expected result types', () => {

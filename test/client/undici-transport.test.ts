@@ -1,6 +1,5 @@
 // Tests that the transport reports `not-sent` only when that is certain, because the client retries writes after it.
-import { createServer } from 'node:net'
-import type { AddressInfo, Server, Socket } from 'node:net'
+import { createServer, type AddressInfo, type Server, type Socket } from 'node:net'
 import { afterEach, expect, test } from 'vitest'
 import { Cancellation, TransportError } from '../../src/client/index.ts'
 import { UndiciTransport } from '../../src/client/connection/undici-transport.ts'

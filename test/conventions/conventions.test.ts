@@ -11,8 +11,7 @@ import { checkImports } from './rules/imports.ts'
 import { checkLinks, checkPathsInCode } from './rules/links.ts'
 import { checkModuleIndexes, checkManual } from './rules/indexes.ts'
 import { checkLayers } from './rules/layers.ts'
-import { describeViolation, findFiles, readSources } from './rules/source.ts'
-import type { Violation } from './rules/source.ts'
+import { describeViolation, findFiles, readSources, type Violation } from './rules/source.ts'
 import { checkBannedWords, checkSkippedTests, checkUnfinishedMarkers } from './rules/words.ts'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))

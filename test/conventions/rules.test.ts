@@ -8,8 +8,7 @@ import { checkImports, importsOf } from './rules/imports.ts'
 import { checkLinks, checkPathsInCode } from './rules/links.ts'
 import { checkModuleIndexes, checkManual } from './rules/indexes.ts'
 import { checkLayers, LAYERS } from './rules/layers.ts'
-import { blankComments, describeViolation, sourceFile } from './rules/source.ts'
-import type { SourceFile, Violation } from './rules/source.ts'
+import { blankComments, describeViolation, sourceFile, type SourceFile, type Violation } from './rules/source.ts'
 import { checkBannedWords, checkSkippedTests, checkUnfinishedMarkers } from './rules/words.ts'
 
 type Rule = (files: readonly SourceFile[]) => Violation[]

@@ -1,8 +1,14 @@
 // Arbitrary commands on a small set of keys, leases, sessions and locks, so that they interact often.
 import * as fc from 'fast-check'
 import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
-import { NO_CONDITION } from '../../src/api/commands.ts'
-import type { Command, Compare, Condition, KeyRange, DedupId } from '../../src/api/commands.ts'
+import {
+  NO_CONDITION,
+  type Command,
+  type Compare,
+  type Condition,
+  type KeyRange,
+  type DedupId,
+} from '../../src/api/commands.ts'
 import { rangeOfKey, rangeOfPrefix } from '../../src/api/ranges.ts'
 import { commandArbitraries, mixOf } from '../api/command-arbitraries.ts'
 

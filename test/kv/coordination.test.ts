@@ -1,8 +1,15 @@
 // Leases, locks, sessions and idempotency keys. Each test covers one rule or rejection, and the model test covers their
 // combinations.
 import { describe, expect, test } from 'vitest'
-import { NO_CONDITION } from '../../src/api/commands.ts'
-import type { AddCommand, Command, LockCommand, DedupId, TxnCommand, TxnOperation } from '../../src/api/commands.ts'
+import {
+  NO_CONDITION,
+  type AddCommand,
+  type Command,
+  type LockCommand,
+  type DedupId,
+  type TxnCommand,
+  type TxnOperation,
+} from '../../src/api/commands.ts'
 import { rangeOfKey, rangeOfPrefix } from '../../src/api/ranges.ts'
 import { KV_LIMITS } from '../../src/kv/limits.ts'
 import { atRevision, deletion, put, Replica } from './replica.ts'

@@ -1,7 +1,6 @@
 // The expiry queue stays ordered under all updates, and its size stays proportional to the number of live items.
 import { describe, expect, test } from 'vitest'
-import { ExpiryQueue } from '../../src/kv/tables/expiry-queue.ts'
-import type { Expiring } from '../../src/kv/tables/expiry-queue.ts'
+import { ExpiryQueue, type Expiring } from '../../src/kv/tables/expiry-queue.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { SEED } from '../support/seed.ts'
 

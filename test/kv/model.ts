@@ -10,8 +10,21 @@ import { unreachable } from '../../src/lib/assert.ts'
 import { findIn, getIn, keysIn } from './model-reads.ts'
 import { privateLeaseId } from '../../src/kv/execution/key-commands.ts'
 import { KV_LIMITS } from '../../src/kv/limits.ts'
-import { history, holds, initialState, isMet, leaseIn, lockOf, Rejection, versionOf, without } from './model-state.ts'
-import type { Entries, ModelLease, ModelQueueEntry, State } from './model-state.ts'
+import {
+  history,
+  holds,
+  initialState,
+  isMet,
+  leaseIn,
+  lockOf,
+  Rejection,
+  versionOf,
+  without,
+  type Entries,
+  type ModelLease,
+  type ModelQueueEntry,
+  type State,
+} from './model-state.ts'
 
 export class Model {
   /** Indexed by revision. */

@@ -1,11 +1,18 @@
 // A test replica: a state machine over a MapState. It receives encoded entries, as it would from a node's applier.
 import { decodeEntry } from '../../src/api/codec/command-codec.ts'
-import { NO_CONDITION } from '../../src/api/commands.ts'
-import type { Command, DeleteCommand, PutCommand } from '../../src/api/commands.ts'
+import { NO_CONDITION, type Command, type DeleteCommand, type PutCommand } from '../../src/api/commands.ts'
 import type { CommandResult } from '../../src/api/command-results.ts'
 import type { EntryBatch } from '../../src/api/log-entries.ts'
-import { initialMeta, KvStateMachine } from '../../src/kv/index.ts'
-import type { EntryEffects, KeyChange, CoordinationState, KvMeta, LockChange, ReadSet } from '../../src/kv/index.ts'
+import {
+  initialMeta,
+  KvStateMachine,
+  type EntryEffects,
+  type KeyChange,
+  type CoordinationState,
+  type KvMeta,
+  type LockChange,
+  type ReadSet,
+} from '../../src/kv/index.ts'
 import { encodeBatch } from '../api/command-codec-samples.ts'
 import { MapState } from './map-state.ts'
 

@@ -2,8 +2,14 @@
 // early.
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { DEFAULT_RETENTION, initialMeta, Retention } from '../../src/kv/index.ts'
-import type { KeyChange, KvMeta, RetentionLimits } from '../../src/kv/index.ts'
+import {
+  DEFAULT_RETENTION,
+  initialMeta,
+  Retention,
+  type KeyChange,
+  type KvMeta,
+  type RetentionLimits,
+} from '../../src/kv/index.ts'
 
 const NEVER = 2 ** 50
 const unlimited: RetentionLimits = { ageMs: NEVER, revisions: NEVER, bytes: NEVER }

@@ -1,7 +1,6 @@
 // The skip list matches its definition at every length, and finds any earlier change in O(log² n) reads.
 import { describe, expect, test } from 'vitest'
-import { nextSkips, seekFromPointer, seekFromRecord } from '../../src/kv/history/skip-list.ts'
-import type { SeekStep } from '../../src/kv/history/skip-list.ts'
+import { nextSkips, seekFromPointer, seekFromRecord, type SeekStep } from '../../src/kv/history/skip-list.ts'
 import type { KeyPointer, KeyRecord } from '../../src/kv/types.ts'
 import { ZERO_HASH } from '../../src/lib/hash.ts'
 

@@ -2,15 +2,15 @@
 // covers one rule.
 import { describe, expect, test } from 'vitest'
 import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
-import { NO_CONDITION } from '../../src/api/commands.ts'
-import type {
-  Command,
-  Compare,
-  FindOperation,
-  KeyRange,
-  TxnCommand,
-  TxnGet,
-  TxnOperation,
+import {
+  NO_CONDITION,
+  type Command,
+  type Compare,
+  type FindOperation,
+  type KeyRange,
+  type TxnCommand,
+  type TxnGet,
+  type TxnOperation,
 } from '../../src/api/commands.ts'
 import { ALL_KEYS, rangeOfKey, rangeOfPrefix } from '../../src/api/ranges.ts'
 import { KV_LIMITS } from '../../src/kv/limits.ts'

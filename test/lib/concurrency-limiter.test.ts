@@ -1,7 +1,6 @@
 // Tests the limiter's limit and order, and that a failed task releases its permit.
 import { expect, it } from 'vitest'
-import { deferred } from '../../src/lib/deferred.ts'
-import type { Deferred } from '../../src/lib/deferred.ts'
+import { deferred, type Deferred } from '../../src/lib/deferred.ts'
 import { ConcurrencyLimiter } from '../../src/lib/concurrency-limiter.ts'
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))

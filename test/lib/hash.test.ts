@@ -1,8 +1,16 @@
 // The hash of the state digest: sums can be undone, the hash is not linear, and every bit and field matters.
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { addHash, equalHash, Hasher64, HashSum, hashToHex, subtractHash, ZERO_HASH } from '../../src/lib/hash.ts'
-import type { Hash64 } from '../../src/lib/hash.ts'
+import {
+  addHash,
+  equalHash,
+  Hasher64,
+  HashSum,
+  hashToHex,
+  subtractHash,
+  ZERO_HASH,
+  type Hash64,
+} from '../../src/lib/hash.ts'
 import { Prng } from '../../src/lib/prng.ts'
 
 const word = fc.integer({ min: -(2 ** 31), max: 2 ** 31 - 1 })

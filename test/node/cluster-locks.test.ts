@@ -1,7 +1,7 @@
 // Locks, elections and retried writes on whole clusters, through leader changes, snapshots and restarts.
 import { afterEach, describe, expect, it } from 'vitest'
 import { type ClientCommand, type LockCommand, NO_CONDITION } from '../../src/api/commands.ts'
-import { type CommandResult } from '../../src/api/command-results.ts'
+import type { CommandResult } from '../../src/api/command-results.ts'
 import { QuorateError } from '../../src/api/errors.ts'
 import type { LockQueueEntry } from '../../src/node/facade.ts'
 import { put } from '../kv/replica.ts'

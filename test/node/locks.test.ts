@@ -1,8 +1,8 @@
 // Waiting for locks, with a queue that the test controls: when each caller gets its result, and which queue entries are
 // released.
 import { beforeEach, describe, expect, it } from 'vitest'
-import { type ClientCommand, type LockCommand } from '../../src/api/commands.ts'
-import { type CommandResult } from '../../src/api/command-results.ts'
+import type { ClientCommand, LockCommand } from '../../src/api/commands.ts'
+import type { CommandResult } from '../../src/api/command-results.ts'
 import { QuorateError } from '../../src/api/errors.ts'
 import type { CoordinationState } from '../../src/kv/index.ts'
 import type { LockQueueEntry } from '../../src/node/facade.ts'

@@ -2,10 +2,8 @@
 // cluster version is raised.
 import { beforeEach, describe, expect, it } from 'vitest'
 import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
-import { NO_CONDITION } from '../../src/api/commands.ts'
-import type { ClientCommand, Command } from '../../src/api/commands.ts'
-import { Upgrade } from '../../src/node/cluster/upgrade.ts'
-import type { UpgradeParts } from '../../src/node/cluster/upgrade.ts'
+import { NO_CONDITION, type ClientCommand, type Command } from '../../src/api/commands.ts'
+import { Upgrade, type UpgradeParts } from '../../src/node/cluster/upgrade.ts'
 import type { ForwardResponse, PeerHello } from '../../src/node/ports.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 

@@ -2,7 +2,7 @@
 import { expect } from 'vitest'
 import { decodeClientCommands } from '../../src/api/codec/command-codec.ts'
 import { type ClientCommand, NO_CONDITION } from '../../src/api/commands.ts'
-import { type CommandResult } from '../../src/api/command-results.ts'
+import type { CommandResult } from '../../src/api/command-results.ts'
 import { QuorateError } from '../../src/api/errors.ts'
 import type { EntryId, NodeId, Term } from '../../src/raft/index.ts'
 import type { ForwardResponse } from '../../src/node/ports.ts'

@@ -4,8 +4,7 @@ import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
 import { type ClientCommand, NO_CONDITION } from '../../src/api/commands.ts'
 import { QuorateError } from '../../src/api/errors.ts'
 import { LIMITS } from '../../src/node/limits.ts'
-import { WriteFixture, errorOf, LEADER, putResult, SELF } from './write-fixture.ts'
-import type { Outcome, Sent } from './write-fixture.ts'
+import { WriteFixture, errorOf, LEADER, putResult, SELF, type Outcome, type Sent } from './write-fixture.ts'
 
 const keyOf = (command: ClientCommand): string => ('key' in command ? command.key : command.op)
 

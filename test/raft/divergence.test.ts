@@ -1,8 +1,7 @@
 // Tests the detection of leaders whose log conflicts with committed entries, and similar cases that occur among correct
 // members.
 import { describe, expect, test } from 'vitest'
-import type { ConfirmedRead, StepOutcome } from '../../src/raft/index.ts'
-import { ORIGIN } from '../../src/raft/index.ts'
+import { ORIGIN, type ConfirmedRead, type StepOutcome } from '../../src/raft/index.ts'
 import { Bench, confOf, entry, logOf } from './support/bench.ts'
 import { Cluster } from './support/cluster.ts'
 

@@ -2,8 +2,7 @@
 // else (§3.4, §4.2.3, §9.6).
 import { describe, expect, test } from 'vitest'
 import { Prng } from '../../src/lib/prng.ts'
-import { ORIGIN } from '../../src/raft/index.ts'
-import type { NodeId, RaftConfig, RaftInit } from '../../src/raft/index.ts'
+import { ORIGIN, type NodeId, type RaftConfig, type RaftInit } from '../../src/raft/index.ts'
 import {
   candidate,
   emptyAppend,

@@ -1,8 +1,7 @@
 // Messages are untrusted input. Whatever a peer sends, the core must return an outcome and keep its invariants.
 import { describe, expect, test } from 'vitest'
 import { Prng } from '../../src/lib/prng.ts'
-import type { ConfState, LogEntry, EntryId, Message } from '../../src/raft/index.ts'
-import { openConfiguration } from '../../src/raft/index.ts'
+import { openConfiguration, type ConfState, type LogEntry, type EntryId, type Message } from '../../src/raft/index.ts'
 import { RaftLog, entryBytes } from '../../src/raft/log.ts'
 import { seedsOr } from '../support/seed.ts'
 import { Bench, configuration, confOf, entry, jointOf, logOf } from './support/bench.ts'

@@ -6,8 +6,7 @@ import { Prng } from '../../src/lib/prng.ts'
 import type { ConfState, RaftNode } from '../../src/raft/index.ts'
 import { memberIds } from '../../src/raft/quorum.ts'
 import { seedsOr } from '../support/seed.ts'
-import type { Packet } from './support/cluster.ts'
-import { Cluster } from './support/cluster.ts'
+import { Cluster, type Packet } from './support/cluster.ts'
 import { Safety } from './support/safety.ts'
 
 const STEPS = 600

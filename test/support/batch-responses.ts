@@ -1,6 +1,10 @@
 // Builds a node's response to a batch of reads, for fake servers and transports.
-import { BATCH_MEDIA_TYPE, decodeBatchRequest, encodeBatchResponse } from '../../src/api/codec/batch-codec.ts'
-import type { BatchItem } from '../../src/api/codec/batch-codec.ts'
+import {
+  BATCH_MEDIA_TYPE,
+  decodeBatchRequest,
+  encodeBatchResponse,
+  type BatchItem,
+} from '../../src/api/codec/batch-codec.ts'
 import type { BatchReadResponse } from '../../src/api/codec/batch-reads.ts'
 
 export const BATCH_TYPE = { 'content-type': BATCH_MEDIA_TYPE }

@@ -1,7 +1,11 @@
 // An in-memory client transport in which each endpoint is a function from request to response. It gives precise control
 // where real sockets cannot.
-import { TransportError } from '../../src/client/index.ts'
-import type { Transport, TransportRequest, TransportResponse } from '../../src/client/index.ts'
+import {
+  TransportError,
+  type Transport,
+  type TransportRequest,
+  type TransportResponse,
+} from '../../src/client/index.ts'
 import { BATCH_TYPE, foundEverywhere } from './batch-responses.ts'
 
 export type FakeEndpoint = (request: TransportRequest) => TransportResponse | Promise<TransportResponse>

@@ -1,8 +1,7 @@
 // An in-process cluster of QuorateNodes on in-memory logs, states and network, with a virtual clock. A node can be
 // stopped, crashed, and restarted from its disk, and disks can be delayed or made to fail.
-import type { ClientCommand } from '../../src/api/commands.ts'
 import type { CommandResult } from '../../src/api/command-results.ts'
-import { NO_CONDITION } from '../../src/api/commands.ts'
+import { NO_CONDITION, type ClientCommand } from '../../src/api/commands.ts'
 import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
 import { QuorateError } from '../../src/api/errors.ts'
 import { ALL_KEYS } from '../../src/api/ranges.ts'

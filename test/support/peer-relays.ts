@@ -1,11 +1,9 @@
 // Routes the peer connections of a real cluster through relays, so that a test can partition a node from its peers
 // while its clients still reach it.
-import { connect } from 'node:net'
-import type { Server, Socket } from 'node:net'
+import { connect, type Server, type Socket } from 'node:net'
 import { present } from '../../src/lib/assert.ts'
 import { decodeHello } from '../../src/transport/handshake-codec.ts'
-import { claimBlock, listen, RealNode, stopListening } from './real-cluster.ts'
-import type { RealCluster } from './real-cluster.ts'
+import { claimBlock, listen, RealNode, stopListening, type RealCluster } from './real-cluster.ts'
 
 /** A connection starts with the magic and the fixed fields of the hello frame. The last is the header's length. */
 const HELLO_OFFSET = 4 + 12

@@ -1,7 +1,6 @@
 // A raw HTTP client that sends exact bytes over a socket and parses responses as they arrive, for requests that no real
 // client would send.
-import { connect } from 'node:net'
-import type { Socket } from 'node:net'
+import { connect, type Socket } from 'node:net'
 
 export interface RawResponse {
   readonly status: number

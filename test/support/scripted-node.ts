@@ -1,10 +1,14 @@
 // A loopback HTTP server that responds like a node, or misbehaves as scripted: it can reject, reset, truncate, stall or
 // send garbage.
-import { createServer } from 'node:http'
-import type { IncomingHttpHeaders, IncomingMessage, Server, ServerResponse } from 'node:http'
+import {
+  createServer,
+  type IncomingHttpHeaders,
+  type IncomingMessage,
+  type Server,
+  type ServerResponse,
+} from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
-import { ERRORS } from '../../src/api/errors.ts'
-import type { ErrorCode } from '../../src/api/errors.ts'
+import { ERRORS, type ErrorCode } from '../../src/api/errors.ts'
 import { BATCH_TYPE, foundEverywhere } from './batch-responses.ts'
 
 export interface SeenRequest {

@@ -3,11 +3,23 @@
 import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { request } from 'undici'
-import type { CreatedStore, CreateStoreOptions, StoreList } from '../../src/api/json/stores.ts'
-import type { StoreLocation, StoreStatus } from '../../src/api/json/stores.ts'
+import type {
+  CreatedStore,
+  CreateStoreOptions,
+  StoreList,
+  StoreLocation,
+  StoreStatus,
+} from '../../src/api/json/stores.ts'
 import { STORE_LIMITS, storeMemberName, withoutShard } from '../../src/api/stores.ts'
-import { claimBlock, isFree, PORTS_A_BLOCK, RealCluster, until } from './real-cluster.ts'
-import type { ClusterOptions, RealNode } from './real-cluster.ts'
+import {
+  claimBlock,
+  isFree,
+  PORTS_A_BLOCK,
+  RealCluster,
+  until,
+  type ClusterOptions,
+  type RealNode,
+} from './real-cluster.ts'
 import { pauseFor } from './scale.ts'
 import { signalAll, type StoreProcess, storeProcesses } from './store-processes.ts'
 

@@ -1,6 +1,5 @@
 // Raw HTTP over TLS, for tests of the port.
-import { connect } from 'node:tls'
-import type { ConnectionOptions, TLSSocket } from 'node:tls'
+import { connect, type ConnectionOptions, type TLSSocket } from 'node:tls'
 import { onTestFinished } from 'vitest'
 import { RawConnection } from './raw-http.ts'
 

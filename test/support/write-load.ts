@@ -2,8 +2,7 @@
 // that acknowledged values exist and rejected ones do not. The client retries automatically, and the key's version
 // reveals any write that was applied twice. No two loads share a key.
 import { randomUUID } from 'node:crypto'
-import { Client, ClientError } from '../../src/client/index.ts'
-import type { ClientOptions } from '../../src/client/index.ts'
+import { Client, ClientError, type ClientOptions } from '../../src/client/index.ts'
 import { pauseFor } from './scale.ts'
 
 interface KeyLog {

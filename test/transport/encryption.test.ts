@@ -4,8 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { connect, createServer } from 'node:tls'
-import type { ConnectionOptions, TlsOptions } from 'node:tls'
+import { connect, createServer, type ConnectionOptions, type TlsOptions } from 'node:tls'
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { callerOptions } from '../../src/transport/encryption.ts'
 import { unpackRelease } from '../support/releases.ts'
@@ -18,8 +17,9 @@ import {
   RecordingHandlers,
   TestCluster,
   until,
+  type NodeOptions,
+  type TestNode,
 } from './support/network.ts'
-import type { NodeOptions, TestNode } from './support/network.ts'
 
 /** Resolves with the error, or with undefined if the caller accepts the connection. */
 async function callServer(options: TlsOptions, caller: ConnectionOptions): Promise<string | undefined> {

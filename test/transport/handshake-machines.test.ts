@@ -1,11 +1,15 @@
 // Tests both ends of the handshake as state machines, without sockets.
 import { randomBytes } from 'node:crypto'
 import { describe, expect, test } from 'vitest'
-import { encodeFrame, FRAME, PeerFrameReader, MAGIC } from '../../src/transport/frame.ts'
-import type { OutgoingFrame } from '../../src/transport/frame.ts'
+import { encodeFrame, FRAME, PeerFrameReader, MAGIC, type OutgoingFrame } from '../../src/transport/frame.ts'
 import { decodeHello, encodeHello } from '../../src/transport/handshake-codec.ts'
-import { CalleeHandshake, CallerHandshake, commonVersion } from '../../src/transport/handshake.ts'
-import type { HandshakeContext, HandshakeOutcome } from '../../src/transport/handshake.ts'
+import {
+  CalleeHandshake,
+  CallerHandshake,
+  commonVersion,
+  type HandshakeContext,
+  type HandshakeOutcome,
+} from '../../src/transport/handshake.ts'
 import { CLUSTER, helloOf, idOf } from './support/network.ts'
 
 const context = (number: number, extra: Partial<HandshakeContext> = {}): HandshakeContext => ({

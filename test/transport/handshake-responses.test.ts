@@ -4,12 +4,22 @@ import { createServer } from 'node:net'
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { deferred } from '../../src/lib/deferred.ts'
 import type { PeerRejection } from '../../src/node/ports.ts'
-import { encodeFrame, FRAME, PeerFrameReader, MAGIC } from '../../src/transport/frame.ts'
-import type { Frame, OutgoingFrame } from '../../src/transport/frame.ts'
-import { encodeDecision, encodeChallenge, encodeRejection, proofOf } from '../../src/transport/handshake-codec.ts'
-import type { HandshakeRejection } from '../../src/transport/handshake-codec.ts'
-import { CLUSTER, heartbeat, helloOf, RecordingHandlers, TestCluster, until } from './support/network.ts'
-import type { TestNode } from './support/network.ts'
+import {
+  encodeFrame,
+  FRAME,
+  PeerFrameReader,
+  MAGIC,
+  type Frame,
+  type OutgoingFrame,
+} from '../../src/transport/frame.ts'
+import {
+  encodeDecision,
+  encodeChallenge,
+  encodeRejection,
+  proofOf,
+  type HandshakeRejection,
+} from '../../src/transport/handshake-codec.ts'
+import { CLUSTER, heartbeat, helloOf, RecordingHandlers, TestCluster, until, type TestNode } from './support/network.ts'
 
 let cluster: TestCluster
 

@@ -1,14 +1,22 @@
 // Tests peer admission over TCP: every rejection is reported to both sides, and nothing is delivered before the
 // handshake completes.
 import { randomBytes } from 'node:crypto'
-import { connect } from 'node:net'
-import type { Socket } from 'node:net'
+import { connect, type Socket } from 'node:net'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import type { MemberInfo, PeerHello, PeerRejection } from '../../src/node/ports.ts'
 import { encodeFrame, FRAME, PeerFrameReader, MAGIC } from '../../src/transport/frame.ts'
 import { decodeHello, encodeHello, proofOf } from '../../src/transport/handshake-codec.ts'
-import { CLUSTER, heartbeat, helloOf, idOf, RecordingHandlers, TestCluster, until } from './support/network.ts'
-import type { NodeOptions, TestNode } from './support/network.ts'
+import {
+  CLUSTER,
+  heartbeat,
+  helloOf,
+  idOf,
+  RecordingHandlers,
+  TestCluster,
+  until,
+  type NodeOptions,
+  type TestNode,
+} from './support/network.ts'
 
 let cluster: TestCluster
 

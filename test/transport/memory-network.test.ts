@@ -1,8 +1,7 @@
 // Tests that the in-memory network gives the same guarantees as the TCP transport, one delivery at a time.
 import { beforeEach, describe, expect, test } from 'vitest'
 import type { ForwardResponse, PeerTransport } from '../../src/node/ports.ts'
-import { MemoryNetwork } from '../../src/testing/memory-network.ts'
-import type { Delivery } from '../../src/testing/memory-network.ts'
+import { MemoryNetwork, type Delivery } from '../../src/testing/memory-network.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 import { heartbeat, helloOf, idOf, RecordingHandlers } from './support/network.ts'
 

@@ -6,10 +6,8 @@ import { Packr } from 'msgpackr'
 import { describe, expect, test } from 'vitest'
 import { DecodeError } from '../../src/lib/bytes.ts'
 import type { Message } from '../../src/raft/index.ts'
-import { FRAME, PeerFrameReader, MAGIC } from '../../src/transport/frame.ts'
-import type { Frame, OutgoingFrame } from '../../src/transport/frame.ts'
-import { decodeMessage, encodeMessage } from '../../src/transport/message-codec.ts'
-import type { WireMessage } from '../../src/transport/message-codec.ts'
+import { FRAME, PeerFrameReader, MAGIC, type Frame, type OutgoingFrame } from '../../src/transport/frame.ts'
+import { decodeMessage, encodeMessage, type WireMessage } from '../../src/transport/message-codec.ts'
 
 const packr = new Packr({ useRecords: false })
 const MAX = Number.MAX_SAFE_INTEGER

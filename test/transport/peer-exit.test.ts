@@ -1,7 +1,6 @@
 // Tests, over real sockets, when a lost connection indicates that the peer's process has exited.
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import type { TestNode } from './support/network.ts'
-import { ENCRYPTED, heartbeat, realClock, TestCluster, until } from './support/network.ts'
+import { ENCRYPTED, heartbeat, realClock, TestCluster, until, type TestNode } from './support/network.ts'
 
 let cluster: TestCluster
 

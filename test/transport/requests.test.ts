@@ -2,8 +2,15 @@
 // time out.
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import type { ForwardResponse } from '../../src/node/ports.ts'
-import { ENCRYPTED, waitForControlChannel, forward, TestCluster, until } from './support/network.ts'
-import type { NodeOptions, TestNode } from './support/network.ts'
+import {
+  ENCRYPTED,
+  waitForControlChannel,
+  forward,
+  TestCluster,
+  until,
+  type NodeOptions,
+  type TestNode,
+} from './support/network.ts'
 
 let cluster: TestCluster
 

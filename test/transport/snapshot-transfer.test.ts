@@ -2,8 +2,7 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import type { StateSnapshot } from '../../src/node/ports.ts'
 import { deferred } from '../../src/lib/deferred.ts'
-import { ENCRYPTED, heartbeat, TestCluster, until } from './support/network.ts'
-import type { TestNode } from './support/network.ts'
+import { ENCRYPTED, heartbeat, TestCluster, until, type TestNode } from './support/network.ts'
 
 let cluster: TestCluster
 let one: TestNode

@@ -1,7 +1,6 @@
 // Tests real transports on loopback: message order and limits, reconnects, and clean shutdown.
 import { createHash } from 'node:crypto'
-import { createServer } from 'node:net'
-import type { AddressInfo } from 'node:net'
+import { createServer, type AddressInfo } from 'node:net'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import type { Clock, Timer } from '../../src/node/ports.ts'
 import type { Message } from '../../src/raft/index.ts'

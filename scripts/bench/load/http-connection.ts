@@ -1,6 +1,5 @@
 // A keep-alive connection that carries one request at a time. A lost connection can be reopened with `open`.
-import { connect } from 'node:net'
-import type { Socket } from 'node:net'
+import { connect, type Socket } from 'node:net'
 import { ResponseParser } from './response-parser.ts'
 
 /** Shared by all sockets. Each read is processed before the next begins, so connections need no separate buffers. */

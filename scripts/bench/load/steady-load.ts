@@ -2,10 +2,8 @@
 // request was due, so a stall counts for every request that it delays.
 import { createHistogram } from 'node:perf_hooks'
 import { setTimeout as pause } from 'node:timers/promises'
-import { HttpConnection } from './http-connection.ts'
-import type { ConnectionEvents } from './http-connection.ts'
-import { BENCH_VALUE_BYTES, keyName, randomFrom, Requests } from './requests.ts'
-import type { Dialect } from './requests.ts'
+import { HttpConnection, type ConnectionEvents } from './http-connection.ts'
+import { BENCH_VALUE_BYTES, keyName, randomFrom, Requests, type Dialect } from './requests.ts'
 
 export interface SteadyLoadOptions {
   /** The connections are spread evenly over these nodes, and are used in turn. */

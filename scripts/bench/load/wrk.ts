@@ -8,8 +8,7 @@ import { promisify } from 'node:util'
 import { fileURLToPath } from 'node:url'
 import { runProgram } from './run-program.ts'
 import type { LoadResult } from './load-result.ts'
-import { keyName, randomFrom, Requests } from './requests.ts'
-import type { RequestExtras } from './requests.ts'
+import { keyName, randomFrom, Requests, type RequestExtras } from './requests.ts'
 
 export const WRK_INSTALL = 'apt-get install wrk'
 

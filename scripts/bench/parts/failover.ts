@@ -5,8 +5,7 @@ import { rangeCell, whole } from '../format.ts'
 import { summarize } from '../statistics.ts'
 import { Attempts } from './attempt.ts'
 import { KILL, STOP } from './failover/faults.ts'
-import { runSeries, steadyRate } from './failover/series.ts'
-import type { Series } from './failover/series.ts'
+import { runSeries, steadyRate, type Series } from './failover/series.ts'
 import type { BenchContext, Part, PartResult, Table } from './part.ts'
 
 interface Row extends Series {

@@ -1,7 +1,6 @@
 // Measures GET and PUT throughput with values of 256 KiB.
 import { Results } from './comparison/results.ts'
-import { Comparison } from './comparison/rounds.ts'
-import type { RoundOptions, Workload } from './comparison/rounds.ts'
+import { Comparison, type RoundOptions, type Workload } from './comparison/rounds.ts'
 import { Testbed } from './comparison/testbed.ts'
 import type { BenchContext, Part, PartResult } from './part.ts'
 

@@ -10,8 +10,7 @@ import { anonymousBytes, cpuMicros, residentBytes } from '../measure.ts'
 import { median, summarize } from '../statistics.ts'
 import { waitUntilIdle } from '../systems/system.ts'
 import { Attempts } from './attempt.ts'
-import { absences, Testbed } from './comparison/testbed.ts'
-import type { Subject } from './comparison/testbed.ts'
+import { absences, Testbed, type Subject } from './comparison/testbed.ts'
 import type { BenchContext, Part, PartResult, Table } from './part.ts'
 
 const KEYS = 100_000

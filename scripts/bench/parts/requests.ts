@@ -7,10 +7,8 @@ import { BENCH_KEYS, BENCH_VALUE_BYTES } from '../load/requests.ts'
 import type { WrkOptions } from '../load/wrk.ts'
 import { grpcFloor } from '../systems/grpc-floor.ts'
 import { mainThreadCpu, Results } from './comparison/results.ts'
-import { Comparison } from './comparison/rounds.ts'
-import type { RoundOptions, Sample, Workload } from './comparison/rounds.ts'
-import { Testbed } from './comparison/testbed.ts'
-import type { Trial } from './comparison/testbed.ts'
+import { Comparison, type RoundOptions, type Sample, type Workload } from './comparison/rounds.ts'
+import { Testbed, type Trial } from './comparison/testbed.ts'
 import type { BenchContext, Part, PartResult, Table } from './part.ts'
 
 const CALLERS = 256

@@ -1,7 +1,6 @@
 // Projects the write capacity of a cluster from the CPU time of its busiest machine, and builds the tables.
 import { micros, rangeCell, twoPlaces, whole } from '../format.ts'
-import { median, summarize } from '../statistics.ts'
-import type { Summary } from '../statistics.ts'
+import { median, summarize, type Summary } from '../statistics.ts'
 import { MACHINES_PER_SHARD } from '../systems/sharded-cluster.ts'
 import type { Table } from './part.ts'
 

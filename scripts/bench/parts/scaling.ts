@@ -5,8 +5,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { removeFolder, temporaryFolder } from '../cleanup.ts'
 import { mebibytes, micros, rangeCell, whole } from '../format.ts'
 import { checkBeside } from '../history.ts'
-import { runClientLoad } from '../load/client-run.ts'
-import type { ClientLoadRequest } from '../load/client-run.ts'
+import { runClientLoad, type ClientLoadRequest } from '../load/client-run.ts'
 import { assertClean } from '../load/load-result.ts'
 import { BENCH_KEYS, BENCH_VALUE_BYTES } from '../load/requests.ts'
 import { runWrk, WRK_INSTALL } from '../load/wrk.ts'
@@ -16,8 +15,7 @@ import { MACHINES_PER_SHARD, SHARDED_STORE, ShardedCluster } from '../systems/sh
 import { Attempts } from './attempt.ts'
 import { LEAD_IN_SECONDS, revisionOf } from './comparison/testbed.ts'
 import type { BenchContext, Part, PartResult } from './part.ts'
-import { microsPerWrite, scalingTable } from './scaling-report.ts'
-import type { CpuInterval, ScalingPoint } from './scaling-report.ts'
+import { microsPerWrite, scalingTable, type CpuInterval, type ScalingPoint } from './scaling-report.ts'
 
 /** Writes per second, in total. Nine machines must sustain it on two slow cores. */
 const RATE = 2_000

@@ -3,8 +3,7 @@
 import { rangeCell, twoPlaces, whole } from '../format.ts'
 import { BENCH_KEYS, BENCH_VALUE_BYTES } from '../load/requests.ts'
 import { medianLatencyMs, Results } from './comparison/results.ts'
-import { Comparison } from './comparison/rounds.ts'
-import type { RoundOptions, Workload } from './comparison/rounds.ts'
+import { Comparison, type RoundOptions, type Workload } from './comparison/rounds.ts'
 import { Testbed } from './comparison/testbed.ts'
 import type { BenchContext, Part, PartResult, Table } from './part.ts'
 

@@ -4,8 +4,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { request } from 'undici'
 import { freePorts, ServerProcess } from './server-process.ts'
-import { startedSystem, until } from './system.ts'
-import type { RunningNode, RunningSystem, StartOptions, System } from './system.ts'
+import { startedSystem, until, type RunningNode, type RunningSystem, type StartOptions, type System } from './system.ts'
 
 /** The maximum that etcd recommends. Large runs exceed the default of 2 GiB. */
 const QUOTA_BYTES = 8 * 1024 ** 3

@@ -4,8 +4,7 @@ import { connect } from 'node:net'
 import { execPath } from 'node:process'
 import { fileURLToPath } from 'node:url'
 import { freePorts, ServerProcess } from './server-process.ts'
-import { startedSystem, until } from './system.ts'
-import type { RunningNode, RunningSystem, System } from './system.ts'
+import { startedSystem, until, type RunningNode, type RunningSystem, type System } from './system.ts'
 
 const PROGRAM = fileURLToPath(new URL('../grpc-floor-server.ts', import.meta.url))
 

@@ -8,8 +8,15 @@ import type { NodeStatus } from '../../../src/api/json/status.ts'
 import { childEnvironment } from '../../../src/cli/dev/dev-plan.ts'
 import { VERSION } from '../../../src/version.ts'
 import { freePorts, ServerProcess } from './server-process.ts'
-import { pollMsFor, startedSystem, until } from './system.ts'
-import type { RunningNode, RunningSystem, StartOptions, System } from './system.ts'
+import {
+  pollMsFor,
+  startedSystem,
+  until,
+  type RunningNode,
+  type RunningSystem,
+  type StartOptions,
+  type System,
+} from './system.ts'
 
 /** The environment variables that `quorate dev` and the container image also set. */
 const ENVIRONMENT = childEnvironment({})

@@ -7,8 +7,7 @@ import { temporaryFolder } from '../cleanup.ts'
 import { cpuMicros } from '../measure.ts'
 import { quorate } from './quorate.ts'
 import { freePortBlock } from './server-process.ts'
-import { until } from './system.ts'
-import type { RunningNode, RunningSystem } from './system.ts'
+import { until, type RunningNode, type RunningSystem } from './system.ts'
 
 /** The name of the sharded store. */
 export const SHARDED_STORE = 'bench'

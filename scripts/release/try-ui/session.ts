@@ -2,11 +2,9 @@
 import { accessSync, constants } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { env } from 'node:process'
-import { chromium } from 'playwright-core'
-import type { Browser, Page } from 'playwright-core'
+import { chromium, type Browser, type Page } from 'playwright-core'
 import type { Client } from '../../../src/client/index.ts'
-import { until } from '../../../test/support/real-cluster.ts'
-import type { RealCluster } from '../../../test/support/real-cluster.ts'
+import { until, type RealCluster } from '../../../test/support/real-cluster.ts'
 
 function findBrowser(): string {
   for (const name of ['chromium', 'chromium-browser', 'google-chrome'])

@@ -22,8 +22,7 @@ import type {
   Step,
   Store,
 } from './operations.ts'
-import { GrpcWire, JsonWire } from './wires.ts'
-import type { Wire } from './wires.ts'
+import { GrpcWire, JsonWire, type Wire } from './wires.ts'
 
 const base64 = (text: string): string => Buffer.from(text).toString('base64')
 const SILENCE_MS = 150

@@ -2,10 +2,8 @@
 // their responses. Run it with `npm run compare-etcd -- --operations 500 --seed 1`.
 import { isDeepStrictEqual } from 'node:util'
 import { parseCommandLine } from '../../command-line.ts'
-import { Draw } from './operations.ts'
-import type { OperationResult, Event, Operation } from './operations.ts'
-import { startEtcd, startQuorateAsEtcd } from './etcd.ts'
-import type { DriveMode } from './etcd.ts'
+import { Draw, type OperationResult, type Event, type Operation } from './operations.ts'
+import { startEtcd, startQuorateAsEtcd, type DriveMode } from './etcd.ts'
 import { startQuorate } from './quorate.ts'
 
 const HELP = `npm run compare-etcd -- [--operations 500] [--seed 1] [--port 23790] [--wire] [--gateway]

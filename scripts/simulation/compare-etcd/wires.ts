@@ -1,11 +1,9 @@
 // Two transports for the etcd API: the JSON gateway, and gRPC using Quorate's message definitions. Both accept and
 // return the gateway's JSON.
-import { connect } from 'node:http2'
-import type { ClientHttp2Session, ClientHttp2Stream } from 'node:http2'
+import { connect, type ClientHttp2Session, type ClientHttp2Stream } from 'node:http2'
 import { FrameReader, FRAME_HEADER_BYTES } from '../../../src/server/etcd/frames.ts'
 import { fromJson, toJson } from '../../../src/server/etcd/json.ts'
-import { METHODS } from '../../../src/server/etcd/methods.ts'
-import type { RpcMethod } from '../../../src/server/etcd/methods.ts'
+import { METHODS, type RpcMethod } from '../../../src/server/etcd/methods.ts'
 import { decode, encode } from '../../../src/server/etcd/protobuf.ts'
 import { assert } from '../../../src/lib/assert.ts'
 

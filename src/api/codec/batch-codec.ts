@@ -2,14 +2,19 @@
 // commands and reads, and the response has one item for each. Commands use the log encoding, and results use the
 // encoding that sessions store.
 import { ByteReader, ByteWriter, DecodeError } from '../../lib/bytes.ts'
-import { decodeRead, decodeReadResponse, encodeRead, encodeReadResponse } from './batch-reads.ts'
-import type { BatchRead, BatchReadResponse } from './batch-reads.ts'
+import {
+  decodeRead,
+  decodeReadResponse,
+  encodeRead,
+  encodeReadResponse,
+  type BatchRead,
+  type BatchReadResponse,
+} from './batch-reads.ts'
 import { checkClientCommand } from '../command-validation.ts'
 import { decodeCommand, encodeCommand } from './command-codec.ts'
 import type { ClientCommand, Command } from '../commands.ts'
 import type { CommandResult, TxnOperationResult } from '../command-results.ts'
-import { ERRORS } from '../errors.ts'
-import type { ErrorCode, Outcome } from '../errors.ts'
+import { ERRORS, type ErrorCode, type Outcome } from '../errors.ts'
 import * as e from './primitives.ts'
 import { decodeFlags } from './layout.ts'
 import { WIRE_LIMITS } from '../limits.ts'

@@ -1,7 +1,6 @@
 // Encodes single-key reads in a batch (../FORMAT.md). Reads are not commands and never reach the log: inside a command
 // group, their operation number is rejected as unknown.
-import { DecodeError } from '../../lib/bytes.ts'
-import type { ByteReader, ByteWriter, KeyString } from '../../lib/bytes.ts'
+import { DecodeError, type ByteReader, type ByteWriter, type KeyString } from '../../lib/bytes.ts'
 import { checkKey } from './command-fields.ts'
 import type { KeyEntry } from '../command-results.ts'
 import * as e from './primitives.ts'

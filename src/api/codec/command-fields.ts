@@ -1,6 +1,5 @@
 // Defines the encoding and the documented limits of each command field. ../FORMAT.md uses the same field names.
-import { DecodeError } from '../../lib/bytes.ts'
-import type { ByteReader, ByteWriter, KeyString } from '../../lib/bytes.ts'
+import { DecodeError, type ByteReader, type ByteWriter, type KeyString } from '../../lib/bytes.ts'
 import type {
   Compare,
   CompareOperator,
@@ -13,8 +12,7 @@ import type {
   DedupId,
 } from '../commands.ts'
 import * as e from './primitives.ts'
-import { bit, field, optional, outer } from './layout.ts'
-import type { LayoutField } from './layout.ts'
+import { bit, field, optional, outer, type LayoutField } from './layout.ts'
 import { WIRE_LIMITS } from '../limits.ts'
 
 /** Flag bits of key commands. Other commands define their own. */

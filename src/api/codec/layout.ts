@@ -1,7 +1,6 @@
 // A layout lists the fields of a command or result in encoding order. The fields follow one byte of flags. The encoder,
 // the decoder and the validation of client input are all derived from the layout.
-import { DecodeError } from '../../lib/bytes.ts'
-import type { ByteReader, ByteWriter } from '../../lib/bytes.ts'
+import { DecodeError, type ByteReader, type ByteWriter } from '../../lib/bytes.ts'
 
 export interface LayoutField<T> {
   /** The flag bits of this field. */

@@ -1,10 +1,8 @@
 // Encodes ids, numbers, strings, ranges and entries (../FORMAT.md). Each value has exactly one encoding, and any other
 // input throws a DecodeError.
 import { assert } from '../../lib/assert.ts'
-import { DecodeError, varintLength } from '../../lib/bytes.ts'
-import type { ByteReader, ByteWriter, KeyString } from '../../lib/bytes.ts'
-import { NO_CONDITION } from '../commands.ts'
-import type { Condition, Fence, KeyRange, LeaseId, DedupId } from '../commands.ts'
+import { DecodeError, varintLength, type ByteReader, type ByteWriter, type KeyString } from '../../lib/bytes.ts'
+import { NO_CONDITION, type Condition, type Fence, type KeyRange, type LeaseId, type DedupId } from '../commands.ts'
 import type { KeyEntry } from '../command-results.ts'
 
 // ---------------------------------------------------------------------------------------------------------- conditions

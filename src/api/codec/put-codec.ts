@@ -1,7 +1,6 @@
 // Hand-written encoders for puts and deletes, which make up nearly all commands. ../operations/key-operations.ts
 // defines the same encodings as layouts, and a test checks that the two agree.
-import { DecodeError, varintLength } from '../../lib/bytes.ts'
-import type { ByteReader, ByteWriter } from '../../lib/bytes.ts'
+import { DecodeError, varintLength, type ByteReader, type ByteWriter } from '../../lib/bytes.ts'
 import { FLAGS } from './command-fields.ts'
 import type { DeleteCommand, Fence, LeaseId, DedupId, PutCommand } from '../commands.ts'
 import * as e from './primitives.ts'

@@ -3,8 +3,7 @@ import { assert } from '../../lib/assert.ts'
 import { ByteReader, ByteWriter, DecodeError, varintLength } from '../../lib/bytes.ts'
 import type { CommandResult, KeyEntry } from '../command-results.ts'
 import * as e from './primitives.ts'
-import { decodeAny, encodeAny, RESULTS } from './result-table.ts'
-import type { AnyResult } from './result-table.ts'
+import { decodeAny, encodeAny, RESULTS, type AnyResult } from './result-table.ts'
 
 export function encodeResult(result: CommandResult): Buffer {
   assert(result.kind !== 'replayed' || result.result.kind !== 'replayed', 'a replayed result cannot be replayed')

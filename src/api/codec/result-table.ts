@@ -1,13 +1,10 @@
 // The result table has one row for each kind of result. result-codec.ts derives the encoding from it, and a test
 // compares it with the table in ../FORMAT.md.
-import { DecodeError } from '../../lib/bytes.ts'
-import type { ByteReader, ByteWriter } from '../../lib/bytes.ts'
+import { DecodeError, type ByteReader, type ByteWriter } from '../../lib/bytes.ts'
 import type { CommandResult, KeyEntry, RangeResult, TxnOperationResult } from '../command-results.ts'
 import * as e from './primitives.ts'
-import { bit, checkDepth, field, layout, optional } from './layout.ts'
-import type { Codec } from './layout.ts'
-import { REJECTIONS } from '../rejections.ts'
-import type { RejectionReason } from '../rejections.ts'
+import { bit, checkDepth, field, layout, optional, type Codec } from './layout.ts'
+import { REJECTIONS, type RejectionReason } from '../rejections.ts'
 
 export type AnyResult = CommandResult | RangeResult
 type Of<K extends AnyResult['kind']> = Extract<AnyResult, { kind: K }>

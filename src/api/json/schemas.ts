@@ -2,8 +2,7 @@
 // become the OpenAPI component names.
 // The lint rule below is disabled because transactions have a field named `then`.
 /* oxlint-disable unicorn/no-thenable */
-import { Type } from 'typebox'
-import type { TSchema } from 'typebox'
+import { Type, type TSchema } from 'typebox'
 import { ADVANCE_MAX } from '../operations/coordination-operations.ts'
 import type { StepName } from '../commands.ts'
 import { ERRORS } from '../errors.ts'

@@ -33,8 +33,7 @@ import { decodeText, encodeText } from '../codec/primitives.ts'
 import { bit, field, layout } from '../codec/layout.ts'
 import { WIRE_LIMITS } from '../limits.ts'
 import { decodeCatalog, encodeCatalog } from '../stores.ts'
-import { noKeys, SCAN } from './types.ts'
-import type { Operation } from './types.ts'
+import { noKeys, SCAN, type Operation } from './types.ts'
 
 /** The apply cost of removing a lease and deleting its keys. */
 const LEASE_END = 4

@@ -1,6 +1,5 @@
 // The rows of the operation table for keys and transactions.
-import { DecodeError } from '../../lib/bytes.ts'
-import type { ByteReader, ByteWriter } from '../../lib/bytes.ts'
+import { DecodeError, type ByteReader, type ByteWriter } from '../../lib/bytes.ts'
 import * as f from '../codec/command-fields.ts'
 import type {
   AddCommand,

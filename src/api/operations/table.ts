@@ -5,8 +5,7 @@ import { HISTORY_VERSION } from '../cluster-version.ts'
 import type { ClientCommand, Command, KeyRange, TxnOperation } from '../commands.ts'
 import { COORDINATION_OPERATIONS } from './coordination-operations.ts'
 import { KEY_OPERATIONS } from './key-operations.ts'
-import { SCAN } from './types.ts'
-import type { Growth, Operation, KeyVisitor, KeyAccess } from './types.ts'
+import { SCAN, type Growth, type Operation, type KeyVisitor, type KeyAccess } from './types.ts'
 import { singleKeyOf } from '../ranges.ts'
 
 export const OPERATIONS = { ...KEY_OPERATIONS, ...COORDINATION_OPERATIONS } as const

@@ -12,8 +12,7 @@ import { createHash } from 'node:crypto'
 import { asBuffer, ByteWriter } from '../../lib/bytes.ts'
 import { crc32 } from '../../lib/checksum.ts'
 import { BackupError } from './errors.ts'
-import { checkClusterVersion, parsePreamble } from './preamble.ts'
-import type { Preamble } from './preamble.ts'
+import { checkClusterVersion, parsePreamble, type Preamble } from './preamble.ts'
 import { BackupCipher } from './cipher.ts'
 
 const KINDS = { preamble: 3, state: 4, entries: 5, end: 6 } as const

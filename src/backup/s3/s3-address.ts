@@ -1,7 +1,6 @@
 // Resolves the URL of a bucket, in path style or virtual-hosted style, and follows redirects.
 import { ArchiveError } from '../format/errors.ts'
-import { regionOf, textsOf } from './s3-response.ts'
-import type { S3Response } from './s3-response.ts'
+import { regionOf, textsOf, type S3Response } from './s3-response.ts'
 
 export interface BucketAddress {
   /** The bucket's URL, without a trailing slash. */

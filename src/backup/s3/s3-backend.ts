@@ -4,8 +4,7 @@ import type { ArchiveBackend } from '../schedule/backend.ts'
 import { parseBucketUrl } from './s3-address.ts'
 import { listAllNames } from './s3-listing.ts'
 import { S3Error } from './s3-errors.ts'
-import { S3Client } from './s3-client.ts'
-import type { BucketOptions } from './s3-client.ts'
+import { S3Client, type BucketOptions } from './s3-client.ts'
 
 export class S3Backend implements ArchiveBackend {
   readonly name: string

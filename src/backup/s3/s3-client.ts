@@ -7,12 +7,9 @@ import { ArchiveError } from '../format/errors.ts'
 import { sleep } from '../../lib/timers.ts'
 import { systemClock } from '../../system-clock.ts'
 import { messageOf } from '../../lib/errors.ts'
-import { correctedAddress, bucketAddress } from './s3-address.ts'
-import type { BucketAddress } from './s3-address.ts'
-import { codeOf } from './s3-response.ts'
-import type { S3Response } from './s3-response.ts'
-import { clockSkewWarning, STALE_CREDENTIALS, S3Error, s3ErrorOf, skewedTime } from './s3-errors.ts'
-import type { S3Request } from './s3-errors.ts'
+import { correctedAddress, bucketAddress, type BucketAddress } from './s3-address.ts'
+import { codeOf, type S3Response } from './s3-response.ts'
+import { clockSkewWarning, STALE_CREDENTIALS, S3Error, s3ErrorOf, skewedTime, type S3Request } from './s3-errors.ts'
 
 export interface BucketOptions {
   /** s3://BUCKET/PREFIX */

@@ -1,8 +1,7 @@
 // Classifies S3 responses as successes, transient failures or permanent failures, and suggests a remedy for permanent
 // failures.
 import { ArchiveError } from '../format/errors.ts'
-import { codeOf, isWebPage, reasonOf, regionOf, serverTimeOf } from './s3-response.ts'
-import type { S3Response } from './s3-response.ts'
+import { codeOf, isWebPage, reasonOf, regionOf, serverTimeOf, type S3Response } from './s3-response.ts'
 
 export interface S3Request {
   readonly method: 'GET' | 'PUT' | 'DELETE'

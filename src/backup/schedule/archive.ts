@@ -3,8 +3,7 @@
 import { createHash } from 'node:crypto'
 import { ArchiveError, isBackupDamage } from '../format/errors.ts'
 import { compressed, decompressed } from '../format/compression.ts'
-import { readBackup, readPreamble, writeBackup } from '../format/frames.ts'
-import type { OpenedBackup, BackupPart } from '../format/frames.ts'
+import { readBackup, readPreamble, writeBackup, type OpenedBackup, type BackupPart } from '../format/frames.ts'
 import type { Preamble } from '../format/preamble.ts'
 import type { LogEntry } from '../../raft/types.ts'
 import { decodeEntries, encodeEntries } from './entries-codec.ts'
@@ -17,8 +16,8 @@ import {
   newBaseName,
   newLogName,
   chunkName,
+  type LogSegmentName,
 } from './names.ts'
-import type { LogSegmentName } from './names.ts'
 import type { ArchiveBackend } from './backend.ts'
 
 /** Size of a base backup chunk. It is small enough to buffer in memory and to resend after an error. */

@@ -3,10 +3,8 @@
 import { messageOf } from '../../lib/errors.ts'
 import { BackupError } from '../format/errors.ts'
 import type { Preamble } from '../format/preamble.ts'
-import { isComplete } from './archive.ts'
-import type { ListedBaseBackup } from './archive.ts'
-import { openArchive } from './open-archive.ts'
-import type { OpenArchiveOptions } from './open-archive.ts'
+import { isComplete, type ListedBaseBackup } from './archive.ts'
+import { openArchive, type OpenArchiveOptions } from './open-archive.ts'
 
 interface GuardOptions extends OpenArchiveOptions {
   /** Skips the check (`--found-empty`). */

@@ -1,8 +1,7 @@
 // Finds and verifies the backup chain of a cluster: a base backup and the log after it. A drive can be unmounted or a
 // directory emptied at any time, so the chain is verified before each new log segment.
 import { isBackupDamage } from '../format/errors.ts'
-import { chainFrom } from './archive.ts'
-import type { Archive, BaseBackup, VerifiedLogSegment } from './archive.ts'
+import { chainFrom, type Archive, type BaseBackup, type VerifiedLogSegment } from './archive.ts'
 import { chunkName } from './names.ts'
 
 export interface BackupChain {

@@ -1,8 +1,7 @@
 // Removes backups that are no longer needed for a restore. It never uses a wall clock, because a wrong clock would
 // delete good backups.
 import type { Logger } from '../../node/ports.ts'
-import { isComplete } from './archive.ts'
-import type { Archive, ListedBaseBackup } from './archive.ts'
+import { isComplete, type Archive, type ListedBaseBackup } from './archive.ts'
 
 const KEPT_MIN = 2
 /** An incomplete base backup that has not grown for this long was interrupted. */

@@ -2,8 +2,7 @@
 // exit while they are blocked. The node can kill the child instead.
 import type { ChildProcess } from 'node:child_process'
 import { ArchiveError } from '../format/errors.ts'
-import { deferred } from '../../lib/deferred.ts'
-import type { Deferred } from '../../lib/deferred.ts'
+import { deferred, type Deferred } from '../../lib/deferred.ts'
 import { IS_SOURCE, packageFile } from '../../package-root.ts'
 import { forkChild } from '../../subprocess/fork-child.ts'
 import type { SubprocessResponse, SubprocessRequest } from './subprocess-main.ts'

@@ -1,6 +1,5 @@
 // Entry point of the child process that accesses a backup directory on behalf of `SubprocessBackend`.
-import type { ArchiveErrorCode } from '../format/errors.ts'
-import { ArchiveError } from '../format/errors.ts'
+import { ArchiveError, type ArchiveErrorCode } from '../format/errors.ts'
 import { DirectoryBackend } from './directory-backend.ts'
 
 export interface SubprocessRequest {

@@ -1,11 +1,9 @@
 // Arguments, options and help of `quorate auth`. The implementation is loaded on demand.
-import { InvalidArgumentError, Option } from 'commander'
-import type { Command } from 'commander'
+import { InvalidArgumentError, Option, type Command } from 'commander'
 import type { DataIo } from '../shared/data-io.ts'
-import { milliseconds, withCommonOptions } from '../shared/data-options.ts'
+import { milliseconds, withCommonOptions, type CommonOptions } from '../shared/data-options.ts'
 import type { AccountOptions, RoleOptions, TokenOptions } from './auth.ts'
 import type { RescueOptions } from './rescue.ts'
-import type { CommonOptions } from '../shared/data-options.ts'
 
 const EXIT_CODES = `
 Exit codes: 0 success, 1 rejected, 2 invalid usage, 5 cluster unavailable (nothing was changed), 6 outcome unknown

@@ -1,23 +1,21 @@
 // `quorate auth`: creates and lists accounts, roles and tokens. A new token is the only output on stdout, so that it
 // can be redirected to a file.
-import { ClientError } from '../../client/index.ts'
-import type {
-  Client,
-  ClusterRight,
-  Grant,
-  MissingRight,
-  NewToken,
-  NewTokenOptions,
-  PermissionChange,
-  Permissions,
-  Role,
+import {
+  ClientError,
+  type Client,
+  type ClusterRight,
+  type Grant,
+  type MissingRight,
+  type NewToken,
+  type NewTokenOptions,
+  type PermissionChange,
+  type Permissions,
+  type Role,
 } from '../../client/index.ts'
-import { write } from '../shared/data-io.ts'
-import type { DataIo } from '../shared/data-io.ts'
+import { write, type DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { CommandFailure, EXIT, writeJson } from '../shared/output.ts'
-import { invalidTokenText, isMain, runCommand } from '../shared/run-command.ts'
-import type { CommandContext, SelectedStore } from '../shared/run-command.ts'
+import { invalidTokenText, isMain, runCommand, type CommandContext, type SelectedStore } from '../shared/run-command.ts'
 import { tableText } from '../shared/table.ts'
 import { applyToAll } from './all-shards.ts'
 import { restrictToOwner, isEmptyFile, SecretFile } from './secret-file.ts'

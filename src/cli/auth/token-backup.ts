@@ -7,8 +7,7 @@ import type { NewToken } from '../../client/index.ts'
 import { write } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { writeJson } from '../shared/output.ts'
-import { openClient } from '../shared/run-command.ts'
-import type { CommandContext } from '../shared/run-command.ts'
+import { openClient, type CommandContext } from '../shared/run-command.ts'
 
 /** Returns the path of the backup, or undefined if the platform does not expose the path of a file descriptor. */
 export function backUpToken(file: number, { id, token }: NewToken): string | undefined {

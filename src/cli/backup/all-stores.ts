@@ -7,8 +7,7 @@ import type { DataIo } from '../shared/data-io.ts'
 import { storeNames } from '../shared/omitted-stores.ts'
 import { CommandFailure, EXIT } from '../shared/output.ts'
 import { runCommand } from '../shared/run-command.ts'
-import { backup, toCommandFailure } from './backup.ts'
-import type { BackupOptions } from './backup.ts'
+import { backup, toCommandFailure, type BackupOptions } from './backup.ts'
 
 /** A store that fails does not keep the others from being saved. The exit code is that of the first failure. */
 export const backupAllStores = (io: DataIo, target: string, options: BackupOptions): Promise<void> =>

@@ -5,15 +5,18 @@ import { join } from 'node:path'
 import { promises as fs } from 'node:fs'
 import { ArchiveError, isBackupDamage } from '../../backup/format/errors.ts'
 import { MAIN_STORE, withoutShard } from '../../api/stores.ts'
-import { chainFrom } from '../../backup/schedule/archive.ts'
-import type { Archive, BaseBackup } from '../../backup/schedule/archive.ts'
+import { chainFrom, type Archive, type BaseBackup } from '../../backup/schedule/archive.ts'
 import { isBucket, openArchive } from '../../backup/schedule/open-archive.ts'
-import { planRestore, restoreArchive } from '../../server/restore/from-archive.ts'
-import type { RecoveryTarget, RestorePlan, RecoveryPoint } from '../../server/restore/from-archive.ts'
+import {
+  planRestore,
+  restoreArchive,
+  type RecoveryTarget,
+  type RestorePlan,
+  type RecoveryPoint,
+} from '../../server/restore/from-archive.ts'
 import { dryRunRestore } from '../../server/restore/dry-run.ts'
 import type { RestoreResult, RestoreDestination } from '../../server/restore/staging-directory.ts'
-import { write } from '../shared/data-io.ts'
-import type { DataIo } from '../shared/data-io.ts'
+import { write, type DataIo } from '../shared/data-io.ts'
 import { CommandFailure, EXIT, printable, writeJson } from '../shared/output.ts'
 import { sizeText } from '../cluster/status.ts'
 import { tableText } from '../shared/table.ts'

@@ -1,8 +1,6 @@
 // Arguments, options and help of `backup`, `restore` and `recover`. The implementations are loaded on demand.
-import { Option } from 'commander'
-import type { Command } from 'commander'
-import { processIo } from '../shared/data-io.ts'
-import type { DataIo } from '../shared/data-io.ts'
+import { Option, type Command } from 'commander'
+import { processIo, type DataIo } from '../shared/data-io.ts'
 import { storeName, withCommonOptions, withConnectionOptions } from '../shared/data-options.ts'
 import type { ArchiveCommandOptions, VerifyOptions } from './archive.ts'
 import type { BackupOptions } from './backup.ts'

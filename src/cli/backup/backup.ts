@@ -4,18 +4,22 @@ import { createReadStream, promises as fs } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { MAIN_STORE, withoutShard } from '../../api/stores.ts'
 import { ClientError } from '../../client/index.ts'
-import { readBackup, writeBackup } from '../../backup/format/frames.ts'
-import type { OpenedBackup } from '../../backup/format/frames.ts'
+import { readBackup, writeBackup, type OpenedBackup } from '../../backup/format/frames.ts'
 import { withoutExternalCompression } from '../../backup/format/external-compression.ts'
 import type { Preamble } from '../../backup/format/preamble.ts'
 import { restoreBackup } from '../../server/restore/from-backup.ts'
 import { dryRunRestore } from '../../server/restore/dry-run.ts'
 import { isBucket, readKeyFile } from '../../backup/schedule/open-archive.ts'
 import { nodeFileSystem } from '../../storage/node-file-system.ts'
-import { openArchiveAt, isArchive, list, verifyArchive } from './archive.ts'
-import type { ArchiveCommandOptions, VerifyOptions } from './archive.ts'
-import { write } from '../shared/data-io.ts'
-import type { DataIo } from '../shared/data-io.ts'
+import {
+  openArchiveAt,
+  isArchive,
+  list,
+  verifyArchive,
+  type ArchiveCommandOptions,
+  type VerifyOptions,
+} from './archive.ts'
+import { write, type DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { warnOfOmittedStores } from '../shared/omitted-stores.ts'
 import { CommandFailure, EXIT, printable, reportError, writeJson } from '../shared/output.ts'

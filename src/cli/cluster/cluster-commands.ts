@@ -2,8 +2,13 @@
 // are loaded on demand.
 import type { Command } from 'commander'
 import type { DataIo } from '../shared/data-io.ts'
-import { wholeNumber, withClusterOptions, withCommonOptions } from '../shared/data-options.ts'
-import type { CommonOptions, StatusCommandOptions } from '../shared/data-options.ts'
+import {
+  wholeNumber,
+  withClusterOptions,
+  withCommonOptions,
+  type CommonOptions,
+  type StatusCommandOptions,
+} from '../shared/data-options.ts'
 import type { FinishOptions } from './upgrade.ts'
 
 const STATUS_HELP = `

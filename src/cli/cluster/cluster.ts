@@ -1,6 +1,5 @@
 // `quorate cluster` and `quorate transfer-leader`.
-import { write } from '../shared/data-io.ts'
-import type { DataIo } from '../shared/data-io.ts'
+import { write, type DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { EXIT, printable, writeJson } from '../shared/output.ts'
 import { runCommand } from '../shared/run-command.ts'

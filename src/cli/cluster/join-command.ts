@@ -1,7 +1,6 @@
 // Builds the `quorate serve` command line for a new member from the addresses of the existing members.
 import type { ClusterStatus, MemberStatus } from '../../client/index.ts'
-import { isLoopback, parseAddress } from '../../server/config/addresses.ts'
-import type { Address } from '../../server/config/addresses.ts'
+import { isLoopback, parseAddress, type Address } from '../../server/config/addresses.ts'
 import { shellQuote } from '../dev/dev-plan.ts'
 import { CommandFailure, EXIT } from '../shared/output.ts'
 

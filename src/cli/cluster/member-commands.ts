@@ -1,8 +1,7 @@
 // Arguments, options and help of `quorate member`. The implementation is loaded on demand.
 import type { Command } from 'commander'
 import type { DataIo } from '../shared/data-io.ts'
-import { memberName, withClusterOptions, withCommonOptions } from '../shared/data-options.ts'
-import type { CommonOptions } from '../shared/data-options.ts'
+import { memberName, withClusterOptions, withCommonOptions, type CommonOptions } from '../shared/data-options.ts'
 import type { NewMemberOptions, ReplaceOptions } from './new-member.ts'
 
 const EXIT_CODES = `

@@ -1,10 +1,8 @@
 // `quorate member list`, `remove`, `promote`, `demote`, `distrust` and `cancel`.
 import { machineOfMember } from '../../api/stores.ts'
 import type { ClusterStatus, MembersAnswer, MemberStatus } from '../../client/index.ts'
-import { write } from '../shared/data-io.ts'
-import type { DataIo } from '../shared/data-io.ts'
-import { splitNames } from '../shared/data-options.ts'
-import type { CommonOptions } from '../shared/data-options.ts'
+import { write, type DataIo } from '../shared/data-io.ts'
+import { splitNames, type CommonOptions } from '../shared/data-options.ts'
 import { EXIT, writeJson } from '../shared/output.ts'
 import { isMain, runCommand } from '../shared/run-command.ts'
 import { tableText } from '../shared/table.ts'

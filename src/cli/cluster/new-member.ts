@@ -2,16 +2,13 @@
 // joined.
 import { MEMBERSHIP_VERSION } from '../../api/cluster-version.ts'
 import type { ClusterStatus, MemberStatus, StoreStatus } from '../../client/index.ts'
-import { write } from '../shared/data-io.ts'
-import type { DataIo } from '../shared/data-io.ts'
+import { write, type DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
-import { commandText, joinCommand, UNKNOWN_HOST } from './join-command.ts'
-import type { JoinCommand, NewMember } from './join-command.ts'
+import { commandText, joinCommand, UNKNOWN_HOST, type JoinCommand, type NewMember } from './join-command.ts'
 import { toleranceText } from './members.ts'
 import { CommandFailure, EXIT, writeJson } from '../shared/output.ts'
 import { unlessRetryable, waitWithProgress } from '../shared/progress-wait.ts'
-import { runCommand } from '../shared/run-command.ts'
-import type { CommandContext } from '../shared/run-command.ts'
+import { runCommand, type CommandContext } from '../shared/run-command.ts'
 import { isPlaced, waitForStores } from '../stores/store-health.ts'
 
 export interface NewMemberOptions extends CommonOptions {

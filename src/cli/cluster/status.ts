@@ -1,15 +1,11 @@
 // `quorate status`: shows the status of each endpoint.
-import { ClientError } from '../../client/index.ts'
-import type { Client, NodeStatus } from '../../client/index.ts'
-import { write } from '../shared/data-io.ts'
-import type { DataIo } from '../shared/data-io.ts'
+import { ClientError, type Client, type NodeStatus } from '../../client/index.ts'
+import { write, type DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { errorJson, EXIT, exitCodeOf, printable, writeJson } from '../shared/output.ts'
-import { runCommand, withTokenAdvice } from '../shared/run-command.ts'
-import type { CommandContext } from '../shared/run-command.ts'
+import { runCommand, withTokenAdvice, type CommandContext } from '../shared/run-command.ts'
 import { storesOrError } from '../stores/store-health.ts'
-import { tableText } from '../shared/table.ts'
-import type { Cell } from '../shared/table.ts'
+import { tableText, type Cell } from '../shared/table.ts'
 
 interface EndpointStatus {
   readonly endpoint: string

@@ -1,6 +1,5 @@
 // `quorate completion`: prints shell completion scripts, which call the hidden `complete` command.
-import { Argument } from 'commander'
-import type { Command } from 'commander'
+import { Argument, type Command } from 'commander'
 
 const HELP = `
 Examples:

@@ -1,14 +1,15 @@
 // Arguments, options and help of `lease`, `lock` and `elect`. The implementations are loaded on demand.
-import { Option } from 'commander'
-import type { Command } from 'commander'
+import { Option, type Command } from 'commander'
 import type { DataIo } from '../shared/data-io.ts'
-import { milliseconds, noteOption, withCommonOptions } from '../shared/data-options.ts'
-import type {
-  CommonOptions,
-  ElectCommandOptions,
-  LeaseGrantOptions,
-  LockCommandOptions,
-  NoteCommandOptions,
+import {
+  milliseconds,
+  noteOption,
+  withCommonOptions,
+  type CommonOptions,
+  type ElectCommandOptions,
+  type LeaseGrantOptions,
+  type LockCommandOptions,
+  type NoteCommandOptions,
 } from '../shared/data-options.ts'
 
 const LEASE_HELP = `

@@ -1,16 +1,12 @@
 // `quorate del` for a range. The range is deleted atomically if it fits in one command, and otherwise in batches,
 // during which other clients can see it partly deleted. Rerunning an interrupted command deletes the remaining keys.
-import { ClientError } from '../../client/index.ts'
-import type { Client, DeleteRangeResult } from '../../client/index.ts'
+import { ClientError, type Client, type DeleteRangeResult } from '../../client/index.ts'
 import { rangeOf } from '../../client/options/commands.ts'
 import { keyToBytes } from '../../lib/bytes.ts'
-import { write } from '../shared/data-io.ts'
-import type { DataIo } from '../shared/data-io.ts'
-import { flagOf } from '../shared/data-options.ts'
-import type { DelCommandOptions } from '../shared/data-options.ts'
+import { write, type DataIo } from '../shared/data-io.ts'
+import { flagOf, type DelCommandOptions } from '../shared/data-options.ts'
 import { CommandFailure, EXIT, writeJson } from '../shared/output.ts'
-import { boundsOf, openClient } from '../shared/run-command.ts'
-import type { CommandContext } from '../shared/run-command.ts'
+import { boundsOf, openClient, type CommandContext } from '../shared/run-command.ts'
 
 /**
  * The number of keys per batch. It is one fifth of the limit per command, which delays other writes less and leaves

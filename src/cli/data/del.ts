@@ -1,8 +1,6 @@
 // `quorate del`: deletes a key or a range. A missing key is not an error.
-import { write } from '../shared/data-io.ts'
-import type { DataIo } from '../shared/data-io.ts'
-import { keysOf } from '../shared/data-options.ts'
-import type { DelCommandOptions } from '../shared/data-options.ts'
+import { write, type DataIo } from '../shared/data-io.ts'
+import { keysOf, type DelCommandOptions } from '../shared/data-options.ts'
 import { delRange } from './del-range.ts'
 import { CommandFailure, entryJson, EXIT, writeJson, writeValue } from '../shared/output.ts'
 import { argumentBytes, runCommand } from '../shared/run-command.ts'

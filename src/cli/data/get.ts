@@ -2,10 +2,8 @@
 // stderr.
 import type { Entry, GetResult, Key, ReadOptions } from '../../client/index.ts'
 import { localTime, resolvedText } from '../history/point-in-time.ts'
-import { write } from '../shared/data-io.ts'
-import type { DataIo } from '../shared/data-io.ts'
-import { flagOf, keysOf } from '../shared/data-options.ts'
-import type { GetCommandOptions } from '../shared/data-options.ts'
+import { write, type DataIo } from '../shared/data-io.ts'
+import { flagOf, keysOf, type GetCommandOptions } from '../shared/data-options.ts'
 import {
   CommandFailure,
   entryJson,
@@ -16,8 +14,7 @@ import {
   writeJson,
   writeValue,
 } from '../shared/output.ts'
-import { argumentBytes, boundsOf, runCommand } from '../shared/run-command.ts'
-import type { CommandContext } from '../shared/run-command.ts'
+import { argumentBytes, boundsOf, runCommand, type CommandContext } from '../shared/run-command.ts'
 
 /** Output is buffered and written in chunks of about this many characters. */
 const CHUNK_LENGTH = 65_536

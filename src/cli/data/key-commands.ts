@@ -1,7 +1,6 @@
 // Arguments, options and help of `put`, `get`, `del`, `add`, `append`, `txn` and `watch`. The implementations are
 // loaded on demand.
-import { InvalidArgumentError, Option } from 'commander'
-import type { Command } from 'commander'
+import { InvalidArgumentError, Option, type Command } from 'commander'
 import { pointInTimeArgument } from '../history/point-in-time.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import {
@@ -15,15 +14,13 @@ import {
   withCommonOptions,
   withKeyOptions,
   withRangeOptions,
-} from '../shared/data-options.ts'
-import type {
-  AddCommandOptions,
-  CommonOptions,
-  DelCommandOptions,
-  GetCommandOptions,
-  NoteCommandOptions,
-  PutCommandOptions,
-  WatchCommandOptions,
+  type AddCommandOptions,
+  type CommonOptions,
+  type DelCommandOptions,
+  type GetCommandOptions,
+  type NoteCommandOptions,
+  type PutCommandOptions,
+  type WatchCommandOptions,
 } from '../shared/data-options.ts'
 
 const WRITE_EXIT_CODES = `

@@ -1,6 +1,5 @@
 // `quorate lease`: grants, renews, lists and revokes leases.
-import { write } from '../shared/data-io.ts'
-import type { DataIo } from '../shared/data-io.ts'
+import { write, type DataIo } from '../shared/data-io.ts'
 import type { CommonOptions, LeaseGrantOptions, NoteCommandOptions } from '../shared/data-options.ts'
 import { CommandFailure, EXIT, exitCodeOfStop, displayBytes, writeJson } from '../shared/output.ts'
 import { runCommand } from '../shared/run-command.ts'

@@ -1,12 +1,16 @@
 // `quorate purge`: erases the earlier values of a key, and reports which members have finished.
-import { ClientError } from '../../client/index.ts'
-import type { Key, MemberPurgeStatus, PreviousCopy, PurgeResult, PurgeStatus } from '../../client/index.ts'
-import { write } from '../shared/data-io.ts'
-import type { DataIo } from '../shared/data-io.ts'
+import {
+  ClientError,
+  type Key,
+  type MemberPurgeStatus,
+  type PreviousCopy,
+  type PurgeResult,
+  type PurgeStatus,
+} from '../../client/index.ts'
+import { write, type DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { CommandFailure, EXIT, printable, writeJson } from '../shared/output.ts'
-import { argumentBytes, isMain, withMain, runCommand } from '../shared/run-command.ts'
-import type { CommandContext } from '../shared/run-command.ts'
+import { argumentBytes, isMain, withMain, runCommand, type CommandContext } from '../shared/run-command.ts'
 
 export interface PurgeCommandOptions extends CommonOptions {
   readonly key64?: true

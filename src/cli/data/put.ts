@@ -1,8 +1,7 @@
 // `quorate put`: writes one key, with a value from the command line or from standard input.
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { PutOptions } from '../../client/index.ts'
-import { write } from '../shared/data-io.ts'
-import type { DataIo } from '../shared/data-io.ts'
+import { write, type DataIo } from '../shared/data-io.ts'
 import type { PutCommandOptions } from '../shared/data-options.ts'
 import { entryJson, EXIT, writeJson, writeValue } from '../shared/output.ts'
 import { readStdin } from './read-stdin.ts'

@@ -1,6 +1,5 @@
 // Reads standard input into memory. Reading stops at a size limit or on Ctrl-C.
-import { write } from '../shared/data-io.ts'
-import type { DataIo } from '../shared/data-io.ts'
+import { write, type DataIo } from '../shared/data-io.ts'
 import { CommandFailure, EXIT, exitCodeOfSignal } from '../shared/output.ts'
 
 /** Throws a CommandFailure if there are more than `bytesMax` bytes. */

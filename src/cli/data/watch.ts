@@ -1,12 +1,9 @@
 // `quorate watch`: prints one line per change until Ctrl-C or until stdout is closed. The watch survives node failures.
-import { ClientError } from '../../client/index.ts'
-import type { WatchEvent } from '../../client/index.ts'
-import { write } from '../shared/data-io.ts'
-import type { DataIo } from '../shared/data-io.ts'
+import { ClientError, type WatchEvent } from '../../client/index.ts'
+import { write, type DataIo } from '../shared/data-io.ts'
 import type { WatchCommandOptions } from '../shared/data-options.ts'
 import { CommandFailure, entryJson, EXIT, keyJson, displayBytes } from '../shared/output.ts'
-import { argumentBytes, boundsOf, runCommand } from '../shared/run-command.ts'
-import type { CommandContext } from '../shared/run-command.ts'
+import { argumentBytes, boundsOf, runCommand, type CommandContext } from '../shared/run-command.ts'
 
 export const watch = (io: DataIo, key: string | undefined, options: WatchCommandOptions): Promise<void> =>
   runCommand(io, options, (context) => printChanges(context, key, options), { isStreaming: true })

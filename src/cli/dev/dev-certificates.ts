@@ -6,8 +6,7 @@ import { join } from 'node:path'
 import { messageOf } from '../../lib/errors.ts'
 import { makeDirectories } from '../../storage/make-directories.ts'
 import { CertificateAuthority, DAY_MS } from '../../server/tls/issue.ts'
-import { DevError } from './dev-plan.ts'
-import type { DevCertificates } from './dev-plan.ts'
+import { DevError, type DevCertificates } from './dev-plan.ts'
 
 /** Reuses an existing certificate that is valid for at least another day, so that clients can keep trusting its CA. */
 export function prepareCertificates(dataDir: string): DevCertificates {

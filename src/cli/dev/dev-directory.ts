@@ -9,8 +9,7 @@ import { DataDirectoryError } from '../../storage/errors.ts'
 import { makeDirectories } from '../../storage/make-directories.ts'
 import { nodeFileSystem } from '../../storage/node-file-system.ts'
 import { CLOSE_DEADLINE_MS } from '../serve/serve-lifecycle.ts'
-import { DevError, nodeNames } from './dev-plan.ts'
-import type { DevOptions, ExistingNodes } from './dev-plan.ts'
+import { DevError, nodeNames, type DevOptions, type ExistingNodes } from './dev-plan.ts'
 
 const POLL_MS = 100
 

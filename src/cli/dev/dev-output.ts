@@ -4,8 +4,7 @@ import { basename, relative } from 'node:path'
 import { Transform } from 'node:stream'
 import { StringDecoder } from 'node:string_decoder'
 import { LineSplitter } from '../../lib/lines.ts'
-import { shellQuote } from './dev-plan.ts'
-import type { DevNode } from './dev-plan.ts'
+import { shellQuote, type DevNode } from './dev-plan.ts'
 
 /** Longer lines are split to bound memory use. */
 const LINE_BYTES_MAX = 65_536

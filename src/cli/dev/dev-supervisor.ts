@@ -1,8 +1,7 @@
 // Runs the nodes of `quorate dev` as child processes, restarts them, and stops them together. Each child has its own
 // process group, so that Ctrl-C reaches it only through the supervisor, and an IPC channel, through which it detects
 // that the supervisor has exited.
-import { spawn } from 'node:child_process'
-import type { ChildProcess } from 'node:child_process'
+import { spawn, type ChildProcess } from 'node:child_process'
 import type { Writable } from 'node:stream'
 import { prefixLines } from './dev-output.ts'
 import type { DevNode } from './dev-plan.ts'

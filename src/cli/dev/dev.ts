@@ -1,6 +1,5 @@
 // Arguments, options and help of `quorate dev`.
-import { InvalidArgumentError, Option } from 'commander'
-import type { Command } from 'commander'
+import { InvalidArgumentError, Option, type Command } from 'commander'
 import { SETTINGS_SCHEMA } from '../../server/config/settings.ts'
 import { withVariable } from '../shared/data-options.ts'
 import { NODES_MAX } from './dev-plan.ts'

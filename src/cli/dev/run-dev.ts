@@ -5,11 +5,17 @@ import { watchReader } from '../shared/reader-watch.ts'
 import { SAME_SIGNAL_MS } from '../shared/signals.ts'
 import { prepareCertificates } from './dev-certificates.ts'
 import { checkUnused, prepareDirectory } from './dev-directory.ts'
-import { changeMembers } from './dev-members.ts'
-import type { DevCluster } from './dev-members.ts'
+import { changeMembers, type DevCluster } from './dev-members.ts'
 import { fetchLeader, bannerText, commandName } from './dev-output.ts'
-import { DevError, checkPorts, childEnvironment, planNodes } from './dev-plan.ts'
-import type { DevCertificates, DevNode, DevOptions } from './dev-plan.ts'
+import {
+  DevError,
+  checkPorts,
+  childEnvironment,
+  planNodes,
+  type DevCertificates,
+  type DevNode,
+  type DevOptions,
+} from './dev-plan.ts'
 import { DevSupervisor } from './dev-supervisor.ts'
 
 const LEADER_POLL_MS = 200

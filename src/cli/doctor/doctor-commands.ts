@@ -1,8 +1,7 @@
 // Arguments, options and help of `doctor`, `top` and `support`. The implementations are loaded on demand.
 import type { Command } from 'commander'
 import type { DataIo } from '../shared/data-io.ts'
-import { withCommonOptions } from '../shared/data-options.ts'
-import type { CommonOptions } from '../shared/data-options.ts'
+import { withCommonOptions, type CommonOptions } from '../shared/data-options.ts'
 
 const DOCTOR_HELP = `
 Checks all members, including those not listed in --endpoints, and the health of all stores. With --store, it checks

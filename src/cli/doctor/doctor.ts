@@ -1,19 +1,15 @@
 // `quorate doctor`: queries every node and reports each problem with its impact and its remedy.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { STORES_VERSION } from '../../api/cluster-version.ts'
-import type { Client } from '../../client/index.ts'
-import { ClientError } from '../../client/index.ts'
+import { ClientError, type Client } from '../../client/index.ts'
 import { probeReadiness } from '../cluster/status-check.ts'
-import { write } from '../shared/data-io.ts'
-import type { DataIo } from '../shared/data-io.ts'
+import { write, type DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { EXIT, printable, writeJson } from '../shared/output.ts'
-import { isMain, runCommand } from '../shared/run-command.ts'
-import type { CommandContext } from '../shared/run-command.ts'
+import { isMain, runCommand, type CommandContext } from '../shared/run-command.ts'
 import { storesOf } from '../stores/store-health.ts'
 import { diagnose, isAnyReachable } from './findings.ts'
-import { isSameEndpoint } from './check.ts'
-import type { CatalogReport, Finding, NodeReport, MissingSection } from './check.ts'
+import { isSameEndpoint, type CatalogReport, type Finding, type NodeReport, type MissingSection } from './check.ts'
 import { MetricSamples } from './samples.ts'
 
 export const doctor = (io: DataIo, options: CommonOptions): Promise<void> =>

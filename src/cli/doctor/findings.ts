@@ -1,7 +1,6 @@
 // Runs all `doctor` checks on the node reports. To add a check, create a file in checks/ and add it to CHECKS.
 import type { ClusterStatus } from '../../client/index.ts'
-import { problem } from './check.ts'
-import type { CatalogReport, DoctorCheck, Finding, NodeReport } from './check.ts'
+import { problem, type CatalogReport, type DoctorCheck, type Finding, type NodeReport } from './check.ts'
 import { access } from './checks/access.ts'
 import { backups } from './checks/backups.ts'
 import { certificates } from './checks/certificates.ts'

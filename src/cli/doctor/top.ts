@@ -1,12 +1,10 @@
 // `quorate top`: shows recent request rates and load for each node. On a terminal, the table is redrawn in place.
 import { setTimeout as sleep } from 'node:timers/promises'
-import { write } from '../shared/data-io.ts'
-import type { DataIo } from '../shared/data-io.ts'
+import { write, type DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { CommandFailure, EXIT, exitCodeOfStop } from '../shared/output.ts'
 import { runCommand } from '../shared/run-command.ts'
-import { tableText } from '../shared/table.ts'
-import type { Cell } from '../shared/table.ts'
+import { tableText, type Cell } from '../shared/table.ts'
 import { gather, hasAnyStatus } from './doctor.ts'
 import type { NodeReport } from './check.ts'
 

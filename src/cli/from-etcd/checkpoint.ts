@@ -2,12 +2,10 @@
 import { isObject } from '../../lib/objects.ts'
 import type { Entry } from '../../client/index.ts'
 import { isCount } from '../../client/entries/json.ts'
-import { keyToBytes } from '../../lib/bytes.ts'
-import type { KeyString } from '../../lib/bytes.ts'
+import { keyToBytes, type KeyString } from '../../lib/bytes.ts'
 import { CommandFailure, EXIT, displayBytes } from '../shared/output.ts'
 import type { EtcdPosition } from './source.ts'
-import { CHECKPOINT_PREFIX } from './desired-key.ts'
-import type { KeyMapping } from './desired-key.ts'
+import { CHECKPOINT_PREFIX, type KeyMapping } from './desired-key.ts'
 
 export interface ImportCheckpoint extends Omit<EtcdPosition, 'cluster'> {
   /** True if no keys were skipped, other than leased keys. */

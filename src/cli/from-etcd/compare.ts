@@ -4,8 +4,7 @@ import type { KeyString } from '../../lib/bytes.ts'
 import { ImportBatch } from './write-batch.ts'
 import type { LocalKey, ImportDestination } from './destination.ts'
 import type { EtcdSource, EtcdPosition } from './source.ts'
-import { desiredKeyOf } from './desired-key.ts'
-import type { KeyMapping, DesiredKey } from './desired-key.ts'
+import { desiredKeyOf, type KeyMapping, type DesiredKey } from './desired-key.ts'
 
 /** Maximum number of concurrent transactions. */
 const INFLIGHT = 8

@@ -1,13 +1,10 @@
 // The connection to etcd. It uses one member at a time and fails over to the next.
-import { connect } from 'node:http2'
-import type { ClientHttp2Session } from 'node:http2'
+import { connect, type ClientHttp2Session } from 'node:http2'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Encodable } from '../../server/etcd/schema.ts'
 import { CODE, ETCD, GrpcError } from '../../server/etcd/status.ts'
-import { describeConnectionError } from './connection-config.ts'
-import type { EtcdConnectionConfig, EtcdUser } from './connection-config.ts'
-import { unaryCall, streamingCall, AUTHENTICATE } from './grpc-call.ts'
-import type { GrpcMetadata, GrpcMethod } from './grpc-call.ts'
+import { describeConnectionError, type EtcdConnectionConfig, type EtcdUser } from './connection-config.ts'
+import { unaryCall, streamingCall, AUTHENTICATE, type GrpcMetadata, type GrpcMethod } from './grpc-call.ts'
 
 /** Connect timeout and retry delay, in milliseconds. */
 const TIMES = { connect: 5_000, between: 250 } as const

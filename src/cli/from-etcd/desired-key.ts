@@ -5,8 +5,7 @@ import { keyOfString } from '../../client/entries/keys.ts'
 import { checkCommand } from '../../client/calls/batch-request.ts'
 import type { KeyValue } from '../../server/etcd/messages.ts'
 import { ZERO_ID } from '../../server/etcd/schema.ts'
-import { keyFromBytes } from '../../lib/bytes.ts'
-import type { KeyString } from '../../lib/bytes.ts'
+import { keyFromBytes, type KeyString } from '../../lib/bytes.ts'
 import type { EtcdKeyChange } from './revision-reader.ts'
 
 /** Prefix of the import checkpoints. Keys under it are never copied. */

@@ -4,11 +4,9 @@
 import type { Compare } from '../../api/commands.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { afterPrefix } from '../../api/ranges.ts'
-import { ClientError, op, when } from '../../client/index.ts'
-import type { Client, Entry, Lease, TxnStep } from '../../client/index.ts'
+import { ClientError, op, when, type Client, type Entry, type Lease, type TxnStep } from '../../client/index.ts'
 import { keyOfString, keyString } from '../../client/entries/keys.ts'
-import { equalBytes } from '../../lib/bytes.ts'
-import type { KeyString } from '../../lib/bytes.ts'
+import { equalBytes, type KeyString } from '../../lib/bytes.ts'
 import { SkippedKeys } from './skipped-keys.ts'
 import {
   selfImportError,
@@ -18,10 +16,8 @@ import {
   concurrentImportError,
   regressionError,
 } from './checkpoint.ts'
-import { ResyncRequiredError } from './source.ts'
-import type { EtcdPosition } from './source.ts'
-import { CHECKPOINT_PREFIX } from './desired-key.ts'
-import type { KeyMapping, DesiredKey } from './desired-key.ts'
+import { ResyncRequiredError, type EtcdPosition } from './source.ts'
+import { CHECKPOINT_PREFIX, type KeyMapping, type DesiredKey } from './desired-key.ts'
 
 export interface ImportDestinationOptions {
   readonly mapping: KeyMapping

@@ -1,6 +1,5 @@
 // The options of `quorate import --from-etcd`. Every CLI invocation loads this file, so keep its imports small.
-import { InvalidArgumentError, Option } from 'commander'
-import type { Command } from 'commander'
+import { InvalidArgumentError, Option, type Command } from 'commander'
 import { unquoted } from '../../server/config/raw-values.ts'
 import { withVariable } from '../shared/data-options.ts'
 

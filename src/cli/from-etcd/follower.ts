@@ -4,10 +4,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { ImportBatch } from './write-batch.ts'
 import type { ImportDestination } from './destination.ts'
 import type { RevisionBatch } from './revision-reader.ts'
-import { ResyncRequiredError } from './source.ts'
-import type { EtcdSource, EtcdPosition } from './source.ts'
-import { desiredKeyOfChange } from './desired-key.ts'
-import type { KeyMapping, DesiredKey } from './desired-key.ts'
+import { ResyncRequiredError, type EtcdSource, type EtcdPosition } from './source.ts'
+import { desiredKeyOfChange, type KeyMapping, type DesiredKey } from './desired-key.ts'
 
 /** Intervals in milliseconds. */
 const TIMES = {

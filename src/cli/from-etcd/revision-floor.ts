@@ -1,8 +1,7 @@
 // Advances this store's revision far beyond etcd's before keys are copied. A client that resumes a watch from an etcd
 // revision then receives a "compacted" error and lists the keys again. Replaying the copied keys would not be enough,
 // because the client would miss the keys that etcd deleted after its revision.
-import { ClientError } from '../../client/index.ts'
-import type { CallOptions, Client } from '../../client/index.ts'
+import { ClientError, type CallOptions, type Client } from '../../client/index.ts'
 import type { KeyMapping } from './desired-key.ts'
 
 const STEP = 1e9

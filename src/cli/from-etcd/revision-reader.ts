@@ -1,7 +1,6 @@
 // Reassembles etcd watch responses into complete revisions. A response can contain many revisions, and a large revision
 // can span many responses.
-import { EVENT_TYPE } from '../../server/etcd/messages.ts'
-import type { EtcdEvent, KeyValue, WatchResponse } from '../../server/etcd/messages.ts'
+import { EVENT_TYPE, type EtcdEvent, type KeyValue, type WatchResponse } from '../../server/etcd/messages.ts'
 
 /** A put or delete of an etcd key. */
 export interface EtcdKeyChange {

@@ -1,6 +1,5 @@
 // Tracks and reports the etcd keys that the import has skipped.
-import type { KeyString } from '../../lib/bytes.ts'
-import { keyToBytes } from '../../lib/bytes.ts'
+import { keyToBytes, type KeyString } from '../../lib/bytes.ts'
 import { displayBytes } from '../shared/output.ts'
 import type { SkipReason, DesiredKey } from './desired-key.ts'
 

@@ -1,14 +1,11 @@
 // Reads from etcd: all keys at one revision, and a stream of complete revisions.
 import { rangeOfPrefix } from '../../api/ranges.ts'
-import { keyToBytes } from '../../lib/bytes.ts'
-import type { KeyString } from '../../lib/bytes.ts'
+import { keyToBytes, type KeyString } from '../../lib/bytes.ts'
 import type { KeyValue, RangeResponse, WatchResponse } from '../../server/etcd/messages.ts'
 import { CODE, ETCD, GrpcError } from '../../server/etcd/status.ts'
 import { RANGE, WATCH } from './grpc-call.ts'
-import { EtcdUnavailableError } from './connection.ts'
-import type { EtcdConnection } from './connection.ts'
-import { RevisionReader } from './revision-reader.ts'
-import type { RevisionBatch } from './revision-reader.ts'
+import { EtcdUnavailableError, type EtcdConnection } from './connection.ts'
+import { RevisionReader, type RevisionBatch } from './revision-reader.ts'
 
 /** A position in the history of an etcd cluster. Revision and term never decrease. */
 export interface EtcdPosition {

@@ -1,6 +1,5 @@
 // Displays the progress of an etcd import: as a single updating line on a terminal, and as periodic lines elsewhere.
-import { write } from '../shared/data-io.ts'
-import type { DataIo } from '../shared/data-io.ts'
+import { write, type DataIo } from '../shared/data-io.ts'
 import { printable, writeJson } from '../shared/output.ts'
 import type { ReplicationStatus } from './follower.ts'
 

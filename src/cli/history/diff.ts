@@ -1,14 +1,11 @@
 // `quorate diff`: shows how a key or prefix has changed since a point in time.
 import type { Difference, FoundMoment } from '../../client/index.ts'
-import { write } from '../shared/data-io.ts'
-import type { DataIo } from '../shared/data-io.ts'
+import { write, type DataIo } from '../shared/data-io.ts'
 import { entryJson, EXIT, keyJson, changeMetadataJson, displayBytes, writeJson } from '../shared/output.ts'
 import { runCommand } from '../shared/run-command.ts'
 import { differenceText, paintFor } from './format-diff.ts'
-import { resolvedText } from './point-in-time.ts'
-import type { PointInTimeArgument } from './point-in-time.ts'
-import { historyTarget } from './history-target.ts'
-import type { HistoryTargetOptions } from './history-target.ts'
+import { resolvedText, type PointInTimeArgument } from './point-in-time.ts'
+import { historyTarget, type HistoryTargetOptions } from './history-target.ts'
 
 export interface DiffCommandOptions extends HistoryTargetOptions {
   readonly since: PointInTimeArgument

@@ -1,6 +1,5 @@
 // Arguments, options and help of `log`, `diff` and `revert`. The implementations are loaded on demand.
-import { Option } from 'commander'
-import type { Command } from 'commander'
+import { Option, type Command } from 'commander'
 import type { DataIo } from '../shared/data-io.ts'
 import { noteOption, wholeNumber, withKeyOptions } from '../shared/data-options.ts'
 import type { DiffCommandOptions } from './diff.ts'

@@ -1,14 +1,10 @@
 // `quorate log`: lists the changes of a key or prefix with author, time and note, newest first.
 import type { Change } from '../../client/index.ts'
-import { write } from '../shared/data-io.ts'
-import type { DataIo } from '../shared/data-io.ts'
+import { write, type DataIo } from '../shared/data-io.ts'
 import { bytesJson, EXIT, keyJson, printable, displayBytes } from '../shared/output.ts'
-import { runCommand } from '../shared/run-command.ts'
-import type { CommandContext } from '../shared/run-command.ts'
-import { localTime } from './point-in-time.ts'
-import type { PointInTimeArgument } from './point-in-time.ts'
-import { historyTarget } from './history-target.ts'
-import type { HistoryTargetOptions, HistoryCommandTarget } from './history-target.ts'
+import { runCommand, type CommandContext } from '../shared/run-command.ts'
+import { localTime, type PointInTimeArgument } from './point-in-time.ts'
+import { historyTarget, type HistoryTargetOptions, type HistoryCommandTarget } from './history-target.ts'
 
 export interface LogOptions extends HistoryTargetOptions {
   readonly values?: true

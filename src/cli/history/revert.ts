@@ -1,20 +1,15 @@
 // `quorate revert`: restores a key or prefix to its state at a point in time. It shows the diff and asks for
 // confirmation first.
-import { ClientError } from '../../client/index.ts'
-import type { RevertResult } from '../../client/index.ts'
-import { write } from '../shared/data-io.ts'
+import { ClientError, type RevertResult } from '../../client/index.ts'
+import { write, type DataIo } from '../shared/data-io.ts'
 import { confirm } from '../data/read-stdin.ts'
-import type { DataIo } from '../shared/data-io.ts'
 import { CommandFailure, EXIT, keyJson, printable, displayBytes, writeJson } from '../shared/output.ts'
 import { ProgressLine } from '../shared/progress.ts'
-import { runCommand } from '../shared/run-command.ts'
-import type { CommandContext } from '../shared/run-command.ts'
+import { runCommand, type CommandContext } from '../shared/run-command.ts'
 import { differenceText, paintFor } from './format-diff.ts'
 import { momentJson } from './diff.ts'
-import { resolvedText } from './point-in-time.ts'
-import type { PointInTimeArgument } from './point-in-time.ts'
-import { historyTarget } from './history-target.ts'
-import type { HistoryTargetOptions, HistoryCommandTarget } from './history-target.ts'
+import { resolvedText, type PointInTimeArgument } from './point-in-time.ts'
+import { historyTarget, type HistoryTargetOptions, type HistoryCommandTarget } from './history-target.ts'
 
 export interface RevertCommandOptions extends HistoryTargetOptions {
   readonly to: PointInTimeArgument

@@ -1,7 +1,6 @@
 // A file that is written under a temporary name and renamed when it is complete. The temporary file is removed on
 // failure.
-import { open, realpath, rename, rm, stat } from 'node:fs/promises'
-import type { FileHandle } from 'node:fs/promises'
+import { open, realpath, rename, rm, stat, type FileHandle } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { messageOf } from '../../lib/errors.ts'
 import { CommandFailure, EXIT } from '../shared/output.ts'

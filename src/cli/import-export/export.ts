@@ -1,18 +1,14 @@
 // `quorate export`: writes a range at one revision as JSON lines, in the format of `GET /v1/kv`. A trailer line marks
 // the export as complete.
 import type { Client } from '../../client/index.ts'
-import { write } from '../shared/data-io.ts'
-import type { DataIo } from '../shared/data-io.ts'
-import type { KeyOptions, RangeCommandOptions } from '../shared/data-options.ts'
-import { TRANSFER_TIMEOUT_MS } from '../shared/data-options.ts'
+import { write, type DataIo } from '../shared/data-io.ts'
+import { TRANSFER_TIMEOUT_MS, type KeyOptions, type RangeCommandOptions } from '../shared/data-options.ts'
 import { AtomicFile } from './atomic-file.ts'
 import { CommandFailure, entryJson, EXIT, exitCodeOfSignal, writeJson } from '../shared/output.ts'
 import { warnOfOmittedStores } from '../shared/omitted-stores.ts'
 import { ProgressLine } from '../shared/progress.ts'
-import { boundsOf, runCommand } from '../shared/run-command.ts'
-import type { CommandContext } from '../shared/run-command.ts'
-import { STOP_SIGNALS } from '../shared/signals.ts'
-import type { StopSignal } from '../shared/signals.ts'
+import { boundsOf, runCommand, type CommandContext } from '../shared/run-command.ts'
+import { STOP_SIGNALS, type StopSignal } from '../shared/signals.ts'
 
 export interface ExportOptions extends KeyOptions, RangeCommandOptions {
   readonly revision?: number

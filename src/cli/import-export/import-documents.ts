@@ -1,9 +1,7 @@
 // Readers for input that is a single JSON document: `etcdctl get --prefix '' -w json`, `consul kv export`, and arrays
 // of entries.
-import { isObject } from '../../lib/objects.ts'
-import type { JsonObject } from '../../lib/objects.ts'
-import { InputError } from './import-entry.ts'
-import type { EntryReader, ImportedEntry, InputEnd } from './import-entry.ts'
+import { isObject, type JsonObject } from '../../lib/objects.ts'
+import { InputError, type EntryReader, type ImportedEntry, type InputEnd } from './import-entry.ts'
 import { JsonChunks } from './import-json.ts'
 import { entryOf } from './import-lines.ts'
 

@@ -1,6 +1,5 @@
 // Arguments, options and help of `export` and `import`. The implementations are loaded on demand.
-import { Option } from 'commander'
-import type { Command } from 'commander'
+import { Option, type Command } from 'commander'
 import type { DataIo } from '../shared/data-io.ts'
 import {
   ifAbsentOption,
@@ -11,8 +10,7 @@ import {
   withCommonOptions,
   withRangeOptions,
 } from '../shared/data-options.ts'
-import { withEtcdOptions } from '../from-etcd/etcd-options.ts'
-import type { EtcdOptions } from '../from-etcd/etcd-options.ts'
+import { withEtcdOptions, type EtcdOptions } from '../from-etcd/etcd-options.ts'
 import type { ExportOptions } from './export.ts'
 import type { ImportOptions } from './import.ts'
 

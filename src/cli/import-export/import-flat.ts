@@ -1,8 +1,7 @@
 // Reads a flat JSON object, such as {"shop/theme": "dark", "shop/port": 8080}, in which each member is a key and its
 // value.
 import { LONE_SURROGATE } from '../../client/entries/keys.ts'
-import { InputError } from './import-entry.ts'
-import type { EntryReader, ImportedEntry, InputEnd } from './import-entry.ts'
+import { InputError, type EntryReader, type ImportedEntry, type InputEnd } from './import-entry.ts'
 import { JsonChunks, membersOf } from './import-json.ts'
 
 /** The size is limited because, unlike the other formats, this one is held in memory. */

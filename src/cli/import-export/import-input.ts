@@ -1,8 +1,7 @@
 // Detects the text encoding and the format of an import from its content.
 import { encodingOf } from '../../server/config/file-text.ts'
 import { ArrayReader, EtcdReader } from './import-documents.ts'
-import { InputError } from './import-entry.ts'
-import type { EntryReader, ImportedEntry, InputEnd } from './import-entry.ts'
+import { InputError, type EntryReader, type ImportedEntry, type InputEnd } from './import-entry.ts'
 import { FlatReader } from './import-flat.ts'
 import { membersOf } from './import-json.ts'
 import { ENTRY_MEMBERS, JsonLinesReader } from './import-lines.ts'

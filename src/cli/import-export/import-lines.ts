@@ -1,15 +1,13 @@
 // Reads Quorate's export format: one entry per line, as in `GET /v1/kv`, followed by a trailer line that marks the
 // export as complete. Hand-written entries have no revisions and need no trailer.
 import { isUtf8 } from 'node:buffer'
-import { isObject } from '../../lib/objects.ts'
-import type { JsonObject } from '../../lib/objects.ts'
+import { isObject, type JsonObject } from '../../lib/objects.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { isCount, keyOfJson, valueOfJson } from '../../client/entries/json.ts'
 import { LONE_SURROGATE } from '../../client/entries/keys.ts'
 import { asBuffer } from '../../lib/bytes.ts'
 import { LineSplitter } from '../../lib/lines.ts'
-import { InputError } from './import-entry.ts'
-import type { EntryReader, ImportedEntry, InputEnd } from './import-entry.ts'
+import { InputError, type EntryReader, type ImportedEntry, type InputEnd } from './import-entry.ts'
 import { findDuplicateMember, duplicateText, syntaxErrorOffset, membersOf } from './import-json.ts'
 
 /** The limit allows for the largest key and value with every byte escaped as \u0000, plus the other fields. */

@@ -2,13 +2,11 @@
 // not written.
 import type { PutCommand } from '../../api/commands.ts'
 import { checkCommand } from '../../client/calls/batch-request.ts'
-import { ClientError } from '../../client/index.ts'
-import type { Client, Key } from '../../client/index.ts'
+import { ClientError, type Client, type Key } from '../../client/index.ts'
 import { putCommand } from '../../client/options/commands.ts'
 import { OCTET_STREAM } from '../../client/entries/entry.ts'
 import { keyOfString, keyString } from '../../client/entries/keys.ts'
-import { equalBytes, keyFromBytes, keyToBytes } from '../../lib/bytes.ts'
-import type { KeyString } from '../../lib/bytes.ts'
+import { equalBytes, keyFromBytes, keyToBytes, type KeyString } from '../../lib/bytes.ts'
 import type { ImportedEntry } from './import-entry.ts'
 import { displayBytes } from '../shared/output.ts'
 

@@ -1,11 +1,8 @@
 // `quorate lock` and `quorate elect`: holds a lock or leadership while a command runs, or until Ctrl-C.
 import { issuerOf } from '../../client/errors/issuer.ts'
-import type { CallOptions, Leader } from '../../client/index.ts'
-import { ClientError } from '../../client/index.ts'
-import { formatStoreIdentity } from '../../api/store-identity.ts'
-import type { StoreIdentity } from '../../api/store-identity.ts'
-import { write } from '../shared/data-io.ts'
-import type { DataIo } from '../shared/data-io.ts'
+import { ClientError, type CallOptions, type Leader } from '../../client/index.ts'
+import { formatStoreIdentity, type StoreIdentity } from '../../api/store-identity.ts'
+import { write, type DataIo } from '../shared/data-io.ts'
 import type { ElectCommandOptions, LockCommandOptions } from '../shared/data-options.ts'
 import { runLockedCommand } from './locked-command.ts'
 import { anyAborted } from '../data/lease.ts'
@@ -19,10 +16,8 @@ import {
   displayBytes,
   writeJson,
 } from '../shared/output.ts'
-import { runCommand } from '../shared/run-command.ts'
-import type { CommandContext } from '../shared/run-command.ts'
-import { STOP_SIGNALS } from '../shared/signals.ts'
-import type { StopSignal } from '../shared/signals.ts'
+import { runCommand, type CommandContext } from '../shared/run-command.ts'
+import { STOP_SIGNALS, type StopSignal } from '../shared/signals.ts'
 
 /**
  * Timeout for releasing the lock after a signal. Together with the command's grace period, it is less than the ten

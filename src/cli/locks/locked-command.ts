@@ -1,15 +1,12 @@
 // Runs a command while a lock or leadership is held. Terminates all its processes if the lock is lost or `quorate`
 // receives a signal.
-import { spawn } from 'node:child_process'
-import type { ChildProcess } from 'node:child_process'
+import { spawn, type ChildProcess } from 'node:child_process'
 import { isatty } from 'node:tty'
 import { Watchdog, MARKER_VARIABLE } from './watchdog.ts'
-import { hasTerminal, processGroup, processTree } from './command-processes.ts'
-import type { CommandProcesses } from './command-processes.ts'
+import { hasTerminal, processGroup, processTree, type CommandProcesses } from './command-processes.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { CommandFailure, EXIT, exitCodeOfSignal } from '../shared/output.ts'
-import { SAME_SIGNAL_MS, STOP_SIGNALS } from '../shared/signals.ts'
-import type { StopSignal } from '../shared/signals.ts'
+import { SAME_SIGNAL_MS, STOP_SIGNALS, type StopSignal } from '../shared/signals.ts'
 import { Terminator } from './terminator.ts'
 
 const GRACE = {

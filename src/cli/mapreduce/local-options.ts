@@ -1,8 +1,6 @@
 // The option types of `mapreduce` and `worker`, and their flags for keeping map outputs on the local machine.
-import { InvalidArgumentError, Option } from 'commander'
-import type { Command } from 'commander'
-import { AddressError, isWildcard, parseAddress, parseBaseUrl } from '../../server/config/addresses.ts'
-import type { Address } from '../../server/config/addresses.ts'
+import { InvalidArgumentError, Option, type Command } from 'commander'
+import { AddressError, isWildcard, parseAddress, parseBaseUrl, type Address } from '../../server/config/addresses.ts'
 import type { LocalOutputOptions } from '../../mapreduce/member.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { CommandFailure, EXIT } from '../shared/output.ts'

@@ -1,11 +1,8 @@
 // Arguments, options and help of `mapreduce` and `worker`. The implementations are loaded on demand.
-import { InvalidArgumentError, Option } from 'commander'
-import type { Command } from 'commander'
-import { processIo } from '../shared/data-io.ts'
-import type { DataIo } from '../shared/data-io.ts'
+import { InvalidArgumentError, Option, type Command } from 'commander'
+import { processIo, type DataIo } from '../shared/data-io.ts'
 import { bytes, wholeNumber, withCommonOptions } from '../shared/data-options.ts'
-import { withLocalOptions } from './local-options.ts'
-import type { MapReduceOptions, WorkerOptions } from './local-options.ts'
+import { withLocalOptions, type MapReduceOptions, type WorkerOptions } from './local-options.ts'
 
 const MAPREDUCE_HELP = `
 MODULE exports map(name, text), which yields [key, value] pairs, and reduce(key, values), which returns the value for

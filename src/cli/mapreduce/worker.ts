@@ -3,13 +3,11 @@ import { availableParallelism } from 'node:os'
 import { JobError } from '../../mapreduce/job-error.ts'
 import { joinPool } from '../../mapreduce/member.ts'
 import { openPool } from '../../mapreduce/pool.ts'
-import { write } from '../shared/data-io.ts'
-import type { DataIo } from '../shared/data-io.ts'
+import { write, type DataIo } from '../shared/data-io.ts'
 import { CommandFailure, EXIT, exitCodeOfStop } from '../shared/output.ts'
 import { openClient, runCommand } from '../shared/run-command.ts'
 import { STOP_SIGNALS } from '../shared/signals.ts'
-import { localOptionsOf } from './local-options.ts'
-import type { WorkerOptions } from './local-options.ts'
+import { localOptionsOf, type WorkerOptions } from './local-options.ts'
 
 export const worker = (io: DataIo, options: WorkerOptions): Promise<void> =>
   runCommand(

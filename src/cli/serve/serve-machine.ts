@@ -1,11 +1,9 @@
 // The processes of a machine: the one that runs the node of `main` and the store supervisor, and one for each store.
 import { systemClock } from '../../system-clock.ts'
 import type { NodeConfig } from '../../server/config/index.ts'
-import { createLogger } from '../../server/observability/logger.ts'
-import type { NodeLog } from '../../server/observability/logger.ts'
+import { createLogger, type NodeLog } from '../../server/observability/logger.ts'
 import type { NodeNotice, StartedNode } from '../../server/start-node.ts'
-import { respondTo } from '../../server/stores/calls.ts'
-import type { CallRequest } from '../../server/stores/calls.ts'
+import { respondTo, type CallRequest } from '../../server/stores/calls.ts'
 import type { ChildControl, ChildRequest, ChildSetup } from '../../server/stores/child-control.ts'
 import type { MachineRequest } from '../../server/stores/reports.ts'
 import type { StoreSupervisor } from '../../server/stores/supervisor.ts'

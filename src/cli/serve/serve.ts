@@ -1,8 +1,6 @@
 // `quorate serve`: runs one node in this process.
-import { Option } from 'commander'
-import type { Command } from 'commander'
-import { SETTING_NAMES, settingOf, variableOf } from '../../server/config/settings.ts'
-import type { Setting } from '../../server/config/settings.ts'
+import { Option, type Command } from 'commander'
+import { SETTING_NAMES, settingOf, variableOf, type Setting } from '../../server/config/settings.ts'
 import { showQuantity } from '../../server/config/units.ts'
 
 const EXIT_USAGE = 2

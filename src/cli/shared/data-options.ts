@@ -1,6 +1,5 @@
 // Defines, validates and parses the options of data commands.
-import { InvalidArgumentError, Option } from 'commander'
-import type { Command } from 'commander'
+import { InvalidArgumentError, Option, type Command } from 'commander'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { MEMBER_NAME } from '../../api/json/members.ts'
 import { STORE_OR_SHARD_NAME } from '../../api/stores.ts'
@@ -9,8 +8,7 @@ import { setIssuer } from '../../client/errors/issuer.ts'
 import type { FenceOption } from '../../client/index.ts'
 import { parseStoreIdentity } from '../../api/store-identity.ts'
 import { parseEndpoints } from '../../client/connection/endpoint-address.ts'
-import { parseDuration, parseNumber, parseSize } from '../../server/config/units.ts'
-import type { ParsedQuantity } from '../../server/config/units.ts'
+import { parseDuration, parseNumber, parseSize, type ParsedQuantity } from '../../server/config/units.ts'
 import type { PointInTimeArgument } from '../history/point-in-time.ts'
 import { unquoted, pathOf } from '../../server/config/raw-values.ts'
 

@@ -2,12 +2,12 @@
 // because the nodes may be restarting. For an interactive command, the more likely cause is that no node is running.
 import { ResponseError } from '../../client/connection/responses.ts'
 import { WrongStoreError } from '../../client/connection/store-tracking.ts'
-import { TransportError } from '../../client/connection/transport.ts'
-import type {
-  Transport,
-  TransportRequest,
-  TransportResponse,
-  TransportStream,
+import {
+  TransportError,
+  type Transport,
+  type TransportRequest,
+  type TransportResponse,
+  type TransportStream,
 } from '../../client/connection/transport.ts'
 import { tlsAdvice } from '../../client/connection/tls-advice.ts'
 

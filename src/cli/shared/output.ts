@@ -4,8 +4,7 @@ import { constants } from 'node:os'
 import { asBuffer } from '../../lib/bytes.ts'
 import type { ClientError, ClientErrorCode, Entry } from '../../client/index.ts'
 import { tlsAdvice } from '../../client/connection/tls-advice.ts'
-import { write } from './data-io.ts'
-import type { DataIo } from './data-io.ts'
+import { write, type DataIo } from './data-io.ts'
 import type { StopSignal } from './signals.ts'
 
 export const EXIT = {

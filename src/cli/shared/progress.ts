@@ -1,7 +1,6 @@
 // A progress line for long operations, with the amount done, the rate and the remaining time. It appears only on a
 // terminal, after one second.
-import { write } from './data-io.ts'
-import type { OutputStream } from './data-io.ts'
+import { write, type OutputStream } from './data-io.ts'
 
 /** Initial delay and redraw interval, in milliseconds. */
 const TIMES = { quiet: 1_000, redraw: 250 }

@@ -1,6 +1,5 @@
 // Shows on stderr what a command is waiting for: as one line that is redrawn on a terminal, and as a log otherwise.
-import { write } from './data-io.ts'
-import type { OutputStream } from './data-io.ts'
+import { write, type OutputStream } from './data-io.ts'
 import { printable } from './output.ts'
 
 /** Without a terminal, the text is printed at most this often, and only if it has changed. */

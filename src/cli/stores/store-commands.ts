@@ -1,10 +1,8 @@
 // Arguments, options and help of `quorate store`. The implementation is loaded on demand.
-import { InvalidArgumentError } from 'commander'
-import type { Command } from 'commander'
+import { InvalidArgumentError, type Command } from 'commander'
 import { MAIN_STORE, withoutShard } from '../../api/stores.ts'
 import type { DataIo } from '../shared/data-io.ts'
-import { memberName, storeName, wholeNumber, withClusterOptions } from '../shared/data-options.ts'
-import type { CommonOptions } from '../shared/data-options.ts'
+import { memberName, storeName, wholeNumber, withClusterOptions, type CommonOptions } from '../shared/data-options.ts'
 import type { CreateStoreCommandOptions } from './create.ts'
 
 const EXIT_CODES = `

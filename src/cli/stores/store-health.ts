@@ -1,6 +1,5 @@
 // Reads the health of the stores, and waits for it, on behalf of commands that cover the whole cluster.
-import { ClientError } from '../../client/index.ts'
-import type { StoreList, StoreStatus } from '../../client/index.ts'
+import { ClientError, type StoreList, type StoreStatus } from '../../client/index.ts'
 import { CommandFailure, EXIT } from '../shared/output.ts'
 import { unlessRetryable, waitWithProgress } from '../shared/progress-wait.ts'
 import type { CommandContext } from '../shared/run-command.ts'

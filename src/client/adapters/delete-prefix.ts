@@ -1,6 +1,5 @@
 // Deletes all keys under a prefix, regardless of the limit on range deletions.
-import { ClientError } from '../index.ts'
-import type { Client, Key } from '../index.ts'
+import { ClientError, type Client, type Key } from '../index.ts'
 
 const KEYS_PER_PART = 10_000
 

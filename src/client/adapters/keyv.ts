@@ -1,7 +1,6 @@
 // `quorate/keyv`: a storage adapter for Keyv, and for libraries built on it such as cache-manager and cacheable. It is
 // structurally typed, so Keyv is not a dependency.
-import { op } from '../index.ts'
-import type { Client } from '../index.ts'
+import { op, type Client } from '../index.ts'
 import { deletePrefix } from './delete-prefix.ts'
 import { isBranded } from '../../lib/brand.ts'
 

@@ -1,8 +1,7 @@
 // `quorate/unstorage`: a driver for unstorage, which Nitro and Nuxt use. It is structurally typed, so unstorage is not
 // a dependency.
 import { deferred } from '../../lib/deferred.ts'
-import { Client } from '../index.ts'
-import type { ClientOptions, Mirror } from '../index.ts'
+import { Client, type ClientOptions, type Mirror } from '../index.ts'
 import { deletePrefix } from './delete-prefix.ts'
 
 interface CommonOptions {

@@ -7,8 +7,7 @@ import { Call } from '../connection/call.ts'
 import type { CallHost } from '../connection/call-host.ts'
 import type { ClientRequest } from '../connection/requests.ts'
 import { ClientError } from '../errors/client-error.ts'
-import { isWaiting } from './pending-call.ts'
-import type { InFlightBatch, PendingCall } from './pending-call.ts'
+import { isWaiting, type InFlightBatch, type PendingCall } from './pending-call.ts'
 
 /**
  * Maximum total size of the calls in one batch. With the format byte, the body has at most 1 MiB, which is the limit on

@@ -3,8 +3,7 @@ import type { Outcome } from '../../api/errors.ts'
 import type { AttemptFailure } from '../connection/responses.ts'
 import type { CallContext } from '../connection/call.ts'
 import { ClientError, isRetryableClientCode } from '../errors/client-error.ts'
-import type { RequestKind } from '../connection/retry-policy.ts'
-import { decide } from '../connection/retry-policy.ts'
+import { decide, type RequestKind } from '../connection/retry-policy.ts'
 
 export interface PendingOptions {
   /** The method name used in error messages, such as `put`. */

@@ -3,12 +3,10 @@ import type { BatchRead, BatchReadResponse } from '../../api/codec/batch-reads.t
 import { asBuffer } from '../../lib/bytes.ts'
 import type { CallContext } from '../connection/call.ts'
 import { GetResult, OCTET_STREAM } from '../entries/entry.ts'
-import { keyString } from '../entries/keys.ts'
-import type { Key } from '../entries/keys.ts'
+import { keyString, type Key } from '../entries/keys.ts'
 import { checkFreshness } from '../options/option-checks.ts'
 import type { GetOptions } from '../options/options.ts'
-import { PendingCall } from './pending-call.ts'
-import type { Batcher, PendingOptions } from './pending-call.ts'
+import { PendingCall, type Batcher, type PendingOptions } from './pending-call.ts'
 
 export interface BatchedReadOptions extends GetOptions {
   /** Receives the store revision of the read, even if the key does not exist. */

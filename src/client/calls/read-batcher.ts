@@ -2,10 +2,8 @@
 // share a batch only if they have the same consistency and timeout.
 import { encodeBatchRequest } from '../../api/codec/batch-codec.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
-import { ResponseError } from '../connection/responses.ts'
-import type { AttemptFailure } from '../connection/responses.ts'
-import { batchRequest, failureOfItem, parseReadOutcomes, worseOf } from './batch-request.ts'
-import type { BatchReadOutcome } from './batch-request.ts'
+import { ResponseError, type AttemptFailure } from '../connection/responses.ts'
+import { batchRequest, failureOfItem, parseReadOutcomes, worseOf, type BatchReadOutcome } from './batch-request.ts'
 import { BATCH_BYTES_MAX, BatchSender } from './batch-sender.ts'
 import type { CallHost } from '../connection/call-host.ts'
 import { Deadlines } from '../connection/deadlines.ts'
@@ -13,11 +11,9 @@ import type { GetResult } from '../entries/entry.ts'
 import { BatchLimiter } from './batch-limiter.ts'
 import type { Key } from '../entries/keys.ts'
 import type { ClientRequest } from '../connection/requests.ts'
-import { isWaiting } from './pending-call.ts'
-import type { InFlightBatch, Batcher } from './pending-call.ts'
-import { PendingRead } from './pending-read.ts'
+import { isWaiting, type InFlightBatch, type Batcher } from './pending-call.ts'
+import { PendingRead, type BatchedReadOptions } from './pending-read.ts'
 import { microtask } from '../../lib/microtask.ts'
-import type { BatchedReadOptions } from './pending-read.ts'
 
 /** Maximum requests in flight per queue. */
 const REQUESTS_MAX = 64

@@ -7,8 +7,7 @@ import type {
   StoreLocation,
 } from '../../api/json/stores.ts'
 import { STORE_OR_SHARD_NAME } from '../../api/stores.ts'
-import { isObject } from '../../lib/objects.ts'
-import type { JsonObject } from '../../lib/objects.ts'
+import { isObject, type JsonObject } from '../../lib/objects.ts'
 import type { ClientCore } from '../core.ts'
 import type { ClientRequest } from '../connection/requests.ts'
 import { problem, ResponseError, successfulJson, unexpected } from '../connection/responses.ts'

@@ -1,6 +1,5 @@
 // Parses and validates the responses of the status and administration routes.
-import { isObject } from '../../lib/objects.ts'
-import type { JsonObject } from '../../lib/objects.ts'
+import { isObject, type JsonObject } from '../../lib/objects.ts'
 import type { MembersAnswer } from '../../api/json/members.ts'
 import type { ClusterStatus, MemberStatus, NodeRole, NodeStatus } from '../../api/json/status.ts'
 import { ResponseError, problem, successfulJson, unexpected } from './responses.ts'

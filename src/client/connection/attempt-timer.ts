@@ -4,8 +4,7 @@
 // The timer must not refer to its call. V8 may allocate requests in the old generation, where they would keep the call
 // and its batch alive (see docs/decisions/client-batches.md).
 import type { Endpoint } from './endpoints.ts'
-import { Cancellation } from './transport.ts'
-import type { ClientClock } from './transport.ts'
+import { Cancellation, type ClientClock } from './transport.ts'
 
 export interface AttemptBudget {
   /** The time until the call's deadline. */

@@ -2,17 +2,14 @@
 // fails if the node stays silent, and is never retried here.
 import { REQUIRE_LEADER_HEADER } from '../../api/routes.ts'
 import { LineSplitter } from '../../lib/lines.ts'
-import { isObject } from '../../lib/objects.ts'
-import type { JsonObject } from '../../lib/objects.ts'
+import { isObject, type JsonObject } from '../../lib/objects.ts'
 import { ClientError } from '../errors/client-error.ts'
 import { failureOf, recordResponseHeaders } from './call.ts'
 import type { ClientRequest } from './requests.ts'
-import { header, parseJson, problem, ResponseError, unexpected } from './responses.ts'
-import type { AttemptFailure } from './responses.ts'
+import { header, parseJson, problem, ResponseError, unexpected, type AttemptFailure } from './responses.ts'
 import { isErrorCode } from './retry-policy.ts'
 import type { Supervisor } from './supervisor.ts'
-import { Cancellation, TransportError } from './transport.ts'
-import type { RoutineTimer, TransportStream } from './transport.ts'
+import { Cancellation, TransportError, type RoutineTimer, type TransportStream } from './transport.ts'
 
 const STREAM = {
   /** Nodes send a line every five to six seconds. The connection is considered dead after two missed intervals. */

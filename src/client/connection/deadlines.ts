@@ -1,6 +1,5 @@
 // Tracks the deadlines of many calls with a single timer. A timer per call would dominate the cost of a small call.
-import { TransientSet } from '../../lib/transient.ts'
-import type { SlotHolder } from '../../lib/transient.ts'
+import { TransientSet, type SlotHolder } from '../../lib/transient.ts'
 import type { ClientClock } from './transport.ts'
 
 export interface DeadlineEntry extends SlotHolder {

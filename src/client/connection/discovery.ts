@@ -6,13 +6,10 @@
 import { isObject } from '../../lib/objects.ts'
 import type { ClusterStatus, MemberStatus } from '../../api/json/status.ts'
 import { parseJson } from './responses.ts'
-import { Call } from './call.ts'
-import type { CallContext } from './call.ts'
+import { Call, type CallContext } from './call.ts'
 import { endpointUrl } from './endpoint-address.ts'
-import { newEndpoint } from './endpoints.ts'
-import type { Endpoint } from './endpoints.ts'
-import { clusterRequest, readRequest } from './requests.ts'
-import type { ClientRequest } from './requests.ts'
+import { newEndpoint, type Endpoint } from './endpoints.ts'
+import { clusterRequest, readRequest, type ClientRequest } from './requests.ts'
 import type { TransportResponse } from './transport.ts'
 
 const LIMITS = {

@@ -1,8 +1,7 @@
 // Chooses among the addresses of one host name. Node.js tries the next address only if a connection cannot be
 // established, but the kernel of a frozen node still accepts connections. The addresses therefore form a queue: new
 // connections use the first one, and it moves to the end when it fails.
-import dns from 'node:dns'
-import type { LookupAddress } from 'node:dns'
+import dns, { type LookupAddress } from 'node:dns'
 import type { LookupFunction, Socket } from 'node:net'
 import { isLiteralAddress } from './endpoint-address.ts'
 import { now } from './real-timers.ts'

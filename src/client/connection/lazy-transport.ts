@@ -3,8 +3,13 @@
 import type { TlsClientOptions } from '../options/options.ts'
 import type { ExpectedStore } from './store-tracking.ts'
 import { ClientTls } from './tls.ts'
-import { TransportError } from './transport.ts'
-import type { Transport, TransportRequest, TransportResponse, TransportStream } from './transport.ts'
+import {
+  TransportError,
+  type Transport,
+  type TransportRequest,
+  type TransportResponse,
+  type TransportStream,
+} from './transport.ts'
 import type { UndiciTransport } from './undici-transport.ts'
 
 export class LazyTransport implements Transport {

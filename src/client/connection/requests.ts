@@ -1,10 +1,16 @@
 // Describes the client's HTTP requests as plain data: path, headers, body and response parser.
-import { formatStoreIdentity } from '../../api/store-identity.ts'
-import type { StoreIdentity } from '../../api/store-identity.ts'
+import { formatStoreIdentity, type StoreIdentity } from '../../api/store-identity.ts'
 import type { MemberRequest, MembersAnswer } from '../../api/json/members.ts'
 import type { ClusterStatus, NodeStatus } from '../../api/json/status.ts'
-import { parseDelete, parseGet, parsePut, parseText } from './responses.ts'
-import type { DeleteResult, AttemptFailure, PutResult } from './responses.ts'
+import {
+  parseDelete,
+  parseGet,
+  parsePut,
+  parseText,
+  type DeleteResult,
+  type AttemptFailure,
+  type PutResult,
+} from './responses.ts'
 import {
   parseCluster,
   parseMembers,
@@ -12,13 +18,12 @@ import {
   parseStatus,
   parseTransfer,
   parseVersion,
+  type VersionInfo,
 } from './admin-responses.ts'
-import type { VersionInfo } from './admin-responses.ts'
 import { argumentError } from '../errors/client-error.ts'
 import { valueBytes } from '../options/commands.ts'
 import type { GetResult } from '../entries/entry.ts'
-import { keyPath, nameTarget } from '../entries/keys.ts'
-import type { Key } from '../entries/keys.ts'
+import { keyPath, nameTarget, type Key } from '../entries/keys.ts'
 import { momentText } from '../options/moment.ts'
 import { checkConditions, checkFreshness, checkLifetime, leaseIdOf } from '../options/option-checks.ts'
 import type { DeleteOptions, FenceOption, GetOptions, PutOptions, ReadOptions } from '../options/options.ts'

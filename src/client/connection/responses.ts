@@ -1,18 +1,13 @@
 // Parses HTTP responses strictly. A response that no node would send, such as a proxy's error page or a login form, is
 // treated as a failure and never as a value. Unknown fields are ignored.
-import { isObject } from '../../lib/objects.ts'
-import type { JsonObject } from '../../lib/objects.ts'
-import { ERRORS } from '../../api/errors.ts'
-import type { Outcome } from '../../api/errors.ts'
-import type { ClientErrorCode } from '../errors/client-error.ts'
-import { isRetryableClientCode } from '../errors/client-error.ts'
+import { isObject, type JsonObject } from '../../lib/objects.ts'
+import { ERRORS, type Outcome } from '../../api/errors.ts'
+import { isRetryableClientCode, type ClientErrorCode } from '../errors/client-error.ts'
 import type { NodeHeaders } from './endpoints.ts'
-import { decodeText, GetResult, OCTET_STREAM } from '../entries/entry.ts'
-import type { Entry, EntryFacts } from '../entries/entry.ts'
+import { decodeText, GetResult, OCTET_STREAM, type Entry, type EntryFacts } from '../entries/entry.ts'
 import { entryOfJson, isCount, isTime } from '../entries/json.ts'
 import type { Key } from '../entries/keys.ts'
-import { isErrorCode } from './retry-policy.ts'
-import type { FailureKind } from './retry-policy.ts'
+import { isErrorCode, type FailureKind } from './retry-policy.ts'
 import type { TransportResponse } from './transport.ts'
 
 /** Describes why an attempt failed. */

@@ -1,7 +1,6 @@
 // Decides whether to retry a failed attempt, based on the failure and the kind of request. A write is retried only if
 // it was definitely not applied, or if a session guarantees that it is applied at most once.
-import { ERRORS } from '../../api/errors.ts'
-import type { ErrorCode, Outcome } from '../../api/errors.ts'
+import { ERRORS, type ErrorCode, type Outcome } from '../../api/errors.ts'
 import type { Prng } from '../../lib/prng.ts'
 import type { TransportFailure } from './transport.ts'
 

@@ -1,8 +1,7 @@
 // Tracks which store a client talks to, and which one it is meant to talk to.
 import { MAIN_STORE } from '../../api/stores.ts'
 import { ClientError } from '../errors/client-error.ts'
-import { isOtherStore, parseStoreIdentity } from '../../api/store-identity.ts'
-import type { StoreIdentity } from '../../api/store-identity.ts'
+import { isOtherStore, parseStoreIdentity, type StoreIdentity } from '../../api/store-identity.ts'
 import type { CallOptions } from '../options/options.ts'
 import type { ClientRequest } from './requests.ts'
 import { header } from './responses.ts'

@@ -1,7 +1,6 @@
 // Loads the client's CA, certificate and key, and opens TLS connections with them.
 import { readFileSync } from 'node:fs'
-import { createSecureContext } from 'node:tls'
-import type { SecureContext } from 'node:tls'
+import { createSecureContext, type SecureContext } from 'node:tls'
 import type { buildConnector } from 'undici'
 import { messageOf } from '../../lib/errors.ts'
 import { argumentError } from '../errors/client-error.ts'

@@ -7,17 +7,20 @@
 // The transport tells HostAddresses which requests got no response, and replaces its connections when that class gives
 // an address up. Otherwise each retry could pick another idle connection that a firewall has silently dropped.
 import type { Socket } from 'node:net'
-import { buildConnector, errors, Pool } from 'undici'
-import type { Dispatcher } from 'undici'
-import { HostAddresses } from './host-addresses.ts'
-import type { AddressReport } from './host-addresses.ts'
+import { buildConnector, errors, Pool, type Dispatcher } from 'undici'
+import { HostAddresses, type AddressReport } from './host-addresses.ts'
 import type { ExpectedStore } from './store-tracking.ts'
-import { ClientTls } from './tls.ts'
-import type { Connect } from './tls.ts'
+import { ClientTls, type Connect } from './tls.ts'
 import type { TlsClientOptions } from '../options/options.ts'
 import { tlsAdvice } from './tls-advice.ts'
-import { TransportError } from './transport.ts'
-import type { Cancellation, Transport, TransportRequest, TransportResponse, TransportStream } from './transport.ts'
+import {
+  TransportError,
+  type Cancellation,
+  type Transport,
+  type TransportRequest,
+  type TransportResponse,
+  type TransportStream,
+} from './transport.ts'
 import { verifiedConnector } from './verified-connector.ts'
 
 const LIMITS = {

@@ -1,13 +1,10 @@
 // A candidate that campaigns again whenever it has lost the leadership.
 import type { ClientCore } from '../core.ts'
-import { hasCode, retryAll, Supervisor } from '../connection/supervisor.ts'
-import type { ErrorPolicy } from '../connection/supervisor.ts'
-import { keyText } from '../entries/keys.ts'
-import type { Key } from '../entries/keys.ts'
+import { hasCode, retryAll, Supervisor, type ErrorPolicy } from '../connection/supervisor.ts'
+import { keyText, type Key } from '../entries/keys.ts'
 import { Leadership } from './leadership.ts'
 import { discardLease } from './lease-renewal.ts'
-import { acquire } from './lock-queue.ts'
-import type { HeldLock, LockOptions } from './lock-queue.ts'
+import { acquire, type HeldLock, type LockOptions } from './lock-queue.ts'
 
 export type LeadOptions = Omit<LockOptions, 'waitMs'>
 

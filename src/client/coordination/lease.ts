@@ -6,8 +6,15 @@ import { ClientError, argumentError } from '../errors/client-error.ts'
 import { ALLOWED, checkOptions } from '../options/option-checks.ts'
 import type { CallOptions } from '../options/options.ts'
 import { setIssuer } from '../errors/issuer.ts'
-import { grant, KEEP_ALIVE_MS_MAX, keepRenewing, newTerm, validUntilMs, whileHeld } from './lease-renewal.ts'
-import type { LeaseTerm } from './lease-renewal.ts'
+import {
+  grant,
+  KEEP_ALIVE_MS_MAX,
+  keepRenewing,
+  newTerm,
+  validUntilMs,
+  whileHeld,
+  type LeaseTerm,
+} from './lease-renewal.ts'
 
 export interface LeaseOptions extends CallOptions {
   /** TTL in milliseconds. The lease expires if it is not renewed within this time. */

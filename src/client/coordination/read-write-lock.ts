@@ -1,7 +1,6 @@
 // A fair read-write lock: readers do not overtake a waiting writer.
 import type { ClientCore } from '../core.ts'
-import { acquireHold } from './wait-queue.ts'
-import type { Hold, LineOptions } from './wait-queue.ts'
+import { acquireHold, type Hold, type LineOptions } from './wait-queue.ts'
 
 /** A lock that admits many readers or one writer, in FIFO order. Its keys are stored under `<name>/`. */
 export class ReadWriteLock {

@@ -1,13 +1,10 @@
 // A key that exists as long as its process runs. If its lease is lost, the key is written again with a new one.
 import type { Condition, PutCommand } from '../../api/commands.ts'
 import type { ClientCore } from '../core.ts'
-import { discardLease, grant, newTerm, renewWhenDue, whileHeld } from './lease-renewal.ts'
-import type { LeaseTerm } from './lease-renewal.ts'
-import { hasCode, retryAll, retryTransient, Supervisor } from '../connection/supervisor.ts'
-import type { ErrorPolicy } from '../connection/supervisor.ts'
+import { discardLease, grant, newTerm, renewWhenDue, whileHeld, type LeaseTerm } from './lease-renewal.ts'
+import { hasCode, retryAll, retryTransient, Supervisor, type ErrorPolicy } from '../connection/supervisor.ts'
 import { putCommand } from '../options/commands.ts'
-import { keyText } from '../entries/keys.ts'
-import type { Key } from '../entries/keys.ts'
+import { keyText, type Key } from '../entries/keys.ts'
 import { ALLOWED, checkOptions } from '../options/option-checks.ts'
 import type { RecoveryOptions } from '../options/options.ts'
 

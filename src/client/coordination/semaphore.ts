@@ -1,8 +1,7 @@
 // A distributed counting semaphore.
 import { argumentError } from '../errors/client-error.ts'
 import type { ClientCore } from '../core.ts'
-import { acquireHold } from './wait-queue.ts'
-import type { Hold, LineOptions } from './wait-queue.ts'
+import { acquireHold, type Hold, type LineOptions } from './wait-queue.ts'
 
 /** A semaphore with a fixed number of permits, granted in FIFO order. Its keys are stored under `<name>/`. */
 export class Semaphore {

@@ -3,13 +3,26 @@
 // or node, and a waiter whose process has died expires after its TTL.
 import type { ClientCore } from '../core.ts'
 import { pause } from '../connection/pause.ts'
-import { hasCode, isOutage, retryTransient, retryUntilTimeout, Supervisor } from '../connection/supervisor.ts'
-import type { ErrorPolicy } from '../connection/supervisor.ts'
+import {
+  hasCode,
+  isOutage,
+  retryTransient,
+  retryUntilTimeout,
+  Supervisor,
+  type ErrorPolicy,
+} from '../connection/supervisor.ts'
 import { ClientError } from '../errors/client-error.ts'
 import type { RecoveryOptions } from '../options/options.ts'
 import { Lease, leaseTooShort } from './lease.ts'
-import { discardLease, keepRenewing, newTerm, renew, renewalDueMs, validUntilMs } from './lease-renewal.ts'
-import type { LeaseTerm } from './lease-renewal.ts'
+import {
+  discardLease,
+  keepRenewing,
+  newTerm,
+  renew,
+  renewalDueMs,
+  validUntilMs,
+  type LeaseTerm,
+} from './lease-renewal.ts'
 
 /** After an abort, the call waits at most this long for its queue entry to be removed before it rejects. */
 const ABORT_MS_MAX = 1_000

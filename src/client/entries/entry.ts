@@ -1,7 +1,6 @@
 // The entries that reads return: a key with its value and metadata.
 import type { KeyEntry } from '../../api/command-results.ts'
-import { keyOfString, keyText } from './keys.ts'
-import type { Key } from './keys.ts'
+import { keyOfString, keyText, type Key } from './keys.ts'
 import { isBranded } from '../../lib/brand.ts'
 
 export interface EntryFacts {

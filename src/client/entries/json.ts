@@ -2,8 +2,7 @@
 // otherwise. The parsers return undefined for invalid input.
 import type { JsonObject } from '../../lib/objects.ts'
 import { fromBase64url } from '../../lib/bytes.ts'
-import { Entry, OCTET_STREAM } from './entry.ts'
-import type { EntryFacts } from './entry.ts'
+import { Entry, OCTET_STREAM, type EntryFacts } from './entry.ts'
 import type { Key } from './keys.ts'
 
 /** True for a non-negative integer. */

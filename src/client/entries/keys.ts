@@ -1,8 +1,7 @@
 // Converts keys between the forms used by callers, commands and request paths. Keys are byte sequences; a string
 // represents its UTF-8 encoding.
 import { WIRE_LIMITS } from '../../api/limits.ts'
-import { asBuffer, keyFromBytes, keyToBytes } from '../../lib/bytes.ts'
-import type { KeyString } from '../../lib/bytes.ts'
+import { asBuffer, keyFromBytes, keyToBytes, type KeyString } from '../../lib/bytes.ts'
 import { argumentError } from '../errors/client-error.ts'
 
 /** A key. Strings are encoded as UTF-8; pass a Uint8Array for binary keys. */

@@ -1,7 +1,6 @@
 // Records which store issued a lock, a leadership or a lease.
 import type { StoreIdentity } from '../../api/store-identity.ts'
-import { argumentError } from './client-error.ts'
-import type { ClientError } from './client-error.ts'
+import { argumentError, type ClientError } from './client-error.ts'
 
 /** Marks a lock, leadership or lease. The symbol is registered, so that other copies of the client know it too. */
 const ISSUER = Symbol.for('quorate.issuingStore')

@@ -1,9 +1,7 @@
 // Converts rejected commands and unexpected results into ClientErrors.
 import type { CommandResult, RangeResult } from '../../api/command-results.ts'
-import { ERRORS } from '../../api/errors.ts'
-import type { Outcome } from '../../api/errors.ts'
-import { REJECTIONS } from '../../api/rejections.ts'
-import type { RejectionReason } from '../../api/rejections.ts'
+import { ERRORS, type Outcome } from '../../api/errors.ts'
+import { REJECTIONS, type RejectionReason } from '../../api/rejections.ts'
 import { ClientError } from './client-error.ts'
 
 export function rejectionError(name: string, reason: RejectionReason, attempts: number): ClientError {

@@ -1,15 +1,19 @@
 // Purges the earlier values of a key, and waits until the members have erased them from their files.
 import { isObject } from '../../lib/objects.ts'
-import { isErasing, isPreviousCopy, PURGE_STATES } from '../../api/json/purge.ts'
-import type { MemberPurgeStatus, PurgeStatus } from '../../api/json/purge.ts'
+import {
+  isErasing,
+  isPreviousCopy,
+  PURGE_STATES,
+  type MemberPurgeStatus,
+  type PurgeStatus,
+} from '../../api/json/purge.ts'
 import type { ClientCore } from '../core.ts'
 import { successfulJson, unexpected } from '../connection/responses.ts'
 import { pause } from '../connection/pause.ts'
 import { readRequest } from '../connection/requests.ts'
 import type { TransportResponse } from '../connection/transport.ts'
 import { ClientError } from '../errors/client-error.ts'
-import { keyString } from '../entries/keys.ts'
-import type { Key } from '../entries/keys.ts'
+import { keyString, type Key } from '../entries/keys.ts'
 import type { CallOptions } from '../options/options.ts'
 import { unexpectedResultError } from '../errors/result-errors.ts'
 

@@ -4,9 +4,8 @@ import type { ClientCommand } from '../../api/commands.ts'
 import type { AcceptedResult, ClientCore } from '../core.ts'
 import { readRequest } from '../connection/requests.ts'
 import { storeIdentityOf } from '../connection/store-tracking.ts'
-import { isOtherStore } from '../../api/store-identity.ts'
+import { isOtherStore, type StoreIdentity } from '../../api/store-identity.ts'
 import { issuerOf, wrongIssuerError } from '../errors/issuer.ts'
-import type { StoreIdentity } from '../../api/store-identity.ts'
 import type { CallOptions, NotedOptions } from '../options/options.ts'
 
 interface IssuedObjects extends NotedOptions {

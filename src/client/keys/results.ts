@@ -2,8 +2,7 @@
 import type { CommandResult, RangeResult, TxnOperationResult } from '../../api/command-results.ts'
 import type { DeleteResult, PutResult } from '../connection/responses.ts'
 import { unexpectedResultError } from '../errors/result-errors.ts'
-import { entryOfResult } from '../entries/entry.ts'
-import type { Entry } from '../entries/entry.ts'
+import { entryOfResult, type Entry } from '../entries/entry.ts'
 import type { Key } from '../entries/keys.ts'
 
 export interface DeleteRangeResult {

@@ -2,7 +2,7 @@
 // writes.
 import type { DeleteResult, PutResult } from '../connection/responses.ts'
 import type { ClientCore } from '../core.ts'
-import { deleteRequest, putRequest, restrictToStore } from '../connection/requests.ts'
+import { deleteRequest, putRequest, restrictToStore, type ClientRequest } from '../connection/requests.ts'
 import { issuerOf } from '../errors/issuer.ts'
 import { addCommand, appendCommand, deleteCommand, deleteRangeCommand, putCommand } from '../options/commands.ts'
 import type { Key } from '../entries/keys.ts'
@@ -17,9 +17,14 @@ import type {
 import { ALLOWED, checkOptions } from '../options/option-checks.ts'
 import { unexpectedResultError } from '../errors/result-errors.ts'
 import { checkIssuers, writeAsIssued } from './issuing-store.ts'
-import { addResult, deleteRangeResult, deleteResult, putResult } from './results.ts'
-import type { ClientRequest } from '../connection/requests.ts'
-import type { AddResult, DeleteRangeResult } from './results.ts'
+import {
+  addResult,
+  deleteRangeResult,
+  deleteResult,
+  putResult,
+  type AddResult,
+  type DeleteRangeResult,
+} from './results.ts'
 
 export async function put(
   core: ClientCore,

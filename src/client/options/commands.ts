@@ -1,20 +1,19 @@
 // Builds state machine commands from the arguments of client calls.
-import { NO_CONDITION } from '../../api/commands.ts'
-import type {
-  AddCommand,
-  AppendCommand,
-  Condition,
-  DeleteCommand,
-  DeleteRangeCommand,
-  Fence,
-  KeyRange,
-  PutCommand,
+import {
+  NO_CONDITION,
+  type AddCommand,
+  type AppendCommand,
+  type Condition,
+  type DeleteCommand,
+  type DeleteRangeCommand,
+  type Fence,
+  type KeyRange,
+  type PutCommand,
 } from '../../api/commands.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { rangeOfPrefix } from '../../api/ranges.ts'
 import { argumentError } from '../errors/client-error.ts'
-import { boundString, keyString, LONE_SURROGATE } from '../entries/keys.ts'
-import type { Key } from '../entries/keys.ts'
+import { boundString, keyString, LONE_SURROGATE, type Key } from '../entries/keys.ts'
 import { checkConditions, checkLifetime, leaseIdOf } from './option-checks.ts'
 import type {
   AddOptions,

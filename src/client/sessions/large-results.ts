@@ -12,8 +12,7 @@ import type { CallHost, WriteCallOptions } from '../connection/call-host.ts'
 import { isCompleteResult, readPhase, readOfKey, writePhase } from './guarded-txn.ts'
 import { pause } from '../connection/pause.ts'
 import type { WriteOutcome } from './pending-write.ts'
-import { backoffMs } from '../connection/retry-policy.ts'
-import type { RequestKind } from '../connection/retry-policy.ts'
+import { backoffMs, type RequestKind } from '../connection/retry-policy.ts'
 
 /** The part of ClientCore that executes commands. */
 interface Writer extends CallHost {

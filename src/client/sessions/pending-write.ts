@@ -7,8 +7,7 @@ import type { StoreIdentity } from '../../api/store-identity.ts'
 import type { AttemptFailure } from '../connection/responses.ts'
 import type { CallContext } from '../connection/call.ts'
 import { ClientError } from '../errors/client-error.ts'
-import { PendingCall } from '../calls/pending-call.ts'
-import type { Batcher, PendingOptions } from '../calls/pending-call.ts'
+import { PendingCall, type Batcher, type PendingOptions } from '../calls/pending-call.ts'
 import type { ClientSession } from './session.ts'
 
 export interface WriteOutcome {

@@ -4,8 +4,7 @@ import { isObject } from '../../lib/objects.ts'
 import { argumentError } from '../errors/client-error.ts'
 import { jsonText } from '../options/commands.ts'
 import type { Entry } from '../entries/entry.ts'
-import { isSchema, issuesText } from '../options/schema.ts'
-import type { StandardSchema, WithInput, WithOutput } from '../options/schema.ts'
+import { isSchema, issuesText, type StandardSchema, type WithInput, type WithOutput } from '../options/schema.ts'
 
 /**
  * Infers the value types from setting definitions. Literal types are widened, because the store may contain any value

@@ -5,25 +5,35 @@ import type { JsonObject } from '../../lib/objects.ts'
 import type { ClientCore } from '../core.ts'
 import { Txn } from '../transactions/txn.ts'
 import { op } from '../transactions/txn-steps.ts'
-import { follow } from '../watches/change-feed.ts'
-import type { WatchEvent } from '../watches/change-feed.ts'
+import { follow, type WatchEvent } from '../watches/change-feed.ts'
 import { getRequest } from '../connection/requests.ts'
 import { pause } from '../connection/pause.ts'
-import { retryAll, retryUntilTimeout, Supervisor } from '../connection/supervisor.ts'
-import type { ErrorPolicy, RecoveryState } from '../connection/supervisor.ts'
+import {
+  retryAll,
+  retryUntilTimeout,
+  Supervisor,
+  type ErrorPolicy,
+  type RecoveryState,
+} from '../connection/supervisor.ts'
 import { inBackground } from '../connection/transport.ts'
 import { ClientError, argumentError } from '../errors/client-error.ts'
 import type { Entry } from '../entries/entry.ts'
 import { ALLOWED, checkOptions } from '../options/option-checks.ts'
 import type { CallOptions, NotedOptions } from '../options/options.ts'
-import { changesIn, firstValid, groupOf, isGroup, settingsOf, textFor, storedSetting } from './setting-values.ts'
-import type {
-  ParsedSetting,
-  SettingGroup,
-  SettingDefinition,
-  SettingChanges,
-  SettingValues,
-  StoredSetting,
+import {
+  changesIn,
+  firstValid,
+  groupOf,
+  isGroup,
+  settingsOf,
+  textFor,
+  storedSetting,
+  type ParsedSetting,
+  type SettingGroup,
+  type SettingDefinition,
+  type SettingChanges,
+  type SettingValues,
+  type StoredSetting,
 } from './setting-values.ts'
 import { UnknownSettings } from './unknown-settings.ts'
 

@@ -1,7 +1,6 @@
 // Detects keys under a settings prefix that match no setting, which are usually typos.
 import type { Entry } from '../entries/entry.ts'
-import { isGroup, unknownFields } from './setting-values.ts'
-import type { SettingGroup } from './setting-values.ts'
+import { isGroup, unknownFields, type SettingGroup } from './setting-values.ts'
 
 /** Maximum number of names in one report. */
 const NAMES_MAX = 5

@@ -16,14 +16,20 @@ import {
   valueBytes,
 } from '../options/commands.ts'
 import { unexpectedResultError } from '../errors/result-errors.ts'
-import type { Entry } from '../entries/entry.ts'
-import { entryOfResult } from '../entries/entry.ts'
-import { keyString } from '../entries/keys.ts'
-import type { Key } from '../entries/keys.ts'
+import { entryOfResult, type Entry } from '../entries/entry.ts'
+import { keyString, type Key } from '../entries/keys.ts'
 import { checkOptions, leaseIdOf } from '../options/option-checks.ts'
 import type { Lifetime, PutOptions, RangeOptions } from '../options/options.ts'
-import { addResult, deleteRangeResult, deleteResult, putResult, rangeResult } from '../keys/results.ts'
-import type { AddResult, DeleteRangeResult, RangeAnswer } from '../keys/results.ts'
+import {
+  addResult,
+  deleteRangeResult,
+  deleteResult,
+  putResult,
+  rangeResult,
+  type AddResult,
+  type DeleteRangeResult,
+  type RangeAnswer,
+} from '../keys/results.ts'
 
 /** An operation in a transaction, created with `op`. */
 export interface TxnStep<R> {

@@ -1,11 +1,16 @@
 // An in-memory copy of a prefix, updated by a watch. If the watch cannot resume, the mirror lists the prefix
 // again and reports the differences to its listeners.
-import { boundString, keyString, keyText } from '../entries/keys.ts'
-import type { Key } from '../entries/keys.ts'
+import { boundString, keyString, keyText, type Key } from '../entries/keys.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import type { ClientCore } from '../core.ts'
-import { retryAll, retryTransient, retryUntilTimeout, Supervisor } from '../connection/supervisor.ts'
-import type { ErrorPolicy, RecoveryState } from '../connection/supervisor.ts'
+import {
+  retryAll,
+  retryTransient,
+  retryUntilTimeout,
+  Supervisor,
+  type ErrorPolicy,
+  type RecoveryState,
+} from '../connection/supervisor.ts'
 import type { Entry } from '../entries/entry.ts'
 import { ALLOWED, checkOptions } from '../options/option-checks.ts'
 import type { RecoveryOptions } from '../options/options.ts'

@@ -3,12 +3,10 @@ import type { ClientCore } from '../core.ts'
 import { hasCode, retryTransient, retryUntilTimeout, Supervisor } from '../connection/supervisor.ts'
 import { argumentError } from '../errors/client-error.ts'
 import { rangeOf } from '../options/commands.ts'
-import { keyString, keyText } from '../entries/keys.ts'
-import type { Key } from '../entries/keys.ts'
+import { keyString, keyText, type Key } from '../entries/keys.ts'
 import { ALLOWED, checkOptions } from '../options/option-checks.ts'
 import type { RangeOptions, RecoveryOptions } from '../options/options.ts'
-import { ChangeFeed } from './change-feed.ts'
-import type { WatchEvent } from './change-feed.ts'
+import { ChangeFeed, type WatchEvent } from './change-feed.ts'
 
 export interface WatchOptions extends RangeOptions, RecoveryOptions {
   /** Watches a single key. Cannot be combined with a range. */

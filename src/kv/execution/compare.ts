@@ -4,8 +4,7 @@ import type { Compare, CompareOperator } from '../../api/commands.ts'
 import { unreachable } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import type { KeyCommands } from './key-commands.ts'
-import { KEYS_PER_SLICE } from './slices.ts'
-import type { Steps } from './slices.ts'
+import { KEYS_PER_SLICE, type Steps } from './slices.ts'
 import type { KeyPointer, RangeRead } from '../types.ts'
 
 /** `read` is the prefetched range, or undefined for a single key. */

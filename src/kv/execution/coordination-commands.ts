@@ -1,18 +1,18 @@
 // Executes lease, lock, election and session commands, and expiry.
 import { RENEWED_WAITER_VERSION } from '../../api/cluster-version.ts'
-import type {
-  BeginLifeCommand,
-  ExpireCommand,
-  LeaseGrantCommand,
-  LeaseId,
-  LockCommand,
-  ProclaimCommand,
-  SessionId,
-  SessionOpenCommand,
-  UnlockCommand,
-} from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
-import { WAIT_WHILE_RENEWED_MS } from '../../api/commands.ts'
+import {
+  WAIT_WHILE_RENEWED_MS,
+  type BeginLifeCommand,
+  type ExpireCommand,
+  type LeaseGrantCommand,
+  type LeaseId,
+  type LockCommand,
+  type ProclaimCommand,
+  type SessionId,
+  type SessionOpenCommand,
+  type UnlockCommand,
+} from '../../api/commands.ts'
 import type { CommandAuthorizer } from './command-authorizer.ts'
 import type { KeyCommands, ApplyContext } from './key-commands.ts'
 import { classOf } from '../tables/lease-quota.ts'
@@ -20,8 +20,7 @@ import type { LeaseRecord } from '../tables/lease-table.ts'
 import { KV_LIMITS } from '../limits.ts'
 import type { RowWriter } from '../tables/rows.ts'
 import type { CoordinationTables } from '../tables/coordination-tables.ts'
-import { KEYS_PER_SLICE } from './slices.ts'
-import type { Steps } from './slices.ts'
+import { KEYS_PER_SLICE, type Steps } from './slices.ts'
 
 export class CoordinationCommands {
   readonly #tables: CoordinationTables

@@ -1,13 +1,11 @@
 // Implements `find`, a sorted and filtered range read inside a transaction.
 import type { FindOperation } from '../../api/commands.ts'
 import type { KeyEntry, RangeResult } from '../../api/command-results.ts'
-import { EMPTY_BYTES } from '../../lib/bytes.ts'
-import type { KeyString } from '../../lib/bytes.ts'
+import { EMPTY_BYTES, type KeyString } from '../../lib/bytes.ts'
 import type { KeyCommands, RejectedResult } from './key-commands.ts'
 import type { KeyWriter } from './key-writer.ts'
 import { KV_LIMITS } from '../limits.ts'
-import { KEYS_PER_SLICE } from './slices.ts'
-import type { Steps } from './slices.ts'
+import { KEYS_PER_SLICE, type Steps } from './slices.ts'
 import type { KeyPointer } from '../types.ts'
 
 interface Found {

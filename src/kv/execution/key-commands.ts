@@ -16,16 +16,14 @@ import type { AddedResult, CommandResult, DeletedResult, KeyResult, KeyPutResult
 import type { RejectionReason } from '../../api/rejections.ts'
 import { singleKeyOf } from '../../api/ranges.ts'
 import { assert, unreachable } from '../../lib/assert.ts'
-import { EMPTY_BYTES } from '../../lib/bytes.ts'
-import type { KeyString } from '../../lib/bytes.ts'
+import { EMPTY_BYTES, type KeyString } from '../../lib/bytes.ts'
 import { Hasher64, hashToHex } from '../../lib/hash.ts'
 import { AppendBuffer } from './append-buffer.ts'
 import type { CommandAuthorizer } from './command-authorizer.ts'
 import { KeyWriter, unlessTombstone } from './key-writer.ts'
 import type { LeaseRecord, LeaseTable } from '../tables/lease-table.ts'
 import { KV_LIMITS } from '../limits.ts'
-import { KEYS_PER_SLICE } from './slices.ts'
-import type { Steps } from './slices.ts'
+import { KEYS_PER_SLICE, type Steps } from './slices.ts'
 import type { KeyPointer, RangeRead } from '../types.ts'
 
 export type RejectedResult = CommandResult & { kind: 'refused' }

@@ -5,10 +5,8 @@ import type { KeyEntry } from '../../api/command-results.ts'
 import type { ChangeMetadata } from '../../api/change-metadata.ts'
 import { isInRange } from '../../api/ranges.ts'
 import { assert, present } from '../../lib/assert.ts'
-import { EMPTY_BYTES } from '../../lib/bytes.ts'
-import type { KeyString } from '../../lib/bytes.ts'
-import { ZERO_HASH } from '../../lib/hash.ts'
-import type { Hash64 } from '../../lib/hash.ts'
+import { EMPTY_BYTES, type KeyString } from '../../lib/bytes.ts'
+import { ZERO_HASH, type Hash64 } from '../../lib/hash.ts'
 import { recordHash, RunningDigest } from '../digest.ts'
 import { HISTORY_VERSION, RETAINED_DELETIONS_VERSION } from '../../api/cluster-version.ts'
 import { marksWithoutVersions, RetentionMarksBuilder } from '../history/retention-marks.ts'
@@ -20,12 +18,11 @@ import {
   versionsKeeping,
   tombstoneWeightOf,
   weightOf,
+  type RetentionUpdate,
 } from '../history/retained-versions.ts'
-import type { RetentionUpdate } from '../history/retained-versions.ts'
 import { advanceTo } from '../history/revision-gaps.ts'
 import { nextSkips } from '../history/skip-list.ts'
-import { KEYS_PER_SLICE } from './slices.ts'
-import type { Steps } from './slices.ts'
+import { KEYS_PER_SLICE, type Steps } from './slices.ts'
 import type {
   KeyChange,
   KeyPointer,

@@ -2,18 +2,14 @@
 // values are replaced with tombstones. The command changes neither the key nor the revision of the store.
 import type { CommandResult, KeyEntry, TxnOperationResult } from '../../api/command-results.ts'
 import { decodeResult, encodeResult } from '../../api/codec/result-codec.ts'
-import { keyToBytes } from '../../lib/bytes.ts'
-import type { KeyString } from '../../lib/bytes.ts'
+import { keyToBytes, type KeyString } from '../../lib/bytes.ts'
 import type { CoordinationTables } from '../tables/coordination-tables.ts'
-import { unlessTombstone } from './key-writer.ts'
-import type { KeyWriter } from './key-writer.ts'
+import { unlessTombstone, type KeyWriter } from './key-writer.ts'
 import { encodePurge, purgeRow } from '../history/purges.ts'
 import { readsOfRows } from './read-plan.ts'
 import type { ResultFilter, ResultRow } from '../tables/stored-results.ts'
-import { rowOf } from '../tables/rows.ts'
-import type { RowWriter } from '../tables/rows.ts'
-import { KEYS_PER_SLICE } from './slices.ts'
-import type { Steps } from './slices.ts'
+import { rowOf, type RowWriter } from '../tables/rows.ts'
+import { KEYS_PER_SLICE, type Steps } from './slices.ts'
 import type { KeyPointer } from '../types.ts'
 
 /** The size of the stored results that one slice searches. */

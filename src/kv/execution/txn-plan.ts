@@ -14,8 +14,7 @@ import { keysInOrder } from './find.ts'
 import type { KeyCommands } from './key-commands.ts'
 import { KV_LIMITS } from '../limits.ts'
 import { recordBytesOf } from './read-plan.ts'
-import { KEYS_PER_SLICE } from './slices.ts'
-import type { Steps } from './slices.ts'
+import { KEYS_PER_SLICE, type Steps } from './slices.ts'
 import type { KvState, RangeRead, ReadSet } from '../types.ts'
 
 const RECORDS_PER_FETCH_MAX = 1_000

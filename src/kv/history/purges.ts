@@ -1,8 +1,7 @@
 // Tracks which values have been purged. For each purged key, the state machine stores one row that names a change; the
 // values of all earlier changes are erased. Readers must consult these rows, because each node removes the values from
 // its files asynchronously. An erased record stays in the key's history and loses only its value.
-import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
-import type { KeyString } from '../../lib/bytes.ts'
+import { ByteReader, ByteWriter, type KeyString } from '../../lib/bytes.ts'
 import { compareIds } from './skip-list.ts'
 import type { KeyRecord, RevisionId, RowKey } from '../types.ts'
 

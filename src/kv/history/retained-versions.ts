@@ -2,8 +2,7 @@
 // history is compacted, regardless of activity on other keys. The key's pointer lists their positions, so a change can
 // decide which version to add and which to evict without a read. All inputs come from the log, so every node retains
 // the same versions.
-import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
-import type { KeyString } from '../../lib/bytes.ts'
+import { ByteReader, ByteWriter, type KeyString } from '../../lib/bytes.ts'
 import { KV_LIMITS } from '../limits.ts'
 import type {
   KeyPointer,

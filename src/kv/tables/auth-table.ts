@@ -1,7 +1,14 @@
 // Stores accounts, roles, tokens and the auth mode. Changes are rare, so each command is first applied to a copy. A
 // rejected command therefore has no effect.
-import { ADMIN_ROLE } from '../../api/auth.ts'
-import type { Account, AuthChange, AuthMode, TokenSpec, Role, TokenRecord } from '../../api/auth.ts'
+import {
+  ADMIN_ROLE,
+  type Account,
+  type AuthChange,
+  type AuthMode,
+  type TokenSpec,
+  type Role,
+  type TokenRecord,
+} from '../../api/auth.ts'
 import { PERMISSION_RULES_VERSION } from '../../api/cluster-version.ts'
 import type { AuthCommand } from '../../api/commands.ts'
 import type { RejectionReason } from '../../api/rejections.ts'
@@ -9,8 +16,7 @@ import { NO_PERMISSIONS, PermissionSet } from '../../api/permission-set.ts'
 import { unreachable } from '../../lib/assert.ts'
 import type { ApplyContext } from '../execution/key-commands.ts'
 import { KV_LIMITS } from '../limits.ts'
-import { authRow, decodeAuth, encodeAuth, rowOf } from './rows.ts'
-import type { AuthKind, TableRow, RowWriter } from './rows.ts'
+import { authRow, decodeAuth, encodeAuth, rowOf, type AuthKind, type TableRow, type RowWriter } from './rows.ts'
 import type { AuthState, RowKey } from '../types.ts'
 
 /** `revision` is the log index of the latest change that revoked permissions. */

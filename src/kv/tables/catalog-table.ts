@@ -2,10 +2,8 @@
 // the state machine. It enforces only the rule that involves the accounts.
 import type { AuthMode } from '../../api/auth.ts'
 import type { RejectionReason } from '../../api/rejections.ts'
-import { decodeCatalog, EMPTY_CATALOG, encodeCatalog, isLive } from '../../api/stores.ts'
-import type { StoreCatalog } from '../../api/stores.ts'
-import { CATALOG_ROW, rowOf } from './rows.ts'
-import type { RowWriter, TableRow } from './rows.ts'
+import { decodeCatalog, EMPTY_CATALOG, encodeCatalog, isLive, type StoreCatalog } from '../../api/stores.ts'
+import { CATALOG_ROW, rowOf, type RowWriter, type TableRow } from './rows.ts'
 
 export class CatalogTable {
   #content = EMPTY_CATALOG

@@ -9,16 +9,23 @@ import { rowHash } from '../digest.ts'
 import { AuthTable } from './auth-table.ts'
 import { CatalogTable } from './catalog-table.ts'
 import { IdempotencyTable } from './idempotency-table.ts'
-import { LeaseTable } from './lease-table.ts'
-import type { LeaseRecord, QueueEntry } from './lease-table.ts'
+import { LeaseTable, type LeaseRecord, type QueueEntry } from './lease-table.ts'
 import { KV_LIMITS } from '../limits.ts'
 import { LockTable } from './lock-table.ts'
 import { resultOfPurgedRetry, storedResultOf } from './purged-retries.ts'
 import { ResultPage } from './result-page.ts'
 import { residentPartOf } from './stored-results.ts'
 import { excessOf } from './table-memory.ts'
-import { decodeLease, decodeQueueEntry, decodeSession, parseRow, rowOf } from './rows.ts'
-import type { LeaseFields, ParsedRow, TableRow } from './rows.ts'
+import {
+  decodeLease,
+  decodeQueueEntry,
+  decodeSession,
+  parseRow,
+  rowOf,
+  type LeaseFields,
+  type ParsedRow,
+  type TableRow,
+} from './rows.ts'
 import { SessionTable } from './session-table.ts'
 import type { HeldLockState, LeaseState, LoadedRow, QueueEntryState, CoordinationState } from '../types.ts'
 import { UndoLog } from './undo-log.ts'

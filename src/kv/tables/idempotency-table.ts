@@ -3,12 +3,24 @@
 // absent until then.
 import { assert } from '../../lib/assert.ts'
 import type { Hash64 } from '../../lib/hash.ts'
-import { decodeIdempotency, encodeIdempotency, idempotencyRow, rowOf } from './rows.ts'
-import type { IdempotencyFields, RowSource, RowWriter } from './rows.ts'
-import { filterIdempotency, fromResident, residentPartOf, toResident } from './stored-results.ts'
-import type { ResultRow, StoredResult } from './stored-results.ts'
-import { KEYS_PER_SLICE } from '../execution/slices.ts'
-import type { Steps } from '../execution/slices.ts'
+import {
+  decodeIdempotency,
+  encodeIdempotency,
+  idempotencyRow,
+  rowOf,
+  type IdempotencyFields,
+  type RowSource,
+  type RowWriter,
+} from './rows.ts'
+import {
+  filterIdempotency,
+  fromResident,
+  residentPartOf,
+  toResident,
+  type ResultRow,
+  type StoredResult,
+} from './stored-results.ts'
+import { KEYS_PER_SLICE, type Steps } from '../execution/slices.ts'
 
 /**
  * The maximum number of expired keys to evict for each new key. It is above one so that expired keys cannot accumulate,

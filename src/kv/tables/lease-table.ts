@@ -6,13 +6,20 @@ import { assert } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { rowHash } from '../digest.ts'
 import { AttachedKeys } from './attached-keys.ts'
-import { ExpiryQueue } from './expiry-queue.ts'
-import type { Expiring } from './expiry-queue.ts'
-import { classOf, LEASE_CLASSES, LeaseQuota, perClass } from './lease-quota.ts'
-import type { LeaseClass } from './lease-quota.ts'
+import { ExpiryQueue, type Expiring } from './expiry-queue.ts'
+import { classOf, LEASE_CLASSES, LeaseQuota, perClass, type LeaseClass } from './lease-quota.ts'
 import { KV_LIMITS } from '../limits.ts'
-import { ATTACHMENT_VALUE, attachmentPrefix, encodeLease, isSameLease, leaseRow, rowOf } from './rows.ts'
-import type { LeaseFields, TableRow, RowWriter } from './rows.ts'
+import {
+  ATTACHMENT_VALUE,
+  attachmentPrefix,
+  encodeLease,
+  isSameLease,
+  leaseRow,
+  rowOf,
+  type LeaseFields,
+  type TableRow,
+  type RowWriter,
+} from './rows.ts'
 import type { UndoLog } from './undo-log.ts'
 
 export interface LeaseRecord extends Expiring, LeaseFields {

@@ -4,8 +4,7 @@ import type { LockKind } from '../../api/commands.ts'
 import { assert } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import type { QueueEntry } from './lease-table.ts'
-import { encodeQueueEntry, lockPrefix, queueEntryRow, rowOf } from './rows.ts'
-import type { TableRow, RowWriter } from './rows.ts'
+import { encodeQueueEntry, lockPrefix, queueEntryRow, rowOf, type TableRow, type RowWriter } from './rows.ts'
 import type { LockChange } from '../types.ts'
 
 /** Memory of a queue entry, excluding its lease, name, owner and value. */

@@ -6,8 +6,15 @@ import { assert } from '../../lib/assert.ts'
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { KV_LIMITS } from '../limits.ts'
 import type { RowSource, RowWriter, TableRow } from './rows.ts'
-import { filterPage, fromResident, RESIDENT_RESULT_BYTES_MAX, residentPartOf, toResident } from './stored-results.ts'
-import type { ResultFilter, StoredResult } from './stored-results.ts'
+import {
+  filterPage,
+  fromResident,
+  RESIDENT_RESULT_BYTES_MAX,
+  residentPartOf,
+  toResident,
+  type ResultFilter,
+  type StoredResult,
+} from './stored-results.ts'
 
 /** Maximum size of the sequence number and length that precede a result. */
 const HEADER_BYTES_MAX = 16

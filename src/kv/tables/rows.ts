@@ -3,10 +3,8 @@
 // state is opened. The state store does not interpret them. An unreadable row stops the node.
 import type { LeaseId, LockKind, SessionId } from '../../api/commands.ts'
 import { present } from '../../lib/assert.ts'
-import { ByteReader, ByteWriter, DecodeError, EMPTY_BYTES, hexWord } from '../../lib/bytes.ts'
-import type { KeyString } from '../../lib/bytes.ts'
-import { HashSum } from '../../lib/hash.ts'
-import type { Hash64 } from '../../lib/hash.ts'
+import { ByteReader, ByteWriter, DecodeError, EMPTY_BYTES, hexWord, type KeyString } from '../../lib/bytes.ts'
+import { HashSum, type Hash64 } from '../../lib/hash.ts'
 import { rowHash } from '../digest.ts'
 import { PURGE_ROW_PREFIX } from '../history/purges.ts'
 import type { KvState, RowKey, StateRow } from '../types.ts'

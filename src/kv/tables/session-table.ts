@@ -3,15 +3,21 @@
 import type { SessionId } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { present } from '../../lib/assert.ts'
-import { ExpiryQueue } from './expiry-queue.ts'
-import type { Expiring } from './expiry-queue.ts'
+import { ExpiryQueue, type Expiring } from './expiry-queue.ts'
 import { KV_LIMITS } from '../limits.ts'
 import { ResultPage } from './result-page.ts'
 import type { ResultRow, StoredResult } from './stored-results.ts'
-import { encodeSession, resultsRow, rowOf, sessionRow } from './rows.ts'
-import type { TableRow, RowSource, RowWriter, SessionFields } from './rows.ts'
-import { KEYS_PER_SLICE } from '../execution/slices.ts'
-import type { Steps } from '../execution/slices.ts'
+import {
+  encodeSession,
+  resultsRow,
+  rowOf,
+  sessionRow,
+  type TableRow,
+  type RowSource,
+  type RowWriter,
+  type SessionFields,
+} from './rows.ts'
+import { KEYS_PER_SLICE, type Steps } from '../execution/slices.ts'
 
 /** Memory of a page, excluding its resident part. */
 const PAGE_BYTES = 320

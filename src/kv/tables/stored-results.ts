@@ -4,8 +4,7 @@
 //
 // Resident parts are kept as strings. A small Buffer takes more memory, and keeps a whole slab of the pool alive.
 import { ByteReader, ByteWriter, EMPTY_BYTES } from '../../lib/bytes.ts'
-import { decodeIdempotency, encodeIdempotency, IDEMPOTENCY_PREFIX, RESULTS_PREFIX } from './rows.ts'
-import type { RowWriter } from './rows.ts'
+import { decodeIdempotency, encodeIdempotency, IDEMPOTENCY_PREFIX, RESULTS_PREFIX, type RowWriter } from './rows.ts'
 import type { RowKey } from '../types.ts'
 
 export const RESIDENT_RESULT_BYTES_MAX = 128

@@ -5,8 +5,7 @@
 // Idempotency keys are not counted. Their limit is small enough, and only new keys evict expired ones.
 import type { Command, TxnOperation } from '../../api/commands.ts'
 import { isCoordination } from '../../api/operations/table.ts'
-import { classOf } from './lease-quota.ts'
-import type { LeaseClass } from './lease-quota.ts'
+import { classOf, type LeaseClass } from './lease-quota.ts'
 import type { LeaseTable } from './lease-table.ts'
 import type { LockTable } from './lock-table.ts'
 import type { SessionTable } from './session-table.ts'

@@ -3,10 +3,8 @@
 import type { Caller, NodeFacade, AuthReport } from '../facade.ts'
 import type { FaultHandler } from '../../lib/contain.ts'
 import { FaultIsolatedNode } from './fault-isolated-node.ts'
-import { GuardedClient } from './guarded-client.ts'
-import type { AuthContext, ClientCredentials } from './guarded-client.ts'
-import { GuardedNode } from './guarded-node.ts'
-import type { SharedGuardState, UnguardedNode } from './guarded-node.ts'
+import { GuardedClient, type AuthContext, type ClientCredentials } from './guarded-client.ts'
+import { GuardedNode, type SharedGuardState, type UnguardedNode } from './guarded-node.ts'
 import { MissingPermissions } from './missing-permissions.ts'
 import { OpenRequests } from './open-requests.ts'
 

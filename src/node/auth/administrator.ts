@@ -1,13 +1,11 @@
 // Creates an administrator without needing an existing one: the first administrator of a new store, and a rescue token
 // for when all admin tokens are lost.
-import { ADMIN_ROLE } from '../../api/auth.ts'
-import type { AuthChange } from '../../api/auth.ts'
+import { ADMIN_ROLE, type AuthChange } from '../../api/auth.ts'
 import { SECURITY_VERSION } from '../../api/cluster-version.ts'
 import type { AuthCommand } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { REJECTIONS } from '../../api/rejections.ts'
-import { initialMeta } from '../../kv/index.ts'
-import type { AuthState, CoordinationState, KvMeta } from '../../kv/index.ts'
+import { initialMeta, type AuthState, type CoordinationState, type KvMeta } from '../../kv/index.ts'
 import type { NodeOptions, NodePorts } from '../node-options.ts'
 import type { Writes } from '../writes/writes.ts'
 

@@ -2,8 +2,7 @@
 // exceptions from those callbacks and passes them to the owner of the connection instead.
 import type { KeyEntry } from '../../api/command-results.ts'
 import type { QuorateError } from '../../api/errors.ts'
-import { contained } from '../../lib/contain.ts'
-import type { FaultHandler } from '../../lib/contain.ts'
+import { contained, type FaultHandler } from '../../lib/contain.ts'
 import type { CoordinationView, Freshness, NodeReadOptions, NodeWatchEvent, WatchHandle, WatchSink } from '../facade.ts'
 import { GuardedNode } from './guarded-node.ts'
 

@@ -2,8 +2,7 @@
 // takes effect as soon as this node has applied it.
 import type { ClientCommand } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
-import { requiredPermissions } from '../../api/required-permissions.ts'
-import type { RequiredPermission } from '../../api/required-permissions.ts'
+import { requiredPermissions, type RequiredPermission } from '../../api/required-permissions.ts'
 import type { Caller, TokenCredentials, SelfReport } from '../facade.ts'
 import { awaitingAdministrator, unauthenticated } from '../errors.ts'
 import type { WriteAuthor } from '../writes/pending-write.ts'

@@ -10,8 +10,13 @@ import type { ClientCommand, KeyRange, LeaseId, LockCommand, LockKind } from '..
 import type { CommandResult } from '../../api/command-results.ts'
 import { QuorateError } from '../../api/errors.ts'
 import type { MemberRequest, MembersAnswer } from '../../api/json/members.ts'
-import { locking, requiredPermissions, onCluster, reading } from '../../api/required-permissions.ts'
-import type { RequiredPermission } from '../../api/required-permissions.ts'
+import {
+  locking,
+  requiredPermissions,
+  onCluster,
+  reading,
+  type RequiredPermission,
+} from '../../api/required-permissions.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
 import type { PurgeStatus } from '../../api/json/purge.ts'
 import type { ClusterStatus, HealthReport, NodeStatus } from '../../api/json/status.ts'

@@ -1,7 +1,6 @@
 // Drives the Raft core. Each input (a message, a tick or a completed write) updates the core. At the end of the event
 // loop turn, `#pump` processes the core's output: it sends messages, persists and applies entries, and confirms reads.
 // It never blocks and is not reentrant.
-import type { StepOutcome, Write } from '../../raft/index.ts'
 import {
   RaftNode,
   type ConfirmedRead,
@@ -15,6 +14,8 @@ import {
   type ReadId,
   type RoleChange,
   type Term,
+  type StepOutcome,
+  type Write,
 } from '../../raft/index.ts'
 import { present } from '../../lib/assert.ts'
 import { type AppliedEntry, Applier } from './applier.ts'

@@ -4,10 +4,8 @@ import type { LogIndex, NodeId, RaftNode, Term } from '../../raft/index.ts'
 import { hasQuorum } from '../../raft/quorum.ts'
 import type { Roster } from '../members/roster.ts'
 import type { Clock, Logger, PeerTransport, StateStorage } from '../ports.ts'
-import { stateDigests, parseStateDigests } from './state-digests.ts'
-import type { StateDigests } from './state-digests.ts'
-import { compareDigests } from './verdict.ts'
-import type { DigestReport, Verdict } from './verdict.ts'
+import { stateDigests, parseStateDigests, type StateDigests } from './state-digests.ts'
+import { compareDigests, type DigestReport, type Verdict } from './verdict.ts'
 
 const COMPARE_EVERY_MS = 10_000
 /**

@@ -3,10 +3,8 @@
 import type { Roster } from '../members/roster.ts'
 import type { NodeOptions, NodePorts } from '../node-options.ts'
 import type { RaftNode } from '../../raft/index.ts'
-import { ConsistencyCheck } from './consistency-check.ts'
-import type { ConsistencyReport } from './consistency-check.ts'
-import { Repair } from './repair.ts'
-import type { RepairParts } from './repair.ts'
+import { ConsistencyCheck, type ConsistencyReport } from './consistency-check.ts'
+import { Repair, type RepairParts } from './repair.ts'
 import { ScrubScheduler } from './scrub-scheduler.ts'
 import type { Verdict } from './verdict.ts'
 

@@ -1,8 +1,7 @@
 // Decides whether a new member may join, and whether it replaces a lost one.
 import { QuorateError } from '../../api/errors.ts'
 import type { MemberInfo } from '../ports.ts'
-import { withLearner } from './changes.ts'
-import type { ManagedConfiguration } from './changes.ts'
+import { withLearner, type ManagedConfiguration } from './changes.ts'
 import type { Liveness } from './liveness-probe.ts'
 
 const MEMBERS_MAX = 32

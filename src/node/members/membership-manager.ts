@@ -20,20 +20,16 @@ import {
   withAddresses,
   recoveredMembers,
   withoutReplacements,
+  type ManagedConfiguration,
+  type VoterChange,
 } from './changes.ts'
-import type { ManagedConfiguration, VoterChange } from './changes.ts'
-import { planJoin } from './admission.ts'
-import type { JoinRequest } from './admission.ts'
-import { PeerHealth } from './peer-health.ts'
-import type { HealthLimits } from './peer-health.ts'
+import { planJoin, type JoinRequest } from './admission.ts'
+import { PeerHealth, type HealthLimits } from './peer-health.ts'
 import { describeChange } from './describe-change.ts'
 import { checkQuorum, planChange, toleranceOf } from './plan-change.ts'
-import { blockingVoters, removedWith, withdrawal } from './pending-change.ts'
-import type { PendingChange } from './pending-change.ts'
-import { duePromotion, replacementOf, promotionStatusOf } from './promotions.ts'
-import type { PromotionStatus } from './promotions.ts'
-import { LivenessProbe } from './liveness-probe.ts'
-import type { Liveness } from './liveness-probe.ts'
+import { blockingVoters, removedWith, withdrawal, type PendingChange } from './pending-change.ts'
+import { duePromotion, replacementOf, promotionStatusOf, type PromotionStatus } from './promotions.ts'
+import { LivenessProbe, type Liveness } from './liveness-probe.ts'
 import type { Roster } from './roster.ts'
 
 export interface MembershipLimits extends HealthLimits, MembershipTimes {}

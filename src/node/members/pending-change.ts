@@ -3,8 +3,7 @@
 // continues with the old voters.
 import { majority } from '../../raft/quorum.ts'
 import type { LogIndex, NodeId } from '../../raft/index.ts'
-import { changeVoters } from './changes.ts'
-import type { ManagedConfiguration } from './changes.ts'
+import { changeVoters, type ManagedConfiguration } from './changes.ts'
 
 /**
  * The new voters must persist a change within this many election timeouts. Otherwise they are presumed hung or down.

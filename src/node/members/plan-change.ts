@@ -5,8 +5,7 @@ import type { MemberChange } from '../../api/json/members.ts'
 import { majority } from '../../raft/quorum.ts'
 import type { NodeId } from '../../raft/index.ts'
 import type { ClusterConfiguration, MemberInfo } from '../ports.ts'
-import { changeVoters, withReplacement } from './changes.ts'
-import type { ManagedConfiguration } from './changes.ts'
+import { changeVoters, withReplacement, type ManagedConfiguration } from './changes.ts'
 import type { Liveness } from './liveness-probe.ts'
 
 /**

@@ -1,8 +1,7 @@
 // Collects the progress of erasing purged values from all members.
 import { sleep } from '../../lib/timers.ts'
 import { PURGE_VERSION } from '../../api/cluster-version.ts'
-import { isErasing, isPreviousCopy } from '../../api/json/purge.ts'
-import type { MemberPurgeStatus, PurgeStatus } from '../../api/json/purge.ts'
+import { isErasing, isPreviousCopy, type MemberPurgeStatus, type PurgeStatus } from '../../api/json/purge.ts'
 import { QuorateError } from '../../api/errors.ts'
 import type { LogIndex } from '../../raft/index.ts'
 import type { PurgeStatusRequest } from '../facade.ts'

@@ -1,7 +1,6 @@
 // Tells the leader when to compact, so that the history stays within its limits. After a restart or a snapshot, this
 // node has history that it did not see being written, so it samples that history from disk.
-import { historyBytesOf, Retention } from '../../kv/index.ts'
-import type { HistorySample, RetentionLimits } from '../../kv/index.ts'
+import { historyBytesOf, Retention, type HistorySample, type RetentionLimits } from '../../kv/index.ts'
 import { addWritten, countWritten, writtenAtOrBefore } from '../../kv/history/revision-gaps.ts'
 import type { KeyChange, KvMeta, Revision } from '../../kv/types.ts'
 import type { StateStore } from '../ports.ts'

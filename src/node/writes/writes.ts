@@ -21,10 +21,18 @@ import { ByteWriter, DecodeError } from '../../lib/bytes.ts'
 import { TransientMap, TransientSet } from '../../lib/transient.ts'
 import type { Boot, EntryId, LogIndex, NodeId, Term } from '../../raft/index.ts'
 import { LIMITS } from '../limits.ts'
-import { AppendLimiter } from './append-limiter.ts'
-import type { LeasesAndLocks } from './append-limiter.ts'
-import { timingUntil, graceMs, holdMs, LOST_GRACE_MS, writeTimedOut } from './pending-write.ts'
-import type { QueuedWrite, Submission, WriteAuthor, WriteCallback } from './pending-write.ts'
+import { AppendLimiter, type LeasesAndLocks } from './append-limiter.ts'
+import {
+  timingUntil,
+  graceMs,
+  holdMs,
+  LOST_GRACE_MS,
+  writeTimedOut,
+  type QueuedWrite,
+  type Submission,
+  type WriteAuthor,
+  type WriteCallback,
+} from './pending-write.ts'
 import { leadershipLost, noLeader, overloaded, shuttingDown, unauthenticated } from '../errors.ts'
 import type { RequestTiming } from '../request-timing.ts'
 import type { Clock, ForwardResponse } from '../ports.ts'

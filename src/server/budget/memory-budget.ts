@@ -2,10 +2,8 @@
 import { systemClock } from '../../system-clock.ts'
 import type { Timer, Timers } from '../../lib/timers.ts'
 import { QuorateError } from '../../api/errors.ts'
-import { TransientSet } from '../../lib/transient.ts'
-import type { SlotHolder } from '../../lib/transient.ts'
-import { BUDGET_LIMITS, SMALL_BYTES, SWEEPS, TINY_BYTES } from './limits.ts'
-import type { BudgetLimits } from './limits.ts'
+import { TransientSet, type SlotHolder } from '../../lib/transient.ts'
+import { BUDGET_LIMITS, SMALL_BYTES, SWEEPS, TINY_BYTES, type BudgetLimits } from './limits.ts'
 
 /** The callback of a request for memory. It is called without an error if the bytes were reserved. */
 export type Granted = (error?: QuorateError) => void

@@ -3,8 +3,7 @@ import { readFileSync } from 'node:fs'
 import { messageOf } from '../../lib/errors.ts'
 import { countMembers, scanJson } from '../../lib/json-members.ts'
 import { decodeFileText, FileTextError } from './file-text.ts'
-import { SETTING_NAMES } from './settings.ts'
-import type { ConfigInput } from './settings.ts'
+import { SETTING_NAMES, type ConfigInput } from './settings.ts'
 import { pathOf } from './raw-values.ts'
 
 export interface ConfigFile {

@@ -10,14 +10,15 @@ import {
   parseInitialCluster,
   parseOrigins,
   parseSubnets,
+  type Address,
+  type InitialMember,
+  type Subnet,
 } from './addresses.ts'
-import type { Address, InitialMember, Subnet } from './addresses.ts'
 import { ConfigError } from './config-error.ts'
 import { readAdminToken } from './admin-token.ts'
 import { readPeerSecrets } from './peer-secret.ts'
 import type { ConfigInput, SettingName } from './settings.ts'
-import { readSettings } from './sources.ts'
-import type { MergedSettings } from './sources.ts'
+import { readSettings, type MergedSettings } from './sources.ts'
 
 /** The complete configuration of a node. */
 export interface NodeConfig {

@@ -1,8 +1,7 @@
 // The configuration that an application passes to `startNode`: either the result of `loadConfig`, or a hand-written
 // object that may omit fields added after release 0.1.0.
 import { ConfigError } from './config-error.ts'
-import { passThroughFields } from './node-config.ts'
-import type { LoadedConfig, NodeConfig } from './node-config.ts'
+import { passThroughFields, type LoadedConfig, type NodeConfig } from './node-config.ts'
 import { SETTING_NAMES, settingOf } from './settings.ts'
 
 /**

@@ -3,11 +3,18 @@
 import { Ajv } from 'ajv'
 import { unreachable } from '../../lib/assert.ts'
 import { readConfigFile } from './config-file.ts'
-import { SETTINGS_SCHEMA, SETTING_NAMES, settingOf, variableOf } from './settings.ts'
-import type { ConfigInput, Setting, SettingName, NodeSettingValues } from './settings.ts'
+import {
+  SETTINGS_SCHEMA,
+  SETTING_NAMES,
+  settingOf,
+  variableOf,
+  type ConfigInput,
+  type Setting,
+  type SettingName,
+  type NodeSettingValues,
+} from './settings.ts'
 import { unquoted, pathOf, pathWarning } from './raw-values.ts'
-import { parseDuration, parseMilliseconds, parseNumber, parseSize, showQuantity } from './units.ts'
-import type { ParsedQuantity } from './units.ts'
+import { parseDuration, parseMilliseconds, parseNumber, parseSize, showQuantity, type ParsedQuantity } from './units.ts'
 
 export interface MergedSettings {
   /** The settings that passed validation. */

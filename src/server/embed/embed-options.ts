@@ -1,6 +1,5 @@
 // The options of an embedded node, and their translation into a node configuration.
-import { ConfigError, loadConfig } from '../config/index.ts'
-import type { LoadedConfig } from '../config/index.ts'
+import { ConfigError, loadConfig, type LoadedConfig } from '../config/index.ts'
 import { SETTING_NAMES } from '../config/settings.ts'
 import type { Logger } from '../../node/ports.ts'
 

@@ -1,11 +1,11 @@
 // The client transport for a node in the same process. It passes requests to a `MemoryServer` without sockets.
-import { TransportError } from '../../client/connection/transport.ts'
-import type {
-  Transport,
-  TransportFailure,
-  TransportRequest,
-  TransportResponse,
-  TransportStream,
+import {
+  TransportError,
+  type Transport,
+  type TransportFailure,
+  type TransportRequest,
+  type TransportResponse,
+  type TransportStream,
 } from '../../client/connection/transport.ts'
 import type { ResponseSink, MemoryServer, ServedRequest } from './memory-server.ts'
 

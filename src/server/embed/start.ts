@@ -3,16 +3,19 @@ import { existsSync, realpathSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
 import { stderr } from 'node:process'
 import type { Logger as PinoLogger } from 'pino'
-import { ConfigError } from '../config/index.ts'
-import type { PartialNodeConfig, LoadedConfig, NodeConfig, PublicConfig } from '../config/index.ts'
+import {
+  ConfigError,
+  type PartialNodeConfig,
+  type LoadedConfig,
+  type NodeConfig,
+  type PublicConfig,
+} from '../config/index.ts'
 import type { Logger } from '../../node/ports.ts'
 import { createLogger } from '../observability/logger.ts'
 import { loadModule } from '../../package-root.ts'
 import type { RunningNode } from '../running-node.ts'
-import { embeddedConfig } from './embed-options.ts'
-import type { EmbedOptions } from './embed-options.ts'
-import { EmbeddedNode } from './embedded-node.ts'
-import type { NodeSupervisor } from './embedded-node.ts'
+import { embeddedConfig, type EmbedOptions } from './embed-options.ts'
+import { EmbeddedNode, type NodeSupervisor } from './embedded-node.ts'
 import { WorkerSupervisor } from './worker-supervisor.ts'
 
 /** Starts a node in this process: `await startNode({ dataDir: 'data' })`. Opens only the ports named in the options. */

@@ -2,11 +2,9 @@
 // without sockets.
 import { systemClock } from '../../system-clock.ts'
 import type { NodeConfig } from '../config/index.ts'
-import { deferred } from '../../lib/deferred.ts'
-import type { Deferred } from '../../lib/deferred.ts'
+import { deferred, type Deferred } from '../../lib/deferred.ts'
 import { shouldRestart } from '../restart-policy.ts'
-import { startWith } from '../start-node.ts'
-import type { ListeningAddress, OpenPorts, StartedNode } from '../start-node.ts'
+import { startWith, type ListeningAddress, type OpenPorts, type StartedNode } from '../start-node.ts'
 import { VERSION } from '../../version.ts'
 import { MemoryServer } from './memory-server.ts'
 import { MemoryHttp } from './memory-http.ts'

@@ -3,11 +3,9 @@
 import type { MemberChange } from '../../api/json/members.ts'
 import type { MemberStatus } from '../../api/json/status.ts'
 import { memberUrl } from '../../api/member-url.ts'
-import { timeLeft } from './context.ts'
-import type { RpcContext } from './context.ts'
+import { timeLeft, type RpcContext } from './context.ts'
 import type { AlarmRequest, HashKVRequest, Member, MemberRequest, MoveLeaderRequest } from './messages.ts'
-import type { Encodable, Decoded } from './schema.ts'
-import { ZERO_ID } from './schema.ts'
+import { ZERO_ID, type Encodable, type Decoded } from './schema.ts'
 import { ETCD, unsupported } from './status.ts'
 import { ETCD_VERSION } from './version.ts'
 

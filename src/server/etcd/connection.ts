@@ -1,20 +1,21 @@
 // A gRPC connection: an HTTP/2 session with its limits, keep-alive pings and graceful shutdown.
-import { performServerHandshake } from 'node:http2'
-import type { IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from 'node:http2'
+import {
+  performServerHandshake,
+  type IncomingHttpHeaders,
+  type ServerHttp2Session,
+  type ServerHttp2Stream,
+} from 'node:http2'
 import type { Socket } from 'node:net'
 import type { QuorateError } from '../../api/errors.ts'
 import type { MemoryBudget, Reservation } from '../budget/memory-budget.ts'
 import type { ProtocolHost, ProtocolConnection } from '../http/protocol-handler.ts'
-import { contained, containEvents } from '../../lib/contain.ts'
-import type { FaultHandler } from '../../lib/contain.ts'
+import { contained, containEvents, type FaultHandler } from '../../lib/contain.ts'
 import { TransientSet } from '../../lib/transient.ts'
-import { serveCall } from './grpc-call.ts'
-import type { OpenCall } from './grpc-call.ts'
+import { serveCall, type OpenCall } from './grpc-call.ts'
 import { RESET_LIMITS, retireBeforeResetLimit } from './cancellations.ts'
 import type { StreamWriter } from './context.ts'
 import { CODE, ETCD, GrpcError } from './status.ts'
-import { WatchQuota, WATCHES_MAX } from './server.ts'
-import type { EtcdServer } from './server.ts'
+import { WatchQuota, WATCHES_MAX, type EtcdServer } from './server.ts'
 import { CallState } from './call-state.ts'
 
 const PING_MS = 20_000

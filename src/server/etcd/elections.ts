@@ -1,33 +1,32 @@
 // The Lock and Election services. They use the same keys as the client-side recipes of etcd's libraries, so both kinds
 // of client wait in the same queue.
 import { callNode } from '../../api/call-node.ts'
-import { NO_CONDITION } from '../../api/commands.ts'
-import type { TxnOperation } from '../../api/commands.ts'
+import { NO_CONDITION, type TxnOperation } from '../../api/commands.ts'
 import type { KeyEntry } from '../../api/command-results.ts'
 import { afterPrefix, rangeOfKey } from '../../api/ranges.ts'
 import { present } from '../../lib/assert.ts'
-import { EMPTY_BYTES, keyFromBytes, keyToBytes } from '../../lib/bytes.ts'
-import type { KeyString } from '../../lib/bytes.ts'
+import { EMPTY_BYTES, keyFromBytes, keyToBytes, type KeyString } from '../../lib/bytes.ts'
 import type { Freshness } from '../../node/facade.ts'
-import { keyValue, linearizable, write } from './context.ts'
-import type { RpcContext, StreamHandler, StreamWriter } from './context.ts'
+import { keyValue, linearizable, write, type RpcContext, type StreamHandler, type StreamWriter } from './context.ts'
 import { grant } from './leases.ts'
 import type { QueueSubscription } from './lock-queues.ts'
-import { PutRequest, RangeRequest, SORT_ORDER, SORT_TARGET } from './messages.ts'
-import type {
-  CampaignRequest,
-  CampaignResponse,
-  LeaderKey,
-  LeaderRequest,
-  LeaderResponse,
-  LockResponse,
-  ProclaimRequest,
-  ResignRequest,
-  UnlockRequest,
+import {
+  PutRequest,
+  RangeRequest,
+  SORT_ORDER,
+  SORT_TARGET,
+  type CampaignRequest,
+  type CampaignResponse,
+  type LeaderKey,
+  type LeaderRequest,
+  type LeaderResponse,
+  type LockResponse,
+  type ProclaimRequest,
+  type ResignRequest,
+  type UnlockRequest,
 } from './messages.ts'
 import { range } from './range.ts'
-import type { Encodable } from './schema.ts'
-import { ZERO_ID } from './schema.ts'
+import { ZERO_ID, type Encodable } from './schema.ts'
 import { CODE, ETCD, GrpcError } from './status.ts'
 import { putCommand } from './writes.ts'
 

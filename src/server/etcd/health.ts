@@ -1,7 +1,6 @@
 // The standard gRPC health service, grpc.health.v1. It needs no token, and reports the readiness of the node.
 import type { RpcContext, StreamHandler, StreamWriter } from './context.ts'
-import { enumeration, message, text } from './schema.ts'
-import type { Decoded } from './schema.ts'
+import { enumeration, message, text, type Decoded } from './schema.ts'
 import { CODE, GrpcError } from './status.ts'
 
 export const HealthRequest = message({ service: text(1) })

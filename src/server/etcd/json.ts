@@ -1,8 +1,7 @@
 // Encodes and decodes messages as JSON, as etcd's gateway does: bytes are base64, 64-bit integers are strings, and
 // fields with their default value are omitted.
 import { DecodeError } from '../../lib/bytes.ts'
-import type { Encodable, ProtoMessage, NamedField } from './schema.ts'
-import { ZERO_ID } from './schema.ts'
+import { ZERO_ID, type Encodable, type ProtoMessage, type NamedField } from './schema.ts'
 
 const DEPTH_MAX = 32
 /** Maximum number of messages in the body of a stream. It bounds the work that one request can start. */

@@ -3,8 +3,7 @@
 // until it gets a response. Each request gets its own response, in request order.
 import type { LeaseId } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
-import { write } from './context.ts'
-import type { RpcContext, StreamHandler, StreamWriter } from './context.ts'
+import { write, type RpcContext, type StreamHandler, type StreamWriter } from './context.ts'
 import { canExist, seconds } from './leases.ts'
 import type { ResponseHeader, LeaseKeepAliveResponse, LeaseRequest } from './messages.ts'
 import type { RenewalSource } from './renewal-scheduler.ts'

@@ -3,11 +3,9 @@
 // half of the memory, and only while the memory budget is mostly free.
 import { ENTRY_BYTES } from '../budget/limits.ts'
 import type { Reservation } from '../budget/memory-budget.ts'
-import { RangeResponse } from './messages.ts'
-import type { KeyValue } from './messages.ts'
+import { RangeResponse, type KeyValue } from './messages.ts'
 import { encodedLength, encodeWithin } from './protobuf.ts'
-import { DeferredField } from './schema.ts'
-import type { Encodable, FieldPage } from './schema.ts'
+import { DeferredField, type Encodable, type FieldPage } from './schema.ts'
 
 export type KeyValues = readonly Encodable<KeyValue>[]
 

@@ -5,8 +5,7 @@ import type { ResponsePiece } from '../budget/output.ts'
 import { asBuffer } from '../../lib/bytes.ts'
 import { toJson } from './json.ts'
 import { decode, delimitedPrefix, encode, encodedLength, fieldLength } from './protobuf.ts'
-import { DeferredField } from './schema.ts'
-import type { ProtoMessage, NamedField } from './schema.ts'
+import { DeferredField, type ProtoMessage, type NamedField } from './schema.ts'
 
 type Fields = Readonly<Record<string, unknown>>
 

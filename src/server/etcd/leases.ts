@@ -5,11 +5,9 @@ import type { LeaseId } from '../../api/commands.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { keyToBytes } from '../../lib/bytes.ts'
 import type { CoordinationView, Freshness, NodeLeaseSummary } from '../../node/facade.ts'
-import { linearizable, write } from './context.ts'
-import type { RpcContext } from './context.ts'
+import { linearizable, write, type RpcContext } from './context.ts'
 import type { LeaseGrantRequest, LeaseRequest, LeaseTimeToLiveRequest } from './messages.ts'
-import type { Decoded } from './schema.ts'
-import { ZERO_ID } from './schema.ts'
+import { ZERO_ID, type Decoded } from './schema.ts'
 import { CODE, ETCD, GrpcError } from './status.ts'
 
 /** Shorter TTLs are raised to this many seconds, as in etcd. */

@@ -3,8 +3,7 @@ import { reading } from '../../api/required-permissions.ts'
 import { rangeOfPrefix } from '../../api/ranges.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import type { NodeFacade } from '../../node/facade.ts'
-import { EtcdLockQueue } from './lock-queue.ts'
-import type { QueueObserver, QueueWaiter } from './lock-queue.ts'
+import { EtcdLockQueue, type QueueObserver, type QueueWaiter } from './lock-queue.ts'
 import { ETCD } from './status.ts'
 
 /** Maximum number of waiters on one node. The same limit applies separately to observers. */

@@ -12,8 +12,9 @@ import {
   repeatedNested,
   uint32,
   text,
+  type ProtoMessage,
+  type Decoded,
 } from './schema.ts'
-import type { ProtoMessage, Decoded } from './schema.ts'
 
 export const ResponseHeader = message({ cluster_id: id(1), member_id: id(2), revision: int(3), raft_term: int(4) })
 export type ResponseHeader = Decoded<typeof ResponseHeader>

@@ -2,8 +2,7 @@
 // stays proportional to the input size.
 import { present } from '../../lib/assert.ts'
 import { asBuffer, ByteWriter, DecodeError, hexWord, varintLength } from '../../lib/bytes.ts'
-import type { Encodable, ProtoMessage, NamedField } from './schema.ts'
-import { DeferredField, ZERO_ID } from './schema.ts'
+import { DeferredField, ZERO_ID, type Encodable, type ProtoMessage, type NamedField } from './schema.ts'
 
 /** Wire types. */
 const VARINT = 0

@@ -1,8 +1,7 @@
 // KV.RangeStream of etcd 3.7: the result of KV.Range in several messages. Only the last one has the header, `more` and
 // `count`, so that merging all of them gives the response of KV.Range.
 import type { StreamHandler, StreamWriter } from './context.ts'
-import { SORT_ORDER, SORT_TARGET } from './messages.ts'
-import type { RangeRequest, RangeStreamResponse } from './messages.ts'
+import { SORT_ORDER, SORT_TARGET, type RangeRequest, type RangeStreamResponse } from './messages.ts'
 import { hasFilter, rangeInPages } from './range.ts'
 import { CODE, GrpcError, unsupported } from './status.ts'
 

@@ -17,14 +17,10 @@ import type {
   NodeReadResult,
   NodeReadOptions,
 } from '../../node/facade.ts'
-import { keyValue, MEMORY_WAIT_MS, rangeOf, linearizable, readOptions, timeLeft } from './context.ts'
-import type { RpcContext } from './context.ts'
-import { KEPT_BYTES_MAX, KeptPages, sizeOf } from './kept-pages.ts'
-import type { KeyValues } from './kept-pages.ts'
-import { SORT_ORDER, SORT_TARGET } from './messages.ts'
-import type { KeyValue, RangeRequest, RangeResponse } from './messages.ts'
-import { DeferredField } from './schema.ts'
-import type { Encodable } from './schema.ts'
+import { keyValue, MEMORY_WAIT_MS, rangeOf, linearizable, readOptions, timeLeft, type RpcContext } from './context.ts'
+import { KEPT_BYTES_MAX, KeptPages, sizeOf, type KeyValues } from './kept-pages.ts'
+import { SORT_ORDER, SORT_TARGET, type KeyValue, type RangeRequest, type RangeResponse } from './messages.ts'
+import { DeferredField, type Encodable } from './schema.ts'
 import { CODE, ETCD, GrpcError } from './status.ts'
 
 type RangeResult = Encodable<RangeResponse>

@@ -2,8 +2,7 @@
 // events are sent during apply. Unsent messages are charged to the memory budget.
 import { ENTRY_BYTES, TINY_BYTES } from '../budget/limits.ts'
 import type { Reservation } from '../budget/memory-budget.ts'
-import { drained, writePieces } from '../budget/output.ts'
-import type { ResponseOutput, ResponsePieces } from '../budget/output.ts'
+import { drained, writePieces, type ResponseOutput, type ResponsePieces } from '../budget/output.ts'
 import { isLarge } from './large-messages.ts'
 import type { ProtoMessage } from './schema.ts'
 

@@ -1,10 +1,8 @@
 // Maps errors to gRPC status codes and messages. etcd clients match the messages in `ETCD` literally; all others are
 // Quorate's own.
 import { DuplicateWriteError } from '../../api/command-validation.ts'
-import { QuorateError } from '../../api/errors.ts'
-import type { ErrorCode } from '../../api/errors.ts'
-import { REJECTIONS } from '../../api/rejections.ts'
-import type { RejectionReason } from '../../api/rejections.ts'
+import { QuorateError, type ErrorCode } from '../../api/errors.ts'
+import { REJECTIONS, type RejectionReason } from '../../api/rejections.ts'
 import { DecodeError } from '../../lib/bytes.ts'
 
 export const CODE = {

@@ -1,14 +1,14 @@
 // KV.Txn and KV.DeleteRange. Each etcd operation is translated into one or two operations of a native transaction, and
 // their results are combined into its response.
 import { callNode } from '../../api/call-node.ts'
-import { NO_CONDITION } from '../../api/commands.ts'
-import type {
-  Compare as Comparison,
-  DeleteCommand,
-  DeleteRangeCommand,
-  KeyRange,
-  TxnCommand,
-  TxnOperation,
+import {
+  NO_CONDITION,
+  type Compare as Comparison,
+  type DeleteCommand,
+  type DeleteRangeCommand,
+  type KeyRange,
+  type TxnCommand,
+  type TxnOperation,
 } from '../../api/commands.ts'
 import type { TxnOperationResult } from '../../api/command-results.ts'
 import { QuorateError } from '../../api/errors.ts'
@@ -18,24 +18,22 @@ import { isEmptyRange } from '../../api/ranges.ts'
 import { assert } from '../../lib/assert.ts'
 import { EMPTY_BYTES } from '../../lib/bytes.ts'
 import type { NodeListResult } from '../../node/facade.ts'
-import { keyValue, rangeOf, linearizable, timeLeft, write } from './context.ts'
-import type { RpcContext } from './context.ts'
-import { SORT_ORDER } from './messages.ts'
-import type {
-  EtcdCompare,
-  DeleteRangeRequest,
-  DeleteRangeResponse,
-  KeyValue,
-  PutRequest,
-  RangeRequest,
-  RequestOp,
-  ResponseOp,
-  TxnRequest,
-  TxnResponse,
+import { keyValue, rangeOf, linearizable, timeLeft, write, type RpcContext } from './context.ts'
+import {
+  SORT_ORDER,
+  type EtcdCompare,
+  type DeleteRangeRequest,
+  type DeleteRangeResponse,
+  type KeyValue,
+  type PutRequest,
+  type RangeRequest,
+  type RequestOp,
+  type ResponseOp,
+  type TxnRequest,
+  type TxnResponse,
 } from './messages.ts'
 import { isInOrderOfKeys, range, select } from './range.ts'
-import type { Encodable } from './schema.ts'
-import { ZERO_ID } from './schema.ts'
+import { ZERO_ID, type Encodable } from './schema.ts'
 import { CODE, ETCD, GrpcError, unsupported } from './status.ts'
 import { keepingPut, putCommand } from './writes.ts'
 

@@ -5,10 +5,8 @@ import type { StreamHandler, StreamWriter } from './context.ts'
 import type { WatchCreateRequest, EtcdWatchRequest, WatchResponse } from './messages.ts'
 import type { Encodable } from './schema.ts'
 import { CODE, ETCD, GrpcError } from './status.ts'
-import { WATCHES_MAX } from './server.ts'
-import type { EtcdServer } from './server.ts'
-import { EtcdWatch } from './watch.ts'
-import type { WatchOwner } from './watch.ts'
+import { WATCHES_MAX, type EtcdServer } from './server.ts'
+import { EtcdWatch, type WatchOwner } from './watch.ts'
 
 /** The watch id that is sent in rejections, and in progress responses that apply to all watches. */
 const NO_WATCH = -1

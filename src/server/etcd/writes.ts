@@ -1,17 +1,14 @@
 // KV.Put and KV.Compact.
 import { HISTORY_VERSION } from '../../api/cluster-version.ts'
-import { NO_CONDITION } from '../../api/commands.ts'
-import type { PutCommand, ReviseOperation } from '../../api/commands.ts'
+import { NO_CONDITION, type PutCommand, type ReviseOperation } from '../../api/commands.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { readWithinAsync } from '../budget/reads.ts'
 import { readBytes } from '../budget/sizes.ts'
 import { keyFromBytes } from '../../lib/bytes.ts'
 import type { NodeReadResult } from '../../node/facade.ts'
-import { keyValue, linearizable, timeLeft, write } from './context.ts'
-import type { RpcContext } from './context.ts'
+import { keyValue, linearizable, timeLeft, write, type RpcContext } from './context.ts'
 import type { PutRequest, PutResponse } from './messages.ts'
-import type { Encodable } from './schema.ts'
-import { ZERO_ID } from './schema.ts'
+import { ZERO_ID, type Encodable } from './schema.ts'
 import { ETCD, unsupported } from './status.ts'
 
 /** Translates a put that takes both its value and its lease from the request. */

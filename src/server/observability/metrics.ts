@@ -3,8 +3,15 @@
 // contain a key, a token or an address.
 import { collectDefaultMetrics, Counter, Gauge, Histogram as PromHistogram, Registry } from 'prom-client'
 import type { Histogram } from '../../lib/histogram.ts'
-import { COUNTERS, GAUGES, HISTOGRAMS } from './metric-table.ts'
-import type { LabelledValue, Labels, MetricDefinition, MetricsInput } from './metric-table.ts'
+import {
+  COUNTERS,
+  GAUGES,
+  HISTOGRAMS,
+  type LabelledValue,
+  type Labels,
+  type MetricDefinition,
+  type MetricsInput,
+} from './metric-table.ts'
 
 let processRegistry: Registry | undefined
 

@@ -1,7 +1,6 @@
 // Restores from scheduled backups: installs a base backup, then replays the log to its end, to a point in time, or to a
 // revision.
-import { chainFrom } from '../../backup/schedule/archive.ts'
-import type { Archive, BaseBackup, LogSegment } from '../../backup/schedule/archive.ts'
+import { chainFrom, type Archive, type BaseBackup, type LogSegment } from '../../backup/schedule/archive.ts'
 import type { LogSegmentName } from '../../backup/schedule/names.ts'
 import { BackupError, ArchiveError, isBackupDamage } from '../../backup/format/errors.ts'
 import { clusterTimeOf } from '../../api/codec/command-codec.ts'

@@ -6,8 +6,14 @@ import type { Logger as PinoLogger } from 'pino'
 import { hashToHex } from '../../lib/hash.ts'
 import type { EntryId } from '../../raft/index.ts'
 import { peekState } from '../../storage/state-db/index.ts'
-import { entriesAfter, openCopiedLog, readSurvivorIdentity, usableState, withDirectoryLock } from './from-directory.ts'
-import type { SurvivorIdentity } from './from-directory.ts'
+import {
+  entriesAfter,
+  openCopiedLog,
+  readSurvivorIdentity,
+  usableState,
+  withDirectoryLock,
+  type SurvivorIdentity,
+} from './from-directory.ts'
 
 export interface SurvivorState extends SurvivorIdentity {
   readonly path: string

@@ -1,6 +1,5 @@
 // Request and response over a message channel, for a child process and for a worker thread.
-import { deferred } from '../../lib/deferred.ts'
-import type { Deferred } from '../../lib/deferred.ts'
+import { deferred, type Deferred } from '../../lib/deferred.ts'
 
 export interface CallRequest<R> {
   readonly number: number

@@ -1,7 +1,6 @@
 // Derives the configuration of a store's node from that of its machine.
 import { format, parse } from 'node:path'
-import { storeMemberName } from '../../api/stores.ts'
-import type { StoreRow } from '../../api/stores.ts'
+import { storeMemberName, type StoreRow } from '../../api/stores.ts'
 import type { InitialMember, NodeConfig } from '../config/index.ts'
 import { shift, shiftPeer, shiftUrl } from './ports.ts'
 import { nodeDirectory } from './store-directory.ts'

@@ -3,10 +3,17 @@ import { STORES_VERSION } from '../../api/cluster-version.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { MEMBER_NAME } from '../../api/json/members.ts'
 import type { CreateStoreOptions } from '../../api/json/stores.ts'
-import { isLive, MAIN_STORE, shardName, STORE_LIMITS, STORE_NAME, storeMemberName } from '../../api/stores.ts'
-import type { StoreCatalog, StoreRow } from '../../api/stores.ts'
-import { leastLoaded, ownRows, rowsNamed, tooManyStores } from './catalog-changes.ts'
-import type { CatalogView } from './catalog-changes.ts'
+import {
+  isLive,
+  MAIN_STORE,
+  shardName,
+  STORE_LIMITS,
+  STORE_NAME,
+  storeMemberName,
+  type StoreCatalog,
+  type StoreRow,
+} from '../../api/stores.ts'
+import { leastLoaded, ownRows, rowsNamed, tooManyStores, type CatalogView } from './catalog-changes.ts'
 import type { MainStore } from './main-store.ts'
 import { shiftPeer } from './ports.ts'
 

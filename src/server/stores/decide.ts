@@ -1,6 +1,5 @@
 // Decides what a machine's supervisor does next for one store. The function is pure, so that it can be simulated.
-import { isLive, storeMemberName } from '../../api/stores.ts'
-import type { StoreRow } from '../../api/stores.ts'
+import { isLive, storeMemberName, type StoreRow } from '../../api/stores.ts'
 import type { ChildReport, LeaderView } from './reports.ts'
 
 export interface RunningChild {

@@ -3,12 +3,10 @@
 import { isLive, MAIN_STORE, STORE_LIMITS } from '../../api/stores.ts'
 import type { Logger } from '../../node/ports.ts'
 import type { NodeConfig } from '../config/index.ts'
-import { planRestore } from './catalog-changes.ts'
-import type { CatalogView, RestoredStore } from './catalog-changes.ts'
+import { planRestore, type CatalogView, type RestoredStore } from './catalog-changes.ts'
 import type { MainStore } from './main-store.ts'
 import * as files from './store-directory.ts'
-import { observeStores } from './store-status.ts'
-import type { ObservedStore } from './store-status.ts'
+import { observeStores, type ObservedStore } from './store-status.ts'
 
 const CATALOG_TIMEOUT_MS = 2_000
 

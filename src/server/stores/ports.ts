@@ -1,7 +1,6 @@
 // Derives a store's addresses from those of a machine, and checks whether they are free.
 import { createServer } from 'node:net'
-import { formatAddress, isLoopback, isWildcard, parseAddress } from '../config/addresses.ts'
-import type { Address } from '../config/addresses.ts'
+import { formatAddress, isLoopback, isWildcard, parseAddress, type Address } from '../config/addresses.ts'
 
 const PORT_MAX = 65_535
 

@@ -1,11 +1,9 @@
 // The relay's worker thread. It listens on the client ports of stores that other machines host, and pipes each
 // connection to one of their nodes. HTTP, gRPC and TLS pass end to end.
-import { connect, createServer } from 'node:net'
-import type { Server, Socket } from 'node:net'
+import { connect, createServer, type Server, type Socket } from 'node:net'
 import { parentPort, workerData } from 'node:worker_threads'
 import type { Address } from '../config/addresses.ts'
-import { respondTo } from './calls.ts'
-import type { CallRequest } from './calls.ts'
+import { respondTo, type CallRequest } from './calls.ts'
 import { requireTls } from './relay-tls.ts'
 
 const CONNECT_TIMEOUT_MS = 1_000

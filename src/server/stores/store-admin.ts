@@ -4,18 +4,15 @@ import { STORES_VERSION } from '../../api/cluster-version.ts'
 import { QuorateError } from '../../api/errors.ts'
 import type { MemberRequest, MembersAnswer } from '../../api/json/members.ts'
 import type * as json from '../../api/json/stores.ts'
-import { isLive, machineOfMember, MAIN_STORE, STORE_LIMITS } from '../../api/stores.ts'
-import type { StoreRow } from '../../api/stores.ts'
+import { isLive, machineOfMember, MAIN_STORE, STORE_LIMITS, type StoreRow } from '../../api/stores.ts'
 import type { NodeFacade } from '../../node/facade.ts'
-import { formatAddress } from '../config/addresses.ts'
-import type { Address } from '../config/addresses.ts'
+import { formatAddress, type Address } from '../config/addresses.ts'
 import type { StoreService } from '../http/store-service.ts'
 import { credentialsOf, newToken } from '../http/parsing/credentials.ts'
 import * as changes from './catalog-changes.ts'
 import type { CatalogView } from './catalog-changes.ts'
 import { checkAvailable, checkMemberName, checkNewStore, checkPorts, planNewStore } from './create-store.ts'
-import { BRIEF_TIMEOUT_MS } from './main-store.ts'
-import type { CatalogPlan, CatalogWriter, MainStore } from './main-store.ts'
+import { BRIEF_TIMEOUT_MS, type CatalogPlan, type CatalogWriter, type MainStore } from './main-store.ts'
 import { clientAddress, shift, shiftUrl } from './ports.ts'
 import {
   checkNotRepeated,
@@ -24,8 +21,8 @@ import {
   observeStores,
   statusOf,
   stoppingStores,
+  type ObservedStore,
 } from './store-status.ts'
-import type { ObservedStore } from './store-status.ts'
 
 /** After this long without a majority, the local catalog is used. */
 const READ_TIMEOUT_MS = 1_000

@@ -4,8 +4,7 @@
 // - `previous-<time>`: earlier data directories, which only dropping the store deletes
 import { readdir, rename, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { checkStoreRow } from '../../api/stores.ts'
-import type { StoreRow } from '../../api/stores.ts'
+import { checkStoreRow, type StoreRow } from '../../api/stores.ts'
 import { STORES_DIRECTORY } from '../../storage/data-directory.ts'
 import { inspectDirectory } from '../../storage/directory-state.ts'
 import { makeDirectories } from '../../storage/make-directories.ts'

@@ -13,8 +13,7 @@ import type { LocalStoreReport, MachineRequest, PortQuery } from './reports.ts'
 import { Reservations } from './reservations.ts'
 import { StartupCheck } from './startup-check.ts'
 import { listStoreIds } from './store-directory.ts'
-import { StoreRunner } from './store-runner.ts'
-import type { RunnerContext } from './store-runner.ts'
+import { StoreRunner, type RunnerContext } from './store-runner.ts'
 
 const CATALOG_POLL_MS = 100
 /** The interval for finding directories that `quorate restore` has added. */

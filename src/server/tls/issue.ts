@@ -1,7 +1,6 @@
 // Creates a certificate authority (CA) and certificates signed by it, for development and tests only. They are X.509 v3
 // certificates with ECDSA P-256 keys.
-import { createHash, generateKeyPairSync, randomBytes, sign } from 'node:crypto'
-import type { KeyObject } from 'node:crypto'
+import { createHash, generateKeyPairSync, randomBytes, sign, type KeyObject } from 'node:crypto'
 import { isIP } from 'node:net'
 
 /** A certificate and its private key, in PEM. */

@@ -5,8 +5,7 @@
 // The first keys are scanned before the state is used, which covers a small state completely. The rest are scanned in
 // the background, in small slices with longer pauses, as of the time of opening.
 import { ALL_KEYS } from '../../api/ranges.ts'
-import { equalHash, HashSum, hashToHex } from '../../lib/hash.ts'
-import type { Hash64 } from '../../lib/hash.ts'
+import { equalHash, HashSum, hashToHex, type Hash64 } from '../../lib/hash.ts'
 import type { Revision } from '../../kv/types.ts'
 import type { Clock } from '../../node/ports.ts'
 import { BackgroundThrottle } from '../background-throttle.ts'

@@ -16,14 +16,12 @@ import {
   readFrameHeader,
   resemblesHeader,
   SECTOR_BYTES,
+  type Epoch,
+  type FrameHeader,
 } from './frame.ts'
-import type { Epoch, FrameHeader } from './frame.ts'
-import { LogPositions } from './log-positions.ts'
-import type { FrameLocation } from './log-positions.ts'
-import { readRecords, readSegmentStart } from './records.ts'
-import type { LogRecord, SegmentStart } from './records.ts'
-import { usualPathOf } from './segment-files.ts'
-import type { Segment } from './segment-files.ts'
+import { LogPositions, type FrameLocation } from './log-positions.ts'
+import { readRecords, readSegmentStart, type LogRecord, type SegmentStart } from './records.ts'
+import { usualPathOf, type Segment } from './segment-files.ts'
 
 /** A torn write at the end of the log, which recovery removed. */
 export interface TornTail {

@@ -2,10 +2,8 @@
 // the background, and a few spares are kept. Recovery identifies a file by its first frame rather than its name, so the
 // first sector of a spare is durably zeroed before reuse.
 import { asError } from '../errors.ts'
-import { createZeroFilled } from '../file-system.ts'
-import type { FileHandle, FileSystem } from '../file-system.ts'
-import { SECTOR_BYTES } from './frame.ts'
-import type { Epoch } from './frame.ts'
+import { createZeroFilled, type FileHandle, type FileSystem } from '../file-system.ts'
+import { SECTOR_BYTES, type Epoch } from './frame.ts'
 
 /** A segment in use. */
 export interface Segment {

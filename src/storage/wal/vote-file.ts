@@ -4,8 +4,7 @@
 import { crc32 } from '../../lib/checksum.ts'
 import type { NodeId, Term } from '../../raft/index.ts'
 import { CorruptionError, DataDirectoryError } from '../errors.ts'
-import { createZeroFilled, directoryOf, readWholeFile } from '../file-system.ts'
-import type { FileHandle, FileSystem } from '../file-system.ts'
+import { createZeroFilled, directoryOf, readWholeFile, type FileHandle, type FileSystem } from '../file-system.ts'
 
 /** "QVOT" as it appears in a hex dump. */
 const MAGIC = 0x544f5651

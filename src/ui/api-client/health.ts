@@ -4,10 +4,8 @@ import { messageOf } from '../../lib/errors.ts'
 import type { ClusterStatus, NodeStatus } from '../../api/json/status.ts'
 import { clock, now } from '../components/clock.ts'
 import { poll, Observable, useObservable } from '../components/store.ts'
-import { ageOf, CURRENT_MS } from '../model/clock-reading.ts'
-import type { ClockReading } from '../model/clock-reading.ts'
-import { json, parse, request, RequestError } from './request.ts'
-import type { ApiRequestOptions } from './request.ts'
+import { ageOf, CURRENT_MS, type ClockReading } from '../model/clock-reading.ts'
+import { json, parse, request, RequestError, type ApiRequestOptions } from './request.ts'
 
 export interface PolledHealth {
   /** When the node last responded. */

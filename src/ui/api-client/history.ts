@@ -1,8 +1,6 @@
 // API calls for history, diff and revert.
-import { changeOf, previewOf } from '../model/history.ts'
-import type { ChangeJson, TimelineChange, ValueJson } from '../model/history.ts'
-import { keyOfDocument, textOfKey, toBase64url } from '../model/key-names.ts'
-import type { UiKey } from '../model/key-names.ts'
+import { changeOf, previewOf, type ChangeJson, type TimelineChange, type ValueJson } from '../model/history.ts'
+import { keyOfDocument, textOfKey, toBase64url, type UiKey } from '../model/key-names.ts'
 import { readJson } from './health.ts'
 import { listVersion } from './keys.ts'
 import { changeMetadata } from './change-metadata.ts'

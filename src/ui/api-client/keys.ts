@@ -1,6 +1,5 @@
 // API calls for single keys: reading current and earlier values with their metadata, saving and deleting.
-import { encodeKey, toBase64url } from '../model/key-names.ts'
-import type { UiKey } from '../model/key-names.ts'
+import { encodeKey, toBase64url, type UiKey } from '../model/key-names.ts'
 import type { Attribution } from '../model/history.ts'
 import { Observable } from '../components/store.ts'
 import { read } from './health.ts'

@@ -1,8 +1,6 @@
 // API calls for paginated key listings: the contents of a folder, and search results.
-import { fromBase64url, keyOfDocument, keyOfText, toBase64url } from '../model/key-names.ts'
-import type { UiKey } from '../model/key-names.ts'
-import { previewOf, attributionOf } from '../model/history.ts'
-import type { Attribution, AttributionJson, ValueJson } from '../model/history.ts'
+import { fromBase64url, keyOfDocument, keyOfText, toBase64url, type UiKey } from '../model/key-names.ts'
+import { previewOf, attributionOf, type Attribution, type AttributionJson, type ValueJson } from '../model/history.ts'
 import { readJson } from './health.ts'
 import { json } from './request.ts'
 

@@ -1,10 +1,8 @@
 // Collects metrics from this node while the UI is open, and keeps the last ten minutes.
 import { Observable } from '../components/store.ts'
 import type { MetricsReading } from '../model/charts.ts'
-import { parseMetrics } from '../model/metrics.ts'
-import type { ScrapedMetrics } from '../model/metrics.ts'
-import { health } from './health.ts'
-import type { PolledHealth } from './health.ts'
+import { parseMetrics, type ScrapedMetrics } from '../model/metrics.ts'
+import { health, type PolledHealth } from './health.ts'
 import { request, RequestError } from './request.ts'
 
 const READINGS_MAX = 300

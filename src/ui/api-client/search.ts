@@ -1,11 +1,9 @@
 // The search behind the jump dialog, which finds keys, folders, locks, elections and nodes.
 import { hashOf } from '../model/route.ts'
-import { keyOfDocument, keyOfText, labelOf, parentOf, spellingsOf } from '../model/key-names.ts'
-import type { UiKey } from '../model/key-names.ts'
+import { keyOfDocument, keyOfText, labelOf, parentOf, spellingsOf, type UiKey } from '../model/key-names.ts'
 import { holderOf } from '../model/format.ts'
 import { health, readJson } from './health.ts'
-import { findKeys, hasWords, listPage } from './listing.ts'
-import type { KeyListRow } from './listing.ts'
+import { findKeys, hasWords, listPage, type KeyListRow } from './listing.ts'
 
 export interface JumpTarget {
   readonly kind: 'folder' | 'key' | 'locks' | 'cluster'

@@ -1,7 +1,6 @@
 // A watch that reconnects after an interruption and resumes from the last revision it received.
 import { messageOf } from '../../lib/errors.ts'
-import { keyOfDocument, toBase64url } from '../model/key-names.ts'
-import type { UiKey } from '../model/key-names.ts'
+import { keyOfDocument, toBase64url, type UiKey } from '../model/key-names.ts'
 import { linesOf } from './ndjson.ts'
 import { request, RequestError } from './request.ts'
 

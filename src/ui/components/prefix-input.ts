@@ -1,7 +1,6 @@
 // An input for the prefix of a view. Every keystroke updates the view without adding an entry to the browser history.
 import type { ViewName } from '../model/route.ts'
-import { keyOfText, labelOf, textOfKey } from '../model/key-names.ts'
-import type { UiKey } from '../model/key-names.ts'
+import { keyOfText, labelOf, textOfKey, type UiKey } from '../model/key-names.ts'
 import { html } from './html.ts'
 import { navigate } from './router.ts'
 

@@ -1,6 +1,5 @@
 // The current view, folder and key. They are stored in the URL fragment, so that the back button and bookmarks work.
-import { hashOf, parseRoute } from '../model/route.ts'
-import type { UiRoute, ViewName } from '../model/route.ts'
+import { hashOf, parseRoute, type UiRoute, type ViewName } from '../model/route.ts'
 import { Observable } from './store.ts'
 
 export const route = new Observable<UiRoute>(parseRoute(location.hash))

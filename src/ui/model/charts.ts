@@ -1,7 +1,6 @@
 // Defines the charts of the Metrics view, and how each data point is computed from two consecutive readings.
 import type { ClusterStatus, NodeStatus } from '../../api/json/status.ts'
-import { quantile, rate } from './metrics.ts'
-import type { ScrapedMetrics } from './metrics.ts'
+import { quantile, rate, type ScrapedMetrics } from './metrics.ts'
 
 /** Everything that is read from the node in one poll. */
 export interface MetricsReading {

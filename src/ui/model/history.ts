@@ -1,6 +1,5 @@
 // Converts history records for display, and groups them into timeline steps.
-import { keyOfDocument } from './key-names.ts'
-import type { UiKey } from './key-names.ts'
+import { keyOfDocument, type UiKey } from './key-names.ts'
 
 /** The time, author and note of a change. */
 export interface Attribution {

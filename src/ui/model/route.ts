@@ -1,6 +1,5 @@
 // Parses and formats the URL fragment, which identifies the view, the prefix and the open key.
-import { decodeKey, encodeKey } from './key-names.ts'
-import type { UiKey } from './key-names.ts'
+import { decodeKey, encodeKey, type UiKey } from './key-names.ts'
 
 export const VIEWS = ['keys', 'live', 'cluster', 'locks', 'figures'] as const
 export type ViewName = (typeof VIEWS)[number]

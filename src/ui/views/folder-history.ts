@@ -7,13 +7,16 @@ import { List } from '../components/list.ts'
 import { notify } from '../components/notifications.ts'
 import { hashOf } from '../model/route.ts'
 import { decodeText } from '../model/bytes.ts'
-import { folderOf, labelOf, parentOf } from '../model/key-names.ts'
-import type { UiKey } from '../model/key-names.ts'
-import { stepsOf } from '../model/history.ts'
-import type { TimelineStep } from '../model/history.ts'
+import { folderOf, labelOf, parentOf, type UiKey } from '../model/key-names.ts'
+import { stepsOf, type TimelineStep } from '../model/history.ts'
 import { count, plural } from '../model/format.ts'
-import { revertFolder, readDifferences } from '../api-client/history.ts'
-import type { ChangedValue, FolderDiff, FolderRevert } from '../api-client/history.ts'
+import {
+  revertFolder,
+  readDifferences,
+  type ChangedValue,
+  type FolderDiff,
+  type FolderRevert,
+} from '../api-client/history.ts'
 import { RequestError } from '../api-client/request.ts'
 import { Texts, useValueAt } from './key-history.ts'
 import { TimelineRow, Restore, UpgradeNotice, useHistory } from './timeline.ts'

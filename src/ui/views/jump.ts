@@ -7,8 +7,7 @@ import { Icon } from '../components/icons.ts'
 import { route } from '../components/router.ts'
 import { COMMAND_KEY } from '../components/platform.ts'
 import type { UiKey } from '../model/key-names.ts'
-import { findTargets, FOUND_MAX, keyTarget } from '../api-client/search.ts'
-import type { JumpTarget, JumpTargets } from '../api-client/search.ts'
+import { findTargets, FOUND_MAX, keyTarget, type JumpTarget, type JumpTargets } from '../api-client/search.ts'
 
 /** Recently opened keys, most recent first. */
 const recent = new Set<UiKey>()

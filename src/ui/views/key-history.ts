@@ -11,8 +11,7 @@ import { languageOf } from '../model/language.ts'
 import type { UiKey } from '../model/key-names.ts'
 import type { TimelineChange } from '../model/history.ts'
 import { shortSize } from '../model/format.ts'
-import { readKey, saveKey } from '../api-client/keys.ts'
-import type { LoadedKey } from '../api-client/keys.ts'
+import { readKey, saveKey, type LoadedKey } from '../api-client/keys.ts'
 import { TimelineRow, Restore, UpgradeNotice, useHistory } from './timeline.ts'
 
 interface Props {

@@ -7,8 +7,7 @@ import type { UiKey } from '../model/key-names.ts'
 import { count, plural } from '../model/format.ts'
 import { health } from '../api-client/health.ts'
 import { listVersion } from '../api-client/keys.ts'
-import { findKeys, listPage } from '../api-client/listing.ts'
-import type { KeyListRow } from '../api-client/listing.ts'
+import { findKeys, listPage, type KeyListRow } from '../api-client/listing.ts'
 import { RequestError } from '../api-client/request.ts'
 
 export interface KeyListing {

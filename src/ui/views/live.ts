@@ -6,11 +6,9 @@ import { List } from '../components/list.ts'
 import { navigate, route } from '../components/router.ts'
 import { PrefixInput } from '../components/prefix-input.ts'
 import { useObservable } from '../components/store.ts'
-import { labelOf, parentOf } from '../model/key-names.ts'
-import type { UiKey } from '../model/key-names.ts'
+import { labelOf, parentOf, type UiKey } from '../model/key-names.ts'
 import { count, plural } from '../model/format.ts'
-import { watch } from '../api-client/watch.ts'
-import type { LiveChange } from '../api-client/watch.ts'
+import { watch, type LiveChange } from '../api-client/watch.ts'
 
 /** Maximum number of changes kept in the list. */
 const CHANGES_MAX = 5_000

@@ -4,8 +4,7 @@ import { clock } from '../components/clock.ts'
 import { html } from '../components/html.ts'
 import { useObservable } from '../components/store.ts'
 import { ageOf } from '../model/clock-reading.ts'
-import { duration, summarize } from '../model/format.ts'
-import type { HealthLevel } from '../model/format.ts'
+import { duration, summarize, type HealthLevel } from '../model/format.ts'
 import { staleness, useHealth } from '../api-client/health.ts'
 
 /** Wraps the active view, and dims it while the node is unreachable. */

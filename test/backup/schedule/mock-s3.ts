@@ -1,8 +1,7 @@
 // A mock S3 service on loopback. It accepts only the most basic headers, verifies signatures independently, and injects
 // faults.
 import { createHash, createHmac } from 'node:crypto'
-import { createServer } from 'node:http'
-import type { IncomingMessage, ServerResponse } from 'node:http'
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { onTestFinished } from 'vitest'
 

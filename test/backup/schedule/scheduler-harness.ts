@@ -1,7 +1,6 @@
 // Runs a backup scheduler on a manual clock, so that days pass instantly. The backends and states are real.
 import type { Archive } from '../../../src/backup/schedule/archive.ts'
-import { BackupScheduler } from '../../../src/backup/schedule/scheduler.ts'
-import type { BackupSchedule } from '../../../src/backup/schedule/scheduler.ts'
+import { BackupScheduler, type BackupSchedule } from '../../../src/backup/schedule/scheduler.ts'
 import type { LogCopy, StateCopy } from '../../../src/node/facade.ts'
 import { onTestFinished } from 'vitest'
 import { VirtualClock } from '../../support/virtual-clock.ts'

@@ -1,7 +1,6 @@
 // The allowed dependencies between modules. The table defines the architecture, so extend it only deliberately.
 import { posix } from 'node:path'
-import { lineAt } from './source.ts'
-import type { SourceFile, Violation } from './source.ts'
+import { lineAt, type SourceFile, type Violation } from './source.ts'
 
 interface Allowed {
   /** Directories or files, relative to src. */

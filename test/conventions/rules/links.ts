@@ -1,7 +1,6 @@
 // Checks that relative links and paths in Markdown files refer to existing files.
 import { posix } from 'node:path'
-import { lineAt } from './source.ts'
-import type { Violation } from './source.ts'
+import { lineAt, type Violation } from './source.ts'
 
 export interface Page {
   readonly path: string

@@ -1,6 +1,5 @@
 // Requires each exported type name to have one meaning.
-import { lineAt } from './source.ts'
-import type { SourceFile, Violation } from './source.ts'
+import { lineAt, type SourceFile, type Violation } from './source.ts'
 
 export function checkTypeNames(files: readonly SourceFile[]): Violation[] {
   const declaredIn = new Map<string, string>()

@@ -1,7 +1,6 @@
 // Bans sources of nondeterminism in the pure layers, asynchronous code in the state machines, and markers of unfinished
 // work.
-import { lineAt } from './source.ts'
-import type { SourceFile, Violation } from './source.ts'
+import { lineAt, type SourceFile, type Violation } from './source.ts'
 
 interface Ban {
   readonly folders: readonly string[]

@@ -3,8 +3,7 @@
 import type { LogEntry, Message, NodeId, Term } from '../../../src/raft/index.ts'
 import { hasQuorum } from '../../../src/raft/quorum.ts'
 import type { Committed } from './explorer.ts'
-import type { Local } from './local.ts'
-import { CONF_STATE } from './local.ts'
+import { CONF_STATE, type Local } from './local.ts'
 
 export interface ClusterState {
   readonly nodes: readonly Local[]

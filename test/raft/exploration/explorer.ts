@@ -5,8 +5,20 @@
 import type { ConfState, LogEntry, LogIndex, Message, NodeId, Term } from '../../../src/raft/index.ts'
 import { confStateIn } from '../support/disk.ts'
 import { checkCluster } from './checks.ts'
-import type { Effect, Input, Local, Tuning } from './local.ts'
-import { CONF_STATE, copyLocal, describeLocal, describeMessage, IDS, isPossible, newLocal, perform } from './local.ts'
+import {
+  CONF_STATE,
+  copyLocal,
+  describeLocal,
+  describeMessage,
+  IDS,
+  isPossible,
+  newLocal,
+  perform,
+  type Effect,
+  type Input,
+  type Local,
+  type Tuning,
+} from './local.ts'
 
 /** How often each event may occur in one schedule. Deliveries and write completions are unlimited. */
 export interface Budget {

@@ -1,7 +1,17 @@
 // One node of the explored cluster, as a value: the production core and its disk. An input produces a new value. Equal
 // values get equal names, so each transition of a node is computed once, however many cluster states share it.
-import type { LogEntry, EntryId, Message, NodeId, RaftConfig, Ready, Write } from '../../../src/raft/index.ts'
-import { beginConfiguration, ORIGIN, RaftNode } from '../../../src/raft/index.ts'
+import {
+  beginConfiguration,
+  ORIGIN,
+  RaftNode,
+  type LogEntry,
+  type EntryId,
+  type Message,
+  type NodeId,
+  type RaftConfig,
+  type Ready,
+  type Write,
+} from '../../../src/raft/index.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
 import { Disk } from '../support/disk.ts'
 import { cloneGraph, describeGraph } from './object-graph.ts'

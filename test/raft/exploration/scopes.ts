@@ -3,8 +3,7 @@
 // instead.
 import type { Message, NodeId } from '../../../src/raft/index.ts'
 import type { InitialState, Budget, Scope, Step } from './explorer.ts'
-import type { Input, Local } from './local.ts'
-import { IDS, perform } from './local.ts'
+import { IDS, perform, type Input, type Local } from './local.ts'
 
 const NOTHING: Budget = {
   campaign: 0,

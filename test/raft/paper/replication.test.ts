@@ -1,7 +1,6 @@
 // Checks the statements of Ongaro's thesis on log replication (§3.5).
 import { describe, expect, test } from 'vitest'
-import type { LogEntry, EntryId, NodeId } from '../../../src/raft/index.ts'
-import { ORIGIN } from '../../../src/raft/index.ts'
+import { ORIGIN, type LogEntry, type EntryId, type NodeId } from '../../../src/raft/index.ts'
 import { Bench, confOf, entry, logOf } from '../support/bench.ts'
 import { Cluster } from '../support/cluster.ts'
 import { ids, leading, live, texts } from './script.ts'

@@ -1,6 +1,5 @@
 // Shared helpers for the thesis tests: common requests, nodes in a given role, and running a cluster.
-import type { NodeId, RaftConfig } from '../../../src/raft/index.ts'
-import { ORIGIN } from '../../../src/raft/index.ts'
+import { ORIGIN, type NodeId, type RaftConfig } from '../../../src/raft/index.ts'
 import { Bench, confOf } from '../support/bench.ts'
 import type { Cluster } from '../support/cluster.ts'
 

@@ -1,8 +1,7 @@
 // Checks the statements of Ongaro's thesis on leadership transfer (§3.10).
 import { describe, expect, test } from 'vitest'
 import { Bench, confOf, logOf } from '../support/bench.ts'
-import type { Packet } from '../support/cluster.ts'
-import { Cluster } from '../support/cluster.ts'
+import { Cluster, type Packet } from '../support/cluster.ts'
 import { Safety } from '../support/safety.ts'
 import { canWin, follower, ids, live, texts, voteRequest } from './script.ts'
 

@@ -1,8 +1,18 @@
 // A harness for a single core. The test feeds it messages, inspects its output, and decides when writes become durable.
 import { EMPTY_BYTES } from '../../../src/lib/bytes.ts'
 import { Prng } from '../../../src/lib/prng.ts'
-import { beginConfiguration, ORIGIN, RaftNode } from '../../../src/raft/index.ts'
-import type { LogEntry, EntryId, Message, NodeId, RaftConfig, RaftInit, Ready } from '../../../src/raft/index.ts'
+import {
+  beginConfiguration,
+  ORIGIN,
+  RaftNode,
+  type LogEntry,
+  type EntryId,
+  type Message,
+  type NodeId,
+  type RaftConfig,
+  type RaftInit,
+  type Ready,
+} from '../../../src/raft/index.ts'
 
 export const CONFIG: RaftConfig = {
   id: 'n1',

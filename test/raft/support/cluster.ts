@@ -1,18 +1,19 @@
 // An in-process cluster without timers, threads or sockets. Messages stay in a list until they are delivered, and the
 // test decides when writes become durable. It implements only the driver's contract with the core.
 import { Prng } from '../../../src/lib/prng.ts'
-import { beginConfiguration, RaftNode } from '../../../src/raft/index.ts'
-import type {
-  ConfState,
-  ConfirmedRead,
-  LogEntry,
-  Load,
-  Message,
-  NodeId,
-  RaftConfig,
-  Ready,
-  StepOutcome,
-  Write,
+import {
+  beginConfiguration,
+  RaftNode,
+  type ConfState,
+  type ConfirmedRead,
+  type LogEntry,
+  type Load,
+  type Message,
+  type NodeId,
+  type RaftConfig,
+  type Ready,
+  type StepOutcome,
+  type Write,
 } from '../../../src/raft/index.ts'
 import { Disk } from './disk.ts'
 

@@ -1,8 +1,17 @@
 // An in-memory disk with a node's log, hard state and durable state. It follows the real contract: writes are atomic,
 // entries with a lower first index replace the suffix, and a snapshot restarts the log.
-import type { RaftInit } from '../../../src/raft/index.ts'
-import { openConfiguration, ORIGIN } from '../../../src/raft/index.ts'
-import type { ConfState, LogEntry, EntryId, HardState, LogSlice, SnapshotMeta, Write } from '../../../src/raft/index.ts'
+import {
+  openConfiguration,
+  ORIGIN,
+  type RaftInit,
+  type ConfState,
+  type LogEntry,
+  type EntryId,
+  type HardState,
+  type LogSlice,
+  type SnapshotMeta,
+  type Write,
+} from '../../../src/raft/index.ts'
 
 const known = new WeakMap<LogEntry, ConfState>()
 

@@ -2,8 +2,7 @@
 // core events (messages sent and lost, writes, roles, commits, reads), never log lines. golden/README.md describes the
 // language.
 import type { ConfState, LogEntry, Message, NodeId, Ready, RoleChange, Write } from '../../../src/raft/index.ts'
-import type { TestNode } from './cluster.ts'
-import { Cluster } from './cluster.ts'
+import { Cluster, type TestNode } from './cluster.ts'
 import { confStateIn } from './disk.ts'
 import { describeConfState, Safety } from './safety.ts'
 

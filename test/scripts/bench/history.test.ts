@@ -1,6 +1,5 @@
 // The check for linearizability accepts a correct store and detects one that loses writes.
-import { createServer } from 'node:http'
-import type { Server } from 'node:http'
+import { createServer, type Server } from 'node:http'
 import { afterEach, expect, test } from 'vitest'
 import { HistoryGate } from '../../../scripts/bench/history.ts'
 import type { Dialect } from '../../../scripts/bench/load/requests.ts'

@@ -1,7 +1,6 @@
 // The projected capacity follows from the busiest machine's CPU time per write, less its idle cost.
 import { expect, test } from 'vitest'
-import { scalingTable } from '../../../scripts/bench/parts/scaling-report.ts'
-import type { ScalingPoint } from '../../../scripts/bench/parts/scaling-report.ts'
+import { scalingTable, type ScalingPoint } from '../../../scripts/bench/parts/scaling-report.ts'
 
 /** Each machine spends its `perWrite` µs on each of 4,000 writes in two seconds, and its `idle` µs in each second. */
 const pointOf = (perWrite: readonly number[], idle: readonly number[]): ScalingPoint => ({

@@ -1,10 +1,8 @@
 // The open-loop generator keeps its rate, counts latency from the due time, and reports all errors.
-import { createServer } from 'node:http'
-import type { IncomingMessage, Server, ServerResponse } from 'node:http'
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { expect, test } from 'vitest'
-import { SteadyLoad } from '../../../scripts/bench/load/steady-load.ts'
-import type { SteadyLoadOptions } from '../../../scripts/bench/load/steady-load.ts'
+import { SteadyLoad, type SteadyLoadOptions } from '../../../scripts/bench/load/steady-load.ts'
 
 type Handler = (request: IncomingMessage, response: ServerResponse, server: Server) => void
 

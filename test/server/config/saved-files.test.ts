@@ -3,8 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { ConfigError, loadConfig } from '../../../src/server/config/index.ts'
-import type { LoadedConfig } from '../../../src/server/config/index.ts'
+import { ConfigError, loadConfig, type LoadedConfig } from '../../../src/server/config/index.ts'
 
 let folder = ''
 beforeAll(() => {

@@ -9,8 +9,7 @@ import { expect, it } from 'vitest'
 import { Prng } from '../../../src/lib/prng.ts'
 import { SEED } from '../../support/seed.ts'
 import { bytes, openNode } from './harness.ts'
-import { randomScript } from './lifecycle-cases.ts'
-import type { Script } from './lifecycle-cases.ts'
+import { randomScript, type Script } from './lifecycle-cases.ts'
 
 const CASES = Number(env['FUZZ_CASES'] ?? 3_000)
 const CONCURRENCY = 8

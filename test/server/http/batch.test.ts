@@ -1,14 +1,11 @@
 // Batches, compaction and the digest over HTTP. Also checks that every state machine rejection is in the error table.
 import { describe, expect, it } from 'vitest'
-import { decodeBatchResponse, encodeBatchRequest } from '../../../src/api/codec/batch-codec.ts'
-import type { BatchItem } from '../../../src/api/codec/batch-codec.ts'
-import type { ClientCommand } from '../../../src/api/commands.ts'
-import { NO_CONDITION } from '../../../src/api/commands.ts'
+import { decodeBatchResponse, encodeBatchRequest, type BatchItem } from '../../../src/api/codec/batch-codec.ts'
+import { NO_CONDITION, type ClientCommand } from '../../../src/api/commands.ts'
 import { ERRORS, QuorateError } from '../../../src/api/errors.ts'
 import { WIRE_LIMITS } from '../../../src/api/limits.ts'
 import { REJECTIONS } from '../../../src/api/rejections.ts'
-import { expectInjectedProblem, grantLease, openApp } from './harness.ts'
-import type { TestApp } from './harness.ts'
+import { expectInjectedProblem, grantLease, openApp, type TestApp } from './harness.ts'
 
 const TYPE = 'application/vnd.quorate.batch'
 const put = (key: string): ClientCommand => ({

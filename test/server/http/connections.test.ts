@@ -4,8 +4,7 @@ import { networkInterfaces } from 'node:os'
 import { describe, expect, it } from 'vitest'
 import { HTTP_LIMITS } from '../../../src/server/http/limits.ts'
 import { RawConnection } from '../../support/raw-http.ts'
-import { connectionsOf, eventually, expectProblem, listenApp, VIA_NODE } from './harness.ts'
-import type { ListeningApp } from './harness.ts'
+import { connectionsOf, eventually, expectProblem, listenApp, VIA_NODE, type ListeningApp } from './harness.ts'
 
 const WAYS = [
   ['the fast path', 'Host: localhost\r\n'],

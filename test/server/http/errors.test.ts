@@ -1,7 +1,6 @@
 // The error table over HTTP: each code produces a problem document with the correct status and outcome.
 import { describe, expect, it } from 'vitest'
-import { ERRORS, QuorateError } from '../../../src/api/errors.ts'
-import type { ErrorCode } from '../../../src/api/errors.ts'
+import { ERRORS, QuorateError, type ErrorCode } from '../../../src/api/errors.ts'
 import { assert } from '../../../src/lib/assert.ts'
 import { expectInjectedProblem, openApp } from './harness.ts'
 

@@ -1,15 +1,13 @@
 // The fast path sends exactly the same responses as Node's server, and no bytes are lost when a connection is handed
 // over.
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { BATCH_MEDIA_TYPE, encodeBatchRequest } from '../../../src/api/codec/batch-codec.ts'
-import type { BatchItem } from '../../../src/api/codec/batch-codec.ts'
+import { BATCH_MEDIA_TYPE, encodeBatchRequest, type BatchItem } from '../../../src/api/codec/batch-codec.ts'
 import { NO_CONDITION } from '../../../src/api/commands.ts'
 import { QuorateError } from '../../../src/api/errors.ts'
 import { BUDGET_LIMITS } from '../../../src/server/budget/limits.ts'
 import { MemoryBudget, Reservation } from '../../../src/server/budget/memory-budget.ts'
 import { parseRequestHead } from '../../../src/server/http/ingress/request-head.ts'
-import { connectionsOf, eventually, expectProblem, listenApp } from './harness.ts'
-import type { ListeningApp } from './harness.ts'
+import { connectionsOf, eventually, expectProblem, listenApp, type ListeningApp } from './harness.ts'
 
 const HOST = 'Host: localhost\r\n'
 

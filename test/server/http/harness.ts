@@ -4,13 +4,10 @@ import type { AddressInfo } from 'node:net'
 import pino from 'pino'
 import { expect, onTestFinished } from 'vitest'
 import type { LockKind } from '../../../src/api/commands.ts'
-import { buildApp } from '../../../src/server/http/app.ts'
-import type { HttpApp, HttpAppOptions } from '../../../src/server/http/app.ts'
+import { buildApp, type HttpApp, type HttpAppOptions } from '../../../src/server/http/app.ts'
 import { put } from '../../kv/replica.ts'
-import { startPausedNode } from '../../support/observed-node.ts'
-import type { ObservedNode } from '../../support/observed-node.ts'
-import { RawConnection } from '../../support/raw-http.ts'
-import type { RawResponse } from '../../support/raw-http.ts'
+import { startPausedNode, type ObservedNode } from '../../support/observed-node.ts'
+import { RawConnection, type RawResponse } from '../../support/raw-http.ts'
 
 export interface TestApp {
   readonly node: Awaited<ReturnType<typeof startPausedNode>>

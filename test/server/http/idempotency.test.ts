@@ -3,8 +3,7 @@ import { describe, expect, it } from 'vitest'
 import type { InjectOptions } from 'fastify'
 import type { DedupId } from '../../../src/api/commands.ts'
 import type { CommandResult } from '../../../src/api/command-results.ts'
-import { expectInjectedProblem, openApp } from './harness.ts'
-import type { TestApp } from './harness.ts'
+import { expectInjectedProblem, openApp, type TestApp } from './harness.ts'
 
 const LEASE = '00000000000000ff'
 

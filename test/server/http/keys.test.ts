@@ -2,8 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import type { InjectOptions, LightMyRequestResponse } from 'fastify'
 import { QuorateError } from '../../../src/api/errors.ts'
-import { expectInjectedProblem, grantLease, openApp } from './harness.ts'
-import type { TestApp } from './harness.ts'
+import { expectInjectedProblem, grantLease, openApp, type TestApp } from './harness.ts'
 
 type Headers = Record<string, string>
 

@@ -2,8 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import type { CommandResult } from '../../../src/api/command-results.ts'
 import { QuorateError } from '../../../src/api/errors.ts'
-import { compactAt, expectInjectedProblem, grantLease, openApp } from './harness.ts'
-import type { TestApp } from './harness.ts'
+import { compactAt, expectInjectedProblem, grantLease, openApp, type TestApp } from './harness.ts'
 
 const LEASE = '00000000000000ff'
 

@@ -2,8 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import type { CommandResult } from '../../../src/api/command-results.ts'
 import { QuorateError } from '../../../src/api/errors.ts'
-import { enqueue, eventually, expectInjectedProblem, listenApp, openApp } from './harness.ts'
-import type { TestApp } from './harness.ts'
+import { enqueue, eventually, expectInjectedProblem, listenApp, openApp, type TestApp } from './harness.ts'
 
 const LEASE = '00000000000000ff'
 const held: CommandResult = { kind: 'lock', revision: 3, token: 1_234, lease: LEASE, isHeld: true }

@@ -4,8 +4,16 @@ import { LIMITS } from '../../../src/node/limits.ts'
 import { put } from '../../kv/replica.ts'
 import { curl, hasCurl } from '../../support/curl.ts'
 import { MODIFIED_AT } from '../../support/observed-node.ts'
-import { compactAt, enqueue, eventually, expectInjectedProblem, grantLease, listenApp, openApp } from './harness.ts'
-import type { TestApp } from './harness.ts'
+import {
+  compactAt,
+  enqueue,
+  eventually,
+  expectInjectedProblem,
+  grantLease,
+  listenApp,
+  openApp,
+  type TestApp,
+} from './harness.ts'
 
 interface Page {
   readonly revision: number

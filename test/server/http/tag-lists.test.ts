@@ -1,8 +1,7 @@
 // Writes whose If-Match header lists several entity tags, on one line or several.
 import { describe, expect, it } from 'vitest'
 import { QuorateError } from '../../../src/api/errors.ts'
-import { expectInjectedProblem, listenApp, openApp } from './harness.ts'
-import type { TestApp } from './harness.ts'
+import { expectInjectedProblem, listenApp, openApp, type TestApp } from './harness.ts'
 
 /** Creates a key that was written twice and has revision 3. */
 async function appWithKey(): Promise<TestApp> {

@@ -4,11 +4,9 @@
 // The lint rule is disabled because transactions have a field named `then`.
 /* oxlint-disable unicorn/no-thenable */
 import { describe, expect, it } from 'vitest'
-import type { TxnCommand } from '../../../src/api/commands.ts'
 import type { CommandResult, KeyEntry } from '../../../src/api/command-results.ts'
-import { NO_CONDITION } from '../../../src/api/commands.ts'
-import { expectInjectedProblem, openApp } from './harness.ts'
-import type { TestApp } from './harness.ts'
+import { NO_CONDITION, type TxnCommand } from '../../../src/api/commands.ts'
+import { expectInjectedProblem, openApp, type TestApp } from './harness.ts'
 
 const DONE: CommandResult = { kind: 'txn', revision: 18, succeeded: true, results: [] }
 

@@ -5,8 +5,15 @@ import { QuorateError } from '../../../src/api/errors.ts'
 import type { NodeWatchEvent } from '../../../src/node/facade.ts'
 import { MODIFIED_AT } from '../../support/observed-node.ts'
 import type { RawConnection } from '../../support/raw-http.ts'
-import { compactAt, eventually, expectInjectedProblem, expectProblem, listenApp, openApp } from './harness.ts'
-import type { ListeningApp } from './harness.ts'
+import {
+  compactAt,
+  eventually,
+  expectInjectedProblem,
+  expectProblem,
+  listenApp,
+  openApp,
+  type ListeningApp,
+} from './harness.ts'
 
 const entry = (key: string, modRevision: number, value = 'x'): KeyEntry => ({
   key,

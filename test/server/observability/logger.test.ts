@@ -1,7 +1,6 @@
 // Tests that log lines are machine-readable, cannot be forged, and contain no secrets.
 import { describe, expect, it } from 'vitest'
-import { createLogger } from '../../../src/server/observability/logger.ts'
-import type { NodeLog } from '../../../src/server/observability/logger.ts'
+import { createLogger, type NodeLog } from '../../../src/server/observability/logger.ts'
 
 function capture(pretty: boolean): { readonly log: NodeLog['log']; readonly lines: () => string[] } {
   let output = ''

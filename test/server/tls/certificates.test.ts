@@ -4,11 +4,9 @@ import { mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync 
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { connect, createServer } from 'node:tls'
-import type { TLSSocket } from 'node:tls'
+import { connect, createServer, type TLSSocket } from 'node:tls'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { CertificateError, Certificates } from '../../../src/server/tls/certificates.ts'
-import type { TlsCredentials } from '../../../src/server/tls/certificates.ts'
+import { CertificateError, Certificates, type TlsCredentials } from '../../../src/server/tls/certificates.ts'
 import { CertificateAuthority, DAY_MS } from '../../../src/server/tls/issue.ts'
 
 const authority = new CertificateAuthority('Test')

@@ -4,8 +4,7 @@ import { Prng } from '../../../src/lib/prng.ts'
 import type { KeyRecord } from '../../../src/kv/types.ts'
 import type { StateStore } from '../../../src/node/ports.ts'
 import { casesOf, SEED } from '../../support/seed.ts'
-import { FIXTURES, Writer, countRows, memoryFixture, textOf, until } from './support.ts'
-import type { StateFixture } from './support.ts'
+import { FIXTURES, Writer, countRows, memoryFixture, textOf, until, type StateFixture } from './support.ts'
 
 const CASES = casesOf('20240607')
 const homes: StateFixture[] = []

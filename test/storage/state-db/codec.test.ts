@@ -12,8 +12,7 @@ import {
   userKeyOf,
 } from '../../../src/storage/state-db/format/keys.ts'
 import { readMeta, writeMeta } from '../../../src/storage/state-db/format/meta-codec.ts'
-import { PurgeListWriter, readPurgeList } from '../../../src/storage/state-db/disk/purge-list.ts'
-import type { PurgeItem } from '../../../src/storage/state-db/disk/purge-list.ts'
+import { PurgeListWriter, readPurgeList, type PurgeItem } from '../../../src/storage/state-db/disk/purge-list.ts'
 import {
   decodePointer,
   decodeRecord,

@@ -12,8 +12,15 @@ import {
 } from '../../../src/storage/state-db/format/keys.ts'
 import { STATE_FORMAT_MAX, STATE_FORMAT_MIN } from '../../../src/storage/state-db/format/meta-codec.ts'
 import { beginValue, sealValue } from '../../../src/storage/state-db/format/stored-value.ts'
-import { Writer, latestOf, levelFixture, memoryFixture, textOf } from './support.ts'
-import type { StateFixture, MemoryFixture } from './support.ts'
+import {
+  Writer,
+  latestOf,
+  levelFixture,
+  memoryFixture,
+  textOf,
+  type StateFixture,
+  type MemoryFixture,
+} from './support.ts'
 
 const homes: StateFixture[] = []
 

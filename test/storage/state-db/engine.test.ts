@@ -4,8 +4,7 @@ import { tmpdir } from 'node:os'
 import { afterEach, describe, expect, it } from 'vitest'
 import { nodeFileSystem } from '../../../src/storage/node-file-system.ts'
 import { EngineLimiter } from '../../../src/storage/state-db/disk/engine-limiter.ts'
-import { scanRows } from '../../../src/storage/state-db/disk/engine.ts'
-import type { Engine, EngineRow, EngineStore } from '../../../src/storage/state-db/disk/engine.ts'
+import { scanRows, type Engine, type EngineRow, type EngineStore } from '../../../src/storage/state-db/disk/engine.ts'
 import { recordKey, recordsAfter, revisionOf } from '../../../src/storage/state-db/format/keys.ts'
 import {
   LEVELDB_DEFAULTS,

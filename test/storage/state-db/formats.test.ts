@@ -4,8 +4,7 @@ import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import { META_KEY } from '../../../src/storage/state-db/format/keys.ts'
 import { SnapshotFrameReader } from '../../../src/storage/state-db/snapshots/snapshot-format.ts'
-import { Writer, latestOf, memoryFixture, textOf } from './support.ts'
-import type { MemoryFixture } from './support.ts'
+import { Writer, latestOf, memoryFixture, textOf, type MemoryFixture } from './support.ts'
 
 const stored = ({ store }: MemoryFixture): Buffer | undefined => {
   let found: Buffer | undefined

@@ -9,8 +9,7 @@ import { KeyFilter } from '../../../src/storage/state-db/cache/key-filter.ts'
 import { KeyReader } from '../../../src/storage/state-db/reads/key-reader.ts'
 import { purgeListsFrom } from '../../../src/storage/state-db/format/keys.ts'
 import { MemoryStore } from '../../../src/testing/memory-engine.ts'
-import { PARTITION_LIMITS } from '../../../src/storage/state-db/history/partition-rule.ts'
-import type { PartitionLimits } from '../../../src/storage/state-db/history/partition-rule.ts'
+import { PARTITION_LIMITS, type PartitionLimits } from '../../../src/storage/state-db/history/partition-rule.ts'
 import { OpenViews } from '../../../src/storage/state-db/reads/open-views.ts'
 import { PointReader } from '../../../src/storage/state-db/disk/point-reader.ts'
 import { PurgeListWriter } from '../../../src/storage/state-db/disk/purge-list.ts'
@@ -26,8 +25,8 @@ import {
   textOf,
   transfer,
   until,
+  type StateFixture,
 } from './support.ts'
-import type { StateFixture } from './support.ts'
 
 const homes: StateFixture[] = []
 

@@ -6,8 +6,7 @@ import { Prng } from '../../../src/lib/prng.ts'
 import type { StateStore } from '../../../src/node/ports.ts'
 import { KeyCounts } from '../../../src/storage/state-db/reads/key-counts.ts'
 import { casesOf, SEED } from '../../support/seed.ts'
-import { startupScanFinished, memoryFixture, Writer } from './support.ts'
-import type { Write } from './support.ts'
+import { startupScanFinished, memoryFixture, Writer, type Write } from './support.ts'
 
 const CASES = casesOf('20261222')
 const VALUE = Buffer.from('x')

@@ -4,8 +4,7 @@ import { ALL_KEYS, isInRange, rangeOfKey } from '../../../src/api/ranges.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { RangeRead } from '../../../src/kv/types.ts'
 import { casesOf, SEED } from '../../support/seed.ts'
-import { FIXTURES, Writer, textOf } from './support.ts'
-import type { StateFixture, Write } from './support.ts'
+import { FIXTURES, Writer, textOf, type StateFixture, type Write } from './support.ts'
 
 const CASES = casesOf('20240607')
 const homes: StateFixture[] = []

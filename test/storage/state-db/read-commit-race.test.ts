@@ -4,9 +4,8 @@ import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/lib/deferred.ts'
 import type { StateStore } from '../../../src/node/ports.ts'
 import { ENGINE_CALLS_MAX } from '../../../src/storage/state-db/disk/engine-limiter.ts'
-import { Writer, startupScanFinished, latestOf, memoryFixture, textOf, until } from './support.ts'
+import { Writer, startupScanFinished, latestOf, memoryFixture, textOf, until, type MemoryFixture } from './support.ts'
 import type { OpenStateOptions } from '../../../src/storage/state-db/index.ts'
-import type { MemoryFixture } from './support.ts'
 
 interface Held {
   readonly home: MemoryFixture

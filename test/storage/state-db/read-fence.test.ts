@@ -1,7 +1,6 @@
 // Tests the read fence: a write waits for all reads that started before the previous write finished.
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../../src/lib/deferred.ts'
-import type { Deferred } from '../../../src/lib/deferred.ts'
+import { deferred, type Deferred } from '../../../src/lib/deferred.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import { MemoryStore } from '../../../src/testing/memory-engine.ts'
 import { ReadFence } from '../../../src/storage/state-db/disk/read-fence.ts'

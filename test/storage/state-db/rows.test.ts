@@ -1,11 +1,9 @@
 // Tests the state machine's rows: they are written with their entry, included in snapshots, and verified.
 import { afterEach, describe, expect, it } from 'vitest'
-import { RowChanges } from '../../../src/storage/state-db/disk/rows.ts'
+import { RowChanges, type RowChange } from '../../../src/storage/state-db/disk/rows.ts'
 import type { StateRow } from '../../../src/kv/types.ts'
-import type { RowChange } from '../../../src/storage/state-db/disk/rows.ts'
 import { rowKeyBytes } from '../../../src/storage/state-db/format/keys.ts'
-import { FIXTURES, Writer, countRows, memoryFixture, transfer, until } from './support.ts'
-import type { StateFixture } from './support.ts'
+import { FIXTURES, Writer, countRows, memoryFixture, transfer, until, type StateFixture } from './support.ts'
 
 const homes: StateFixture[] = []
 

@@ -4,8 +4,7 @@ import { Prng } from '../../../src/lib/prng.ts'
 import type { StateStorage, StateStore } from '../../../src/node/ports.ts'
 import { casesOf, SEED } from '../../support/seed.ts'
 import { VirtualClock } from '../../support/virtual-clock.ts'
-import { FIXTURES, Writer, latestOf, memoryFixture, textOf, transfer } from './support.ts'
-import type { StateFixture } from './support.ts'
+import { FIXTURES, Writer, latestOf, memoryFixture, textOf, transfer, type StateFixture } from './support.ts'
 
 const CASES = casesOf('7')
 const homes: StateFixture[] = []

@@ -1,8 +1,17 @@
 // Tests the startup scan: it never hides an existing key, saves disk reads for missing keys, and detects corruption.
 import { describe, expect, it } from 'vitest'
 import { KEYSPACE } from '../../../src/storage/state-db/format/keys.ts'
-import { FIXTURES, Writer, startupScanFinished, latestOf, memoryFixture, textOf, until } from './support.ts'
-import type { MemoryFixture, Write } from './support.ts'
+import {
+  FIXTURES,
+  Writer,
+  startupScanFinished,
+  latestOf,
+  memoryFixture,
+  textOf,
+  until,
+  type MemoryFixture,
+  type Write,
+} from './support.ts'
 
 const KEYS = 2_000
 const bytes = (text: string): Buffer => Buffer.from(text)

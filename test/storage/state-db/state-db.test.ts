@@ -4,8 +4,7 @@ import { Prng } from '../../../src/lib/prng.ts'
 import type { StateStorage } from '../../../src/node/ports.ts'
 import type { StateDb } from '../../../src/storage/state-db/state-db.ts'
 import { casesOf, SEED } from '../../support/seed.ts'
-import { FIXTURES, Writer, readsSynchronously, latestOf, textOf, until } from './support.ts'
-import type { StateFixture } from './support.ts'
+import { FIXTURES, Writer, readsSynchronously, latestOf, textOf, until, type StateFixture } from './support.ts'
 
 const CASES = casesOf('20240607')
 const homes: StateFixture[] = []

@@ -4,8 +4,16 @@ import { afterEach, describe, expect, it } from 'vitest'
 import type { StateStorage } from '../../../src/node/ports.ts'
 import { SimulatedFileSystem } from '../../../src/testing/simulated-file-system.ts'
 import { MemoryStore } from '../../../src/testing/memory-engine.ts'
-import { FIXTURES, Writer, latestOf, levelFixture, memoryFixture, textOf, transfer } from './support.ts'
-import type { StateFixture } from './support.ts'
+import {
+  FIXTURES,
+  Writer,
+  latestOf,
+  levelFixture,
+  memoryFixture,
+  textOf,
+  transfer,
+  type StateFixture,
+} from './support.ts'
 
 const homes: StateFixture[] = []
 

@@ -4,8 +4,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { ClassicLevel } from 'classic-level'
 import { assert, present } from '../../../src/lib/assert.ts'
-import { Hasher64, ZERO_HASH, addHash, subtractHash } from '../../../src/lib/hash.ts'
-import type { Hash64 } from '../../../src/lib/hash.ts'
+import { Hasher64, ZERO_HASH, addHash, subtractHash, type Hash64 } from '../../../src/lib/hash.ts'
 import { marksWithoutVersions } from '../../../src/kv/history/retention-marks.ts'
 import { nextSkips } from '../../../src/kv/history/skip-list.ts'
 import type { KeyChange, KeyPointer, KeyRecord, KvMeta, RevisionId } from '../../../src/kv/types.ts'
@@ -18,16 +17,14 @@ import type {
   StateStore,
 } from '../../../src/node/ports.ts'
 import { SimulatedFileSystem } from '../../../src/testing/simulated-file-system.ts'
-import { openStateStorage } from '../../../src/storage/state-db/index.ts'
-import { MemoryStore } from '../../../src/testing/memory-engine.ts'
-import type { OpenStateOptions } from '../../../src/storage/state-db/index.ts'
-import type { ScheduleWork } from '../../../src/testing/memory-engine.ts'
+import { openStateStorage, type OpenStateOptions } from '../../../src/storage/state-db/index.ts'
+import { MemoryStore, type ScheduleWork } from '../../../src/testing/memory-engine.ts'
 import {
   FRAME_KIND,
   SnapshotFrameReader,
   decodeTrailer,
+  type SnapshotTrailer,
 } from '../../../src/storage/state-db/snapshots/snapshot-format.ts'
-import type { SnapshotTrailer } from '../../../src/storage/state-db/snapshots/snapshot-format.ts'
 
 export const realClock: Clock = {
   now: () => performance.now(),

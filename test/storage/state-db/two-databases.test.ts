@@ -4,11 +4,9 @@ import { deferred } from '../../../src/lib/deferred.ts'
 import type { Clock } from '../../../src/node/ports.ts'
 import type { EngineBatch } from '../../../src/storage/state-db/disk/engine.ts'
 import { isRecordKey, pointerKey, recordKey } from '../../../src/storage/state-db/format/keys.ts'
-import { MemoryStore } from '../../../src/testing/memory-engine.ts'
-import type { ScheduleWork } from '../../../src/testing/memory-engine.ts'
+import { MemoryStore, type ScheduleWork } from '../../../src/testing/memory-engine.ts'
 import { VirtualClock } from '../../support/virtual-clock.ts'
-import { Writer, latestOf, memoryFixture, realClock, textOf, transfer, until } from './support.ts'
-import type { MemoryFixture } from './support.ts'
+import { Writer, latestOf, memoryFixture, realClock, textOf, transfer, until, type MemoryFixture } from './support.ts'
 
 const bytes = (text: string): Buffer => Buffer.from(text)
 

@@ -5,8 +5,7 @@ import { ALL_KEYS, isInRange, rangeOfPrefix } from '../../../src/api/ranges.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { ListItem, ListQuery, StateStorage, StateStore, StateView } from '../../../src/node/ports.ts'
 import { casesOf, SEED } from '../../support/seed.ts'
-import { FIXTURES, Writer, latestOf, memoryFixture, textOf, until } from './support.ts'
-import type { StateFixture, Write } from './support.ts'
+import { FIXTURES, Writer, latestOf, memoryFixture, textOf, until, type StateFixture, type Write } from './support.ts'
 
 const CASES = casesOf('20240607')
 const homes: StateFixture[] = []

@@ -5,8 +5,7 @@ import { beforeAll, describe, expect, test } from 'vitest'
 import { CorruptionError, DataDirectoryError } from '../../../src/storage/errors.ts'
 import { SimulatedFileSystem } from '../../../src/testing/simulated-file-system.ts'
 import { FRAME_HEADER_BYTES, paddedFrameBytes, readFrameHeader } from '../../../src/storage/wal/frame.ts'
-import { contentOf, entries, hardState, NODE_A, NODE_B, openOn, withLog, write } from '../support.ts'
-import type { Content } from '../support.ts'
+import { contentOf, entries, hardState, NODE_A, NODE_B, openOn, withLog, write, type Content } from '../support.ts'
 import { expectedContents, HISTORY, runHistory, sameLog, sameVote, SEGMENT_BYTES } from './history.ts'
 
 const options = { segmentBytes: SEGMENT_BYTES }

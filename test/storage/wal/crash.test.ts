@@ -3,11 +3,9 @@
 import { beforeAll, describe, expect, test } from 'vitest'
 
 import { Prng } from '../../../src/lib/prng.ts'
-import { SimulatedFileSystem } from '../../../src/testing/simulated-file-system.ts'
-import type { FileOperation, Survival } from '../../../src/testing/simulated-file-system.ts'
+import { SimulatedFileSystem, type FileOperation, type Survival } from '../../../src/testing/simulated-file-system.ts'
 import { casesOf, SEED } from '../../support/seed.ts'
-import { contentOf, entries, openOn, withLog, write } from '../support.ts'
-import type { Content } from '../support.ts'
+import { contentOf, entries, openOn, withLog, write, type Content } from '../support.ts'
 import { expectedContents, HISTORY, runHistory, sameLog, sameVote, SEGMENT_BYTES } from './history.ts'
 
 const cases = casesOf('crash')

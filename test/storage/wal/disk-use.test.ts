@@ -1,8 +1,7 @@
 // Tests the log's use of the disk: one durable write per append, file reuse, oversized writes, and disk failures.
 import { describe, expect, test } from 'vitest'
 
-import { SimulatedFileSystem } from '../../../src/testing/simulated-file-system.ts'
-import type { DiskFault, FileOperation } from '../../../src/testing/simulated-file-system.ts'
+import { SimulatedFileSystem, type DiskFault, type FileOperation } from '../../../src/testing/simulated-file-system.ts'
 import { contentOf, describeEntry, entries, hardState, marker, NODE_A, openOn, withLog, write } from '../support.ts'
 
 const options = { segmentBytes: 8 * 1024 }

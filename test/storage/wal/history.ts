@@ -5,10 +5,8 @@ import { isDeepStrictEqual } from 'node:util'
 
 import type { LogWrite, RaftStorage } from '../../../src/node/ports.ts'
 import type { HardState, SnapshotMeta } from '../../../src/raft/index.ts'
-import { openMemoryRaftLog } from '../../../src/testing/memory-raft-log.ts'
-import { MemoryLogDisk } from '../../../src/testing/memory-raft-log.ts'
-import { contentOf, entries, hardState, marker, NODE_A, NODE_B, write } from '../support.ts'
-import type { Content } from '../support.ts'
+import { openMemoryRaftLog, MemoryLogDisk } from '../../../src/testing/memory-raft-log.ts'
+import { contentOf, entries, hardState, marker, NODE_A, NODE_B, write, type Content } from '../support.ts'
 
 export interface Step {
   readonly name: string

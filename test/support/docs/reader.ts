@@ -2,10 +2,8 @@
 // output.
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { ROOT } from './clone.ts'
-import type { Clone } from './clone.ts'
-import { expectedOutputOf, blocksOf, findOutput } from './page.ts'
-import type { ExpectedOutput, Block } from './page.ts'
+import { ROOT, type Clone } from './clone.ts'
+import { expectedOutputOf, blocksOf, findOutput, type ExpectedOutput, type Block } from './page.ts'
 import type { Terminals } from './terminal.ts'
 import { checkStatically } from './static-checks.ts'
 

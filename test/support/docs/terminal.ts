@@ -1,7 +1,6 @@
 // The terminals of a manual page: one bash session that keeps variables and aliases, and one more for each long-running
 // command.
-import { spawn } from 'node:child_process'
-import type { ChildProcess } from 'node:child_process'
+import { spawn, type ChildProcess } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Readable, Writable } from 'node:stream'

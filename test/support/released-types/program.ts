@@ -10,8 +10,16 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import { globSync } from 'tinyglobby'
-import { bodyOf, declarationOf, exportsOf, isNominal, statementsOf, typeParametersOf } from './declarations.ts'
-import type { Declaration, Export } from './declarations.ts'
+import {
+  bodyOf,
+  declarationOf,
+  exportsOf,
+  isNominal,
+  statementsOf,
+  typeParametersOf,
+  type Declaration,
+  type Export,
+} from './declarations.ts'
 
 /** Unions that later releases may extend. */
 const OPEN_UNIONS = new Set(['ClientErrorCode'])

@@ -3,12 +3,10 @@
 import { createServer, request } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { expect, it, onTestFinished } from 'vitest'
-import { Client } from '../../../src/client/index.ts'
-import type { ClientOptions } from '../../../src/client/index.ts'
+import { Client, type ClientOptions } from '../../../src/client/index.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import { PeerRelays } from '../../support/peer-relays.ts'
-import { RealCluster, stopListening, until } from '../../support/real-cluster.ts'
-import type { RealNode } from '../../support/real-cluster.ts'
+import { RealCluster, stopListening, until, type RealNode } from '../../support/real-cluster.ts'
 
 const FLAGS = ['--election-timeout-ms', '1000']
 /** Longer than any test, so that no expiry can stand in for a recovery. */

@@ -6,8 +6,7 @@ import { assert } from '../../../src/lib/assert.ts'
 import type { Survival } from '../../../src/testing/simulated-file-system.ts'
 import { MemoryNetwork } from '../../../src/testing/memory-network.ts'
 import { VirtualClock } from '../../support/virtual-clock.ts'
-import { Machine, put } from './machine.ts'
-import type { Outcome } from './machine.ts'
+import { Machine, put, type Outcome } from './machine.ts'
 
 const STEP_MS = 4
 /** Large enough that a few of them fill a segment. */

@@ -7,14 +7,10 @@ import { checkHistory } from './checker.ts'
 import { generateHistory } from './generate.ts'
 import type { Operation } from './history.ts'
 import { quorateModel } from './models/quorate.ts'
-import { revisionCreated } from './models/quorate-types.ts'
-import type { QuorateInput, QuorateOutput } from './models/quorate-types.ts'
-import { registerModel } from './models/register.ts'
-import type { RegisterInput, RegisterOutput } from './models/register.ts'
-import { stringStoreModel } from './models/string-store.ts'
-import type { StringStoreInput } from './models/string-store.ts'
-import { EMPTY_STORE, executeOnStore, QuorateStore } from './quorate-store.ts'
-import type { StoreState } from './quorate-store.ts'
+import { revisionCreated, type QuorateInput, type QuorateOutput } from './models/quorate-types.ts'
+import { registerModel, type RegisterInput, type RegisterOutput } from './models/register.ts'
+import { stringStoreModel, type StringStoreInput } from './models/string-store.ts'
+import { EMPTY_STORE, executeOnStore, QuorateStore, type StoreState } from './quorate-store.ts'
 
 const HISTORIES = 1_000
 const CASES = casesOf('small histories')

@@ -1,7 +1,6 @@
 // Checks linearizability by its definition: it tries every order of the completed operations with every subset of those
 // with an unknown outcome. It handles at most nine operations, and shares no code with the search.
-import { completedAt } from './history.ts'
-import type { Operation } from './history.ts'
+import { completedAt, type Operation } from './history.ts'
 
 /**
  * States are plain data. Gives all states that an operation may lead to when so answered; without an output, whatever

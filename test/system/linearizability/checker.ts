@@ -1,13 +1,10 @@
 // Decides whether a history is linearizable (Herlihy and Wing): whether its operations could have taken effect one at a
 // time, each between its invocation and its completion.
-import { explainContradiction, explainPart } from './explain.ts'
-import type { Window } from './explain.ts'
-import { completedAt } from './history.ts'
-import type { Operation } from './history.ts'
+import { explainContradiction, explainPart, type Window } from './explain.ts'
+import { completedAt, type Operation } from './history.ts'
 import type { Model } from './model.ts'
 import { Search } from './search.ts'
-import { explains } from './witness.ts'
-import type { ProposedOrder } from './witness.ts'
+import { explains, type ProposedOrder } from './witness.ts'
 
 export interface CheckOptions {
   /** How many candidates the search may look at, all parts together. Past it the answer is `undecided`. */

@@ -1,7 +1,6 @@
 // Explains why a history is not linearizable: it lists a few operations that contradict each other, and where every
 // order of them fails.
-import { completedAt, outputOf } from './history.ts'
-import type { Operation } from './history.ts'
+import { completedAt, outputOf, type Operation } from './history.ts'
 import type { Contradiction, Model } from './model.ts'
 import { reduce } from './reduce.ts'
 import type { Search } from './search.ts'

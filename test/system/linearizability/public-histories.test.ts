@@ -4,8 +4,13 @@ import { describe, expect, test } from 'vitest'
 import { checkHistory } from './checker.ts'
 import { registerModel } from './models/register.ts'
 import { stringStoreModel } from './models/string-store.ts'
-import { holdsHistories, labelledHistories, readRegisterHistory, readStringStoreHistory } from './public-histories.ts'
-import type { HistoryFile } from './public-histories.ts'
+import {
+  holdsHistories,
+  labelledHistories,
+  readRegisterHistory,
+  readStringStoreHistory,
+  type HistoryFile,
+} from './public-histories.ts'
 
 const folder = process.env['QUORATE_HISTORIES']
 const isAbsent = !holdsHistories(folder)

@@ -1,8 +1,7 @@
 // Reads the labelled histories that Porcupine publishes: Jepsen's log of an etcd register, and a store of strings.
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { HistoryRecorder } from './history.ts'
-import type { Operation, OperationId } from './history.ts'
+import { HistoryRecorder, type Operation, type OperationId } from './history.ts'
 import type { RegisterInput, RegisterOutput } from './models/register.ts'
 import type { StringStoreInput, StringStoreOutput } from './models/string-store.ts'
 

@@ -5,11 +5,17 @@ import { Prng } from '../../../src/lib/prng.ts'
 import { casesOf, SEED } from '../../support/seed.ts'
 import { checkHistory } from './checker.ts'
 import { generateHistory } from './generate.ts'
-import { HistoryRecorder } from './history.ts'
-import type { Operation } from './history.ts'
+import { HistoryRecorder, type Operation } from './history.ts'
 import { quorateModel } from './models/quorate.ts'
-import { entryOf, inputOfCommand, outputOfRead, outputOfResult, valueText } from './models/quorate-types.ts'
-import type { QuorateInput, QuorateOutput } from './models/quorate-types.ts'
+import {
+  entryOf,
+  inputOfCommand,
+  outputOfRead,
+  outputOfResult,
+  valueText,
+  type QuorateInput,
+  type QuorateOutput,
+} from './models/quorate-types.ts'
 import { QuorateStore } from './quorate-store.ts'
 
 type Recorder = HistoryRecorder<QuorateInput, QuorateOutput>

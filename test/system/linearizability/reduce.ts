@@ -1,7 +1,6 @@
 // Minimizes a non-linearizable history. Each reduction only discards observations, so if the reduced history has no
 // linearization, neither has the original.
-import { completedAt } from './history.ts'
-import type { Operation } from './history.ts'
+import { completedAt, type Operation } from './history.ts'
 import type { Model } from './model.ts'
 import { Search } from './search.ts'
 

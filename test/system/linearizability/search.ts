@@ -2,8 +2,7 @@
 // configurations. It has an explicit stack, so it can be suspended after any number of steps.
 import { present } from '../../../src/lib/assert.ts'
 import { ConfigurationSet } from './configuration-set.ts'
-import { outputOf } from './history.ts'
-import type { Operation } from './history.ts'
+import { outputOf, type Operation } from './history.ts'
 import type { Model } from './model.ts'
 import { Timeline } from './timeline.ts'
 import { Transitions } from './transitions.ts'

@@ -1,7 +1,6 @@
 // The invocations and completions that are not yet linearized, as a linked list in an array. Removing and restoring an
 // operation, the most frequent steps of the search, take constant time.
-import { completedAt } from './history.ts'
-import type { Operation } from './history.ts'
+import { completedAt, type Operation } from './history.ts'
 
 /**
  * Node 2i is the invocation of completed operation i, node 2i + 1 its completion; the last node is both ends of the

@@ -1,6 +1,5 @@
 // Memoizes the model: equal states get the same number, and each transition is computed once.
-import { outputOf } from './history.ts'
-import type { Operation } from './history.ts'
+import { outputOf, type Operation } from './history.ts'
 import type { Model } from './model.ts'
 
 const IMPOSSIBLE = -1

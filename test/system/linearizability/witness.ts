@@ -1,7 +1,6 @@
 // Verifies a proposed order of a history, which avoids the search. An order that respects real time and that the model
 // accepts is a proof of linearizability, so the proposer need not be trusted. An order that fails proves nothing.
-import { completedAt, outputOf } from './history.ts'
-import type { Operation } from './history.ts'
+import { completedAt, outputOf, type Operation } from './history.ts'
 import type { Model } from './model.ts'
 
 /** Positions in the history. What is of unknown outcome and missing never took effect. */

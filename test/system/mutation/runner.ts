@@ -1,6 +1,5 @@
 // Runs a suite on mutated sources and reports whether a test fails. Worker processes are reused.
-import { fork } from 'node:child_process'
-import type { ChildProcess } from 'node:child_process'
+import { fork, type ChildProcess } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import type { Bug } from './bug.ts'
 

@@ -1,7 +1,6 @@
 // Runs simulation seeds sequentially in a child process on one source tree. If a mutation crashes or hangs the process,
 // the next seed gets a new one.
-import { fork } from 'node:child_process'
-import type { ChildProcess } from 'node:child_process'
+import { fork, type ChildProcess } from 'node:child_process'
 import { join } from 'node:path'
 import type { SeedTask, SeedReport } from '../simulation/campaign.ts'
 

@@ -2,8 +2,7 @@
 // original. Several runs with disjoint seeds show whether that was luck. A mutation that survives the first run counts
 // as a survivor.
 import type { Bug } from './bug.ts'
-import { createMutatedTree } from './mutated-tree.ts'
-import type { MutatedTree } from './mutated-tree.ts'
+import { createMutatedTree, type MutatedTree } from './mutated-tree.ts'
 import { SeedProcess } from './seed-process.ts'
 
 export interface Effort {

@@ -4,12 +4,15 @@ import { setMaxListeners } from 'node:events'
 import { ClientCore } from '../../../src/client/core.ts'
 import { Client, ClientError } from '../../../src/client/index.ts'
 import { memoryPorts } from '../../../src/client/connection/memory-endpoints.ts'
-import { TransportError } from '../../../src/client/connection/transport.ts'
-import type { ClientClock, Transport, TransportRequest } from '../../../src/client/connection/transport.ts'
+import {
+  TransportError,
+  type ClientClock,
+  type Transport,
+  type TransportRequest,
+} from '../../../src/client/connection/transport.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
 import type { StoreState } from './referee.ts'
-import { ELECTED_MS } from './world.ts'
-import type { World } from './world.ts'
+import { ELECTED_MS, type World } from './world.ts'
 
 /**
  * - `abort`: aborts the signal of every object.

@@ -1,9 +1,7 @@
 // The objects that follow the store: watches, mirrors, settings, observers, unstorage watches and connection events.
 import { quorateDriver } from '../../../src/client/adapters/unstorage.ts'
-import { ClientError } from '../../../src/client/index.ts'
-import type { Entry, WatchEvent, Watcher } from '../../../src/client/index.ts'
-import { ListenerError } from './application.ts'
-import type { Application } from './application.ts'
+import { ClientError, type Entry, type WatchEvent, type Watcher } from '../../../src/client/index.ts'
+import { ListenerError, type Application } from './application.ts'
 import { DATA, ELECTION, TICK, differenceFrom } from './referee.ts'
 
 /** Once it has listed the entries, a watch may end only with COMPACTED. */

@@ -1,6 +1,5 @@
 // The objects that hold something in the store: leases, registrations, locks, leadership, permits and read-write locks.
-import { ClientError } from '../../../src/client/index.ts'
-import type { Leadership } from '../../../src/client/index.ts'
+import { ClientError, type Leadership } from '../../../src/client/index.ts'
 import type { Application } from './application.ts'
 import { ELECTION } from './referee.ts'
 

@@ -1,7 +1,6 @@
 // Checks that waiters keep their positions. They join a lock, an election and a semaphore before the first fault, with
 // a TTL that outlasts the run. The holder releases after the last fault, and the grants must follow in the same order.
-import { ClientError } from '../../../src/client/index.ts'
-import type { Client, LockOptions } from '../../../src/client/index.ts'
+import { ClientError, type Client, type LockOptions } from '../../../src/client/index.ts'
 import type { Application } from './application.ts'
 import type { World } from './world.ts'
 

@@ -8,8 +8,7 @@ import { HOLDERS, LOCK, MEMBERS, newResources } from './holders.ts'
 import { Nemesis } from './nemesis.ts'
 import { ORDERED, fillQueues } from './queues.ts'
 import { RECIPE_USERS, SERVICES, WINDOW_MS } from './recipes.ts'
-import { ELECTION, Referee } from './referee.ts'
-import type { StoreState } from './referee.ts'
+import { ELECTION, Referee, type StoreState } from './referee.ts'
 import { ELECTED_MS, RECOVERY_MS, World } from './world.ts'
 
 /** This many applications run from the start to the end. Others start and stop during the faults. */

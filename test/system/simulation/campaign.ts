@@ -1,10 +1,8 @@
 // Runs a campaign: each worker process runs one seed at a time, and the reports are aggregated.
-import { fork } from 'node:child_process'
-import type { ChildProcess } from 'node:child_process'
+import { fork, type ChildProcess } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import type { SeedResult } from './run-seed.ts'
-import { addCounts } from './situations.ts'
-import type { SituationCounts } from './situations.ts'
+import { addCounts, type SituationCounts } from './situations.ts'
 import type { SwarmChoice } from './swarm.ts'
 
 const WORKER = fileURLToPath(new URL('seed-worker.ts', import.meta.url))

@@ -1,10 +1,16 @@
 // Generates the commands other than single-key puts, deletes and reads: transactions, ranges, counters, leases, locks,
 // fenced writes and compaction. Where possible, a command carries a unique marker that identifies it in the log.
-import type { ClientCommand, Compare, LockKind, PutCommand, TxnOperation } from '../../../src/api/commands.ts'
 import type { CommandResult } from '../../../src/api/command-results.ts'
 import { HISTORY_VERSION } from '../../../src/api/cluster-version.ts'
-import { NO_CONDITION } from '../../../src/api/commands.ts'
-import type { KeyRange } from '../../../src/api/commands.ts'
+import {
+  NO_CONDITION,
+  type ClientCommand,
+  type Compare,
+  type LockKind,
+  type PutCommand,
+  type TxnOperation,
+  type KeyRange,
+} from '../../../src/api/commands.ts'
 import { OPERATIONS } from '../../../src/api/operations/table.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
 

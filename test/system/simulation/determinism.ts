@@ -1,6 +1,5 @@
 // Runs a seed twice and requires identical trace hashes.
-import { runSeed } from './run-seed.ts'
-import type { SeedOptions, SeedResult } from './run-seed.ts'
+import { runSeed, type SeedOptions, type SeedResult } from './run-seed.ts'
 
 export async function runSeedTwice(seed: number, options: SeedOptions = {}): Promise<SeedResult> {
   const first = await runSeed(seed, options)

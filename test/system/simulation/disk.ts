@@ -2,12 +2,12 @@
 // random, and a crash can lose or tear unsynced writes.
 import { createIncarnations } from '../../../src/storage/incarnation-registry.ts'
 import { Prng } from '../../../src/lib/prng.ts'
-import { SimulatedFileSystem } from '../../../src/testing/simulated-file-system.ts'
-import type {
-  DiskFault,
-  FileOperation,
-  SimulatedDiskOptions,
-  Survival,
+import {
+  SimulatedFileSystem,
+  type DiskFault,
+  type FileOperation,
+  type SimulatedDiskOptions,
+  type Survival,
 } from '../../../src/testing/simulated-file-system.ts'
 import { MemoryStore } from '../../../src/testing/memory-engine.ts'
 import { readFrameHeader } from '../../../src/storage/wal/frame.ts'

@@ -5,8 +5,7 @@ import { majority } from '../../../src/raft/quorum.ts'
 import type { SimulatedCluster } from './cluster.ts'
 import type { Configuration } from './configurations.ts'
 import type { Member } from './member.ts'
-import { NEVER } from './swarm.ts'
-import type { Swarm } from './swarm.ts'
+import { NEVER, type Swarm } from './swarm.ts'
 
 /** Makes a seed about this alone: orders come fast, machines join, and there is little else to do. */
 export function membershipScenario(swarm: Swarm, prng: Prng): Swarm {

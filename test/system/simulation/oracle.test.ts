@@ -2,8 +2,7 @@
 // again, and a lease that expires early.
 import { describe, expect, it } from 'vitest'
 import { encodeCommand, encodeEntry } from '../../../src/api/codec/command-codec.ts'
-import { NO_CONDITION } from '../../../src/api/commands.ts'
-import type { Command, PutCommand } from '../../../src/api/commands.ts'
+import { NO_CONDITION, type Command, type PutCommand } from '../../../src/api/commands.ts'
 import type { CommandResult } from '../../../src/api/command-results.ts'
 import { initialMeta } from '../../../src/kv/index.ts'
 import type { KvMeta } from '../../../src/kv/types.ts'

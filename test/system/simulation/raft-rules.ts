@@ -2,8 +2,7 @@
 // and must step down unless a majority responds (§6.2). A follower acknowledges and commits only entries that messages
 // have shown to match the leader's log (§3.5). The observer, in contrast, compares members with each other.
 import type { LogIndex, Message, NodeId, Term } from '../../../src/raft/index.ts'
-import { votersWithout } from './configurations.ts'
-import type { Configuration } from './configurations.ts'
+import { votersWithout, type Configuration } from './configurations.ts'
 import type { World } from './world.ts'
 
 /** A leader without a quorum steps down within two election timeouts by its own count; late timers may stretch that. */

@@ -1,12 +1,12 @@
 // Simulated HTTP between a client and the nodes: requests and responses have latency, and connections are refused or
 // break midway. The production handlers serve every request, through the in-memory server.
 import { decodeBatchRequest } from '../../../src/api/codec/batch-codec.ts'
-import { TransportError } from '../../../src/client/connection/transport.ts'
-import type {
-  Transport,
-  TransportRequest,
-  TransportResponse,
-  TransportStream,
+import {
+  TransportError,
+  type Transport,
+  type TransportRequest,
+  type TransportResponse,
+  type TransportStream,
 } from '../../../src/client/connection/transport.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
 import type { QuorateNode } from '../../../src/node/quorate-node.ts'

@@ -1,7 +1,10 @@
 // A streaming response over a simulated connection. Its chunks arrive in order, with latency and a small window. It
 // ends when its node fails, at random, or when the reader aborts it.
-import { TransportError } from '../../../src/client/connection/transport.ts'
-import type { TransportRequest, TransportStream } from '../../../src/client/connection/transport.ts'
+import {
+  TransportError,
+  type TransportRequest,
+  type TransportStream,
+} from '../../../src/client/connection/transport.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
 import type { ResponseSink, ServedRequest } from '../../../src/server/embed/memory-server.ts'
 import type { SimulatedCluster } from './cluster.ts'

@@ -12,8 +12,7 @@ import type {
 import type { Message, NodeId, Term } from '../../../src/raft/index.ts'
 import { Connection } from './connection.ts'
 import type { Host } from './host.ts'
-import { REDIAL_MS } from './network.ts'
-import type { Network } from './network.ts'
+import { REDIAL_MS, type Network } from './network.ts'
 import { isOlder, knowsCommands, knowsRequest } from './older-release.ts'
 import { SnapshotStream } from './snapshot-stream.ts'
 

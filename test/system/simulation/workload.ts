@@ -1,14 +1,17 @@
 // The basic workload: puts, conditional puts, deletes and reads of a few keys, with unique values. Each operation and
 // its outcome is recorded in the history for the linearizability checker. Clients time out, crash and lose their
 // connections.
-import type { ClientCommand, Condition, KeyWrite } from '../../../src/api/commands.ts'
 import type { CommandResult, KeyEntry } from '../../../src/api/command-results.ts'
-import { NO_CONDITION } from '../../../src/api/commands.ts'
+import { NO_CONDITION, type ClientCommand, type Condition, type KeyWrite } from '../../../src/api/commands.ts'
 import { present } from '../../../src/lib/assert.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
 import { HistoryRecorder } from '../linearizability/history.ts'
-import { inputOfCommand, valueText } from '../linearizability/models/quorate-types.ts'
-import type { QuorateInput, QuorateOutput } from '../linearizability/models/quorate-types.ts'
+import {
+  inputOfCommand,
+  valueText,
+  type QuorateInput,
+  type QuorateOutput,
+} from '../linearizability/models/quorate-types.ts'
 import { CommandMix } from './command-mix.ts'
 import type { SimulatedCluster } from './cluster.ts'
 import { DirectClient, submit } from './direct-client.ts'

@@ -1,8 +1,7 @@
 // Simulated time: one event queue, ordered by due time and then by scheduling order. Nothing runs outside it. All
 // promise chains settle between two events, so the effects of one event are complete before the next.
 import { assert } from '../../../src/lib/assert.ts'
-import { Trace } from './trace.ts'
-import type { Detail } from './trace.ts'
+import { Trace, type Detail } from './trace.ts'
 
 export interface Planned {
   readonly atUs: number

@@ -1,11 +1,17 @@
 // Loopback transports for tests. Each node is reached through an in-process proxy, whose port is known before the node
 // starts and which can cut, hold and count traffic. The handlers record all calls.
 import { randomBytes } from 'node:crypto'
-import type { Clock, ForwardResponse, Logger, MemberInfo, PeerHandlers, PeerHello } from '../../../src/node/ports.ts'
-import type { PeerRejection } from '../../../src/node/ports.ts'
+import type {
+  Clock,
+  ForwardResponse,
+  Logger,
+  MemberInfo,
+  PeerHandlers,
+  PeerHello,
+  PeerRejection,
+} from '../../../src/node/ports.ts'
 import type { Message, NodeId } from '../../../src/raft/index.ts'
-import { TcpTransport } from '../../../src/transport/tcp-transport.ts'
-import type { TcpTransportOptions } from '../../../src/transport/tcp-transport.ts'
+import { TcpTransport, type TcpTransportOptions } from '../../../src/transport/tcp-transport.ts'
 import { TcpProxy } from './tcp-proxy.ts'
 
 export const CLUSTER = '00000000000000c1'

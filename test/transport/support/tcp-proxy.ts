@@ -1,6 +1,5 @@
 // An in-process TCP proxy to one port. On request, it cuts connections, holds their traffic or refuses new ones.
-import { connect, createServer } from 'node:net'
-import type { AddressInfo, Server, Socket } from 'node:net'
+import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net'
 
 interface Pair {
   readonly incoming: Socket

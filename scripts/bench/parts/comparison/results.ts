@@ -1,7 +1,6 @@
 // Medians, ratios and tables of a comparison. Ratios are taken within a round.
 import { micros, rangeCell, twoPlaces, whole } from '../../format.ts'
-import { summarize } from '../../statistics.ts'
-import type { Summary } from '../../statistics.ts'
+import { summarize, type Summary } from '../../statistics.ts'
 import type { System } from '../../systems/system.ts'
 import type { Table } from '../part.ts'
 import type { Sample, Samples, Workload } from './rounds.ts'

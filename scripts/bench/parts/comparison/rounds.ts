@@ -1,15 +1,12 @@
 // Warms up the trials of a comparison, checks linearizability under each load, and measures them in alternating rounds.
 import { checkBeside } from '../../history.ts'
-import { assertClean } from '../../load/load-result.ts'
-import type { LoadResult } from '../../load/load-result.ts'
+import { assertClean, type LoadResult } from '../../load/load-result.ts'
 import { cpuMicros, mainThreadMicros } from '../../measure.ts'
 import { median } from '../../statistics.ts'
-import { waitUntilIdle } from '../../systems/system.ts'
-import type { RunningSystem } from '../../systems/system.ts'
+import { waitUntilIdle, type RunningSystem } from '../../systems/system.ts'
 import { Attempts } from '../attempt.ts'
 import type { BenchContext, PartResult } from '../part.ts'
-import { absences, revisionOf } from './testbed.ts'
-import type { Subject, Testbed, Trial } from './testbed.ts'
+import { absences, revisionOf, type Subject, type Testbed, type Trial } from './testbed.ts'
 
 /** A row of a table: the same workload for each of the table's columns. */
 export interface Workload {

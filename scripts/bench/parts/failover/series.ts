@@ -1,14 +1,10 @@
 // Injects one fault repeatedly into one system under a constant write rate. Measures the gap between successful writes,
 // while additional clients record a history for the linearizability check.
 import { setTimeout as pause } from 'node:timers/promises'
-import { HistoryGate } from '../../history.ts'
-import type { CheckedHistory } from '../../history.ts'
-import { randomFrom } from '../../load/requests.ts'
-import type { Dialect } from '../../load/requests.ts'
-import { SteadyLoad } from '../../load/steady-load.ts'
-import type { SteadyLoadOptions, SteadyLoadResult } from '../../load/steady-load.ts'
-import { until } from '../../systems/system.ts'
-import type { RunningSystem } from '../../systems/system.ts'
+import { HistoryGate, type CheckedHistory } from '../../history.ts'
+import { randomFrom, type Dialect } from '../../load/requests.ts'
+import { SteadyLoad, type SteadyLoadOptions, type SteadyLoadResult } from '../../load/steady-load.ts'
+import { until, type RunningSystem } from '../../systems/system.ts'
 import type { Fault } from './faults.ts'
 
 /**

@@ -1,6 +1,13 @@
 // Reports information that could not be retrieved, because the cluster cannot be declared healthy without it.
-import { nameOf, note, problem } from '../check.ts'
-import type { Finding, NodeReport, MissingSection, DiagnosisInput } from '../check.ts'
+import {
+  nameOf,
+  note,
+  problem,
+  type Finding,
+  type NodeReport,
+  type MissingSection,
+  type DiagnosisInput,
+} from '../check.ts'
 
 export const access = ({ nodes }: Pick<DiagnosisInput, 'nodes'>): readonly Finding[] => [
   ...nodes.flatMap(rejectedStatus),

@@ -1,7 +1,6 @@
 // Detects missing, outdated or lagging scheduled backups.
 import type { ClusterStatus } from '../../../client/index.ts'
-import { note, problem } from '../check.ts'
-import type { DoctorCheck, Finding, NodeReport } from '../check.ts'
+import { note, problem, type DoctorCheck, type Finding, type NodeReport } from '../check.ts'
 
 export const backups: DoctorCheck = ({ nodes, answering, cluster, nowMs }) =>
   ageOf(answering, nowMs).map((finding) => (isAnyUnreachable(nodes, cluster) ? downgradeToNote(finding) : finding))

@@ -1,6 +1,5 @@
 // Detects node certificates that have expired or expire soon.
-import { nameOf, problem } from '../check.ts'
-import type { DoctorCheck, Finding, NodeReport } from '../check.ts'
+import { nameOf, problem, type DoctorCheck, type Finding, type NodeReport } from '../check.ts'
 
 export const certificates: DoctorCheck = ({ answering, nowMs }) => answering.flatMap((node) => expiry(node, nowMs))
 

@@ -1,7 +1,6 @@
 // Detects clock skew. Correctness does not depend on wall clocks, but log timestamps, certificates and `restore --at`
 // do.
-import { nameOf, problem } from '../check.ts'
-import type { DoctorCheck } from '../check.ts'
+import { nameOf, problem, type DoctorCheck } from '../check.ts'
 
 /** Allows for the one-second resolution of the Date header and for response latency. */
 const SKEW_MS_MAX = 5_000

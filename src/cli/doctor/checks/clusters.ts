@@ -1,7 +1,6 @@
 // Detects endpoints that belong to different clusters, for example when machines of a lost cluster come back after a
 // recovery.
-import { nameOf, problem } from '../check.ts'
-import type { DoctorCheck } from '../check.ts'
+import { nameOf, problem, type DoctorCheck } from '../check.ts'
 
 export const clusters: DoctorCheck = ({ answering }) => {
   const names = new Map<string, string[]>()

@@ -1,6 +1,5 @@
 // Detects disks that are full, slow, or implausibly fast.
-import { nameOf, note, problem } from '../check.ts'
-import type { DoctorCheck, Finding, NodeReport } from '../check.ts'
+import { nameOf, note, problem, type DoctorCheck, type Finding, type NodeReport } from '../check.ts'
 
 export const disks: DoctorCheck = ({ answering }) => [...answering.flatMap(space), ...speed(answering)]
 

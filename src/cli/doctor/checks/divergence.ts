@@ -1,6 +1,5 @@
 // Detects members whose states have diverged.
-import { problem } from '../check.ts'
-import type { DoctorCheck } from '../check.ts'
+import { problem, type DoctorCheck } from '../check.ts'
 
 export const divergence: DoctorCheck = ({ cluster }) => {
   const difference = cluster?.difference ?? null

@@ -1,6 +1,5 @@
 // Detects nodes that know no leader.
-import { nameOf, problem } from '../check.ts'
-import type { DoctorCheck } from '../check.ts'
+import { nameOf, problem, type DoctorCheck } from '../check.ts'
 
 export const leadership: DoctorCheck = ({ answering: nodes }) => {
   const without = nodes.filter(({ status }) => status!.leader === null)

@@ -1,7 +1,6 @@
 // Detects nodes that are short of CPU time or cache memory.
 import { SETTINGS_SCHEMA } from '../../../server/config/settings.ts'
-import { nameOf, note, problem } from '../check.ts'
-import type { DoctorCheck, Finding, NodeReport } from '../check.ts'
+import { nameOf, note, problem, type DoctorCheck, type Finding, type NodeReport } from '../check.ts'
 
 export const load: DoctorCheck = ({ answering }) => answering.flatMap(loadOf)
 

@@ -1,6 +1,5 @@
 // Detects unreachable voters, an unsuitable number of voters, and advertised URLs that clients cannot use.
-import { note, problem } from '../check.ts'
-import type { DoctorCheck } from '../check.ts'
+import { note, problem, type DoctorCheck } from '../check.ts'
 
 export const members: DoctorCheck = ({ cluster }) => {
   if (cluster === undefined) return []

@@ -1,6 +1,5 @@
 // Detects endpoints that are unreachable from this machine.
-import { isSameEndpoint, note, problem } from '../check.ts'
-import type { DoctorCheck } from '../check.ts'
+import { isSameEndpoint, note, problem, type DoctorCheck } from '../check.ts'
 
 /** Skips members that the leader cannot reach either, because the `members` check reports them. */
 export const reachability: DoctorCheck = ({ nodes, cluster }) =>

@@ -1,6 +1,5 @@
 // Detects nodes whose readiness checks fail.
-import { nameOf, problem } from '../check.ts'
-import type { DoctorCheck, Finding, NodeReport } from '../check.ts'
+import { nameOf, problem, type DoctorCheck, type Finding, type NodeReport } from '../check.ts'
 
 export const readiness: DoctorCheck = ({ answering }) => answering.flatMap(unready)
 

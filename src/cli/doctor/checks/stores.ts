@@ -1,8 +1,7 @@
 // Detects stores that are unhealthy, unregistered, open to anyone, behind the cluster version, or not backed up.
 import { withoutShard } from '../../../api/stores.ts'
 import type { StoreStatus } from '../../../client/index.ts'
-import { note, problem } from '../check.ts'
-import type { DiagnosisInput, DoctorCheck, Finding } from '../check.ts'
+import { note, problem, type DiagnosisInput, type DoctorCheck, type Finding } from '../check.ts'
 import { FIRST_BACKUP_SECONDS, latestOf, LOG_LATE_SECONDS, startOf } from './backups.ts'
 
 export const stores: DoctorCheck = (view) => {

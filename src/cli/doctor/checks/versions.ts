@@ -1,6 +1,5 @@
 // Detects unfinished upgrades.
-import { note } from '../check.ts'
-import type { DoctorCheck } from '../check.ts'
+import { note, type DoctorCheck } from '../check.ts'
 
 export const versions: DoctorCheck = ({ cluster }) => {
   if (cluster === undefined) return []

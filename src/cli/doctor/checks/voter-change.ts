@@ -1,7 +1,6 @@
 // Detects an unfinished change of voters. Without a leader, every node's status is consulted, because some may have
 // missed the change.
-import { note, problem } from '../check.ts'
-import type { DoctorCheck } from '../check.ts'
+import { note, problem, type DoctorCheck } from '../check.ts'
 
 export const voterChange: DoctorCheck = ({ answering, cluster }) => {
   const hasLeader = cluster !== undefined && cluster.tolerance !== null

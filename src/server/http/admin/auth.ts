@@ -1,8 +1,7 @@
 // Routes for accounts, roles and tokens. Only a token's hash is stored, so the token is returned only by the request
 // that creates or registers it.
 import { callNode } from '../../../api/call-node.ts'
-import { ADMIN_ROLE, AUTH_LIMITS, checkAccount, checkMode, checkRole } from '../../../api/auth.ts'
-import type { AuthChange } from '../../../api/auth.ts'
+import { ADMIN_ROLE, AUTH_LIMITS, checkAccount, checkMode, checkRole, type AuthChange } from '../../../api/auth.ts'
 import { checkClientCommand } from '../../../api/command-validation.ts'
 import type { AuthCommand } from '../../../api/commands.ts'
 import { QuorateError } from '../../../api/errors.ts'

@@ -1,12 +1,10 @@
 // Routes for membership changes. The leader validates each change, and retrying a request has no further effect.
 import { QuorateError } from '../../../api/errors.ts'
-import { MEMBER_NAME } from '../../../api/json/members.ts'
-import type { MemberRequest } from '../../../api/json/members.ts'
+import { MEMBER_NAME, type MemberRequest } from '../../../api/json/members.ts'
 import { withJson } from '../commands.ts'
 import type { RouteHandler, HttpContext } from '../context.ts'
 import type { JsonObjectReader } from '../parsing/json-object.ts'
-import { parseQuery, timeoutMs } from '../parsing/query.ts'
-import type { QueryParameters } from '../parsing/query.ts'
+import { parseQuery, timeoutMs, type QueryParameters } from '../parsing/query.ts'
 import { membersIn, queryOf } from '../parsing/target.ts'
 import type { StoreService } from '../store-service.ts'
 

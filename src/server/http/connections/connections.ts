@@ -1,13 +1,11 @@
 // Tracks all client connections, on the fast path and on Node's server. It enforces the connection limit and closes the
 // connections at shutdown.
 import type { Server, ServerResponse } from 'node:http'
-import { createServer, Server as TcpServer } from 'node:net'
-import type { AddressInfo, Socket } from 'node:net'
+import { createServer, Server as TcpServer, type AddressInfo, type Socket } from 'node:net'
 import type { FastifyBaseLogger } from 'fastify'
 import { containEvents } from '../../../lib/contain.ts'
 import { HTTP_LIMITS } from '../limits.ts'
-import { containServer } from './faults.ts'
-import type { AbortConnection } from './faults.ts'
+import { containServer, type AbortConnection } from './faults.ts'
 import { peekBytes, isHttp2Preface } from './protocol-detection.ts'
 
 /** The state of a connection, as reported by the fast path, Node's server or the protocol handler. */

@@ -1,7 +1,6 @@
 // Confines an unexpected exception to the client connection in which it occurs.
 import { IncomingMessage } from 'node:http'
-import { Socket } from 'node:net'
-import type { Server } from 'node:net'
+import { Socket, type Server } from 'node:net'
 import { containEvents } from '../../../lib/contain.ts'
 
 /** Reports the error and closes the connection. */

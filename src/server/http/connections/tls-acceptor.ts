@@ -2,8 +2,7 @@
 // requests require HTTPS or a client certificate. The TLS handshake itself requires no certificate, so that health
 // checks work without one.
 import type { Socket } from 'node:net'
-import { Server as TlsServer } from 'node:tls'
-import type { SecureContextOptions, TLSSocket } from 'node:tls'
+import { Server as TlsServer, type SecureContextOptions, type TLSSocket } from 'node:tls'
 import type { FastifyBaseLogger } from 'fastify'
 import { QuorateError } from '../../../api/errors.ts'
 import { HTTP_LIMITS } from '../limits.ts'

@@ -1,7 +1,6 @@
 // Converts the names, holders and waiters of locks and elections to JSON.
 import type { LockKind } from '../../../api/commands.ts'
-import { keyToBytes } from '../../../lib/bytes.ts'
-import type { KeyString } from '../../../lib/bytes.ts'
+import { keyToBytes, type KeyString } from '../../../lib/bytes.ts'
 import type { CoordinationView, LockQueueEntry } from '../../../node/facade.ts'
 import { bytesField } from '../responses/entry-json.ts'
 

@@ -1,8 +1,7 @@
 // Lock and election routes. Both use the same mechanism to acquire, read and release; an election also carries a value.
 import type { LockCommand, LockKind } from '../../../api/commands.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
-import { EMPTY_BYTES } from '../../../lib/bytes.ts'
-import type { KeyString } from '../../../lib/bytes.ts'
+import { EMPTY_BYTES, type KeyString } from '../../../lib/bytes.ts'
 import {
   afterOptionalBody,
   handleOutcome,

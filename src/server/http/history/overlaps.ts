@@ -2,16 +2,13 @@
 // and in the JSON object of a parent key, `shop/mail`. The key with the higher revision takes precedence; if the
 // revisions are equal, the child does. A revert therefore has to restore the order of such keys as well as their
 // values.
-import { isObject } from '../../../lib/objects.ts'
-import type { JsonObject } from '../../../lib/objects.ts'
+import { isObject, type JsonObject } from '../../../lib/objects.ts'
 import type { KeyRange } from '../../../api/commands.ts'
 import type { KeyEntry } from '../../../api/command-results.ts'
 import { isInRange, rangeOfPrefix } from '../../../api/ranges.ts'
-import { asBuffer, keyToBytes } from '../../../lib/bytes.ts'
-import type { KeyString } from '../../../lib/bytes.ts'
+import { asBuffer, keyToBytes, type KeyString } from '../../../lib/bytes.ts'
 import type { HistoryReader } from './history-reader.ts'
-import { compare, versionAt } from './compare.ts'
-import type { KeyComparison, KeyVersionAt } from './compare.ts'
+import { compare, versionAt, type KeyComparison, type KeyVersionAt } from './compare.ts'
 
 /** Maximum total text size of the cached parent objects. Each key is charged an additional `ENTRY_BYTES`. */
 const CACHE_BYTES = 2 * 1_048_576

@@ -2,8 +2,7 @@
 import type { KeyRange } from '../../../api/commands.ts'
 import { QuorateError } from '../../../api/errors.ts'
 import { isInRange } from '../../../api/ranges.ts'
-import { fromBase64url, keyFromBytes, keyToBytes } from '../../../lib/bytes.ts'
-import type { KeyString } from '../../../lib/bytes.ts'
+import { fromBase64url, keyFromBytes, keyToBytes, type KeyString } from '../../../lib/bytes.ts'
 
 const CURSOR = /^(\d{1,15})\.(\d{1,15})\.([\w-]*)(?:\.s(\d{1,15}))?(?:\.n(\d{1,15}))?$/
 

@@ -1,7 +1,6 @@
 // Parses a point in time in a request: a revision (`r812`), a timestamp with a time zone, or a relative time (`2h`).
 import { QuorateError } from '../../../api/errors.ts'
-import { durationOf } from '../parsing/query.ts'
-import type { QueryParameters } from '../parsing/query.ts'
+import { durationOf, type QueryParameters } from '../parsing/query.ts'
 import type { HistoryReader } from './history-reader.ts'
 
 /** A space is accepted as the sign of the offset, because an unescaped `+` in a query is decoded as a space. */

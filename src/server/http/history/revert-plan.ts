@@ -5,13 +5,10 @@ import type { KeyEntry } from '../../../api/command-results.ts'
 import { QuorateError } from '../../../api/errors.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import { isInRange } from '../../../api/ranges.ts'
-import { keyToBytes } from '../../../lib/bytes.ts'
-import type { KeyString } from '../../../lib/bytes.ts'
+import { keyToBytes, type KeyString } from '../../../lib/bytes.ts'
 import type { HistoryReader } from './history-reader.ts'
-import { compare, isSameValue, versionAt } from './compare.ts'
-import type { KeyComparison, KeyVersionAt } from './compare.ts'
-import { isEntry, Overlaps, passesOf } from './overlaps.ts'
-import type { OverlapMember } from './overlaps.ts'
+import { compare, isSameValue, versionAt, type KeyComparison, type KeyVersionAt } from './compare.ts'
+import { isEntry, Overlaps, passesOf, type OverlapMember } from './overlaps.ts'
 
 /** A page ends when its writes reach either size. Both exceed what fits in one transaction. */
 const PAGE = { writes: 8 * WIRE_LIMITS.txnOperationsMax, bytes: 12 * 1_048_576 }

@@ -1,7 +1,6 @@
 // Splits the planned writes of a revert into transactions and commits them. Each transaction is conditional only on the
 // keys that it writes.
-import { NO_CONDITION } from '../../../api/commands.ts'
-import type { TxnCommand, TxnOperation } from '../../../api/commands.ts'
+import { NO_CONDITION, type TxnCommand, type TxnOperation } from '../../../api/commands.ts'
 import { QuorateError } from '../../../api/errors.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import type { ChangeAnnotation } from '../../../api/change-metadata.ts'

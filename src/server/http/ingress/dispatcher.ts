@@ -1,12 +1,10 @@
 // The entry point that all adapters share. It starts measuring a request, runs the guard and calls the handler, so
 // these steps do not depend on how the request arrived.
-import { KEY_ROUTE, ROUTES } from '../../../api/routes.ts'
-import type { RoutePath } from '../../../api/routes.ts'
+import { KEY_ROUTE, ROUTES, type RoutePath } from '../../../api/routes.ts'
 import { assert } from '../../../lib/assert.ts'
 import type { MethodHandlers, RouteHandler, RouteHandlers } from '../context.ts'
 import type { HttpReply, HttpRequest, IncomingRequest } from '../exchange.ts'
-import { RequestRecord } from '../responses/request-meter.ts'
-import type { RequestMeter } from '../responses/request-meter.ts'
+import { RequestRecord, type RequestMeter } from '../responses/request-meter.ts'
 import type { Responder } from '../responses/responder.ts'
 import type { RequestGuard } from './guard.ts'
 

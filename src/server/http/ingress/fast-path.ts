@@ -10,11 +10,9 @@ import type { BodyStream } from '../exchange.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import type { ProtocolErrors } from '../responses/protocol-errors.ts'
 import type { Dispatcher } from './dispatcher.ts'
-import { parseRequestHead } from './request-head.ts'
-import type { RequestHead } from './request-head.ts'
+import { parseRequestHead, type RequestHead } from './request-head.ts'
 import { SocketBody } from './socket-body.ts'
-import { SocketReply } from './socket-reply.ts'
-import type { ReplyOwner } from './socket-reply.ts'
+import { SocketReply, type ReplyOwner } from './socket-reply.ts'
 
 export interface FastPathOptions {
   readonly dispatcher: Dispatcher

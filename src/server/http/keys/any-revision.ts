@@ -3,10 +3,8 @@
 // between.
 import type { Condition, KeyCommand } from '../../../api/commands.ts'
 import { QuorateError } from '../../../api/errors.ts'
-import { handleOutcome, writeWithinBudget } from '../commands.ts'
-import type { ResultHandler } from '../commands.ts'
-import { isQuorateError } from '../responses/responder.ts'
-import type { Responder } from '../responses/responder.ts'
+import { handleOutcome, writeWithinBudget, type ResultHandler } from '../commands.ts'
+import { isQuorateError, type Responder } from '../responses/responder.ts'
 import { DEFAULT_READ } from '../parsing/read-options.ts'
 import { describeKeyRevision } from '../responses/rejections.ts'
 import type { HttpReply, HttpRequest } from '../exchange.ts'

@@ -5,8 +5,9 @@ import {
   batchResponsePieces,
   decodeBatchRequest,
   encodeBatchResponse,
+  type BatchItemResponse,
+  type BatchItem,
 } from '../../../api/codec/batch-codec.ts'
-import type { BatchItemResponse, BatchItem } from '../../../api/codec/batch-codec.ts'
 import { ORIGINS_HEADER } from '../../../api/codec/batch-reads.ts'
 import type { ClientCommand } from '../../../api/commands.ts'
 import { QuorateError } from '../../../api/errors.ts'
@@ -15,8 +16,7 @@ import { returnsEntries, valuesReadBy } from '../../../api/operations/table.ts'
 import { expandedResultBytes, resultBytes } from '../../budget/sizes.ts'
 import { reserveResults } from '../../budget/writes.ts'
 import { DecodeError } from '../../../lib/bytes.ts'
-import { executeBatch } from './batch-execution.ts'
-import type { BatchCallback } from './batch-execution.ts'
+import { executeBatch, type BatchCallback } from './batch-execution.ts'
 import { afterBody, rejectConditions, timeoutOf } from '../commands.ts'
 import { rejectEncoding, wrongMediaType } from '../parsing/body.ts'
 import type { RouteHandler, HttpContext } from '../context.ts'

@@ -2,10 +2,8 @@
 // write is conditional on the key's revision, and the lease cannot change unless the revision does.
 import type { KeyCommand } from '../../../api/commands.ts'
 import { notApplied } from './any-revision.ts'
-import { propose } from '../commands.ts'
-import type { ResultHandler } from '../commands.ts'
-import { isQuorateError } from '../responses/responder.ts'
-import type { Responder } from '../responses/responder.ts'
+import { propose, type ResultHandler } from '../commands.ts'
+import { isQuorateError, type Responder } from '../responses/responder.ts'
 import { DEFAULT_READ } from '../parsing/read-options.ts'
 import type { HttpReply, HttpRequest } from '../exchange.ts'
 

@@ -1,7 +1,6 @@
 // Single-key routes: PUT, GET, HEAD, DELETE, and POST for add and append. This is the hot path, so it uses callbacks
 // instead of promises, skips parsing when there are no parameters, and calls the node once per request.
-import { NO_CONDITION } from '../../../api/commands.ts'
-import type { Condition, Fence, KeyCommand, LeaseId } from '../../../api/commands.ts'
+import { NO_CONDITION, type Condition, type Fence, type KeyCommand, type LeaseId } from '../../../api/commands.ts'
 import { QuorateError } from '../../../api/errors.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import type { ChangeAnnotation } from '../../../api/change-metadata.ts'
@@ -10,8 +9,7 @@ import type { KeyString } from '../../../lib/bytes.ts'
 import type { NodeReadResult, NodeReadOptions } from '../../../node/facade.ts'
 import { proposeToAnyRevision } from './any-revision.ts'
 import { rejectEncoding } from '../parsing/body.ts'
-import { afterBody, afterOptionalBody, propose } from '../commands.ts'
-import type { ResultHandler } from '../commands.ts'
+import { afterBody, afterOptionalBody, propose, type ResultHandler } from '../commands.ts'
 import { checkReadConditions, writeCondition } from '../parsing/conditions.ts'
 import type { RouteHandler, HttpContext } from '../context.ts'
 import type { Responder } from '../responses/responder.ts'
@@ -21,8 +19,16 @@ import { resolvePointInTime } from '../history/point-in-time.ts'
 import { proposeKeepingLease } from './keep-lease.ts'
 import { waitForChange } from './long-poll.ts'
 import { checkIdempotencyKey, dedupOf } from '../parsing/idempotency.ts'
-import { fenceOf, flag, integer, parseQuery, timeoutMs, timeToLive, waitMs } from '../parsing/query.ts'
-import type { QueryParameters } from '../parsing/query.ts'
+import {
+  fenceOf,
+  flag,
+  integer,
+  parseQuery,
+  timeoutMs,
+  timeToLive,
+  waitMs,
+  type QueryParameters,
+} from '../parsing/query.ts'
 import { DEFAULT_READ, READ_PARAMETERS, readOptions } from '../parsing/read-options.ts'
 import { CHANGE_METADATA_PARAMETERS, changeMetadataOf } from '../parsing/change-metadata.ts'
 import { isLeaseId, keyOf, LEASE_ID_FORM, queryOf } from '../parsing/target.ts'

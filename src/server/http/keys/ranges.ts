@@ -6,15 +6,21 @@ import type { NodeListResult, ListRequest, NodeReadOptions } from '../../../node
 import { NDJSON, preferredType } from '../parsing/accept.ts'
 import { afterOptionalBody, propose, rejectConditions, unexpected } from '../commands.ts'
 import type { RouteHandler, HttpContext } from '../context.ts'
-import { decodeCursor, encodeCursor } from '../parsing/cursor.ts'
-import type { ListingParameters } from '../parsing/cursor.ts'
+import { decodeCursor, encodeCursor, type ListingParameters } from '../parsing/cursor.ts'
 import type { Responder } from '../responses/responder.ts'
-import { listedText, jsonMembers, keysField } from '../responses/entry-json.ts'
-import type { EntryShape } from '../responses/entry-json.ts'
+import { listedText, jsonMembers, keysField, type EntryShape } from '../responses/entry-json.ts'
 import { wordMatcher } from '../parsing/key-search.ts'
 import { checkIdempotencyKey, dedupOf } from '../parsing/idempotency.ts'
-import { bytesParameter, fenceOf, flag, integer, limitOf, parseQuery, timeoutMs } from '../parsing/query.ts'
-import type { QueryParameters } from '../parsing/query.ts'
+import {
+  bytesParameter,
+  fenceOf,
+  flag,
+  integer,
+  limitOf,
+  parseQuery,
+  timeoutMs,
+  type QueryParameters,
+} from '../parsing/query.ts'
 import { EVERYTHING, RANGE_PARAMETERS, rangeParameters } from '../parsing/range-parameters.ts'
 import { streamRange } from './range-stream.ts'
 import { CHANGE_METADATA_PARAMETERS, changeMetadataOf } from '../parsing/change-metadata.ts'

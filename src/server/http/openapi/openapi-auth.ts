@@ -1,6 +1,5 @@
 // OpenAPI operations for accounts, roles and tokens.
-import { BODY_PROBLEMS, json, ok, problems, ref, timeout } from './openapi-common.ts'
-import type { OpenApiObject } from './openapi-common.ts'
+import { BODY_PROBLEMS, json, ok, problems, ref, timeout, type OpenApiObject } from './openapi-common.ts'
 
 const authOperation = (
   summary: string,

@@ -13,8 +13,8 @@ import {
   ref,
   timeout,
   WRITE_PROBLEMS,
+  type OpenApiObject,
 } from './openapi-common.ts'
-import type { OpenApiObject } from './openapi-common.ts'
 
 const POINT_IN_TIME = 'a timestamp with a time zone (2026-12-18T10:30:00Z), a relative time (2h), or a revision (r812)'
 const text: OpenApiObject = { type: 'string' }

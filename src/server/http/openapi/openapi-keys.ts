@@ -27,8 +27,8 @@ import {
   text,
   timeout,
   WRITE_PROBLEMS,
+  type OpenApiObject,
 } from './openapi-common.ts'
-import type { OpenApiObject } from './openapi-common.ts'
 
 const prev = query('prev', 'Return the previous entry', flags)
 

@@ -9,8 +9,8 @@ import {
   ref,
   timeout,
   WRITE_PROBLEMS,
+  type OpenApiObject,
 } from './openapi-common.ts'
-import type { OpenApiObject } from './openapi-common.ts'
 
 export const purgeOperations: { readonly get: OpenApiObject; readonly post: OpenApiObject } = {
   get: {

@@ -9,8 +9,8 @@ import {
   ref,
   timeout,
   WRITE_PROBLEMS,
+  type OpenApiObject,
 } from './openapi-common.ts'
-import type { OpenApiObject } from './openapi-common.ts'
 
 const changeProblems = problems(...WRITE_PROBLEMS, ...BODY_PROBLEMS, 404, 409)
 const located = json(ref('StoreAnswer'))

@@ -19,16 +19,15 @@ import {
   PUBLIC_PATHS,
   REPLACE_ROUTE,
   ROUTES,
+  type RoutePath,
 } from '../../../api/routes.ts'
-import type { RoutePath } from '../../../api/routes.ts'
 import * as schemas from '../../../api/json/schemas.ts'
 import { authOperations } from './openapi-auth.ts'
 import { purgeOperations } from './openapi-purge.ts'
 import { storeOperations } from './openapi-stores.ts'
 import { batchOperation, keyOperations, rangeOperations, txnOperation, watchOperation } from './openapi-keys.ts'
 import { historyOperations } from './openapi-history.ts'
-import { inPath } from './openapi-common.ts'
-import type { OpenApiObject } from './openapi-common.ts'
+import { inPath, type OpenApiObject } from './openapi-common.ts'
 import {
   advanceRevisionOperation,
   backupOperation,

@@ -1,7 +1,6 @@
 // Parses the change metadata of a write: `client` (the author) and `note` (the reason).
 import { QuorateError } from '../../../api/errors.ts'
-import { checkAnnotation } from '../../../api/change-metadata.ts'
-import type { ChangeAnnotation } from '../../../api/change-metadata.ts'
+import { checkAnnotation, type ChangeAnnotation } from '../../../api/change-metadata.ts'
 import { DecodeError } from '../../../lib/bytes.ts'
 import type { JsonObjectReader } from './json-object.ts'
 import type { QueryParameters } from './query.ts'

@@ -1,8 +1,7 @@
 // Parses preconditions: the If-Match and If-None-Match headers (RFC 9110) and the `cas` parameter. An entity tag is a
 // quoted revision, possibly modified by a compressing proxy. Other well-formed tags never match, and malformed tags are
 // rejected. Lists may contain empty elements, which proxies create when they join or drop header lines.
-import { NO_CONDITION } from '../../../api/commands.ts'
-import type { Condition } from '../../../api/commands.ts'
+import { NO_CONDITION, type Condition } from '../../../api/commands.ts'
 import { QuorateError } from '../../../api/errors.ts'
 
 interface ConditionHeaders {

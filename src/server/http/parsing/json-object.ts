@@ -2,8 +2,7 @@
 // as `then[0].put.ttl`, whereas a schema with nested unions could only report that no alternative matched.
 import { QuorateError } from '../../../api/errors.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
-import { fromBase64url, keyFromBytes } from '../../../lib/bytes.ts'
-import type { KeyString } from '../../../lib/bytes.ts'
+import { fromBase64url, keyFromBytes, type KeyString } from '../../../lib/bytes.ts'
 import { durationOf } from './query.ts'
 
 /** An unpaired surrogate, which is valid in JSON but cannot be encoded as UTF-8. */

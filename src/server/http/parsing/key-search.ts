@@ -1,7 +1,6 @@
 // Implements the `contains` parameter, which searches key names.
 import { QuorateError } from '../../../api/errors.ts'
-import { keyToBytes } from '../../../lib/bytes.ts'
-import type { KeyString } from '../../../lib/bytes.ts'
+import { keyToBytes, type KeyString } from '../../../lib/bytes.ts'
 
 const ASCII = /^[\0-\x7f]*$/
 

@@ -3,8 +3,7 @@
 import { QuorateError } from '../../../api/errors.ts'
 import type { Fence } from '../../../api/commands.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
-import { fromBase64url, keyFromBytes } from '../../../lib/bytes.ts'
-import type { KeyString } from '../../../lib/bytes.ts'
+import { fromBase64url, keyFromBytes, type KeyString } from '../../../lib/bytes.ts'
 import { DAY_MS, HOUR_MS, parseDurationMs, SECOND_MS } from '../../../lib/duration.ts'
 
 /** Parameter values by name. The value is null for a parameter without `=`. */

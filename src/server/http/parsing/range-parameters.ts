@@ -4,8 +4,7 @@ import { QuorateError } from '../../../api/errors.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import { ALL_KEYS, rangeOfPrefix } from '../../../api/ranges.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
-import { bytesParameter } from './query.ts'
-import type { QueryParameters } from './query.ts'
+import { bytesParameter, type QueryParameters } from './query.ts'
 
 export const RANGE_PARAMETERS = ['prefix', 'prefix64', 'from', 'from64', 'to', 'to64']
 

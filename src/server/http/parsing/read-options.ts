@@ -2,8 +2,7 @@
 import { QuorateError } from '../../../api/errors.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import type { NodeReadOptions } from '../../../node/facade.ts'
-import { choice, duration, integer, timeoutMs } from './query.ts'
-import type { QueryParameters } from './query.ts'
+import { choice, duration, integer, timeoutMs, type QueryParameters } from './query.ts'
 
 export const READ_PARAMETERS = ['consistency', 'maxStale', 'minRevision', 'timeout']
 

@@ -26,8 +26,7 @@ import {
   STORE_ROUTE,
 } from '../../../api/routes.ts'
 import type { LeaseId } from '../../../api/commands.ts'
-import { fromBase64url, keyFromBytes } from '../../../lib/bytes.ts'
-import type { KeyString } from '../../../lib/bytes.ts'
+import { fromBase64url, keyFromBytes, type KeyString } from '../../../lib/bytes.ts'
 
 const SLASH = 0x2f
 const PERCENT = 0x25

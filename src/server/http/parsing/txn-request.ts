@@ -1,12 +1,18 @@
 // Parses a JSON transaction: `if` becomes comparisons, and `then` and `else` become operations. Errors name the path of
 // the invalid field.
-import type { Compare, CompareOperator, KeyRange, StepName, TxnCommand, TxnOperation } from '../../../api/commands.ts'
-import { NO_CONDITION } from '../../../api/commands.ts'
+import {
+  NO_CONDITION,
+  type Compare,
+  type CompareOperator,
+  type KeyRange,
+  type StepName,
+  type TxnCommand,
+  type TxnOperation,
+} from '../../../api/commands.ts'
 import { QuorateError } from '../../../api/errors.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import { rangeOfKey } from '../../../api/ranges.ts'
-import type { KeyString } from '../../../lib/bytes.ts'
-import { fromBase64url } from '../../../lib/bytes.ts'
+import { fromBase64url, type KeyString } from '../../../lib/bytes.ts'
 import { JsonObjectReader } from './json-object.ts'
 import { rangeOf } from './range-parameters.ts'
 import { isLeaseId, LEASE_ID_FORM } from './target.ts'

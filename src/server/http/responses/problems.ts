@@ -1,6 +1,5 @@
 // Builds problem documents, the format of all error responses, from the error table in api/errors.ts.
-import { ERRORS } from '../../../api/errors.ts'
-import type { ErrorCode, Outcome, QuorateError } from '../../../api/errors.ts'
+import { ERRORS, type ErrorCode, type Outcome, type QuorateError } from '../../../api/errors.ts'
 
 /** The suggested retry delay for each error code. */
 const RETRY_AFTER_MS: Partial<Record<ErrorCode, number>> = {

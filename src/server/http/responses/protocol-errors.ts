@@ -1,15 +1,13 @@
 // Handles errors that never reach Fastify: malformed HTTP, request timeouts, too many connections, CONNECT, and unknown
 // Expect values. The responses are ordinary problem documents, written directly to the socket if there is no response
 // object.
-import { STATUS_CODES } from 'node:http'
-import type { IncomingMessage, Server, ServerResponse } from 'node:http'
+import { STATUS_CODES, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { ALLOW_ANYWHERE } from '../../../api/routes.ts'
 import { responseOf } from '../connections/connections.ts'
 import type { Responder } from './responder.ts'
 import { HTTP_LIMITS } from '../limits.ts'
-import { problem, retryHeaders } from './problems.ts'
-import type { Problem } from './problems.ts'
+import { problem, retryHeaders, type Problem } from './problems.ts'
 
 interface ParserError extends Error {
   readonly code?: string

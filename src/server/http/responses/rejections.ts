@@ -1,9 +1,7 @@
 // Error responses for commands that the state machine rejected and for failed preconditions.
-import { REJECTIONS } from '../../../api/rejections.ts'
-import type { RejectionReason } from '../../../api/rejections.ts'
+import { REJECTIONS, type RejectionReason } from '../../../api/rejections.ts'
 import type { Responder } from './responder.ts'
-import { problem } from './problems.ts'
-import type { Problem } from './problems.ts'
+import { problem, type Problem } from './problems.ts'
 import type { FlatHeaders, HttpReply } from '../exchange.ts'
 
 export function rejectionProblem(reason: RejectionReason, details?: Readonly<Record<string, number>>): Problem {

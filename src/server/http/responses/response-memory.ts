@@ -1,7 +1,6 @@
 // Ties reservations of the memory budget to HTTP/1.1 requests. A reservation is opened when a request first needs one,
 // and closed when the response has been flushed or the connection has closed.
-import { Reservation } from '../../budget/memory-budget.ts'
-import type { MemoryBudget } from '../../budget/memory-budget.ts'
+import { Reservation, type MemoryBudget } from '../../budget/memory-budget.ts'
 import type { HttpConnection, HttpReply } from '../exchange.ts'
 
 export class ResponseMemory {

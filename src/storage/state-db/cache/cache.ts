@@ -8,14 +8,12 @@
 //
 // New entries are written at the head of the ring. The entry at the tail is evicted, unless it was used since it was
 // last written or moved, in which case it moves to the head (second chance, as in the CLOCK algorithm, Corbató 1968).
-import { ByteReader, putLatin1 } from '../../../lib/bytes.ts'
-import type { KeyString } from '../../../lib/bytes.ts'
+import { ByteReader, putLatin1, type KeyString } from '../../../lib/bytes.ts'
 import type { KeyRecord, RevisionId } from '../../../kv/types.ts'
 import type { KeyFilter } from './key-filter.ts'
 import { hashOf, hashOfBytes, type IndexedEntries, KeyIndex, ENTRY_ALIGNMENT } from './key-index.ts'
 import { readPointer, readPointerTarget, readRecord } from '../format/record-codec.ts'
-import { ABSENT, isSameChange } from '../format/known-key.ts'
-import type { KnownKey } from '../format/known-key.ts'
+import { ABSENT, isSameChange, type KnownKey } from '../format/known-key.ts'
 import { payloadOf } from '../format/stored-value.ts'
 
 /** Bytes needed to cache a short key without its record, including its share of the index. */

@@ -2,8 +2,14 @@
 // both engines while the existing rows are copied.
 import { present } from '../../../lib/assert.ts'
 import { InFlightCalls } from './in-flight-calls.ts'
-import { keyAfter } from './engine.ts'
-import type { Engine, EngineBatch, EngineRow, EngineRange, RewriteTask } from './engine.ts'
+import {
+  keyAfter,
+  type Engine,
+  type EngineBatch,
+  type EngineRow,
+  type EngineRange,
+  type RewriteTask,
+} from './engine.ts'
 import { ReadFence } from './read-fence.ts'
 
 /** Rows copied per migration step. Writes wait during a step. */

@@ -1,6 +1,5 @@
 // Counts in-flight calls, so that a caller can wait until there are none.
-import { deferred } from '../../../lib/deferred.ts'
-import type { Deferred } from '../../../lib/deferred.ts'
+import { deferred, type Deferred } from '../../../lib/deferred.ts'
 
 export class InFlightCalls {
   #count = 0

@@ -14,8 +14,7 @@ import { isRecordKey, journalKey, journalRange, META_KEY, NODE_KEY } from '../fo
 import { JOURNAL_FORMAT_OFFSET, stateFormatOf } from '../format/meta-codec.ts'
 import { beginValue, openValue, sealValue } from '../format/stored-value.ts'
 import type { EngineCallRunner } from './engine-limiter.ts'
-import { scanRows } from './engine.ts'
-import type { Engine, EngineBatch, StateBatch } from './engine.ts'
+import { scanRows, type Engine, type EngineBatch, type StateBatch } from './engine.ts'
 
 /** The parts from `next` up to `count` have yet to be replayed. `count` is 0 until the journal is committed. */
 interface Progress {

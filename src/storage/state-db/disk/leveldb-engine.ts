@@ -4,14 +4,12 @@ import { promises as fs } from 'node:fs'
 import type { ClassicLevel } from 'classic-level'
 import { Level } from 'level'
 import { FileSystemError } from '../../errors.ts'
-import { directoryOf } from '../../file-system.ts'
-import type { FileSystem } from '../../file-system.ts'
+import { directoryOf, type FileSystem } from '../../file-system.ts'
 import type { Engine, EngineBatch, EngineRow, EngineStore, PartitionName, EngineRange, StateEngine } from './engine.ts'
 import { StateCorruptionError, StateDirectoryError } from '../format/errors.ts'
 import { copyDatabase } from './leveldb-copy.ts'
 import { withCorruptFile } from './leveldb-corruption.ts'
-import { FIRST_PARTITION, PartitionedEngine } from './partitioned-engine.ts'
-import type { PartitionStore } from './partitioned-engine.ts'
+import { FIRST_PARTITION, PartitionedEngine, type PartitionStore } from './partitioned-engine.ts'
 
 const KiB = 1024
 const MiB = 1024 * KiB

@@ -8,8 +8,16 @@
 import { assert } from '../../../lib/assert.ts'
 import type { Revision } from '../../../kv/types.ts'
 import { Database } from './database.ts'
-import type { Engine, EngineBatch, EngineRow } from './engine.ts'
-import type { PartitionName, EngineRange, RewriteTask, StateBatch, StateEngine } from './engine.ts'
+import type {
+  Engine,
+  EngineBatch,
+  EngineRow,
+  PartitionName,
+  EngineRange,
+  RewriteTask,
+  StateBatch,
+  StateEngine,
+} from './engine.ts'
 import { StateCorruptionError } from '../format/errors.ts'
 import { isRecordKey, recordKey, revisionOfKey } from '../format/keys.ts'
 

@@ -3,8 +3,7 @@
 // sync the directory.
 import { crc32 } from '../../../lib/checksum.ts'
 import type { ConfState, LogIndex, SnapshotMeta } from '../../../raft/types.ts'
-import { readWholeFile } from '../../file-system.ts'
-import type { FileSystem } from '../../file-system.ts'
+import { readWholeFile, type FileSystem } from '../../file-system.ts'
 import type { DistrustRecord } from './distrust.ts'
 import { StateCorruptionError, StateDirectoryError } from '../format/errors.ts'
 

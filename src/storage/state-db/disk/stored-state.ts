@@ -1,8 +1,6 @@
 // Writes the metadata of a new state, and reads and verifies it when a state is opened.
-import { ByteWriter } from '../../../lib/bytes.ts'
-import type { ByteReader } from '../../../lib/bytes.ts'
-import { HashSum } from '../../../lib/hash.ts'
-import type { Hash64 } from '../../../lib/hash.ts'
+import { ByteWriter, type ByteReader } from '../../../lib/bytes.ts'
+import { HashSum, type Hash64 } from '../../../lib/hash.ts'
 import { PurgeIndex } from '../../../kv/history/purges.ts'
 import { PackedRows } from '../../../kv/tables/packed-rows.ts'
 import type { KvMeta, Revision } from '../../../kv/types.ts'
@@ -10,8 +8,7 @@ import type { LogIndex } from '../../../raft/types.ts'
 import { readConfiguration, writeConfiguration } from '../../../node/configuration-codec.ts'
 import type { ClusterConfiguration, DigestCheckpoint } from '../../../node/ports.ts'
 import type { EngineCallRunner, EngineLimiter } from './engine-limiter.ts'
-import { scanRows } from './engine.ts'
-import type { Engine, StateEngine } from './engine.ts'
+import { scanRows, type Engine, type StateEngine } from './engine.ts'
 import { decodeStored } from '../format/decode-stored.ts'
 import { StateCorruptionError, StateDirectoryError } from '../format/errors.ts'
 import { META_KEY, NODE_KEY, describeKey, recordsAfter } from '../format/keys.ts'
@@ -24,14 +21,11 @@ import {
   stateFormatOf,
   writeMeta,
 } from '../format/meta-codec.ts'
-import { writeFencedIndex, migrateRows } from './fence-migration.ts'
-import type { FenceMigrationOptions } from './fence-migration.ts'
+import { writeFencedIndex, migrateRows, type FenceMigrationOptions } from './fence-migration.ts'
 import { finishJournal } from './journal.ts'
-import { readRows } from './rows.ts'
-import type { RowDigest } from './rows.ts'
+import { readRows, type RowDigest } from './rows.ts'
 import { VALUE_FORMAT, beginValue, openValue, sealValue } from '../format/stored-value.ts'
-import { NO_BATCH_MARKERS, addBatchMarker, readBatchMarkers } from './batch-markers.ts'
-import type { BatchMarkers } from './batch-markers.ts'
+import { NO_BATCH_MARKERS, addBatchMarker, readBatchMarkers, type BatchMarkers } from './batch-markers.ts'
 
 const ROWS_PER_CALL = 256
 

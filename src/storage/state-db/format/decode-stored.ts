@@ -1,6 +1,5 @@
 // Decodes stored values, and reports invalid bytes as corruption with their location.
-import type { KeyString } from '../../../lib/bytes.ts'
-import { DecodeError } from '../../../lib/bytes.ts'
+import { DecodeError, type KeyString } from '../../../lib/bytes.ts'
 import type { KeyRecord, RevisionId } from '../../../kv/types.ts'
 import { StateCorruptionError } from './errors.ts'
 import { describeKey, recordKey } from './keys.ts'

@@ -10,8 +10,7 @@
 // Records are partitioned by revision into separate databases (partitioned-engine.ts). Everything else is in the main
 // database. The prefix `a` is reserved for users and roles.
 import type { KeyRange } from '../../../api/commands.ts'
-import { DecodeError } from '../../../lib/bytes.ts'
-import type { ByteWriter, KeyString } from '../../../lib/bytes.ts'
+import { DecodeError, type ByteWriter, type KeyString } from '../../../lib/bytes.ts'
 import type { Revision, RevisionId, RowKey } from '../../../kv/types.ts'
 
 export const KEYSPACE = {

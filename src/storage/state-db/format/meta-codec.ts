@@ -5,8 +5,7 @@ import {
   HISTORY_VERSION,
   RETAINED_DELETIONS_VERSION,
 } from '../../../api/cluster-version.ts'
-import { ByteReader, DecodeError } from '../../../lib/bytes.ts'
-import type { ByteWriter } from '../../../lib/bytes.ts'
+import { ByteReader, DecodeError, type ByteWriter } from '../../../lib/bytes.ts'
 import type { Hash64 } from '../../../lib/hash.ts'
 import { marksWithoutVersions } from '../../../kv/history/retention-marks.ts'
 import type { DeletionGroup, Digest, KvMeta, RetentionMarks, RevisionAdvance, RevisionId } from '../../../kv/types.ts'

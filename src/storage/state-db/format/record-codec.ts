@@ -1,11 +1,9 @@
 // Encodes pointers (keyspace k) and records (keyspace z). FORMAT.md describes the fields. A value does not repeat what
 // its key contains: the user key of a pointer, or the revision and sub of a record.
-import { type ByteReader, DecodeError } from '../../../lib/bytes.ts'
-import type { ByteWriter, KeyString } from '../../../lib/bytes.ts'
+import { type ByteReader, DecodeError, type ByteWriter, type KeyString } from '../../../lib/bytes.ts'
 import type { ChangeMetadata } from '../../../api/change-metadata.ts'
 import type { KeyPointer, KeyRecord, RetainedVersions, RetentionStep, Revision, RevisionId } from '../../../kv/types.ts'
-import { openValue } from './stored-value.ts'
-import type { StoredPairs } from './stored-value.ts'
+import { openValue, type StoredPairs } from './stored-value.ts'
 import { revisionOf, writePointerKey, writeRecordKey } from './keys.ts'
 
 const POINTER_FLAG = { tombstone: 1, plain: 2, weighed: 4, past: 8 } as const

@@ -6,8 +6,7 @@ import { isRetainedDeletion, decodeVersions } from '../../../kv/history/retained
 import { compareIds } from '../../../kv/history/skip-list.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
 import type { KeyRecord, KvMeta, Revision, RevisionId } from '../../../kv/types.ts'
-import { scanRows } from '../disk/engine.ts'
-import type { StateEngine } from '../disk/engine.ts'
+import { scanRows, type StateEngine } from '../disk/engine.ts'
 import type { EngineLimiter } from '../disk/engine-limiter.ts'
 import { decodeStored } from '../format/decode-stored.ts'
 import { recordKey } from '../format/keys.ts'
@@ -15,8 +14,7 @@ import { decodeRecord } from '../format/record-codec.ts'
 import type { OpenViews } from '../reads/open-views.ts'
 import type { PinnedState } from '../reads/pinned-state.ts'
 import type { HistoryRemoval } from '../table/table.ts'
-import { removePointers } from './history-walk.ts'
-import type { WalkOptions } from './history-walk.ts'
+import { removePointers, type WalkOptions } from './history-walk.ts'
 
 const RECORDS_PER_SLICE = 128
 /**

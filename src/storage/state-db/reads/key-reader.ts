@@ -9,8 +9,7 @@ import { checkRecord, corruptionAt, decodeStored } from '../format/decode-stored
 import { pointerKey, recordKey } from '../format/keys.ts'
 import type { PointReader } from '../disk/point-reader.ts'
 import { decodePointer, decodeRecord } from '../format/record-codec.ts'
-import { isSameChange, isFullyLoaded } from '../format/known-key.ts'
-import type { KnownKey } from '../format/known-key.ts'
+import { isSameChange, isFullyLoaded, type KnownKey } from '../format/known-key.ts'
 import { payloadAt, payloadEnd } from '../format/stored-value.ts'
 import type { WriteBehindTable } from '../table/table.ts'
 

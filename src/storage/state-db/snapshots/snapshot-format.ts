@@ -10,8 +10,7 @@
 // reordered frames. The reader accepts chunks of any size.
 import { ByteReader, ByteWriter, DecodeError } from '../../../lib/bytes.ts'
 import { crc32 } from '../../../lib/checksum.ts'
-import { equalHash } from '../../../lib/hash.ts'
-import type { Hash64 } from '../../../lib/hash.ts'
+import { equalHash, type Hash64 } from '../../../lib/hash.ts'
 import type { KvMeta } from '../../../kv/types.ts'
 import { readConfiguration, writeConfiguration } from '../../../node/configuration-codec.ts'
 import type { ClusterConfiguration } from '../../../node/ports.ts'

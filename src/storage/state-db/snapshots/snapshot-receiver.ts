@@ -1,8 +1,7 @@
 // Receives a snapshot into a new, unused state and verifies it: frame and value checksums, key order, row counts, each
 // key's record, and the digest. If the streaming check does not match, the state is read back, which gives a definite
 // result and identifies the fault.
-import { ByteWriter, DecodeError } from '../../../lib/bytes.ts'
-import type { ByteReader } from '../../../lib/bytes.ts'
+import { ByteWriter, DecodeError, type ByteReader } from '../../../lib/bytes.ts'
 import type { KvMeta } from '../../../kv/types.ts'
 import type { ReceivedSnapshot, SnapshotSink } from '../../../node/ports.ts'
 import type { SnapshotMeta } from '../../../raft/types.ts'
@@ -14,8 +13,7 @@ import { KEYSPACE, META_KEY, ROW_KEYSPACES, isRecordKey, isRevisionBefore, rowKe
 import { purgeItemOf, PurgeListWriter } from '../disk/purge-list.ts'
 import { decodePointer, decodeRecord } from '../format/record-codec.ts'
 import { writeFencedIndex } from '../disk/fence-migration.ts'
-import { decodeRow } from '../disk/rows.ts'
-import type { RowDigest } from '../disk/rows.ts'
+import { decodeRow, type RowDigest } from '../disk/rows.ts'
 import {
   FRAME_KIND,
   SnapshotFrameReader,
@@ -23,15 +21,15 @@ import {
   compareTrailers,
   decodeHeader,
   decodeTrailer,
+  type SnapshotFrame,
+  type SnapshotHeader,
+  type SnapshotTrailer,
 } from './snapshot-format.ts'
-import type { SnapshotFrame, SnapshotHeader, SnapshotTrailer } from './snapshot-format.ts'
-import { LiveSum, checkState } from './state-check.ts'
-import type { RecordDigest } from './state-check.ts'
+import { LiveSum, checkState, type RecordDigest } from './state-check.ts'
 import { openValue } from '../format/stored-value.ts'
 import { readTrustedMeta } from '../disk/stored-state.ts'
 import { StreamCheck } from './stream-check.ts'
-import { NO_BATCH_MARKERS, addBatchMarker } from '../disk/batch-markers.ts'
-import type { BatchRecords } from '../disk/batch-markers.ts'
+import { NO_BATCH_MARKERS, addBatchMarker, type BatchRecords } from '../disk/batch-markers.ts'
 
 const NO_KEY: Buffer = Buffer.alloc(0)
 

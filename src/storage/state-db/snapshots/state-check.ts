@@ -1,15 +1,12 @@
 // Verifies an immutable state against its digest by reading every key, its latest record, and every row. This also
 // detects corruption that no checksum reveals, such as a flipped bit in a key, which makes the key disappear.
 import { DecodeError } from '../../../lib/bytes.ts'
-import { HashSum, equalHash, hashToHex } from '../../../lib/hash.ts'
-import type { Hash64 } from '../../../lib/hash.ts'
+import { HashSum, equalHash, hashToHex, type Hash64 } from '../../../lib/hash.ts'
 import type { KeyRecord, KvMeta } from '../../../kv/types.ts'
 import type { EngineCallRunner } from '../disk/engine-limiter.ts'
-import { scanRows } from '../disk/engine.ts'
-import type { Engine, EngineRow } from '../disk/engine.ts'
+import { scanRows, type Engine, type EngineRow } from '../disk/engine.ts'
 import { KEYSPACE, keyspaceRange, recordKey, userKeyOf } from '../format/keys.ts'
-import { readRows } from '../disk/rows.ts'
-import type { RowDigest } from '../disk/rows.ts'
+import { readRows, type RowDigest } from '../disk/rows.ts'
 import { decodePointer, decodeRecord } from '../format/record-codec.ts'
 
 const ROWS_PER_CALL = 256

@@ -1,8 +1,7 @@
 // Cross-checks pointers against records as a snapshot streams in: each pointer must refer to a record with the same key
 // and digest. It compares two sums of hashes, like the state digest does. Replaced records must be excluded, so the ids
 // of referenced records are kept, at four bytes each.
-import { Hasher64, HashSum, ZERO_HASH, equalHash, scramble } from '../../../lib/hash.ts'
-import type { Hash64 } from '../../../lib/hash.ts'
+import { Hasher64, HashSum, ZERO_HASH, equalHash, scramble, type Hash64 } from '../../../lib/hash.ts'
 import type { KeyPointer, KeyRecord, RevisionId } from '../../../kv/types.ts'
 
 const SLOTS_MIN = 1 << 12

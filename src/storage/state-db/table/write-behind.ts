@@ -6,16 +6,14 @@
 // surviving unsynced batches would not form a prefix.
 import { assert, present } from '../../../lib/assert.ts'
 import { ByteWriter } from '../../../lib/bytes.ts'
-import { deferred } from '../../../lib/deferred.ts'
-import type { Deferred } from '../../../lib/deferred.ts'
+import { deferred, type Deferred } from '../../../lib/deferred.ts'
 import type { Clock, Timer } from '../../../node/ports.ts'
 import type { EngineLimiter } from '../disk/engine-limiter.ts'
 import type { StateBatch, StateEngine } from '../disk/engine.ts'
 import { finishJournal, JournalPart } from '../disk/journal.ts'
 import { encodeGeneration } from './generation-encoder.ts'
 import type { Generation, WriteBehindTable } from './table.ts'
-import { addBatchMarker } from '../disk/batch-markers.ts'
-import type { BatchMarkers } from '../disk/batch-markers.ts'
+import { addBatchMarker, type BatchMarkers } from '../disk/batch-markers.ts'
 
 export interface WriteBehindOptions {
   readonly engine: StateEngine

@@ -1,10 +1,14 @@
 // Describes the operations, states and impossible responses of the Quorate model for counterexamples.
 import type { Condition } from '../../../../src/api/commands.ts'
 import { unreachable } from '../../../../src/lib/assert.ts'
-import { exists, isExact } from './quorate-state.ts'
-import type { KeyState } from './quorate-state.ts'
-import { entryReturned, revisionCreated } from './quorate-types.ts'
-import type { QuorateEntry, QuorateInput, QuorateOutput } from './quorate-types.ts'
+import { exists, isExact, type KeyState } from './quorate-state.ts'
+import {
+  entryReturned,
+  revisionCreated,
+  type QuorateEntry,
+  type QuorateInput,
+  type QuorateOutput,
+} from './quorate-types.ts'
 
 export function describe(input: QuorateInput, output: QuorateOutput | undefined): string {
   const answer = output === undefined ? 'outcome unknown' : describeOutput(output)

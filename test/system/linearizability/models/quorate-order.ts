@@ -3,8 +3,7 @@
 import { outputOf } from '../history.ts'
 import type { ProposedOrder } from '../witness.ts'
 import type { QuorateOperation } from './quorate.ts'
-import { revisionCreated } from './quorate-types.ts'
-import type { QuorateOutput, QuorateWrite } from './quorate-types.ts'
+import { revisionCreated, type QuorateOutput, type QuorateWrite } from './quorate-types.ts'
 
 /** What became of one key at one revision. */
 export interface LoggedChange {

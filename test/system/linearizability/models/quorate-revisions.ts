@@ -1,11 +1,9 @@
 // Cross-key checks based on the global revision, applied to the whole history without a search. A response with a
 // revision fixes the position of its operation in the total order of changes. These rules reject only histories that no
 // order can explain.
-import { completedAt, outputOf } from '../history.ts'
-import type { Operation } from '../history.ts'
+import { completedAt, outputOf, type Operation } from '../history.ts'
 import type { Contradiction } from '../model.ts'
-import { entryReturned, revisionCreated } from './quorate-types.ts'
-import type { QuorateInput, QuorateOutput } from './quorate-types.ts'
+import { entryReturned, revisionCreated, type QuorateInput, type QuorateOutput } from './quorate-types.ts'
 
 type QuorateOperation = Operation<QuorateInput, QuorateOutput>
 type Finding = Contradiction<QuorateInput, QuorateOutput> | undefined

@@ -1,13 +1,10 @@
 // A model of Quorate's key-value API: put, get and delete of one key, with conditions, revisions and versions. Keys are
 // checked independently, and `quorate-revisions.ts` checks the global revision that couples them.
-import { outputOf } from '../history.ts'
-import type { Operation } from '../history.ts'
+import { outputOf, type Operation } from '../history.ts'
 import type { Model } from '../model.ts'
 import { checkRevisions } from './quorate-revisions.ts'
-import { absentKey, keyOfState, stepKey } from './quorate-state.ts'
-import type { KeyState } from './quorate-state.ts'
-import { entryReturned, revisionCreated } from './quorate-types.ts'
-import type { QuorateInput, QuorateOutput } from './quorate-types.ts'
+import { absentKey, keyOfState, stepKey, type KeyState } from './quorate-state.ts'
+import { entryReturned, revisionCreated, type QuorateInput, type QuorateOutput } from './quorate-types.ts'
 import { describe, describeState, objection } from './quorate-descriptions.ts'
 
 export type QuorateOperation = Operation<QuorateInput, QuorateOutput>

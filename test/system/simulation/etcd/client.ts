@@ -6,14 +6,18 @@ import type { ResponseHeader, RequestOp } from '../../../../src/server/etcd/mess
 import { ZERO_ID } from '../../../../src/server/etcd/schema.ts'
 import { CODE, ETCD, GrpcError } from '../../../../src/server/etcd/status.ts'
 import type { Prng } from '../../../../src/lib/prng.ts'
-import { inputOfCommand, outputOfRead, outputOfResult } from '../../linearizability/models/quorate-types.ts'
-import type { QuorateInput, QuorateOutput } from '../../linearizability/models/quorate-types.ts'
+import {
+  inputOfCommand,
+  outputOfRead,
+  outputOfResult,
+  type QuorateInput,
+  type QuorateOutput,
+} from '../../linearizability/models/quorate-types.ts'
 import type { SimulatedCluster } from '../cluster.ts'
 import { drawMs } from '../links.ts'
 import type { Workload } from '../workload.ts'
 import { anyEndpoint } from './endpoint.ts'
-import { Execution, showEntry, showResponse, text } from './reference.ts'
-import type { State } from './reference.ts'
+import { Execution, showEntry, showResponse, text, type State } from './reference.ts'
 import { Requests } from './requests.ts'
 
 const KINDS = [

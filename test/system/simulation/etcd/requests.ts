@@ -1,6 +1,11 @@
 // Random requests of etcd's KV service, on the keys that the native clients use.
-import { EtcdCompare, DeleteRangeRequest, PutRequest, RangeRequest } from '../../../../src/server/etcd/messages.ts'
-import type { RequestOp } from '../../../../src/server/etcd/messages.ts'
+import {
+  EtcdCompare,
+  DeleteRangeRequest,
+  PutRequest,
+  RangeRequest,
+  type RequestOp,
+} from '../../../../src/server/etcd/messages.ts'
 import type { Prng } from '../../../../src/lib/prng.ts'
 import type { SimulatedCluster } from '../cluster.ts'
 import type { Keys } from './reference.ts'
