@@ -19,8 +19,8 @@ export function checkClientCommand(
   command: Command,
   operationsMax: number = WIRE_LIMITS.txnOperationsMax,
 ): asserts command is ClientCommand {
-  const { place, codec } = operationOf(command)
-  if (place === 'leader') throw new DecodeError(`clients cannot send the operation ${command.op}`)
+  const { usage, codec } = operationOf(command)
+  if (usage === 'leader') throw new DecodeError(`clients cannot send the operation ${command.op}`)
   codec.check(command)
   if ('annotation' in command && command.annotation !== undefined) checkAnnotation(command.annotation)
   if (command.op === 'txn')

@@ -20,7 +20,7 @@ export function initialMeta(): KvMeta {
     digest: ZERO_DIGEST,
     liveKeys: 0,
     lastToken: 0,
-    past: marksWithoutVersions(0),
+    retained: marksWithoutVersions(0),
   }
 }
 
@@ -83,7 +83,7 @@ export class KvStateMachine {
       digest: before.digest,
       liveKeys: before.liveKeys,
       lastToken: before.lastToken,
-      past: before.past,
+      retained: before.retained,
       advance: before.advance,
     }
   }

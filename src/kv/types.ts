@@ -47,7 +47,7 @@ export interface KeyPointer {
    * The key's retained versions, if any. A tombstone has them only if the deletion is retained. Compaction does not
    * remove such a tombstone.
    */
-  readonly past: RetainedVersions | undefined
+  readonly retained: RetainedVersions | undefined
 }
 
 /** A key's most recent values before the current one. See history/retained-versions.ts. */
@@ -118,7 +118,7 @@ export interface KvMeta {
   readonly liveKeys: number
   /** The last fencing token issued. Tokens increase across all locks and are never reused. */
   readonly lastToken: number
-  readonly past: RetentionMarks
+  readonly retained: RetentionMarks
   /** Undefined until the first `advance-revision` command. */
   readonly advance?: RevisionAdvance | undefined
 }

@@ -8,7 +8,7 @@
 /** An item of a {@link TransientSet}. */
 export interface SlotHolder {
   /** The item's position in the set, or -1 if it is in none. Only the set may write it. */
-  place: number
+  slot: number
 }
 
 /** An unordered set without hashing. An item can be in one such set at a time. */
@@ -21,12 +21,12 @@ export class TransientSet<T extends SlotHolder> {
 
   add(item: T): void {
     if (this.has(item)) return
-    item.place = this.#items.push(item) - 1
+    item.slot = this.#items.push(item) - 1
   }
 
   has(item: T): boolean {
     // Reading index -1 of an array is slow: V8 looks for a property with that name.
-    return item.place >= 0 && this.#items[item.place] === item
+    return item.slot >= 0 && this.#items[item.slot] === item
   }
 
   delete(item: T): void {
@@ -34,10 +34,10 @@ export class TransientSet<T extends SlotHolder> {
     // The last item moves into the gap.
     const last = this.#items.pop()!
     if (last !== item) {
-      this.#items[item.place] = last
-      last.place = item.place
+      this.#items[item.slot] = last
+      last.slot = item.slot
     }
-    item.place = -1
+    item.slot = -1
   }
 
   /** Returns a copy, so the set may change while the caller iterates. */
@@ -62,24 +62,24 @@ export class TransientMap<T> {
   }
 
   get(number: number): T | undefined {
-    const place = this.#places.get(number)
-    return place === undefined ? undefined : this.#items[place]
+    const slot = this.#places.get(number)
+    return slot === undefined ? undefined : this.#items[slot]
   }
 
   set(number: number, item: T): void {
-    const place = this.#places.get(number) ?? this.#free.pop() ?? this.#items.length
-    this.#items[place] = item
-    this.#places.set(number, place)
+    const slot = this.#places.get(number) ?? this.#free.pop() ?? this.#items.length
+    this.#items[slot] = item
+    this.#places.set(number, slot)
   }
 
   /** Returns the deleted item. */
   delete(number: number): T | undefined {
-    const place = this.#places.get(number)
-    if (place === undefined) return undefined
-    const item = this.#items[place]
+    const slot = this.#places.get(number)
+    if (slot === undefined) return undefined
+    const item = this.#items[slot]
     this.#places.delete(number)
-    this.#items[place] = undefined
-    this.#free.push(place)
+    this.#items[slot] = undefined
+    this.#free.push(slot)
     return item
   }
 
@@ -90,7 +90,7 @@ export class TransientMap<T> {
 
   /** Returns a copy of the entries, so the map may change while the caller iterates. */
   entries(): readonly (readonly [number: number, item: T])[] {
-    return [...this.#places].map(([number, place]) => [number, this.#items[place]!])
+    return [...this.#places].map(([number, slot]) => [number, this.#items[slot]!])
   }
 
   values(): readonly T[] {

@@ -46,8 +46,9 @@ export async function loadJobModule(path: string): Promise<JobModule> {
     })
   }
   // A CommonJS module has its exports in `default`.
-  const { default: whole } = loaded
-  const source = loaded['map'] === undefined && isObjectOrArray(whole) ? (whole as typeof loaded) : loaded
+  const { default: defaultExport } = loaded
+  const source =
+    loaded['map'] === undefined && isObjectOrArray(defaultExport) ? (defaultExport as typeof loaded) : loaded
   for (const [name, isRequired] of Object.entries(FUNCTIONS)) {
     const found = source[name]
     if (typeof found === 'function' || (found === undefined && !isRequired)) continue

@@ -19,7 +19,7 @@ export class LocalOutputs {
   }
 
   /** Registers a file or directory of a job, creates its parent directory, and returns its path. */
-  async place(job: string, name: string): Promise<string> {
+  async preparePath(job: string, name: string): Promise<string> {
     const folder = this.#prefix + job
     const path = join(folder, name)
     const files = this.#jobs.get(job) ?? new Map<string, string>()

@@ -78,7 +78,7 @@ class MapTaskIo implements TaskIo {
   }
 
   async prepare(): Promise<Task> {
-    const output = await this.#local?.place(this.#job, this.#name)
+    const output = await this.#local?.preparePath(this.#job, this.#name)
     return output === undefined ? this.#task : { ...this.#task, output }
   }
 
@@ -114,7 +114,7 @@ class ReduceTaskIo implements TaskIo {
     const { local, pool } = this.#context
     const { attempt, record } = this.#info
     const name = `${fileOf(attempt)}.scratch`
-    const scratch = (await local?.place(attempt.job.id, name)) ?? resolve(pool.folder, record.work, name)
+    const scratch = (await local?.preparePath(attempt.job.id, name)) ?? resolve(pool.folder, record.work, name)
     this.#scratch = scratch
     await mkdir(scratch)
     const inputs = this.#maps.map(({ name: map, done }) => this.#inputOf(`${map}.${done.attempt}`, done, scratch))

@@ -188,16 +188,16 @@ export class Locks {
 
   /** Called when the command that joins the queue has completed or failed. */
   #onEnqueued(waiter: Waiter, outcome: Outcome, waitUntilMs: number): void {
-    const place = outcome instanceof QuorateError ? undefined : lockResultOf(outcome)
-    if (place === undefined) return this.#resolve(waiter, outcome)
-    waiter.token = place.token
+    const contender = outcome instanceof QuorateError ? undefined : lockResultOf(outcome)
+    if (contender === undefined) return this.#resolve(waiter, outcome)
+    waiter.token = contender.token
     waiter.result = outcome as CommandResult
     if (waiter.isAbandoned) return this.#leave(waiter, shuttingDown())
     // The queue may have changed since the result was computed, through later commands in the same entry or because the
     // result is a replay.
     if (this.#isHolder(waiter)) return this.#resolveHeld(waiter)
     // Trust `isHeld` only for a new request. A replayed result is old, and the lock may have been lost since.
-    if (place.isHeld && waiter.result.kind === 'lock') return this.#resolve(waiter, outcome)
+    if (contender.isHeld && waiter.result.kind === 'lock') return this.#resolve(waiter, outcome)
     if (!this.#isQueued(waiter)) return this.#resolve(waiter, asLocked(outcome as CommandResult, this.#port.revision))
     if (this.#isClosed) return this.#leave(waiter, shuttingDown())
     waiter.stage = 'waiting'
@@ -281,7 +281,7 @@ export class Locks {
   }
 
   #isQueued({ command, token }: Waiter): boolean {
-    return this.#port.coordination.lock(command.kind, command.name).queue.some((place) => place.token === token)
+    return this.#port.coordination.lock(command.kind, command.name).queue.some((contender) => contender.token === token)
   }
 
   #resolveHeld(waiter: Waiter): void {

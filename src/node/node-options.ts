@@ -66,7 +66,7 @@ export interface NodeOptions {
   /** Set on a member that has joined a running cluster. */
   readonly joined?: JoinedOptions | undefined
   /** Seed addresses (host:port) at which a member may be found. */
-  readonly places?: readonly string[]
+  readonly seedAddresses?: readonly string[]
   readonly membership?: Partial<MembershipTimes>
   readonly boot: Boot
   /** The advertised base URL, or ''. */
@@ -112,7 +112,7 @@ export interface NodePorts {
   /** Undefined in a single-node cluster, where no peer could detect an older copy. */
   readonly starts: StartRegistry | undefined
   readonly amnesia: AmnesiaFlag
-  readonly book: MemberStore
+  readonly memberStore: MemberStore
   readonly diskSpace: DiskSpace
   /** Undefined disables the audit log. */
   readonly audit?: AuditSink | undefined

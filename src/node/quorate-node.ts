@@ -74,12 +74,12 @@ export class QuorateNode implements facade.NodeFacade {
   private constructor(options: NodeOptions, ports: NodePorts, recovery: Recovery) {
     this.#options = options
     this.#ports = ports
-    const { clock, logger, transport, book } = ports
+    const { clock, logger, transport, memberStore } = ports
     const { self, members } = options
     this.#startedMs = clock.now()
     this.#roster = new Roster(self, ports.states.current.configuration, members, () => {
       transport.setMembers(this.#roster.contacts)
-      book.remember(this.#roster.members).catch((error: unknown) => {
+      memberStore.remember(this.#roster.members).catch((error: unknown) => {
         logger.warn({ error: String(error) }, 'failed to save the member addresses: the next start will use older ones')
       })
     })
@@ -112,7 +112,7 @@ export class QuorateNode implements facade.NodeFacade {
       isPurgedRetry: (command) => this.#services.isPurgedRetry(command),
       rejection: (command) => this.#rejection(command),
     })
-    this.#accessControl = new AccessControl(this, this.#services, () => this.#cluster.spread())
+    this.#accessControl = new AccessControl(this, this.#services, () => this.#cluster.awaitPropagation())
     this.#services.onAuthChange = () => this.#accessControl.review()
     this.#space = new SpaceGuard(ports.diskSpace, clock, options.spaceReserveBytes, logger)
     this.#lowSpaceTransfer = new LowSpaceTransfer(clock, {

@@ -133,7 +133,7 @@ async function start(
   const prng = new Prng(randomBytes(16).toString('hex'))
   const audit = config.auditFile === undefined ? undefined : new AuditFile(config.auditFile, logger)
   if (audit !== undefined) closers.push(() => audit.close())
-  const files = { audit, log, states, registry, starts, amnesia, book: bookOf(directory), diskSpace }
+  const files = { audit, log, states, registry, starts, amnesia, memberStore: memberStoreOf(directory), diskSpace }
   const reports = new RequestReporter(config.slowMs, logger)
   const options = nodeOptions(config, hasPeers ? identity : { ...identity, ...SINGLE_NODE }, initialVersion)
   const node = await QuorateNode.open(options, {
@@ -229,7 +229,10 @@ function peerPort(config: NodeConfig, self: PeerHello, { identity }: DataDirecto
   })
 }
 
-const bookOf = ({ updateMembers: remember, markRemoved }: DataDirectory): MemberStore => ({ remember, markRemoved })
+const memberStoreOf = ({ updateMembers: remember, markRemoved }: DataDirectory): MemberStore => ({
+  remember,
+  markRemoved,
+})
 
 /** Returns undefined if scheduled backups are not configured. */
 async function backupSchedulerOf(
@@ -347,7 +350,7 @@ function nodeOptions(config: NodeConfig, identity: Identity, initialVersion: num
     historyRetention: { ageMs: config.historyAgeMs, revisions: config.historyRevisions, bytes: config.historyBytes },
     spaceReserveBytes: config.spaceReserveBytes,
     tableMemoryBytes: tableMemoryBytes(),
-    places: [...config.join, ...config.initialCluster.map(({ peer }) => peer)].filter(
+    seedAddresses: [...config.join, ...config.initialCluster.map(({ peer }) => peer)].filter(
       (address) => address !== config.peerAdvertise,
     ),
     upgrade: { mode: config.upgrade, foundedVersion: identity.foundedVersion, initialVersion },

@@ -69,7 +69,7 @@ class MemoryAmnesiaNote implements AmnesiaFlag {
   }
 }
 
-class MemoryBook implements MemberStore {
+class MemoryMemberStore implements MemberStore {
   members: readonly MemberInfo[] | undefined
   isRemoved = false
 
@@ -95,7 +95,7 @@ export class MemberDisk {
   fileSystem = new SimulatedFileSystem()
   registry: MemoryRegistry
   readonly amnesia = new MemoryAmnesiaNote()
-  readonly book = new MemoryBook()
+  readonly memberStore = new MemoryMemberStore()
   freeBytes = 1e12
   /** Offset of this machine's wall clock. */
   wallAheadMs = 0

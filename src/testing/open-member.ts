@@ -77,14 +77,14 @@ export async function openMember(options: OpenMemberOptions): Promise<MemberProc
   })
   const states = await openStates(options, clock)
   const log = openMemoryRaftLog({ disk: disk.log })
-  const { registry, amnesia, book } = disk
+  const { registry, amnesia, memberStore } = disk
   const token = Buffer.from(boot.toString().padStart(8, '0'))
   const starts = await openStarts(disk.fileSystem, '/starts', () => token)
   const transport = network.transport(helloOf(options, starts.own))
   const node = await openSimulatedNode(
     {
       self,
-      members: book.members ?? members,
+      members: memberStore.members ?? members,
       boot,
       url,
       store: options.store?.name,
@@ -108,7 +108,7 @@ export async function openMember(options: OpenMemberOptions): Promise<MemberProc
       registry,
       starts,
       amnesia,
-      book,
+      memberStore,
       logger,
       disk,
     },

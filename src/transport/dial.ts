@@ -166,7 +166,7 @@ function startHandshake(
 
 function reportRejection(environment: TransportEnvironment, member: MemberInfo, rejected: RejectedHandshake): void {
   const { counters, handlers, log } = environment
-  const { code, detail, isAuthenticated: isProven } = rejected
+  const { code, detail, isAuthenticated } = rejected
   const fields = { peer: member.name, refusal: code }
   if (rejected.by === 'us') {
     counters.add('handshakes_refused_by_us')
@@ -178,7 +178,7 @@ function reportRejection(environment: TransportEnvironment, member: MemberInfo, 
   const wasLogged = log.warn(cause, fields, `${member.name} at ${member.peer} rejected this node: ${detail}`)
   if (!isPeerRejection(code)) return
   // A fatal rejection stops this node, so it is honoured only if the peer has proved that it knows the secret.
-  if (isFatalRejection(code) ? isProven : wasLogged) handlers.onRejected(member.id, code, detail)
+  if (isFatalRejection(code) ? isAuthenticated : wasLogged) handlers.onRejected(member.id, code, detail)
 }
 
 /** Parses `host:port`. An IPv6 address must be in brackets. */

@@ -329,11 +329,11 @@ function expect(frame: Frame, type: FrameType, what: string): Uint8Array {
   return frame.header
 }
 
-const rejectedByPeer = (rejection: HandshakeRejection, isProven: boolean): HandshakeOutcome => ({
+const rejectedByPeer = (rejection: HandshakeRejection, isAuthenticated: boolean): HandshakeOutcome => ({
   kind: 'refused',
   by: 'peer',
   ...rejection,
-  isAuthenticated: isProven,
+  isAuthenticated,
 })
 
 export const SAME_SECRET_ADVICE = 'all members need the same secret (--peer-secret-file or QUORATE_PEER_SECRET)'

@@ -49,7 +49,7 @@ export function commandArbitraries(samples) {
     return fc.record(parts).map(withoutAbsent).filter(isAllowed(codec))
   }
 
-  const steps = Object.keys(KEY_OPERATIONS).filter((op) => op !== 'txn' && KEY_OPERATIONS[op].place !== 'alone')
+  const steps = Object.keys(KEY_OPERATIONS).filter((op) => op !== 'txn' && KEY_OPERATIONS[op].usage !== 'alone')
   const { operation } = fc.letrec((tie) => ({
     operation: fc.oneof(
       { maxDepth: 2, withCrossShrink: true },
@@ -58,7 +58,7 @@ export function commandArbitraries(samples) {
     ),
   }))
   const alone = Object.keys(OPERATIONS).filter(
-    (op) => OPERATIONS[op].place !== 'inside' && op !== 'auth' && op !== 'catalog',
+    (op) => OPERATIONS[op].usage !== 'inside' && op !== 'auth' && op !== 'catalog',
   )
   return Object.fromEntries(alone.map((op) => [op, made(op, false, op === 'txn' ? branches(operation) : {})]))
 }

@@ -110,7 +110,7 @@ const table: Record<string, fc.Arbitrary<Command>> = commandArbitraries(SAMPLES)
 const WEIGHTS = { put: 8, delete: 4, txn: 4 }
 
 const isSingle = ([op]: [string, unknown]): boolean =>
-  op !== 'txn' && OPERATIONS[op as keyof typeof OPERATIONS].place !== 'leader'
+  op !== 'txn' && OPERATIONS[op as keyof typeof OPERATIONS].usage !== 'leader'
 
 /** Commands whose validity depends only on their own fields. */
 export const singleCommand: fc.Arbitrary<ClientCommand> = mixOf(

@@ -87,7 +87,7 @@ const operationsOf = (version) =>
   Object.entries(OPERATIONS)
     .filter(([, { since }]) => since === version)
     .sort(([, a], [, b]) => a.number - b.number)
-    .map(([name, { number, place, codec }]) => `${number} ${name} ${place}: ${fieldsOf(name, codec).join(' ')}`)
+    .map(([name, { number, usage, codec }]) => `${number} ${name} ${usage}: ${fieldsOf(name, codec).join(' ')}`)
 
 test.each(Object.entries(RELEASED_OPERATIONS))(
   'the operations of cluster version %s are frozen',

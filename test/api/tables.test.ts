@@ -54,14 +54,14 @@ const byNumber = (table) => Object.entries(table).sort(([, a], [, b]) => a.numbe
 describe('FORMAT.md lists', () => {
   test('each operation', () => {
     const rows = byNumber(OPERATIONS).map(
-      ([name, { number, since, place, codec }]) => `| ${number} | ${name} | ${since} | ${place} | ${fieldsOf(codec)} |`,
+      ([name, { number, since, usage, codec }]) => `| ${number} | ${name} | ${since} | ${usage} | ${fieldsOf(codec)} |`,
     )
     expect(rowsUnder('Command')).toEqual(rows)
   })
 
   test('each kind of result', () => {
     const rows = byNumber(RESULTS).map(
-      ([name, { number, place, codec }]) => `| ${number} | ${name} | ${place} | ${fieldsOf(codec)} |`,
+      ([name, { number, usage, codec }]) => `| ${number} | ${name} | ${usage} | ${fieldsOf(codec)} |`,
     )
     expect(rowsUnder('Results')).toEqual(rows)
   })

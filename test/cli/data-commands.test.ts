@@ -16,7 +16,14 @@ let endpoint: string
 beforeAll(async () => {
   node = await startPausedNode()
   const versions = { release: '0.1.0', node: 'v20.0.0' }
-  app = buildApp({ node, log: pino({ level: 'silent' }), versions, isLoopback: true, allowedHosts: [] })
+  app = buildApp({
+    node,
+    nodeFor: () => node,
+    log: pino({ level: 'silent' }),
+    versions,
+    isLoopback: true,
+    allowedHosts: [],
+  })
   await app.server.listen({ port: 0, host: '127.0.0.1' })
   endpoint = `http://127.0.0.1:${(app.server.server.address() as AddressInfo).port}`
 })

@@ -44,7 +44,14 @@ export class ModelCluster {
     for (let count = 0; count < 3; count++) {
       const versions = { release: '0.1.0', node: 'v20.0.0' }
       const log = pino({ level: 'silent' })
-      const app = buildApp({ node: cluster.node, log, versions, isLoopback: true, allowedHosts: [] })
+      const app = buildApp({
+        node: cluster.node,
+        nodeFor: () => cluster.node,
+        log,
+        versions,
+        isLoopback: true,
+        allowedHosts: [],
+      })
       await app.server.listen({ port: 0, host: '127.0.0.1' })
       cluster.#apps.push(app)
     }

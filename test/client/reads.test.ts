@@ -226,11 +226,11 @@ describe('deadlines', () => {
   test('each fire once and on time, as others are added and removed', () => {
     const clock = new VirtualClock()
     const told: number[] = []
-    const deadlines = new Deadlines<{ deadlineMs: number; place: number; onTimeout(): void }>(clock)
+    const deadlines = new Deadlines<{ deadlineMs: number; slot: number; onTimeout(): void }>(clock)
     const wait = (deadlineMs: number) => {
       const waiting = {
         deadlineMs: clock.now() + deadlineMs,
-        place: -1,
+        slot: -1,
         onTimeout: () => {
           told.push(deadlineMs)
           deadlines.delete(waiting)

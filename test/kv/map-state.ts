@@ -128,9 +128,9 @@ export class MapState implements KvState {
     for (const record of [...this.#records.values()].sort((a, b) => compareIds(a.at, b.at))) {
       const { revision } = record.at
       if (revision < this.#removedBelow || revision > compactRevision) continue
-      const { predecessor, retentionStep: pastStep } = record
-      if (predecessor !== undefined && pastStep?.keepsReplaced !== true) this.#records.delete(at(predecessor))
-      for (const left of pastStep?.left ?? []) this.#records.delete(at(left))
+      const { predecessor, retentionStep } = record
+      if (predecessor !== undefined && retentionStep?.keepsReplaced !== true) this.#records.delete(at(predecessor))
+      for (const left of retentionStep?.left ?? []) this.#records.delete(at(left))
       if (record.value !== undefined || revision === compactRevision) continue
       this.#records.delete(at(record.at))
       const pointer = this.#pointers.get(record.key)

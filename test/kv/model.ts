@@ -28,7 +28,7 @@ import {
 
 export class Model {
   /** Indexed by revision. */
-  readonly #past: Entries[] = [new Map(), new Map()]
+  readonly #retained: Entries[] = [new Map(), new Map()]
   state: State = initialState()
   #index = 0
   #nowMs = 0
@@ -50,7 +50,7 @@ export class Model {
   }
 
   at(revision: number): Entries {
-    return this.#past[revision]!
+    return this.#retained[revision]!
   }
 
   entry(commands: readonly Command[], clusterTimeMs = 0): CommandResult[] {
@@ -136,7 +136,7 @@ export class Model {
         return history.purge(this.state, command.purgedKey, this.#index)
       case 'advance-revision':
         for (let skipped = this.revision + 1; skipped <= command.revision; skipped++)
-          this.#past[skipped] = this.at(this.revision)
+          this.#retained[skipped] = this.at(this.revision)
         this.state.revision = Math.max(this.revision, command.revision)
         return { kind: 'advanced', revision: this.revision }
       case 'auth':
@@ -267,7 +267,7 @@ export class Model {
       live.set(key, { key, ...content, createRevision, modRevision: revision, version: (current?.version ?? 0) + 1 })
     }
     this.state.live = live
-    this.#past[revision] = live
+    this.#retained[revision] = live
     const endedLease = this.state.version >= HISTORY_VERSION ? ended : ''
     this.state.changes = [...this.state.changes, { key, revision, sub, entry: live.get(key), ended: endedLease }]
     const { lease } = current ?? { lease: '' }
@@ -379,7 +379,7 @@ export class Model {
       if (this.state.places.some((place) => place.lease === id)) this.#end(id)
       else this.#setExpiry(id, this.#nowMs + ttlMs)
     history.leap(this.state, command)
-    this.#past[this.revision] = this.live
+    this.#retained[this.revision] = this.live
     return { kind: 'compacted', revision: this.revision }
   }
 

@@ -21,9 +21,9 @@ function compact(replica) {
   replica.do({ op: 'compact', revision: replica.meta.revision, keepsVersions: true })
 }
 
-const versionsOf = (replica, key) => decodeVersions(replica.state.peek(key)?.past).map(({ at }) => at.revision)
+const versionsOf = (replica, key) => decodeVersions(replica.state.peek(key)?.retained).map(({ at }) => at.revision)
 const knownFrom = (replica, prefix) => deletionsKnownFrom(replica.meta, rangeOfPrefix(prefix))
-const weightOf = (replica) => (replica.meta.past.deletions ?? []).reduce((sum, { weight }) => sum + weight, 0)
+const weightOf = (replica) => (replica.meta.retained.deletions ?? []).reduce((sum, { weight }) => sum + weight, 0)
 
 describe('the state machine', () => {
   test('retains a deletion from version 6, and continues the versions when the key is recreated', () => {
@@ -31,7 +31,7 @@ describe('the state machine', () => {
     replica.entry([put('a', '1'), put('a', '2'), deletion('a')])
     expect(versionsOf(replica, 'a')).toEqual([2, 3])
     expect(weightOf(replica)).toBeGreaterThan(0)
-    expect(replica.meta.past.deletionsFrom).toBe(0)
+    expect(replica.meta.retained.deletionsFrom).toBe(0)
     replica.do(put('a', '3'))
     expect(versionsOf(replica, 'a')).toEqual([2, 3, 4])
     expect(weightOf(replica)).toBe(0)
@@ -42,7 +42,7 @@ describe('the state machine', () => {
     replica.entry([put('a', '1'), deletion('a')])
     expect(versionsOf(replica, 'a')).toEqual([])
     compact(replica)
-    expect(replica.meta.past.deletions).toBeUndefined()
+    expect(replica.meta.retained.deletions).toBeUndefined()
     expect(knownFrom(replica, 'other/')).toBe(3)
   })
 
@@ -104,6 +104,6 @@ test(`the index stays small and never overlooks a lost deletion, SEED=${SEED}`, 
     lost.set(key, revision)
     expect(index.groups.length).toBeLessThanOrEqual(384)
   }
-  const meta = { compactRevision: 5_000, past: { deletionsFrom: 0, deletions: index.groups } }
+  const meta = { compactRevision: 5_000, retained: { deletionsFrom: 0, deletions: index.groups } }
   for (const [key, revision] of lost) expect(deletionsKnownFrom(meta, rangeOfKey(key))).toBeGreaterThanOrEqual(revision)
 })

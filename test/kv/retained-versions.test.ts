@@ -24,20 +24,23 @@ class Pasts {
     const weight = weightOf({ key, value: { length: bytes }, contentType: '' })
     const last = this.keys.get(key)
     if (last === undefined) {
-      this.keys.set(key, { at, weight, sinceS: 0, changes: 1, past: undefined, entered: [] })
+      this.keys.set(key, { at, weight, sinceS: 0, changes: 1, retained: undefined, entered: [] })
       return []
     }
-    const { past, step } = versionsAfterPut(last.past, last, this.revision, { weight: this.weight, nowS: stoodS })
-    this.weight += (past?.weight ?? 0) - (last.past?.weight ?? 0)
+    const { retained, step } = versionsAfterPut(last.retained, last, this.revision, {
+      weight: this.weight,
+      nowS: stoodS,
+    })
+    this.weight += (retained?.weight ?? 0) - (last.retained?.weight ?? 0)
     const left = step?.left.map(({ revision }) => revision) ?? []
     const entered = last.entered.filter((revision) => !left.includes(revision))
     if (step?.keepsReplaced === true) entered.push(last.at.revision)
-    this.keys.set(key, { at, weight, sinceS: 0, changes: last.changes + 1, past, entered })
+    this.keys.set(key, { at, weight, sinceS: 0, changes: last.changes + 1, retained, entered })
     return left
   }
 
   values(key) {
-    return decodeVersions(this.keys.get(key).past).map(({ at }) => at.revision)
+    return decodeVersions(this.keys.get(key).retained).map(({ at }) => at.revision)
   }
 }
 
@@ -54,11 +57,11 @@ describe('the retained versions of a key', () => {
     for (let change = 0; change < 30_000; change++) {
       const key = `k${prng.below(prng.chance(1, 2) ? 20 : 1_500)}`
       pasts.change(key, prng.chance(1, 3) ? prng.below(1_048_576) : prng.below(200), prng.below(40))
-      const { entered, past } = pasts.keys.get(key)
+      const { entered, retained } = pasts.keys.get(key)
       // Each retained version remains until a change lists it as evicted.
       expect(pasts.values(key)).toEqual(entered)
       expect(entered.length).toBeLessThanOrEqual(KV_LIMITS.retainedVersionsMax)
-      expect(past?.weight ?? 0).toBe(decodeVersions(past).reduce((sum, { weight }) => sum + weight, 0))
+      expect(retained?.weight ?? 0).toBe(decodeVersions(retained).reduce((sum, { weight }) => sum + weight, 0))
       expect(pasts.weight).toBeLessThanOrEqual(MAX)
     }
     expect(pasts.weight).toBeGreaterThan(MAX / 2)
@@ -95,7 +98,7 @@ const started = () => {
   replica.do({ op: 'raise-version', version: 5 })
   return replica
 }
-const pastOf = (replica, key) => decodeVersions(replica.state.peek(key)?.past).map(({ at }) => at.revision)
+const pastOf = (replica, key) => decodeVersions(replica.state.peek(key)?.retained).map(({ at }) => at.revision)
 
 describe('the state machine', () => {
   test('retains versions only from cluster version 5, including values written earlier', () => {
@@ -125,7 +128,7 @@ describe('the state machine', () => {
     const spare = (revision) => replica.do({ op: 'compact', revision, keepsVersions: true })
     replica.entry([put('a', '1'), deletion('a'), put('b', '1', { ttlMs: 10 }), put('c', '1')])
     spare(replica.meta.revision)
-    expect(replica.meta.past.deletionsFrom).toBe(3)
+    expect(replica.meta.retained.deletionsFrom).toBe(3)
     replica.entry([{ op: 'expire', leases: replica.coordination.leases().map(({ lease }) => lease), sessions: [] }], 20)
     expect(replica.changes.at(-1).record).toMatchObject({
       key: 'b',
@@ -134,24 +137,24 @@ describe('the state machine', () => {
     })
     replica.do(put('c', '2'))
     spare(replica.meta.revision)
-    expect(replica.meta.past.deletionsFrom).toBe(3)
+    expect(replica.meta.retained.deletionsFrom).toBe(3)
     replica.do(deletion('c'))
     spare(replica.meta.revision)
-    expect(replica.meta.past.deletionsFrom).toBe(replica.meta.revision)
+    expect(replica.meta.retained.deletionsFrom).toBe(replica.meta.revision)
   })
 
   test('discards versions on explicit compaction, and restarts their weights', () => {
     const replica = started()
     replica.entry([put('a', '1'), put('a', '2'), put('a', '3')])
-    expect(replica.meta.past.weight).toBe(6)
+    expect(replica.meta.retained.weight).toBe(6)
     expect(replica.do({ op: 'compact', revision: 4, keepsVersions: true }).kind).toBe('compacted')
     expect(replica.do({ op: 'compact', revision: 4, keepsVersions: true }).reason).toBe('compacted')
     expect(replica.do({ op: 'compact', revision: 3 })).toEqual({ kind: 'compacted', revision: 4 })
-    expect(replica.meta.past).toMatchObject({ forgottenBelow: 3, weight: 6 })
+    expect(replica.meta.retained).toMatchObject({ forgottenBelow: 3, weight: 6 })
     expect(replica.do({ op: 'compact', revision: 4 })).toEqual({ kind: 'compacted', revision: 4 })
-    expect(replica.meta.past).toMatchObject({ forgottenBelow: 4, weight: 0 })
+    expect(replica.meta.retained).toMatchObject({ forgottenBelow: 4, weight: 0 })
     expect(replica.do({ op: 'compact', revision: 4 }).reason).toBe('compacted')
     replica.entry([put('b', '1'), put('b', '2'), put('a', '4')])
-    expect(replica.meta.past.weight).toBe(12)
+    expect(replica.meta.retained.weight).toBe(12)
   })
 })

@@ -57,7 +57,7 @@ function readAt(replica: Replica, key: string, revision: number): KeyEntry | und
 
 /** Checks that each retained version exists and was current for the recorded revisions. */
 function expectPast(replica: Replica, model: Model, key: string): void {
-  for (const { at, end } of decodeVersions(replica.state.peek(key)?.past)) {
+  for (const { at, end } of decodeVersions(replica.state.peek(key)?.retained)) {
     // A tombstone that was replaced in its own revision was never current.
     if (end <= model.state.forgottenBelow || end === at.revision) continue
     const record = replica.state.record(at)!

@@ -194,8 +194,8 @@ describe('a compaction', () => {
     replica.entry([put('a', '1'), put('a', '2')])
     const before = replica.meta
     expect(replica.entry([compact(3)])).toHaveLength(1)
-    const past = { ...before.past, forgottenBelow: 3, deletionsFrom: 3 }
-    expect(replica.meta).toEqual({ ...before, index: 2, compactRevision: 3, past })
+    const retained = { ...before.retained, forgottenBelow: 3, deletionsFrom: 3 }
+    expect(replica.meta).toEqual({ ...before, index: 2, compactRevision: 3, retained })
     expect(replica.changes).toHaveLength(2)
   })
 

@@ -9,7 +9,7 @@ const SEEDS = seedsOr(3)
 describe('A transient set', () => {
   test.each(SEEDS)('behaves like a Set (seed %i)', (seed) => {
     const random = new Prng(seed)
-    const items = Array.from({ length: 50 }, (_, number) => ({ number, place: -1 }))
+    const items = Array.from({ length: 50 }, (_, number) => ({ number, slot: -1 }))
     const set = new TransientSet<(typeof items)[number]>()
     const model = new Set<(typeof items)[number]>()
     for (let step = 0; step < 2_000; step++) {
@@ -28,24 +28,24 @@ describe('A transient set', () => {
   })
 
   test('allows additions and deletions during iteration', () => {
-    const items = Array.from({ length: 5 }, () => ({ place: -1 }))
-    const set = new TransientSet<{ place: number }>()
+    const items = Array.from({ length: 5 }, () => ({ slot: -1 }))
+    const set = new TransientSet<{ slot: number }>()
     for (const item of items) set.add(item)
     const seen: unknown[] = []
     for (const item of set.values()) {
       seen.push(item)
       set.delete(item)
-      set.add({ place: -1 })
+      set.add({ slot: -1 })
     }
     expect(seen).toEqual(items)
     expect(set.size).toBe(5)
   })
 
   test('does not confuse an item of another set with its own', () => {
-    const [one, other] = [new TransientSet<{ place: number }>(), new TransientSet<{ place: number }>()]
-    const mine = { place: -1 }
+    const [one, other] = [new TransientSet<{ slot: number }>(), new TransientSet<{ slot: number }>()]
+    const mine = { slot: -1 }
     one.add(mine)
-    const foreign = { place: 0 }
+    const foreign = { slot: 0 }
     other.delete(foreign)
     one.delete(foreign)
     expect(one.values()).toEqual([mine])

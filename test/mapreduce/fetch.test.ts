@@ -24,7 +24,7 @@ async function offer() {
   const server = await serveOutputs({ jobs }, LOOPBACK)
   onTestFinished(() => server.close())
   const outputs = new LocalOutputs(join(folder, 'quorate-'), `http://127.0.0.1:${server.port}`)
-  const path = await outputs.place('job', 'map-00000.1-1')
+  const path = await outputs.preparePath('job', 'map-00000.1-1')
   const file = new RunFileWriter(path, 2)
   for (const run of [1, 2])
     for (const reducer of [0, 1]) file.add(reducer, [`["key",${run}]\n`, `["r${reducer}",${run}]\n`])
@@ -153,7 +153,7 @@ const get = async (key) => {
 
 test('outputs are removed when their job ends, and a new worker removes those of killed workers', async () => {
   const { folder, outputs } = await offer()
-  await outputs.place('second', 'map-00000.1-1')
+  await outputs.preparePath('second', 'map-00000.1-1')
   await outputs.keep(new Set(['second']))
   expect(readdirSync(folder)).toEqual(['quorate-second'])
   await outputs.close()

@@ -50,10 +50,10 @@ describe('an initial member', () => {
     const moved = cluster.members.map((member) =>
       member.name === 'n3' ? { ...member, peer: '127.0.0.1:9999' } : member,
     )
-    cluster.disk('n2').book.members = moved
+    cluster.disk('n2').memberStore.members = moved
     cluster.cut('n1', 'n3')
     for (const { name } of cluster.members) await cluster.start(name)
-    await cluster.until(() => cluster.disk('n1').book.members?.[2]?.peer === '127.0.0.1:9999')
+    await cluster.until(() => cluster.disk('n1').memberStore.members?.[2]?.peer === '127.0.0.1:9999')
     expect(cluster.disk('n1').registry.isRegistered).toBe(false)
     cluster.mend('n1', 'n3')
     await cluster.until(() => cluster.leader !== undefined)

@@ -54,7 +54,13 @@ it('finds members that were unavailable at its first attempt', async () => {
     return { clusterId: 'c', id, name, isFormed: true, members: [later], place: 'free', isPresent: false }
   }
   const transport = { hello: () => undefined, control: () => Promise.reject(new Error('gone')), introduce }
-  const finder = new MemberFinder({ clusterId: 'c', roster, transport, clock, places: [member.peer, later.peer] })
+  const finder = new MemberFinder({
+    clusterId: 'c',
+    roster,
+    transport,
+    clock,
+    seedAddresses: [member.peer, later.peer],
+  })
   clock.advance(2_000)
   finder.sweep()
   await new Promise(setImmediate)

@@ -75,7 +75,7 @@ describe('a node whose state is older than the first entry of its log', () => {
 it('a node that crashed before persisting new members connects to those in its state', async () => {
   cluster = await MemoryCluster.started(3)
   cluster.crash('n1')
-  cluster.disk('n1').book.members = cluster.members.slice(0, 2)
+  cluster.disk('n1').memberStore.members = cluster.members.slice(0, 2)
   const made = vi.spyOn(cluster.network, 'transport')
   const node = await cluster.open('n1')
   const named = vi.spyOn(made.mock.results[0]!.value, 'setMembers')

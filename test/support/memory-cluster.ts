@@ -134,7 +134,7 @@ export class MemoryCluster {
       clock,
       logger,
     })
-    const { appends, registry, amnesia, book } = disk
+    const { appends, registry, amnesia, memberStore } = disk
     const log = openMemoryRaftLog({
       disk: disk.log,
       delay: async (operation) => {
@@ -159,7 +159,7 @@ export class MemoryCluster {
       openSimulatedNode(
         {
           self,
-          members: disk.book.members ?? this.members,
+          members: disk.memberStore.members ?? this.members,
           boot,
           url: hello.url,
           version: hello.version,
@@ -180,7 +180,7 @@ export class MemoryCluster {
           registry,
           starts,
           amnesia,
-          book,
+          memberStore,
           disk,
           logger,
           audit: this.#options.audit,

@@ -161,7 +161,7 @@ export function decodeClientCommands(bytes: Uint8Array): ClientCommand[] {
 /** The operations that are allowed outside a transaction, indexed by operation number. */
 const ROWS: (Operation<Command> | undefined)[] = []
 for (const row of Object.values(OPERATIONS))
-  if (row.place !== 'inside') ROWS[row.number] = row as unknown as Operation<Command>
+  if (row.usage !== 'inside') ROWS[row.number] = row as unknown as Operation<Command>
 
 /** Decodes the next command. The caller must validate commands that come from clients. */
 export function decodeCommand(reader: ByteReader): Command {

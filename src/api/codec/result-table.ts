@@ -13,7 +13,7 @@ interface ResultRow<R> {
   /** The first byte of the encoded result. Numbers are never reused. */
   readonly number: number
   /** Where the result can occur: for a top-level command (`alone`), `inside` a transaction, or `anywhere`. */
-  readonly place: 'anywhere' | 'alone' | 'inside'
+  readonly usage: 'anywhere' | 'alone' | 'inside'
   readonly codec: Codec<R>
 }
 
@@ -64,32 +64,32 @@ const first = field<CommandResult>(encodeAny, (reader, _, depth) => {
 export const RESULTS = {
   put: {
     number: 0,
-    place: 'anywhere',
+    usage: 'anywhere',
     codec: layout<Of<'put'>, 'kind'>({ kind: 'put', previous: undefined }, { revision, isCreated: flag, previous }),
   },
   deleted: {
     number: 1,
-    place: 'anywhere',
+    usage: 'anywhere',
     codec: layout<Of<'deleted'>, 'kind'>({ kind: 'deleted', previous: undefined }, { revision, count, previous }),
   },
   added: {
     number: 2,
-    place: 'anywhere',
+    usage: 'anywhere',
     codec: layout<Of<'added'>, 'kind'>({ kind: 'added' }, { revision, value: field(e.encodeInt64, e.decodeInt64) }),
   },
   range: {
     number: 3,
-    place: 'inside',
+    usage: 'inside',
     codec: layout<Of<'range'>, 'kind'>({ kind: 'range' }, { revision, isMore: flag, count, entries }),
   },
   txn: {
     number: 4,
-    place: 'anywhere',
+    usage: 'anywhere',
     codec: layout<Of<'txn'>, 'kind'>({ kind: 'txn' }, { revision, succeeded: flag, results }),
   },
   'precondition-failed': {
     number: 5,
-    place: 'alone',
+    usage: 'alone',
     codec: layout<Of<'precondition-failed'>, 'kind'>(
       { kind: 'precondition-failed' },
       { revision, currentRevision: revision },
@@ -97,47 +97,47 @@ export const RESULTS = {
   },
   refused: {
     number: 6,
-    place: 'alone',
+    usage: 'alone',
     codec: layout<Of<'refused'>, 'kind'>({ kind: 'refused' }, { revision, reason }),
   },
-  compacted: { number: 7, place: 'alone', codec: layout<Of<'compacted'>, 'kind'>({ kind: 'compacted' }, { revision }) },
+  compacted: { number: 7, usage: 'alone', codec: layout<Of<'compacted'>, 'kind'>({ kind: 'compacted' }, { revision }) },
   purged: {
     number: 19,
-    place: 'alone',
+    usage: 'alone',
     codec: layout<Of<'purged'>, 'kind'>(
       { kind: 'purged' },
       { revision, index: number('an index'), currentRevision: revision },
     ),
   },
-  advanced: { number: 20, place: 'alone', codec: layout<Of<'advanced'>, 'kind'>({ kind: 'advanced' }, { revision }) },
+  advanced: { number: 20, usage: 'alone', codec: layout<Of<'advanced'>, 'kind'>({ kind: 'advanced' }, { revision }) },
   lease: {
     number: 8,
-    place: 'alone',
+    usage: 'alone',
     codec: layout<Of<'lease'>, 'kind'>({ kind: 'lease' }, { revision, lease, ttlMs }),
   },
   'lease-revoked': {
     number: 9,
-    place: 'alone',
+    usage: 'alone',
     codec: layout<Of<'lease-revoked'>, 'kind'>({ kind: 'lease-revoked' }, { revision, count }),
   },
   lock: {
     number: 10,
-    place: 'alone',
+    usage: 'alone',
     codec: layout<Of<'lock'>, 'kind'>({ kind: 'lock' }, { revision, token: number('a token'), lease, isHeld: flag }),
   },
   unlocked: {
     number: 11,
-    place: 'alone',
+    usage: 'alone',
     codec: layout<Of<'unlocked'>, 'kind'>({ kind: 'unlocked' }, { revision, wasHeld: flag }),
   },
   proclaimed: {
     number: 12,
-    place: 'alone',
+    usage: 'alone',
     codec: layout<Of<'proclaimed'>, 'kind'>({ kind: 'proclaimed' }, { revision }),
   },
   session: {
     number: 13,
-    place: 'alone',
+    usage: 'alone',
     codec: layout<Of<'session'>, 'kind'>(
       { kind: 'session' },
       { revision, session: field(e.encodeId, e.decodeId), ttlMs },
@@ -145,33 +145,33 @@ export const RESULTS = {
   },
   'session-closed': {
     number: 14,
-    place: 'alone',
+    usage: 'alone',
     codec: layout<Of<'session-closed'>, 'kind'>({ kind: 'session-closed' }, { revision }),
   },
   expired: {
     number: 15,
-    place: 'alone',
+    usage: 'alone',
     codec: layout<Of<'expired'>, 'kind'>({ kind: 'expired' }, { revision, count }),
   },
   raised: {
     number: 17,
-    place: 'alone',
+    usage: 'alone',
     codec: layout<Of<'raised'>, 'kind'>({ kind: 'raised' }, { revision, version: number('a version') }),
   },
   'auth-changed': {
     number: 18,
-    place: 'alone',
+    usage: 'alone',
     codec: layout<Of<'auth-changed'>, 'kind'>({ kind: 'auth-changed' }, { revision }),
   },
   'catalog-changed': {
     number: 21,
-    place: 'alone',
+    usage: 'alone',
     codec: layout<Of<'catalog-changed'>, 'kind'>({ kind: 'catalog-changed' }, { revision }),
   },
   /** The response to a retried write. It wraps the result of the original execution. */
   replayed: {
     number: 16,
-    place: 'alone',
+    usage: 'alone',
     codec: layout<Of<'replayed'>, 'kind'>({ kind: 'replayed' }, { revision, result: first }),
   },
 } as const satisfies { readonly [K in AnyResult['kind']]: ResultRow<Of<K>> }
@@ -194,7 +194,7 @@ export function decodeAny(reader: ByteReader, depth: number): AnyResult {
 
 function decodeStep(reader: ByteReader, depth: number): TxnOperationResult {
   const found = decodeAny(reader, depth)
-  if (RESULTS[found.kind].place === 'alone')
+  if (RESULTS[found.kind].usage === 'alone')
     throw new DecodeError(`a result of kind ${found.kind} is not allowed in a transaction`)
   return found as TxnOperationResult
 }

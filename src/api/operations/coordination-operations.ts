@@ -62,7 +62,7 @@ export const COORDINATION_OPERATIONS = {
   compact: {
     number: 3,
     since: 1,
-    place: 'alone',
+    usage: 'alone',
     codec: layout<CompactCommand, 'op'>(
       { op: 'compact' },
       { keepsVersions: f.keepsVersions, dedup, revision: f.revision },
@@ -75,7 +75,7 @@ export const COORDINATION_OPERATIONS = {
   purge: {
     number: 27,
     since: PURGE_VERSION,
-    place: 'alone',
+    usage: 'alone',
     codec: layout<PurgeCommand, 'op'>({ op: 'purge' }, { dedup, purgedKey: f.key }),
     touches: noKeys,
     isExclusive: true,
@@ -86,7 +86,7 @@ export const COORDINATION_OPERATIONS = {
   'advance-revision': {
     number: 28,
     since: ADVANCE_VERSION,
-    place: 'alone',
+    usage: 'alone',
     codec: layout<AdvanceRevisionCommand, 'op'>(
       { op: 'advance-revision' },
       { dedup, revision: f.revision },
@@ -101,7 +101,7 @@ export const COORDINATION_OPERATIONS = {
   'lease-grant': {
     number: 7,
     since: 1,
-    place: 'alone',
+    usage: 'alone',
     codec: layout<LeaseGrantCommand, 'op'>(
       { op: 'lease-grant' },
       { dedup, lease: f.lease, ttlMs: f.ttl(WIRE_LIMITS.ttlMsMax) },
@@ -114,7 +114,7 @@ export const COORDINATION_OPERATIONS = {
   'lease-keep-alive': {
     number: 8,
     since: 1,
-    place: 'alone',
+    usage: 'alone',
     codec: layout<LeaseKeepAliveCommand, 'op'>({ op: 'lease-keep-alive' }, { dedup, lease: f.lease }),
     touches: noKeys,
     isExclusive: false,
@@ -124,7 +124,7 @@ export const COORDINATION_OPERATIONS = {
   'lease-revoke': {
     number: 9,
     since: 1,
-    place: 'alone',
+    usage: 'alone',
     codec: layout<LeaseRevokeCommand, 'op'>({ op: 'lease-revoke' }, { dedup, lease: f.lease }),
     touches: noKeys,
     isExclusive: true,
@@ -134,7 +134,7 @@ export const COORDINATION_OPERATIONS = {
   lock: {
     number: 10,
     since: 1,
-    place: 'alone',
+    usage: 'alone',
     codec: layout<LockCommand, 'op'>(
       { op: 'lock' },
       {
@@ -158,7 +158,7 @@ export const COORDINATION_OPERATIONS = {
   unlock: {
     number: 11,
     since: 1,
-    place: 'alone',
+    usage: 'alone',
     codec: layout<UnlockCommand, 'op'>(
       { op: 'unlock' },
       { kind: f.lockKind, onlyWaiting: f.onlyWaiting, dedup, name: f.lockName, token: f.token },
@@ -171,7 +171,7 @@ export const COORDINATION_OPERATIONS = {
   proclaim: {
     number: 12,
     since: 1,
-    place: 'alone',
+    usage: 'alone',
     codec: layout<ProclaimCommand, 'op'>(
       { op: 'proclaim' },
       { dedup, name: f.lockName, token: f.token, value: f.proclaimed },
@@ -184,7 +184,7 @@ export const COORDINATION_OPERATIONS = {
   'session-open': {
     number: 13,
     since: 1,
-    place: 'alone',
+    usage: 'alone',
     codec: layout<SessionOpenCommand, 'op'>(
       { op: 'session-open' },
       { session: f.session, ttlMs: f.ttl(WIRE_LIMITS.sessionTtlMsMax) },
@@ -197,7 +197,7 @@ export const COORDINATION_OPERATIONS = {
   'session-keep-alive': {
     number: 14,
     since: 1,
-    place: 'alone',
+    usage: 'alone',
     codec: layout<SessionKeepAliveCommand, 'op'>({ op: 'session-keep-alive' }, { session: f.session }),
     touches: noKeys,
     isExclusive: false,
@@ -207,7 +207,7 @@ export const COORDINATION_OPERATIONS = {
   'session-close': {
     number: 15,
     since: 1,
-    place: 'alone',
+    usage: 'alone',
     codec: layout<SessionCloseCommand, 'op'>({ op: 'session-close' }, { session: f.session }),
     touches: noKeys,
     isExclusive: true,
@@ -217,7 +217,7 @@ export const COORDINATION_OPERATIONS = {
   expire: {
     number: 16,
     since: 1,
-    place: 'leader',
+    usage: 'leader',
     codec: layout<ExpireCommand, 'op'>({ op: 'expire' }, { leases: f.ids, sessions: f.ids }),
     touches: noKeys,
     isExclusive: true,
@@ -227,7 +227,7 @@ export const COORDINATION_OPERATIONS = {
   'raise-version': {
     number: 19,
     since: 1,
-    place: 'leader',
+    usage: 'leader',
     codec: layout<RaiseVersionCommand, 'op'>({ op: 'raise-version' }, { version: f.version }),
     touches: noKeys,
     isExclusive: false,
@@ -237,7 +237,7 @@ export const COORDINATION_OPERATIONS = {
   'begin-life': {
     number: 21,
     since: MEMBERSHIP_VERSION,
-    place: 'leader',
+    usage: 'leader',
     codec: layout<BeginLifeCommand, 'op'>({ op: 'begin-life' }, { revision: f.revision, token: f.token }),
     touches: noKeys,
     isExclusive: true,
@@ -247,7 +247,7 @@ export const COORDINATION_OPERATIONS = {
   auth: {
     number: 22,
     since: SECURITY_VERSION,
-    place: 'alone',
+    usage: 'alone',
     codec: layout<AuthCommand, 'op'>({ op: 'auth' }, { isFirst: bit(1), dedup, changes }),
     touches: noKeys,
     isExclusive: false,
@@ -257,7 +257,7 @@ export const COORDINATION_OPERATIONS = {
   catalog: {
     number: 29,
     since: STORES_VERSION,
-    place: 'alone',
+    usage: 'alone',
     codec: layout<CatalogCommand, 'op'>({ op: 'catalog' }, { catalog }),
     touches: noKeys,
     isExclusive: false,

@@ -69,7 +69,7 @@ export const KEY_OPERATIONS = {
   put: {
     number: 1,
     since: 1,
-    place: 'anywhere',
+    usage: 'anywhere',
     codec: { ...PUT_LAYOUT, encode: encodePut, decode: decodePut },
     touches: ({ key, wantsPrevious }, touches) => touches.key(key, wantsPrevious ? SETS_AND_RETURNS : SETS),
     isExclusive: false,
@@ -79,7 +79,7 @@ export const KEY_OPERATIONS = {
   delete: {
     number: 2,
     since: 1,
-    place: 'anywhere',
+    usage: 'anywhere',
     codec: { ...DELETE_LAYOUT, encode: encodeDelete, decode: decodeDelete },
     touches: ({ key, wantsPrevious }, touches) => touches.key(key, wantsPrevious ? DELETES_AND_RETURNS : DELETES),
     isExclusive: false,
@@ -89,7 +89,7 @@ export const KEY_OPERATIONS = {
   'delete-range': {
     number: 4,
     since: 1,
-    place: 'anywhere',
+    usage: 'anywhere',
     codec: layout<DeleteRangeCommand, 'op'>({ op: 'delete-range' }, { dedup, fence, range: f.range }),
     touches: ({ range }, touches) => touches.range(range, DELETES),
     isExclusive: true,
@@ -99,7 +99,7 @@ export const KEY_OPERATIONS = {
   add: {
     number: 5,
     since: 1,
-    place: 'anywhere',
+    usage: 'anywhere',
     codec: layout<AddCommand, 'op'>({ op: 'add' }, { dedup, fence, key: f.key, condition, by: f.int64 }),
     touches: ({ key }, touches) => touches.key(key, ADDS),
     isExclusive: false,
@@ -109,7 +109,7 @@ export const KEY_OPERATIONS = {
   append: {
     number: 20,
     since: 2,
-    place: 'anywhere',
+    usage: 'anywhere',
     codec: layout<AppendCommand, 'op'>({ op: 'append' }, { dedup, fence, key: f.key, condition, value: f.value }),
     touches: ({ key }, touches) => touches.key(key, APPENDS),
     isExclusive: false,
@@ -120,7 +120,7 @@ export const KEY_OPERATIONS = {
   txn: {
     number: 6,
     since: 1,
-    place: 'anywhere',
+    usage: 'anywhere',
     codec: layout<TxnCommand, 'op'>(
       { op: 'txn' },
       { dedup, fence, compares: f.compares, success: operations, failure: operations },
@@ -133,7 +133,7 @@ export const KEY_OPERATIONS = {
   get: {
     number: 17,
     since: 1,
-    place: 'inside',
+    usage: 'inside',
     codec: layout<TxnGet, 'op'>(
       { op: 'get' },
       { range: f.range, limit: f.limit, reverse: bit(1), keysOnly: bit(2), countOnly: bit(4) },
@@ -147,7 +147,7 @@ export const KEY_OPERATIONS = {
   find: {
     number: 25,
     since: 5,
-    place: 'inside',
+    usage: 'inside',
     codec: layout<FindOperation, 'op'>(
       { op: 'find' },
       {
@@ -171,7 +171,7 @@ export const KEY_OPERATIONS = {
   revise: {
     number: 26,
     since: 5,
-    place: 'inside',
+    usage: 'inside',
     codec: layout<ReviseOperation, 'op'>(
       { op: 'revise' },
       {

@@ -42,7 +42,7 @@ export interface Operation<C> {
    * - `anywhere`: in both positions.
    * - `leader`: only as a top-level command that the leader issues itself.
    */
-  readonly place: 'anywhere' | 'alone' | 'inside' | 'leader'
+  readonly usage: 'anywhere' | 'alone' | 'inside' | 'leader'
   readonly codec: Codec<C>
   /**
    * Visits every key and range that the command reads or writes. Permissions, prefetching, apply cost and transaction

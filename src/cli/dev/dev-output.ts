@@ -46,7 +46,7 @@ export interface Banner {
   readonly caFile?: string | undefined
 }
 
-export function bannerText({ nodes, upCount, leader, dataDir, command, changes: news, caFile }: Banner): string {
+export function bannerText({ nodes, upCount, leader, dataDir, command, changes, caFile }: Banner): string {
   const isDefault = nodes.length === 3 && nodes[0]!.httpPort === 7700 && caFile === undefined
   const urls = nodes.map(({ url }) => (caFile === undefined ? url : url.replace('http:', 'https:')))
   const [curl, ca] =
@@ -57,7 +57,7 @@ export function bannerText({ nodes, upCount, leader, dataDir, command, changes: 
   return [
     '',
     `Quorate is ready: ${which} up, ${leader} is the leader. Data is in ${dataDir}; press Ctrl-C to stop.`,
-    ...news,
+    ...changes,
     '',
     ...nodes.map(({ name }, at) => `  ${name}  ${urls[at]}`),
     '',

@@ -99,7 +99,7 @@ function stopOnClosedOutput(supervisor: DevSupervisor): void {
 /** Applies the membership changes, and prints the banner once all nodes know the leader. */
 async function announce(cluster: DevCluster, caFile: string | undefined): Promise<void> {
   const { dataDir, signal } = cluster
-  const news = await changeMembers(cluster).catch((error: unknown) => {
+  const changes = await changeMembers(cluster).catch((error: unknown) => {
     if (signal.aborted) return []
     throw error
   })
@@ -112,9 +112,7 @@ async function announce(cluster: DevCluster, caFile: string | undefined): Promis
     const isTime = known.length === nodes.length || polls > LEADER_POLLS
     if (leader !== undefined && isTime && !signal.aborted) {
       const command = commandName(process.argv[1], process.cwd())
-      process.stdout.write(
-        bannerText({ nodes, upCount: known.length, leader, dataDir, command, changes: news, caFile }),
-      )
+      process.stdout.write(bannerText({ nodes, upCount: known.length, leader, dataDir, command, changes, caFile }))
       return
     }
     await new Promise<void>((resolve) => {

@@ -168,19 +168,19 @@ class EtcdImport {
 
   async #report({ revision }: EtcdPosition): Promise<void> {
     const { destination, options } = this.#context
-    const { written, equal, deleted, skipped: losses } = destination
+    const { written, equal, deleted, skipped } = destination
     this.#isReported = true
     const verb = options.dryRun === true ? 'would be written' : 'written'
     const deletions = deleted === 0 ? '' : `, ${deleted} ${options.dryRun === true ? 'would be deleted' : 'deleted'}`
     const first = `${written} ${written === 1 ? 'key' : 'keys'} ${verb}, ${equal} unchanged${deletions}, at revision ${revision} of etcd`
-    await this.#display.printResult([first, ...losses.lines()], {
+    await this.#display.printResult([first, ...skipped.lines()], {
       written,
       equal,
       deleted,
-      leftOut: losses.counts(),
+      leftOut: skipped.counts(),
       revision,
     })
-    for (const line of losses.names()) await this.#display.printNotice(line)
+    for (const line of skipped.names()) await this.#display.printNotice(line)
   }
 
   async #follow(position: EtcdPosition): Promise<void> {
@@ -215,20 +215,20 @@ class EtcdImport {
   async #stop(): Promise<number> {
     const { signal, destination } = this.#context
     const { status, failure } = await this.#finalCheck(this.#follower!)
-    const { written, deleted, skipped: losses, hasEarlierSkips: hasEarlierLosses } = destination
-    const isWhole = losses.areAllExpected && !hasEarlierLosses
-    const earlier = hasEarlierLosses ? ['skipped: keys in an earlier run (use --no-follow to list them)'] : []
+    const { written, deleted, skipped, hasEarlierSkips } = destination
+    const isWhole = skipped.areAllExpected && !hasEarlierSkips
+    const earlier = hasEarlierSkips ? ['skipped: keys in an earlier run (use --no-follow to list them)'] : []
     const state =
       failure === undefined
         ? lagText(status)
         : `copied up to revision ${status.revision} of etcd; later changes may be missing: ${failure}`
-    const lines = [`stopped: ${state}`, ...losses.lines(), ...earlier]
+    const lines = [`stopped: ${state}`, ...skipped.lines(), ...earlier]
     await this.#display.printResult(lines, {
       ended: true,
       ...status,
       written,
       deleted,
-      leftOut: losses.counts(),
+      leftOut: skipped.counts(),
       isWhole,
     })
     return status.behind === 0 && isWhole ? exitCodeOfStop(signal) : EXIT.notApplied

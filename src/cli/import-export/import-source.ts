@@ -39,12 +39,12 @@ export class ImportSource {
     const progress = new ProgressLine(this.#io.stderr, { verb: 'checked', unit: 'bytes', total: size })
     let count = 0
     try {
-      const lack = await this.read((entries, bytes) => {
+      const incompleteness = await this.read((entries, bytes) => {
         count += entries.length
         progress.update(bytes)
       })
-      if (lack === undefined || allowsIncomplete) return count
-      const message = `${this.name} ${lack}, so entries are missing; nothing was written (use --incomplete to import it anyway)`
+      if (incompleteness === undefined || allowsIncomplete) return count
+      const message = `${this.name} ${incompleteness}, so entries are missing; nothing was written (use --incomplete to import it anyway)`
       throw new CommandFailure('INCOMPLETE', EXIT.notApplied, message)
     } finally {
       await progress.end()
@@ -68,9 +68,9 @@ export class ImportSource {
         await take(reader.push(asBuffer(chunk)), bytes)
       }
       this.#signal.throwIfAborted()
-      const { entries, incompleteness: lack } = reader.end()
+      const { entries, incompleteness } = reader.end()
       await take(entries, bytes)
-      return lack
+      return incompleteness
     } catch (error) {
       if (error instanceof InputError) throw new InputError(`${this.name}: ${error.message}`)
       if (isSystemError(error)) throw new InputError(`${this.name} cannot be read: ${error.message}`)

@@ -65,15 +65,15 @@ export async function runCommand(
   command: (context: CommandContext) => Promise<number>,
   behavior: CommandBehavior = {},
 ): Promise<void> {
-  const { stopSignals: endsAt = ['SIGINT'], isStreaming: isEndless = false, hints, acceptsShards } = behavior
+  const { stopSignals = ['SIGINT'], isStreaming = false, hints, acceptsShards } = behavior
   const controller = new AbortController()
-  const unlisten = io.onSignals(endsAt, (signal) => {
+  const unlisten = io.onSignals(stopSignals, (signal) => {
     if (controller.signal.aborted) return
     controller.abort(signal)
     // After this delay, a second signal terminates the process immediately.
     setTimeout(unlisten, SAME_SIGNAL_MS).unref()
   })
-  const unwatch = isEndless ? io.onReaderGone(() => controller.abort()) : undefined
+  const unwatch = isStreaming ? io.onReaderGone(() => controller.abort()) : undefined
   const shards: SelectedStore[] = []
   let exitCode: number
   try {

@@ -61,7 +61,7 @@ export class CallQueue {
         reject(endedEarly(why, { name, timeoutMs, signal }, inflightMax))
       }
       const waiter: Waiter = {
-        place: -1,
+        slot: -1,
         deadlineMs: calledAtMs + timeoutMs,
         onTimeout: () => end('TIMEOUT'),
         interrupt: () => end('CLOSED'),

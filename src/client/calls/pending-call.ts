@@ -39,7 +39,7 @@ export abstract class PendingCall<T> {
   /** The deadline set by the caller's timeout. */
   readonly callerDeadlineMs: number
   isSettled = false
-  place = -1
+  slot = -1
   batchInFlight: InFlightBatch | undefined
   readonly timeoutMs: number
   readonly #signal: AbortSignal | undefined

@@ -72,7 +72,7 @@ interface FailedAttempt {
 type Interruption = 'aborted' | 'closed'
 
 export class Call<T> implements SlotHolder {
-  place = -1
+  slot = -1
   readonly #context: CallContext
   readonly #request: ClientRequest<T>
   readonly #settings: CallSettings

@@ -27,7 +27,7 @@ const COUNT: TxnGet = { op: 'get', range: rangeOfKey('\0'), limit: 0, reverse: f
 function readingOperation(operation: TxnOperation): TxnOperation {
   if (operation.op === 'get') return operation
   if (operation.op === 'txn') return readPhase(operation)
-  const [range, ...others] = rangesOf(operation, ({ reveals: tells }) => tells === 'entries')
+  const [range, ...others] = rangesOf(operation, ({ reveals }) => reveals === 'entries')
   assert(others.length === 0, `${operation.op} returns entries for several keys, so it cannot be split`)
   return range === undefined ? COUNT : { ...COUNT, range, limit: 1, countOnly: false }
 }

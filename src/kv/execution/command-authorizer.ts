@@ -51,13 +51,13 @@ export class CommandAuthorizer {
   }
 
   /** Revoking a lease deletes its keys, and even the lease's owner may have lost write permission on them. */
-  mayRevoke(end: Pick<LeaseRecord, 'keys' | 'place'>): boolean {
+  mayRevoke(end: Pick<LeaseRecord, 'keys' | 'contender'>): boolean {
     return this.#mayUseAll || this.#clusterVersion < PERMISSION_RULES_VERSION || this.#canDeleteContents(end)
   }
 
-  #canDeleteContents({ keys, place }: Pick<LeaseRecord, 'keys' | 'place'>): boolean {
+  #canDeleteContents({ keys, contender }: Pick<LeaseRecord, 'keys' | 'contender'>): boolean {
     const permissions = this.#auth.permissionsOf(this.account)
-    if (place !== undefined && !permissions.allows({ kind: 'lock', name: place.name })) return false
+    if (contender !== undefined && !permissions.allows({ kind: 'lock', name: contender.name })) return false
     for (const key of keys) if (!permissions.allows({ kind: 'write', range: rangeOfKey(key) })) return false
     return true
   }

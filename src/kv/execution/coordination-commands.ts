@@ -109,26 +109,26 @@ export class CoordinationCommands {
 
   *unlock({ kind, name, token, onlyWaiting }: UnlockCommand): Steps<CommandResult> {
     const { locks } = this.#tables
-    const place = locks.find(kind, name, token)
-    if (place === undefined) return this.#commands.rejected('token-not-found')
+    const contender = locks.find(kind, name, token)
+    if (contender === undefined) return this.#commands.rejected('token-not-found')
     // The lock permission is not required here, because a queue entry must also be released when its account loses that
     // permission.
-    const { keys } = place.lease
-    if (!this.#authorizer.mayUse(place.lease) || !this.#authorizer.mayRevoke({ keys, place: undefined }))
+    const { keys } = contender.lease
+    if (!this.#authorizer.mayUse(contender.lease) || !this.#authorizer.mayRevoke({ keys, contender: undefined }))
       return this.#commands.rejected('foreign-lease')
-    const wasHeld = locks.holder(kind, name) === place
+    const wasHeld = locks.holder(kind, name) === contender
     if (wasHeld && onlyWaiting === true) return this.#commands.rejected('held')
-    yield* this.#removeLease(place.lease)
+    yield* this.#removeLease(contender.lease)
     return { kind: 'unlocked', revision: this.#revision, wasHeld }
   }
 
   proclaim({ name, token, value }: ProclaimCommand): CommandResult {
     const { locks } = this.#tables
-    const place = locks.find('election', name, token)
-    if (place === undefined) return this.#commands.rejected('token-not-found')
-    if (!this.#authorizer.mayUse(place.lease)) return this.#commands.rejected('foreign-lease')
-    if (locks.holder('election', name) !== place) return this.#commands.rejected('fenced')
-    locks.proclaim(place, value)
+    const contender = locks.find('election', name, token)
+    if (contender === undefined) return this.#commands.rejected('token-not-found')
+    if (!this.#authorizer.mayUse(contender.lease)) return this.#commands.rejected('foreign-lease')
+    if (locks.holder('election', name) !== contender) return this.#commands.rejected('fenced')
+    locks.proclaim(contender, value)
     return { kind: 'proclaimed', revision: this.#revision }
   }
 
@@ -170,7 +170,7 @@ export class CoordinationCommands {
   *beginLife({ revision, token }: BeginLifeCommand): Steps<CommandResult> {
     const { leaseTable, sessions, idempotency } = this.#tables
     for (const lease of leaseTable.page('', Infinity)) {
-      if (lease.place !== undefined) yield* this.#removeLease(lease)
+      if (lease.contender !== undefined) yield* this.#removeLease(lease)
       else leaseTable.setExpiry(lease, this.#nowMs + lease.ttlMs)
     }
     for (const session of sessions.all()) yield* sessions.close(session, this.#writer)

@@ -86,7 +86,7 @@ export class KeyWriter {
   readonly #nowS: number
 
   constructor(before: KvMeta, state: KvState) {
-    this.#marks = new RetentionMarksBuilder(before.past)
+    this.#marks = new RetentionMarksBuilder(before.retained)
     this.#retainsVersions = before.clusterVersion >= HISTORY_VERSION
     this.#retainsDeletions = before.clusterVersion >= RETAINED_DELETIONS_VERSION
     this.#nowS = Math.floor(before.clusterTimeMs / 1_000)
@@ -176,7 +176,7 @@ export class KeyWriter {
     const pointer = this.#buffer?.latest.get(key)?.pointer ?? this.#state.pointer(key)
     if (pointer === undefined) return undefined
     if (!pointer.isTombstone) return pointer
-    const keptFrom = pointer.past === undefined ? this.#compactRevision : this.#marks.forgottenBelow
+    const keptFrom = pointer.retained === undefined ? this.#compactRevision : this.#marks.forgottenBelow
     return pointer.at.revision < keptFrom ? undefined : pointer
   }
 
@@ -234,7 +234,7 @@ export class KeyWriter {
     const createRevision = isTombstone ? 0 : (current?.createRevision ?? at.revision)
     const version = isTombstone ? 0 : (current?.version ?? 0) + 1
     const skips = nextSkips(last)
-    const { past, step } = this.#versionsAfter(last, at.revision, content, lease)
+    const { retained, step } = this.#versionsAfter(last, at.revision, content, lease)
     // These objects list every field, because a spread is slow (docs/decisions/callbacks-on-the-hot-path.md).
     const record: KeyRecord = {
       at,
@@ -262,7 +262,7 @@ export class KeyWriter {
       digest: isTombstone ? ZERO_HASH : share,
       sinceS: this.#retainsVersions && !isTombstone ? this.#nowS : undefined,
       weight: this.#retainsVersions && !isTombstone ? weightOf(record) : undefined,
-      past,
+      retained,
     }
     const change: KeyChange = { pointer, record }
     if (this.#buffer !== undefined) return this.#addToBuffer(this.#buffer, { change, share, last })
@@ -280,14 +280,16 @@ export class KeyWriter {
   ): RetentionUpdate {
     if (last === undefined || !this.#retainsVersions) return NO_VERSIONS
     if (last.isTombstone)
-      return last.past === undefined ? NO_VERSIONS : versionsKeeping(last.past, last, revision, tombstoneWeightOf(key))
+      return last.retained === undefined
+        ? NO_VERSIONS
+        : versionsKeeping(last.retained, last, revision, tombstoneWeightOf(key))
     // Versions that an explicit compaction has discarded need not be listed as evicted, because the state store removes
     // them in a background sweep.
-    const before = last.at.revision < this.#marks.forgottenBelow ? undefined : last.past
+    const before = last.at.revision < this.#marks.forgottenBelow ? undefined : last.retained
     if (value !== undefined)
       return versionsAfterPut(before, last, revision, { weight: this.#marks.weight, nowS: this.#nowS })
     const retained = this.#retainsDeletions && lease === '' ? this.#retain(key, before, last, revision) : undefined
-    return retained ?? (before === undefined ? NO_VERSIONS : { past: undefined, step: evictAll(before) })
+    return retained ?? (before === undefined ? NO_VERSIONS : { retained: undefined, step: evictAll(before) })
   }
 
   /** Retains a deletion if the limits allow it. Buffered deletions of the same transaction count towards the limits. */
@@ -302,8 +304,8 @@ export class KeyWriter {
       weight: this.#marks.weight + bufferedWeight,
       nowS: this.#nowS,
     })
-    if (change?.past === undefined) return undefined
-    const weight = bufferedWeight + change.past.weight + tombstoneWeightOf(key)
+    if (change?.retained === undefined) return undefined
+    const weight = bufferedWeight + change.retained.weight + tombstoneWeightOf(key)
     if (!this.#marks.hasRoomForDeletion(key, weight, change.isShortLived)) return undefined
     if (this.#buffer !== undefined) this.#buffer.deletionsWeight = weight
     return change
@@ -398,7 +400,7 @@ export class KeyWriter {
       digest: this.#digest.finish(rows),
       liveKeys: this.#liveKeys,
       lastToken,
-      past: this.#retainsVersions ? this.#marks.finish() : marksWithoutVersions(this.#compactRevision),
+      retained: this.#retainsVersions ? this.#marks.finish() : marksWithoutVersions(this.#compactRevision),
       advance: this.#advance,
     }
   }

@@ -131,9 +131,9 @@ function commonPrefix(a: KeyString, b: KeyString): KeyString {
 }
 
 /** The revision after which every deletion in the range is known, apart from those caused by lease removal. */
-export function deletionsKnownFrom({ past, compactRevision }: KvMeta, range: KeyRange): Revision {
-  let from = past.deletionsFrom
-  for (const { prefix, firstLost, lastLost } of past.deletions ?? []) {
+export function deletionsKnownFrom({ retained, compactRevision }: KvMeta, range: KeyRange): Revision {
+  let from = retained.deletionsFrom
+  for (const { prefix, firstLost, lastLost } of retained.deletions ?? []) {
     const isAffected = firstLost > 0 && firstLost < compactRevision && overlaps(prefix, range)
     if (isAffected) from = Math.max(from, Math.min(lastLost, compactRevision))
   }

@@ -55,10 +55,10 @@ class VersionReader {
 }
 
 /** Returns the versions, oldest first. */
-export function decodeVersions(past: RetainedVersions | undefined): readonly RetainedVersion[] {
-  if (past === undefined) return []
+export function decodeVersions(retained: RetainedVersions | undefined): readonly RetainedVersion[] {
+  if (retained === undefined) return []
   const values: RetainedVersion[] = []
-  const reader = new VersionReader(past)
+  const reader = new VersionReader(retained)
   for (let value = reader.next(); value !== undefined; value = reader.next()) values.push(value)
   return values
 }
@@ -93,11 +93,11 @@ export interface RetentionContext {
  * evicted.
  */
 export interface RetentionUpdate {
-  readonly past: RetainedVersions | undefined
+  readonly retained: RetainedVersions | undefined
   readonly step: RetentionStep | undefined
 }
 
-export const NO_VERSIONS: RetentionUpdate = { past: undefined, step: undefined }
+export const NO_VERSIONS: RetentionUpdate = { retained: undefined, step: undefined }
 
 /**
  * Computes the retained versions after a put at `revision` replaces the value of `last`. `before` is the current list.
@@ -123,27 +123,27 @@ export function versionsAfterPut(
   const most = isBrief ? free : Math.max(own, free)
   // A value that was replaced within its own revision was never visible.
   const isLeftOut = weight > most || (isBrief && own + weight > most) || last.at.revision === revision
-  if (isLeftOut) return before === undefined ? NO_VERSIONS : { past: before, step: undefined }
+  if (isLeftOut) return before === undefined ? NO_VERSIONS : { retained: before, step: undefined }
   if (before === undefined || (before.count < KV_LIMITS.retainedVersionsMax && own + weight <= most))
-    return { past: appended(before, last.at, revision, weight), step: NOTHING_EVICTED }
+    return { retained: appended(before, last.at, revision, weight), step: NOTHING_EVICTED }
   const { rest, left } = trimmed(before, KV_LIMITS.retainedVersionsMax - 1, most - weight)
-  return { past: appended(rest, last.at, revision, weight), step: { keepsReplaced: true, left } }
+  return { retained: appended(rest, last.at, revision, weight), step: { keepsReplaced: true, left } }
 }
 
-function evictOldest(past: RetainedVersions): RetentionUpdate {
-  const { rest, left } = trimmed(past, past.count - 1, past.weight)
-  return { past: rest, step: { keepsReplaced: false, left } }
+function evictOldest(retained: RetainedVersions): RetentionUpdate {
+  const { rest, left } = trimmed(retained, retained.count - 1, retained.weight)
+  return { retained: rest, step: { keepsReplaced: false, left } }
 }
 
 /** Evicts the oldest versions until at most `countMax` remain and they weigh at most `weightMax`. */
 function trimmed(
-  past: RetainedVersions,
+  retained: RetainedVersions,
   countMax: number,
   weightMax: number,
 ): { rest: RetainedVersions | undefined; left: readonly RevisionId[] } {
-  const reader = new VersionReader(past)
+  const reader = new VersionReader(retained)
   const left: RevisionId[] = []
-  let { count, weight } = past
+  let { count, weight } = retained
   while (count > countMax || weight > weightMax) {
     const value = reader.next()!
     left.push(value.at)
@@ -153,28 +153,28 @@ function trimmed(
   if (count === 0) return { rest: undefined, left }
   const { offset } = reader
   const from = reader.next()!.at.revision
-  return { rest: { count, weight, from, end: past.end, bytes: past.bytes.subarray(offset) }, left }
+  return { rest: { count, weight, from, end: retained.end, bytes: retained.bytes.subarray(offset) }, left }
 }
 
 /** Appends a version that was current from the given revision until `end`. */
 function appended(
-  past: RetainedVersions | undefined,
+  retained: RetainedVersions | undefined,
   { revision, sub }: RevisionId,
   end: Revision,
   weight: number,
 ): RetainedVersions {
-  const gap = past === undefined ? 0 : revision - past.end
-  const length = past?.bytes.length ?? 0
+  const gap = retained === undefined ? 0 : revision - retained.end
+  const length = retained?.bytes.length ?? 0
   const writer = new ByteWriter(length + 16)
-  if (past !== undefined) writer.bytes(past.bytes)
+  if (retained !== undefined) writer.bytes(retained.bytes)
   writer.varint(weight * 4 + (gap === 0 ? 0 : HAS_GAP) + (sub === 0 ? 0 : HAS_SUB))
   if (gap !== 0) writer.varint(gap)
   writer.varint(end - revision)
   if (sub !== 0) writer.varint(sub)
   return {
-    count: (past?.count ?? 0) + 1,
-    weight: (past?.weight ?? 0) + weight,
-    from: past?.from ?? revision,
+    count: (retained?.count ?? 0) + 1,
+    weight: (retained?.weight ?? 0) + weight,
+    from: retained?.from ?? revision,
     end,
     bytes: writer.finish(),
   }
@@ -193,9 +193,9 @@ export function versionsKeeping(
   revision: Revision,
   weight: number,
 ): RetentionUpdate {
-  if (before === undefined) return { past: appended(undefined, last.at, revision, weight), step: NOTHING_EVICTED }
+  if (before === undefined) return { retained: appended(undefined, last.at, revision, weight), step: NOTHING_EVICTED }
   const { rest, left } = trimmed(before, KV_LIMITS.retainedVersionsMax - 1, Infinity)
-  return { past: appended(rest, last.at, revision, weight), step: { keepsReplaced: true, left } }
+  return { retained: appended(rest, last.at, revision, weight), step: { keepsReplaced: true, left } }
 }
 
 /**
@@ -212,8 +212,8 @@ export function versionsAfterDeletion(
   const isBrief = last.sinceS !== undefined && context.nowS - last.sinceS < KV_LIMITS.shortLivedS
   const isBusy = isBrief && last.changes > KV_LIMITS.busyKeyChanges
   if (isBusy || context.weight + weight > WEIGHT_MAX || last.at.revision === revision) return undefined
-  const { past, step } = versionsKeeping(before, last, revision, weight)
-  return { past, step, isShortLived: isBrief && before === undefined }
+  const { retained, step } = versionsKeeping(before, last, revision, weight)
+  return { retained, step, isShortLived: isBrief && before === undefined }
 }
 
 /** Whether a record is the tombstone of a retained deletion. */
@@ -221,7 +221,7 @@ export const isRetainedDeletion = ({ value, retentionStep }: KeyRecord): boolean
   value === undefined && retentionStep?.keepsReplaced === true
 
 /** Evicts all versions of a key. Used for a deletion that is not retained. */
-export const evictAll = (past: RetainedVersions): RetentionStep => ({
+export const evictAll = (retained: RetainedVersions): RetentionStep => ({
   keepsReplaced: false,
-  left: decodeVersions(past).map(({ at }) => at),
+  left: decodeVersions(retained).map(({ at }) => at),
 })

@@ -51,8 +51,8 @@ export class RetentionMarksBuilder {
   /** `last` is the key's previous pointer. `retainsDeletions` is true from cluster version 6. */
   add(change: KeyChange, last: KeyPointer | undefined, retainsDeletions: boolean): void {
     const { pointer, record } = change
-    if (last?.past !== undefined && last.at.revision > this.#marks.weighedFrom) this.#weight -= last.past.weight
-    if (pointer.past !== undefined) this.#weight += pointer.past.weight
+    if (last?.retained !== undefined && last.at.revision > this.#marks.weighedFrom) this.#weight -= last.retained.weight
+    if (pointer.retained !== undefined) this.#weight += pointer.retained.weight
     if (retainsDeletions) this.#updateIndex(change, last)
     else if (record.value === undefined && record.lease === '') this.#lastDeletion = record.at.revision
   }
@@ -60,10 +60,10 @@ export class RetentionMarksBuilder {
   #updateIndex({ pointer, record }: KeyChange, last: KeyPointer | undefined): void {
     if (last === undefined) return
     const { key, at, retentionStep } = record
-    if (last.isTombstone && last.past !== undefined && last.at.revision > this.#marks.weighedFrom)
-      this.#index.addWeight(key, -(last.past.weight + tombstoneWeightOf(key)))
+    if (last.isTombstone && last.retained !== undefined && last.at.revision > this.#marks.weighedFrom)
+      this.#index.addWeight(key, -(last.retained.weight + tombstoneWeightOf(key)))
     if (pointer.isTombstone) {
-      if (pointer.past !== undefined) this.#index.addWeight(key, pointer.past.weight + tombstoneWeightOf(key))
+      if (pointer.retained !== undefined) this.#index.addWeight(key, pointer.retained.weight + tombstoneWeightOf(key))
       else if (record.lease === '') this.#index.noteLost(key, at.revision, at.revision)
     }
     // A version older than the key's latest creation is either a deleted value or its tombstone.

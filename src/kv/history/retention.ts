@@ -77,9 +77,9 @@ export class Retention {
   }
 
   /** Adds samples from before the start, which must be ordered oldest first. */
-  recall(past: readonly HistorySample[]): void {
+  recall(older: readonly HistorySample[]): void {
     const samples: Sample[] = []
-    for (const { revision, bytes, ageMs } of past) {
+    for (const { revision, bytes, ageMs } of older) {
       const sample = { clusterTimeMs: this.#start.clusterTimeMs - ageMs, revision, bytes: -bytes }
       const last = samples.at(-1)
       if (revision < this.#start.revision && (last === undefined || this.#isSampleDue(last, sample)))
@@ -116,8 +116,8 @@ export class Retention {
   /** Drops the samples that are beyond a limit, except for the newest, which is the next compaction target. */
   #dropOldSamples(): void {
     const recent = this.#samples.findIndex((sample) => !this.#exceedsLimit(sample, this.#now, 1))
-    const past = recent === -1 ? this.#samples.length : recent
-    if (past > 1) this.#samples.splice(0, past - 1)
+    const older = recent === -1 ? this.#samples.length : recent
+    if (older > 1) this.#samples.splice(0, older - 1)
   }
 
   /** A sample is due when there is a new revision and 1/SAMPLES_PER_LIMIT of any limit has been used since `last`. */

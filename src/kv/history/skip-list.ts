@@ -53,8 +53,8 @@ export function seekFromRecord(record: KeyRecord, revision: Revision): SeekStep 
 
 /** Ends the search. A tombstone proves absence and is not read, because compaction may have removed its record. */
 function settled(at: RevisionId, isTombstone: boolean): SeekStep {
-  const place = { revision: at.revision, sub: at.sub }
-  return isTombstone ? { kind: 'absent', deletion: place } : { kind: 'found', at: place }
+  const location = { revision: at.revision, sub: at.sub }
+  return isTombstone ? { kind: 'absent', deletion: location } : { kind: 'found', at: location }
 }
 
 /** Compares two changes. The result is negative if `a` came first. */

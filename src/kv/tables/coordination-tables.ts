@@ -52,7 +52,7 @@ export class CoordinationTables implements CoordinationState {
     const leases: { id: LeaseId; row: TableRow; fields: LeaseFields }[] = []
     const attachments = { leases: [] as LeaseId[], keys: [] as KeyString[] }
     const pages: [SessionId, ResultPage][] = []
-    const places: RowToLoad<'place'>[] = []
+    const contenders: RowToLoad<'contender'>[] = []
     const auth: RowToLoad<'auth'>[] = []
     for (const [key, value, stored] of rows) {
       const parsed = present(parseRow(key), `the kind of the row ${JSON.stringify(key.slice(0, 2))}`)
@@ -71,15 +71,15 @@ export class CoordinationTables implements CoordinationState {
       else if (parsed.kind === 'purge') this.purgeRows.set(parsed.key, row)
       else if (parsed.kind === 'catalog') this.catalogTable.load(row, value)
       else if (parsed.kind === 'auth') auth.push({ parsed, row, value })
-      else places.push({ parsed, row, value })
+      else contenders.push({ parsed, row, value })
     }
-    const lockKinds = new Map(places.map(({ parsed, value }) => [decodeQueueEntry(value).leaseId, parsed.lock]))
+    const lockKinds = new Map(contenders.map(({ parsed, value }) => [decodeQueueEntry(value).leaseId, parsed.lock]))
     for (const { id, row, fields } of leases.splice(0)) this.leaseTable.load(row, id, fields, lockKinds.get(id))
     for (const [nth, key] of attachments.keys.entries()) this.leaseTable.loadAttachment(attachments.leases[nth]!, key)
     for (const [session, page] of pages) this.sessions.loadResults(session, page)
     this.idempotency.endLoading()
     this.auth.load(auth.map(({ parsed, row, value }) => ({ row, kind: parsed.what, name: parsed.name, value })))
-    for (const place of places.sort((a, b) => a.parsed.token - b.parsed.token)) this.#loadQueueEntry(place)
+    for (const contender of contenders.sort((a, b) => a.parsed.token - b.parsed.token)) this.#loadQueueEntry(contender)
   }
 
   // ---------------------------------------------------------------------------------------------- queries for the node
@@ -163,19 +163,19 @@ export class CoordinationTables implements CoordinationState {
 
   /** Removes a lease that has no keys, along with its lock queue entry. */
   removeLease(lease: LeaseRecord, nowMs: number): void {
-    const { place } = lease
+    const { contender } = lease
     if (!lease.isGone) this.leaseTable.remove(lease)
-    if (place !== undefined) this.leave(place, nowMs)
+    if (contender !== undefined) this.leave(contender, nowMs)
   }
 
   /** Removes a queue entry. If the lock passes to a waiter, its TTL restarts, unless it renews its lease. */
-  leave(place: QueueEntry, nowMs: number): void {
-    const promoted = this.locks.leave(place)
+  leave(contender: QueueEntry, nowMs: number): void {
+    const promoted = this.locks.leave(contender)
     if (promoted !== undefined && promoted.lease.keepsExpiry !== true)
       this.leaseTable.setExpiry(promoted.lease, nowMs + promoted.lease.ttlMs)
   }
 
-  #loadQueueEntry({ parsed, row, value }: RowToLoad<'place'>): void {
+  #loadQueueEntry({ parsed, row, value }: RowToLoad<'contender'>): void {
     const { leaseId, owner, value: proclaimed } = decodeQueueEntry(value)
     const lease = present(this.leaseTable.get(leaseId), `lease ${leaseId} of the queue entry ${parsed.token}`)
     const { token, lock, name } = parsed

@@ -29,7 +29,7 @@ export interface LeaseRecord extends Expiring, LeaseFields {
   expiresAtMs: number
   readonly keys: AttachedKeys
   /** The lock queue entry that is removed together with this lease. */
-  place: QueueEntry | undefined
+  contender: QueueEntry | undefined
   /** Whether the lease has changed or been removed in this entry. */
   isDirty: boolean
   readonly row: TableRow
@@ -179,7 +179,7 @@ export class LeaseTable {
     if (current === lease) return
     this.#move(key, current, lease)
     if (this.#undo.isRecording) this.#undo.note(() => this.#move(key, lease, current))
-    if (current?.isPrivate === true && current.keys.size === 0 && current.place === undefined) this.remove(current)
+    if (current?.isPrivate === true && current.keys.size === 0 && current.contender === undefined) this.remove(current)
   }
 
   /**
@@ -322,7 +322,7 @@ function newLease(
     isPrivate,
     keepsExpiry,
     keys: new AttachedKeys(),
-    place: undefined,
+    contender: undefined,
     isGone: false,
     isDirty: false,
     queuedAtMs: undefined,

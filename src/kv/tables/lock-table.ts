@@ -44,45 +44,51 @@ export class LockTable {
   }
 
   find(kind: LockKind, name: KeyString, token: number): QueueEntry | undefined {
-    return this.queue(kind, name).find((place) => place.token === token)
+    return this.queue(kind, name).find((contender) => contender.token === token)
   }
 
-  join(place: Omit<QueueEntry, 'row' | 'isGone'>): QueueEntry {
-    const joined = this.#insert(place, rowOf(queueEntryRow(lockPrefix(place.kind, place.name), place.token)))
+  join(contender: Omit<QueueEntry, 'row' | 'isGone'>): QueueEntry {
+    const joined = this.#insert(
+      contender,
+      rowOf(queueEntryRow(lockPrefix(contender.kind, contender.name), contender.token)),
+    )
     this.#dirty.add(joined)
-    if (this.holder(place.kind, place.name) === joined) this.#changed(joined)
+    if (this.holder(contender.kind, contender.name) === joined) this.#changed(joined)
     return joined
   }
 
   /** Removes a queue entry. If it held the lock, returns the new holder. */
-  leave(place: QueueEntry): QueueEntry | undefined {
-    const prefix = lockPrefix(place.kind, place.name)
+  leave(contender: QueueEntry): QueueEntry | undefined {
+    const prefix = lockPrefix(contender.kind, contender.name)
     const queue = this.#queues.get(prefix)
-    const at = queue?.indexOf(place) ?? -1
-    assert(queue !== undefined && at !== -1, `token ${place.token} is not in its queue`)
+    const at = queue?.indexOf(contender) ?? -1
+    assert(queue !== undefined && at !== -1, `token ${contender.token} is not in its queue`)
     queue.splice(at, 1)
     if (queue.length === 0) this.#queues.delete(prefix)
-    place.isGone = true
-    this.memoryBytes -= memoryOf(place)
-    place.lease.place = undefined
-    this.#dirty.add(place)
+    contender.isGone = true
+    this.memoryBytes -= memoryOf(contender)
+    contender.lease.contender = undefined
+    this.#dirty.add(contender)
     if (at > 0) return undefined
-    this.#changed(place)
+    this.#changed(contender)
     return queue[0]
   }
 
-  proclaim(place: QueueEntry, value: Uint8Array): void {
-    this.memoryBytes += value.length - place.value.length
-    place.value = ownCopy(value)
-    this.#dirty.add(place)
-    this.#changed(place)
+  proclaim(contender: QueueEntry, value: Uint8Array): void {
+    this.memoryBytes += value.length - contender.value.length
+    contender.value = ownCopy(value)
+    this.#dirty.add(contender)
+    this.#changed(contender)
   }
 
   /** Writes the changed rows at the end of the log entry. Returns the locks whose holder or value changed. */
   writeRows(writer: RowWriter): LockChange[] {
-    for (const place of this.#dirty) {
-      const { owner, value } = place
-      writer.write(place.row, place.isGone ? undefined : encodeQueueEntry({ leaseId: place.lease.id, owner, value }))
+    for (const contender of this.#dirty) {
+      const { owner, value } = contender
+      writer.write(
+        contender.row,
+        contender.isGone ? undefined : encodeQueueEntry({ leaseId: contender.lease.id, owner, value }),
+      )
     }
     this.#dirty.clear()
     if (this.#changes.size === 0) return NONE
@@ -92,23 +98,23 @@ export class LockTable {
   }
 
   /** Loads a queue entry from a stored row. Entries must be loaded in token order. */
-  load(row: TableRow, place: Omit<QueueEntry, 'row' | 'isGone'>): void {
-    this.#insert(place, row)
+  load(row: TableRow, contender: Omit<QueueEntry, 'row' | 'isGone'>): void {
+    this.#insert(contender, row)
   }
 
   #insert(fields: Omit<QueueEntry, 'row' | 'isGone'>, row: TableRow): QueueEntry {
-    const place: QueueEntry = { ...fields, value: ownCopy(fields.value), isGone: false, row }
-    this.memoryBytes += memoryOf(place)
-    const prefix = lockPrefix(place.kind, place.name)
+    const contender: QueueEntry = { ...fields, value: ownCopy(fields.value), isGone: false, row }
+    this.memoryBytes += memoryOf(contender)
+    const prefix = lockPrefix(contender.kind, contender.name)
     const queue = this.#queues.get(prefix)
-    if (queue === undefined) this.#queues.set(prefix, [place])
+    if (queue === undefined) this.#queues.set(prefix, [contender])
     else {
-      assert(queue.at(-1)!.token < place.token, `token ${place.token} is queued after ${queue.at(-1)!.token}`)
-      queue.push(place)
+      assert(queue.at(-1)!.token < contender.token, `token ${contender.token} is queued after ${queue.at(-1)!.token}`)
+      queue.push(contender)
     }
-    assert(place.lease.place === undefined, `lease ${place.lease.id} has two queue entries`)
-    place.lease.place = place
-    return place
+    assert(contender.lease.contender === undefined, `lease ${contender.lease.id} has two queue entries`)
+    contender.lease.contender = contender
+    return contender
   }
 
   #changed({ kind, name }: QueueEntry): void {

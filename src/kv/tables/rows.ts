@@ -113,7 +113,7 @@ export type ParsedRow =
   | { readonly kind: 'purge'; readonly key: KeyString }
   | { readonly kind: 'catalog' }
   | { readonly kind: 'auth'; readonly what: AuthKind; readonly name: string }
-  | { readonly kind: 'place'; readonly lock: LockKind; readonly name: KeyString; readonly token: number }
+  | { readonly kind: 'contender'; readonly lock: LockKind; readonly name: KeyString; readonly token: number }
 
 export function parseRow(row: RowKey): ParsedRow | undefined {
   const id = unitsId(row.slice(2, 2 + ID_UNITS))
@@ -138,7 +138,7 @@ export function parseRow(row: RowKey): ParsedRow | undefined {
     case 'qe': {
       const name = row.slice(4, -ID_UNITS)
       const token = Number.parseInt(unitsId(row.slice(-ID_UNITS)), 16)
-      return { kind: 'place', lock: row[1] === 'l' ? 'lock' : 'election', name, token }
+      return { kind: 'contender', lock: row[1] === 'l' ? 'lock' : 'election', name, token }
     }
     default: {
       const what = AUTH_KINDS.find((one) => row.startsWith(AUTH_PREFIX[one]))

@@ -19,10 +19,14 @@ export class AccessControl {
   readonly #common: SharedGuardState
   #sweeps = 0
 
-  constructor(node: UnguardedNode & NodeFacade, context: AuthContext, spread: SharedGuardState['spread']) {
+  constructor(
+    node: UnguardedNode & NodeFacade,
+    context: AuthContext,
+    awaitPropagation: SharedGuardState['awaitPropagation'],
+  ) {
     this.#node = node
     this.#context = context
-    this.#common = { open: this.#open, shares: context.shares, spread }
+    this.#common = { open: this.#open, shares: context.shares, awaitPropagation }
   }
 
   /**

@@ -42,7 +42,7 @@ export interface SharedGuardState {
   readonly open: OpenRequests
   readonly shares: RequestShares
   /** Resolves when every reachable member has caught up with this node's applied index. Never rejects. */
-  readonly spread: () => Promise<void>
+  readonly awaitPropagation: () => Promise<void>
 }
 
 export class GuardedNode implements facade.NodeFacade {
@@ -50,14 +50,14 @@ export class GuardedNode implements facade.NodeFacade {
   readonly #client: GuardedClient
   readonly #open: OpenRequests
   readonly #shares: RequestShares
-  readonly #awaitPropagation: SharedGuardState['spread']
+  readonly #awaitPropagation: SharedGuardState['awaitPropagation']
 
-  constructor(node: UnguardedNode, client: GuardedClient, { open, shares, spread: propagation }: SharedGuardState) {
+  constructor(node: UnguardedNode, client: GuardedClient, { open, shares, awaitPropagation }: SharedGuardState) {
     this.#node = node
     this.#client = client
     this.#open = open
     this.#shares = shares
-    this.#awaitPropagation = propagation
+    this.#awaitPropagation = awaitPropagation
   }
 
   // -------------------------------------------------------------------------------------------- no permission required

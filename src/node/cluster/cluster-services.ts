@@ -78,7 +78,7 @@ export class ClusterServices {
     this.#hasSecret = options.hasPeerSecret === true
     this.#isStore = options.store !== undefined
     this.#tokenMark = options.tokenMark
-    const { electionTimeoutMs, membership, joined, clusterId, places = [] } = options
+    const { electionTimeoutMs, membership, joined, clusterId, seedAddresses = [] } = options
     this.#membership = new MembershipManager({
       ...shared,
       prng: ports.prng.fork('members'),
@@ -93,7 +93,7 @@ export class ClusterServices {
     const initialIds = initialMembers.map(({ id }) => id)
     this.#registration = new IncarnationRegistration(registry, initialIds, transport, logger)
     this.#joining = joined && new Joiner({ ...shared, isRejoining: joined.isRejoining })
-    this.#finder = new MemberFinder({ ...shared, clusterId, places })
+    this.#finder = new MemberFinder({ ...shared, clusterId, seedAddresses })
     this.#lostClusters = new LostClusterFencing({ ...shared, clusterId, lostClusters: options.lostClusters ?? [] })
     this.integrity = new Integrity(options, {
       ...shared,
@@ -132,7 +132,7 @@ export class ClusterServices {
   }
 
   /** Resolves when every reachable member has caught up with this node's applied index. Never rejects. */
-  spread(): Promise<void> {
+  awaitPropagation(): Promise<void> {
     const { driver, roster } = this.#parts
     const others = roster.others.map(({ id }) => id)
     return awaitPropagation(driver.applier.appliedIndex, others, this.#ports)
@@ -274,8 +274,8 @@ export class ClusterServices {
   }
 
   #markRemoved(then: () => void, reason?: string): void {
-    const { book, logger } = this.#ports
-    book.markRemoved(reason).then(then, (error: unknown) => {
+    const { memberStore, logger } = this.#ports
+    memberStore.markRemoved(reason).then(then, (error: unknown) => {
       logger.warn({ error: String(error) }, 'failed to mark the data directory as removed')
       then()
     })

@@ -13,7 +13,7 @@ export interface MemberFinderParts {
   readonly transport: Pick<PeerTransport, 'hello' | 'control' | 'introduce'>
   readonly clock: Clock
   /** Seed addresses, as host:port. */
-  readonly places: readonly string[]
+  readonly seedAddresses: readonly string[]
 }
 
 export class MemberFinder {
@@ -43,11 +43,11 @@ export class MemberFinder {
   }
 
   async #search(): Promise<void> {
-    const { roster, transport, places } = this.#parts
+    const { roster, transport, seedAddresses } = this.#parts
     const connected = roster.others.filter(({ id }) => transport.hello(id) !== undefined)
     await Promise.allSettled([
       ...connected.map(async ({ id }) => this.#learn(await transport.control(id, 'addresses', {}, ASK_TIMEOUT_MS))),
-      ...places.map((address) => this.#probe(address)),
+      ...seedAddresses.map((address) => this.#probe(address)),
     ])
   }
 

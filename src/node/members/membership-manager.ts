@@ -56,7 +56,7 @@ interface Task {
   readonly deadlineMs: number
   readonly done: (outcome: MembersAnswer | QuorateError) => void
   /** The index of the entry that makes the change. */
-  placedAt: LogIndex | undefined
+  proposedIndex: LogIndex | undefined
   /**
    * The error to return once that entry is committed. When a change is withdrawn, this is set on the task that made the
    * change and cleared on the task that cancelled it.
@@ -112,9 +112,9 @@ export class MembershipManager {
     const pending = raft.mayWithdraw ? this.#pending : undefined
     if (pending !== undefined) pending.isCancelled = true
     else if (raft.confState.votersOutgoing.length > 0) return Promise.reject(tooLate())
-    const { configurationIndex: placedAt } = raft
+    const { configurationIndex: proposedIndex } = raft
     // Run before the queued requests. The change may still commit before it can be withdrawn.
-    return this.#enqueue({ plan: (same) => same, placedAt, failure: pending && tooLate() }, timeoutMs, 'first')
+    return this.#enqueue({ plan: (same) => same, proposedIndex, failure: pending && tooLate() }, timeoutMs, 'first')
   }
 
   /** Rejects with the error that the request would currently fail with. Changes nothing. */
@@ -186,11 +186,11 @@ export class MembershipManager {
     if (!raft.isLeader) return Promise.reject(noLeader())
     if (clusterVersion() < MEMBERSHIP_VERSION && !isVersionRising())
       return Promise.reject(new QuorateError('UPGRADE_PENDING', REJECTIONS['upgrade-pending'].detail))
-    return this.#enqueue({ plan, placedAt: undefined, failure: undefined }, timeoutMs, 'last')
+    return this.#enqueue({ plan, proposedIndex: undefined, failure: undefined }, timeoutMs, 'last')
   }
 
   #enqueue(
-    task: Pick<Task, 'plan' | 'placedAt' | 'failure'>,
+    task: Pick<Task, 'plan' | 'proposedIndex' | 'failure'>,
     timeoutMs: number,
     place: 'first' | 'last',
   ): Promise<MembersAnswer> {
@@ -225,7 +225,7 @@ export class MembershipManager {
   #runTask(configuration: ManagedConfiguration): boolean {
     const task = this.#tasks[0]
     if (task === undefined) return false
-    if (task.placedAt !== undefined) {
+    if (task.proposedIndex !== undefined) {
       this.#end(task, task.failure ?? this.#responseFor(configuration))
     } else if (this.#parts.clock.now() >= task.deadlineMs) {
       this.#end(task, changeInProgress())
@@ -235,13 +235,13 @@ export class MembershipManager {
       try {
         const next = task.plan(configuration, liveness)
         if (next === configuration) this.#end(task, this.#responseFor(configuration))
-        else task.placedAt = this.#propose(next)
+        else task.proposedIndex = this.#propose(next)
       } catch (error) {
         if (!(error instanceof QuorateError)) throw error
         if (!this.#health.isNewLeader) this.#end(task, error)
       }
     }
-    return task.placedAt !== undefined
+    return task.proposedIndex !== undefined
   }
 
   /**
@@ -251,7 +251,7 @@ export class MembershipManager {
   #expireTasks(): void {
     const now = this.#parts.clock.now()
     for (const task of this.#tasks)
-      if (now >= task.deadlineMs) this.#end(task, task.placedAt === undefined ? changeInProgress() : unfinished())
+      if (now >= task.deadlineMs) this.#end(task, task.proposedIndex === undefined ? changeInProgress() : unfinished())
   }
 
   /**
@@ -278,7 +278,7 @@ export class MembershipManager {
       isCancelled,
     )
     for (const task of this.#tasks)
-      if (task.placedAt === index) task.failure = task.failure === undefined ? failure : undefined
+      if (task.proposedIndex === index) task.failure = task.failure === undefined ? failure : undefined
   }
 
   #end(task: Task, outcome: MembersAnswer | QuorateError): void {
@@ -292,7 +292,7 @@ export class MembershipManager {
 
   /** Fails all tasks. The outcome of a proposed change is unknown, because a later leader may commit it. */
   #abandon(): void {
-    for (const task of this.#tasks) task.done(task.placedAt === undefined ? noLeader() : outcomeUnknown())
+    for (const task of this.#tasks) task.done(task.proposedIndex === undefined ? noLeader() : outcomeUnknown())
     this.#tasks = []
     this.#trial = undefined
     this.#pending = undefined

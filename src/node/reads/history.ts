@@ -155,7 +155,7 @@ const ONE = { recordsMax: 1, bytesMax: 1 }
  * that far.
  */
 export async function revisionAt(store: StateStore, atMs: number): Promise<RevisionAtTime> {
-  const { revision, compactRevision, past, advance } = store.meta
+  const { revision, compactRevision, retained, advance } = store.meta
   const recordAt = async (from: Revision): Promise<KeyRecord | undefined> => {
     const page = await store.changesFrom(from, ONE)
     if (page === undefined) throw compacted(from, store.meta.compactRevision)
@@ -167,7 +167,7 @@ export async function revisionAt(store: StateStore, atMs: number): Promise<Revis
   const foundMs = found === undefined || found.at.revision > low ? undefined : found.origin?.atMs
   if (foundMs !== undefined && foundMs <= atMs) return { revision: low, atMs: foundMs }
   if (compactRevision === 0 && low <= 1 && next?.origin !== undefined) return { revision: 1, atMs: undefined }
-  if (past.forgottenBelow < compactRevision) return await retainedRevisionAt(store, atMs)
+  if (retained.forgottenBelow < compactRevision) return await retainedRevisionAt(store, atMs)
   throw unknownTime(next, compactRevision)
 }
 
@@ -176,9 +176,9 @@ export async function revisionAt(store: StateStore, atMs: number): Promise<Revis
  * remaining record, so the result includes every change that may have happened before `atMs`.
  */
 async function retainedRevisionAt(store: StateStore, atMs: number): Promise<RevisionAtTime> {
-  const { compactRevision, past } = store.meta
+  const { compactRevision, retained } = store.meta
   const recordAt = (from: Revision): Promise<KeyRecord | undefined> => store.recordFrom(from)
-  const high = await firstAfter(atMs, { low: past.forgottenBelow, high: compactRevision + 1 }, recordAt)
+  const high = await firstAfter(atMs, { low: retained.forgottenBelow, high: compactRevision + 1 }, recordAt)
   const [found, next] = [await recordAt(high - 1), await recordAt(high)]
   const isKnown = found?.origin !== undefined && found.origin.atMs <= atMs && next !== undefined
   if (!isKnown) throw unknownTime(next, compactRevision)

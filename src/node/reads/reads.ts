@@ -175,7 +175,7 @@ export class Reads {
       heldUntilMs: now + holdMs(options.timeoutMs),
       isDone: false,
       timing: undefined,
-      place: -1,
+      slot: -1,
       done,
     }
     if (options.consistency === 'linearizable') {
@@ -409,7 +409,7 @@ function freshnessProbe(askedAtMs: number, note: (askedAtMs: number) => void): P
     heldUntilMs: Infinity,
     isDone: false,
     timing: undefined,
-    place: -1,
+    slot: -1,
     done: () => note(askedAtMs),
   }
 }

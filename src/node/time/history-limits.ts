@@ -39,7 +39,7 @@ export class HistoryLimits {
     const retention = new Retention(this.#limits, store.meta)
     // Errors are ignored here. A failed store reports its own error, and a closed store has been replaced.
     sampleHistory(store, this.#wallMs()).then(
-      (past) => retention.recall(past),
+      (older) => retention.recall(older),
       () => {},
     )
     return retention

@@ -97,13 +97,13 @@ export interface SpaceStatus {
 
 /** Returns an error if the leader must reject this command. */
 export function spaceRejection(command: ClientCommand, status: SpaceStatus): QuorateError | undefined {
-  const { level, isQuorumLow, isTransferExpected: isHandoverExpected, lowMembers } = status
+  const { level, isQuorumLow, isTransferExpected, lowMembers } = status
   if (level === 'enough' && !isQuorumLow) return undefined
   const growth = growthOf(command)
   if (growth === 'keeps') return undefined
   if (level === 'critical')
     return noSpace(lowMembers(), 'Less than half of the reserve is free, so deletes are rejected too.')
-  if (growth === 'removes' || (isHandoverExpected && !isQuorumLow)) return undefined
+  if (growth === 'removes' || (isTransferExpected && !isQuorumLow)) return undefined
   return noSpace(lowMembers(), 'Deletes are still accepted.')
 }
 

@@ -132,7 +132,7 @@ export class Writes {
       isProposed: false,
       wasHeldUp: false,
       isDone: false,
-      place: -1,
+      slot: -1,
       done,
     }
     this.#outstanding.add(write)

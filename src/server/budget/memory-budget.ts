@@ -240,7 +240,7 @@ export class MemoryBudget {
 export class Reservation implements SlotHolder {
   readonly budget: MemoryBudget
   readonly client: BudgetClient
-  place = -1
+  slot = -1
   /** The number of the sweep in which the client last made progress. Only the budget writes it. */
   progressSweep = 0
   #bytes = 0

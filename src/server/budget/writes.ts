@@ -54,8 +54,8 @@ export function settleResult(memory: Reservation, reserved: number, outcome: Com
 function returnedRanges(command: ClientCommand): KeyRange[] {
   const ranges: KeyRange[] = []
   visitKeys(command, {
-    key: (key, { reveals: tells }) => void (tells === 'entries' && ranges.push(rangeOfKey(key))),
-    range: (range, { reveals: tells }) => void (tells === 'entries' && ranges.push(range)),
+    key: (key, { reveals }) => void (reveals === 'entries' && ranges.push(rangeOfKey(key))),
+    range: (range, { reveals }) => void (reveals === 'entries' && ranges.push(range)),
   })
   return ranges
 }

@@ -31,18 +31,12 @@ export interface ServedRequest {
   hangUp(): void
 }
 
-type SharedOptions =
-  | 'versions'
-  | 'backupStatus'
-  | 'metrics'
-  | 'stores'
-  | 'nodeFor'
-  | 'newLeaseId'
-  | 'onAssertionFailure'
-  | 'wallMs'
+type SharedOptions = 'versions' | 'backupStatus' | 'metrics' | 'stores' | 'newLeaseId' | 'onAssertionFailure' | 'wallMs'
 
 export interface MemoryServerOptions extends Pick<HttpAppOptions, SharedOptions> {
   readonly node: QuorateNode
+  /** Defaults to the node's own access control. */
+  readonly nodeFor?: NodeFor
   readonly logger: ResponderLog
   readonly after?: HttpContext['after']
 }

@@ -38,7 +38,7 @@ export async function startNode(
 
 /** A node in this process, with its reference count. */
 interface SharedNode {
-  readonly keeper: Promise<NodeSupervisor>
+  readonly supervisor: Promise<NodeSupervisor>
   holders: number
   closing: Promise<void> | undefined
 }
@@ -61,7 +61,7 @@ async function acquire(options: EmbedOptions): Promise<EmbeddedNode> {
     throw new ConfigError([
       `this process already runs a node on ${options.dataDir}: close that one first, or share it with the option reuse`,
     ])
-  const shared = running ?? { keeper: open(options, loaded), holders: 0, closing: undefined }
+  const shared = running ?? { supervisor: open(options, loaded), holders: 0, closing: undefined }
   nodes.set(path, shared)
   shared.holders++
   const release = async (cleanup: () => Promise<void>): Promise<void> => {
@@ -69,7 +69,7 @@ async function acquire(options: EmbedOptions): Promise<EmbeddedNode> {
     const close = async (): Promise<void> => {
       try {
         await cleanup()
-        await (await shared.keeper).close()
+        await (await shared.supervisor).close()
       } finally {
         nodes.delete(path)
       }
@@ -77,7 +77,7 @@ async function acquire(options: EmbedOptions): Promise<EmbeddedNode> {
     await (shared.closing = close())
   }
   try {
-    return new EmbeddedNode(await shared.keeper, release)
+    return new EmbeddedNode(await shared.supervisor, release)
   } catch (error) {
     // The node never started, so closing it rejects with the error that is thrown below.
     await release(async () => {}).catch(() => {})

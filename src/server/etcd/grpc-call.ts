@@ -103,7 +103,7 @@ function rejectNonGrpc(stream: ServerHttp2Stream): void {
 }
 
 class GrpcCall implements StreamWriter<object>, OpenCall {
-  place = -1
+  slot = -1
   readonly #connection: CallOwner
   readonly #stream: ServerHttp2Stream
   readonly #state: CallState

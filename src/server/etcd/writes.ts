@@ -89,7 +89,7 @@ export async function compact(context: RpcContext, { revision }: { readonly revi
   if (revision < 0) throw unsupported('The compaction revision must not be negative.')
   // etcd clients compact routinely, so their compactions keep the retained versions of each key. Retained versions
   // exist since cluster version 5.
-  const sparesPasts = context.node.nodeInfo().clusterVersion >= HISTORY_VERSION
-  await write(context, { op: 'compact', revision, ...(sparesPasts ? { keepsVersions: sparesPasts } : {}) }, 'compacted')
+  const keepsVersions = context.node.nodeInfo().clusterVersion >= HISTORY_VERSION
+  await write(context, { op: 'compact', revision, ...(keepsVersions ? { keepsVersions } : {}) }, 'compacted')
   return { header: context.store.header() }
 }

@@ -29,8 +29,8 @@ import { authorityOf, routeOf } from './parsing/target.ts'
 
 export interface HttpAppOptions extends RouteHandlerOptions {
   readonly node: NodeFacade
-  /** Applies a client's permissions to the node. By default every client has full access. */
-  readonly nodeFor?: NodeFor
+  /** Applies a client's permissions to the node. */
+  readonly nodeFor: NodeFor
   readonly log: FastifyBaseLogger
   readonly observer?: RequestObserver
   /** Whether the server will listen on a loopback address. */

@@ -66,7 +66,7 @@ interface OpenContext {
 }
 
 export async function openStateDirectory(options: StateStorageOptions): Promise<StateStorage> {
-  const { fileSystem, directory, mayRepair: mayWait } = options
+  const { fileSystem, directory, mayRepair } = options
   const context: OpenContext = {
     options,
     pointerFile: new PointerFile(fileSystem, directory),
@@ -75,10 +75,10 @@ export async function openStateDirectory(options: StateStorageOptions): Promise<
   let pointer: StatePointer | undefined
   try {
     pointer = await findPointer(context)
-    if (!mayWait || pointer.distrusted?.state !== pointer.state) return await openAt(context, pointer)
+    if (!mayRepair || pointer.distrusted?.state !== pointer.state) return await openAt(context, pointer)
     checkNotRepeated(pointer.distrusted)
   } catch (error) {
-    if (!mayWait || !isCorruption(error)) throw error
+    if (!mayRepair || !isCorruption(error)) throw error
     pointer = await markDistrusted(
       context,
       pointer,

@@ -17,8 +17,8 @@ const loadEditor = (): Promise<typeof import('./code-editor.ts')> =>
 
 /** Focuses the visible editor, even if it is still loading. */
 export function focusEditor(): void {
-  const places = [...document.querySelectorAll<HTMLElement>('.cm-content, .editor:empty')]
-  places.find(isShown)?.focus()
+  const editors = [...document.querySelectorAll<HTMLElement>('.cm-content, .editor:empty')]
+  editors.find(isShown)?.focus()
 }
 
 export function Editor({ id, onEditor, ...options }: Props) {

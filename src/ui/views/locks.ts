@@ -123,7 +123,7 @@ async function confirmAndDelete(path: string, question: Parameters<typeof confir
   }
 }
 
-const Holder = ({ place: { owner, token } }: { place: Contender }) => html`
+const Holder = ({ contender: { owner, token } }: { contender: Contender }) => html`
   <span title=${owner}>${holderOf(owner) || html`<span class="hint">unnamed</span>`}</span>
   <span class="hint number">token ${count(token)}</span>
 `
@@ -150,7 +150,7 @@ function LockRow({ lock, isWanted }: { lock: HeldLock; isWanted: boolean }) {
   return html`
     <tr ...${highlightProps(isWanted)}>
       <td><b>${labelOf(key)}</b> ${kind === 'election' && html`<span class="hint">election</span>`}</td>
-      <td><${Holder} place=${holder} /></td>
+      <td><${Holder} contender=${holder} /></td>
       <td>
         ${
           waiting === 0
@@ -161,7 +161,7 @@ function LockRow({ lock, isWanted }: { lock: HeldLock; isWanted: boolean }) {
                   ${count(waiting)} waiting
                 </button>`
         }
-        ${queue?.map((place) => html`<div><${Holder} place=${place} /></div>`)}
+        ${queue?.map((contender) => html`<div><${Holder} contender=${contender} /></div>`)}
       </td>
       <td><${TimeLeft} ms=${remainingMs} /></td>
       <td class="end"><button type="button" onClick=${release}>Release</button></td>

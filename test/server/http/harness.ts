@@ -34,7 +34,17 @@ export async function openApp(options: Partial<HttpAppOptions> & { level?: strin
     { write: (line: string) => void logged.push(JSON.parse(line) as Record<string, unknown>) },
   )
   const versions = { release: '0.1.0', node: 'v20.0.0' }
-  const app = buildApp({ node, log, versions, metrics, isLoopback: true, allowedHosts: [], ...common.options, ...rest })
+  const app = buildApp({
+    node,
+    nodeFor: () => rest.node ?? node,
+    log,
+    versions,
+    metrics,
+    isLoopback: true,
+    allowedHosts: [],
+    ...common.options,
+    ...rest,
+  })
   onTestFinished(() => app.server.close())
   return { node, app, logged }
 }

@@ -21,6 +21,7 @@ async function openStore(): Promise<{ ask: Ask; cluster: MemoryCluster }> {
   const log = pino({ level: 'silent' })
   const { server } = buildApp({
     node,
+    nodeFor: () => node,
     log,
     versions: { release: '0.1.0', node: 'v20' },
     isLoopback: true,

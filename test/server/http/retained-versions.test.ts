@@ -17,6 +17,7 @@ async function openStore() {
   })
   const { server } = buildApp({
     node: cluster.node('n1'),
+    nodeFor: () => cluster.node('n1'),
     log: pino({ level: 'silent' }),
     versions: { release: '0.1.0', node: 'v20' },
     isLoopback: true,

@@ -10,7 +10,7 @@ it('a long poll and a stream resume on any node after a compaction that did not 
   const versions = { release: '0.1.0', node: 'v20' }
   const log = pino({ level: 'silent' })
   const apps = [...cluster.nodes.values()].map((node) =>
-    buildApp({ node, log, versions, isLoopback: true, allowedHosts: [] }),
+    buildApp({ node, nodeFor: () => node, log, versions, isLoopback: true, allowedHosts: [] }),
   )
   onTestFinished(async () => {
     for (const { server } of apps) await server.close()

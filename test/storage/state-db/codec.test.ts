@@ -51,11 +51,11 @@ const weighed = fc
   })
   .map(({ pointer, sinceS, weight, back, bytes }) => {
     const end = pointer.at.revision
-    const past = { count: 3, weight, end, from: Math.max(0, end - back), bytes: Buffer.from(bytes) }
-    return Object.assign({}, pointer, { sinceS, weight, past: back % 3 === 0 ? undefined : past })
+    const retained = { count: 3, weight, end, from: Math.max(0, end - back), bytes: Buffer.from(bytes) }
+    return Object.assign({}, pointer, { sinceS, weight, retained: back % 3 === 0 ? undefined : retained })
   })
 
-const pastStep = fc.record({
+const retentionStep = fc.record({
   keepsReplaced: fc.boolean(),
   left: fc.array(fc.record({ revision: fc.nat({ max: 300 }), sub }), { maxLength: 4 }),
 })
@@ -75,9 +75,9 @@ const record: fc.Arbitrary<KeyRecord> = fc.record({
   skip: fc.option(revisionId, { nil: undefined }),
 })
 
-const withStep = fc.record({ record, retentionStep: pastStep }).map(({ record, retentionStep: pastStep }) => {
+const withStep = fc.record({ record, retentionStep }).map(({ record, retentionStep }) => {
   const { revision, sub } = record.at
-  return Object.assign({}, record, { at: { revision: Math.max(300, revision), sub }, retentionStep: pastStep })
+  return Object.assign({}, record, { at: { revision: Math.max(300, revision), sub }, retentionStep })
 })
 
 const id = (revision: number): RevisionId => ({ revision, sub: 0 })
@@ -199,8 +199,8 @@ describe('the codecs', () => {
   it.each([
     [1, { forgottenBelow: 9, deletionsFrom: 9, lastDeletion: 0, weight: 0, weighedFrom: 0 }],
     [5, { forgottenBelow: 3, deletionsFrom: 4, lastDeletion: 7, weight: 500, weighedFrom: 1 }],
-  ])('round-trip metadata and configuration of cluster version %i', (clusterVersion, past) => {
-    const meta = { ...INITIAL_META, clusterVersion, past, index: 2 ** 40, revision: 2 ** 52, compactRevision: 9 }
+  ])('round-trip metadata and configuration of cluster version %i', (clusterVersion, retained) => {
+    const meta = { ...INITIAL_META, clusterVersion, retained, index: 2 ** 40, revision: 2 ** 52, compactRevision: 9 }
     const bytes = new ByteWriter()
     writeMeta(bytes, meta)
     writeConfiguration(bytes, CONFIGURATION)

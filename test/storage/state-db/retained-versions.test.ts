@@ -192,13 +192,13 @@ function randomLog(prng) {
 /** The expected records on disk: each key's latest record and its retained versions. */
 async function expectNothingElse(machine) {
   const { store } = machine
-  const { forgottenBelow } = store.meta.past
+  const { forgottenBelow } = store.meta.retained
   await store.prefetch({ pointers: [...KEYS, 'end'], records: [], ranges: [] })
   let expected = 0
   for (const key of [...KEYS, 'end']) {
     const pointer = store.pointer(key)
     if (pointer === undefined || (pointer.isTombstone && pointer.at.revision < forgottenBelow)) continue
-    expected += 1 + decodeVersions(pointer.past).filter(({ end }) => end > forgottenBelow).length
+    expected += 1 + decodeVersions(pointer.retained).filter(({ end }) => end > forgottenBelow).length
   }
   let records = 0
   await until(async () => {

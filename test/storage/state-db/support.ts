@@ -58,7 +58,7 @@ export const INITIAL_META: KvMeta = {
   digest: { live: ZERO_HASH, history: ZERO_HASH },
   liveKeys: 0,
   lastToken: 0,
-  past: marksWithoutVersions(0),
+  retained: marksWithoutVersions(0),
 }
 
 export function recordDigest(record: KeyRecord): Hash64 {
@@ -203,11 +203,11 @@ function changeOf(
   const changes = (before?.changes ?? 0) + 1
   return {
     record,
-    pointer: { at, createRevision, version, changes, isTombstone, isPlain, skips, digest, ...WITHOUT_PAST },
+    pointer: { at, createRevision, version, changes, isTombstone, isPlain, skips, digest, ...WITHOUT_VERSIONS },
   }
 }
 
-const WITHOUT_PAST = { sinceS: undefined, weight: undefined, past: undefined }
+const WITHOUT_VERSIONS = { sinceS: undefined, weight: undefined, retained: undefined }
 
 /** Storage for states that can be reopened after a crash. */
 export interface StateFixture {

@@ -96,11 +96,11 @@ describe.each(FIXTURES)('a view over %s', (_name, makeFixture) => {
     const options = { cacheBytesMax: 30_000, batchBytes: 4_000, batchDelayMs: 1 }
     let storage: StateStorage = await fixture.open(options)
     // The state at each revision.
-    const past: ReadonlyMap<string, string>[] = [new Map(), new Map()]
+    const retained: ReadonlyMap<string, string>[] = [new Map(), new Map()]
     let views: Open[] = []
     const check = async ({ view }: Open): Promise<void> => {
       const asked = someQuery(prng, view)
-      const state = past[asked.revision]!
+      const state = retained[asked.revision]!
       const expected = listNaively(state, asked)
       expect(await listAll(view, asked), JSON.stringify(asked)).toEqual(expected)
       const inRange = [...state.keys()].filter((key) => isInRange(asked.range, key))
@@ -117,8 +117,8 @@ describe.each(FIXTURES)('a view over %s', (_name, makeFixture) => {
           prng.chance(1, 3) ? undefined : bytes(`v${prng.uint32()}`),
         ])
         if (prng.chance(1, 3)) await new Writer(store).txn(writes)
-        else for (const write of writes) note(past, await new Writer(store).entry([write]), write)
-        note(past, store.meta, ...writes)
+        else for (const write of writes) note(retained, await new Writer(store).entry([write]), write)
+        note(retained, store.meta, ...writes)
       } else if (roll < 70) {
         views.push({ view: store.openView(), store })
         if (views.length > 4) await views.shift()!.view.close()
@@ -278,15 +278,15 @@ describe.each(FIXTURES)('a view over %s', (_name, makeFixture) => {
 })
 
 /** Copies the state of the latest revision and adds the writes. */
-function note(past: ReadonlyMap<string, string>[], meta: { readonly revision: number }, ...writes: Write[]): void {
-  if (past.length > meta.revision) return
-  const state = new Map(past.at(-1))
+function note(retained: ReadonlyMap<string, string>[], meta: { readonly revision: number }, ...writes: Write[]): void {
+  if (retained.length > meta.revision) return
+  const state = new Map(retained.at(-1))
   for (const [key, value] of writes) {
     if (value === undefined) state.delete(key)
     else state.set(key, value.toString())
   }
-  past.push(state)
-  expect(past.length).toBe(meta.revision + 1)
+  retained.push(state)
+  expect(retained.length).toBe(meta.revision + 1)
 }
 
 /** A fixture that counts disk reads. */

@@ -160,7 +160,7 @@ export class Machine {
         registry,
         starts,
         amnesia,
-        book: {
+        memberStore: {
           remember: (known) => notes.run(() => replaceSmallFile(this.#disk, '/group/members', known)),
           markRemoved: () => Promise.resolve(),
         },

@@ -13,14 +13,14 @@ export interface Destination {
   readonly isRejoining: boolean
 }
 
-/** `places` is called for each round: an operator may correct the addresses. */
+/** `seedAddresses` is called for each round: an operator may correct the addresses. */
 export async function findCluster(
   transport: SimulatedTransport,
   clock: Clock,
-  places: () => readonly string[],
+  seedAddresses: () => readonly string[],
 ): Promise<Destination> {
   for (;;) {
-    for (const address of places()) {
+    for (const address of seedAddresses()) {
       const response = await transport
         .introduce(address, { name: transport.name }, ASK_TIMEOUT_MS)
         .catch(() => undefined)

@@ -86,7 +86,7 @@ export class SimulatedCluster {
     this.observer.add(info)
     this.#parts.conduct.add(info)
     const member = new Member(this.everybody.length, info, { ...this.#parts, prng: this.#prng.fork(info.id) })
-    member.places = this.members.map(({ info: { peer } }) => peer)
+    member.seedAddresses = this.members.map(({ info: { peer } }) => peer)
     member.restartAtMs = Infinity
     this.everybody.push(member)
     await prepare(member)

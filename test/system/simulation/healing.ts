@@ -50,7 +50,7 @@ export function healOnly(cluster: SimulatedCluster, core: readonly Member[], prn
   for (const member of members) if (member.hasOldRelease) member.changeRelease(prng.between(20, 200))
   links.isQuiet = true
   links.mendAll()
-  const places = core.map(({ info }) => info.peer)
+  const seedAddresses = core.map(({ info }) => info.peer)
   for (const member of everybody) {
     if (member.isOutdated) continue
     if (!core.includes(member) && !observer.configurations.isRemoved(member.info.id)) {
@@ -59,7 +59,7 @@ export function healOnly(cluster: SimulatedCluster, core: readonly Member[], prn
     }
     heal(member)
     // Operators tell each node where the others are. It reads that when it starts.
-    member.places = places
+    member.seedAddresses = seedAddresses
     if (swarm.members.moveEveryMs < NEVER) member.crash('kill', prng.between(20, 200))
   }
 }

@@ -39,7 +39,7 @@ export function openStates(
   })
 }
 
-type Identity = Pick<NodeOptions, 'self' | 'members' | 'joined' | 'places' | 'boot' | 'pid'>
+type Identity = Pick<NodeOptions, 'self' | 'members' | 'joined' | 'seedAddresses' | 'boot' | 'pid'>
 
 /** Every other member keeps more of its log. `foundedVersion`: undefined for the older release. */
 export function nodeOptions(

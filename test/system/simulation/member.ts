@@ -55,7 +55,7 @@ export class Member {
   /** Its address changes when it moves to another machine. */
   info: MemberInfo
   /** Addresses that its operator has given it. */
-  places: readonly string[]
+  seedAddresses: readonly string[]
   readonly disk: Disk
   state: MemberState = 'down'
   /** When it may be started again, as a supervisor would. */
@@ -83,7 +83,7 @@ export class Member {
     this.index = index
     this.#parts = parts
     this.info = info
-    this.places = parts.founders.filter((founder) => founder !== info).map(({ peer }) => peer)
+    this.seedAddresses = parts.founders.filter((founder) => founder !== info).map(({ peer }) => peer)
     const { world, situations, swarm } = parts
     this.hasOldRelease = this.isFounder && swarm.upgrade.isOldAtFirst[index] === true
     const isFoundedNew = swarm.upgrade.isFoundedNew && !this.hasOldRelease
@@ -162,14 +162,14 @@ export class Member {
     const starts = isOldRelease ? undefined : await openStarts(files, '/starts', (bytes) => randomBytes(prng, bytes))
     const remembered = (await readSmallFile(files, '/members')) as readonly MemberInfo[] | undefined
     const transport = this.#connect(host, { boot, incarnation: registry.own, start: starts?.own })
-    if (!this.isFounder) this.#destination ??= await findCluster(transport, host.clock, () => this.places)
+    if (!this.isFounder) this.#destination ??= await findCluster(transport, host.clock, () => this.seedAddresses)
     const members = remembered ?? this.#destination?.members ?? founders
     transport.setMembers(members)
     const identity = {
       self: this.info,
       members,
       joined: this.#destination,
-      places: this.places,
+      seedAddresses: this.seedAddresses,
       boot,
       pid: this.#boots,
     }
@@ -185,7 +185,7 @@ export class Member {
       registry,
       starts,
       amnesia,
-      book: {
+      memberStore: {
         remember: (known) => notes.run(() => replaceSmallFile(files, '/members', known)),
         markRemoved: () => Promise.resolve(),
       },
@@ -316,11 +316,11 @@ export class Member {
   }
 
   /** Its directory goes to another machine. */
-  moveTo(address: string, places: readonly string[], restartMs: number): void {
+  moveTo(address: string, seedAddresses: readonly string[], restartMs: number): void {
     this.#parts.world.note('move', this.name, address)
     this.crash('kill', restartMs)
     this.info = { ...this.info, peer: address }
-    this.places = places
+    this.seedAddresses = seedAddresses
   }
 
   /** It will run the other release, and stops for that if it is up. */

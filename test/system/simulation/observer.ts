@@ -353,9 +353,9 @@ export class Observer {
   #checkState(node: number, meta: KvMeta, how: string): void {
     const { index, term, revision, compactRevision, clusterTimeMs, liveKeys, clusterVersion } = meta
     if (index === 0) return
-    const { deletions = [], ...marks } = meta.past
-    const past = [...Object.values(marks), ...deletions.flatMap((group) => Object.values(group))]
-    const hashes = [...[meta.digest.live, meta.digest.history].map(hashToHex), ...past]
+    const { deletions = [], ...marks } = meta.retained
+    const retained = [...Object.values(marks), ...deletions.flatMap((group) => Object.values(group))]
+    const hashes = [...[meta.digest.live, meta.digest.history].map(hashToHex), ...retained]
     const { name } = this.#members[node]!
     const digest = [revision, compactRevision, clusterTimeMs, liveKeys, clusterVersion, ...hashes].join('/')
     this.#world.note(how, name, index, term, revision)

@@ -170,7 +170,7 @@ export class Operators {
     const isSafe = observer.configurationOf(member.index).confState.voters.length > 1
     if (!member.isUp || members.some(({ hasOldRelease }) => hasOldRelease) || !member.isSound) return
     situations.met('member-moved')
-    member.moveTo(this.#cluster.newAddress(), member.places, this.#prng.between(20, 1_000))
+    member.moveTo(this.#cluster.newAddress(), member.seedAddresses, this.#prng.between(20, 1_000))
     if (isSafe && this.#prng.chance(1, 2)) void this.#cluster.addCopy(member)
   }
 

@@ -26,7 +26,7 @@ export class HistoryReader {
   readonly #pace: RequestPace | undefined
   readonly #memory: Reservation | undefined
   /** The options for reads at a past revision. Such a read needs no read index once `now` has confirmed the state. */
-  #pastOptions: NodeReadOptions
+  #historyOptions: NodeReadOptions
 
   /**
    * If `memory` is given, values that are read stay reserved until the response is sent. If `pace` is given, every call
@@ -41,7 +41,7 @@ export class HistoryReader {
     this.#pace = pace
     this.#node = node
     this.#options = options
-    this.#pastOptions = options
+    this.#historyOptions = options
   }
 
   history(request: HistoryRequest): Promise<NodeHistoryResult> {
@@ -63,13 +63,13 @@ export class HistoryReader {
   /** Returns the latest revision. */
   async now(): Promise<{ readonly revision: number }> {
     const { revision } = await this.#call<Freshness>((done) => this.#node.inspect(this.#options, () => undefined, done))
-    this.#pastOptions = { ...this.#options, consistency: 'stale', minRevision: revision }
+    this.#historyOptions = { ...this.#options, consistency: 'stale', minRevision: revision }
     return { revision }
   }
 
   async entryAt(key: KeyString, revision: number): Promise<KeyEntry | undefined> {
     const read = await this.#read<{ entry: KeyEntry | undefined }>(
-      (done) => this.#node.readAtRevision(key, revision, this.#pastOptions, done),
+      (done) => this.#node.readAtRevision(key, revision, this.#historyOptions, done),
       readBytes,
     )
     return read.entry
@@ -87,7 +87,7 @@ export class HistoryReader {
       separator: undefined,
       revision,
     }
-    return this.#read<NodeListResult>((done) => this.#node.list(request, this.#pastOptions, done), pageBytes)
+    return this.#read<NodeListResult>((done) => this.#node.list(request, this.#historyOptions, done), pageBytes)
   }
 
   write(command: ClientCommand): Promise<CommandResult> {

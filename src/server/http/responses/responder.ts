@@ -43,8 +43,8 @@ export type NodeFor = (
 
 export interface ResponderOptions {
   readonly node: NodeFacade
-  /** Applies a client's permissions to the node. By default every client has full access. */
-  readonly nodeFor?: NodeFor | undefined
+  /** Applies a client's permissions to the node. */
+  readonly nodeFor: NodeFor
   readonly log: ResponderLog
   readonly onAssertionFailure?: ((error: AssertionError) => void) | undefined
   /**
@@ -76,7 +76,7 @@ export class Responder {
   #phase: 'serving' | 'leaving' | 'draining' = 'serving'
 
   constructor(options: ResponderOptions) {
-    const { node, log, onAssertionFailure = rethrow, nodeFor = () => node, isEmbeddable = false } = options
+    const { node, log, onAssertionFailure = rethrow, nodeFor, isEmbeddable = false } = options
     this.memory = new ResponseMemory(options.budget ?? new MemoryBudget())
     this.sizes = node
     if (!isEmbeddable) this.isolation.push('Cross-Origin-Resource-Policy', 'same-origin')

@@ -26,9 +26,9 @@ export interface PurgeItem {
 }
 
 export function purgeItemOf(record: KeyRecord): PurgeItem {
-  const { at, key, value, predecessor, retentionStep: pastStep } = record
-  const replaced = predecessor?.isTombstone === false && pastStep?.keepsReplaced !== true ? predecessor : undefined
-  const left = pastStep === undefined || pastStep.left.length === 0 ? undefined : pastStep.left
+  const { at, key, value, predecessor, retentionStep } = record
+  const replaced = predecessor?.isTombstone === false && retentionStep?.keepsReplaced !== true ? predecessor : undefined
+  const left = retentionStep === undefined || retentionStep.left.length === 0 ? undefined : retentionStep.left
   return { at, replaced, left, tombstoneOf: value === undefined && !isRetainedDeletion(record) ? key : undefined }
 }
 

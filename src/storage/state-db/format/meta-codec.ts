@@ -28,10 +28,10 @@ export function writeMeta(writer: ByteWriter, meta: KvMeta): void {
   writer.varint(meta.compactRevision).varint(meta.clusterVersion).varint(meta.liveKeys).varint(meta.lastToken)
   writeDigest(writer, meta.digest)
   if (meta.clusterVersion < HISTORY_VERSION) return
-  const { forgottenBelow, deletionsFrom, lastDeletion, weight, weighedFrom } = meta.past
+  const { forgottenBelow, deletionsFrom, lastDeletion, weight, weighedFrom } = meta.retained
   writer.varint(forgottenBelow).varint(deletionsFrom).varint(lastDeletion).varint(weight).varint(weighedFrom)
   if (meta.clusterVersion >= RETAINED_DELETIONS_VERSION)
-    writeList(writer, meta.past.deletions ?? [], (group) => writeDeletionGroup(writer, group))
+    writeList(writer, meta.retained.deletions ?? [], (group) => writeDeletionGroup(writer, group))
   if (meta.clusterVersion >= ADVANCE_VERSION) writeAdvance(writer, meta.advance)
 }
 
@@ -49,7 +49,7 @@ export function readMeta(reader: ByteReader): KvMeta {
   }
   return {
     ...meta,
-    past:
+    retained:
       meta.clusterVersion < HISTORY_VERSION
         ? marksWithoutVersions(meta.compactRevision)
         : readMarks(reader, meta.clusterVersion),

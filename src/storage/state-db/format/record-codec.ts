@@ -6,7 +6,7 @@ import type { KeyPointer, KeyRecord, RetainedVersions, RetentionStep, Revision, 
 import { openValue, type StoredPairs } from './stored-value.ts'
 import { revisionOf, writePointerKey, writeRecordKey } from './keys.ts'
 
-const POINTER_FLAG = { tombstone: 1, plain: 2, weighed: 4, past: 8 } as const
+const POINTER_FLAG = { tombstone: 1, plain: 2, weighed: 4, retained: 8 } as const
 const POINTER_FLAGS_KNOWN = 15
 
 /** Writes a pointer with its key. */
@@ -24,17 +24,17 @@ export function encodePointer(pairs: StoredPairs, key: KeyString, pointer: KeyPo
     .int32(pointer.digest.lo)
     .varint(pointer.skips.length)
   for (const skip of pointer.skips) writer.varint(skip.revision).varint(skip.sub)
-  const { sinceS, weight, past } = pointer
+  const { sinceS, weight, retained } = pointer
   if (sinceS !== undefined && weight !== undefined) writer.varint(sinceS).varint(weight)
-  if (past !== undefined) writeRetainedVersions(writer, past, pointer.at.revision)
+  if (retained !== undefined) writeRetainedVersions(writer, retained, pointer.at.revision)
   pairs.seal()
 }
 
-const pointerFlags = ({ isTombstone, isPlain, weight, past }: KeyPointer): number =>
+const pointerFlags = ({ isTombstone, isPlain, weight, retained }: KeyPointer): number =>
   (isTombstone ? POINTER_FLAG.tombstone : 0) |
   (isPlain ? POINTER_FLAG.plain : 0) |
   (weight === undefined ? 0 : POINTER_FLAG.weighed) |
-  (past === undefined ? 0 : POINTER_FLAG.past)
+  (retained === undefined ? 0 : POINTER_FLAG.retained)
 
 export const decodePointer = (key: Buffer, stored: Buffer): KeyPointer => readPointer(openValue(key, stored))
 
@@ -52,11 +52,11 @@ export function readPointer(reader: ByteReader): KeyPointer {
   const isWeighed = (flags & POINTER_FLAG.weighed) !== 0
   const sinceS = isWeighed ? reader.varint() : undefined
   const weight = isWeighed ? reader.varint() : undefined
-  const past = (flags & POINTER_FLAG.past) === 0 ? undefined : readRetainedVersions(reader, at.revision)
+  const retained = (flags & POINTER_FLAG.retained) === 0 ? undefined : readRetainedVersions(reader, at.revision)
   reader.end()
   const isTombstone = (flags & POINTER_FLAG.tombstone) !== 0
   const isPlain = (flags & POINTER_FLAG.plain) !== 0
-  return { at, createRevision, version, changes, isTombstone, isPlain, skips, digest, sinceS, weight, past }
+  return { at, createRevision, version, changes, isTombstone, isPlain, skips, digest, sinceS, weight, retained }
 }
 
 /**
@@ -109,7 +109,7 @@ const METADATA_FLAGS_KNOWN = 7
 
 /** Writes a record with its key. */
 export function encodeRecord(pairs: StoredPairs, record: KeyRecord): void {
-  const { value, contentType, lease, predecessor, skip, origin, retentionStep: pastStep } = record
+  const { value, contentType, lease, predecessor, skip, origin, retentionStep } = record
   writeRecordKey(pairs.begin(), record.at)
   const writer = pairs
     .beginValue()
@@ -121,7 +121,7 @@ export function encodeRecord(pairs: StoredPairs, record: KeyRecord): void {
   if (predecessor !== undefined) writer.varint(predecessor.revision).varint(predecessor.sub)
   if (skip !== undefined) writer.varint(skip.revision).varint(skip.sub)
   if (origin !== undefined) writeChangeMetadata(writer, origin)
-  if (pastStep !== undefined) writeRetentionStep(writer, pastStep, record.at.revision)
+  if (retentionStep !== undefined) writeRetentionStep(writer, retentionStep, record.at.revision)
   if (contentType !== '') writeText(writer, contentType)
   if (lease !== '') writeText(writer, lease)
   if (value !== undefined) writer.bytes(value)
@@ -143,7 +143,7 @@ export function readRecord(reader: ByteReader, at: RevisionId): KeyRecord {
   const predecessor = hasPredecessor ? { revision: reader.varint(), sub: reader.varint(), isTombstone } : undefined
   const skip = (flags & RECORD_FLAG.skip) === 0 ? undefined : revisionId(reader)
   const origin = (flags & RECORD_FLAG.origin) === 0 ? undefined : readChangeMetadata(reader)
-  const pastStep = (flags & RECORD_FLAG.retentionStep) === 0 ? undefined : readRetentionStep(reader, at.revision)
+  const retentionStep = (flags & RECORD_FLAG.retentionStep) === 0 ? undefined : readRetentionStep(reader, at.revision)
   const contentType = (flags & RECORD_FLAG.contentType) === 0 ? '' : readText(reader)
   const lease = (flags & RECORD_FLAG.lease) === 0 ? '' : readText(reader)
   const value = (flags & RECORD_FLAG.value) === 0 ? undefined : reader.bytes(reader.remaining)
@@ -159,7 +159,7 @@ export function readRecord(reader: ByteReader, at: RevisionId): KeyRecord {
     predecessor,
     skip,
     origin,
-    retentionStep: pastStep,
+    retentionStep,
   }
 }
 

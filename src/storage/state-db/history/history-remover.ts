@@ -81,7 +81,7 @@ export class HistoryRemover {
     if (revision <= latest.from) return
     this.#meter.add(changes.count + (flushed?.changes.length ?? 0), records.bytes)
     const history = countWritten(meta.advance, this.#target, revision)
-    const liveKeys = meta.liveKeys + estimateVersionCount(meta.past)
+    const liveKeys = meta.liveKeys + estimateVersionCount(meta.retained)
     const next = this.#meter.next({ latest, revision, liveKeys, history })
     if (next === undefined) return
     await engine.beginPartition(revision, next === 'apart')

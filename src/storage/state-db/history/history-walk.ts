@@ -143,7 +143,7 @@ export class HistoryWalk {
   /** Copies the records that were not replaced into the first database. */
   async *#keep(): AsyncGenerator<number> {
     const { engine, limiter, where, remove, meta } = this.#options
-    const { weighedFrom, forgottenBelow } = meta().past
+    const { weighedFrom, forgottenBelow } = meta().retained
     // Below this revision, an explicit compaction may have removed records (version-sweep.ts).
     const sweptBelow = weighedFrom === 0 ? 0 : forgottenBelow
     const dropped = this.#dropped

@@ -50,7 +50,7 @@ export class VersionSweep {
   /** True if an explicit compaction is pending, all affected values are on disk, and no open view can read them. */
   get isDue(): boolean {
     const { meta, views, persistedRevision } = this.#options
-    const { weighedFrom, forgottenBelow } = meta().past
+    const { weighedFrom, forgottenBelow } = meta().retained
     const isRequested = weighedFrom > 0 && forgottenBelow > this.#sweptBelow
     return isRequested && persistedRevision() >= forgottenBelow && views.oldestRetained >= forgottenBelow
   }
@@ -61,8 +61,8 @@ export class VersionSweep {
    */
   async *slices(): AsyncGenerator<void> {
     const { engine, limiter, where, meta, remove } = this.#options
-    const { compactRevision, past } = meta()
-    const { forgottenBelow } = past
+    const { compactRevision, retained } = meta()
+    const { forgottenBelow } = retained
     const range = { gte: recordKey({ revision: 0, sub: 0 }), lt: recordKey({ revision: forgottenBelow, sub: 0 }) }
     let forgotten: RevisionId[] = []
     for await (const rows of scanRows(engine, limiter, range, RECORDS_PER_SLICE)) {
@@ -96,8 +96,8 @@ export class VersionSweep {
     for (const [nth, { key, at }] of values.entries()) {
       const isHere = (location: RevisionId | undefined): boolean =>
         location !== undefined && compareIds(location, at) === 0
-      const past = decodeVersions(known[nth]?.pointer?.past)
-      const isKept = past.some((value) => value.end > forgottenBelow && isHere(value.at))
+      const retained = decodeVersions(known[nth]?.pointer?.retained)
+      const isKept = retained.some((value) => value.end > forgottenBelow && isHere(value.at))
       if (!isKept && !isHere(current.get(key))) forgotten.push(at)
     }
     return forgotten

@@ -21,7 +21,7 @@ const RECORDS_PER_TURN = 32
 interface Head {
   readonly key: KeyString
   readonly at: RevisionId
-  readonly past: RetainedVersions | undefined
+  readonly retained: RetainedVersions | undefined
 }
 
 export interface RangeHistorySource {
@@ -72,8 +72,8 @@ async function readPage(
     }
     heads.pop()
     known.delete(head)
-    const at = before(record, head.past, reach)
-    if (at !== undefined && at.revision >= since) insert(heads, { key: record.key, at, past: head.past })
+    const at = before(record, head.retained, reach)
+    if (at !== undefined && at.revision >= since) insert(heads, { key: record.key, at, retained: head.retained })
   }
 }
 
@@ -146,9 +146,9 @@ async function headsOf(
   const changes = await state.changesAt(keys, Math.max(below.revision, reach.compactRevision))
   const heads: Head[] = []
   for (const [nth, { key, known }] of keys.entries()) {
-    const past = known.pointer?.past
-    const at = startOf(changes[nth], past, below, reach)
-    if (at !== undefined && at.revision >= since) heads.push({ key, at, past })
+    const retained = known.pointer?.retained
+    const at = startOf(changes[nth], retained, below, reach)
+    if (at !== undefined && at.revision >= since) heads.push({ key, at, retained })
   }
   return heads
 }
@@ -159,7 +159,7 @@ async function headsOf(
  */
 function startOf(
   change: LatestChange | undefined,
-  past: RetainedVersions | undefined,
+  retained: RetainedVersions | undefined,
   below: RevisionId,
   reach: RetentionBounds,
 ): RevisionId | undefined {
@@ -167,9 +167,9 @@ function startOf(
   if (change === undefined) return undefined
   // The record of a deletion below the compact revision may have been removed, unless the deletion is retained.
   const isCompacted = change.isTombstone && change.at.revision < compactRevision
-  if (isCompacted && !isRetainedTombstone(past, change.at, reach)) return valueBefore(past, below, reach)
+  if (isCompacted && !isRetainedTombstone(retained, change.at, reach)) return valueBefore(retained, below, reach)
   const isRetained = below.revision < compactRevision && compareIds(change.at, below) >= 0
-  return isRetained ? valueBefore(past, below, reach) : change.at
+  return isRetained ? valueBefore(retained, below, reach) : change.at
 }
 
 /**
@@ -178,14 +178,14 @@ function startOf(
  */
 function before(
   { at, predecessor }: KeyRecord,
-  past: RetainedVersions | undefined,
+  retained: RetainedVersions | undefined,
   reach: RetentionBounds,
 ): RevisionId | undefined {
   const { compactRevision } = reach
   if (predecessor === undefined) return undefined
   const { revision, isTombstone } = predecessor
   const isInHistory = revision >= compactRevision || (at.revision > compactRevision && !isTombstone)
-  return isInHistory ? predecessor : valueBefore(past, at, reach)
+  return isInHistory ? predecessor : valueBefore(retained, at, reach)
 }
 
 function insert<T extends KeyPosition>(sorted: T[], item: T): void {

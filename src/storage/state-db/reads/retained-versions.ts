@@ -27,10 +27,10 @@ export async function retainedRecord(
   const known = await state.find(key)
   if (known === undefined || revision < forgottenBelow) return undefined
   const [current] = await state.changesAt([{ key, known }], compactRevision)
-  const past = known.pointer?.past
+  const retained = known.pointer?.retained
   // Ignore a tombstone that is not retained, because other nodes may already have removed it.
-  const isReadable = current !== undefined && (!current.isTombstone || isRetainedTombstone(past, current.at, reach))
-  const at = isReadable && current.at.revision <= revision ? current.at : valueAt(past, revision)
+  const isReadable = current !== undefined && (!current.isTombstone || isRetainedTombstone(retained, current.at, reach))
+  const at = isReadable && current.at.revision <= revision ? current.at : valueAt(retained, revision)
   if (at === undefined) return undefined
   const [record] = await state.records([{ key, at, record: undefined }])
   return record
@@ -38,18 +38,18 @@ export async function retainedRecord(
 
 /** True if the tombstone at `at` is the latest change of its key and is retained according to the key's pointer. */
 export const isRetainedTombstone = (
-  past: RetainedVersions | undefined,
+  retained: RetainedVersions | undefined,
   at: RevisionId,
   { forgottenBelow }: RetentionBounds,
-): boolean => past?.end === at.revision && at.revision >= forgottenBelow
+): boolean => retained?.end === at.revision && at.revision >= forgottenBelow
 
-const valueAt = (past: RetainedVersions | undefined, revision: Revision): RevisionId | undefined =>
-  decodeVersions(past).find(({ at, end }) => at.revision <= revision && revision < end)?.at
+const valueAt = (retained: RetainedVersions | undefined, revision: Revision): RevisionId | undefined =>
+  decodeVersions(retained).find(({ at, end }) => at.revision <= revision && revision < end)?.at
 
 /** Returns the newest retained version before the given change. */
 export const valueBefore = (
-  past: RetainedVersions | undefined,
+  retained: RetainedVersions | undefined,
   id: RevisionId,
   { forgottenBelow }: RetentionBounds,
 ): RevisionId | undefined =>
-  decodeVersions(past).findLast(({ at, end }) => compareIds(at, id) < 0 && end > forgottenBelow)?.at
+  decodeVersions(retained).findLast(({ at, end }) => compareIds(at, id) < 0 && end > forgottenBelow)?.at

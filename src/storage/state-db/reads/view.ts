@@ -65,7 +65,7 @@ export class PinnedView implements StateView {
     this.#views = views
     this.revision = meta.revision
     this.compactRevision = meta.compactRevision
-    this.forgottenBelow = meta.past.forgottenBelow
+    this.forgottenBelow = meta.retained.forgottenBelow
     this.#liveKeys = meta.liveKeys
     this.#countsVersion = views.counts.version
     this.#throttledScan = new ThrottledScan(scanThrottle)

@@ -72,8 +72,8 @@ export class WriteBehind {
 
   /** Resolves when all changes so far are on disk. */
   async drain(): Promise<void> {
-    const { active: gathering, writing } = this.#options.table
-    const to = gathering.isEmpty ? writing?.number : gathering.number
+    const { active, writing } = this.#options.table
+    const to = active.isEmpty ? writing?.number : active.number
     if (to === undefined) return
     const done = deferred<void>()
     this.#drains.push({ to, done })

@@ -175,7 +175,7 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
     id: 'A27',
     what: 'retained versions are removed with the history',
     isStarred: true,
-    patches: [src('storage/state-db/disk/purge-list.ts', ' && pastStep?.keepsReplaced !== true', '')],
+    patches: [src('storage/state-db/disk/purge-list.ts', ' && retentionStep?.keepsReplaced !== true', '')],
     suites: ['test/storage/state-db/retained-versions.test.ts'],
     narrowedTo: 'over memory',
   },

@@ -32,8 +32,8 @@ export const INTEGRITY_BUGS: readonly Bug[] = [
     patches: [
       src(
         'storage/state-db/state-storage.ts',
-        '!mayWait || pointer.distrusted?.state !== pointer.state',
-        '!mayWait || pointer.distrusted?.state !== 0',
+        '!mayRepair || pointer.distrusted?.state !== pointer.state',
+        '!mayRepair || pointer.distrusted?.state !== 0',
       ),
     ],
     suites: ['test/node/integrity.test.ts', 'test/storage/state-db/distrust.test.ts'],
