@@ -1,6 +1,7 @@
 // Types and validation for accounts, roles and tokens. Requests, log entries and stored rows use the same JSON
 // documents.
 import { DecodeError } from '../lib/bytes.ts'
+import { isHexId } from '../lib/identifiers.ts'
 
 /**
  * `off`: a token is required only to change accounts. `permissive`: requests that lack a permission are counted, not
@@ -77,7 +78,6 @@ export const AUTH_LIMITS = {
 // ---------------------------------------------------------------------------------------------------------- validation
 
 const NAME = /^[A-Za-z0-9][\w.@-]*$/
-const TOKEN_ID = /^[0-9a-f]{16}$/
 const HASH = /^[0-9a-f]{64}$/
 
 type Fields = Readonly<Record<string, unknown>>
@@ -186,7 +186,7 @@ function checkChange(value: unknown): AuthChange {
       return { kind, name, account: account === null ? null : checkAccount(account) }
     }
     case 'token':
-      check(typeof id === 'string' && TOKEN_ID.test(id), `invalid token id: ${JSON.stringify(id)}`)
+      check(isHexId(id), `invalid token id: ${JSON.stringify(id)}`)
       return { kind, id, token: token === null ? null : checkToken(token) }
     default:
       throw new DecodeError(`unknown kind of change: ${JSON.stringify(kind)}`)

@@ -2,7 +2,7 @@
 // document.
 import { DecodeError } from '../lib/bytes.ts'
 import { Hasher64, hashToHex } from '../lib/hash.ts'
-import { MEMBER_NAME } from './json/members.ts'
+import { HEX_ID, MEMBER_NAME } from '../lib/identifiers.ts'
 
 /** The store that every cluster has. It holds the catalog and is not listed in it. */
 export const MAIN_STORE = 'main'
@@ -103,7 +103,6 @@ export const isLive = ({ phase }: Pick<StoreRow, 'phase'>): boolean => phase ===
 
 // ------------------------------------------------------------------------------------------------------------ encoding
 
-const ID = /^[0-9a-f]{16}$/
 const HASH = /^[0-9a-f]{64}$/
 const PORT_MAX = 65_535
 
@@ -122,7 +121,7 @@ const isOffset = (value: unknown): boolean =>
 /** Validates a row, and returns a copy with its fields in canonical order. Throws a DecodeError. */
 export function checkStoreRow(value: unknown): StoreRow {
   const { id, name, version, owner, phase, offset, machines, shards, isOpen, bootstrap } = (value ?? {}) as StoreRow
-  check(matches(ID, id) && matches(ID, owner), 'id')
+  check(matches(HEX_ID, id) && matches(HEX_ID, owner), 'id')
   check(matches(STORE_OR_SHARD_NAME, name), 'name')
   check(isCount(version) && PHASES.includes(phase) && typeof isOpen === 'boolean', 'state')
   check(isOffset(offset), 'port offset')

@@ -1,21 +1,35 @@
-// The duration parser for settings, flags, HTTP parameters and test clusters.
+// The syntax of durations in settings, flags, requests and test clusters: its parser, its type and its pattern.
 
 export const SECOND_MS = 1_000
 export const MINUTE_MS = 60 * SECOND_MS
 export const HOUR_MS = 60 * MINUTE_MS
 export const DAY_MS = 24 * HOUR_MS
 
-const UNITS: readonly (readonly [RegExp, number])[] = [
-  [/^(?:ms|milliseconds?)$/, 1],
-  [/^(?:s|secs?|seconds?)$/, SECOND_MS],
-  [/^(?:m|mins?|minutes?)$/, MINUTE_MS],
-  [/^(?:h|hrs?|hours?)$/, HOUR_MS],
-  [/^(?:d|days?)$/, DAY_MS],
-  [/^(?:w|weeks?)$/, 7 * DAY_MS],
-]
+const UNITS = [
+  { ms: 1, names: ['ms', 'millisecond', 'milliseconds'] },
+  { ms: SECOND_MS, names: ['s', 'sec', 'secs', 'second', 'seconds'] },
+  { ms: MINUTE_MS, names: ['m', 'min', 'mins', 'minute', 'minutes'] },
+  { ms: HOUR_MS, names: ['h', 'hr', 'hrs', 'hour', 'hours'] },
+  { ms: DAY_MS, names: ['d', 'day', 'days'] },
+  { ms: 7 * DAY_MS, names: ['w', 'week', 'weeks'] },
+] as const
+const UNIT_MS = new Map<string, number>(UNITS.flatMap(({ ms, names }) => names.map((name) => [name, ms] as const)))
 
-/** An amount, its unit and any separator. Matching one term at a time keeps the time linear in the input length. */
-const TERM = /(?:(\d+(?:\.\d+)?)\s*|an?\s+)([a-z]+)(?:\s+and\s+|[\s,]*)/gy
+/** Starts with an amount and ends with a unit. The parser checks what is between them. */
+export type DurationText = `${number | `${number | 'a' | 'an'}${string}`}${(typeof UNITS)[number]['names'][number]}`
+
+/** The pattern of an amount, its unit and any separator. */
+const termWith = (unit: string): string => String.raw`(?:(\d+(?:\.\d+)?)\s*|an?\s+)(${unit})(?:\s+and\s+|[\s,]*)`
+
+/** Matching one term at a time keeps the time linear in the input length. */
+const TERM = new RegExp(termWith('[a-z]+'), 'gy')
+
+/** Returns the syntax of a duration with a default unit, as a JSON Schema pattern. Such patterns have no `i` flag. */
+export function durationPattern(): string {
+  const term = termWith([...UNIT_MS.keys()].join('|'))
+  const inAnyCase = term.replaceAll(/(?<!\\)[a-z]/g, (letter) => `[${letter}${letter.toUpperCase()}]`)
+  return String.raw`^(?:\d+|\s*(?:(?:\b|(?=\d))${inAnyCase})+)$`
+}
 
 /**
  * Parses a duration such as `300ms`, `1.5h`, `1h30m`, `2 days` or `an hour`, ignoring case. Returns whole milliseconds,
@@ -37,7 +51,7 @@ function sumOfTerms(input: string): number | undefined {
   TERM.lastIndex = 0
   for (let match = TERM.exec(text); match !== null; match = TERM.exec(text)) {
     const [term, amount = '1', unit] = match
-    const unitMs = UNITS.find(([names]) => names.test(unit!))?.[1]
+    const unitMs = UNIT_MS.get(unit!)
     if (unitMs === undefined) return undefined
     sumMs += Number(amount) * unitMs
     consumed += term.length

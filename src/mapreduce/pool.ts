@@ -4,11 +4,11 @@
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { HEX_ID } from '../lib/identifiers.ts'
 import type { Client } from '../client/index.ts'
 import { JobError } from './job-error.ts'
 
 const ID_FILE = '.quorate-mapreduce'
-const ID = /^[0-9a-f]{16}$/
 /** How many times, and at what interval, to reread the id file while another process is writing it. */
 const READS = { count: 50, everyMs: 20 }
 
@@ -30,7 +30,7 @@ export async function openPool(client: Client, folder: string): Promise<WorkerPo
   }
   for (let read = 0; read < READS.count; read++) {
     const found = (await readFile(path, 'utf8')).trim()
-    if (ID.test(found)) return { client, folder, id: found }
+    if (HEX_ID.test(found)) return { client, folder, id: found }
     await sleep(READS.everyMs)
   }
   throw new JobError(`${path} does not contain a valid pool id; delete it while no job is running here`)

@@ -1,6 +1,7 @@
 // Encodes the cluster configuration for log entries, the stored state and snapshots. A configuration without
 // `membership` has the encoding that release 0.1.0 reads.
 import { DecodeError, type ByteReader, type ByteWriter } from '../lib/bytes.ts'
+import { HEX_ID } from '../lib/identifiers.ts'
 import { beginConfiguration, openConfiguration, readConfState, writeConfState } from '../raft/conf-state-codec.ts'
 import type { ConfState } from '../raft/types.ts'
 import type { ClusterConfiguration, MemberInfo, MembershipState } from './configuration.ts'
@@ -59,7 +60,7 @@ const readText = (reader: ByteReader): string => reader.latin1(reader.varint())
 
 function readId(reader: ByteReader): string {
   const id = readText(reader)
-  if (!/^[0-9a-f]{16}$/.test(id)) throw new DecodeError('an id is not 16 hex digits')
+  if (!HEX_ID.test(id)) throw new DecodeError('an id is not 16 hex digits')
   return id
 }
 

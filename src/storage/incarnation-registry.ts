@@ -6,6 +6,7 @@ import type { NodeId } from '../raft/index.ts'
 import { DAMAGE_ADVICE, DataDirectoryError } from './errors.ts'
 import type { FileSystem } from './file-system.ts'
 import { ConcurrencyLimiter } from '../lib/concurrency-limiter.ts'
+import { INCARNATION, isHexId } from '../lib/identifiers.ts'
 import { readSmallFile, replaceSmallFile } from './small-file.ts'
 
 const FORMAT = 1
@@ -106,10 +107,9 @@ function validContent(path: string, content: unknown): Content {
     isIncarnation(own) &&
     typeof isRegistered === 'boolean' &&
     Array.isArray(members) &&
-    members.every((pair) => Array.isArray(pair) && isNodeId(pair[0]) && isIncarnation(pair[1]))
+    members.every((pair) => Array.isArray(pair) && isHexId(pair[0]) && isIncarnation(pair[1]))
   if (!isValid) throw new DataDirectoryError('INCOMPLETE', `${path} has invalid content. ${DAMAGE_ADVICE}`)
   return { format, own, isRegistered, members }
 }
 
-const isIncarnation = (value: unknown): value is string => typeof value === 'string' && /^[0-9a-f]{32}$/.test(value)
-const isNodeId = (value: unknown): value is NodeId => typeof value === 'string' && /^[0-9a-f]{16}$/.test(value)
+const isIncarnation = (value: unknown): value is string => typeof value === 'string' && INCARNATION.test(value)

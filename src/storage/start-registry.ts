@@ -6,6 +6,7 @@ import type { NodeId } from '../raft/index.ts'
 import { DAMAGE_ADVICE, DataDirectoryError } from './errors.ts'
 import type { FileSystem } from './file-system.ts'
 import { ConcurrencyLimiter } from '../lib/concurrency-limiter.ts'
+import { isHexId } from '../lib/identifiers.ts'
 import { readSmallFile, replaceSmallFile } from './small-file.ts'
 
 const FORMAT = 1
@@ -130,4 +131,4 @@ function validContent(path: string, value: unknown): Content {
 }
 
 const isStart = (value: Partial<ProcessStart> | undefined): value is ProcessStart =>
-  Number.isSafeInteger(value?.number) && typeof value?.token === 'string' && /^[0-9a-f]{16}$/.test(value.token)
+  Number.isSafeInteger(value?.number) && isHexId(value?.token)

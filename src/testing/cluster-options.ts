@@ -1,5 +1,5 @@
 // The options and argument types of a test cluster, and their validation.
-import { parseDurationMs } from '../lib/duration.ts'
+import { parseDurationMs, type DurationText } from '../lib/duration.ts'
 import type { Logger } from '../node/ports.ts'
 
 export interface TestClusterOptions {
@@ -18,8 +18,8 @@ export interface TestClusterOptions {
   readonly logger?: Logger
 }
 
-/** Milliseconds, or a number with a unit, such as '30s'. */
-export type Duration = number | `${number}${'ms' | 's' | 'm' | 'h' | 'd'}`
+/** Milliseconds, or a text with units, such as '30s', '1h30m' or '2 days'. */
+export type Duration = number | DurationText
 
 /** Selects a node by name or by its current role. */
 export type Who = 'leader' | 'follower' | `n${number}`

@@ -2,9 +2,9 @@
 // future version must be able to read this layout in order to reject a peer with a reason, so new fields go at the end.
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { ByteReader, ByteWriter, DecodeError, varintLength } from '../lib/bytes.ts'
+import { INCARNATION, isHexId, MEMBER_NAME } from '../lib/identifiers.ts'
 import type { PeerHello, PeerRejection, ProcessStart } from '../node/ports.ts'
 import type { NodeId } from '../raft/types.ts'
-import { isNodeId } from './header.ts'
 
 /**
  * The purpose of a connection. Separate connections keep large transfers from delaying heartbeats. A channel's position
@@ -76,8 +76,6 @@ export const isPeerRejection = (code: string): code is PeerRejection => REJECTIO
 const DETAIL_LENGTH_MAX = 1_024
 const CODE_LENGTH_MAX = 64
 
-const NAME = /^[A-Za-z0-9._-]{1,64}$/
-const INCARNATION = /^[0-9a-f]{32}$/
 const URL_TEXT = /^[\x21-\x7e]{0,2048}$/
 const VERSION_TEXT = /^[\x21-\x7e]{1,64}$/
 const PEER_ADDRESS = /^(?:\[[0-9a-f:.]+\]|[\w.-]{1,253}):\d{1,5}$/i
@@ -98,7 +96,7 @@ export function decodeHello(bytes: Uint8Array): Hello {
   const caller = readIdentity(reader)
   const channel = CHANNELS[reader.uint8()]
   if (channel === undefined) throw new DecodeError('hello: the channel is unknown')
-  const callee = { id: readNodeId(reader), name: readText(reader, NAME, 'name') }
+  const callee = { id: readNodeId(reader), name: readText(reader, MEMBER_NAME, 'name') }
   return { ...opening, caller: { ...caller, ...readTail(reader) }, channel, callee }
 }
 
@@ -224,7 +222,7 @@ function writeIdentity(writer: ByteWriter, identity: PeerHello): void {
 
 function readIdentity(reader: ByteReader): PeerHello {
   const id = readNodeId(reader)
-  const name = readText(reader, NAME, 'name')
+  const name = readText(reader, MEMBER_NAME, 'name')
   const boot = reader.varint()
   if (boot > BOOT_MAX) throw new DecodeError('a boot is above 2^48 - 1')
   return {
@@ -290,7 +288,7 @@ function readStart(reader: ByteReader): ProcessStart | undefined {
 /** Reads a node id or a cluster id, which have the same format. */
 function readNodeId(reader: ByteReader): NodeId {
   const id = reader.latin1(length(reader, 16, 'id'))
-  if (!isNodeId(id)) throw new DecodeError('an id must be 16 hex digits')
+  if (!isHexId(id)) throw new DecodeError('an id must be 16 hex digits')
   return id
 }
 

@@ -3,6 +3,7 @@
 // reaches msgpackr.
 import { Packr } from 'msgpackr'
 import { DecodeError } from '../lib/bytes.ts'
+import { isHexId } from '../lib/identifiers.ts'
 import type { EntryId, NodeId } from '../raft/types.ts'
 
 /** The record extension of msgpackr is disabled, because the encoding must not depend on earlier headers. */
@@ -11,8 +12,6 @@ const packr = new Packr({ useRecords: false, int64AsType: 'number' })
 type HeaderValue = string | number | boolean | readonly number[]
 
 export const packHeader = (fields: readonly HeaderValue[]): Uint8Array => packr.pack(fields)
-
-export const isNodeId = (value: unknown): value is NodeId => typeof value === 'string' && /^[0-9a-f]{16}$/.test(value)
 
 /** Reads the fields of a header in order. `what` names the frame in errors. */
 export class HeaderReader {
@@ -47,7 +46,7 @@ export class HeaderReader {
 
   nodeId(name: string): NodeId {
     const value = this.#next(name)
-    return isNodeId(value) ? value : this.#reject(name, '16 hex digits', value)
+    return isHexId(value) ? value : this.#reject(name, '16 hex digits', value)
   }
 
   text(name: string, lengthMax: number): string {

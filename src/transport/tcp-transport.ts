@@ -2,6 +2,7 @@
 // for forwarded commands and control requests. A snapshot uses a third. Requests from a member arrive on the
 // connections that the member opened.
 import { assert, unreachable } from '../lib/assert.ts'
+import { isHexId } from '../lib/identifiers.ts'
 import type {
   Clock,
   ControlKind,
@@ -21,7 +22,6 @@ import { parseAddress } from './dial.ts'
 import type { TransportEnvironment } from './environment.ts'
 import { checkIdentity, type VersionRange } from './handshake-codec.ts'
 import { PROTOCOL_VERSIONS } from './handshake.ts'
-import { isNodeId } from './header.ts'
 import { TRANSPORT_LIMITS, type TransportLimits } from './limits.ts'
 import { rejectFrame } from './link-codec.ts'
 import { introduce, fence } from './discovery.ts'
@@ -81,7 +81,7 @@ export class TcpTransport implements PeerTransport {
   /** Throws a RangeError if the options are invalid. */
   constructor(options: TcpTransportOptions) {
     const { clusterId } = options
-    if (!isNodeId(clusterId)) throw new RangeError(`the cluster id must be 16 hex digits, not "${String(clusterId)}"`)
+    if (!isHexId(clusterId)) throw new RangeError(`the cluster id must be 16 hex digits, not "${String(clusterId)}"`)
     if (options.secrets.includes(''))
       throw new RangeError('the peer secret is empty: set a non-empty secret, or omit it')
     checkIdentity(options.self)

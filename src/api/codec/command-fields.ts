@@ -1,5 +1,6 @@
 // Defines the encoding and the documented limits of each command field. ../FORMAT.md uses the same field names.
 import { DecodeError, type ByteReader, type ByteWriter, type KeyString } from '../../lib/bytes.ts'
+import { HEX_ID, LEASE_ID } from '../../lib/identifiers.ts'
 import type {
   Compare,
   CompareOperator,
@@ -52,18 +53,14 @@ export function checkRange({ from, to }: KeyRange): void {
   checkLength('the end of the range', to.length, WIRE_LIMITS.keyBytesMax + 1)
 }
 
-const ID_PATTERN = /^[0-9a-f]{16}$/
-/** Matches a positive int64. */
-const LEASE_PATTERN = /^(?!0{16})[0-7][0-9a-f]{15}$/
-
 function checkId(id: string, what: string): void {
-  if (ID_PATTERN.test(id)) return
+  if (HEX_ID.test(id)) return
   throw new DecodeError(`the ${what} must be 16 lower-case hexadecimal digits, not ${JSON.stringify(id)}`)
 }
 
 export function checkLease(lease: string): void {
   checkId(lease, 'lease id')
-  check(LEASE_PATTERN.test(lease), `the lease id must be a positive 64-bit integer, not ${lease}`)
+  check(LEASE_ID.test(lease), `the lease id must be a positive 64-bit integer, not ${lease}`)
 }
 
 function checkTtl(ttlMs: number, max: number): void {

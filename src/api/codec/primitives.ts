@@ -2,6 +2,7 @@
 // input throws a DecodeError.
 import { assert } from '../../lib/assert.ts'
 import { DecodeError, varintLength, type ByteReader, type ByteWriter, type KeyString } from '../../lib/bytes.ts'
+import { HEX_ID } from '../../lib/identifiers.ts'
 import { NO_CONDITION, type Condition, type Fence, type KeyRange, type LeaseId, type DedupId } from '../commands.ts'
 import type { KeyEntry } from '../command-results.ts'
 
@@ -45,7 +46,6 @@ export function natural(value: number, what: string): number {
 }
 
 const ID_BYTES = 8
-const ID_PATTERN = /^[0-9a-f]{16}$/
 const NO_ID = '0000000000000000'
 
 // The writes in a batch usually belong to the same session, so the last id is cached as both text and bytes.
@@ -63,7 +63,7 @@ function cacheId(text: string): void {
 /** Encodes 16 hex digits as 8 bytes, most significant first. */
 export function encodeId(writer: ByteWriter, id: string): void {
   if (id !== lastText) {
-    assert(ID_PATTERN.test(id), `not 16 hexadecimal digits: ${id}`)
+    assert(HEX_ID.test(id), `not 16 hexadecimal digits: ${id}`)
     cacheId(id)
   }
   writer.uint32(lastLow).uint32(lastHigh)

@@ -1,7 +1,6 @@
 // Types of membership requests and their response.
 
-/** Matches a valid node name. */
-export const MEMBER_NAME = /^[A-Za-z0-9._-]{1,64}$/
+export { MEMBER_NAME } from '../../lib/identifiers.ts'
 
 /** With `replace`, the next new member named `by` replaces the lost member. */
 export type MemberChange =

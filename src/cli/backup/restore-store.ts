@@ -2,7 +2,7 @@
 // the store in the catalog, which --wait observes through `main`.
 import { randomBytes } from 'node:crypto'
 import { rm } from 'node:fs/promises'
-import { MEMBER_NAME } from '../../api/json/members.ts'
+import { MEMBER_NAME } from '../../lib/identifiers.ts'
 import { isLive, storeMemberName } from '../../api/stores.ts'
 import type { StoreStatus } from '../../client/index.ts'
 import type { RestoreDestination, RestoreResult } from '../../server/restore/staging-directory.ts'

@@ -1,7 +1,7 @@
 // Defines, validates and parses the options of data commands.
 import { InvalidArgumentError, Option, type Command } from 'commander'
+import { MEMBER_NAME } from '../../lib/identifiers.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
-import { MEMBER_NAME } from '../../api/json/members.ts'
 import { STORE_OR_SHARD_NAME } from '../../api/stores.ts'
 import { ClientError } from '../../client/errors/client-error.ts'
 import { setIssuer } from '../../client/errors/issuer.ts'

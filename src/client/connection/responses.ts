@@ -1,6 +1,7 @@
 // Parses HTTP responses strictly. A response that no node would send, such as a proxy's error page or a login form, is
 // treated as a failure and never as a value. Unknown fields are ignored.
 import { isObject, type JsonObject } from '../../lib/objects.ts'
+import { MEMBER_NAME } from '../../lib/identifiers.ts'
 import { ERRORS, type Outcome } from '../../api/errors.ts'
 import { isRetryableClientCode, type ClientErrorCode } from '../errors/client-error.ts'
 import type { NodeHeaders } from './endpoints.ts'
@@ -62,7 +63,6 @@ export function header(response: ResponseHead, name: string): string | undefined
 }
 
 const DIGITS = /^\d{1,15}$/
-const NAME = /^[A-Za-z0-9._-]{1,64}$/
 const ETAG = /^"(\d{1,15})"$/
 
 function numberHeader(response: ResponseHead, name: string): number | undefined {
@@ -75,8 +75,8 @@ export function nodeHeaders(response: ResponseHead): NodeHeaders | undefined {
   const name = header(response, 'quorate-node')
   const leaderName = header(response, 'quorate-leader')
   const term = numberHeader(response, 'quorate-term')
-  if (name === undefined || !NAME.test(name) || term === undefined) return undefined
-  if (leaderName !== undefined && !NAME.test(leaderName)) return undefined
+  if (name === undefined || !MEMBER_NAME.test(name) || term === undefined) return undefined
+  if (leaderName !== undefined && !MEMBER_NAME.test(leaderName)) return undefined
   return { name, leaderName, term }
 }
 

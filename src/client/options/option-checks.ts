@@ -1,7 +1,7 @@
 // Validates options before anything is sent. Unknown options are rejected, so that a misspelled `ifRevision` cannot
 // turn into an unconditional write.
+import { isLeaseId, isMemberName, MEMBER_NAME_FORM } from '../../lib/identifiers.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
-import { MEMBER_NAME } from '../../api/json/members.ts'
 import { argumentError } from '../errors/client-error.ts'
 import type { Lifetime, ReadOptions, WriteConditions } from './options.ts'
 import { isSchema } from './schema.ts'
@@ -90,13 +90,10 @@ function rangeHint(options: unknown, allowed: ReadonlySet<string>): string {
   return `; pass { prefix } to select the keys under a prefix${allowed.has('key') ? ', or { key } for one key' : ''}`
 }
 
-const isMemberName = (name: unknown): boolean => typeof name === 'string' && MEMBER_NAME.test(name)
-const MEMBER_NAME_RULE = '1 to 64 letters, digits, dots, underscores or hyphens'
-
 /** Validates member names, which are inserted into request paths unescaped. */
 export function checkNames(names: readonly string[]): void {
   if (Array.isArray(names) && names.length > 0 && names.every(isMemberName)) return
-  throw argumentError('BAD_PARAMETER', `expected a non-empty array of member names, each with ${MEMBER_NAME_RULE}`)
+  throw argumentError('BAD_PARAMETER', `expected a non-empty array of member names, each with ${MEMBER_NAME_FORM}`)
 }
 
 const BOOLEAN_OPTIONS: ReadonlySet<string> = new Set([
@@ -161,7 +158,7 @@ function expectationOf(name: string, value: unknown): string | undefined {
     case 'to':
       return typeof value === 'string' || value instanceof Uint8Array ? undefined : 'a string or a Uint8Array'
     case 'by':
-      return isMemberName(value) ? undefined : `a name of ${MEMBER_NAME_RULE}`
+      return isMemberName(value) ? undefined : `a name of ${MEMBER_NAME_FORM}`
     case 'lease':
       return leaseIdOf(value) === undefined ? 'a Lease or a lease ID of 16 hexadecimal digits' : undefined
     case 'schema':
@@ -196,12 +193,10 @@ const isIntegerInRange = (value: unknown, min: number, max: number): boolean =>
 const durationExpectation = (value: unknown, min: number, max: number): string | undefined =>
   isIntegerInRange(value, min, max) ? undefined : `an integer from ${min} to ${max} (milliseconds)`
 
-const LEASE_ID = /^[0-7][0-9a-f]{15}$/
-
 /** Returns the ID of a Lease, or the argument itself if it is a lease ID. Returns undefined for anything else. */
 export function leaseIdOf(lease: unknown): string | undefined {
   const id: unknown = typeof lease === 'object' && lease !== null ? (lease as { id?: unknown }).id : lease
-  return typeof id === 'string' && LEASE_ID.test(id) && id !== '0000000000000000' ? id : undefined
+  return isLeaseId(id) ? id : undefined
 }
 
 const TLS_NAMES: ReadonlySet<string> = new Set(['ca', 'cert', 'key'])

@@ -1,6 +1,7 @@
 // Implements the incarnation rule: a member becomes active only after a majority of the *other* members has durably
 // recorded its incarnation, the random id of its data directory. A member that has lost its data has a new incarnation
 // and is rejected. This prevents it from voting twice in a term or forgetting what it has acknowledged.
+import { INCARNATION } from '../../lib/identifiers.ts'
 import type { NodeId } from '../../raft/index.ts'
 import type { IncarnationRegistry, Logger, PeerTransport } from '../ports.ts'
 
@@ -83,7 +84,7 @@ export async function registerIncarnation(
   member: NodeId,
   incarnation: string,
 ): Promise<RegisterResponse> {
-  if (!/^[0-9a-f]{32}$/.test(incarnation)) throw new Error('invalid incarnation: expected 32 hex digits')
+  if (!INCARNATION.test(incarnation)) throw new Error('invalid incarnation: expected 32 hex digits')
   const known = registry.get(member)
   if (known === undefined) await registry.record(member, incarnation)
   return { isRegistered: known === undefined || known === incarnation }

@@ -1,6 +1,7 @@
 // Implements the start rule: a member whose data directory was replaced by an older copy is rejected, because the copy
 // lacks writes and votes that the member has acknowledged. Peers detect an older copy by remembering each member's
 // latest start number (docs/decisions/older-copies.md).
+import { isHexId } from '../../lib/identifiers.ts'
 import type { NodeId } from '../../raft/index.ts'
 import type {
   Admission,
@@ -166,7 +167,7 @@ export class StartGuard {
 function parseStart(body: unknown): ProcessStart | undefined {
   if (typeof body !== 'object' || body === null || !('start' in body)) return undefined
   const { number, token } = (body.start ?? {}) as Partial<ProcessStart>
-  const isValid = Number.isSafeInteger(number) && typeof token === 'string' && /^[0-9a-f]{16}$/.test(token)
+  const isValid = Number.isSafeInteger(number) && isHexId(token)
   if (!isValid) throw new Error('invalid start: expected a number and 16 hex digits')
   return { number: number!, token }
 }

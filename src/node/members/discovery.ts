@@ -1,5 +1,6 @@
 // The discovery handshake. It describes a node to a caller that knows only its address: a process that wants to join,
 // or a member that has lost contact with the others.
+import { isHexId } from '../../lib/identifiers.ts'
 import type { LostCluster, MemberInfo } from '../ports.ts'
 
 /**
@@ -60,5 +61,5 @@ function isLostCluster(value: unknown): value is LostCluster {
 
 export const isMember = (value: unknown): value is MemberInfo => {
   const { id, name, peer } = (value ?? {}) as Partial<MemberInfo>
-  return typeof id === 'string' && /^[0-9a-f]{16}$/.test(id) && typeof name === 'string' && typeof peer === 'string'
+  return isHexId(id) && typeof name === 'string' && typeof peer === 'string'
 }

@@ -1,5 +1,6 @@
 // Parses addresses: `host:port`, `[::1]:7700`, base URLs, origins, and the list of initial members.
 import { isIP, isIPv6 } from 'node:net'
+import { MEMBER_NAME } from '../../lib/identifiers.ts'
 
 export interface Address {
   /** The host without brackets. */
@@ -139,7 +140,7 @@ function parseMember(text: string): InitialMember {
       `must be a list such as n1=10.0.0.1:7701,n2=10.0.0.2:7701; ${quote(text)} is not name=host:port`,
     )
   }
-  if (!/^[A-Za-z0-9._-]{1,64}$/.test(name)) {
+  if (!MEMBER_NAME.test(name)) {
     throw new AddressError(
       `contains the name ${quote(name)}; names are 1 to 64 letters, digits, dots, underscores or dashes`,
     )

@@ -1,5 +1,6 @@
 // Defines all node settings in one JSON Schema, from which flags, environment variables, config file keys, validation
 // and help are derived. The schema is plain data, so that showing help does not load a validator.
+import { MEMBER_NAME } from '../../lib/identifiers.ts'
 
 const KiB = 1024
 const MiB = 1024 * KiB
@@ -42,7 +43,7 @@ export const SETTINGS_SCHEMA = {
   properties: {
     name: {
       type: 'string',
-      pattern: '^[A-Za-z0-9._-]{1,64}$',
+      pattern: MEMBER_NAME.source,
       kind: 'text',
       group: 'common',
       placeholder: 'NAME',

@@ -1,7 +1,7 @@
 // Validates a request for a new store, and chooses its machines and ports.
+import { MEMBER_NAME } from '../../lib/identifiers.ts'
 import { STORES_VERSION } from '../../api/cluster-version.ts'
 import { QuorateError } from '../../api/errors.ts'
-import { MEMBER_NAME } from '../../api/json/members.ts'
 import type { CreateStoreOptions } from '../../api/json/stores.ts'
 import {
   isLive,

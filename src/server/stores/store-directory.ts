@@ -4,6 +4,7 @@
 // - `previous-<time>`: earlier data directories, which only dropping the store deletes
 import { readdir, rename, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
+import { HEX_ID } from '../../lib/identifiers.ts'
 import { checkStoreRow, type StoreRow } from '../../api/stores.ts'
 import { STORES_DIRECTORY } from '../../storage/data-directory.ts'
 import { inspectDirectory } from '../../storage/directory-state.ts'
@@ -32,7 +33,7 @@ export const hasFiles = (dataDir: string, id: string): Promise<boolean> => exist
 
 export async function listStoreIds(dataDir: string): Promise<string[]> {
   const path = join(dataDir, STORES_DIRECTORY)
-  return (await exists(path)) ? (await readdir(path)).filter((name) => /^[0-9a-f]{16}$/.test(name)) : []
+  return (await exists(path)) ? (await readdir(path)).filter((name) => HEX_ID.test(name)) : []
 }
 
 /** Returns undefined if there is no record. Throws if it is corrupt. */

@@ -2,6 +2,7 @@
 // line of JSON and one line with its checksum. It is replaced atomically: write a temporary file, sync it, rename it,
 // sync the directory.
 import { crc32 } from '../../../lib/checksum.ts'
+import { HEX_ID } from '../../../lib/identifiers.ts'
 import type { ConfState, LogIndex, SnapshotMeta } from '../../../raft/types.ts'
 import { readWholeFile, type FileSystem } from '../../file-system.ts'
 import type { DistrustRecord } from './distrust.ts'
@@ -108,5 +109,5 @@ function isSnapshotMeta(value: SnapshotMeta): boolean {
 function isConfState(value: ConfState | undefined): boolean {
   if (typeof value !== 'object' || typeof value.autoLeave !== 'boolean') return false
   const lists = [value.voters, value.votersOutgoing, value.learners, value.learnersNext]
-  return lists.every((list) => Array.isArray(list) && list.every((id) => /^[0-9a-f]{16}$/.test(String(id))))
+  return lists.every((list) => Array.isArray(list) && list.every((id) => HEX_ID.test(String(id))))
 }
