@@ -7,7 +7,7 @@ import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSy
 import { isBuiltin } from 'node:module'
 import { tmpdir } from 'node:os'
 import { dirname, join, relative, resolve } from 'node:path'
-import { bundleCommonJs, bundleModules, CLIENT_ENTRY_POINTS, manifest } from './common.mjs'
+import { bundleCommonJs, bundleModules, CLIENT_ENTRY_POINTS, CLIENT_PLUGINS, manifest } from './common.mjs'
 
 const README = `# quorate-client
 
@@ -71,7 +71,7 @@ async function assembleClient(directory) {
   copyFileSync('LICENSE', join(directory, 'LICENSE'))
 
   const options = { entryPoints: CLIENT_ENTRY_POINTS, outdir: join(directory, 'dist/bundle') }
-  const { outputs } = await bundleModules(options)
+  const { outputs } = await bundleModules({ ...options, plugins: CLIENT_PLUGINS })
   const dependency = Object.values(outputs)
     .flatMap(({ imports }) => imports)
     .find(({ path, external }) => external && !isBuiltin(path))

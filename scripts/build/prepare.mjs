@@ -12,6 +12,7 @@ const INSTALL_STAMP = 'node_modules/.package-lock.json'
 const BUILD_STAMP = 'dist/.built'
 const BUILD_INPUTS = [
   'scripts/build/common.mjs',
+  'scripts/build/field-comments.mjs',
   'scripts/build/library.mjs',
   'scripts/build/ui.mjs',
   'scripts/build/program.mjs',

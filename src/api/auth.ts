@@ -1,41 +1,22 @@
 // Types and validation for accounts, roles and tokens. Requests, log entries and stored rows use the same JSON
 // documents.
+import {
+  AUTH_MODES,
+  AUTH_NAME,
+  AUTH_NAME_LENGTH_MAX,
+  CLUSTER_RIGHTS,
+  RIGHTS,
+  type Account,
+  type AuthMode,
+  type ClusterRight,
+  type Grant,
+  type Right,
+  type Role,
+} from './json/accounts.ts'
 import { DecodeError } from '../lib/bytes.ts'
 import { isHexId } from '../lib/identifiers.ts'
 
-/**
- * `off`: a token is required only to change accounts. `permissive`: requests that lack a permission are counted, not
- * rejected; account changes are still checked. `enforce`: every request is checked.
- */
-export type AuthMode = 'off' | 'permissive' | 'enforce'
-
-const MODES: readonly AuthMode[] = ['off', 'permissive', 'enforce']
-
-/** `read` (which includes watching) and `write` apply to keys. `lock` applies to locks and elections. */
-export type Right = 'read' | 'write' | 'lock'
-
-const RIGHTS: readonly Right[] = ['read', 'write', 'lock']
-
-/** Cluster-wide permissions. `backup` can read everything, including deleted values. `admin` allows every operation. */
-export type ClusterRight = 'status' | 'metrics' | 'backup' | 'admin'
-
-const CLUSTER_RIGHTS: readonly ClusterRight[] = ['status', 'metrics', 'backup', 'admin']
-
-/** Grants permissions on one key or lock, or on all names with a prefix. The empty prefix matches every name. */
-export interface Grant {
-  readonly key?: string
-  readonly prefix?: string
-  readonly allow: readonly Right[]
-}
-
-export interface Role {
-  readonly grants: readonly Grant[]
-  readonly cluster: readonly ClusterRight[]
-}
-
-export interface Account {
-  readonly roles: readonly string[]
-}
+export type { Account, AuthMode, ClusterRight, Grant, Right, Role }
 
 interface TokenFields {
   readonly account: string
@@ -67,7 +48,7 @@ export type AuthChange =
 export const ADMIN_ROLE = 'admin'
 
 export const AUTH_LIMITS = {
-  nameLengthMax: 64,
+  nameLengthMax: AUTH_NAME_LENGTH_MAX,
   noteLengthMax: 200,
   grantsMax: 200,
   changesMax: 100,
@@ -77,7 +58,6 @@ export const AUTH_LIMITS = {
 
 // ---------------------------------------------------------------------------------------------------------- validation
 
-const NAME = /^[A-Za-z0-9][\w.@-]*$/
 const HASH = /^[0-9a-f]{64}$/
 
 type Fields = Readonly<Record<string, unknown>>
@@ -110,7 +90,7 @@ function oneOf<T extends string>(known: readonly T[], value: unknown, what: stri
 
 /** Validates the name of an account or role. */
 export function checkName(value: unknown, what: string): string {
-  const isName = typeof value === 'string' && value.length <= AUTH_LIMITS.nameLengthMax && NAME.test(value)
+  const isName = typeof value === 'string' && value.length <= AUTH_LIMITS.nameLengthMax && AUTH_NAME.test(value)
   check(
     isName,
     `the name of ${what} must consist of up to ${AUTH_LIMITS.nameLengthMax} letters, digits and . _ @ -, starting with a letter or digit, not ${JSON.stringify(value)}`,
@@ -145,7 +125,7 @@ export function checkAccount(value: unknown): Account {
   return { roles: listOf(roles, 'roles', AUTH_LIMITS.grantsMax, (name) => checkName(name, 'a role')) }
 }
 
-export const checkMode = (value: unknown): AuthMode => oneOf(MODES, value, 'the mode')
+export const checkMode = (value: unknown): AuthMode => oneOf(AUTH_MODES, value, 'the mode')
 
 export function checkNote(value: unknown): string {
   check(

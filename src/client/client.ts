@@ -1,16 +1,17 @@
 // The public methods of `Client`. Each validates its options and delegates to ClientCore.
 import type { MemberRequest, MembersAnswer } from '../api/json/members.ts'
 import { readBackup } from './cluster/backup.ts'
-import { purge, purgeStatus, type PurgeResult } from './history/purge.ts'
-import type { PurgeStatus } from '../api/json/purge.ts'
-import type { ClusterStatus, NodeStatus } from '../api/json/status.ts'
-import type { VersionInfo } from './connection/admin-responses.ts'
-import type { DeleteResult, PutResult } from './connection/responses.ts'
+import { purge, purgeStatus } from './history/purge.ts'
+import type { PurgeStatus, PurgeResult } from '../api/json/purge.ts'
+import type { ClusterStatus, NodeStatus, VersionInfo } from '../api/json/status.ts'
+import type { LeaseSummary } from '../api/json/coordination.ts'
+import { successfulJson, type DeleteResult, type PutResult } from './connection/responses.ts'
 import { ClientAuth } from './cluster/client-auth.ts'
 import { ClientStores } from './cluster/client-stores.ts'
 import { ShardSet } from './cluster/shards.ts'
 import { findStores } from './cluster/store-endpoints.ts'
 import { parseEndpoints } from './connection/endpoint-address.ts'
+import { jsonRequest } from './connection/requests.ts'
 import { jsonText } from './options/commands.ts'
 import type { ClientCore } from './core.ts'
 import {
@@ -27,7 +28,7 @@ import type { Entry, GetResult } from './entries/entry.ts'
 import type { Key } from './entries/keys.ts'
 import { grantLease, type Lease, type LeaseOptions } from './coordination/lease.ts'
 import { keepAlive } from './coordination/lease-renewal.ts'
-import { allLeases, leaseRequest, type LeaseInfo, type LeaseSummary } from './coordination/lease-info.ts'
+import { allLeases, leaseRequest, type LeaseInfo } from './coordination/lease-info.ts'
 import { countRequest, listEntries, pageRequest, type Page } from './keys/listing.ts'
 import { acquire, type LockOptions } from './coordination/lock-queue.ts'
 import { Lock, lockInfoRequest, runLocked, type LockInfo } from './coordination/lock.ts'
@@ -68,7 +69,6 @@ import type { AddResult, DeleteRangeResult } from './keys/results.ts'
 import { Scan } from './keys/scan.ts'
 import { runTransaction, type Transaction, type TransactionOptions } from './transactions/transaction.ts'
 import { Txn } from './transactions/txn.ts'
-import { txnDocumentRequest } from './transactions/txn-document.ts'
 import { Watcher, type WatchOptions } from './watches/watch.ts'
 import * as writes from './keys/writes.ts'
 import * as reads from './keys/reads.ts'
@@ -318,7 +318,7 @@ export class Client {
    */
   async txnDocument(document: object, options: NotedOptions = {}): Promise<Readonly<Record<string, unknown>>> {
     checkOptions(options, ALLOWED.noted)
-    return this.#core.runWrite(txnDocumentRequest(document), options)
+    return this.#core.runWrite(jsonRequest('txn', '/v1/txn', document, successfulJson), options)
   }
 
   /**

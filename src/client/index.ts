@@ -15,7 +15,6 @@ export type { Change, Difference, DiffResult, FoundMoment, PastKeys, RevertResul
 export type { ClientEvents, ClientListener } from './cluster/connection-events.ts'
 export type { Page } from './keys/listing.ts'
 export type { Scan } from './keys/scan.ts'
-export type { VersionInfo } from './connection/admin-responses.ts'
 export { op, when } from './transactions/txn-steps.ts'
 export type { Comparison, TxnPutOptions, TxnRangeOptions, TxnStep } from './transactions/txn-steps.ts'
 export type { CommitOptions, ResultsOf, Txn, TxnOutcome } from './transactions/txn.ts'
@@ -25,8 +24,8 @@ export type { WatchEvent } from './watches/change-feed.ts'
 export type { RecoveryState } from './connection/supervisor.ts'
 export type { Mirror, MirrorChange, MirrorOptions } from './watches/mirror.ts'
 export type { Lease, LeaseOptions } from './coordination/lease.ts'
-export type { LeaseInfo, LeaseSummary } from './coordination/lease-info.ts'
-export type { Leader, Lock, LockInfo, LockPlace } from './coordination/lock.ts'
+export type { LeaseInfo } from './coordination/lease-info.ts'
+export type { Leader, Lock, LockInfo } from './coordination/lock.ts'
 export type { LockOptions } from './coordination/lock-queue.ts'
 export type { CampaignOptions, Election, ObserveOptions } from './coordination/election.ts'
 export type { Leadership } from './coordination/leadership.ts'
@@ -74,14 +73,9 @@ export type {
   ClientAuth,
   ClusterRight,
   Grant,
-  MissingRight,
-  NewToken,
   NewTokenOptions,
   PermissionChange,
-  Permissions,
   Role,
-  Self,
-  TokenInfo,
 } from './cluster/client-auth.ts'
 export type { TlsClientOptions } from './options/options.ts'
 export { Cancellation, TransportError } from './connection/transport.ts'
@@ -95,8 +89,10 @@ export type {
 } from './connection/transport.ts'
 export type { Outcome } from '../api/errors.ts'
 export type { Compare, CompareOperator } from '../api/commands.ts'
+export type { MissingRight, NewToken, Permissions, Self, TokenInfo } from '../api/json/accounts.ts'
+export type { LeaseSummary, LockPlace } from '../api/json/coordination.ts'
 export type { MembersAnswer } from '../api/json/members.ts'
-export type { MemberPurgeStatus, PreviousCopy, PurgeStatus } from '../api/json/purge.ts'
+export type { MemberPurgeStatus, PreviousCopy, PurgeResult, PurgeStatus } from '../api/json/purge.ts'
 export type {
   CreatedStore,
   CreateStoreOptions,
@@ -107,5 +103,4 @@ export type {
   StoreLocation,
   StoreStatus,
 } from '../api/json/stores.ts'
-export type { PurgeResult } from './history/purge.ts'
-export type { ClusterStatus, MemberStatus, NodeRole, NodeStatus } from '../api/json/status.ts'
+export type { ClusterStatus, MemberStatus, NodeRole, NodeStatus, VersionInfo } from '../api/json/status.ts'

@@ -19,7 +19,7 @@ const UNIT_MS = new Map<string, number>(UNITS.flatMap(({ ms, names }) => names.m
 export type DurationText = `${number | `${number | 'a' | 'an'}${string}`}${(typeof UNITS)[number]['names'][number]}`
 
 /** The pattern of an amount, its unit and any separator. */
-const termWith = (unit: string): string => String.raw`(?:(\d+(?:\.\d+)?)\s*|an?\s+)(${unit})(?:\s+and\s+|[\s,]*)`
+const termWith = (unit: string): string => String.raw`(?:(\d+(?:\.\d+)?)\s*|an?\s+)(${unit})(?:\s+and\s+(?=\S)|[\s,]*)`
 
 /** Matching one term at a time keeps the time linear in the input length. */
 const TERM = new RegExp(termWith('[a-z]+'), 'gy')

@@ -108,7 +108,9 @@ async function scripted(routes: Readonly<Record<string, Step>>) {
   const [main, ...others] = cluster.nodes.toSorted((a, b) => portOf(a) - portOf(b))
   const shards = others.map((node, at) => ({
     name: `events.${at}`,
+    id: `events.${at}`,
     phase: 'running',
+    port: portOf(node),
     offset: portOf(node) - portOf(main!),
   }))
   for (const [at, node] of others.entries()) node.store = shards[at]!.name
@@ -199,7 +201,14 @@ test('create prints the token before it waits, and gives up with exit code 6 if 
   let polls = 0
   const starting = store('a', FIRST, { health: 'starting', leader: null, problems: ['n3 cannot be reached.'] })
   const { quorate } = await scripted({
-    '/v1/stores/a': json(201, { name: 'a', id: 'a', offset: 100, token: 'qt_secret' }),
+    '/v1/stores/a': json(201, {
+      name: 'a',
+      id: 'a',
+      phase: 'bootstrapping',
+      offset: 100,
+      port: 7800,
+      token: 'qt_secret',
+    }),
     '/v1/stores': (...args) => {
       if (++polls === 2) vi.spyOn(performance, 'now').mockImplementation(() => now() + 61_000)
       listOf(starting)(...args)
@@ -212,7 +221,14 @@ test('create prints the token before it waits, and gives up with exit code 6 if 
 
 test('create is not satisfied by another store of the same name', async () => {
   const { quorate } = await scripted({
-    '/v1/stores/a': json(201, { name: 'a', id: 'dropped', offset: 100, token: null }),
+    '/v1/stores/a': json(201, {
+      name: 'a',
+      id: 'dropped',
+      phase: 'bootstrapping',
+      offset: 100,
+      port: 7800,
+      token: null,
+    }),
     '/v1/stores': listOf(store('a', FIRST)),
   })
   expect(await quorate('store', 'create', 'a')).toMatchObject({

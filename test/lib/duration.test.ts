@@ -1,6 +1,6 @@
 // Tests the duration parser.
 import { expect, test } from 'vitest'
-import { parseDurationMs, SECOND_MS } from '../../src/lib/duration.ts'
+import { parseDurationMs, SECOND_MS, durationPattern } from '../../src/lib/duration.ts'
 
 test.each([
   ['0s', 0],
@@ -29,4 +29,12 @@ test('a bare integer requires a default unit', () => {
 
 test('rejects long malformed input without exponential backtracking', () => {
   for (const text of ['a', '1', '1s', '1s  ']) expect(parseDurationMs(`${text.repeat(50_000)}!`)).toBeUndefined()
+})
+
+test('the schema pattern accepts exactly what the parser accepts', () => {
+  const pattern = new RegExp(durationPattern(), 'u')
+  const parts = ['', '1', '.5', ' ', ',', 'a ', 'An ', ' and ', 's', '2M', 'days', 'y']
+  const pairs = parts.flatMap((first) => parts.map((second) => first + second))
+  const texts = pairs.flatMap((first) => pairs.map((second) => first + second))
+  expect(texts.filter((text) => pattern.test(text) !== (parseDurationMs(text, 1) !== undefined))).toEqual([])
 })

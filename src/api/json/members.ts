@@ -1,4 +1,5 @@
 // Types of membership requests and their response.
+import { count, object, type Infer } from './shape.ts'
 
 export { MEMBER_NAME } from '../../lib/identifiers.ts'
 
@@ -16,8 +17,9 @@ export type MemberRequest =
   | { readonly action: 'distrust'; readonly names: readonly [string] }
   | { readonly action: 'cancel'; readonly names: readonly [] }
 
-export interface MembersAnswer {
-  readonly voters: number
+export interface MembersAnswer extends Infer<typeof MembersAnswer> {}
+export const MembersAnswer = object({
+  voters: count,
   /** The number of additional voters that can fail without losing quorum. */
-  readonly tolerance: number
-}
+  tolerance: count,
+})

@@ -1,5 +1,5 @@
-// Types that report the progress of purges on each member.
-import { isObject } from '../../lib/objects.ts'
+// The documents that report the progress of purges on each member.
+import { count, flag, list, Mismatch, object, oneOf, optional, orNull, parseShape, text, type Infer } from './shape.ts'
 
 /**
  * - `erased`: no file on the member contains a purged value.
@@ -7,40 +7,49 @@ import { isObject } from '../../lib/objects.ts'
  * - `failing`: the last attempt failed and will be retried.
  * - `unreachable`: the member did not respond, so its progress is unknown.
  */
-export const PURGE_STATES = ['erased', 'erasing', 'failing', 'unreachable'] as const
+const purgeState = oneOf('erased', 'erasing', 'failing', 'unreachable')
 
-export interface MemberPurgeStatus {
-  readonly name: string
-  readonly state: (typeof PURGE_STATES)[number]
+export interface MemberPurgeStatus extends Infer<typeof memberStatus> {}
+const memberStatus = object({
+  name: text,
+  state: purgeState,
   /** The reason, when the state is `failing`. */
-  readonly error?: string
-}
+  error: optional(text),
+})
 
 /** A copy of a store that a machine set aside after a move or a restore. A purge does not erase it. */
-export interface PreviousCopy {
+export interface PreviousCopy extends Infer<typeof previousCopy> {}
+const previousCopy = object({
   /** Null if the copy is too damaged to tell. */
-  readonly store: string | null
-  readonly machine: string
+  store: orNull(text),
+  machine: text,
   /** The directory on that machine. */
-  readonly path: string
-}
+  path: text,
+})
 
-export interface PurgeStatus {
+export interface PurgeStatus extends Infer<typeof PurgeStatusAnswer> {}
+export const PurgeStatusAnswer = object({
   /** True when every member has erased the values of all purges so far. */
-  readonly complete: boolean
-  readonly members: readonly MemberPurgeStatus[]
+  complete: flag,
+  members: list<MemberPurgeStatus>(memberStatus),
   /**
    * The copies on the machines of the members that responded, or absent if there are none. A store reports its own
    * copies, and `main` those of all stores. They do not affect `complete`.
    */
-  readonly previousCopies?: readonly PreviousCopy[]
-}
+  previousCopies: optional(list<PreviousCopy>(previousCopy)),
+})
+
+export interface PurgeResult extends Infer<typeof PurgeAnswer> {}
+export const PurgeAnswer = object({
+  /** The store revision, which a purge does not change. */
+  revision: count,
+  /** The `modRevision` of the current value, which is kept. Null if the key does not exist. */
+  currentRevision: orNull(count),
+  ...PurgeStatusAnswer.properties,
+})
 
 export const isPreviousCopy = (copy: unknown): copy is PreviousCopy =>
-  isObject(copy) &&
-  (copy['store'] === null || typeof copy['store'] === 'string') &&
-  typeof copy['machine'] === 'string' &&
-  typeof copy['path'] === 'string'
+  !(parseShape(previousCopy, copy) instanceof Mismatch)
 
 /** Whether the status can still improve without operator intervention. */
 export const isErasing = ({ members }: PurgeStatus): boolean => members.some(({ state }) => state === 'erasing')

@@ -1,24 +1,44 @@
 // The request and response bodies of /v1/stores.
-import type { BackupStatus } from './status.ts'
+import { backupStatus, type BackupStatus } from './status.ts'
+import { authMode } from './accounts.ts'
+import {
+  count,
+  either,
+  extensible,
+  flag,
+  list,
+  object,
+  oneOf,
+  optional,
+  orNull,
+  refined,
+  text,
+  type Infer,
+  type Shape,
+} from './shape.ts'
 
 /** Says where to reach a store or a single shard. */
-export interface StoreLocation {
+export interface StoreLocation extends Infer<typeof storeLocation> {}
+export const storeLocation = object({
   /** The name of a shard ends with its index, as in `events.3`. */
-  readonly name: string
-  readonly id: string
+  name: text,
+  id: text,
   /** The store accepts clients only when it is `running`. */
-  readonly phase: 'bootstrapping' | 'running'
+  phase: extensible(oneOf('bootstrapping', 'running')),
   /** Add it to the client port of any machine to get the store's port on that machine. */
-  readonly offset: number
+  offset: count,
   /** The store's port on the machine that responded. */
-  readonly port: number
-}
+  port: count,
+})
 
-export interface ShardsLocation {
-  readonly name: string
+export interface ShardsLocation extends Infer<typeof shardsLocation> {}
+const shardsLocation = object({
+  name: text,
   /** Ordered by index. */
-  readonly shards: readonly StoreLocation[]
-}
+  shards: refined(list<StoreLocation>(storeLocation), { minItems: 1 }),
+})
+
+export const StoreAnswer = either<ShardsLocation, StoreLocation>(shardsLocation, storeLocation)
 
 export interface CreateStoreOptions {
   /** One, three or five machines. Defaults to the three reachable machines with the fewest stores. */
@@ -29,8 +49,21 @@ export interface CreateStoreOptions {
   readonly shards?: number | undefined
 }
 
-/** `token` is the store's admin token, shared by all shards. It is null unless `main` enforces accounts. */
-export type CreatedStore = (StoreLocation | ShardsLocation) & { readonly token: string | null }
+const adminToken = object({
+  /** The store's admin token, shared by all shards. It is null unless `main` enforces accounts. */
+  token: orNull(text),
+})
+
+export type CreatedStore = (StoreLocation | ShardsLocation) & Infer<typeof adminToken>
+export const CreatedStoreAnswer: Shape<CreatedStore> = either(
+  object({ ...shardsLocation.properties, ...adminToken.properties }),
+  object({ ...storeLocation.properties, ...adminToken.properties }),
+)
+
+export const DroppedStoreAnswer = object({
+  /** The store, or its shards. */
+  dropped: list(text),
+})
 
 /**
  * - `healthy`: the voters are the intended machines, and all of them respond.
@@ -40,60 +73,67 @@ export type CreatedStore = (StoreLocation | ShardsLocation) & { readonly token: 
  * - `unavailable`: no reachable machine leads the store.
  * - `unregistered`: the catalog lacks the store or inherited it through a restore, so it must be adopted or restored.
  */
-export type StoreHealth = 'healthy' | 'starting' | 'moving' | 'degraded' | 'unavailable' | 'unregistered'
+export type StoreHealth = Infer<typeof storeHealth>
+const storeHealth = extensible(oneOf('healthy', 'starting', 'moving', 'degraded', 'unavailable', 'unregistered'))
+
+const storeNode = object({
+  machine: text,
+  pid: count,
+  /** How much of its current or latest snapshot the node has received, if that is known. */
+  snapshotBytes: optional<number | undefined>(count),
+  /** The number of log entries by which it is behind the leader, if that is known. */
+  lagEntries: optional<number | undefined>(count),
+})
 
 /** Fields that only the store's leader can report are null without one. */
-export interface StoreStatus extends StoreLocation {
+export interface StoreStatus extends Infer<typeof storeStatus> {}
+const storeStatus = object({
+  ...storeLocation.properties,
   /** The total number of shards if this store is a shard, otherwise 0. */
-  readonly shards: number
-  readonly health: StoreHealth
+  shards: count,
+  health: storeHealth,
   /** The machines that should vote. */
-  readonly machines: readonly string[]
+  machines: list(text),
   /** The machines that do vote. */
-  readonly voters: readonly string[] | null
+  voters: orNull(list(text)),
   /** The machine that leads the store. */
-  readonly leader: string | null
+  leader: orNull(text),
   /** The number of additional voters that can fail without losing quorum. */
-  readonly tolerance: number | null
-  readonly revision: number | null
+  tolerance: orNull(count),
+  revision: orNull(count),
   /** The size of the leader's state on disk. */
-  readonly dbBytes: number | null
-  readonly clusterVersion: number | null
-  readonly authMode: 'off' | 'permissive' | 'enforce' | null
+  dbBytes: orNull(count),
+  clusterVersion: orNull(count),
+  authMode: orNull(authMode),
   /** Null unless one of its nodes writes scheduled backups. */
-  readonly backup: BackupStatus | null
+  backup: orNull<BackupStatus>(backupStatus),
   /** The processes that run the store, including those on machines that it is leaving. */
-  readonly nodes: readonly {
-    readonly machine: string
-    readonly pid: number
-    /** How much of its current or latest snapshot the node has received, if that is known. */
-    readonly snapshotBytes?: number | undefined
-    /** The number of log entries by which it is behind the leader, if that is known. */
-    readonly lagEntries?: number | undefined
-  }[]
+  nodes: list(storeNode),
   /** Complete sentences that say what is wrong and what to do. */
-  readonly problems: readonly string[]
+  problems: list(text),
   /** The ids of restores that will never take effect, until their directories are deleted. Absent in release 0.4.0. */
-  readonly rejectedRestores?: readonly string[]
-}
+  rejectedRestores: optional(list(text)),
+})
 
-export interface MachineStatus {
-  readonly name: string
+export interface MachineStatus extends Infer<typeof machineStatus> {}
+const machineStatus = object({
+  name: text,
   /** False if the machine did not respond, or if it is an embedded node, which hosts no stores. */
-  readonly available: boolean
-}
+  available: flag,
+})
 
-export interface StoreList {
+export interface StoreList extends Infer<typeof StoresAnswer> {}
+export const StoresAnswer = object({
   /** The store that responded. Only `main`, whose offset is 0, lists machines and stores. */
-  readonly self: { readonly name: string; readonly offset: number }
+  self: object({ name: text, offset: count }),
   /** False if `main` has no majority. The list then comes from the local catalog, which may be outdated. */
-  readonly current: boolean
-  readonly machines: readonly MachineStatus[]
+  current: flag,
+  machines: list<MachineStatus>(machineStatus),
   /** Ordered by name and shard index. `main` is not included. */
-  readonly stores: readonly StoreStatus[]
+  stores: list<StoreStatus>(storeStatus),
   /** Present while machines that respond still run or relay a dropped store. */
-  readonly stopping?: readonly { readonly name: string; readonly machine: string }[]
-}
+  stopping: optional(list(object({ name: text, machine: text }))),
+})
 
 /** A target group for Prometheus's HTTP service discovery. */
 export interface PrometheusTarget {

@@ -1,5 +1,6 @@
 // Arguments, options and help of `quorate auth`. The implementation is loaded on demand.
 import { InvalidArgumentError, Option, type Command } from 'commander'
+import { AUTH_NAME, AUTH_NAME_LENGTH_MAX } from '../../api/json/accounts.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { milliseconds, withCommonOptions, type CommonOptions } from '../shared/data-options.ts'
 import type { AccountOptions, RoleOptions, TokenOptions } from './auth.ts'
@@ -237,7 +238,7 @@ const withTokenOptions = (command: Command): Command =>
   )
 
 function name(text: string): string {
-  if (/^[A-Za-z0-9][\w.@-]{0,63}$/.test(text)) return text
+  if (AUTH_NAME.test(text) && text.length <= AUTH_NAME_LENGTH_MAX) return text
   throw new InvalidArgumentError(
     'It must start with a letter or digit, and have at most 64 letters, digits and . _ @ - characters.',
   )

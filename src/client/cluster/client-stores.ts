@@ -1,19 +1,24 @@
 // `client.stores`: locates and administers the stores of a cluster. Every request goes to the store `main`.
-import type {
-  CreatedStore,
-  CreateStoreOptions,
-  ShardsLocation,
-  StoreList,
-  StoreLocation,
+import {
+  CreatedStoreAnswer,
+  DroppedStoreAnswer,
+  StoreAnswer,
+  storeLocation,
+  StoresAnswer,
+  type CreatedStore,
+  type CreateStoreOptions,
+  type ShardsLocation,
+  type StoreList,
+  type StoreLocation,
 } from '../../api/json/stores.ts'
+import type { Shape } from '../../api/json/shape.ts'
 import { STORE_OR_SHARD_NAME } from '../../api/stores.ts'
-import { isObject, type JsonObject } from '../../lib/objects.ts'
 import type { ClientCore } from '../core.ts'
-import type { ClientRequest } from '../connection/requests.ts'
-import { problem, ResponseError, successfulJson, unexpected } from '../connection/responses.ts'
+import { jsonRequest, type ClientRequest } from '../connection/requests.ts'
+import { parseDocument } from '../connection/responses.ts'
 import type { TransportResponse } from '../connection/transport.ts'
+import { rejectMissingRoute } from '../connection/admin-responses.ts'
 import { argumentError } from '../errors/client-error.ts'
-import { isCount } from '../entries/json.ts'
 import { ALLOWED, checkNames, checkOptions } from '../options/option-checks.ts'
 import type { CallOptions } from '../options/options.ts'
 
@@ -27,13 +32,13 @@ export class ClientStores {
   /** Lists the machines and the stores with their health. */
   async list(options: CallOptions = {}): Promise<StoreList> {
     checkOptions(options, ALLOWED.call)
-    return this.#core.run(request('list', 'read', 'GET', '/v1/stores', isList), options)
+    return this.#core.run(request('list', 'read', 'GET', '/v1/stores', StoresAnswer), options)
   }
 
   /** Reads the port offset of a store, or of each of its shards. Needs no token. Rejects with STORE_NOT_FOUND. */
   async locate(name: string, options: CallOptions = {}): Promise<StoreLocation | ShardsLocation> {
     checkOptions(options, ALLOWED.call)
-    return this.#core.run(request('locate', 'read', 'GET', pathOf(name), isLocated), options)
+    return this.#core.run(request('locate', 'read', 'GET', pathOf(name), StoreAnswer), options)
   }
 
   /**
@@ -43,7 +48,8 @@ export class ClientStores {
   async create(name: string, options: CreateStoreOptions & CallOptions = {}): Promise<CreatedStore> {
     checkOptions(options, ALLOWED.createStore)
     const { on, port, shards } = options
-    return this.#core.run(request('create', 'admin', 'PUT', pathOf(name), isLocated, { on, port, shards }), options)
+    const create = request('create', 'admin', 'PUT', pathOf(name), CreatedStoreAnswer, { on, port, shards })
+    return this.#core.run(create, options)
   }
 
   /** Starts to move a store or a single shard from one machine to another. `list` shows the progress. */
@@ -51,19 +57,19 @@ export class ClientStores {
     checkOptions(options, ALLOWED.call)
     checkNames([from, to])
     const path = `${pathOf(name)}/move`
-    return this.#core.run(request('move', 'repeatable', 'POST', path, isLocation, { from, to }), options)
+    return this.#core.run(request('move', 'repeatable', 'POST', path, storeLocation, { from, to }), options)
   }
 
   /** Registers a running store that the catalog lacks, or that it inherited through a restore of `main`. */
   async adopt(name: string, options: CallOptions = {}): Promise<StoreLocation | ShardsLocation> {
     checkOptions(options, ALLOWED.call)
-    return this.#core.run(request('adopt', 'admin', 'POST', `${pathOf(name)}/adopt`, isLocated, {}), options)
+    return this.#core.run(request('adopt', 'admin', 'POST', `${pathOf(name)}/adopt`, StoreAnswer, {}), options)
   }
 
   /** Permanently deletes a store with all its shards and data. Resolves with the names of the deleted stores. */
   async drop(name: string, options: CallOptions = {}): Promise<readonly string[]> {
     checkOptions(options, ALLOWED.call)
-    const drop = request<{ dropped: readonly string[] }>('drop', 'admin', 'DELETE', pathOf(name), isDropped)
+    const drop = request('drop', 'admin', 'DELETE', pathOf(name), DroppedStoreAnswer)
     return (await this.#core.run(drop, options)).dropped
   }
 }
@@ -80,48 +86,21 @@ function pathOf(name: string): string {
   )
 }
 
-const isLocation = (value: unknown): boolean =>
-  isObject(value) && typeof value['name'] === 'string' && isCount(value['offset'])
-
-const isLocated = (body: JsonObject): boolean =>
-  Array.isArray(body['shards']) ? body['shards'].length > 0 && body['shards'].every(isLocation) : isLocation(body)
-
-const isList = ({ self, machines, stores }: JsonObject): boolean =>
-  isObject(self) && Array.isArray(machines) && Array.isArray(stores) && stores.every(isLocation)
-
-const isDropped = ({ dropped }: JsonObject): boolean => Array.isArray(dropped)
+const NO_CATALOG =
+  'has no catalog of stores, because it runs an older release or is embedded; ' +
+  'upgrade all members, and then run quorate upgrade finish'
 
 function request<T>(
   name: string,
   kind: ClientRequest<T>['kind'],
   method: ClientRequest<T>['method'],
   path: string,
-  isValid: (body: JsonObject) => boolean,
+  shape: Shape<T>,
   document?: object,
 ): ClientRequest<T> {
-  return {
-    name: `stores.${name}`,
-    kind,
-    method,
-    path,
-    query: [],
-    headers: document === undefined ? {} : { 'content-type': 'application/json' },
-    body: document && (() => Buffer.from(JSON.stringify(document))),
-    takesTimeout: method !== 'GET',
-    parse: (response) => {
-      rejectMissingRoute(response)
-      const body = successfulJson(response.status === 201 ? { ...response, status: 200 } : response)
-      if (!isValid(body)) throw unexpected(response, 'the body does not describe a store')
-      return body as T
-    },
+  const parse = (response: TransportResponse): T => {
+    rejectMissingRoute(response, NO_CATALOG)
+    return parseDocument(shape, response.status === 201 ? { ...response, status: 200 } : response)
   }
-}
-
-function rejectMissingRoute(response: TransportResponse): void {
-  const failure = response.status === 404 ? problem(response) : undefined
-  if (failure?.code !== 'NOT_FOUND') return
-  const message =
-    'the responding node has no catalog of stores, because it runs an older release or is embedded; ' +
-    'upgrade all members, and then run quorate upgrade finish'
-  throw new ResponseError({ ...failure, kind: 'CONFLICT', code: 'CONFLICT', status: 409, message })
+  return jsonRequest(`stores.${name}`, path, document, parse, { kind, method })
 }

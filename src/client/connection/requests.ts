@@ -1,25 +1,24 @@
 // Describes the client's HTTP requests as plain data: path, headers, body and response parser.
 import { formatStoreIdentity, type StoreIdentity } from '../../api/store-identity.ts'
 import type { MemberRequest, MembersAnswer } from '../../api/json/members.ts'
-import type { ClusterStatus, NodeStatus } from '../../api/json/status.ts'
+import {
+  StatusAnswer,
+  versionInfo,
+  type ClusterStatus,
+  type NodeStatus,
+  type VersionInfo,
+} from '../../api/json/status.ts'
 import {
   parseDelete,
   parseGet,
   parsePut,
   parseText,
+  parserOf,
   type DeleteResult,
   type AttemptFailure,
   type PutResult,
 } from './responses.ts'
-import {
-  parseCluster,
-  parseMembers,
-  parseClusterVersion,
-  parseStatus,
-  parseTransfer,
-  parseVersion,
-  type VersionInfo,
-} from './admin-responses.ts'
+import { parseCluster, parseMembers, parseClusterVersion, parseTransfer } from './admin-responses.ts'
 import { argumentError } from '../errors/client-error.ts'
 import { valueBytes } from '../options/commands.ts'
 import type { GetResult } from '../entries/entry.ts'
@@ -116,32 +115,15 @@ export function deleteRequest(key: Key, options: DeleteOptions): ClientRequest<D
 export const metricsRequest = (): ClientRequest<string> =>
   readRequest('metrics', '/metrics', parseText, { takesTimeout: false })
 
-export const transferRequest = (to: string | undefined): ClientRequest<void> => ({
-  name: 'transferLeadership',
-  kind: 'admin',
-  method: 'POST',
-  path: '/v1/leader/transfer',
-  query: [],
-  headers: { 'content-type': 'application/json' },
-  body: () => Buffer.from(JSON.stringify(to === undefined ? {} : { to })),
-  takesTimeout: false,
-  parse: parseTransfer,
-})
+const ADMIN = { kind: 'admin', takesTimeout: false } as const
+
+export const transferRequest = (to: string | undefined): ClientRequest<void> =>
+  jsonRequest('transferLeadership', '/v1/leader/transfer', { to }, parseTransfer, ADMIN)
 
 export function raiseVersionRequest(without: unknown = []): ClientRequest<number> {
   if (!Array.isArray(without))
     throw argumentError('BAD_PARAMETER', 'the option without must be an array of member names')
-  return {
-    name: 'finishUpgrade',
-    kind: 'admin',
-    method: 'POST',
-    path: '/v1/cluster/version',
-    query: [],
-    headers: { 'content-type': 'application/json' },
-    body: () => Buffer.from(JSON.stringify({ without })),
-    takesTimeout: false,
-    parse: parseClusterVersion,
-  }
+  return jsonRequest('finishUpgrade', '/v1/cluster/version', { without }, parseClusterVersion, ADMIN)
 }
 
 const METHOD_NAMES: Readonly<Record<MemberRequest['action'], string>> = {
@@ -159,27 +141,21 @@ export function memberChangeRequest(change: MemberRequest): ClientRequest<Member
   const names = change.names.join(',')
   const body = change.action === 'replace' ? { by: change.by } : {}
   const paths: Partial<Record<typeof action, string>> = { remove: '/v1/members', cancel: '/v1/cluster/change' }
-  return {
-    name: METHOD_NAMES[action],
+  return jsonRequest(METHOD_NAMES[action], paths[action] ?? `/v1/members/${names}/${action}`, body, parseMembers, {
     kind: 'repeatable',
     method: paths[action] === undefined ? 'POST' : 'DELETE',
-    path: paths[action] ?? `/v1/members/${names}/${action}`,
     query: action === 'remove' ? [`names=${names}`] : [],
-    headers: { 'content-type': 'application/json' },
-    body: () => Buffer.from(JSON.stringify(body)),
-    takesTimeout: true,
-    parse: parseMembers,
-  }
+  })
 }
 
-const WITHOUT_TIMEOUT = { takesTimeout: false } as const
+export const WITHOUT_TIMEOUT = { takesTimeout: false } as const
 
 export const statusRequest = (): ClientRequest<NodeStatus> =>
-  readRequest('status', '/v1/status', parseStatus, WITHOUT_TIMEOUT)
+  readRequest('status', '/v1/status', parserOf(StatusAnswer), WITHOUT_TIMEOUT)
 export const clusterRequest = (): ClientRequest<ClusterStatus> =>
   readRequest('cluster', '/v1/cluster', parseCluster, WITHOUT_TIMEOUT)
 export const versionRequest = (): ClientRequest<VersionInfo> =>
-  readRequest('version', '/version', parseVersion, WITHOUT_TIMEOUT)
+  readRequest('version', '/version', parserOf(versionInfo), WITHOUT_TIMEOUT)
 
 /** Builds a GET request. */
 export const readRequest = <T>(
@@ -188,6 +164,19 @@ export const readRequest = <T>(
   parse: (response: TransportResponse) => T,
   { query = [], headers = NO_HEADERS, takesTimeout = true }: Partial<ClientRequest<T>> = {},
 ): ClientRequest<T> => ({ name, kind: 'read', method: 'GET', path, query, headers, takesTimeout, parse })
+
+/** Builds a request with a JSON body, if `document` is given. By default, it is a write that is sent with POST. */
+export function jsonRequest<T>(
+  name: string,
+  path: string,
+  document: object | undefined,
+  parse: (response: TransportResponse) => T,
+  { kind = 'write', method = 'POST', query = [], takesTimeout = method !== 'GET' }: Partial<ClientRequest<T>> = {},
+): ClientRequest<T> {
+  const headers = document === undefined ? NO_HEADERS : { 'content-type': 'application/json' }
+  const body = document && (() => Buffer.from(JSON.stringify(document)))
+  return { name, kind, method, path, query, headers, body, takesTimeout, parse }
+}
 
 const fenceQuery = (fence: FenceOption | undefined): string[] =>
   fence === undefined ? [] : [`fence=${nameTarget(fence.name)}:${fence.token}`]

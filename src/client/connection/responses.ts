@@ -1,5 +1,6 @@
 // Parses HTTP responses strictly. A response that no node would send, such as a proxy's error page or a login form, is
 // treated as a failure and never as a value. Unknown fields are ignored.
+import { Mismatch, parseShape, type Shape } from '../../api/json/shape.ts'
 import { isObject, type JsonObject } from '../../lib/objects.ts'
 import { MEMBER_NAME } from '../../lib/identifiers.ts'
 import { ERRORS, type Outcome } from '../../api/errors.ts'
@@ -248,6 +249,27 @@ export function parseText(response: TransportResponse): string {
 export function successfulJson(response: TransportResponse): JsonObject {
   expectStatus(response, 200)
   return jsonObject(response)
+}
+
+/** Parses the JSON document in a 200 response. Throws a ResponseError for any other status or shape. */
+export function parseDocument<T>(shape: Shape<T>, response: TransportResponse, body = successfulJson(response)): T {
+  const document = parseShape(shape, body)
+  return document instanceof Mismatch ? rejectField(response, document.field) : document
+}
+
+export const parserOf =
+  <T>(shape: Shape<T>) =>
+  (response: TransportResponse): T =>
+    parseDocument(shape, response)
+
+export function rejectField(response: TransportResponse, name: string): never {
+  throw unexpected(response, `the field "${name}" is missing or has the wrong type`)
+}
+
+/** Returns the cursor of the next page, or undefined after the last one. */
+export function nextCursor(response: TransportResponse, { more, cursor }: JsonObject): string | undefined {
+  if (more !== true) return undefined
+  return typeof cursor === 'string' ? cursor : rejectField(response, 'cursor')
 }
 
 function jsonObject(response: TransportResponse): JsonObject {

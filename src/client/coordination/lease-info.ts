@@ -1,22 +1,12 @@
 // Reads the remaining TTL and the keys of leases.
-import { isObject } from '../../lib/objects.ts'
-import { successfulJson, unexpected } from '../connection/responses.ts'
+import { LeaseInfoAnswer, LeasesAnswer, type LeaseSummary } from '../../api/json/coordination.ts'
+import { nextCursor, parseDocument, rejectField } from '../connection/responses.ts'
 import type { ClientCore } from '../core.ts'
-import { isCount, isStringArray, keyOfJson } from '../entries/json.ts'
+import { keyOfJson } from '../entries/json.ts'
 import type { Key } from '../entries/keys.ts'
 import { readRequest, type ClientRequest } from '../connection/requests.ts'
 import type { CallOptions } from '../options/options.ts'
 import type { TransportResponse } from '../connection/transport.ts'
-
-export interface LeaseSummary {
-  readonly id: string
-  /** The granted TTL in milliseconds. */
-  readonly ttlMs: number
-  /** Milliseconds until the lease expires unless it is renewed, according to the node. */
-  readonly remainingMs: number
-  /** Number of keys attached to the lease. */
-  readonly keyCount: number
-}
 
 export interface LeaseInfo extends LeaseSummary {
   readonly keys: readonly Key[]
@@ -45,28 +35,14 @@ function pageRequest(after: string | undefined): ClientRequest<LeasePage> {
 }
 
 function parsePage(response: TransportResponse, after: string | undefined): LeasePage {
-  const { leases, more = false, cursor } = successfulJson(response)
-  if (!Array.isArray(leases)) throw unexpected(response, 'the body has no "leases"')
-  if (more === true && (typeof cursor !== 'string' || cursor === after))
-    throw unexpected(response, 'the body has no "cursor" for the next page')
-  const page = (leases as readonly unknown[]).map((lease) => summaryOf(response, lease))
-  return { leases: page, cursor: more === true ? (cursor as string) : undefined }
+  const page = parseDocument(LeasesAnswer, response)
+  const cursor = nextCursor(response, page)
+  if (cursor !== undefined && cursor === after) rejectField(response, 'cursor')
+  return { leases: page.leases, cursor }
 }
 
 export const leaseRequest = (id: string): ClientRequest<LeaseInfo> =>
   readRequest('lease', `/v1/leases/${id}`, (response) => {
-    const body = successfulJson(response)
-    const { keys, keys64 = [] } = body
-    if (!isStringArray(keys) || !isStringArray(keys64)) throw unexpected(response, 'the body has no "keys"')
-    const others = keys64.flatMap((key64) => keyOfJson({ key64 }) ?? [])
-    return { ...summaryOf(response, body), keys: [...keys, ...others] }
+    const { keys, keys64 = [], ...summary } = parseDocument(LeaseInfoAnswer, response)
+    return { ...summary, keys: [...keys, ...keys64.flatMap((key64) => keyOfJson({ key64 }) ?? [])] }
   })
-
-function summaryOf(response: TransportResponse, value: unknown): LeaseSummary {
-  if (isObject(value)) {
-    const { id, ttlMs, remainingMs, keyCount } = value
-    if (typeof id === 'string' && isCount(ttlMs) && isCount(remainingMs) && isCount(keyCount))
-      return { id, ttlMs, remainingMs, keyCount }
-  }
-  throw unexpected(response, 'a lease lacks a field')
-}

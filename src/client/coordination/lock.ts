@@ -1,10 +1,11 @@
 // Held locks, and the holders and waiters of locks and elections as others see them. lock-queue.ts acquires them.
+import { Mismatch, parseShape } from '../../api/json/shape.ts'
+import { electionLeader, LockInfoAnswer, type LockPlace } from '../../api/json/coordination.ts'
 import { isOtherStore } from '../../api/store-identity.ts'
-import { isObject } from '../../lib/objects.ts'
-import { successfulJson, unexpected } from '../connection/responses.ts'
+import { parseDocument, rejectField, successfulJson } from '../connection/responses.ts'
 import type { ClientCore } from '../core.ts'
 import { decodeText } from '../entries/entry.ts'
-import { isCount, valueOfJson } from '../entries/json.ts'
+import { valueOfJson } from '../entries/json.ts'
 import { keyString, keyText, type Key } from '../entries/keys.ts'
 import { issuerOf, setIssuer } from '../errors/issuer.ts'
 import type { Lease } from './lease.ts'
@@ -12,7 +13,6 @@ import { pathOf, type HeldLock, type LockIdentity } from './lock-queue.ts'
 import { readRequest, type ClientRequest } from '../connection/requests.ts'
 import type { CallOptions } from '../options/options.ts'
 import { hasCode } from '../connection/supervisor.ts'
-import type { TransportResponse } from '../connection/transport.ts'
 import { warn } from '../errors/warning.ts'
 
 /**
@@ -90,16 +90,6 @@ export async function leaveQueue(
   }
 }
 
-/** The holder of a lock, or one of its waiters. */
-export interface LockPlace {
-  /** The fencing token. */
-  readonly token: number
-  /** The request's `owner` option, followed by `/` and a random ID. */
-  readonly owner: string
-  /** ID of the lease that holds this queue position. */
-  readonly lease: string
-}
-
 export interface LockInfo {
   /** Undefined if the lock is free. */
   readonly holder: LockPlace | undefined
@@ -109,15 +99,9 @@ export interface LockInfo {
 
 export const lockInfoRequest = (name: Key): ClientRequest<LockInfo> =>
   readRequest('lock', pathOf({ kind: 'lock', name }), (response) => {
-    const { holder, queue } = successfulJson(response)
-    if (!Array.isArray(queue)) throw unexpected(response, 'the body has no "queue"')
-    const waiter = (value: unknown): LockPlace => waiterOf(value) ?? rejectWaiter(response)
-    return { holder: holder === null ? undefined : waiter(holder), queue: (queue as unknown[]).map(waiter) }
+    const { holder, queue } = parseDocument(LockInfoAnswer, response)
+    return { holder: holder ?? undefined, queue }
   })
-
-const rejectWaiter = (response: TransportResponse): never => {
-  throw unexpected(response, 'a queue entry lacks a field')
-}
 
 /** The leader of an election. */
 export interface Leader {
@@ -156,18 +140,12 @@ class ElectionLeader implements Leader {
 export const leaderRequest = (name: Key): ClientRequest<Leader | undefined> =>
   readRequest('election', pathOf({ kind: 'election', name }), (response) => {
     const { leader } = successfulJson(response)
-    return leader === null ? undefined : (leaderOf(leader) ?? rejectWaiter(response))
+    return leader === null ? undefined : (leaderOf(leader) ?? rejectField(response, 'leader'))
   })
 
-function waiterOf(value: unknown): LockPlace | undefined {
-  if (!isObject(value)) return undefined
-  const { token, owner, lease } = value
-  if (!isCount(token) || typeof owner !== 'string' || typeof lease !== 'string') return undefined
-  return { token, owner, lease }
-}
-
 export function leaderOf(value: unknown): Leader | undefined {
-  const waiter = waiterOf(value)
-  const proclaimed = isObject(value) ? valueOfJson(value) : undefined
-  return waiter === undefined || proclaimed === undefined ? undefined : new ElectionLeader(waiter, proclaimed)
+  const leader = parseShape(electionLeader, value)
+  if (leader instanceof Mismatch) return undefined
+  const proclaimed = valueOfJson(leader)
+  return proclaimed && new ElectionLeader(leader, proclaimed)
 }

@@ -1,13 +1,15 @@
 // History operations on a key or range: listing changes, diffs between two points in time, and rollback.
+import { DiffAnswer, HistoryAnswer, RevertAnswer, type change, type pointInTime } from '../../api/json/history.ts'
+import type { Infer } from '../../api/json/shape.ts'
 import { isObject, type JsonObject } from '../../lib/objects.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
-import { successfulJson, unexpected } from '../connection/responses.ts'
-import { readRequest, type ClientRequest } from '../connection/requests.ts'
+import { nextCursor, parseDocument, rejectField } from '../connection/responses.ts'
+import { jsonRequest, readRequest, type ClientRequest } from '../connection/requests.ts'
 import type { TransportResponse } from '../connection/transport.ts'
 import type { ClientCore } from '../core.ts'
 import { ClientError, argumentError } from '../errors/client-error.ts'
 import type { Entry } from '../entries/entry.ts'
-import { entryOfJson, isCount, isTime, keyOfJson, textOf, valueOfJson } from '../entries/json.ts'
+import { entryOfJson, isTime, keyOfJson, valueOfJson } from '../entries/json.ts'
 import { boundString, keyString, keyText, type Key } from '../entries/keys.ts'
 import { momentText, type Moment } from '../options/moment.ts'
 import { ALLOWED, checkOptions } from '../options/option-checks.ts'
@@ -146,17 +148,9 @@ export async function revert(core: ClientCore, keys: PastKeys, options: RevertOp
     except,
     ...core.metadata.members(note),
   }
-  const request = (cursor: string | undefined): ClientRequest<Paged<RevertResult>> => ({
-    name: 'revert',
-    kind: dryRun === true ? 'read' : 'write',
-    method: 'POST',
-    path: '/v1/revert',
-    query: [],
-    headers: { 'content-type': 'application/json' },
-    body: () => Buffer.from(JSON.stringify({ ...document, cursor })),
-    takesTimeout: true,
-    parse: parseRevert,
-  })
+  const kind = dryRun === true ? 'read' : 'write'
+  const request = (cursor: string | undefined): ClientRequest<Paged<RevertResult>> =>
+    jsonRequest('revert', '/v1/revert', { ...document, cursor }, parseRevert, { kind })
   const pages: RevertResult[] = []
   let done = 0
   let cursor: string | undefined
@@ -258,100 +252,65 @@ const pageRequest = (query: readonly string[]): ClientRequest<ChangePage> =>
   readRequest('history', '/v1/history', parsePage, { query })
 
 function parsePage(response: TransportResponse): ChangePage {
-  const { changes, more, cursor } = successfulJson(response)
-  if (more === true && typeof cursor !== 'string')
-    throw unexpected(response, 'the body has no "cursor" for the next page')
+  const page = parseDocument(HistoryAnswer, response)
   return {
-    changes: listed(response, 'changes', changes, changeOfJson),
-    cursor: more === true ? (cursor as string) : undefined,
+    changes: page.changes.map((item) => changeOf(keyIn(response, item), item)),
+    cursor: nextCursor(response, page),
   }
 }
 
 function parseDiff(response: TransportResponse): Paged<DiffResult> {
-  const { from, to, keys, unknown = [], cursor } = successfulJson(response)
+  const { from, to, keys, unknown = [], cursor } = parseDocument(DiffAnswer, response)
+  const entryOf = (entry: JsonObject | null, key: Key): Entry | undefined =>
+    entry === null ? undefined : (entryOfJson(entry, key) ?? rejectField(response, 'value'))
   return {
-    cursor: textOf(cursor),
-    from: momentIn(response, from),
-    to: momentIn(response, to),
-    keys: listed(response, 'keys', keys, differenceOfJson),
-    unknown: listed(response, 'unknown', unknown, keyOfJson),
+    cursor,
+    from: momentOf(from),
+    to: momentOf(to),
+    keys: keys.map((item) => {
+      const key = keyIn(response, item)
+      return { key, before: entryOf(item.before, key), after: entryOf(item.after, key) }
+    }),
+    unknown: unknown.map((item) => keyIn(response, item)),
   }
 }
 
 function parseRevert(response: TransportResponse): Paged<RevertResult> {
-  const { revision, to, keys, skipped, excluded = [], ...rest } = successfulJson(response)
-  if (!isCount(revision)) throw unexpected(response, 'the body has no "revision"')
+  const { revision, to, keys, skipped, excluded = [], cursor, ...counts } = parseDocument(RevertAnswer, response)
   return {
     revision,
-    to: momentIn(response, to),
-    keys: listed(response, 'keys', keys, (item) => {
-      const key = keyOfJson(item)
-      return key !== undefined && isType(item['type'])
-        ? { key, type: item['type'], ...(item['precedenceOnly'] === true && { precedenceOnly: true as const }) }
-        : undefined
+    to: momentOf(to),
+    keys: keys.map((item) => {
+      const key = keyIn(response, item)
+      return item.precedenceOnly === true ? { key, type: item.type, precedenceOnly: true } : { key, type: item.type }
     }),
-    skipped: listed(response, 'skipped', skipped, keyOfJson),
-    excluded: listed(response, 'excluded', excluded, keyOfJson),
-    // Nodes of release 0.3.0 do not send the following fields.
-    skippedCount: countIn(rest['skippedCount']) ?? (skipped as unknown[]).length,
-    excludedCount: countIn(rest['excludedCount']) ?? 0,
-    transactions: countIn(rest['transactions']) ?? Math.min(1, (keys as unknown[]).length),
-    cursor: textOf(rest['cursor']),
+    skipped: skipped.map((item) => keyIn(response, item)),
+    excluded: excluded.map((item) => keyIn(response, item)),
+    // Nodes of release 0.3.0 do not send the counts.
+    skippedCount: counts.skippedCount ?? skipped.length,
+    excludedCount: counts.excludedCount ?? 0,
+    transactions: counts.transactions ?? Math.min(1, keys.length),
+    cursor,
   }
 }
 
-function listed<T>(
-  response: TransportResponse,
-  name: string,
-  list: unknown,
-  read: (item: JsonObject) => T | undefined,
-): T[] {
-  if (!Array.isArray(list)) throw unexpected(response, `the body has no "${name}"`)
-  return (list as readonly unknown[]).map((item) => {
-    const value = isObject(item) ? read(item) : undefined
-    if (value === undefined) throw unexpected(response, `an item in "${name}" lacks a field`)
-    return value
-  })
-}
+const keyIn = (response: TransportResponse, item: JsonObject): Key => keyOfJson(item) ?? rejectField(response, 'key')
+const dateOf = (time: string | undefined): Date | undefined => (isTime(time) ? new Date(time) : undefined)
+const momentOf = ({ revision, at }: Infer<typeof pointInTime>): FoundMoment => ({ revision, at: dateOf(at) })
 
-function momentIn(response: TransportResponse, moment: unknown): FoundMoment {
-  if (!isObject(moment) || !isCount(moment['revision']))
-    throw unexpected(response, 'the body has no revision for the point in time')
-  const { revision, at } = moment
-  return { revision, at: isTime(at) ? new Date(at) : undefined }
-}
-
-function differenceOfJson(item: JsonObject): Difference | undefined {
-  const key = keyOfJson(item)
-  const { before, after } = item
-  if (key === undefined) return undefined
-  const [was, is] = [before, after].map((entry) => (isObject(entry) ? entryOfJson(entry, key) : undefined))
-  return (was === undefined) === (before === null) && (is === undefined) === (after === null)
-    ? { key, before: was, after: is }
-    : undefined
-}
-
-const isType = (type: unknown): type is 'put' | 'delete' => type === 'put' || type === 'delete'
-const countIn = (value: unknown): number | undefined => (isCount(value) ? value : undefined)
-
-function changeOfJson(item: JsonObject): Change | undefined {
-  const key = keyOfJson(item)
-  const { type, revision, modifiedAt } = item
-  if (key === undefined || !isType(type) || !isCount(revision)) return undefined
-  return {
-    key,
-    keyText: keyText(key),
-    type,
-    revision,
-    version: countIn(item['version']),
-    bytes: countIn(item['bytes']),
-    ...(item['erased'] === true ? { erased: true as const } : {}),
-    value: valueOfJson(item),
-    contentType: textOf(item['contentType']),
-    lease: textOf(item['lease']),
-    modifiedAt: isTime(modifiedAt) ? new Date(modifiedAt) : undefined,
-    account: textOf(item['account']),
-    client: textOf(item['client']),
-    note: textOf(item['note']),
-  }
-}
+const changeOf = (key: Key, item: Infer<typeof change>): Change => ({
+  key,
+  keyText: keyText(key),
+  type: item.type,
+  revision: item.revision,
+  version: item.version,
+  bytes: item.bytes,
+  ...(item.erased === true && { erased: true }),
+  value: valueOfJson(item),
+  contentType: item.contentType,
+  lease: item.lease,
+  modifiedAt: dateOf(item.modifiedAt),
+  account: item.account,
+  client: item.client,
+  note: item.note,
+})

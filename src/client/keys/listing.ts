@@ -1,7 +1,7 @@
 // Range reads: single pages, full listings and counts.
 import { isObject } from '../../lib/objects.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
-import { requiredNumber, successfulJson, unexpected } from '../connection/responses.ts'
+import { requiredNumber, unexpected, nextCursor, rejectField, successfulJson } from '../connection/responses.ts'
 import { rangeOf } from '../options/commands.ts'
 import { argumentError } from '../errors/client-error.ts'
 import type { ClientCore } from '../core.ts'
@@ -75,33 +75,22 @@ export function keyParameter(name: string, key: Key): string {
 }
 const PLAIN = /^[A-Za-z0-9_~./-]+$/
 
+/** Listings can be large, so their entries are read directly instead of being copied by `parseDocument`. */
 function parsePage(response: TransportResponse, keysOnly: boolean): Page {
   const { revision, entries, prefixes = [], prefixes64 = [], more, cursor } = successfulJson(response)
   requiredNumber(response, 'quorate-revision')
   if (!isCount(revision) || !Array.isArray(entries) || typeof more !== 'boolean')
     throw unexpected(response, 'the body is not a page of a listing')
-  if (more && typeof cursor !== 'string') throw unexpected(response, 'the body has no "cursor" for the next page')
+  if (!isStringArray(prefixes) || !isStringArray(prefixes64)) rejectField(response, 'prefixes')
   return {
     entries: (entries as readonly unknown[]).map((entry) => {
       const read = isObject(entry) ? entryOfJson(entry, undefined, { keysOnly }) : undefined
-      if (read === undefined) throw unexpected(response, 'an item in "entries" lacks a field')
-      return read
+      return read ?? rejectField(response, 'entries')
     }),
-    prefixes: [
-      ...texts(response, prefixes).map((key) => keyOfJson({ key })!),
-      ...texts(response, prefixes64).map((key64) => keyOfJson({ key64 }) ?? rejectPrefixes(response)),
-    ],
+    prefixes: [...prefixes, ...prefixes64.map((key64) => keyOfJson({ key64 }) ?? rejectField(response, 'prefixes64'))],
     revision,
-    cursor: more ? (cursor as string) : undefined,
+    cursor: nextCursor(response, { more, cursor }),
   }
-}
-
-function texts(response: TransportResponse, list: unknown): string[] {
-  return isStringArray(list) ? list : rejectPrefixes(response)
-}
-
-const rejectPrefixes = (response: TransportResponse): never => {
-  throw unexpected(response, '"prefixes" is not an array of strings')
 }
 
 /**

@@ -19,7 +19,7 @@ const RAFT_DATA = ['raft/types.ts', 'raft/messages.ts', 'raft/conf-state-codec.t
 
 export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
   lib: { inside: [], outside: ['node:zlib'] },
-  api: { inside: ['lib'], outside: ['typebox'] },
+  api: { inside: ['lib'], outside: [] },
   raft: { inside: ['lib'], outside: [] },
   kv: {
     inside: [

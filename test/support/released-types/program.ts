@@ -22,7 +22,7 @@ import {
 } from './declarations.ts'
 
 /** Unions that later releases may extend. */
-const OPEN_UNIONS = new Set(['ClientErrorCode'])
+const OPEN_UNIONS = new Set(['ClientErrorCode', 'Duration'])
 /** Classes with private members that no entry point exports, so that a program cannot supply an instance. */
 const OPAQUE_CLASSES = new Set(['Prng'])
 

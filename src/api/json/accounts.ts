@@ -1,0 +1,108 @@
+// The documents of /v1/auth. ../auth.ts validates changes, because they are also log entries.
+import {
+  addedLater,
+  count,
+  extensible,
+  hexId,
+  list,
+  matching,
+  object,
+  oneOf,
+  optional,
+  orNull,
+  refined,
+  text,
+  type Infer,
+} from './shape.ts'
+
+/**
+ * `off`: a token is required only to change accounts. `permissive`: requests that lack a permission are counted, not
+ * rejected; account changes are still checked. `enforce`: every request is checked.
+ */
+export type AuthMode = (typeof AUTH_MODES)[number]
+export const AUTH_MODES = ['off', 'permissive', 'enforce'] as const
+export const authMode = extensible(oneOf(...AUTH_MODES))
+
+/** `read` (which includes watching) and `write` apply to keys. `lock` applies to locks and elections. */
+export type Right = (typeof RIGHTS)[number]
+export const RIGHTS = ['read', 'write', 'lock'] as const
+
+/** Cluster-wide permissions. `backup` can read everything, including deleted values. `admin` allows every operation. */
+export type ClusterRight = (typeof CLUSTER_RIGHTS)[number]
+export const CLUSTER_RIGHTS = ['status', 'metrics', 'backup', 'admin'] as const
+
+/** The name of an account or a role. */
+export const AUTH_NAME = /^[A-Za-z0-9][\w.@-]*$/
+export const AUTH_NAME_LENGTH_MAX = 64
+export const authName = refined(matching(AUTH_NAME), { maxLength: AUTH_NAME_LENGTH_MAX })
+
+/** Grants permissions on one key or lock, or on all names with a prefix. */
+export interface Grant extends Infer<typeof grant> {}
+const grant = object({
+  /** One key, lock or election. A grant has either a key or a prefix. */
+  key: optional(text),
+  /** The empty prefix matches every name. */
+  prefix: optional(text),
+  allow: list(extensible(oneOf(...RIGHTS))),
+})
+
+export interface Role extends Infer<typeof role> {}
+export const role = object({ grants: list<Grant>(grant), cluster: list(extensible(oneOf(...CLUSTER_RIGHTS))) })
+
+export interface Account extends Infer<typeof account> {}
+export const account = object({ roles: list(authName) })
+
+export interface NewToken extends Infer<typeof TokenAnswer> {}
+export const TokenAnswer = object({
+  /** The secret token. Save it, because it cannot be retrieved later. */
+  token: text,
+  id: hexId,
+  account: authName,
+  /** Null if the token never expires. */
+  expiresInMs: orNull(count),
+})
+
+export interface TokenInfo extends Infer<typeof tokenInfo> {}
+const tokenInfo = object({
+  id: hexId,
+  account: authName,
+  note: text,
+  /** Unix time. */
+  createdAtMs: count,
+  /** Null if the token never expires. */
+  expiresInMs: orNull(count),
+})
+
+export interface MissingRight extends Infer<typeof missingRight> {}
+const missingRight = object({
+  /** Empty for requests without a valid token. */
+  account: text,
+  needs: extensible(oneOf<string>('token', ...RIGHTS, 'cluster')),
+  /** The key prefix, lock prefix or cluster permission. Null if the token was missing. Absent in release 0.2.0. */
+  on: addedLater(orNull(text)),
+  /** The number of requests. */
+  count,
+  /** Milliseconds since the most recent such request. Absent in release 0.2.0. */
+  agoMs: addedLater(count),
+})
+
+type Named<T> = T & { readonly name: string }
+
+export interface Permissions extends Infer<typeof AuthAnswer> {}
+export const AuthAnswer = object({
+  mode: authMode,
+  roles: list<Named<Role>>(object({ name: authName, ...role.properties })),
+  accounts: list<Named<Account>>(object({ name: authName, ...account.properties })),
+  tokens: list<TokenInfo>(tokenInfo),
+  /** Requests that the responding node allowed in permissive mode but would reject in enforce mode. */
+  missing: list<MissingRight>(missingRight),
+})
+
+export interface Self extends Infer<typeof AuthSelfAnswer> {}
+export const AuthSelfAnswer = object({
+  mode: authMode,
+  /** Empty if the request had no valid token. */
+  account: text,
+  tokenId: orNull(hexId),
+  roles: list(authName),
+})

@@ -1,0 +1,49 @@
+// The response bodies that describe leases, locks and elections.
+import { WIRE_LIMITS } from '../limits.ts'
+import { pageFields, valueFields } from './entries.ts'
+import { count, leaseId, list, object, optional, orNull, refined, text, type Infer } from './shape.ts'
+
+export interface LeaseSummary extends Infer<typeof leaseSummary> {}
+const leaseSummary = object({
+  id: leaseId,
+  /** The granted TTL in milliseconds. */
+  ttlMs: count,
+  /** Milliseconds until the lease expires unless it is renewed, according to the node. */
+  remainingMs: count,
+  /** Number of keys attached to the lease. */
+  keyCount: count,
+})
+
+export const LeaseInfoAnswer = object({
+  ...leaseSummary.properties,
+  keys: list(text),
+  /** The keys that are not valid UTF-8, in base64url. */
+  keys64: optional(list(text)),
+})
+
+export const LeasesAnswer = object({
+  /** Ordered by id. */
+  leases: list<LeaseSummary>(leaseSummary),
+  ...pageFields,
+})
+
+/** The holder of a lock, or one of its waiters. */
+export interface LockPlace extends Infer<typeof waiter> {}
+export const waiter = object({
+  /** The fencing token, which is higher than all earlier ones. */
+  token: refined(count, { minimum: 1 }),
+  /** The request's `owner`. The client appends `/` and a random ID. */
+  owner: refined(text, { maxLength: WIRE_LIMITS.ownerBytesMax }),
+  /** ID of the lease that holds this queue position. */
+  lease: leaseId,
+})
+
+export const nameFields = { name: optional(text), name64: optional(text) }
+
+export const LockInfoAnswer = object({
+  ...nameFields,
+  holder: orNull<LockPlace>(waiter),
+  queue: list<LockPlace>(waiter),
+})
+
+export const electionLeader = object({ ...waiter.properties, ...valueFields })
