@@ -1,6 +1,7 @@
 // The relay's worker thread. It listens on the client ports of stores that other machines host, and pipes each
 // connection to one of their nodes. HTTP, gRPC and TLS pass end to end.
 import { connect, createServer, type Server, type Socket } from 'node:net'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { parentPort, workerData } from 'node:worker_threads'
 import type { Address } from '../config/addresses.ts'
 import { respondTo, type CallRequest } from './calls.ts'
@@ -11,13 +12,18 @@ const CONNECT_TIMEOUT_MS = 1_000
 const AVOID_MS = 10_000
 /** After a node has closed a connection, an idle client has this long to close its side. */
 const HALF_CLOSED_MS = 5_000
+/** During a shutdown, a connection counts as idle if the node sent its latest data at least this long ago. */
+const QUIET_MS = 20
+const DRAIN_MS = 2_000
 const SOCKET = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 } as const
 
 /** Without `route`, the relay stops listening for the store. Established connections continue. */
-export interface RelayRequest {
+export interface RouteChange {
   readonly id: string
   readonly route: { readonly listen: Address; readonly targets: readonly Address[] } | undefined
 }
+
+export type RelayRequest = RouteChange | 'drain'
 
 interface Listener {
   readonly server: Server
@@ -28,16 +34,17 @@ interface Listener {
 const { connectionsMax, requiresTls } = workerData as { readonly connectionsMax: number; readonly requiresTls: boolean }
 const listeners = new Map<string, Listener>()
 const timedOutAtMs = new Map<string, number>()
-let connections = 0
+/** For each client, when the node last sent data. Infinity if the client has sent data since, or the node never has. */
+const connections = new Map<Socket, { respondedAtMs: number }>()
 
 const isAvoided = ({ host }: Address): boolean => performance.now() - (timedOutAtMs.get(host) ?? -Infinity) < AVOID_MS
 
 function accept(listener: Listener, client: Socket): void {
   // Errors of one side reach the other through `close`.
   client.on('error', () => {})
-  if (connections >= connectionsMax) return void client.resetAndDestroy()
-  connections++
-  client.once('close', () => connections--)
+  if (connections.size >= connectionsMax) return void client.resetAndDestroy()
+  connections.set(client, { respondedAtMs: Infinity })
+  client.once('close', () => connections.delete(client))
   // The node's own timeouts only end its side. A client that ignores that would keep its slot indefinitely.
   client.once('finish', () => client.setTimeout(HALF_CLOSED_MS, () => client.destroy()))
   const first = listener.turn++ % Math.max(1, listener.targets.length)
@@ -74,6 +81,9 @@ function forward(client: Socket, [target, ...others]: readonly Address[], reques
     if (request === undefined) client.pipe(node)
     else node.write(request)
     node.pipe(client)
+    const connection = connections.get(client)!
+    client.on('data', () => (connection.respondedAtMs = Infinity))
+    node.on('data', () => (connection.respondedAtMs = performance.now()))
     passClose(client, node)
     passClose(node, client)
   })
@@ -89,7 +99,24 @@ function passClose(from: Socket, to: Socket): void {
   })
 }
 
-async function handle({ id, route }: RelayRequest): Promise<void> {
+/**
+ * The relay cannot see where a response ends, or add `Connection: close` to it. It therefore closes each connection in
+ * a pause after data from the node, and gives up on those that have no such pause.
+ */
+async function drain(): Promise<void> {
+  for (const { server } of listeners.values()) server.close()
+  const deadlineMs = performance.now() + DRAIN_MS
+  while (connections.size > 0 && performance.now() < deadlineMs) {
+    const pauseStartMs = performance.now()
+    await sleep(QUIET_MS)
+    for (const [client, { respondedAtMs }] of connections)
+      if (respondedAtMs < pauseStartMs && client.writableLength === 0) client.destroy()
+  }
+}
+
+async function handle(request: RelayRequest): Promise<void> {
+  if (request === 'drain') return drain()
+  const { id, route } = request
   const known = listeners.get(id)
   if (route === undefined) {
     known?.server.close()

@@ -6,7 +6,7 @@ import { packageFile } from '../../package-root.ts'
 import type { NodeConfig } from '../config/index.ts'
 import { fileShares, openFilesLimit, RELAY_SHARE } from '../open-files.ts'
 import { PendingCalls, type CallResponse } from './calls.ts'
-import type { RelayRequest } from './relay-worker.ts'
+import type { RelayRequest, RouteChange } from './relay-worker.ts'
 
 const PROGRAM = 'dist/bundle/relay.js'
 
@@ -33,7 +33,7 @@ export class Relay {
   }
 
   /** Opens, updates or closes a store's port. Calls for one store must not overlap. */
-  async set(id: string, route: RelayRequest['route']): Promise<void> {
+  async set(id: string, route: RouteChange['route']): Promise<void> {
     const text = route && JSON.stringify(route)
     if (this.#routes.get(id) === text) return
     this.#calls ??= this.#start()
@@ -41,6 +41,11 @@ export class Relay {
     await this.#calls.call({ id, route }).finally(() => this.#changing.delete(id))
     if (text === undefined) this.#routes.delete(id)
     else this.#routes.set(id, text)
+  }
+
+  /** Closes all ports, and gives the requests in progress a short time to complete before the process exits. */
+  async drain(): Promise<void> {
+    await this.#calls?.call('drain')
   }
 
   #start(): PendingCalls<RelayRequest> {

@@ -77,7 +77,7 @@ export class StoreSupervisor {
   async stop(): Promise<void> {
     clearInterval(this.#timer)
     this.#timer = undefined
-    await Promise.all([...this.#runners.values()].map((runner) => runner.stop()))
+    await Promise.all([this.#context.relay.drain(), ...Array.from(this.#runners.values(), (runner) => runner.stop())])
   }
 
   /**

@@ -32,6 +32,36 @@ test('a connection that its node has closed is released even if the client keeps
   await expect.poll(() => socket.closed).toBe(true)
 })
 
+test('draining closes idle connections, and lets a request in progress complete', async () => {
+  const node = createServer()
+  const targets = [{ host: '127.0.0.1', port: await listen(node) }]
+  const placeholder = createServer()
+  const address = { host: '127.0.0.1', port: await listen(placeholder) }
+  await once(placeholder.close(), 'close')
+  onTestFinished(() => void node.close())
+  const relay = new Relay(console)
+  await relay.set('store', { listen: address, targets })
+  const usedConnection = async () => {
+    const client = connect(address)
+    const [socket] = await once(node, 'connection')
+    socket.resume().write('first response')
+    await once(client, 'data')
+    return { client, socket }
+  }
+  const busy = await usedConnection()
+  const idle = await usedConnection()
+  busy.client.write('request')
+  await once(busy.socket, 'data')
+  const response = text(busy.client)
+
+  const drained = relay.drain()
+  await once(idle.client, 'close')
+  await expect(once(connect(address), 'connect')).rejects.toMatchObject({ code: 'ECONNREFUSED' })
+  busy.socket.write('second response')
+  expect(await response).toBe('second response')
+  await drained
+})
+
 /** Returns a function that sends bytes through a relay to the node, and resolves with all that comes back. */
 async function relayTo(node) {
   const targets = [{ host: '127.0.0.1', port: await listen(node) }]
