@@ -1,6 +1,6 @@
 # Three nodes on Kubernetes. Set the image and the secret, then: kubectl apply -f kubernetes.yaml
 # A running cluster must keep its secret. For a new one, use: openssl rand -hex 32
-# If it has more than three pods, set replicas to their number first. Otherwise their volumes are deleted.
+# If it has more than three pods, set replicas to their number first. Otherwise it can lose its quorum.
 # docs/kubernetes.md explains how to grow, shrink and repair the cluster.
 # This file is rendered from the Helm chart by scripts/deploy/render.sh.
 ---
@@ -21,6 +21,8 @@ metadata:
   annotations:
     # The volumes outlive an uninstallation, so the secrets that belong to them must too.
     helm.sh/resource-policy: keep
+# A change would go unnoticed until pods restart and reject their peers.
+immutable: true
 stringData:
   peer-secret: "change-me-this-default-is-public"
 ---
@@ -66,9 +68,9 @@ spec:
   serviceName: quorate-nodes
   # A new cluster forms only when all initial members are up.
   podManagementPolicy: Parallel
-  # A removed node gets an empty volume when it is added again, and joins as a new member.
+  # Lowering replicas by mistake, or to zero, must not delete data.
   persistentVolumeClaimRetentionPolicy:
-    whenScaled: Delete
+    whenScaled: Retain
     whenDeleted: Retain
   selector:
     matchLabels:

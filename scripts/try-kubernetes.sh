@@ -26,6 +26,8 @@ release() {
   helm --namespace "$namespace" "$1" "$2" $chart --timeout ${limit}s \
     --set-string "image.repository=${image%:*},image.tag=${image##*:}" "${@:3}" >"$work/helm" 2>&1
 }
+# rejected REASON install|upgrade NAME FLAGS...
+rejected() { ! release "${@:2}" && grep -q "$1" "$work/helm" || fail "helm ${*:2} was not rejected with: $1"; }
 step() { echo "[$SECONDS s] $*"; }
 fail() {
   echo "FAILED: $*"
@@ -55,7 +57,7 @@ rolled_out() { k rollout status "statefulset/$1" --timeout ${limit}s >"$work/las
 healthy() { await "quorate doctor succeeds in $1" quorate "$1" doctor; }
 voters() { [[ $(quorate quorate-0 member list) == *"$1 voters"* ]]; }
 store_healthy() { [[ $(quorate "$1" store list --json) == *'"health":"healthy"'* ]]; }
-secret_of() { k get secret "$1" --output 'jsonpath={.data}'; }
+secret_of() { k get secret "$@" --output 'jsonpath={..data}'; }
 no_pods() { [[ -z $(k get pods --selector "app=$1" --output name) ]]; }
 restrict() { kubectl label namespace "$namespace" --overwrite "pod-security.kubernetes.io/enforce=$1" >"$work/last"; }
 
@@ -113,13 +115,14 @@ END
 
   step "upgrading the release, which must keep its secrets and its initial members"
   local before
-  before=$(secret_of secure-quorate)
+  before=$(secret_of secure-quorate{,-admin})
   release upgrade secure --values "$work/secure.yaml" || fail "the upgrade"
-  [[ $(secret_of secure-quorate) == "$before" ]] || fail "the secrets changed"
-  ! release upgrade secure --values "$work/secure.yaml" --set replicas=5,initialMembers=5 || fail "initialMembers changed"
-  grep -q 'initialMembers cannot change' "$work/helm" || fail "the upgrade failed for another reason"
-  ! release upgrade secure --values "$work/secure.yaml" --set "peerSecret.value=$(openssl rand -hex 32)" ||
-    fail "the peer secret changed"
+  [[ $(secret_of secure-quorate{,-admin}) == "$before" ]] || fail "the secrets changed"
+  rejected 'initialMembers cannot change' upgrade secure --reuse-values --set replicas=5,initialMembers=5
+  k create secret generic other --from-literal "peer-secret=$(openssl rand -hex 32)"
+  for change in "value=$(openssl rand -hex 32)" existingSecret=other existingSecret=missing; do
+    rejected 'peer secret is missing or would change' upgrade secure --reuse-values --set "peerSecret.$change"
+  done
   helm --namespace "$namespace" uninstall secure
   await "the pods are gone" no_pods secure-quorate
 }
@@ -179,6 +182,7 @@ resize() {
   await "the members are removed" quorate quorate-0 member remove quorate-3 quorate-4
   release upgrade quorate --set replicas=3 || fail "the upgrade"
   k wait --for delete pod/quorate-3 pod/quorate-4 --timeout ${limit}s
+  k delete pvc data-quorate-3 data-quorate-4 || fail "the volumes were not retained"
   voters 3 || fail "three nodes do not vote"
   writes_continue
 }

@@ -45,7 +45,15 @@ it('keeps the identity and the volumes of a cluster from the manifest of 0.4.0, 
   for (const variable of ['QUORATE_INITIAL_CLUSTER', 'QUORATE_PEER_ADVERTISE', 'QUORATE_CLUSTER_TOKEN'])
     expect(valueOf(output, variable)).toBe(valueOf(released, variable))
   expect(output).toContain(released.slice(released.indexOf('  volumeClaimTemplates:')))
-  expect(output).toContain(/ {2}serviceName:[^]*? {2}template:/.exec(released)[0])
+  for (const immutable of [/ {2}serviceName:[^]*?Parallel/, / {2}selector:\n.*\n.*\n {2}template:/])
+    expect(output).toContain(immutable.exec(released)[0])
+})
+
+it('lets Kubernetes neither delete a volume nor change a generated secret', (context) => {
+  const { output } = template(context, '--set', 'accounts.enabled=true')
+  expect(output).toMatch(/whenScaled: Retain\s+whenDeleted: Retain/)
+  const secrets = output.split('\n---').filter((document) => document.includes('kind: Secret'))
+  expect(secrets).toEqual(Array(2).fill(expect.stringContaining('immutable: true')))
 })
 
 it('sets only variables that Quorate knows', (context) => {

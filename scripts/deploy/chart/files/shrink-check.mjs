@@ -1,5 +1,5 @@
 // Fails if lowering the number of replicas would delete the pod of a member. Such a member still counts toward the
-// quorum, and its volume is deleted with its pod.
+// quorum.
 import { spawnSync } from 'node:child_process'
 import { lookup } from 'node:dns/promises'
 import process from 'node:process'

@@ -20,6 +20,24 @@
 {{- end -}}
 {{- end }}
 
+{{- define "quorate.adminSecretName" -}}
+{{ .Values.accounts.existingSecret | default (printf "%s-admin" (include "quorate.name" .)) }}
+{{- end }}
+
+{{/* Takes the context, the name of a Secret and a key. The result is empty if the cluster has no such value. */}}
+{{- define "quorate.readSecret" -}}
+{{ lookup "v1" "Secret" (first .).Release.Namespace (index . 1) | dig "data" (last .) "" | b64dec }}
+{{- end }}
+
+{{/* The peer secret that the values select. It is empty if it does not exist yet. */}}
+{{- define "quorate.peerSecret" -}}
+{{- if .Values.peerSecret.existingSecret -}}
+{{ include "quorate.readSecret" (list . .Values.peerSecret.existingSecret "peer-secret") }}
+{{- else -}}
+{{ .Values.peerSecret.value | default (include "quorate.readSecret" (list . (include "quorate.name" .) "peer-secret")) }}
+{{- end -}}
+{{- end }}
+
 {{/* The image and its restrictions, for a container that has the TLS volume. */}}
 {{- define "quorate.container" -}}
 image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
@@ -109,6 +127,16 @@ tolerations: {{- toYaml . | nindent 2 }}
   {{- range .env -}}
     {{- if and (eq .name "QUORATE_INITIAL_CLUSTER") (ne (toString .value) (include "quorate.initialCluster" $)) -}}
       {{- fail (printf "initialMembers cannot change: the cluster was bootstrapped with %s. Change replicas instead." .value) -}}
+    {{- end -}}
+    {{- if and (eq .name "QUORATE_PEER_SECRET") (not (hasKey ($.Values.settings | default dict) "other-peer-secret-file")) -}}
+      {{- $current := .value -}}
+      {{- with dig "valueFrom" "secretKeyRef" dict . -}}
+        {{- $current = include "quorate.readSecret" (list $ .name .key) -}}
+      {{- end -}}
+      {{- $next := include "quorate.peerSecret" $ -}}
+      {{- if or (not $next) (and $current (ne (trim $current) (trim $next))) -}}
+        {{- fail (printf "The peer secret is missing or would change, so restarted pods would reject their peers. Set peerSecret to the one in use, which this command prints: kubectl exec %s-0 -- printenv QUORATE_PEER_SECRET" $name) -}}
+      {{- end -}}
     {{- end -}}
   {{- end -}}
 {{- end -}}

@@ -46,7 +46,7 @@ spec:
             - name: QUORATE_TOKEN
               valueFrom:
                 secretKeyRef:
-                  name: {{ .Values.accounts.existingSecret | default $name }}
+                  name: {{ include "quorate.adminSecretName" . }}
                   key: admin-token
                   # The upgrade that enables accounts creates the token after this check.
                   optional: true

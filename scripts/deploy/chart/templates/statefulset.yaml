@@ -10,9 +10,9 @@ spec:
   serviceName: {{ $name }}-nodes
   # A new cluster forms only when all initial members are up.
   podManagementPolicy: Parallel
-  # A removed node gets an empty volume when it is added again, and joins as a new member.
+  # Lowering replicas by mistake, or to zero, must not delete data.
   persistentVolumeClaimRetentionPolicy:
-    whenScaled: Delete
+    whenScaled: Retain
     whenDeleted: Retain
   selector:
     matchLabels:
@@ -178,7 +178,7 @@ spec:
         {{- if .Values.accounts.enabled }}
         - name: accounts
           secret:
-            secretName: {{ .Values.accounts.existingSecret | default $name }}
+            secretName: {{ include "quorate.adminSecretName" . }}
             items:
               - key: admin-token
                 path: admin-token
