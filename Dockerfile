@@ -28,6 +28,9 @@ ENV NODE_ENV=production \
     QUORATE_ENDPOINTS=http://127.0.0.1:7700 \
     QUORATE_LISTEN=0.0.0.0:7700 \
     QUORATE_PEER_LISTEN=0.0.0.0:7701
+# After ENV, because compiled code is valid only with the same NODE_OPTIONS.
+COPY scripts/build/fill-code-cache.sh ./
+RUN sh fill-code-cache.sh && rm fill-code-cache.sh
 USER node
 VOLUME /data
 EXPOSE 7700 7701

@@ -81,9 +81,14 @@ const NODE_OPTIONS = {
   metafile: true,
 }
 
-/** Bundles Quorate's modules as ES modules, and writes the licences of bundled packages. Returns esbuild's metafile. */
-export async function bundleModules(options) {
-  const { metafile } = await build({ ...NODE_OPTIONS, ...options })
+/** Bundles Quorate's modules, and writes the licences of bundled packages. Returns esbuild's metafile. */
+export async function bundleModules({ plugins = [], define = {}, ...options }) {
+  const { metafile } = await build({
+    ...NODE_OPTIONS,
+    ...options,
+    plugins: [...plugins, ...NODE_OPTIONS.plugins],
+    define: { ...define, ...NODE_OPTIONS.define },
+  })
   writeFileSync(join(options.outdir, 'licences.txt'), licencesOf(Object.keys(metafile.inputs)))
   return metafile
 }

@@ -1,10 +1,33 @@
-// Bundles the CLI into dist/cli/main.js and dist/cli/program, so that a command reads a few files instead of hundreds.
+// Bundles the CLI into dist/cli. It is CommonJS, because Node.js 20 cannot cache the compiled code of ES modules.
 import { bundleModules } from './common.mjs'
 
+/** Leaves a module out of the bundle, which then loads it from a file next to itself. */
+const separate = (name) => ({
+  name: `separate-${name}`,
+  setup: (bundler) =>
+    bundler.onResolve({ filter: new RegExp(`^\\./${name}\\.ts$`) }, () => ({ path: `./${name}.cjs`, external: true })),
+})
+
+const common = { outdir: 'dist/cli', format: 'cjs', splitting: false, outExtension: { '.js': '.cjs' } }
+
 await bundleModules({
-  entryPoints: { main: 'src/cli/main.ts' },
-  outdir: 'dist/cli',
-  chunkNames: 'program/[name]-[hash]',
+  ...common,
+  entryPoints: { quorate: 'src/cli/quorate.cts' },
+  plugins: [separate('main')],
+  supported: { 'dynamic-import': false },
+})
+await bundleModules({
+  ...common,
+  entryPoints: {
+    main: 'src/cli/main.ts',
+    'task-thread': 'src/mapreduce/task-thread.ts',
+    'import-file': 'src/mapreduce/import-file.ts',
+  },
+  plugins: [separate('import-file')],
+  define: { 'import.meta.url': 'undefined', 'import.meta.filename': '__filename' },
+  // Every start reads the whole file. Lines stay short, because Node.js prints the line of an uncaught error.
+  minifyWhitespace: true,
+  lineLimit: 200,
   // Stack traces use the source maps: see src/cli/source-maps.ts.
   sourcemap: true,
   sourcesContent: false,

@@ -116,8 +116,8 @@ mount -t tmpfs -o size=700m tmpfs small
 cp -r "$root/dist" wrong
 ln -s "$root/node_modules" node_modules
 cp "$root/package.json" .
-sed -i 's/RECORD_TAG = 114/RECORD_TAG = 115/' wrong/cli/main.js wrong/cli/program/*.js
-grep -q 'RECORD_TAG = 115' wrong/cli/main.js wrong/cli/program/*.js || fail "the digest is computed in another way: adapt this script"
+sed -i 's/RECORD_TAG=114/RECORD_TAG=115/' wrong/cli/main.cjs
+grep -q 'RECORD_TAG=115' wrong/cli/main.cjs || fail "the digest is computed in another way: adapt this script"
 troubled=n1=127.0.0.1:18731,n2=127.0.0.1:18741,n3=127.0.0.1:18751
 options=(--space-reserve 50MiB --backup-to "$work/backups" --backup-every 1m)
 serve small/n1 18730 $troubled "${options[@]}"; first=$pid

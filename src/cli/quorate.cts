@@ -9,6 +9,13 @@ if (!Reflect.has(process, 'getBuiltinModule')) {
   process.exit(1)
 }
 
+const command = process.argv[2] === 'serve-store' ? 'serve' : (process.argv[2] ?? '')
+
+// Node.js has precompiled code for its built-in modules, which V8 rejects once a flag has changed. So load them first.
+const CLIENT_MODULES = ['assert', 'child_process', 'crypto', 'fs/promises', 'http', 'http2', 'os', 'tls', 'tty', 'zlib']
+const SERVER_MODULES = ['dns', 'https', 'perf_hooks', 'worker_threads']
+for (const name of [...CLIENT_MODULES, ...(command === 'serve' ? SERVER_MODULES : [])]) process.getBuiltinModule(name)
+
 // To save memory, V8 collects garbage when the heap reaches three times the live size instead of four. Pretenuring is
 // disabled because a slow disk keeps short-lived objects alive, and V8 would then allocate all objects from the same
 // allocation site in the old generation (docs/decisions/v8-settings.md).
@@ -19,4 +26,12 @@ v8.setFlagsFromString('--no-allocation-site-pretenuring')
 // the compiler, and a short command waits for it before exiting.
 v8.setFlagsFromString('--wasm-tiering-budget=100000000')
 
-void import('./main.ts').then(({ main }) => main(process.argv.slice(2)))
+async function run(): Promise<void> {
+  const { enableCodeCache } = await import('./code-cache/code-cache.ts')
+  const isBuilt = __filename.endsWith('.cjs')
+  const saveCode = isBuilt ? enableCodeCache(command, `${__dirname}/../code-cache`) : undefined
+  const { main } = await import('./main.ts')
+  await main(process.argv.slice(2), saveCode)
+}
+
+void run()

@@ -1,7 +1,7 @@
 // Maps stack traces of the bundled program to source locations. The --enable-source-maps flag of Node.js would read all
-// maps at every start; this module reads a map only when a trace first needs it.
+// maps at every start; this module reads a map only when a trace first needs it. It decodes the map itself,
+// because `SourceMap` of Node.js keeps an array for each of the bundle's several hundred thousand segments.
 import { readFileSync } from 'node:fs'
-import { SourceMap } from 'node:module'
 import { fileURLToPath } from 'node:url'
 
 export interface SourceLine {
@@ -9,6 +9,51 @@ export interface SourceLine {
   readonly path: string
   readonly line: number
   readonly column: number
+}
+
+/** A column of the compiled line, and the source, line and column that it maps to. All are zero-based. */
+type Segment = [compiledColumn: number, source: number, line: number, column: number]
+
+interface SourceMap {
+  readonly sources: readonly string[]
+  /** For each compiled line, its encoded segments and the segment to which the first one is relative. */
+  readonly lines: readonly { readonly encoded: string; readonly previous: Segment }[]
+}
+
+const BASE64 = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/'
+
+/**
+ * Returns the last segment of a line that starts at or before `column`. Each field is a difference from the previous
+ * segment, in groups of five bits. A sixth bit announces another group, and the lowest bit of the number is its sign.
+ */
+function segmentAt(encoded: string, previous: Segment, column: number): Segment {
+  const segment: Segment = [0, previous[1], previous[2], previous[3]]
+  for (let at = 0, field = 0, bits = 0, shift = 0; at < encoded.length; at++) {
+    if (encoded[at] === ',') {
+      field = 0
+      continue
+    }
+    const digit = BASE64.indexOf(encoded[at]!)
+    bits |= (digit & 31) << shift
+    shift += 5
+    if (digit >= 32) continue
+    const difference = bits & 1 ? -(bits >> 1) : bits >> 1
+    if (field === 0 && segment[0] + difference > column) break
+    if (field < segment.length) segment[field++]! += difference
+    bits = shift = 0
+  }
+  return segment
+}
+
+function parseMap(json: string): SourceMap {
+  const { sources, mappings } = JSON.parse(json) as { sources: string[]; mappings: string }
+  let last: Segment = [0, 0, 0, 0]
+  const lines = mappings.split(';').map((encoded) => {
+    const previous = last
+    last = segmentAt(encoded, previous, Infinity)
+    return { encoded, previous }
+  })
+  return { sources, lines }
 }
 
 const maps = new Map<string, SourceMap | undefined>()
@@ -19,7 +64,7 @@ function mapOf(file: string): SourceMap | undefined {
   maps.set(file, undefined)
   try {
     const path = file.startsWith('file:') ? fileURLToPath(file) : file
-    maps.set(file, new SourceMap(JSON.parse(readFileSync(`${path}.map`, 'utf8')) as never))
+    maps.set(file, parseMap(readFileSync(`${path}.map`, 'utf8')))
   } catch {
     // Without a map, the trace shows the compiled location.
   }
@@ -28,10 +73,12 @@ function mapOf(file: string): SourceMap | undefined {
 
 /** Maps a 1-based line and column in a compiled file to its source. Returns undefined if there is no map. */
 export function sourceOf(file: string, line: number, column: number): SourceLine | undefined {
-  const found = mapOf(file)?.findEntry(line - 1, column - 1)
-  if (found === undefined || !('originalSource' in found)) return undefined
-  const { originalSource, originalLine, originalColumn } = found
-  return { path: originalSource.replace(/^(?:\.\.\/)+/, ''), line: originalLine + 1, column: originalColumn + 1 }
+  const map = mapOf(file)
+  const compiled = map?.lines[line - 1]
+  if (map === undefined || compiled === undefined) return undefined
+  const [, source, sourceLine, sourceColumn] = segmentAt(compiled.encoded, compiled.previous, column - 1)
+  const path = map.sources[source]?.replace(/^(?:\.\.\/)+/, '')
+  return path === undefined ? undefined : { path, line: sourceLine + 1, column: sourceColumn + 1 }
 }
 
 function describe(frame: NodeJS.CallSite): string {
@@ -47,6 +94,10 @@ function describe(frame: NodeJS.CallSite): string {
 
 /** Applies source maps to all later stack traces in this process. */
 export function enableSourceMaps(): void {
-  Error.prepareStackTrace = (error, frames) =>
-    [Error.prototype.toString.call(error), ...frames.map((frame) => `    at ${describe(frame)}`)].join('\n')
+  Error.prepareStackTrace = (error, frames) => {
+    // undici closes each connection with an error, whose trace Node.js formats. Mapping it would slow every command.
+    const isRoutine = (error as NodeJS.ErrnoException).code === 'UND_ERR_DESTROYED'
+    const lines = frames.map(isRoutine ? String : describe)
+    return [Error.prototype.toString.call(error), ...lines].join('\n    at ')
+  }
 }

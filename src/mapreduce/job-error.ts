@@ -23,7 +23,7 @@ export class LostOutputsError extends JobError {
 }
 
 const pathOf = (url: string): string => decodeURIComponent(url.replace('file://', ''))
-const OWN_DIRECTORY = pathOf(import.meta.url).replace(/[^/]*$/, '')
+const OWN_DIRECTORY = import.meta.filename.replace(/[^/]*$/, '')
 /** Matches a stack frame and captures its file (URL or path) and line number. */
 const FRAME = /^ +at (?:.* \()?((?:file:\/\/)?\/.*):(\d+):\d+\)?$/gm
 

@@ -1,7 +1,7 @@
 // Runs tasks in a worker thread, so that a long-running user function cannot delay lease keep-alives. This file is also
 // the thread's entry point.
 import { on } from 'node:events'
-import { fileURLToPath } from 'node:url'
+import { dirname, extname, join } from 'node:path'
 import { isMainThread, parentPort, Worker, workerData, type MessagePort } from 'node:worker_threads'
 import { messageOf } from '../lib/errors.ts'
 import { JobError, LostOutputsError } from './job-error.ts'
@@ -9,6 +9,8 @@ import { runTask } from './run-task.ts'
 import type { Task, TaskStats } from './task.ts'
 
 const MARK = 'quorate mapreduce'
+/** This file, or its own bundle next to the CLI's. */
+const PROGRAM = join(dirname(import.meta.filename), `task-thread${extname(import.meta.filename)}`)
 
 export type TaskOutcome = TaskStats | TaskFailure
 
@@ -20,7 +22,7 @@ export interface TaskFailure {
 }
 
 export class TaskThread {
-  readonly #worker = new Worker(fileURLToPath(import.meta.url), {
+  readonly #worker = new Worker(PROGRAM, {
     workerData: MARK,
     stdout: true,
     // Most pairs are short-lived. With the default young generation of 16 MB, the garbage collector would copy too many

@@ -23,7 +23,7 @@ function logOf({ logLevel, logFormat, name }: NodeConfig): NodeLog {
 }
 
 /** The server is loaded only after the signal handlers are installed. */
-export function serveMachine(config: NodeConfig, warnings: readonly string[]): void {
+export function serveMachine(config: NodeConfig, warnings: readonly string[], onStarted: () => void): void {
   const nodeLog = logOf(config)
   const { log } = nodeLog
   for (const warning of warnings) log.warn(warning)
@@ -45,6 +45,7 @@ export function serveMachine(config: NodeConfig, warnings: readonly string[]): v
     const role = { onMachineRequest, startupCheck: () => supervisor!.startup.state }
     started = await startWith(config, log, { hasHttp: true, hasPeers: true }, role)
     supervisor.attach({ node: started.node, clock: systemClock })
+    onStarted()
     return { ...started, httpAddress: started.httpAddress!, peerAddress: started.peerAddress! }
   }
   const stopStores = async (): Promise<void> => supervisor?.stop()
@@ -56,7 +57,7 @@ export function serveMachine(config: NodeConfig, warnings: readonly string[]): v
 }
 
 /** The first message from the supervisor has the configuration, and all later ones are requests. */
-export function serveStore(): void {
+export function serveStore(onStarted: () => void): void {
   if (process.send === undefined) {
     process.stderr.write('error: quorate serve starts this command itself; see quorate store create --help\n')
     process.exitCode = EXIT_USAGE
@@ -71,7 +72,9 @@ export function serveStore(): void {
     const start = async () => {
       const module = await import('../../server/stores/child-control.ts')
       control ??= new module.ChildControl(setup, nodeLog.log)
-      return control.start()
+      const node = await control.start()
+      onStarted()
+      return node
     }
     superviseNode({ nodeLog, host: process, version: VERSION, config, start, isStore: true, notify })
   }

@@ -250,7 +250,7 @@ describe('quorate-client', () => {
 })
 
 test('stack traces of the installed CLI refer to source lines', async () => {
-  const program = `import { main } from ${JSON.stringify(installed('dist', 'cli', 'main.js'))}; await main()`
+  const program = `import { main } from ${JSON.stringify(installed('dist', 'cli', 'main.cjs'))}; await main()`
   const { stderr } = await run(process.execPath, ['--input-type=module', '--eval', program]).catch(
     (error: { stderr: string }) => error,
   )
