@@ -47,6 +47,9 @@ export const RENEWED_WAITER_VERSION = 7
 /** Every member responds to the retry of a purged write itself, so a leader need not propose it. */
 export const PURGED_RETRY_VERSION = 7
 
+/** Every member skips a group number after a rejection, so a leader can reject the groups that were in transit. */
+export const ORDERED_FORWARDS_VERSION = 7
+
 /** The features of each version, as shown by `quorate upgrade status`. */
 export const CLUSTER_VERSION_FEATURES: Readonly<Record<number, string>> = {
   2: 'the append operation',

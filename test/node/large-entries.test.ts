@@ -55,3 +55,20 @@ it('a leader with full tables rejects only the forwarded writes that would enlar
   expect(outcomes[0].message).toMatch(/more memory\.$/)
   await cluster.close()
 })
+
+it('a forwarded write is not overtaken when the leader rejects its group', async () => {
+  let follower
+  const settingsOf = (name) => (name === follower ? {} : { tableMemoryBytes: 1 })
+  const cluster = await MemoryCluster.started(3, { isNew: true, settingsOf })
+  follower = cluster.followers[0]
+  await cluster.stop(follower)
+  await cluster.start(follower)
+  await cluster.must(follower, withTtl('first'))
+  // Each large value needs a group of its own.
+  const large = put('key', 'x'.repeat(600_000))
+  const outcomes = []
+  for (const heard of [withTtl('rejected'), large, large, large].map((command) => cluster.write(follower, command)))
+    outcomes.push(await cluster.answer(heard))
+  expect(outcomes.map(({ code, revision }) => code ?? revision)).toEqual(['OVERLOADED', 3, 4, 5])
+  await cluster.close()
+})

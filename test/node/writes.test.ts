@@ -402,6 +402,23 @@ describe('the write path', () => {
     expect(fixture.sent.length).toBe(1)
   })
 
+  it.each(['rejection', 'revocation'])('a new write waits for the groups that a %s will return', (cause) => {
+    fixture.clusterVersion = 7
+    for (const key of ['a', 'b']) {
+      fixture.put(key)
+      fixture.clock.settle()
+    }
+    const reject = (sent) => sent.answer({ kind: 'not-proposed', code: 'NO_LEADER', detail: '' })
+    if (cause === 'rejection') reject(fixture.sent[0])
+    else fixture.auth = { mode: 'off', revision: 1, changes: 1 }
+    fixture.put('c')
+    fixture.advance(50)
+    expect(fixture.sent).toHaveLength(2)
+    for (const sent of fixture.sent) reject(sent)
+    fixture.advance(50)
+    expect(fixture.sent[2]).toMatchObject({ number: 4, commands: [{ key: 'a' }, { key: 'b' }, { key: 'c' }] })
+  })
+
   it('a command that is too large for a peer frame is rejected immediately', () => {
     const value = Buffer.alloc(LIMITS.commandBytesMax / 3)
     const success = ['a', 'b', 'c'].map((key) => ({ op: 'append', key, value, condition: NO_CONDITION }) as const)

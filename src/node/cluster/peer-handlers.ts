@@ -1,12 +1,12 @@
 // Handles requests from peers: Raft messages, forwarded writes, control requests and snapshots.
-import { SECURITY_VERSION } from '../../api/cluster-version.ts'
+import { ORDERED_FORWARDS_VERSION, SECURITY_VERSION } from '../../api/cluster-version.ts'
 import { applyCostOf } from '../../api/operations/table.ts'
 import { decodeClientCommands } from '../../api/codec/command-codec.ts'
 import type { ClientCommand } from '../../api/commands.ts'
 import type { QuorateError } from '../../api/errors.ts'
 import type { ControlPlane } from './control-plane.ts'
 import type { NodeDriver } from '../driver/node-driver.ts'
-import type { NodeId } from '../../raft/index.ts'
+import type { Boot, NodeId } from '../../raft/index.ts'
 import type { Roster } from '../members/roster.ts'
 import type { Clock, ForwardResponse, IncarnationRegistry, Logger, PeerHandlers } from '../ports.ts'
 import type { Proposer } from '../writes/proposer.ts'
@@ -63,7 +63,7 @@ export function peerHandlers(parts: PeerHandlerParts): PeerHandlers {
       if (rejection === 'set-back') void starts.onOutdated(detail).then((error) => driver.fail(error))
     },
     onMessage: (message) => driver.onMessage(message),
-    onForward: forwardHandler(parts),
+    onForward: inOrder(forwardHandler(parts), upgrade),
     onControl: async (from, kind, body) => {
       if (kind === 'register') await starts.onRenewed(from, body)
       return control.handle(from, kind, body)
@@ -82,6 +82,21 @@ export function peerHandlers(parts: PeerHandlerParts): PeerHandlers {
         `the leader ${name} is gone (connection closed, port refuses connections): not waiting for the election timeout`,
       )
     },
+  }
+}
+
+/** Rejects each group that directly follows a rejected one, whose writes it would otherwise overtake. */
+function inOrder(handle: PeerHandlers['onForward'], upgrade: Upgrade): PeerHandlers['onForward'] {
+  const lastRejected = new Map<NodeId, { readonly boot: Boot; readonly number: number }>()
+  return (from, number, body, respond, term) => {
+    const onResponse = (response: ForwardResponse): void => {
+      if (response.kind === 'not-proposed') lastRejected.set(from.id, { boot: from.boot, number })
+      respond(response)
+    }
+    const last = lastRejected.get(from.id)
+    if (last?.boot === from.boot && last.number === number - 1 && upgrade.version >= ORDERED_FORWARDS_VERSION)
+      onResponse(notProposed('NO_LEADER', 'The previous group was rejected.'))
+    else handle(from, number, body, onResponse, term)
   }
 }
 

@@ -48,6 +48,8 @@ export interface Submission {
    * made this node skip entries of that term.
    */
   term: Term | undefined
+  /** The auth revision at which the writes were authorized. */
+  readonly authRevision: number
   /** When the leader's response arrived, on the monotonic clock. */
   proposedAtMs: number
   /** Whether this node proposed the group as the leader. */

@@ -3,8 +3,9 @@
 //
 // A write fails as `not-applied` only when that is certain. If it has time left, it is retried instead.
 //
-// Writes that access the same key are proposed in the order in which they were submitted. The exception is a
-// forwarded group that the leader rejects: groups that are already in transit overtake it.
+// Writes that access the same key are proposed in the order in which they were submitted. When the leader rejects a
+// group, it also rejects those with the following numbers (cluster/peer-handlers.ts). This node waits until they have
+// all returned, skips a number, and sends them again in order.
 import { checkClientCommand } from '../../api/command-validation.ts'
 import { HISTORY_VERSION } from '../../api/cluster-version.ts'
 import type { ClientCommand } from '../../api/commands.ts'
@@ -85,6 +86,8 @@ export class Writes {
   #checkedChanges = -1
   #isClosed = false
   #nextNumber = 1
+  /** True from the rejection of a group until the next one is sent. */
+  #wasRejected = false
   #arrivals = 0
   readonly #outstanding = new TransientSet<QueuedWrite>()
   #outstandingBytes = 0
@@ -288,11 +291,12 @@ export class Writes {
 
   /** Sends the queued writes at the end of the turn. They stay queued while there is no leader and during bootstrap. */
   flush(): void {
-    if (!this.#isFlushDue) return
+    if (!this.#isFlushDue || this.#mayOvertake) return
     this.#isFlushDue = false
     const leader = this.#port.leaderId
     if ((!this.#port.isLeader && leader === undefined) || this.#port.isBootstrapping) return
-    if (this.#isAwaitingEarlierTerm) return
+    if (this.#wasRejected) this.#nextNumber++
+    this.#wasRejected = false
     if (this.#isAdmissionDue) this.#admitAgain()
     if (this.#checkedChanges !== this.#port.auth.changes) this.#checkAgain()
     const queue = this.#queue
@@ -304,11 +308,21 @@ export class Writes {
     }
   }
 
-  /** Groups of an earlier term may have to be sent again. Later writes would overtake them if they were sent now. */
-  get #isAwaitingEarlierTerm(): boolean {
-    const { term } = this.#port
-    if (term <= this.#appliedTerm) return false
-    for (const submission of this.#submissions.values()) if ((submission.term ?? term) < term) return true
+  /**
+   * Whether a group in flight is likely to be sent again, so that later writes must wait. That is the case if:
+   * - it belongs to an earlier term;
+   * - it was authorized before a revocation;
+   * - it follows a rejected group.
+   */
+  get #mayOvertake(): boolean {
+    const { term, auth } = this.#port
+    const isNewTerm = term > this.#appliedTerm
+    if (!isNewTerm && !this.#wasRejected && this.#checkedChanges === auth.changes) return false
+    for (const group of this.#submissions.values()) {
+      if (isNewTerm && (group.term ?? term) < term) return true
+      if (group.giveUpAtMs < Infinity || (group.term !== term && !group.isProposedHere)) continue
+      if (group.authRevision < auth.revision || (this.#wasRejected && group.id === undefined)) return true
+    }
     return false
   }
 
@@ -355,6 +369,7 @@ export class Writes {
       writes,
       id: undefined,
       term: this.#port.isLeader || this.#port.clusterVersion < HISTORY_VERSION ? undefined : this.#port.term,
+      authRevision: revision,
       proposedAtMs: Infinity,
       isProposedHere: this.#port.isLeader,
       giveUpAtMs: Infinity,
@@ -403,6 +418,7 @@ export class Writes {
   }
 
   #onRejected(submission: Submission, code: string, detail: string): void {
+    this.#wasRejected = true
     if (code === 'NO_LEADER') return this.#requeue(submission)
     const error = new QuorateError(isErrorCode(code) ? code : 'INTERNAL', withoutPositions(detail), {
       outcome: 'not-applied',
