@@ -257,8 +257,8 @@ export interface EntryEffects {
   readonly results: readonly (readonly CommandResult[])[]
   /** All changes, in order. */
   readonly changes: readonly KeyChange[]
-  /** If this is not 0, the entry wrote too much to hold, and some of `changes` have an empty value instead. */
-  readonly omittedValueBytes: number
+  /** The size of the changes that are missing from the end of `changes`, because they were too large to hold. */
+  readonly omittedBytes: number
   /** Lists each lock at most once. */
   readonly lockChanges: readonly LockChange[]
   readonly meta: KvMeta

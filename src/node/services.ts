@@ -140,7 +140,7 @@ export class NodeServices implements DriverListener {
   onApplied(applied: AppliedEntry): void {
     const { batch, changes, lockChanges, meta } = applied
     this.#view.clusterClock.atLeast(meta.clusterTimeMs)
-    this.#history.observe(meta, changes, applied.omittedValueBytes)
+    this.#history.observe(meta, changes, applied.omittedBytes)
     if (meta.compactRevision !== this.#compactRevision) {
       this.#compactRevision = meta.compactRevision
       this.#view.store.removeHistory(meta.compactRevision)

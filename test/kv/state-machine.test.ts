@@ -318,7 +318,8 @@ describe('the prefetch of an entry', () => {
   test('has at most a few dozen records per step, because values may be large', () => {
     const replica = new Replica()
     replica.entry(Array.from({ length: 150 }, (_, at) => put(`k${at}`, '', { wantsPrevious: true })))
-    expect(replica.reads.map(({ records }) => records.length)).toEqual([64, 64, 22])
+    // The steps in between fetch only pointers, for the sizes of the records.
+    expect(replica.reads.map(({ records }) => records.length)).toEqual([0, 64, 0, 64, 0, 22])
   })
 
   test('is empty for a compaction or an empty batch', () => {

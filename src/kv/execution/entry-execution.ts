@@ -4,7 +4,7 @@
 //
 // Small commands can read and write large values. Reads are therefore released between steps, and a step ends early
 // when the state store asks for a flush.
-import type { AuthCommand, Command, CompactCommand, Fence, KeyRange, DedupId } from '../../api/commands.ts'
+import type { AuthCommand, Command, CompactCommand, Fence, DedupId } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import type { EntryBatch, GroupTag } from '../../api/log-entries.ts'
 import {
@@ -22,7 +22,8 @@ import { KeyCommands, type ApplyContext } from './key-commands.ts'
 import { KeyWriter } from './key-writer.ts'
 import { KV_LIMITS } from '../limits.ts'
 import { Deduplicator } from './deduplicator.ts'
-import { rangeToDelete, readsOfRows, SharedReads } from './read-plan.ts'
+import { readsOfRows, SharedReads } from './read-plan.ts'
+import { executeDeleteRange } from './delete-range.ts'
 import { executePurge } from './purge-command.ts'
 import { RowWriter } from '../tables/rows.ts'
 import { CoordinationCommands } from './coordination-commands.ts'
@@ -152,8 +153,8 @@ export class EntryExecution implements Execution {
       this.#writer.delta,
     )
     this.#onFinish(meta)
-    const { changes, omittedValueBytes } = this.#keys
-    return { results: this.#results, changes, omittedValueBytes, lockChanges, meta }
+    const { changes, omittedBytes } = this.#keys
+    return { results: this.#results, changes, omittedBytes, lockChanges, meta }
   }
 
   // ----------------------------------------------------------------------------------------------------------- reading
@@ -333,7 +334,7 @@ export class EntryExecution implements Execution {
         return this.#rollBackIfRejected(result, bytesMax) ?? (yield* this.#commit(result))
       }
       case 'delete-range':
-        return yield* this.#deleteRange(command.range)
+        return yield* executeDeleteRange(command.range, this.#commands, this.#state)
       case 'lease-revoke':
         return yield* this.#coordination.revoke(command.lease)
       case 'unlock':
@@ -351,16 +352,6 @@ export class EntryExecution implements Execution {
       default:
         return unreachable(command)
     }
-  }
-
-  /** Deletes a range. No rollback is needed, because the command can be rejected only before its first deletion. */
-  *#deleteRange(range: KeyRange): Steps<CommandResult> {
-    const read = rangeToDelete(range)
-    yield { pointers: read === undefined ? [range.from] : [], records: [], ranges: read === undefined ? [] : [read] }
-    this.#keys.beginSharedRevision()
-    const result = yield* this.#commands.deleteRange(range, read)
-    this.#keys.endSharedRevision()
-    return result
   }
 
   #perform(command: SharedCommand): CommandResult {

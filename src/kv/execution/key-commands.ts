@@ -101,15 +101,14 @@ export class KeyCommands {
   }
 
   /**
-   * Deletes the keys of a range. `read` is the prefetched range, or undefined for a single key. If the command is
-   * rejected, no key has been deleted.
+   * Deletes a range within a transaction. `read` is the prefetched range, or undefined for a single key. If the
+   * operation is rejected, no key has been deleted.
    */
   *deleteRange(range: KeyRange, read: RangeRead | undefined): Steps<DeletedResult | RejectedResult> {
     const found = this.keysIn(range, read)
     if (found.length > KV_LIMITS.commandKeysMax) return this.rejected('range-too-large')
     for (const [nth, key] of found.entries()) {
       if (nth > 0 && nth % KEYS_PER_SLICE === 0) yield 'pause'
-      if (this.keys.mustFlush) yield 'flush'
       this.deleteKey(key, this.existing(key))
     }
     return { kind: 'deleted', revision: this.keys.revision, count: found.length, previous: undefined }

@@ -5,7 +5,7 @@ import type { KeyEntry } from '../../api/command-results.ts'
 import type { ChangeMetadata } from '../../api/change-metadata.ts'
 import { isInRange } from '../../api/ranges.ts'
 import { assert, present } from '../../lib/assert.ts'
-import { EMPTY_BYTES, type KeyString } from '../../lib/bytes.ts'
+import type { KeyString } from '../../lib/bytes.ts'
 import { ZERO_HASH, type Hash64 } from '../../lib/hash.ts'
 import { recordHash, RunningDigest } from '../digest.ts'
 import { HISTORY_VERSION, RETAINED_DELETIONS_VERSION } from '../../api/cluster-version.ts'
@@ -20,6 +20,7 @@ import {
   weightOf,
   type RetentionUpdate,
 } from '../history/retained-versions.ts'
+import { historyBytesOf } from '../history/retention.ts'
 import { advanceTo } from '../history/revision-gaps.ts'
 import { nextSkips } from '../history/skip-list.ts'
 import { KEYS_PER_SLICE, type Steps } from './slices.ts'
@@ -34,8 +35,10 @@ import type {
   Revision,
 } from '../types.ts'
 
-/** The values that `changes` holds. It is enough for an entry full of standalone appends. */
-const KEPT_VALUE_BYTES_MAX = 24 * 1_048_576
+/** The memory of `changes`. It is enough for an entry full of standalone appends, or one deletion of short keys. */
+const KEPT_BYTES_MAX = 24 * 1_048_576
+/** Memory of a change, in addition to its size in the history. */
+const CHANGE_BYTES = 192
 
 /** The fields of a change that come from its command. */
 export interface ChangeContent {
@@ -65,9 +68,9 @@ interface ChangeBuffer {
 export class KeyWriter {
   /** All changes written so far, in order. */
   readonly changes: KeyChange[] = []
-  /** The size of the values that were left out of `changes`. */
-  omittedValueBytes = 0
-  #valueBytes = 0
+  /** The size of the changes that were left out of `changes`. */
+  omittedBytes = 0
+  #changeBytes = 0
   /** The metadata to record with subsequent changes. */
   origin: ChangeMetadata | undefined
   readonly #state: KvState
@@ -339,11 +342,10 @@ export class KeyWriter {
     if (this.#retainsVersions) this.#marks.add(change, last, this.#retainsDeletions)
     this.#liveKeys += (change.pointer.isTombstone ? 0 : 1) - (unlessTombstone(last) === undefined ? 0 : 1)
     this.#state.put(change)
-    const valueBytes = change.record.value?.length ?? 0
-    this.#valueBytes += valueBytes
-    if (this.#valueBytes <= KEPT_VALUE_BYTES_MAX || valueBytes === 0) return void this.changes.push(change)
-    this.omittedValueBytes += valueBytes
-    this.changes.push({ pointer: change.pointer, record: { ...change.record, value: EMPTY_BYTES } })
+    const bytes = historyBytesOf(change.record)
+    this.#changeBytes += CHANGE_BYTES + bytes
+    if (this.#changeBytes <= KEPT_BYTES_MAX) this.changes.push(change)
+    else this.omittedBytes += bytes
   }
 
   /** Whether a command that makes many changes must request a flush before the next one. */

@@ -1,16 +1,15 @@
 // Determines what commands will read, so that the state store can prefetch it. Commands with known keys share one
 // prefetch. An exclusive command is one whose keys depend on the state, or which may run for a long time. It is planned
 // only after all earlier commands have run.
-import type { Command, KeyRange } from '../../api/commands.ts'
+import type { Command } from '../../api/commands.ts'
 import type { EntryBatch } from '../../api/log-entries.ts'
 import { isExclusive, visitKeys } from '../../api/operations/table.ts'
 import type { KeyVisitor, KeyAccess } from '../../api/operations/types.ts'
-import { singleKeyOf } from '../../api/ranges.ts'
 import { AssertionError } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { KV_LIMITS } from '../limits.ts'
 import { UNIT_BYTES } from '../history/retained-versions.ts'
-import type { KeyPointer, KvState, RangeRead, ReadSet, RowKey } from '../types.ts'
+import type { KeyPointer, KvState, ReadSet, RowKey } from '../types.ts'
 
 /** Limits on the records that one step prefetches. The last command of the step may exceed the size. */
 const RECORDS_PER_STEP_MAX = 64
@@ -80,11 +79,3 @@ export function keysWrittenBy({ groups }: EntryBatch): readonly KeyString[] {
     for (const command of commands) if (!isExclusive(command)) visitKeys(command, touches)
   return keys
 }
-
-/**
- * The read for a range deletion, or undefined for a single key. It reads one extra key to detect an oversized range.
- */
-export const rangeToDelete = (range: KeyRange): RangeRead | undefined =>
-  singleKeyOf(range) === undefined
-    ? { range, reverse: false, keysMax: KV_LIMITS.commandKeysMax + 1, wantsRecords: false }
-    : undefined

@@ -95,8 +95,8 @@ export class Retention {
   }
 
   /** Must be called after each applied entry. */
-  observe(meta: KvMeta, changes: readonly KeyChange[], omittedValueBytes = 0): void {
-    let bytes = this.#now.bytes + omittedValueBytes
+  observe(meta: KvMeta, changes: readonly KeyChange[], omittedBytes = 0): void {
+    let bytes = this.#now.bytes + omittedBytes
     for (const { record } of changes) bytes += historyBytesOf(record)
     this.#advance = meta.advance
     this.#now = sampleOf(meta, bytes)

@@ -93,27 +93,36 @@ export class ResultPage {
   /** Returns undefined if the page does not contain the sequence number. */
   result(sequence: number, rows: RowSource | undefined): StoredResult | undefined {
     if (sequence < this.#lowest || sequence > this.#highest) return undefined
-    const reader = new ByteReader((this.isPartial ? rows?.read(this.row.key) : undefined) ?? this.#bytes)
-    while (reader.remaining > 0) {
-      const isMatch = reader.varint() === sequence
-      const length = reader.varint()
-      if (isMatch) return length === 0 ? this.row.key : reader.bytes(length)
-      reader.skip(length)
-    }
-    return undefined
+    const resident = resultIn(this.#bytes, sequence)
+    if (resident?.length !== 0) return resident
+    const stored = rows?.read(this.row.key)
+    return stored === undefined ? this.row.key : resultIn(stored, sequence)
   }
 
   /** Replaces results, including acknowledged ones. The row of a partial page must have been prefetched. */
   replace(filter: ResultFilter, writer: RowWriter): void {
-    const bytes = filterPage(this.isPartial ? writer.fetched(this.row.key) : this.#bytes, filter)
+    const bytes = filterPage(this.isPartial ? this.#joinedWith(writer.fetched(this.row.key)) : this.#bytes, filter)
     if (bytes === undefined) return
     this.sizeBytes = bytes.length
     if (this.#writer !== undefined) this.#writer = new ByteWriter(bytes.length).bytes(bytes)
     else {
       this.#resident = toResident(residentPartOf(this.row.key, bytes))
       writer.write(this.row, bytes)
-      if (this.isPartial) writer.keep(this.row.key, bytes)
     }
+  }
+
+  /**
+   * Takes only the large results from `stored`. That row predates this entry, so it lacks the tombstones of the
+   * entry's earlier purges.
+   */
+  #joinedWith(stored: Uint8Array): Uint8Array {
+    const reader = new ByteReader(this.#bytes)
+    const joined = filterPage(stored, () => {
+      reader.varint()
+      const resident = reader.bytes(reader.varint())
+      return resident.length === 0 ? undefined : resident
+    })
+    return joined ?? stored
   }
 
   get #bytes(): Uint8Array {
@@ -133,4 +142,14 @@ export class ResultPage {
       reader.skip(reader.varint())
     }
   }
+}
+
+function resultIn(page: Uint8Array, sequence: number): Uint8Array | undefined {
+  for (const reader = new ByteReader(page); reader.remaining > 0;) {
+    const isMatch = reader.varint() === sequence
+    const length = reader.varint()
+    if (isMatch) return reader.bytes(length)
+    reader.skip(length)
+  }
+  return undefined
 }

@@ -28,8 +28,8 @@ export interface AppliedEntry {
   readonly batch: EntryBatch | undefined
   readonly results: readonly (readonly CommandResult[])[]
   readonly changes: readonly KeyChange[]
-  /** If this is not 0, the entry wrote too much to hold, and some of `changes` have an empty value instead. */
-  readonly omittedValueBytes: number
+  /** The size of the changes that are missing from the end of `changes`, because they were too large to hold. */
+  readonly omittedBytes: number
   /** Locks whose holder or value has changed. */
   readonly lockChanges: readonly LockChange[]
   readonly meta: KvMeta
@@ -209,7 +209,7 @@ export class Applier {
         batch: undefined,
         results: [],
         changes: [],
-        omittedValueBytes: 0,
+        omittedBytes: 0,
         lockChanges: [],
         meta,
         configuration,

@@ -22,8 +22,8 @@ export class HistoryLimits {
     this.#retention = this.#begin(store)
   }
 
-  observe(meta: KvMeta, changes: readonly KeyChange[], omittedValueBytes: number): void {
-    this.#retention.observe(meta, changes, omittedValueBytes)
+  observe(meta: KvMeta, changes: readonly KeyChange[], omittedBytes: number): void {
+    this.#retention.observe(meta, changes, omittedBytes)
   }
 
   onInstalled(store: StateStore): void {

@@ -78,9 +78,9 @@ export class WatchHub {
     return watcher
   }
 
-  onApplied({ changes, omittedValueBytes, meta }: AppliedEntry): void {
+  onApplied({ changes, omittedBytes, meta }: AppliedEntry): void {
     // The values of a very large entry are only in the history.
-    if (omittedValueBytes > 0) return this.onInstalled()
+    if (omittedBytes > 0) return this.onInstalled()
     this.#raiseFloor(meta)
     this.#deletions.note(changes)
     if (this.#watchers.size > 0) {

@@ -4,7 +4,8 @@
 //
 // A small entry can read and write a large amount of data, so the bytes are counted. Reads are released between
 // commands, and writes are flushed to the journal.
-import { singleKeyOf } from '../../api/ranges.ts'
+import type { KeyRange } from '../../api/commands.ts'
+import { isInRange, singleKeyOf } from '../../api/ranges.ts'
 import { assert } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { PURGE_ROW_PREFIX } from '../../kv/history/purges.ts'
@@ -35,6 +36,8 @@ const ENCODED_VALUE_BYTES_MAX = 2 * 1024 * 1024
 const KEYS_PER_TURN = 512
 /** A key's name is written to its record, its pointer and, for a deletion, the purge list. */
 const KEY_COPIES = 3
+/** Encoded size of a change, excluding its key and value. */
+const CHANGE_BYTES = 96
 /** Memory of a scanned key, excluding its name. */
 const SCANNED_KEY_BYTES = 256
 
@@ -121,7 +124,7 @@ export class Staging implements EntryChanges {
     this.changes.push(change)
     const valueBytes = change.record.value?.length ?? 0
     this.#valueBytes += valueBytes
-    this.#writtenBytes += KEY_COPIES * change.record.key.length + valueBytes
+    this.#writtenBytes += CHANGE_BYTES + KEY_COPIES * change.record.key.length + valueBytes
     if (this.#valueBytes <= ENCODED_VALUE_BYTES_MAX) this.encoded.add(change)
   }
 
@@ -138,7 +141,10 @@ export class Staging implements EntryChanges {
     const part = new Generation(flushed.parts)
     part.add({ changes, encoded, rows: this.rows.filter((row) => !isKept(row)) })
     flushed.add(changes, part.records)
-    for (const { record } of changes) this.#known.set(record.key, flushed.keys.get(record.key)!)
+    for (const { pointer, record } of changes) {
+      this.#known.set(record.key, { pointer, record: undefined })
+      this.#readBytes += SCANNED_KEY_BYTES + record.key.length
+    }
     this.#clearWrites(this.rows.filter(isKept))
     return part
   }
@@ -169,6 +175,10 @@ export class Staging implements EntryChanges {
     assert(this.changes.length === 0 && table.active.meta === undefined, 'an entry was flushed only in part')
     table.active.flushed = flushed
     this.flushed = undefined
+    if (flushed.hasUnnamed) {
+      cache.clear()
+      views.counts.invalidate()
+    }
     const pairs = new StoredPairs()
     for (const [key, { pointer }] of flushed.keys) {
       pairs.clear()
@@ -225,7 +235,7 @@ export class Staging implements EntryChanges {
   }
 
   #isFlushed(key: KeyString): boolean {
-    return this.flushed?.keys.has(key) === true
+    return this.flushed?.find(key) !== undefined
   }
 
   #counted<Known extends KnownKey | undefined>(known: Known): Known {
@@ -247,7 +257,7 @@ export class Staging implements EntryChanges {
 
   /** Apply waits for this scan, so nothing is staged or committed during it. */
   async #fetchRange(read: RangeRead): Promise<void> {
-    const state = this.#options.pin(overlayWith(EMPTY_OVERLAY, this.#changed()))
+    const state = this.#options.pin(this.#changedIn(read.range))
     const found = await this.#walk(state, read)
     if (read.wantsRecords) await this.#attachRecords(state, found)
     for (const [key, known] of found) {
@@ -261,9 +271,10 @@ export class Staging implements EntryChanges {
     const found = new Map<KeyString, KnownKey>()
     const scan = state.scan(range, reverse)
     while (found.size < keysMax) {
-      const keys = await scan.next(Math.min(KEYS_PER_TURN, keysMax - found.size))
+      const keys = await scan.next(Math.min(KEYS_PER_TURN, keysMax))
       if (keys.length === 0) break
-      for (const { key, known } of keys) if (isLive(known)) found.set(key, this.#known.get(key) ?? known)
+      for (const { key, known } of keys)
+        if (found.size < keysMax && isLive(known)) found.set(key, this.#known.get(key) ?? known)
     }
     return found
   }
@@ -275,11 +286,12 @@ export class Staging implements EntryChanges {
     for (const [nth, [key, { pointer }]] of lacking.entries()) found.set(key, { pointer, record: records[nth] })
   }
 
-  /** The entry's changes so far. */
-  #changed(): Map<KeyString, KnownKey> {
-    const changed = new Map<KeyString, KnownKey>(this.flushed?.keys)
-    for (const { record } of this.changes) changed.set(record.key, this.#fetched(record.key))
-    return changed
+  /** The entry's changes so far, as a layer for a scan of the range. */
+  #changedIn(range: KeyRange): Overlay {
+    const changed = new Map<KeyString, KnownKey>()
+    for (const [key, known] of this.flushed?.keys ?? []) if (isInRange(range, key)) changed.set(key, known)
+    for (const change of this.changes) if (isInRange(range, change.record.key)) changed.set(change.record.key, change)
+    return overlayWith(this.flushed?.unnamedLayer ?? EMPTY_OVERLAY, changed)
   }
 
   /**
@@ -310,7 +322,7 @@ export class Staging implements EntryChanges {
    * since it was stored.
    */
   #inMemory(key: KeyString): KnownKey | undefined {
-    return this.#known.get(key) ?? this.flushed?.keys.get(key) ?? this.#options.keys.known(key, false)
+    return this.#known.get(key) ?? this.flushed?.find(key) ?? this.#options.keys.known(key, false)
   }
 
   #loadedInMemory(key: KeyString): KnownKey | undefined {

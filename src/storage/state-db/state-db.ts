@@ -254,7 +254,7 @@ export class StateDb implements StateStore {
       meta.index > this.#meta.index && meta.revision >= this.#meta.revision,
       `entry ${meta.index} at revision ${meta.revision} was committed after entry ${this.#meta.index} at revision ${this.#meta.revision}`,
     )
-    this.#changesMade += this.#staging.changes.length + (this.#staging.flushed?.changes.length ?? 0)
+    this.#changesMade += this.#staging.changes.length + (this.#staging.flushed?.changeCount ?? 0)
     for (const { row, value } of this.#staging.rows) this.purges.addRow(row.key, value)
     this.#staging.commit(meta)
     this.#meta = meta

@@ -67,7 +67,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
       'api/log-entries.ts',
       'api/change-metadata.ts',
     ],
-    outside: ['level', 'classic-level', 'node:fs', 'node:fs/promises', 'node:path'],
+    outside: ['level', 'classic-level', 'node:crypto', 'node:fs', 'node:fs/promises', 'node:path'],
   },
   transport: {
     inside: ['lib', 'api/cluster-version.ts', 'node/ports.ts', 'node/limits.ts', ...RAFT_DATA],

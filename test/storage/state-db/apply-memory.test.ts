@@ -81,9 +81,9 @@ async function leaseWithNames(id, create = { op: 'lease-grant', lease: idOf(id),
   return result
 }
 
-/** Stores 64 MB of results. */
+/** Stores 64 MB of results. A purge of `secret` changes one in each page. */
 async function storeResults(dedupOf) {
-  const read = (nth) => ({ ...txn([get(rangeOfKey('document'))]), dedup: dedupOf(nth) })
+  const read = (nth) => ({ ...txn([get(rangeOfKey(nth % 50 === 0 ? 'secret' : 'document'))]), dedup: dedupOf(nth) })
   const before = heldBytes()
   for (let from = 0; from < 4_000; from += 50) await state.apply(times(50, (nth) => read(from + nth)))
   await state.store.drain()
@@ -97,7 +97,7 @@ const SMALL = undefined
 /** Each case prepares the state and returns the commands of its entries. The cases run in this order. */
 const CASES = {
   append: () => [eachValue(append)],
-  txn: () => [eachValue((key) => txn([append(key)]))],
+  txn: () => [eachValue((key) => txn([append(key)])), [txn(times(64, (nth) => append(`value/${nth % 2}`)))]],
   revise: () => [eachValue((key) => txn([{ op: 'revise', key, wantsPrevious: true }]))],
   get: () => [eachValue((key) => txn([get(rangeOfKey(key))]))],
   find: () => [times(16, () => txn([find(rangeOfPrefix('value/'))]))],
@@ -105,7 +105,7 @@ const CASES = {
   put: () => [eachValue((key) => put(key, '', { wantsPrevious: true, condition: { kind: 'never' } }))],
   delete: () => [eachValue((key) => deletion(key, { wantsPrevious: true }))],
   'delete-range': async () => {
-    await putNames('alone')
+    for (const part of [1, 2, 3]) await putNames(`alone/${part}`)
     await putNames('inside')
     const [alone, inside] = ['alone/', 'inside/'].map((prefix) => ({
       op: 'delete-range',
@@ -124,8 +124,13 @@ const CASES = {
   ),
   'session-close': async () => {
     await state.apply(times(4, (id) => ({ op: 'session-open', session: idOf(id + 1), ttlMs: 1e6 })))
+    await state.apply([put('secret', 'old')])
     const retries = await storeResults((nth) => inSession(1 + Math.floor(nth / 1_000), nth + 1))
-    return [retries, times(4, (id) => ({ op: 'session-close', session: idOf(id + 1) }))]
+    return [
+      retries,
+      [deletion('secret'), { op: 'purge', purgedKey: 'secret' }],
+      times(4, (id) => ({ op: 'session-close', session: idOf(id + 1) })),
+    ]
   },
   purge: async () => [
     await storeResults((nth) => ({ kind: 'key', key: `${nth}`, fingerprint: idOf(0) })),

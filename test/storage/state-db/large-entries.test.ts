@@ -17,6 +17,8 @@ import { FIXTURES, latestOf, memoryFixture, textOf, transfer } from './support.t
 
 const TINY = { tableBytesMax: 16, batchBytes: 1, cacheBytesMax: 64 * 1024 }
 const RAISE = { op: 'raise-version', version: CLUSTER_VERSION_MAX }
+/** A flushed entry does not keep this name when it deletes the key. */
+const LONG = 'r/2'.padEnd(200, '.')
 const LEASE = '0000000000000001'
 const append = (key, text) => ({ op: 'append', key, value: Buffer.from(text), condition: NO_CONDITION })
 const txn = (success) => ({ op: 'txn', compares: [], success, failure: [] })
@@ -28,14 +30,14 @@ const FIRST = [
   { op: 'lease-grant', lease: LEASE, ttlMs: 1e6 },
   put('a', 'a'),
   put('r/1', '1', { lease: LEASE }),
-  put('r/2', '2'),
+  put(LONG, '2'),
 ]
 const LARGE = [
   txn([append('a', '1'), put('b', 'b', { lease: LEASE }), append('c', '2')]),
   append('a', '3'),
   { op: 'delete-range', range: rangeOfPrefix('r/') },
 ]
-const BEFORE = { a: 'a', 'r/1': '1', 'r/2': '2' }
+const BEFORE = { a: 'a', 'r/1': '1', [LONG]: '2' }
 const AFTER = { a: 'a13', b: 'b', c: '2' }
 
 async function listed(view) {
@@ -53,7 +55,11 @@ async function listed(view) {
 /** The content by a listing, after checking it against point reads, the history and the digest. */
 async function contentOf(store) {
   const content = await listed(store.openView())
-  for (const key of ['a', 'b', 'r/1', 'r/2']) expect(textOf(await latestOf(store, key))).toBe(content[key])
+  for (const key of ['a', 'b', 'r/1', LONG]) expect(textOf(await latestOf(store, key))).toBe(content[key])
+  const view = store.openView()
+  expect(await view.count(rangeOfPrefix('r/'), view.revision)).toBe(LONG in content ? 2 : 0)
+  expect(textOf(await view.get(LONG, view.revision))).toBe(content[LONG])
+  await view.close()
   const { records } = await store.changesFrom(2, { recordsMax: 100, bytesMax: 1e6 })
   expect(records).toHaveLength(store.meta.index === 1 ? 3 : 9)
   expect(await store.recordFrom(store.meta.revision + 1)).toBeUndefined()
@@ -248,4 +254,47 @@ it.each(FIXTURES)('keeps large stored results on disk, and replays and purges th
   expect(await retry(state)).toEqual(afterPurge.map(({ result }) => encodeResult(result)))
   await state.store.close()
   await fixture.dispose()
+})
+
+it('deletes and recreates long keys in slices, and hides them before the disk does', async () => {
+  const limits = { tableBytesMax: 2e6, batchBytes: 1e9, batchDelayMs: 1e6 }
+  const state = await AppliedState.open(await memoryFixture(), limits)
+  const reference = new Replica()
+  const names = Array.from({ length: 2_000 }, (_, nth) => `r/${nth}`.padEnd(200, '.'))
+  const range = rangeOfPrefix('r/')
+  const clear = { op: 'delete-range', range }
+  for (const commands of [
+    [RAISE, ...names.map((key) => put(key, 'old'))],
+    [clear, append(names[0], 'new'), put(LONG + '!', ''), clear, txn([clear]), append(names[1], 'new')],
+    [append(names[2], 'new')],
+  ]) {
+    expect(await state.apply(commands)).toEqual(reference.apply(entryOf(commands)).results[0])
+    expect(state.store.meta).toEqual(reference.meta)
+    const view = state.store.openView()
+    expect(await view.count(range, view.revision)).toBe(reference.meta.liveKeys)
+    await view.close()
+  }
+  expect(state.store.persisted.index).toBe(1)
+  expect(await listed(state.store.openView())).toEqual({ [names[1]]: 'new', [names[2]]: 'new' })
+  expect(textOf(await latestOf(state.store, names[3]))).toBeUndefined()
+  await state.store.close()
+})
+
+it('keeps the tombstone of the first purge when an entry rewrites a page twice', async () => {
+  const fixture = await memoryFixture()
+  const session = '00000000000000a1'
+  const keys = ['a', 'b', 'kept']
+  const retried = keys.map((key, nth) =>
+    swap(key, { kind: 'session', session, sequence: nth + 1, acknowledgedBelow: 0 }),
+  )
+  let state = await AppliedState.open(fixture, TINY)
+  await state.apply([RAISE, { op: 'session-open', session, ttlMs: 1e6 }, ...keys.map((key) => swap(key)), ...retried])
+  for (const purged of [['a', 'b'], []]) {
+    const results = await state.apply([...purged.map((purgedKey) => ({ op: 'purge', purgedKey })), ...retried])
+    const replayed = results.slice(-3).map(({ result }) => result.reason ?? result.previous.key)
+    expect(replayed).toEqual(['result-purged', 'result-purged', 'kept'])
+    await state.store.close()
+    state = await AppliedState.open(fixture, TINY)
+  }
+  await state.store.close()
 })

@@ -169,6 +169,11 @@ export class Cache implements IndexedEntries {
     this.#store(key, hash, at, { bytes, pointerAt: 0, pointerEnd: recordAt, recordAt, recordEnd: bytes.length }, true)
   }
 
+  /** Evicts all keys. Their space is reused when the tail reaches it. */
+  clear(): void {
+    this.#index.clear()
+  }
+
   #store(key: KeyString, hash: number, before: number | undefined, found: KeyBytes, wantsRecord: boolean): void {
     const sizeMax = this.#ring.length * ENTRY_SHARE_MAX
     const pointerBytes = found.pointerEnd - found.pointerAt

@@ -140,6 +140,11 @@ export class KeyIndex {
     this.#count--
   }
 
+  clear(): void {
+    this.#slots = new Int32Array(this.#slots.length)
+    this.#count = 0
+  }
+
   /** Grows to the final size in one step. Untouched slots use no physical memory. */
   #grow(): void {
     const words = this.#slots

@@ -79,7 +79,7 @@ export class HistoryRemover {
     const revision = meta.revision + 1
     // If LevelDB lost the end of its log, entries older than the latest partition are applied again.
     if (revision <= latest.from) return
-    this.#meter.add(changes.count + (flushed?.changes.length ?? 0), records.bytes)
+    this.#meter.add(changes.count + (flushed?.changeCount ?? 0), records.bytes)
     const history = countWritten(meta.advance, this.#target, revision)
     const liveKeys = meta.liveKeys + estimateVersionCount(meta.retained)
     const next = this.#meter.next({ latest, revision, liveKeys, history })

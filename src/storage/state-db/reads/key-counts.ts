@@ -48,6 +48,13 @@ export class KeyCounts {
     for (const countScan of this.#scans) countScan.note(key, by)
   }
 
+  /** Discards all counts, after changes that `note` has not seen. */
+  invalidate(): void {
+    this.#version++
+    this.#forget()
+    for (const countScan of this.#scans) countScan.end()
+  }
+
   of(range: KeyRange): PartialCount {
     const { from, to } = range
     let known = 0

@@ -127,9 +127,9 @@ export class KeyScan {
   #take(key: KeyString, isWanted = true): KnownKey | undefined {
     let known: KnownKey | undefined
     for (const cursor of this.#cursors) {
-      if (cursor.head !== key) continue
-      if (isWanted) known ??= cursor.known()
-      cursor.advance()
+      const isAtKey = cursor.head === key
+      if (isWanted) known ??= isAtKey ? cursor.known() : cursor.findUnnamed?.(key)
+      if (isAtKey) cursor.advance()
     }
     return known
   }
@@ -139,11 +139,13 @@ interface Cursor {
   /** The next key; undefined at the end, or if more rows must be fetched first. */
   readonly head: KeyString | undefined
   known(): KnownKey
+  readonly findUnnamed?: Overlay['findUnnamed']
   advance(): void
   seek(bound: KeyString): void
 }
 
 class LayerCursor implements Cursor {
+  readonly findUnnamed: Overlay['findUnnamed']
   readonly #layer: Overlay
   readonly #isReverse: boolean
   /** The remaining keys are at positions [low, high). */
@@ -152,6 +154,7 @@ class LayerCursor implements Cursor {
   head: KeyString | undefined
 
   constructor(layer: Overlay, range: KeyRange, isReverse: boolean) {
+    this.findUnnamed = layer.findUnnamed
     this.#layer = layer
     this.#isReverse = isReverse
     this.#low = lowerBound(layer.keys, range.from)

@@ -8,6 +8,8 @@ export interface Overlay {
   readonly keys: readonly KeyString[]
   /** The state of each key. Every key has a pointer, and a tombstone hides the key in older layers. */
   readonly known: readonly KnownKey[]
+  /** Finds the tombstone of a key that only the disk lists (flushed-entry.ts). */
+  readonly findUnnamed?: ((key: KeyString) => KnownKey | undefined) | undefined
 }
 
 export const EMPTY_OVERLAY: Overlay = { keys: [], known: [] }
@@ -32,7 +34,7 @@ export function overlayWith(base: Overlay, changed: ReadonlyMap<KeyString, Known
     keys.push(base.keys[at]!)
     known.push(base.known[at]!)
   }
-  return { keys, known }
+  return { keys, known, findUnnamed: base.findUnnamed }
 }
 
 const byBytes = (a: KeyString, b: KeyString): number => (a < b ? -1 : a > b ? 1 : 0)
@@ -51,5 +53,5 @@ export function lowerBound(keys: readonly KeyString[], key: KeyString): number {
 
 export function findKnownKey(overlay: Overlay, key: KeyString): KnownKey | undefined {
   const at = lowerBound(overlay.keys, key)
-  return overlay.keys[at] === key ? overlay.known[at] : undefined
+  return overlay.keys[at] === key ? overlay.known[at] : overlay.findUnnamed?.(key)
 }

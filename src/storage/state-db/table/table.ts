@@ -89,7 +89,7 @@ export class Generation {
 
   find(key: KeyString): KnownKey | undefined {
     const change = this.#latestOf(key)
-    if (change === undefined) return this.flushed?.keys.get(key) ?? (this.#removed.has(key) ? ABSENT : undefined)
+    if (change === undefined) return this.flushed?.find(key) ?? (this.#removed.has(key) ? ABSENT : undefined)
     this.isShared = true
     return this.changes.knownKey(change)
   }
@@ -140,7 +140,9 @@ export class Generation {
   freeze(): Overlay {
     this.isShared = true
     const { changes } = this
-    const changed = new Map<KeyString, KnownKey>(this.#overlay === EMPTY_OVERLAY ? this.flushed?.keys : undefined)
+    if (this.flushed !== undefined && this.#overlay === EMPTY_OVERLAY)
+      this.#overlay = overlayWith(this.flushed.unnamedLayer, this.flushed.keys)
+    const changed = new Map<KeyString, KnownKey>()
     for (; this.#frozenCount < changes.count; this.#frozenCount++)
       changed.set(changes.key(this.#frozenCount), changes.knownKey(this.#frozenCount))
     this.#overlay = overlayWith(this.#overlay, changed)
