@@ -408,13 +408,13 @@ describe('the write path', () => {
       fixture.put(key)
       fixture.clock.settle()
     }
-    const reject = (sent) => sent.answer({ kind: 'not-proposed', code: 'NO_LEADER', detail: '' })
-    if (cause === 'rejection') reject(fixture.sent[0])
+    const rejection = { kind: 'not-proposed', code: 'NO_LEADER', detail: '' }
+    if (cause === 'rejection') fixture.sent[0].answer(rejection)
     else fixture.auth = { mode: 'off', revision: 1, changes: 1 }
     fixture.put('c')
     fixture.advance(50)
     expect(fixture.sent).toHaveLength(2)
-    for (const sent of fixture.sent) reject(sent)
+    for (const sent of fixture.sent) sent.answer(rejection)
     fixture.advance(50)
     expect(fixture.sent[2]).toMatchObject({ number: 4, commands: [{ key: 'a' }, { key: 'b' }, { key: 'c' }] })
   })
