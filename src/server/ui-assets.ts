@@ -4,8 +4,8 @@ import { readdir, readFile } from 'node:fs/promises'
 import { extname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
-import type { FindUiFile, UiFile } from './http/admin/web-ui.ts'
 import { packageFile } from '../package-root.ts'
+import type { FindUiFile, UiFile } from './http/context.ts'
 
 const TYPES: Readonly<Record<string, string>> = {
   '.html': 'text/html; charset=utf-8',

@@ -1,9 +1,10 @@
 // The simulated network between the clients and the nodes of a test cluster. The port of an endpoint selects the store.
 import { decodeBatchRequest } from '../api/codec/batch-codec.ts'
+import { KEY_OPERATIONS } from '../api/operations/key-operations.ts'
 import { memoryClusters, type MemoryPorts } from '../client/connection/memory-endpoints.ts'
 import type { ClientClock, RoutineTimer, TransportRequest } from '../client/connection/transport.ts'
 import { Prng } from '../lib/prng.ts'
-import type { MemoryServer } from '../server/embed/memory-server.ts'
+import { stateChangedBy, type MemoryServer } from '../server/embed/memory-server.ts'
 import { MemoryHttp } from '../server/embed/memory-http.ts'
 import { ClientConnection, type ServingProcess } from './client-connection.ts'
 import type { LostCall } from './cluster-options.ts'
@@ -168,19 +169,17 @@ function clientClock(clock: VirtualClock, link: ClientLink): ClientClock {
   }
 }
 
-/** The batch operations and the routes of each kind of call. Session requests belong to none. */
-const CALLS: Readonly<Record<LostCall, { readonly ops: readonly string[]; readonly route: RegExp }>> = {
-  write: { ops: ['put', 'delete', 'delete-range', 'add', 'append', 'txn'], route: /^\/v1\/(?:kv|txn)/ },
-  lock: { ops: ['lock', 'unlock', 'proclaim'], route: /^\/v1\/(?:locks|elections)/ },
-  lease: { ops: ['lease-grant', 'lease-keep-alive', 'lease-revoke'], route: /^\/v1\/leases/ },
+/** The batch operations of each kind of call, and what its endpoints change. Session requests belong to none. */
+const CALLS: Readonly<Record<LostCall, { readonly ops: readonly string[]; readonly changes: string }>> = {
+  write: { ops: Object.keys(KEY_OPERATIONS), changes: 'keys' },
+  lock: { ops: ['lock', 'unlock', 'proclaim'], changes: 'locks' },
+  lease: { ops: ['lease-grant', 'lease-keep-alive', 'lease-revoke'], changes: 'leases' },
 }
 
-/** The only read that counts: a waiter learns from it that it holds the lock. */
-const TURN_POLL = /[?&]lease=/
-
-function isCall(call: LostCall, { path, method, body }: TransportRequest): boolean {
-  const { ops, route } = CALLS[call]
-  if (!path.startsWith('/v1/batch'))
-    return route.test(path) && (method !== 'GET' || (call === 'lock' && TURN_POLL.test(path)))
-  return decodeBatchRequest(Buffer.from(body ?? [])).some(({ op }) => ops.includes(op))
+function isCall(call: LostCall, request: TransportRequest): boolean {
+  const { ops, changes } = CALLS[call]
+  const body = Buffer.from(request.body ?? [])
+  if (request.path.startsWith('/v1/batch')) return decodeBatchRequest(body).some(({ op }) => ops.includes(op))
+  const isDryRun = request.path.startsWith('/v1/revert') && body.includes('"dryRun":true')
+  return stateChangedBy(request) === changes && !isDryRun
 }

@@ -12,7 +12,7 @@ import { RESULTS } from '../../src/api/codec/result-table.ts'
 import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
 import { buildProgram } from '../../src/cli/main.ts'
 import { Client, op } from '../../src/client/index.ts'
-import { openApiText } from '../../src/server/http/openapi/openapi.ts'
+import { endpointOf } from '../../src/server/http/routes.ts'
 import { ByteReader, ByteWriter } from '../../src/lib/bytes.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { anyCommand } from '../kv/command-samples.ts'
@@ -149,10 +149,9 @@ describe('each key operation', () => {
   })
 
   test.each(ownNames)('%s: HTTP exposes it as a method, a route or a POST parameter', (name) => {
-    const { paths } = JSON.parse(openApiText('0'))
-    const key = paths['/v1/kv/{key}']
-    const parameters = key.post.parameters.map((parameter) => parameter.name)
-    const routes = { 'delete-range': paths['/v1/kv']?.delete, txn: paths['/v1/txn']?.post }
-    expect(routes[name] ?? key[name] ?? parameters.find((found) => found === name)).toBeDefined()
+    const routes = { 'delete-range': endpointOf('DELETE', '/v1/kv') }
+    const parameter = endpointOf('POST', `/v1/kv/a?${name}`).parameters[name]
+    const own = endpointOf(name.toUpperCase(), '/v1/kv/a') ?? endpointOf('POST', `/v1/${name}`)
+    expect(routes[name] ?? own ?? parameter).toBeDefined()
   })
 })

@@ -60,6 +60,17 @@ test('drops the response to a write, which is applied once', async () => {
   expect(new ClientError('CLOSED', '', { outcome: 'unknown', retryable: false })).toBeInstanceOf(ClientError)
 })
 
+test('drops the response to a revert, but not to its dry run', async () => {
+  await using cluster = await testCluster()
+  const client = cluster.client()
+  const to = `r${(await client.put('a', 'old')).revision}`
+  await client.put('a', 'new')
+  cluster.loseNextAnswer()
+  await client.revert({ key: 'a' }, { to, dryRun: true })
+  await expect(client.revert({ key: 'a' }, { to })).rejects.toMatchObject({ outcome: 'unknown' })
+  expect((await client.get('a')).text()).toBe('old')
+})
+
 test('elects a new leader while the old one is isolated, and heals the partition', async () => {
   await using cluster = await testCluster()
   const client = cluster.client()

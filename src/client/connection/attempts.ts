@@ -1,6 +1,6 @@
 // The attempts of a supervised object: one request or one stream, at the node that the supervisor selects. An attempt
 // fails if the node stays silent, and is never retried here.
-import { REQUIRE_LEADER_HEADER } from '../../api/routes.ts'
+import { REQUIRE_LEADER_HEADER } from '../../api/headers.ts'
 import { LineSplitter } from '../../lib/lines.ts'
 import { isObject, type JsonObject } from '../../lib/objects.ts'
 import { ClientError } from '../errors/client-error.ts'

@@ -3,17 +3,19 @@ import { EventEmitter } from 'node:events'
 import { systemClock } from '../../system-clock.ts'
 import { MemoryBudget } from '../budget/memory-budget.ts'
 import type { TransportRequest } from '../../client/connection/transport.ts'
+import { randomLeaseId } from '../http/coordination/leases.ts'
+import type { ChangedState } from '../http/endpoint.ts'
+import { createEventEncoders } from '../http/responses/event-encoder.ts'
 import { Responder, type NodeFor, type ResponderLog } from '../http/responses/responder.ts'
 import { RequestMeter } from '../http/responses/request-meter.ts'
 import type { HttpAppOptions } from '../http/app.ts'
 import { StreamRegistry } from '../http/connections/streams.ts'
 import type { HttpContext } from '../http/context.ts'
 import type { FlatHeaders, HttpConnection, HttpReply, HttpRequest } from '../http/exchange.ts'
-import { handlersOf, randomLeaseId } from '../http/handlers.ts'
 import { Dispatcher } from '../http/ingress/dispatcher.ts'
 import { HostPolicy, RequestGuard } from '../http/ingress/guard.ts'
-import { routeOf } from '../http/parsing/target.ts'
 import type { QuorateNode } from '../../node/quorate-node.ts'
+import { endpointOf, routeOf } from '../http/routes.ts'
 
 /** Receives a response. */
 export interface ResponseSink {
@@ -41,6 +43,10 @@ export interface MemoryServerOptions extends Pick<HttpAppOptions, SharedOptions>
   readonly after?: HttpContext['after']
 }
 
+/** Returns the state whose change the response to a request confirms, if any. */
+export const stateChangedBy = ({ method, path }: TransportRequest): ChangedState | undefined =>
+  endpointOf(method, path)?.changes
+
 /** There are no sockets to read first. */
 const afterInput = (callback: () => void): void => callback()
 
@@ -56,12 +62,20 @@ export class MemoryServer {
     const { after = systemClock.after, wallMs = Date.now, newLeaseId = randomLeaseId } = options
     const nodeFor: NodeFor = options.nodeFor ?? ((credentials, caller) => node.nodeFor(credentials, caller))
     const responder = new Responder({ node, nodeFor, log, onAssertionFailure, budget: new MemoryBudget(after) })
-    const meter = new RequestMeter()
-    const context = { responder, streams: this.#streams, newLeaseId, after, afterInput, wallMs }
-    const handlers = handlersOf(context, options, meter)
+    const context = {
+      responder,
+      streams: this.#streams,
+      meter: new RequestMeter(),
+      eventEncoders: createEventEncoders(),
+      services: options,
+      newLeaseId,
+      after,
+      afterInput,
+      wallMs,
+    }
     const guard = new RequestGuard(responder, new HostPolicy({ isLoopback: false, allowedHosts: [] }))
     this.#responder = responder
-    this.#dispatcher = new Dispatcher({ responder, meter, guard, handlers })
+    this.#dispatcher = new Dispatcher(context, guard)
   }
 
   /** Rejects new requests and closes streams, telling each client where to resume. */

@@ -9,9 +9,10 @@ import type { LeaseId } from '../../api/commands.ts'
 import type { MemoryBudget } from '../budget/memory-budget.ts'
 import { assert, type AssertionError } from '../../lib/assert.ts'
 import type { NodeFacade } from '../../node/facade.ts'
-import type { HttpContext } from './context.ts'
-import { handlersOf, randomLeaseId, type RouteHandlerOptions } from './handlers.ts'
+import type { HttpContext, HttpServices } from './context.ts'
 import { ClientConnections, type TrackedConnection } from './connections/connections.ts'
+import { randomLeaseId } from './coordination/leases.ts'
+import { createEventEncoders } from './responses/event-encoder.ts'
 import { Responder, type NodeFor } from './responses/responder.ts'
 import { Dispatcher } from './ingress/dispatcher.ts'
 import { serveWithFastify } from './ingress/fastify-adapter.ts'
@@ -25,9 +26,10 @@ import { HTTP_LIMITS } from './limits.ts'
 import { ProtocolErrors } from './responses/protocol-errors.ts'
 import { RequestMeter, RequestRecord, type RequestObserver } from './responses/request-meter.ts'
 import { StreamRegistry } from './connections/streams.ts'
-import { authorityOf, routeOf } from './parsing/target.ts'
+import { authorityOf } from './parsing/target.ts'
+import { routeOf } from './routes.ts'
 
-export interface HttpAppOptions extends RouteHandlerOptions {
+export interface HttpAppOptions extends HttpServices {
   readonly node: NodeFacade
   /** Applies a client's permissions to the node. */
   readonly nodeFor: NodeFor
@@ -69,6 +71,8 @@ interface Address {
 export interface HttpApp {
   /** The Fastify instance, not yet listening. Tests call `inject` on it. */
   readonly server: FastifyInstance
+  /** Every request passes through it. Tests observe the responses there. */
+  readonly dispatcher: Dispatcher
   /** `localhost` binds 127.0.0.1 and, if available, ::1. */
   listen(address: Address): Promise<void>
   /**
@@ -111,14 +115,16 @@ export function buildApp(options: HttpAppOptions): HttpApp {
   const context: HttpContext = {
     responder,
     streams,
+    meter,
+    eventEncoders: createEventEncoders(),
+    services: { ...options, gateway: protocolHandler },
     newLeaseId,
     wallMs,
     after: systemClock.after,
     afterInput: setImmediate,
   }
-  const handlers = handlersOf(context, { ...options, gateway: protocolHandler }, meter)
   const guard = new RequestGuard(responder, new HostPolicy(options), acceptor)
-  const dispatcher = new Dispatcher({ responder, meter, guard, handlers })
+  const dispatcher = new Dispatcher(context, guard)
   const isLogging = logRequests(server, options.log)
   serveWithFastify(server, { dispatcher, connections, protocolErrors })
   protocolErrors.attach(server.server)
@@ -143,7 +149,7 @@ export function buildApp(options: HttpAppOptions): HttpApp {
   }
   const listen = (address: Address): Promise<void> => listenOn(address, server, connections, options.log)
   const useCredentials: HttpApp['useCredentials'] = (credentials) => acceptor?.useCredentials(credentials)
-  return { server, listen, announceShutdown, drain, useCredentials }
+  return { server, dispatcher, listen, announceShutdown, drain, useCredentials }
 }
 
 const protocolHostOf = ({ node, stores }: HttpAppOptions, responder: Responder, meter: RequestMeter): ProtocolHost => ({
@@ -195,7 +201,7 @@ function createServer(protocolErrors: ProtocolErrors): FastifyInstance {
   const server: FastifyInstance = Fastify({
     // With a logger, Fastify creates a child logger and listeners for every request. The responder logs errors instead.
     logger: false,
-    // Replace the request target with an internal path, so that the router never interprets a key.
+    // Replace the request target with the declared path, so that the router never interprets a key.
     rewriteUrl: (request) => {
       // Node's parser also accepts PRI and the RTSP methods, which the router does not know. Treat them as TRACE, which
       // no route allows.

@@ -6,17 +6,13 @@ import { QuorateError } from '../../api/errors.ts'
 import { returnsEntries } from '../../api/operations/table.ts'
 import { reserveResults, settleResult } from '../budget/writes.ts'
 import type { NodeFacade } from '../../node/facade.ts'
-import type { HttpContext } from './context.ts'
+import type { HttpContext, EndpointCall } from './context.ts'
+import { dedupOf } from './parsing/idempotency.ts'
 import { isQuorateError, type Responder } from './responses/responder.ts'
 import { checkBodyLength, readBody } from './parsing/body.ts'
-import { checkJsonType, parseJson } from './parsing/json.ts'
-import { JsonObjectReader } from './parsing/json-object.ts'
-import { HTTP_LIMITS } from './limits.ts'
-import { checkIdempotencyKey, rejectIdempotencyKey } from './parsing/idempotency.ts'
-import { parseQuery, timeoutMs } from './parsing/query.ts'
+import { timeoutMs } from './parsing/query.ts'
 import { sendRejection, sendPreconditionFailed } from './responses/rejections.ts'
-import { queryOf } from './parsing/target.ts'
-import type { FlatHeaders, HttpReply, HttpRequest, RequestHeaders } from './exchange.ts'
+import type { FlatHeaders, HttpReply, HttpRequest } from './exchange.ts'
 
 /**
  * Sends the response for a result that is neither a rejection nor a failed precondition. The response must include the
@@ -26,6 +22,33 @@ export type ResultHandler = (result: CommandResult, extra: FlatHeaders) => void
 
 const REPLAYED: FlatHeaders = ['Quorate-Replayed', 'true']
 const NONE: FlatHeaders = []
+
+type ResultOfKind<Kind> = Extract<CommandResult, { kind: Kind }>
+
+/** Proposes the command with the call's timeout and idempotency key. `onResult` responds to a successful result. */
+export function execute<Kind extends CommandResult['kind']>(
+  { responder, request, reply, query, bytes }: EndpointCall,
+  command: ClientCommand,
+  kind: Kind,
+  onResult: (result: ResultOfKind<Kind>, extra: FlatHeaders) => void,
+): void {
+  propose(responder, request, reply, { ...command, ...dedupOf(request, bytes) }, timeoutMs(query), (result, extra) => {
+    if (result.kind !== kind) throw unexpected(result, command.op)
+    onResult(result as ResultOfKind<Kind>, extra)
+  })
+}
+
+/** Like `execute`, for the usual response: a JSON document at the revision of the result. */
+export function submit<Kind extends CommandResult['kind']>(
+  call: EndpointCall,
+  command: ClientCommand,
+  kind: Kind,
+  documentOf: (result: ResultOfKind<Kind>) => object,
+): void {
+  execute(call, command, kind, (result, extra) =>
+    call.responder.json(call.reply, call.status, documentOf(result), result.revision, extra),
+  )
+}
 
 /** Proposes the command and sends the response. */
 export function propose(
@@ -128,41 +151,10 @@ export function afterOptionalBody(
   else then()
 }
 
-/** Parses the query of a request whose only parameter is `timeout`. */
-export const timeoutOf = (target: string): number => timeoutMs(parseQuery(queryOf(target), ['timeout']))
-
-export interface JsonBodyOptions {
-  readonly bytesMax?: number
-  /** Whether the request accepts an `Idempotency-Key` header. */
-  readonly isRepeatable?: boolean
+/** Responds with the document that a promise resolves with, or with its error. */
+export function respondWith({ responder, request, reply, status }: EndpointCall, document: Promise<object>): void {
+  responder.whenResolved(request, reply, document, (found) => responder.json(reply, status, found))
 }
 
-/**
- * Validates the headers and parses the body as a JSON object. `then` must call `close` on the object after reading its
- * fields.
- */
-export function withJson(
-  context: HttpContext,
-  request: HttpRequest,
-  reply: HttpReply,
-  options: JsonBodyOptions,
-  then: (document: JsonObjectReader, body: Uint8Array) => void,
-): void {
-  const { headers } = request
-  checkJsonType(headers)
-  rejectConditions(headers)
-  if (options.isRepeatable === true) checkIdempotencyKey(headers)
-  else rejectIdempotencyKey(headers)
-  afterBody(context, request, reply, options.bytesMax ?? HTTP_LIMITS.jsonBytesMax, (body) => {
-    then(new JsonObjectReader(parseJson(body), ''), body)
-  })
-}
-
-/** Rejects conditional headers on routes that do not support them. Ignoring them would make the write unconditional. */
-export function rejectConditions(headers: RequestHeaders): void {
-  if (headers['if-match'] !== undefined || headers['if-none-match'] !== undefined)
-    throw new QuorateError(
-      'BAD_REQUEST',
-      'If-Match and If-None-Match are supported only for single-key requests; remove them.',
-    )
-}
+/** Returns a view of the node that enforces the permissions of the call's client. */
+export const nodeOf = ({ responder, request }: EndpointCall): NodeFacade => responder.nodeFor(request)

@@ -1,25 +1,37 @@
-// The route handler type, and the context shared by all handlers of a server.
+// What a handler receives: the call, and the context shared by all handlers of a server.
 import type { Timers } from '../../lib/timers.ts'
 import type { LeaseId } from '../../api/commands.ts'
-import type { RoutePath } from '../../api/routes.ts'
+import type { BackupStatus } from '../../api/json/status.ts'
+import type { createEventEncoders } from './responses/event-encoder.ts'
+import type { RequestMeter } from './responses/request-meter.ts'
 import type { Responder } from './responses/responder.ts'
 import type { StreamRegistry } from './connections/streams.ts'
 import type { HttpReply, HttpRequest } from './exchange.ts'
+import type { QueryParameters } from './parsing/query.ts'
+import type { ProtocolHandler } from './protocol-handler.ts'
+import type { StoreService } from './store-service.ts'
 
-export type RouteHandler = (request: HttpRequest, reply: HttpReply) => void
-
-export interface MethodHandlers {
-  readonly get?: RouteHandler
-  readonly put?: RouteHandler
-  readonly post?: RouteHandler
-  readonly delete?: RouteHandler
+/** A request that has passed the checks of its endpoint. */
+export interface EndpointCall {
+  readonly context: HttpContext
+  readonly responder: Responder
+  readonly request: HttpRequest
+  readonly reply: HttpReply
+  /** The decoded path parameter: a key, a name or an id. Empty if the path has none. */
+  readonly subject: string
+  readonly query: QueryParameters
+  /** The lowest status that the endpoint declares. */
+  readonly status: number
+  /** The body, if it was read before the handler. */
+  readonly bytes?: Uint8Array | undefined
 }
-
-export type RouteHandlers = Readonly<Record<RoutePath, MethodHandlers>>
 
 export interface HttpContext {
   readonly responder: Responder
   readonly streams: StreamRegistry
+  readonly meter: RequestMeter
+  readonly eventEncoders: ReturnType<typeof createEventEncoders>
+  readonly services: HttpServices
   /** Generates a lease id when the client does not supply one. */
   readonly newLeaseId: () => LeaseId
   /** Returns Unix time in milliseconds, used to resolve relative times such as `2h`. */
@@ -28,3 +40,49 @@ export interface HttpContext {
   /** Calls back once all requests that have already arrived are read. */
   readonly afterInput: (callback: () => void) => void
 }
+
+/** What the composition root provides to handlers besides the node. */
+export interface HttpServices {
+  readonly versions: ServerVersions
+  /** Returns undefined while this node is not writing backups. */
+  readonly backupStatus?: () => BackupStatus | undefined
+  /** If absent, /metrics responds with 404. */
+  readonly metrics?: MetricsSource
+  /** If absent, /v1/stores responds with 404. */
+  readonly stores?: StoreService | undefined
+  /** Serves etcd's JSON gateway. */
+  readonly gateway?: Pick<ProtocolHandler, 'respond'> | undefined
+  /** Provides the files of the web UI. If absent, browsers receive the same JSON as other clients. */
+  readonly findUiFile?: FindUiFile
+}
+
+export interface ServerVersions {
+  /** The Quorate release, such as 0.1.0. */
+  readonly release: string
+  /** The Node.js version, such as v20.19.0. */
+  readonly node: string
+  /** The etcd release whose API is served, if any. */
+  readonly etcd?: string
+}
+
+export interface MetricsText {
+  readonly contentType: string
+  readonly text: string
+}
+
+/** Renders the metrics. `meter` provides the HTTP server's counters. */
+export type MetricsSource = (meter: RequestMeter) => Promise<MetricsText>
+
+export interface UiFile {
+  readonly type: string
+  readonly bytes: Uint8Array
+  /** The gzip-compressed content, if available. */
+  readonly gzip: Uint8Array | undefined
+  /** Changes whenever the content changes. */
+  readonly version: string
+  /** The value of the `Content-Security-Policy` header. */
+  readonly policy: string
+}
+
+/** Looks up a file of the web UI by name. Resolves with undefined if there is no such file. */
+export type FindUiFile = (name: string) => Promise<UiFile | undefined>

@@ -5,6 +5,9 @@ import type { ErrorCode } from '../../api/errors.ts'
 import type { Reservation } from '../budget/memory-budget.ts'
 import type { Caller, RequestTiming } from '../../node/facade.ts'
 
+/** The methods that endpoints can have, in the order of the `Allow` header. Every path supports OPTIONS. */
+export const ALL_METHODS = ['GET', 'HEAD', 'PUT', 'POST', 'DELETE', 'OPTIONS']
+
 /** Request headers by lowercase name. An adapter may share one object between requests. */
 export type RequestHeaders = Readonly<IncomingHttpHeaders>
 
@@ -43,7 +46,7 @@ export interface IncomingRequest {
   readonly method: string
   /** The request target, verbatim. */
   readonly target: string
-  /** The internal path, as returned by `routeOf`. */
+  /** The declared path, as returned by `routeOf`. */
   readonly route: string
   readonly headers: RequestHeaders
   readonly connection: HttpConnection

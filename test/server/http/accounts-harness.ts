@@ -1,12 +1,12 @@
 // A server on an in-memory node, with helpers for requests with and without tokens.
 import pino from 'pino'
-import { buildApp } from '../../../src/server/http/app.ts'
 import { MemoryCluster } from '../../support/memory-cluster.ts'
+import { buildCheckedApp } from './conformance.ts'
 
 export async function openAccounts(options = {}) {
   const cluster = await MemoryCluster.started(1, { isNew: true, ...options })
   const node = cluster.node('n1')
-  const { server } = buildApp({
+  const { server } = buildCheckedApp({
     node,
     nodeFor: (credentials, caller) => node.nodeFor(credentials, caller),
     log: pino({ level: 'silent' }),

@@ -8,7 +8,8 @@ const codes = Object.keys(ERRORS) as ErrorCode[]
 
 describe('an error from the node', () => {
   it('has the status, outcome and fields of its code on a write', async () => {
-    const { app, node } = await openApp()
+    // The injected errors include those that these routes never produce.
+    const { app, node } = await openApp({ isChecked: false })
     for (const code of codes) {
       node.failure = new QuorateError(code, 'For a test.', { details: { compactRevision: 7 } })
       const response = await app.server.inject({ method: 'PUT', url: '/v1/kv/a', payload: 'x' })
@@ -24,7 +25,7 @@ describe('an error from the node', () => {
   })
 
   it('is always not-applied on a read', async () => {
-    const { app, node } = await openApp()
+    const { app, node } = await openApp({ isChecked: false })
     for (const code of codes) {
       node.failure = new QuorateError(code, 'For a test.', { outcome: 'unknown' })
       const response = await app.server.inject({ url: '/v1/kv/a' })

@@ -8,6 +8,7 @@ import { buildApp, type HttpApp, type HttpAppOptions } from '../../../src/server
 import { put } from '../../kv/replica.ts'
 import { startPausedNode, type ObservedNode } from '../../support/observed-node.ts'
 import { RawConnection, type RawResponse } from '../../support/raw-http.ts'
+import { buildCheckedApp } from './conformance.ts'
 
 export interface TestApp {
   readonly node: Awaited<ReturnType<typeof startPausedNode>>
@@ -24,8 +25,10 @@ export const VIA_NODE = 'X-Twice: 1\r\nX-Twice: 1\r\n'
 /** Default options for every server that a test file opens. */
 export const common: { options: Partial<HttpAppOptions> } = { options: {} }
 
-export async function openApp(options: Partial<HttpAppOptions> & { level?: string } = {}): Promise<TestApp> {
-  const { level = 'info', ...rest } = options
+export async function openApp(
+  options: Partial<HttpAppOptions> & { level?: string; isChecked?: boolean } = {},
+): Promise<TestApp> {
+  const { level = 'info', isChecked = true, ...rest } = options
   const node = await startPausedNode()
   onTestFinished(() => node.close())
   const logged: Record<string, unknown>[] = []
@@ -34,7 +37,7 @@ export async function openApp(options: Partial<HttpAppOptions> & { level?: strin
     { write: (line: string) => void logged.push(JSON.parse(line) as Record<string, unknown>) },
   )
   const versions = { release: '0.1.0', node: 'v20.0.0' }
-  const app = buildApp({
+  const app = (isChecked ? buildCheckedApp : buildApp)({
     node,
     nodeFor: () => rest.node ?? node,
     log,

@@ -3,13 +3,13 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import pino from 'pino'
 import { Value } from 'typebox/value'
 import { DiffAnswer, EntryPage, HistoryAnswer } from '../../../src/api/json/schemas.ts'
-import { buildApp } from '../../../src/server/http/app.ts'
 import { MemoryCluster } from '../../support/memory-cluster.ts'
 import { WALL_MS } from '../../../src/testing/memory-member.ts'
+import { buildCheckedApp } from './conformance.ts'
 
 async function openStore(options = { isNew: true }) {
   const cluster = await MemoryCluster.started(1, options)
-  const { server } = buildApp({
+  const { server } = buildCheckedApp({
     node: cluster.node('n1'),
     nodeFor: () => cluster.node('n1'),
     log: pino({ level: 'silent' }),

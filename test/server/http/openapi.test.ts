@@ -1,27 +1,9 @@
-// The OpenAPI description lists exactly the routes that exist, and responses conform to its schemas.
-import { Value } from 'typebox/value'
-import { describe, expect, it } from 'vitest'
-import type { TSchema } from 'typebox'
-import {
-  ALLOW,
-  DEMOTE_ROUTE,
-  DISTRUST_ROUTE,
-  ELECTION_ROUTE,
-  KEEP_ALIVE_ROUTE,
-  KEY_ROUTE,
-  LEASE_ROUTE,
-  LOCK_ROUTE,
-  MEMBERS_ROUTE,
-  PAGE_ROUTE,
-  GATEWAY_ROUTE,
-  PROMOTE_ROUTE,
-  REPLACE_ROUTE,
-  ADOPT_STORE_ROUTE,
-  MOVE_STORE_ROUTE,
-  STORE_ROUTE,
-} from '../../../src/api/routes.ts'
-import * as schemas from '../../../src/api/json/schemas.ts'
-import { compactAt, enqueue, grantLease, openApp } from './harness.ts'
+// The server behaves as its endpoints declare. conformance.ts validates the responses of all HTTP tests.
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { ENDPOINTS } from '../../../src/server/http/routes.ts'
+import { openAccounts } from './accounts-harness.ts'
+import { violationsOf } from './conformance.ts'
+import { compactAt, openApp } from './harness.ts'
 
 interface Document {
   readonly openapi: string
@@ -36,48 +18,11 @@ const describeApi = async (): Promise<{ document: Document; text: string }> => {
   return { document: response.json(), text: response.payload }
 }
 
-/** The public paths of routes that have path parameters. */
-const OUTSIDE: Readonly<Record<string, readonly string[]>> = {
-  [KEY_ROUTE]: ['/v1/kv/{key}', '/v1/kv64/{key64}'],
-  [LEASE_ROUTE]: ['/v1/leases/{id}'],
-  [KEEP_ALIVE_ROUTE]: ['/v1/leases/{id}/keepalive'],
-  [LOCK_ROUTE]: ['/v1/locks/{name}'],
-  [ELECTION_ROUTE]: ['/v1/elections/{name}'],
-  [PAGE_ROUTE]: [],
-  [GATEWAY_ROUTE]: [],
-  [MEMBERS_ROUTE]: ['/v1/members/{names}'],
-  [PROMOTE_ROUTE]: ['/v1/members/{names}/promote'],
-  [DEMOTE_ROUTE]: ['/v1/members/{names}/demote'],
-  [REPLACE_ROUTE]: ['/v1/members/{name}/replace'],
-  [DISTRUST_ROUTE]: ['/v1/members/{name}/distrust'],
-  [STORE_ROUTE]: ['/v1/stores/{store}'],
-  [MOVE_STORE_ROUTE]: ['/v1/stores/{store}/move'],
-  [ADOPT_STORE_ROUTE]: ['/v1/stores/{store}/adopt'],
-}
-
 const METHODS = ['get', 'head', 'put', 'post', 'delete']
 const methodsOf = (item: object | undefined): string[] =>
   METHODS.filter((method) => item !== undefined && method in item)
 
 describe('the OpenAPI description', () => {
-  it('lists exactly the existing routes and methods', async () => {
-    const { document } = await describeApi()
-    expect(document.openapi).toBe('3.1.0')
-    expect(document.info.version).toBe('0.1.0')
-    const described = new Map(Object.entries(document.paths))
-    for (const [route, allow] of ALLOW) {
-      const methods = allow
-        .toLowerCase()
-        .split(', ')
-        .filter((method) => method !== 'options')
-      for (const path of OUTSIDE[route] ?? [route]) {
-        expect([path, methodsOf(described.get(path)).sort()]).toEqual([path, methods.sort()])
-        described.delete(path)
-      }
-    }
-    expect([...described.keys()]).toEqual([])
-  })
-
   it('describes only operations that the server routes', async () => {
     const { document } = await describeApi()
     const { app, node } = await openApp()
@@ -107,6 +52,8 @@ describe('the OpenAPI description', () => {
   it('describes bearer authentication', async () => {
     const { document } = await describeApi()
     expect(document).toMatchObject({
+      openapi: '3.1.0',
+      info: { version: '0.1.0' },
       components: { securitySchemes: { token: { type: 'http', scheme: 'bearer' } } },
       security: [{ token: [] }, {}],
     })
@@ -120,65 +67,75 @@ describe('the OpenAPI description', () => {
   })
 })
 
-const fits = (schema: TSchema, document: unknown): void => expect([...Value.Errors(schema, document)]).toEqual([])
+/** Valid values for the parameters that some endpoint cannot do without. */
+const NEEDED = { add: '1', append: 'true', lease: '00000000000000ff', token: '1', names: 'a', prefix: 'a', since: 'r1' }
 
-describe('a schema', () => {
-  it('matches the server’s responses', async () => {
-    const { app, node } = await openApp()
-    node.changeMembers = async () => ({ voters: 3, tolerance: 1 })
-    const ask = async (method: 'GET' | 'PUT' | 'DELETE', url: string, payload?: string): Promise<unknown> =>
-      (await app.server.inject({ method, url, ...(payload === undefined ? {} : { payload }) })).json()
-    fits(schemas.PutAnswer, await ask('PUT', '/v1/kv/a?prev', 'x'))
-    fits(schemas.PutAnswer, await ask('PUT', '/v1/kv/a?prev', 'y'))
-    fits(schemas.DeleteAnswer, await ask('DELETE', '/v1/kv/a?prev'))
-    fits(schemas.DeleteAnswer, await ask('DELETE', '/v1/kv/a'))
-    fits(schemas.Problem, await ask('GET', '/v1/kv/a'))
-    fits(schemas.Problem, await ask('PUT', '/v1/kv/a?cas=7'))
-    fits(schemas.StatusAnswer, await ask('GET', '/v1/status'))
-    fits(schemas.ClusterAnswer, await ask('GET', '/v1/cluster'))
-    fits(schemas.MembersAnswer, await ask('DELETE', '/v1/members?names=n4'))
-    fits(schemas.HealthAnswer, await ask('GET', '/readyz?verbose'))
-    fits(schemas.VersionAnswer, await ask('GET', '/version'))
-    fits(schemas.RootAnswer, await ask('GET', '/'))
+const urlOf = (path: string): string => path.replace(/\{\w+\}/, '00000000000000ff')
+
+describe('every endpoint', () => {
+  it('rejects a parameter that violates its schema', async () => {
+    const { app } = await openApp()
+    for (const { method, path, parameters = {} } of ENDPOINTS)
+      for (const [name, { schema }] of Object.entries(parameters)) {
+        if (!('pattern' in schema || 'enum' in schema)) continue
+        const others = Object.entries(NEEDED).filter(([other]) => other in parameters && !name.startsWith(other))
+        const url = `${urlOf(path)}?${new URLSearchParams([...others, [name, '!']]).toString()}`
+        const response = await app.server.inject({ method, url })
+        expect(response.json(), `${method} ${url}`).toMatchObject({
+          status: 400,
+          detail: expect.stringContaining(`parameter ${name} `),
+        })
+      }
   })
 
-  it('matches the responses for ranges, leases, locks and elections', async () => {
-    const { app, node } = await openApp()
-    const lease = '00000000000000ff'
-    const ask = async (method: 'GET' | 'POST' | 'DELETE', url: string, payload?: string): Promise<unknown> =>
-      (await app.server.inject({ method, url, ...(payload === undefined ? {} : { payload }) })).json()
-    fits(schemas.AddAnswer, await ask('POST', '/v1/kv/a/b?add=-1'))
-    await grantLease(node, lease)
-    await app.server.inject({ method: 'PUT', url: `/v1/kv/b?lease=${lease}`, payload: 'x' })
-    for (const query of ['', '?limit=1', '?countOnly', '?keysOnly', '?separator=/'])
-      fits(schemas.EntryPage, await ask('GET', `/v1/kv${query}`))
-    fits(schemas.LeasesAnswer, await ask('GET', '/v1/leases'))
-    fits(schemas.LeaseInfoAnswer, await ask('GET', `/v1/leases/${lease}`))
-    for (const kind of ['lock', 'election'] as const)
-      for (const owner of ['me', 'you']) await enqueue(node, kind, 'a', owner, kind === 'election' ? 'v' : '')
-    await enqueue(node, 'lock', '\xff')
-    fits(schemas.LocksAnswer, await ask('GET', '/v1/locks'))
-    for (const name of ['a', '%ff']) {
-      fits(schemas.LockInfoAnswer, await ask('GET', `/v1/locks/${name}`))
-      fits(schemas.ElectionInfoAnswer, await ask('GET', `/v1/elections/${name}`))
+  it('requires a token and a permission exactly if it declares so', async () => {
+    const accounts = await openAccounts()
+    onTestFinished(() => accounts.close())
+    await accounts.init()
+    await accounts.ask('POST', '/v1/auth', { body: { mode: 'enforce', accounts: { nobody: { roles: [] } } } })
+    const token = await accounts.tokenOf('nobody')
+    const bodies = {
+      TxnRequest: { if: [{ key: 'a', version: 1 }] },
+      RevertRequest: { key: 'a', to: 'r1' },
+      LeaseRequest: { ttl: 9 },
+      LockRequest: { ttl: 9 },
+      ElectionRequest: { value: 'a' },
+      CompactRequest: { revision: 1 },
+      AdvanceRevisionRequest: { revision: 1 },
+      PurgeRequest: { key: 'a' },
+      MoveStoreRequest: { from: 'a', to: 'b' },
+      AuthRequest: { mode: 'off' },
+      TokenRequest: { account: 'nobody' },
     }
-    node.script = () => ({ kind: 'lock', revision: 3, token: 3, lease, isHeld: true })
-    fits(schemas.LockAnswer, await ask('POST', '/v1/locks/a', '{"ttl":1}'))
-    node.script = () => ({ kind: 'unlocked', revision: 3, wasHeld: true })
-    fits(schemas.UnlockAnswer, await ask('DELETE', '/v1/locks/a?token=3'))
-    node.script = () => ({ kind: 'lease', revision: 3, lease, ttlMs: 9 })
-    fits(schemas.LeaseAnswer, await ask('POST', '/v1/leases', '{"ttl":1}'))
-    fits(schemas.KeepAliveAnswer, await ask('POST', `/v1/leases/${lease}/keepalive`))
-    node.script = () => ({ kind: 'lease-revoked', revision: 3, count: 1 })
-    fits(schemas.RevokeAnswer, await ask('DELETE', `/v1/leases/${lease}`))
-    node.script = () => ({ kind: 'txn', revision: 3, succeeded: true, results: [] })
-    fits(schemas.TxnAnswer, await ask('POST', '/v1/txn', '{}'))
-    node.script = () => undefined
-    fits(schemas.CompactAnswer, await ask('POST', '/v1/compact', '{"revision":2}'))
+    // Batches and the gateway report errors in their own formats.
+    for (const endpoint of ENDPOINTS.filter(({ path }) => path !== '/v1/batch' && path !== '/v3/{call}')) {
+      const { method, path, parameters = {}, permission } = endpoint
+      const query = new URLSearchParams(Object.entries(NEEDED).filter(([name]) => name in parameters))
+      const [url, body] = [`${urlOf(path)}?${query.toString()}`, bodies[endpoint.body?.name]]
+      const anonymous = await accounts.ask(method, url, { token: '', body })
+      expect.soft(anonymous.status === 401, `${method} ${url}: ${anonymous.status}`).toBe(permission !== 'none')
+      const isOpen = /^(none|account|ownership)/.test(permission.byNode ?? permission)
+      const { status } = await accounts.ask(method, url, { token, body })
+      expect.soft(status === 403, `${method} ${url} with a token: ${status}`).toBe(!isOpen)
+    }
+  })
+})
+
+describe('the validation of responses', () => {
+  it('accepts those of a purge', async () => {
+    const { app, node } = await openApp()
     node.script = () => ({ kind: 'purged', revision: 3, index: 7, currentRevision: 2 })
-    fits(schemas.PurgeAnswer, await ask('POST', '/v1/purge', '{"key":"a"}'))
-    fits(schemas.PurgeStatusAnswer, await ask('GET', '/v1/purge'))
-    node.script = () => undefined
-    fits(schemas.DigestAnswer, await ask('GET', '/v1/digest'))
+    const response = await app.server.inject({ method: 'POST', url: '/v1/purge', payload: '{"key":"a"}' })
+    expect(response.json()).toMatchObject({ revision: 3, currentRevision: 2 })
+  })
+
+  it.each([
+    ['undeclared status', 418, [], ''],
+    ['undeclared header', 200, ['Quorate-Lease', '1'], ''],
+    ['undeclared type', 200, ['Content-Type', 'text/plain'], ''],
+    ['invalid body', 200, ['Content-Type', 'application/json'], '{"compactRevision":1,"more":1}'],
+  ])('reports an %s', (violation, status, headers, body) => {
+    const request = { method: 'POST', route: '/v1/compact', target: '/v1/compact' }
+    expect(violationsOf(request, status, headers, body)).toEqual([expect.stringContaining(violation)])
   })
 })

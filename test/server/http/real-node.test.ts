@@ -5,9 +5,9 @@
 import { expect, it, onTestFinished } from 'vitest'
 import type { InjectOptions, LightMyRequestResponse } from 'fastify'
 import pino from 'pino'
-import { buildApp } from '../../../src/server/http/app.ts'
 import { present } from '../../../src/lib/assert.ts'
 import { MemoryCluster } from '../../support/memory-cluster.ts'
+import { buildCheckedApp } from './conformance.ts'
 
 type Ask = (
   method: 'GET' | 'PUT' | 'POST' | 'DELETE',
@@ -19,7 +19,7 @@ async function openStore(): Promise<{ ask: Ask; cluster: MemoryCluster }> {
   const cluster = await MemoryCluster.started(1)
   const node = present(cluster.nodes.get('n1'), 'the only node runs')
   const log = pino({ level: 'silent' })
-  const { server } = buildApp({
+  const { server } = buildCheckedApp({
     node,
     nodeFor: () => node,
     log,

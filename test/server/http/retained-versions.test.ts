@@ -4,9 +4,9 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import pino from 'pino'
 import { Value } from 'typebox/value'
 import { DiffAnswer, HistoryAnswer } from '../../../src/api/json/schemas.ts'
-import { buildApp } from '../../../src/server/http/app.ts'
 import { MemoryCluster } from '../../support/memory-cluster.ts'
 import { WALL_MS } from '../../../src/testing/memory-member.ts'
+import { buildCheckedApp } from './conformance.ts'
 
 const NEVER = 2 ** 50
 
@@ -15,7 +15,7 @@ async function openStore() {
     isNew: true,
     historyRetention: { ageMs: NEVER, revisions: 50, bytes: NEVER },
   })
-  const { server } = buildApp({
+  const { server } = buildCheckedApp({
     node: cluster.node('n1'),
     nodeFor: () => cluster.node('n1'),
     log: pino({ level: 'silent' }),

@@ -1,8 +1,8 @@
 // Request targets: every byte of a key is preserved, nothing is normalized, and malformed targets are rejected.
 import { describe, expect, it } from 'vitest'
 import { QuorateError } from '../../../src/api/errors.ts'
-import { ELECTION_ROUTE, KEEP_ALIVE_ROUTE, KEY_ROUTE, LEASE_ROUTE, LOCK_ROUTE } from '../../../src/api/routes.ts'
-import { authorityOf, keyOf, queryOf, routeOf } from '../../../src/server/http/parsing/target.ts'
+import { routeOf } from '../../../src/server/http/routes.ts'
+import { authorityOf, keyOf, queryOf } from '../../../src/server/http/parsing/target.ts'
 
 const codeOf = (target: string): string => {
   try {
@@ -81,7 +81,8 @@ describe('the key of a target', () => {
 describe('the route of a target', () => {
   it('is the same for all keys', () => {
     for (const key of ['', 'a', '%', '..', '%zz', '_', '?x'])
-      for (const prefix of ['/v1/kv/', '/v1/kv64/', 'http://h/v1/kv/']) expect(routeOf(prefix + key)).toBe(KEY_ROUTE)
+      for (const prefix of ['/v1/kv/', '/v1/kv64/', 'http://h/v1/kv/'])
+        expect(routeOf(prefix + key)).toBe('/v1/kv/{key}')
   })
 
   it('is the path itself for known paths, and a placeholder for all others', () => {
@@ -90,10 +91,13 @@ describe('the route of a target', () => {
     expect(routeOf('/')).toBe('/')
     expect(routeOf('/v1/kv?prefix=a')).toBe('/v1/kv')
     for (const path of ['/v1/leases/', '/v1/leases/x', 'http://h/v1/leases/a/b'])
-      expect(routeOf(path)).toBe(LEASE_ROUTE)
-    expect(routeOf('/v1/leases/_/keepalive?x')).toBe(KEEP_ALIVE_ROUTE)
+      expect(routeOf(path)).toBe('/v1/leases/{id}')
+    expect(routeOf('/v1/leases/_/keepalive?x')).toBe('/v1/leases/{id}/keepalive')
     for (const name of ['', 'a', 'a/b', '_', '%zz', '..'])
-      expect([routeOf(`/v1/locks/${name}`), routeOf(`/v1/elections/${name}`)]).toEqual([LOCK_ROUTE, ELECTION_ROUTE])
+      expect([routeOf(`/v1/locks/${name}`), routeOf(`/v1/elections/${name}`)]).toEqual([
+        '/v1/locks/{name}',
+        '/v1/elections/{name}',
+      ])
     for (const path of ['/v1/kv-', '/v1/status/', '/V1/status', '/v1/%73tatus', '/_', '*', '', '/%zz', '/__proto__'])
       expect(routeOf(path)).toBe('/_')
   })

@@ -2,15 +2,15 @@
 // event.
 import { expect, it, onTestFinished } from 'vitest'
 import pino from 'pino'
-import { buildApp } from '../../../src/server/http/app.ts'
 import { MemoryCluster } from '../../support/memory-cluster.ts'
+import { buildCheckedApp } from './conformance.ts'
 
 it('a long poll and a stream resume on any node after a compaction that did not affect their keys', async () => {
   const cluster = await MemoryCluster.started(3)
   const versions = { release: '0.1.0', node: 'v20' }
   const log = pino({ level: 'silent' })
   const apps = [...cluster.nodes.values()].map((node) =>
-    buildApp({ node, nodeFor: () => node, log, versions, isLoopback: true, allowedHosts: [] }),
+    buildCheckedApp({ node, nodeFor: () => node, log, versions, isLoopback: true, allowedHosts: [] }),
   )
   onTestFinished(async () => {
     for (const { server } of apps) await server.close()

@@ -8,23 +8,15 @@ import { QuorateError } from '../../../api/errors.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import { DecodeError } from '../../../lib/bytes.ts'
 import type { NodeFacade } from '../../../node/facade.ts'
-import { propose, timeoutOf, unexpected, withJson } from '../commands.ts'
-import type { RouteHandler, HttpContext } from '../context.ts'
+import { nodeOf, respondWith, submit } from '../commands.ts'
+import type { EndpointCall } from '../context.ts'
+import { endpoint, jsonBody } from '../endpoint.ts'
 import { credentialsOf, newToken } from '../parsing/credentials.ts'
+import * as field from '../parsing/json-fields.ts'
 import type { JsonObjectReader } from '../parsing/json-object.ts'
-import { parseQuery } from '../parsing/query.ts'
+import * as param from '../parsing/parameters.ts'
+import { timeoutMs } from '../parsing/query.ts'
 import { DEFAULT_READ } from '../parsing/read-options.ts'
-import { queryOf } from '../parsing/target.ts'
-import type { HttpReply, HttpRequest } from '../exchange.ts'
-import type { StoreService } from '../store-service.ts'
-
-export interface AuthRoutes {
-  readonly list: RouteHandler
-  readonly change: RouteHandler
-  readonly init: RouteHandler
-  readonly self: RouteHandler
-  readonly createToken: RouteHandler
-}
 
 /** The name of the first administrator account. */
 const FIRST_ACCOUNT = 'admin'
@@ -33,86 +25,111 @@ const FIRST_ACCOUNT = 'admin'
 const TOKEN_FORMAT = /^qt_[\w-]{43}$/
 const TOKEN_LENGTH_MAX = 256
 
-export function authRoutes(context: HttpContext, stores: StoreService | undefined): AuthRoutes {
-  const { responder } = context
-  return {
-    list(request, reply) {
-      parseQuery(queryOf(request.target), [])
-      const node = responder.nodeFor(request)
-      responder.whenResolved(request, reply, node.admit('admin'), () => responder.json(reply, 200, node.permissions()))
-    },
-
-    self(request, reply) {
-      parseQuery(queryOf(request.target), [])
-      responder.whenResolved(request, reply, responder.nodeFor(request).self(), (found) =>
-        responder.json(reply, 200, found),
-      )
-    },
-
-    change(request, reply) {
-      proposeAuthUpdate(context, request, reply, (document) => ({ changes: changesIn(document), response: {} }), stores)
-    },
-
-    /** Creates the first administrator. Requests without a token remain allowed until permissions are enforced. */
-    init(request, reply) {
-      proposeAuthUpdate(context, request, reply, (document) => {
-        const { change, response } = tokenFor(FIRST_ACCOUNT, document)
-        const account: AuthChange = { kind: 'account', name: FIRST_ACCOUNT, account: { roles: [ADMIN_ROLE] } }
-        return { isFirst: true, changes: [account, change, { kind: 'mode', mode: 'permissive' }], response }
-      })
-    },
-
-    createToken(request, reply) {
-      proposeAuthUpdate(context, request, reply, (document) => {
-        const account = document.text('account', AUTH_LIMITS.nameLengthMax)
-        if (account === undefined) throw document.error('is missing', 'account')
-        const { change, response } = tokenFor(account, document)
-        const isSupplied = document.value('token') !== undefined
-        return { changes: [change], response, supplied: isSupplied ? response : undefined }
-      })
-    },
-  }
+interface TokenOptions {
+  readonly note: string | undefined
+  readonly ttl: number | undefined
+  readonly token: string | undefined
 }
 
-interface AuthUpdate {
-  readonly isFirst?: boolean
-  readonly changes: readonly AuthChange[]
-  readonly response: object
-  /** Set if the request registers an existing token. */
-  readonly supplied?: TokenOwner | undefined
+const TOKEN_FIELDS: field.RequestFields<TokenOptions> = {
+  note: field.text(AUTH_LIMITS.noteLengthMax),
+  ttl: field.duration(1_000, WIRE_LIMITS.ttlMsMax, 'A duration such as "720h". By default the token never expires'),
+  token: field.checked(
+    field.text(TOKEN_LENGTH_MAX, { description: 'A token of another shard, to register instead of a new one' }),
+    (token) => TOKEN_FORMAT.test(token),
+    'must be qt_ followed by 43 base64url characters, like a generated token',
+  ),
 }
+
+const CHANGE = {
+  permission: { byNode: 'the role admin' },
+  changes: 'other',
+  parameters: param.TIMEOUT,
+  errors: [404],
+} as const
+
+export const authEndpoints = [
+  endpoint({
+    method: 'GET',
+    path: '/v1/auth',
+    summary: 'Read accounts, roles, tokens and the mode',
+    permission: 'admin',
+    responses: { 200: 'AuthAnswer' },
+    handle: (call) => call.responder.json(call.reply, 200, nodeOf(call).permissions()),
+  }),
+  endpoint({
+    method: 'GET',
+    path: '/v1/auth/self',
+    summary: "Read the account and roles of the request's token",
+    permission: 'none',
+    responses: { 200: 'AuthSelfAnswer' },
+    handle: (call) => respondWith(call, nodeOf(call).self()),
+  }),
+  endpoint({
+    ...CHANGE,
+    method: 'POST',
+    path: '/v1/auth',
+    summary: 'Change roles, accounts and the mode, and revoke tokens',
+    body: { kind: 'json', name: 'AuthRequest', read: (document) => checked(() => changesIn(document)) },
+    responses: { 200: { description: 'Changed', json: { type: 'object' } } },
+    handle(call, changes) {
+      const command = commandOf(changes)
+      const enforces = changes.some((change) => change.kind === 'mode' && change.mode === 'enforce')
+      const stores = enforces ? call.context.services.stores : undefined
+      update(call, command, {}, stores?.checkAllEnforce(nodeOf(call), timeoutMs(call.query)))
+    },
+  }),
+  endpoint({
+    ...CHANGE,
+    method: 'POST',
+    path: '/v1/auth/init',
+    summary: 'Create the first administrator and enter permissive mode',
+    permission: 'none',
+    description: 'Fails if an account exists. Requests without a token remain allowed until permissions are enforced.',
+    body: jsonBody('AuthInitRequest', TOKEN_FIELDS),
+    responses: { 200: 'TokenAnswer' },
+    handle(call, options) {
+      const { change, response } = tokenFor(FIRST_ACCOUNT, options)
+      const account: AuthChange = { kind: 'account', name: FIRST_ACCOUNT, account: { roles: [ADMIN_ROLE] } }
+      update(call, commandOf([account, change, { kind: 'mode', mode: 'permissive' }], true), response)
+    },
+  }),
+  endpoint({
+    ...CHANGE,
+    method: 'POST',
+    path: '/v1/auth/tokens',
+    summary: 'Create a token for an account',
+    body: {
+      ...jsonBody('TokenRequest', { account: field.required(field.text(AUTH_LIMITS.nameLengthMax)), ...TOKEN_FIELDS }),
+      // Clients that were generated from a released description treat the body as optional.
+      isRequired: false,
+    },
+    responses: { 200: 'TokenAnswer' },
+    handle(call, options) {
+      const { change, response } = tokenFor(options.account, options)
+      const command = commandOf([change])
+      const check = options.token === undefined ? undefined : checkOwner(nodeOf(call), response, timeoutMs(call.query))
+      update(call, command, response, check)
+    },
+  }),
+]
 
 interface TokenOwner {
   readonly id: string
   readonly account: string
 }
 
-function proposeAuthUpdate(
-  context: HttpContext,
-  request: HttpRequest,
-  reply: HttpReply,
-  read: (document: JsonObjectReader) => AuthUpdate,
-  stores?: StoreService,
-): void {
-  const timeout = timeoutOf(request.target)
-  withJson(context, request, reply, {}, (document) => {
-    const { isFirst = false, changes, response, supplied } = checked(document, () => read(document))
-    const command: AuthCommand = { op: 'auth', isFirst, changes }
-    document.close()
-    checked(document, () => checkClientCommand(command))
-    const { responder } = context
-    const submit = (): void =>
-      propose(responder, request, reply, command, timeout, (result, extra) => {
-        if (result.kind !== 'auth-changed') throw unexpected(result, command.op)
-        responder.json(reply, 200, response, result.revision, extra)
-      })
-    const node = responder.nodeFor(request)
-    const enforces = changes.some((change) => change.kind === 'mode' && change.mode === 'enforce')
-    if (stores !== undefined && enforces)
-      responder.whenResolved(request, reply, stores.checkAllEnforce(node, timeout), submit)
-    else if (supplied !== undefined) responder.whenResolved(request, reply, checkOwner(node, supplied, timeout), submit)
-    else submit()
-  })
+function commandOf(changes: readonly AuthChange[], isFirst = false): AuthCommand {
+  const command: AuthCommand = { op: 'auth', isFirst, changes }
+  checked(() => checkClientCommand(command))
+  return command
+}
+
+/** Proposes the command once `check` has passed. */
+function update(call: EndpointCall, command: AuthCommand, response: object, check?: Promise<unknown>): void {
+  const start = (): void => submit(call, command, 'auth-changed', () => response)
+  if (check === undefined) start()
+  else call.responder.whenResolved(call.request, call.reply, check, start)
 }
 
 /**
@@ -128,11 +145,12 @@ async function checkOwner(node: NodeFacade, { id, account }: TokenOwner, timeout
     throw new QuorateError('CONFLICT', `This token belongs to the account ${owner}. Omit token to create a new one.`)
 }
 
-function checked<T>(document: JsonObjectReader, read: () => T): T {
+function checked<T>(read: () => T): T {
   try {
     return read()
   } catch (error) {
-    throw error instanceof DecodeError ? document.error(`is not valid: ${error.message}`) : error
+    if (!(error instanceof DecodeError)) throw error
+    throw new QuorateError('BAD_REQUEST', `The body is not valid: ${error.message}.`)
   }
 }
 
@@ -159,6 +177,7 @@ function changesIn(document: JsonObjectReader): readonly AuthChange[] {
   if (mode !== undefined) changes.push({ kind: 'mode', mode: checkMode(mode) })
   if (changes.length === 0)
     throw new QuorateError('BAD_REQUEST', 'Nothing to change: specify mode, roles, accounts or revoke.')
+  document.close()
   return changes
 }
 
@@ -170,12 +189,8 @@ function entriesOf(document: JsonObjectReader, name: string): [string, unknown][
   return Object.entries(value)
 }
 
-function tokenFor(account: string, document: JsonObjectReader): { change: AuthChange; response: TokenOwner } {
-  const note = document.text('note', AUTH_LIMITS.noteLengthMax) ?? ''
-  const ttlMs = document.duration('ttl', 1_000, WIRE_LIMITS.ttlMsMax) ?? 0
-  const token = document.text('token', TOKEN_LENGTH_MAX) ?? newToken()
-  if (!TOKEN_FORMAT.test(token))
-    throw document.error('must be qt_ followed by 43 base64url characters, like a generated token', 'token')
+function tokenFor(account: string, options: TokenOptions): { change: AuthChange; response: TokenOwner } {
+  const { note = '', ttl: ttlMs = 0, token = newToken() } = options
   const { tokenId: id, hash } = credentialsOf(token)
   const createdAtMs = Date.now()
   const expiresInMs = ttlMs === 0 ? null : ttlMs

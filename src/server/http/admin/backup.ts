@@ -4,40 +4,46 @@ import { compressed } from '../../../backup/format/compression.ts'
 import { writeBackup } from '../../../backup/format/frames.ts'
 import { preambleOf } from '../../../backup/format/preamble.ts'
 import type { StateCopy } from '../../../node/facade.ts'
-import { timeoutOf } from '../commands.ts'
-import type { RouteHandler, HttpContext } from '../context.ts'
+import type { HttpContext } from '../context.ts'
 import type { StreamRegistration } from '../connections/streams.ts'
+import { endpoint } from '../endpoint.ts'
 import type { HttpReply } from '../exchange.ts'
+import { timeoutMs } from '../parsing/query.ts'
+import * as param from '../parsing/parameters.ts'
 
-export function backupRoute(context: HttpContext, release: string): RouteHandler {
-  const { responder, streams } = context
-  return (request, reply) => {
-    const timeoutMs = timeoutOf(request.target)
+export const backupEndpoint = endpoint({
+  method: 'GET',
+  path: '/v1/backup',
+  summary: 'Download a backup that includes every write acknowledged before the request',
+  permission: { byNode: 'backup' },
+  parameters: param.TIMEOUT,
+  responses: { 200: { description: 'A file for quorate restore', types: ['application/octet-stream'] } },
+  responseHeaders: { 'Content-Disposition': 'A file name with the member and the revision' },
+  handle({ context, responder, request, reply, query }) {
+    const timeout = timeoutMs(query)
     const sink = new BackupSink(reply)
-    const registration = streams.register(request, { onGone: () => sink.leave(), onDrain: () => {} })
+    const registration = context.streams.register(request, { onGone: () => sink.leave(), onDrain: () => {} })
     const node = responder.nodeFor(request)
-    node.copyState(timeoutMs).then(
+    node.copyState(timeout).then(
       (copy) =>
-        send(context, sink, copy, release, registration).catch((error: unknown) =>
-          responder.fail(request, reply, error),
-        ),
+        send(context, sink, copy, registration).catch((error: unknown) => responder.fail(request, reply, error)),
       (error: unknown) => {
         registration.leave()
         responder.fail(request, reply, error)
       },
     )
-  }
-}
+  },
+})
 
 async function send(
-  { responder }: HttpContext,
+  { responder, services }: HttpContext,
   sink: BackupSink,
   copy: StateCopy,
-  release: string,
   registration: StreamRegistration,
 ): Promise<void> {
   const { term, index, revision, digest, keys, clusterVersion, members, clusterTimeMs } = copy
   const { name: member, clusterId, life, lostClusters, store } = responder.node.identity()
+  const { release } = services.versions
   const metadata = { release, clusterVersion, clusterId, life, store, member, takenAtMs: Date.now(), clusterTimeMs }
   const preamble = preambleOf({ ...metadata, term, index, revision, digest, keys, members, lostClusters })
   try {

@@ -8,23 +8,30 @@ import type { Caller } from '../../../node/facade.ts'
 import { afterBody } from '../commands.ts'
 import { allowIdle, type StreamRegistration } from '../connections/streams.ts'
 import { localUrl } from '../connections/local-url.ts'
-import type { RouteHandler, HttpContext } from '../context.ts'
-import type { GatewayExchange, GatewayStreamEvents, ProtocolHandler, RequestMeasurement } from '../protocol-handler.ts'
+import type { HttpContext } from '../context.ts'
+import { endpoint } from '../endpoint.ts'
+import type { GatewayExchange, GatewayStreamEvents, RequestMeasurement } from '../protocol-handler.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import { gatewayPathOf } from '../parsing/target.ts'
 import type { HttpReply, HttpRequest } from '../exchange.ts'
 
-export function gatewayRoute(
-  context: HttpContext,
-  gateway: Pick<ProtocolHandler, 'respond'> | undefined,
-): RouteHandler {
-  return (request, reply) => {
+export const gatewayEndpoint = endpoint({
+  method: 'POST',
+  path: '/v3/{call}',
+  summary: 'Call the JSON gateway, which etcd documents',
+  permission: { byNode: 'that of the call' },
+  changes: 'other',
+  isLenient: true,
+  isUnlisted: true,
+  responses: { 200: { description: 'The response of the call' } },
+  handle({ context, request, reply }) {
+    const { gateway } = context.services
     if (gateway === undefined) throw new QuorateError('NOT_FOUND', 'This node does not serve the etcd API.')
     afterBody(context, request, reply, HTTP_LIMITS.gatewayBytesMax, (body) =>
       gateway.respond(new HttpExchange(context, request, reply, asBuffer(body).toString())),
     )
-  }
-}
+  },
+})
 
 class HttpExchange implements GatewayExchange {
   readonly path: string

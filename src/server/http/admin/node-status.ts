@@ -1,105 +1,119 @@
-// Routes that describe the node and its cluster: status, members, health checks, version, OpenAPI description and
-// links.
-import type { BackupStatus, HealthReport } from '../../../api/json/status.ts'
+// Routes that describe the node and its cluster: status, members, metrics, health checks and version.
+import { QuorateError } from '../../../api/errors.ts'
+import type { HealthReport } from '../../../api/json/status.ts'
 import { memberUrl } from '../../../api/member-url.ts'
 import { localUrl } from '../connections/local-url.ts'
-import type { RouteHandler } from '../context.ts'
-import type { Responder } from '../responses/responder.ts'
-import { flag, parseQuery } from '../parsing/query.ts'
+import type { EndpointCall } from '../context.ts'
+import { endpoint, type SchemaName } from '../endpoint.ts'
+import * as param from '../parsing/parameters.ts'
+import { flag } from '../parsing/query.ts'
 import { queryOf } from '../parsing/target.ts'
-import type { HttpReply, HttpRequest } from '../exchange.ts'
-import type { StoreService } from '../store-service.ts'
 
-export interface ServerVersions {
-  /** The Quorate release, such as 0.1.0. */
-  readonly release: string
-  /** The Node.js version, such as v20.19.0. */
-  readonly node: string
-  /** The etcd release whose API is served, if any. */
-  readonly etcd?: string
-}
+const verbose = param.flag('Report all checks, not only failed ones')
 
-export interface StatusRoutes {
-  readonly root: RouteHandler
-  readonly version: RouteHandler
-  readonly openApi: RouteHandler
-  readonly livez: RouteHandler
-  readonly readyz: RouteHandler
-  readonly health: RouteHandler
-  readonly status: RouteHandler
-  readonly cluster: RouteHandler
-}
+const healthResponses = (json: SchemaName) => ({
+  200: { description: 'All checks passed', json },
+  503: { description: 'A check failed', json },
+})
 
-const LINKS = {
-  openapi: '/v1/openapi.json',
-  status: '/v1/status',
-  cluster: '/v1/cluster',
-  livez: '/livez',
-  readyz: '/readyz',
-  version: '/version',
-}
-
-export function statusRoutes(
-  responder: Responder,
-  versions: ServerVersions,
-  backupStatus: (() => BackupStatus | undefined) | undefined,
-  stores: StoreService | undefined,
-): StatusRoutes {
-  let description: Promise<string> | undefined
-  return {
-    root: withoutParameters((_, reply) =>
-      responder.json(reply, 200, { name: 'quorate', version: versions.release, links: LINKS }),
-    ),
-    version: withoutParameters((_, reply) => {
-      const { name, clusterId, life } = responder.node.identity()
-      const { release, node, etcd } = versions
-      // etcd clients read these fields to detect the available features.
-      const asEtcd = etcd === undefined ? {} : { etcdserver: etcd, etcdcluster: etcd }
-      responder.json(reply, 200, { version: release, node, api: 1, name, clusterId, life, ...asEtcd })
-    }),
-    openApi: withoutParameters((request, reply) => {
-      // Loaded on first use, because the schemas pull in hundreds of modules that would slow down startup.
-      description ??= import('../openapi/openapi.ts').then(({ openApiText }) => openApiText(versions.release))
-      description.then(
-        (text) => responder.guarded(request, reply, () => responder.jsonText(reply, 200, text)),
-        (error: unknown) => responder.fail(request, reply, error),
-      )
-    }),
-    livez: (request, reply) =>
-      sendHealth(responder, reply, responder.node.liveness(), parseQuery(queryOf(request.target), ['verbose'])),
-    readyz: (request, reply) => sendReadiness(responder, request, reply, stores),
-    health: (request, reply) => sendEtcdHealth(responder, request, reply),
-    status: withoutParameters((request, reply) => {
-      const node = responder.nodeFor(request)
-      responder.whenResolved(request, reply, node.admit(), () => {
-        const status = node.status()
-        const backup = backupStatus?.()
-        responder.json(reply, 200, backup === undefined ? status : { ...status, backup }, status.revision)
-      })
-    }),
-    cluster: withoutParameters((request, reply) => {
+export const statusEndpoints = [
+  endpoint({
+    method: 'GET',
+    path: '/v1/status',
+    summary: 'Read the status of this node',
+    permission: 'account',
+    responses: { 200: 'StatusAnswer' },
+    handle({ context, responder, request, reply }) {
+      const status = responder.nodeFor(request).status()
+      const backup = context.services.backupStatus?.()
+      responder.json(reply, 200, backup === undefined ? status : { ...status, backup }, status.revision)
+    },
+  }),
+  endpoint({
+    method: 'GET',
+    path: '/v1/cluster',
+    summary: 'List the members of the cluster, as seen by the leader',
+    permission: { byNode: 'account' },
+    responses: { 200: 'ClusterAnswer' },
+    handle({ responder, request, reply }) {
       const address = { authority: request.headers.host, localUrl: localUrl(request.connection) }
       responder.whenResolved(request, reply, responder.nodeFor(request).cluster(), (cluster) => {
         const members = cluster.members.map((member) => ({ ...member, url: memberUrl(member, address) }))
         responder.json(reply, 200, { ...cluster, members })
       })
-    }),
-  }
-}
-
-/** Wraps a handler so that it rejects all query parameters. */
-function withoutParameters(handler: RouteHandler): RouteHandler {
-  return (request, reply) => {
-    parseQuery(queryOf(request.target), [])
-    handler(request, reply)
-  }
-}
+    },
+  }),
+  endpoint({
+    method: 'GET',
+    path: '/metrics',
+    summary: 'Read the metrics of this node in the Prometheus text format',
+    permission: 'metrics',
+    responses: { 200: { description: 'One line per sample', types: ['text/plain'] } },
+    errors: [404],
+    handle({ context: { services, meter }, responder, request, reply }) {
+      if (services.metrics === undefined) throw new QuorateError('NOT_FOUND', 'This node does not serve metrics.')
+      // The first scrape loads a library, which should not be reported as a slow request.
+      request.record.isWaiting = true
+      responder.whenResolved(request, reply, services.metrics(meter), ({ contentType, text }) => {
+        const headers = responder.head(undefined)
+        headers.push('Content-Type', contentType, 'Cache-Control', 'no-store')
+        responder.finish(reply, 200, headers, Buffer.from(text))
+      })
+    },
+  }),
+  endpoint({
+    method: 'GET',
+    path: '/livez',
+    summary: 'Check whether the process is alive; does not require a quorum',
+    permission: 'none',
+    parameters: { verbose },
+    responses: healthResponses('HealthAnswer'),
+    handle: (call) => sendHealth(call, call.responder.node.liveness()),
+  }),
+  endpoint({
+    method: 'GET',
+    path: '/readyz',
+    summary:
+      'Check whether this node can serve requests: it knows a leader, its state is current, and its disk is writable',
+    permission: 'none',
+    parameters: {
+      verbose,
+      stores: param.flag('After a start, also fail until the stores on this machine have caught up'),
+    },
+    responses: healthResponses('HealthAnswer'),
+    handle: sendReadiness,
+  }),
+  endpoint({
+    method: 'GET',
+    path: '/health',
+    summary:
+      'etcd-compatible health check; serializable=true does not require a leader, and exclude=NOSPACE ignores a full disk',
+    permission: 'none',
+    isLenient: true,
+    responses: healthResponses('EtcdHealthAnswer'),
+    handle: sendEtcdHealth,
+  }),
+  endpoint({
+    method: 'GET',
+    path: '/version',
+    summary: 'Read the versions of Quorate, Node.js and this API',
+    permission: 'none',
+    responses: { 200: 'VersionAnswer' },
+    handle({ context, responder, reply }) {
+      const { name, clusterId, life } = responder.node.identity()
+      const { release, node, etcd } = context.services.versions
+      // etcd clients read these fields to detect the available features.
+      const asEtcd = etcd === undefined ? {} : { etcdserver: etcd, etcdcluster: etcd }
+      responder.json(reply, 200, { version: release, node, api: 1, name, clusterId, life, ...asEtcd })
+    },
+  }),
+]
 
 /**
  * As in etcd, `serializable=true` does not require a leader, `exclude=NOSPACE` ignores a full disk, and other
  * parameters are ignored.
  */
-function sendEtcdHealth(responder: Responder, request: HttpRequest, reply: HttpReply): void {
+function sendEtcdHealth({ responder, request, reply }: EndpointCall): void {
   const query = new URLSearchParams(queryOf(request.target))
   const { ok, checks } = responder.node.readiness()
   const failed = Object.keys(checks).filter((name) => checks[name] !== 'ok')
@@ -112,28 +126,22 @@ function sendEtcdHealth(responder: Responder, request: HttpRequest, reply: HttpR
   responder.json(reply, isHealthy ? 200 : 503, { health: String(isHealthy) })
 }
 
-function sendReadiness(
-  responder: Responder,
-  request: HttpRequest,
-  reply: HttpReply,
-  stores: StoreService | undefined,
-): void {
-  const query = parseQuery(queryOf(request.target), ['verbose', 'stores'])
+function sendReadiness(call: EndpointCall): void {
+  const { responder, query } = call
+  const { stores } = call.context.services
   const report = responder.node.readiness()
   const own = {
     http: responder.isLeaving ? 'shutting down' : 'ok',
     ...(flag(query, 'stores') && { stores: stores?.startupCheck() ?? 'ok' }),
   }
   const ok = report.ok && Object.values(own).every((state) => state === 'ok')
-  sendHealth(responder, reply, { ok, checks: { ...report.checks, ...own } }, query, stores?.hosted())
+  sendHealth(call, { ok, checks: { ...report.checks, ...own } }, stores?.hosted())
 }
 
 /** Reports the failed checks or, if `verbose` is set, all checks and the machine's stores, which do not affect `ok`. */
 function sendHealth(
-  responder: Responder,
-  reply: HttpReply,
+  { responder, reply, query }: EndpointCall,
   report: HealthReport,
-  query: ReturnType<typeof parseQuery>,
   stores: readonly object[] = [],
 ): void {
   const isVerbose = flag(query, 'verbose')

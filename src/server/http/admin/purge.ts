@@ -1,39 +1,60 @@
 // Routes that purge the earlier values of a key and report each member's progress in erasing them.
-import type { ClientCommand } from '../../../api/commands.ts'
 import { QuorateError } from '../../../api/errors.ts'
-import { propose, timeoutOf, unexpected, withJson } from '../commands.ts'
-import type { RouteHandler, HttpContext } from '../context.ts'
-import { dedupOf } from '../parsing/idempotency.ts'
+import type { KeyString } from '../../../lib/bytes.ts'
+import { execute, nodeOf, respondWith } from '../commands.ts'
+import { endpoint, jsonBody } from '../endpoint.ts'
+import { timeoutMs } from '../parsing/query.ts'
+import * as param from '../parsing/parameters.ts'
+import * as field from '../parsing/json-fields.ts'
 
-export function purgeRoutes(context: HttpContext): { readonly get: RouteHandler; readonly post: RouteHandler } {
-  const { responder } = context
-  return {
-    get(request, reply) {
-      const status = responder.nodeFor(request).purgeStatus({ timeoutMs: timeoutOf(request.target), waits: false })
-      responder.whenResolved(request, reply, status, (found) => responder.json(reply, 200, found))
+const KEY: field.RequestField<KeyString | undefined> = {
+  properties: field.bytesProperties,
+  read: (document, name) => document.keyBytes(name),
+}
+
+export const purgeEndpoints = [
+  endpoint({
+    method: 'GET',
+    path: '/v1/purge',
+    summary: 'Read which members have erased the values of all purges',
+    permission: { byNode: 'admin' },
+    parameters: param.TIMEOUT,
+    responses: { 200: 'PurgeStatusAnswer' },
+    handle: (call) => respondWith(call, nodeOf(call).purgeStatus({ timeoutMs: timeoutMs(call.query), waits: false })),
+  }),
+  endpoint({
+    method: 'POST',
+    path: '/v1/purge',
+    summary: 'Erase all earlier values of one key from every member',
+    permission: { byNode: 'admin' },
+    changes: 'other',
+    description:
+      'The current value is kept, and existing backups still contain the earlier values. Waits up to the timeout for all members to finish.',
+    parameters: param.WRITE,
+    body: { ...jsonBody('PurgeRequest', { key: KEY }), isRequired: true },
+    responses: {
+      200: { description: 'Every member has erased the values from disk', json: 'PurgeAnswer' },
+      202: {
+        description: 'The values can no longer be read, but some members are still erasing them',
+        json: 'PurgeAnswer',
+      },
     },
-
-    post(request, reply) {
-      const timeoutMs = timeoutOf(request.target)
-      withJson(context, request, reply, { isRepeatable: true }, (document, body) => {
-        const purgedKey = document.keyBytes('key')
-        document.close()
-        if (purgedKey === undefined || purgedKey === '')
-          throw new QuorateError('KEY_REQUIRED', 'Specify the key to purge in the field "key" or "key64".')
-        const command: ClientCommand = { op: 'purge', purgedKey, ...dedupOf(request, body) }
-        propose(responder, request, reply, command, timeoutMs, (result, extra) => {
-          if (result.kind !== 'purged') throw unexpected(result, command.op)
-          const { revision, currentRevision } = result
-          const status = responder.nodeFor(request).purgeStatus({ timeoutMs, waits: true }).catch(progressUnknown)
-          responder.whenResolved(request, reply, status, (found) => {
-            const response = { revision, currentRevision: currentRevision === 0 ? null : currentRevision, ...found }
-            responder.json(reply, found.complete ? 200 : 202, response, revision, extra)
-          })
+    handle(call, { key = '' }) {
+      const { responder, request, reply, query } = call
+      if (key === '') throw new QuorateError('KEY_REQUIRED', 'Specify the key to purge in the field "key" or "key64".')
+      execute(call, { op: 'purge', purgedKey: key }, 'purged', (result, extra) => {
+        const { revision, currentRevision } = result
+        const status = nodeOf(call)
+          .purgeStatus({ timeoutMs: timeoutMs(query), waits: true })
+          .catch(progressUnknown)
+        responder.whenResolved(request, reply, status, (found) => {
+          const response = { revision, currentRevision: currentRevision === 0 ? null : currentRevision, ...found }
+          responder.json(reply, found.complete ? 200 : 202, response, revision, extra)
         })
       })
     },
-  }
-}
+  }),
+]
 
 /** The command has taken effect, so the error must not say `not-applied`. */
 function progressUnknown(error: unknown): never {

@@ -1,79 +1,111 @@
 // Routes that list, create, move, adopt and drop stores.
 import { QuorateError } from '../../../api/errors.ts'
-import { MEMBER_NAME } from '../../../api/json/members.ts'
-import type { CreateStoreOptions } from '../../../api/json/stores.ts'
 import { STORE_LIMITS } from '../../../api/stores.ts'
+import { isMemberName } from '../../../lib/identifiers.ts'
 import type { NodeFacade } from '../../../node/facade.ts'
-import { timeoutOf, withJson } from '../commands.ts'
-import type { HttpContext, RouteHandler } from '../context.ts'
-import type { JsonObjectReader } from '../parsing/json-object.ts'
-import { choice, parseQuery } from '../parsing/query.ts'
-import { queryOf, storeIn } from '../parsing/target.ts'
+import { nodeOf, respondWith } from '../commands.ts'
+import type { EndpointCall } from '../context.ts'
+import { NO_FIELDS, endpoint, jsonBody } from '../endpoint.ts'
+import * as field from '../parsing/json-fields.ts'
+import * as param from '../parsing/parameters.ts'
+import { timeoutMs } from '../parsing/query.ts'
 import type { StoreService } from '../store-service.ts'
 
-type StoreRoutes = Readonly<Record<'list' | 'locate' | 'create' | 'drop' | 'move' | 'adopt', RouteHandler>>
+const CHANGE = { permission: 'admin', changes: 'other', parameters: param.TIMEOUT, errors: [404] } as const
 
-/** Executes a change that has been parsed and authorized. */
-type StoreChange = (node: NodeFacade, name: string, timeoutMs: number) => Promise<object>
+const MACHINE = field.required(
+  field.custom(field.MEMBER, (body, name) => {
+    const value = body.value(name)
+    if (!isMemberName(value)) throw body.error('must be the name of a member', name)
+    return value
+  }),
+)
 
-export function storeRoutes(context: HttpContext, service: StoreService | undefined): StoreRoutes {
-  const { responder } = context
-  const stores = (): StoreService => {
-    if (service === undefined) throw new QuorateError('NOT_FOUND', 'This node does not manage stores.')
-    return service
-  }
-  const change =
-    (status: number, parse: (body: JsonObjectReader) => StoreChange): RouteHandler =>
-    (request, reply) => {
-      const [name, timeoutMs] = [storeIn(request.target), timeoutOf(request.target)]
-      withJson(context, request, reply, {}, (body) => {
-        const execute = parse(body)
-        body.close()
-        const node = responder.nodeFor(request)
-        request.record.isWaiting = true
-        const done = node.admit('admin').then(() => execute(node, name, timeoutMs))
-        responder.whenResolved(request, reply, done, (document) => responder.json(reply, status, document))
-      })
-    }
-  return {
-    list(request, reply) {
-      const format = choice(parseQuery(queryOf(request.target), ['format']), 'format', ['prometheus'])
-      // The response waits for other machines, so its latency says nothing about this node.
-      request.record.isWaiting = true
-      const admitted = responder.nodeFor(request).admit()
-      const found = admitted.then<object>(() => (format === undefined ? stores().list() : stores().targets()))
-      responder.whenResolved(request, reply, found, (document) => responder.json(reply, 200, document))
+export const storeEndpoints = [
+  endpoint({
+    method: 'GET',
+    path: '/v1/stores',
+    summary: 'List the additional stores, with their machines and health',
+    permission: 'account',
+    parameters: {
+      format: param.oneOf(['prometheus'], "Return targets for Prometheus's HTTP service discovery instead"),
     },
-    /** Needs no token, because the clients of a store usually have no account in `main`. */
-    locate(request, reply) {
-      parseQuery(queryOf(request.target), [])
-      const found = stores().locate(storeIn(request.target))
-      responder.whenResolved(request, reply, found, (document) => responder.json(reply, 200, document))
-    },
-    create: change(201, (body) => {
-      const options = createOptionsIn(body)
-      return (node, name, timeoutMs) => stores().create(node, name, options, timeoutMs)
+    responses: { 200: 'StoresAnswer' },
+    errors: [404, 409],
+    handle: (call) => run(call, (stores) => (call.query.has('format') ? stores.targets() : stores.list())),
+  }),
+  // The clients of a store usually have no account in `main`.
+  endpoint({
+    method: 'GET',
+    path: '/v1/stores/{store}',
+    summary: 'Find the port of a store, or the ports of its shards; needs no token',
+    permission: 'none',
+    responses: { 200: 'StoreAnswer' },
+    errors: [404, 409],
+    handle: (call) => respondWith(call, storesOf(call).locate(call.subject)),
+  }),
+  endpoint({
+    ...CHANGE,
+    method: 'PUT',
+    path: '/v1/stores/{store}',
+    summary: 'Create a store',
+    body: jsonBody('CreateStoreRequest', {
+      on: field.memberNames(
+        'One, three or five machines; by default the three with the fewest stores',
+        'must be a list of member names, such as ["n1","n2","n3"]',
+      ),
+      port: field.integer(1, 65_535, 'By default the lowest free port that no store has had'),
+      shards: field.integer(
+        1,
+        STORE_LIMITS.storesMax,
+        'Creates this many stores, named <store>.0, <store>.1 and so on',
+      ),
     }),
-    drop: change(200, () => async (node, name, timeoutMs) => ({ dropped: await stores().drop(node, name, timeoutMs) })),
-    move: change(200, (body) => {
-      const [from, to] = [machineIn(body, 'from'), machineIn(body, 'to')]
-      return (node, name, timeoutMs) => stores().move(node, name, from, to, timeoutMs)
-    }),
-    adopt: change(200, () => (node, name, timeoutMs) => stores().adopt(node, name, timeoutMs)),
-  }
+    responses: { 201: { description: 'The store is bootstrapping', json: 'CreatedStoreAnswer' } },
+    handle: (call, options) =>
+      run(call, (stores, node, timeout) => stores.create(node, call.subject, options, timeout)),
+  }),
+  endpoint({
+    ...CHANGE,
+    method: 'DELETE',
+    path: '/v1/stores/{store}',
+    summary: 'Drop a store and delete all of its data',
+    body: NO_FIELDS,
+    responses: { 200: { description: 'The machines are deleting the data', json: 'DroppedStoreAnswer' } },
+    handle: (call) =>
+      run(call, async (stores, node, timeout) => ({ dropped: await stores.drop(node, call.subject, timeout) })),
+  }),
+  endpoint({
+    ...CHANGE,
+    method: 'POST',
+    path: '/v1/stores/{store}/move',
+    summary: "Move one of a store's nodes to another machine",
+    body: jsonBody('MoveStoreRequest', { from: MACHINE, to: MACHINE }),
+    responses: { 200: { description: 'The move has started', json: 'StoreAnswer' } },
+    handle: (call, { from, to }) =>
+      run(call, (stores, node, timeout) => stores.move(node, call.subject, from, to, timeout)),
+  }),
+  endpoint({
+    ...CHANGE,
+    method: 'POST',
+    path: '/v1/stores/{store}/adopt',
+    summary: 'Register a running store again after main was restored',
+    body: NO_FIELDS,
+    responses: { 200: 'StoreAnswer' },
+    handle: (call) => run(call, (stores, node, timeout) => stores.adopt(node, call.subject, timeout)),
+  }),
+]
+
+function storesOf({ context }: EndpointCall): StoreService {
+  const { stores } = context.services
+  if (stores === undefined) throw new QuorateError('NOT_FOUND', 'This node does not manage stores.')
+  return stores
 }
 
-const isMachineName = (value: unknown): value is string => typeof value === 'string' && MEMBER_NAME.test(value)
+type StoreAction = (stores: StoreService, node: NodeFacade, timeoutMs: number) => Promise<object>
 
-function machineIn(body: JsonObjectReader, field: string): string {
-  const name = body.value(field)
-  if (!isMachineName(name)) throw body.error('must be the name of a member', field)
-  return name
-}
-
-function createOptionsIn(body: JsonObjectReader): CreateStoreOptions {
-  const on = body.value('on')
-  if (on !== undefined && !(Array.isArray(on) && on.every(isMachineName)))
-    throw body.error('must be a list of member names, such as ["n1","n2","n3"]', 'on')
-  return { on, port: body.integer('port', 1, 65_535), shards: body.integer('shards', 1, STORE_LIMITS.storesMax) }
+function run(call: EndpointCall, action: StoreAction): void {
+  // The response waits for other machines, so its latency says nothing about this node.
+  call.request.record.isWaiting = true
+  respondWith(call, action(storesOf(call), nodeOf(call), timeoutMs(call.query)))
 }

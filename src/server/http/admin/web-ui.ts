@@ -2,26 +2,22 @@
 // files.
 import { QuorateError } from '../../../api/errors.ts'
 import { asBuffer } from '../../../lib/bytes.ts'
+import type { EndpointCall, UiFile } from '../context.ts'
+import { endpoint } from '../endpoint.ts'
 import { preferredType } from '../parsing/accept.ts'
-import type { RouteHandler } from '../context.ts'
-import type { Responder } from '../responses/responder.ts'
+import * as param from '../parsing/parameters.ts'
 import { parseQuery } from '../parsing/query.ts'
-import { uiFileOf, queryOf } from '../parsing/target.ts'
-import type { FlatHeaders, HttpReply, HttpRequest } from '../exchange.ts'
+import { queryOf } from '../parsing/target.ts'
+import type { FlatHeaders } from '../exchange.ts'
 
-export interface UiFile {
-  readonly type: string
-  readonly bytes: Uint8Array
-  /** The gzip-compressed content, if available. */
-  readonly gzip: Uint8Array | undefined
-  /** Changes whenever the content changes. */
-  readonly version: string
-  /** The value of the `Content-Security-Policy` header. */
-  readonly policy: string
+const LINKS = {
+  openapi: '/v1/openapi.json',
+  status: '/v1/status',
+  cluster: '/v1/cluster',
+  livez: '/livez',
+  readyz: '/readyz',
+  version: '/version',
 }
-
-/** Looks up a file of the web UI by name. Resolves with undefined if there is no such file. */
-export type FindUiFile = (name: string) => Promise<UiFile | undefined>
 
 const INDEX = 'index.html'
 
@@ -29,46 +25,56 @@ const REVALIDATE = 'no-cache'
 /** One year, the longest that caches keep a file. */
 const IMMUTABLE = 'public, max-age=31536000, immutable'
 
-/**
- * GET /ui/<name>. If the URL contains the file's current version, the browser may cache it indefinitely. A different
- * version means that the page came from a node that runs another release behind the same address. This node's file is
- * still returned, but must not be cached under that URL.
- */
-export const uiFileRoute =
-  (responder: Responder, find: FindUiFile): RouteHandler =>
-  (request, reply) => {
-    const target = request.target
-    const version = parseQuery(queryOf(target), ['v']).get('v')
-    find(uiFileOf(target)).then(
-      (file) =>
-        responder.guarded(request, reply, () => {
-          if (file === undefined) throw new QuorateError('NOT_FOUND', 'The web UI has no such file.')
-          sendFile(responder, request, reply, file, version === file.version ? IMMUTABLE : REVALIDATE)
-        }),
-      (error: unknown) => responder.fail(request, reply, error),
-    )
-  }
+export const webUiEndpoints = [
+  endpoint({
+    method: 'GET',
+    path: '/',
+    summary: 'List links to other paths. Clients that accept text/html receive the web UI',
+    permission: 'none',
+    isLenient: true,
+    responses: {
+      200: { description: 'The links or the web UI', json: 'RootAnswer', types: ['text/html'] },
+      304: { description: 'The web UI has not changed' },
+    },
+    responseHeaders: { ETag: 'The version of the web UI' },
+    handle(call) {
+      const { headers } = call.request
+      if (preferredType(headers.accept, ['text/html', 'application/json']) !== 'text/html') return sendLinks(call)
+      withFile(call, INDEX, (file) => {
+        if (file === undefined) sendLinks(call)
+        else sendFile(call, withPathPrefix(headers['x-forwarded-prefix'], file), REVALIDATE)
+      })
+    },
+  }),
+  // If the URL contains the file's current version, the browser may cache it indefinitely. A different version means
+  // that the page came from a node that runs another release behind the same address. This node's file is still
+  // returned, but must not be cached under that URL.
+  endpoint({
+    method: 'GET',
+    path: '/ui/{file}',
+    summary: 'Read a file of the web UI',
+    permission: 'none',
+    isUnlisted: true,
+    parameters: { v: param.text('The version of the file') },
+    responses: { 200: { description: 'The file' } },
+    handle: (call) =>
+      withFile(call, call.subject, (file) => {
+        if (file === undefined) throw new QuorateError('NOT_FOUND', 'The web UI has no such file.')
+        sendFile(call, file, call.query.get('v') === file.version ? IMMUTABLE : REVALIDATE)
+      }),
+  }),
+]
 
-/**
- * Serves the index page to browsers, which list text/html in `Accept`, and delegates all other requests to `otherwise`.
- */
-export const uiIndexOr =
-  (responder: Responder, find: FindUiFile, otherwise: RouteHandler): RouteHandler =>
-  (request, reply) => {
-    if (preferredType(request.headers.accept, ['text/html', 'application/json']) !== 'text/html') {
-      otherwise(request, reply)
-      return
-    }
-    find(INDEX).then(
-      (file) =>
-        responder.guarded(request, reply, () => {
-          if (file === undefined) otherwise(request, reply)
-          else
-            sendFile(responder, request, reply, withPathPrefix(request.headers['x-forwarded-prefix'], file), REVALIDATE)
-        }),
-      (error: unknown) => responder.fail(request, reply, error),
-    )
-  }
+function withFile(call: EndpointCall, name: string, then: (file: UiFile | undefined) => void): void {
+  const { findUiFile } = call.context.services
+  if (findUiFile === undefined) then(undefined)
+  else call.responder.whenResolved(call.request, call.reply, findUiFile(name), then)
+}
+
+function sendLinks({ context, responder, request, reply }: EndpointCall): void {
+  parseQuery(queryOf(request.target), [])
+  responder.json(reply, 200, { name: 'quorate', version: context.services.versions.release, links: LINKS })
+}
 
 /** Rewrites the index page for a reverse proxy that serves this node under `path` (X-Forwarded-Prefix). */
 function withPathPrefix(path: string | string[] | undefined, file: UiFile): UiFile {
@@ -80,7 +86,7 @@ function withPathPrefix(path: string | string[] | undefined, file: UiFile): UiFi
   return { ...file, bytes, gzip: undefined }
 }
 
-function sendFile(responder: Responder, request: HttpRequest, reply: HttpReply, file: UiFile, caching: string): void {
+function sendFile({ responder, request, reply }: EndpointCall, file: UiFile, caching: string): void {
   const { 'accept-encoding': encodings, 'if-none-match': known } = request.headers
   const headers: FlatHeaders = responder.head(undefined)
   // The ETag is weak because both encodings share it.

@@ -1,7 +1,7 @@
 // Tracks all long-lived responses: watches, election observers, streamed listings and long polls. It allows one per
 // connection, and ends them at shutdown.
 import { QuorateError } from '../../../api/errors.ts'
-import { REQUIRE_LEADER_HEADER } from '../../../api/routes.ts'
+import { REQUIRE_LEADER_HEADER } from '../../../api/headers.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import { microtask } from '../../../lib/microtask.ts'
 import type { HttpConnection, HttpReply, HttpRequest } from '../exchange.ts'

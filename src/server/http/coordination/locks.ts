@@ -1,131 +1,152 @@
 // Lock and election routes. Both use the same mechanism to acquire, read and release; an election also carries a value.
-import type { LockCommand, LockKind } from '../../../api/commands.ts'
+import type { LockKind } from '../../../api/commands.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
-import { EMPTY_BYTES, type KeyString } from '../../../lib/bytes.ts'
-import {
-  afterOptionalBody,
-  handleOutcome,
-  propose,
-  rejectConditions,
-  timeoutOf,
-  unexpected,
-  withJson,
-} from '../commands.ts'
-import type { RouteHandler, HttpContext } from '../context.ts'
-import { queueDocument } from './lock-json.ts'
-import { inspect } from './inspection.ts'
-import type { JsonObjectReader } from '../parsing/json-object.ts'
-import { HTTP_LIMITS } from '../limits.ts'
-import { withTurnPoll } from './turn-poll.ts'
+import { EMPTY_BYTES } from '../../../lib/bytes.ts'
+import type { CoordinationView, LockSummary } from '../../../node/facade.ts'
+import { handleOutcome, unexpected, submit } from '../commands.ts'
+import type { EndpointCall } from '../context.ts'
+import { endpoint, jsonBody, type HttpEndpoint } from '../endpoint.ts'
+import { EVENT_STREAM, NDJSON } from '../parsing/accept.ts'
+import * as field from '../parsing/json-fields.ts'
+import { invalidCursor } from '../parsing/cursor.ts'
+import * as param from '../parsing/parameters.ts'
+import { queueDocument, contenderDocument, nameField } from './lock-json.ts'
+import { inspect, PAGED_READ, pageSizeOf } from './inspection.ts'
 import { observeElection } from './observe.ts'
-import { checkIdempotencyKey, dedupOf } from '../parsing/idempotency.ts'
-import { flag, parseQuery, timeoutMs, token } from '../parsing/query.ts'
-import { READ_PARAMETERS, readOptions } from '../parsing/read-options.ts'
+import { dedupOf } from '../parsing/idempotency.ts'
+import { flag, timeoutMs, token, type QueryParameters } from '../parsing/query.ts'
+import { readOptions } from '../parsing/read-options.ts'
 import { rejectionProblem } from '../responses/rejections.ts'
 import { allowIdle } from '../connections/streams.ts'
-import { nameOf, queryOf } from '../parsing/target.ts'
-import type { HttpReply, HttpRequest } from '../exchange.ts'
+import { turnPollEndpoint } from './turn-poll.ts'
 
-export interface LockRoutes {
-  readonly get: RouteHandler
-  readonly post: RouteHandler
-  readonly delete: RouteHandler
+const TOKEN = { ...param.integer('The fencing token returned by POST'), check: token }
+
+interface QueueRequest {
+  readonly ttl: number
+  readonly wait: number | undefined
+  readonly owner: string | undefined
+  readonly value?: Uint8Array | undefined
 }
 
-export function lockRoutes(context: HttpContext): LockRoutes {
-  return {
-    get: withTurnPoll(context, 'lock', read(context, 'lock', [])),
-    post(request, reply) {
-      const name = nameOf(request.target)
-      const timeout = timeoutOf(request.target)
-      withJson(context, request, reply, { isRepeatable: true }, (document, body) => {
-        const command = lockCommand(context, document, 'lock', name, EMPTY_BYTES)
-        acquire(context, request, reply, { ...command, ...dedupOf(request, body) }, timeout)
-      })
+const QUEUE_FIELDS = {
+  ttl: field.required(field.ttl),
+  wait: field.duration(0, WIRE_LIMITS.waitMsMax, 'How long to wait in the queue. The default, 0, does not wait'),
+  owner: field.text(WIRE_LIMITS.ownerBytesMax, { description: 'A human-readable description of the client' }),
+}
+const CAMPAIGN_FIELDS = { value: field.bytes(WIRE_LIMITS.proclaimedBytesMax), ...QUEUE_FIELDS }
+const PROCLAIM_FIELDS = { value: field.required(CAMPAIGN_FIELDS.value) }
+
+const releaseEndpoint = (kind: LockKind, summary: string): HttpEndpoint =>
+  endpoint({
+    method: 'DELETE',
+    path: `/v1/${kind}s/{name}`,
+    summary,
+    permission: { byNode: 'lock' },
+    changes: 'locks',
+    parameters: { token: { ...TOKEN, isRequired: true }, ...param.WRITE },
+    body: { kind: 'ignored' },
+    responses: { 200: 'UnlockAnswer' },
+    errors: [404],
+    handle(call) {
+      const command = { op: 'unlock', kind, name: call.subject, token: token(call.query) } as const
+      submit(call, command, 'unlocked', ({ wasHeld, revision }) => ({ wasHeld, revision }))
     },
-    delete: release(context, 'lock'),
-  }
-}
+  })
 
-export function electionRoutes(context: HttpContext): LockRoutes {
-  const get = read(context, 'election', ['watch'])
-  return {
-    get: withTurnPoll(context, 'election', (request, reply) => {
-      const query = queryOf(request.target)
-      const parameters = query === undefined ? undefined : parseQuery(query, [...READ_PARAMETERS, 'watch'])
-      if (parameters !== undefined && flag(parameters, 'watch') && request.method === 'GET')
-        observeElection(context, request, reply, readOptions(parameters))
-      else get(request, reply)
-    }),
-    post(request, reply) {
-      const query = parseQuery(queryOf(request.target), ['timeout', 'token'])
-      const name = nameOf(request.target)
-      const timeout = timeoutMs(query)
-      const heldToken = query.has('token') ? token(query) : undefined
-      withJson(context, request, reply, { isRepeatable: true }, (document, body) => {
-        const dedup = dedupOf(request, body)
-        const value = document.bytes('value', WIRE_LIMITS.proclaimedBytesMax)
-        if (heldToken === undefined) {
-          const command = lockCommand(context, document, 'election', name, value ?? EMPTY_BYTES)
-          acquire(context, request, reply, { ...command, ...dedup }, timeout)
-          return
-        }
-        document.close()
-        if (value === undefined) throw document.error('is missing', 'value')
-        const command = { op: 'proclaim', name, token: heldToken, value, ...dedup } as const
-        propose(context.responder, request, reply, command, timeout, (result, extra) => {
-          if (result.kind !== 'proclaimed') throw unexpected(result, command.op)
-          context.responder.json(reply, 200, { revision: result.revision }, result.revision, extra)
-        })
-      })
+export const lockEndpoints = [
+  endpoint({
+    method: 'GET',
+    path: '/v1/locks',
+    summary: 'List the locks and elections that are currently held',
+    permission: { byNode: 'account' },
+    parameters: PAGED_READ,
+    responses: { 200: 'LocksAnswer' },
+    handle: (call) => inspect(call, listing(call.query)),
+  }),
+  endpoint({
+    method: 'GET',
+    path: '/v1/locks/{name}',
+    summary: 'Read the holder and the queue of a lock',
+    permission: { byNode: 'lock' },
+    parameters: param.READ,
+    responses: { 200: 'LockInfoAnswer' },
+    handle: (call) => inspect(call, (view) => queueDocument(view, 'lock', call.subject)),
+  }),
+  turnPollEndpoint('lock'),
+  endpoint({
+    method: 'POST',
+    path: '/v1/locks/{name}',
+    summary: 'Acquire a lock, waiting in its queue',
+    permission: { byNode: 'lock' },
+    changes: 'locks',
+    parameters: param.WRITE,
+    body: jsonBody('LockRequest', QUEUE_FIELDS),
+    responses: { 200: 'LockAnswer' },
+    errors: [423],
+    handle: (call, body) => acquire(call, 'lock', body),
+  }),
+  releaseEndpoint('lock', 'Release a lock or leave its queue'),
+  endpoint({
+    method: 'GET',
+    path: '/v1/elections/{name}',
+    summary: 'Read or watch the leader of an election',
+    permission: { byNode: 'lock' },
+    parameters: {
+      ...param.READ,
+      watch: param.flag('Stream an event for each new leader and each proclaimed value'),
+      ...param.REQUIRE_LEADER,
     },
-    delete: release(context, 'election'),
-  }
-}
-
-const read = (context: HttpContext, kind: LockKind, parameters: readonly string[]): RouteHandler =>
-  inspect(
-    context,
-    (target) => {
-      const name = nameOf(target)
-      return (view) => queueDocument(view, kind, name)
+    responses: {
+      200: { description: 'The leader, if any', json: 'ElectionInfoAnswer', types: [EVENT_STREAM, NDJSON] },
     },
-    parameters,
-  )
-
-function lockCommand(
-  context: HttpContext,
-  document: JsonObjectReader,
-  kind: LockKind,
-  name: KeyString,
-  value: Uint8Array,
-): LockCommand {
-  const ttlMs = document.duration('ttl', 1, WIRE_LIMITS.ttlMsMax)
-  const waitMs = document.duration('wait', 0, WIRE_LIMITS.waitMsMax) ?? 0
-  const owner = document.text('owner', WIRE_LIMITS.ownerBytesMax) ?? ''
-  document.close()
-  if (ttlMs === undefined) throw document.error('is missing', 'ttl')
-  return { op: 'lock', kind, name, lease: context.newLeaseId(), ttlMs, waitMs, owner, value }
-}
+    handle(call) {
+      const { context, request, reply, subject, query } = call
+      if (flag(query, 'watch') && request.method === 'GET') observeElection(context, request, reply, readOptions(query))
+      else inspect(call, (view) => queueDocument(view, 'election', subject))
+    },
+  }),
+  turnPollEndpoint('election'),
+  endpoint({
+    method: 'POST',
+    path: '/v1/elections/{name}',
+    summary: 'Campaign in an election or, with token, proclaim a new value as its leader',
+    permission: { byNode: 'lock' },
+    changes: 'locks',
+    parameters: { ...param.WRITE, token: TOKEN },
+    body: {
+      ...jsonBody('ElectionRequest', { ...CAMPAIGN_FIELDS, ttl: field.ttl }),
+      isRequired: true,
+      read: (document, query) =>
+        query.has('token') ? field.readFields(document, PROCLAIM_FIELDS) : field.readFields(document, CAMPAIGN_FIELDS),
+    },
+    responses: { 200: 'ElectionAnswer' },
+    errors: [404, 423],
+    handle(call, body) {
+      if ('ttl' in body) return acquire(call, 'election', body)
+      const command = { op: 'proclaim', name: call.subject, token: token(call.query), value: body.value } as const
+      submit(call, command, 'proclaimed', ({ revision }) => ({ revision }))
+    },
+  }),
+  releaseEndpoint('election', 'Resign or stop campaigning'),
+]
 
 /**
  * Waits in the lock's queue. A client that disconnects is removed from the queue, because it could never release the
  * lock.
  */
-function acquire(
-  { responder }: HttpContext,
-  request: HttpRequest,
-  reply: HttpReply,
-  command: LockCommand,
-  timeoutMs: number,
-): void {
+function acquire(call: EndpointCall, kind: LockKind, body: QueueRequest): void {
+  const { context, responder, request, reply, subject: name, query, bytes } = call
+  const { ttl: ttlMs, wait: waitMs = 0, owner = '', value = EMPTY_BYTES } = body
+  const lease = context.newLeaseId()
+  const command = { op: 'lock', kind, name, lease, ttlMs, waitMs, owner, value, ...dedupOf(request, bytes) } as const
   const { connection } = request
   if (connection.destroyed) return
   const abandon = (): void => waiting?.abandon()
   connection.on('close', abandon)
   if (command.waitMs > 0) allowIdle(reply, command.waitMs)
   let waiting: { abandon(): void } | undefined
-  waiting = responder.nodeFor(request).acquire(command, timeoutMs, (outcome) => {
+  waiting = responder.nodeFor(request).acquire(command, timeoutMs(query), (outcome) => {
     connection.removeListener('close', abandon)
     handleOutcome(responder, request, reply, outcome, (result, extra) => {
       if (result.kind !== 'lock') throw unexpected(result, command.op)
@@ -136,22 +157,23 @@ function acquire(
   })
 }
 
-function release(context: HttpContext, kind: LockKind): RouteHandler {
-  const { responder } = context
-  return (request, reply) => {
-    const { headers } = request
-    const name = nameOf(request.target)
-    const query = parseQuery(queryOf(request.target), ['token', 'timeout'])
-    const timeout = timeoutMs(query)
-    const heldToken = token(query)
-    rejectConditions(headers)
-    checkIdempotencyKey(headers)
-    afterOptionalBody(context, request, reply, HTTP_LIMITS.jsonBytesMax, (body) => {
-      const command = { op: 'unlock', kind, name, token: heldToken, ...dedupOf(request, body) } as const
-      propose(responder, request, reply, command, timeout, (result, extra) => {
-        if (result.kind !== 'unlocked') throw unexpected(result, command.op)
-        responder.json(reply, 200, { wasHeld: result.wasHeld, revision: result.revision }, result.revision, extra)
-      })
-    })
+/** The cursor is the fencing token of the last holder listed. Each page reflects the state at the time it is read. */
+function listing(query: QueryParameters): (facts: CoordinationView) => object {
+  const limit = pageSizeOf(query)
+  const after = query.has('cursor') ? (query.get('cursor') ?? '') : '0'
+  if (!/^\d{1,15}$/.test(after)) throw invalidCursor()
+  return (facts) => {
+    const found = facts.heldLocks(Number(after), limit + 1)
+    const locks = found.slice(0, limit)
+    const more = found.length > limit
+    return { locks: locks.map(lockDocument), more, ...(more ? { cursor: String(locks.at(-1)?.holder.token) } : {}) }
   }
 }
+
+const lockDocument = ({ kind, name, holder, waiting, remainingMs }: LockSummary): object => ({
+  kind,
+  ...nameField(name),
+  holder: contenderDocument(holder),
+  waiting,
+  remainingMs,
+})

@@ -3,13 +3,15 @@
 import type { LeaseId, LockKind } from '../../../api/commands.ts'
 import { QuorateError } from '../../../api/errors.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
+import { LEASE_ID_FORM, isLeaseId } from '../../../lib/identifiers.ts'
 import type { CoordinationView, LockQueueEntry, NodeReadOptions } from '../../../node/facade.ts'
 import { allowIdle, lostLeader } from '../connections/streams.ts'
-import type { HttpContext, RouteHandler } from '../context.ts'
+import type { HttpContext } from '../context.ts'
+import { endpoint, type HttpEndpoint } from '../endpoint.ts'
 import type { HttpReply, HttpRequest } from '../exchange.ts'
-import { parseQuery, timeoutMs, waitMs } from '../parsing/query.ts'
+import * as param from '../parsing/parameters.ts'
+import { timeoutMs, waitMs } from '../parsing/query.ts'
 import { DEFAULT_READ } from '../parsing/read-options.ts'
-import { isLeaseId, LEASE_ID_FORM, nameOf, queryOf } from '../parsing/target.ts'
 import { isQuorateError } from '../responses/responder.ts'
 import { queueDocument } from './lock-json.ts'
 
@@ -20,20 +22,33 @@ interface Turn {
   readonly waitMs: number
 }
 
-const HAS_LEASE = /(?:^|&)lease(?:[=&]|$)/
-
-/** Handles the requests that have the parameter `lease`, and passes all others to `read`. */
-export function withTurnPoll(context: HttpContext, kind: LockKind, read: RouteHandler): RouteHandler {
-  return (request, reply) => {
-    const query = queryOf(request.target)
-    if (!HAS_LEASE.test(query ?? '')) return read(request, reply)
-    const parameters = parseQuery(query, ['lease', 'wait', 'timeout'])
-    const lease = parameters.get('lease') ?? ''
-    if (!isLeaseId(lease)) throw new QuorateError('BAD_PARAMETER', `The parameter lease must be ${LEASE_ID_FORM}.`)
-    const turn = { kind, name: nameOf(request.target), lease, waitMs: waitMs(parameters) ?? 0 }
-    check(context, request, reply, turn, { ...DEFAULT_READ, timeoutMs: timeoutMs(parameters) })
-  }
-}
+export const turnPollEndpoint = (kind: LockKind): HttpEndpoint =>
+  endpoint({
+    method: 'GET',
+    path: `/v1/${kind}s/{name}`,
+    when: 'lease',
+    summary: 'Wait until a queue entry is the holder',
+    permission: { byNode: 'lock' },
+    // A waiter learns from this response that it holds the lock.
+    changes: 'locks',
+    parameters: {
+      lease: param.text('Respond with 200 only if the queue entry with this lease is the holder; 404 if there is none'),
+      wait: param.duration('With lease: wait up to this long for the entry to become the holder'),
+      ...param.TIMEOUT,
+      ...param.REQUIRE_LEADER,
+    },
+    responses: {
+      200: { description: 'The entry is the holder', json: kind === 'lock' ? 'LockInfoAnswer' : 'ElectionInfoAnswer' },
+      204: { description: 'The entry is still waiting' },
+    },
+    errors: [404],
+    handle({ context, request, reply, subject: name, query: parameters }) {
+      const lease = parameters.get('lease') ?? ''
+      if (!isLeaseId(lease)) throw new QuorateError('BAD_PARAMETER', `The parameter lease must be ${LEASE_ID_FORM}.`)
+      const turn = { kind, name, lease, waitMs: waitMs(parameters) ?? 0 }
+      check(context, request, reply, turn, { ...DEFAULT_READ, timeoutMs: timeoutMs(parameters) })
+    },
+  })
 
 function check(
   context: HttpContext,

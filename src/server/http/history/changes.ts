@@ -5,31 +5,35 @@ import { rangeOfKey } from '../../../api/ranges.ts'
 import { keyToBytes } from '../../../lib/bytes.ts'
 import type { KeyRange } from '../../../api/commands.ts'
 import type { HistoryChange } from '../../../node/facade.ts'
+import { endpoint } from '../endpoint.ts'
+import * as param from '../parsing/parameters.ts'
 import { truncateUtf8, bytesField, changeMetadataDocument } from '../responses/entry-json.ts'
-import type { RouteHandler, HttpContext } from '../context.ts'
-import { bytesParameter, flag, integer, limitOf, parseQuery, type QueryParameters } from '../parsing/query.ts'
-import { EVERYTHING, RANGE_PARAMETERS, rangeParameters } from '../parsing/range-parameters.ts'
-import { READ_PARAMETERS, readOptions, stalenessHeaders } from '../parsing/read-options.ts'
-import { queryOf } from '../parsing/target.ts'
+import { bytesParameter, flag, integer, limitOf, type QueryParameters } from '../parsing/query.ts'
+import { EVERYTHING, rangeParameters } from '../parsing/range-parameters.ts'
+import { readOptions, stalenessHeaders } from '../parsing/read-options.ts'
 import { HistoryReader } from './history-reader.ts'
 import { pointInTimeParameter } from './point-in-time.ts'
 
-export const HISTORY_RANGE_PARAMETERS = ['key', 'key64', ...RANGE_PARAMETERS]
-const PARAMETERS = [
-  ...HISTORY_RANGE_PARAMETERS,
-  ...READ_PARAMETERS,
-  'since',
-  'until',
-  'limit',
-  'cursor',
-  'values',
-  'valueBytes',
-]
 const CURSOR = /^(\d{1,15})\.(\d{1,9})$/
 
-export function changesRoute({ responder, wallMs }: HttpContext): RouteHandler {
-  return (request, reply) => {
-    const parameters = parseQuery(queryOf(request.target), PARAMETERS)
+export const changesEndpoint = endpoint({
+  method: 'GET',
+  path: '/v1/history',
+  summary: 'List the changes to a range with their authors and times, newest first',
+  permission: { byNode: 'read' },
+  parameters: {
+    ...param.KEY_OR_RANGE,
+    ...param.READ,
+    since: param.pointInTime('Only changes after this point in time'),
+    until: param.text('Only changes up to this point in time'),
+    limit: param.integer('Maximum number of changes per page'),
+    cursor: param.cursor,
+    values: param.flag('Include the values'),
+    valueBytes: param.valueBytes,
+  },
+  responses: { 200: 'HistoryAnswer' },
+  errors: [409, 410],
+  handle({ context: { wallMs }, responder, request, reply, query: parameters }) {
     const options = readOptions(parameters)
     const range = historyRange(parameters) ?? EVERYTHING.range
     const limit = limitOf(parameters, WIRE_LIMITS.pageEntriesDefault)
@@ -53,8 +57,8 @@ export function changesRoute({ responder, wallMs }: HttpContext): RouteHandler {
       responder.json(reply, 200, document, revision, stalenessHeaders(found.stalenessMs))
     }
     respond().catch((error: unknown) => responder.fail(request, reply, error))
-  }
-}
+  },
+})
 
 /** Parses the range of a history or diff request, which may be a single key. */
 export function historyRange(parameters: QueryParameters): KeyRange | undefined {

@@ -2,20 +2,18 @@
 import { QuorateError } from '../../../api/errors.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
+import { endpoint } from '../endpoint.ts'
+import * as param from '../parsing/parameters.ts'
 import { entryOrNull } from '../responses/entry-json.ts'
-import type { RouteHandler, HttpContext } from '../context.ts'
-import { integer, limitOf, parseQuery, type QueryParameters } from '../parsing/query.ts'
+import { integer, limitOf, type QueryParameters } from '../parsing/query.ts'
 import { EVERYTHING } from '../parsing/range-parameters.ts'
-import { READ_PARAMETERS, readOptions } from '../parsing/read-options.ts'
-import { queryOf } from '../parsing/target.ts'
+import { readOptions } from '../parsing/read-options.ts'
 import { HistoryReader } from './history-reader.ts'
-import { HISTORY_RANGE_PARAMETERS, historyRange } from './changes.ts'
+import { historyRange } from './changes.ts'
 import { compare, isSameValue, keyField, type CompareRequest } from './compare.ts'
 import { checkNotFuture, pointInTimeDocument, pointInTimeParameter, type ResolvedPointInTime } from './point-in-time.ts'
 import { decodeCursor, encodeCursor } from './page-cursor.ts'
 import { RequestPace } from './request-pace.ts'
-
-const PARAMETERS = [...HISTORY_RANGE_PARAMETERS, ...READ_PARAMETERS, 'since', 'until', 'valueBytes', 'limit', 'cursor']
 
 const MiB = 1_048_576
 /** Maximum size of the values on one page. A page always contains at least one key, however large its values are. */
@@ -35,9 +33,23 @@ interface Page {
   readonly next: KeyString | undefined
 }
 
-export function diffRoute({ responder, wallMs }: HttpContext): RouteHandler {
-  return (request, reply) => {
-    const parameters = parseQuery(queryOf(request.target), PARAMETERS)
+export const diffEndpoint = endpoint({
+  method: 'GET',
+  path: '/v1/diff',
+  summary: 'Compare a range at two points in time',
+  permission: { byNode: 'read' },
+  parameters: {
+    ...param.KEY_OR_RANGE,
+    ...param.READ,
+    since: param.pointInTime('The earlier point in time'),
+    until: param.text('The later point in time; defaults to now'),
+    valueBytes: param.valueBytes,
+    limit: param.integer('Maximum number of keys per page; if omitted, the diff must fit in one response'),
+    cursor: param.cursor,
+  },
+  responses: { 200: 'DiffAnswer' },
+  errors: [409, 410],
+  handle({ context: { wallMs }, responder, request, reply, query: parameters }) {
     const options = readOptions(parameters)
     const range = historyRange(parameters) ?? EVERYTHING.range
     const valueBytes = integer(parameters, 'valueBytes')
@@ -68,8 +80,8 @@ export function diffRoute({ responder, wallMs }: HttpContext): RouteHandler {
       responder.json(reply, 200, document, to.revision)
     }
     respond().catch((error: unknown) => responder.fail(request, reply, error))
-  }
-}
+  },
+})
 
 async function diffEndpointsOf(
   node: HistoryReader,

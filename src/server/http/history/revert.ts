@@ -12,13 +12,11 @@ import { WIRE_LIMITS } from '../../../api/limits.ts'
 import type { ChangeAnnotation } from '../../../api/change-metadata.ts'
 import { rangeOfKey, rangeOfPrefix } from '../../../api/ranges.ts'
 import { keyFromBytes, type KeyString } from '../../../lib/bytes.ts'
-import { withJson } from '../commands.ts'
-import type { RouteHandler, HttpContext } from '../context.ts'
+import { endpoint } from '../endpoint.ts'
 import type { JsonObjectReader } from '../parsing/json-object.ts'
-import { parseQuery } from '../parsing/query.ts'
+import * as param from '../parsing/parameters.ts'
 import { readOptions } from '../parsing/read-options.ts'
 import { changeMetadataIn } from '../parsing/change-metadata.ts'
-import { queryOf } from '../parsing/target.ts'
 import { HistoryReader } from './history-reader.ts'
 import { keyField } from './compare.ts'
 import { checkNotFuture, pointInTimeDocument, resolvePointInTime } from './point-in-time.ts'
@@ -45,19 +43,24 @@ const CHECKED_PAGES_MAX = 4
 
 const NO_WRITES: RevertPlan = { writes: [], leased: new KeySample(), excluded: new KeySample(), next: undefined }
 
-export function revertRoute(context: HttpContext): RouteHandler {
-  const { responder, wallMs } = context
-  return (request, reply) => {
-    const options = readOptions(parseQuery(queryOf(request.target), ['timeout']))
-    const facade = responder.nodeFor(request)
-    withJson(context, request, reply, {}, (document) => {
-      const pace = new RequestPace(request, options.timeoutMs, wallMs)
-      revert(new HistoryReader(facade, options, { pace }), requestOf(document), pace, wallMs())
-        .then((result) => responder.json(reply, 200, result, result.revision))
-        .catch((error: unknown) => responder.fail(request, reply, error))
-    })
-  }
-}
+export const revertEndpoint = endpoint({
+  method: 'POST',
+  path: '/v1/revert',
+  summary: 'Restore the keys of a range to a point in time, atomically or in batches',
+  permission: { byNode: 'read and write' },
+  changes: 'keys',
+  parameters: param.TIMEOUT,
+  body: { kind: 'json', name: 'RevertRequest', isRequired: true, read: requestOf },
+  responses: { 200: 'RevertAnswer' },
+  errors: [410],
+  handle({ context: { wallMs }, responder, request, reply, query }, body) {
+    const options = readOptions(query)
+    const pace = new RequestPace(request, options.timeoutMs, wallMs)
+    revert(new HistoryReader(responder.nodeFor(request), options, { pace }), body, pace, wallMs())
+      .then((result) => responder.json(reply, 200, result, result.revision))
+      .catch((error: unknown) => responder.fail(request, reply, error))
+  },
+})
 
 async function revert(
   node: HistoryReader,

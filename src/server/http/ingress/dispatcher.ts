@@ -1,29 +1,28 @@
 // The entry point that all adapters share. It starts measuring a request, runs the guard and calls the handler, so
 // these steps do not depend on how the request arrived.
-import { KEY_ROUTE, ROUTES, type RoutePath } from '../../../api/routes.ts'
 import { assert } from '../../../lib/assert.ts'
-import type { MethodHandlers, RouteHandler, RouteHandlers } from '../context.ts'
+import type { HttpContext } from '../context.ts'
+import type { HttpEndpoint } from '../endpoint.ts'
 import type { HttpReply, HttpRequest, IncomingRequest } from '../exchange.ts'
+import { KEY_ROUTE } from '../parsing/target.ts'
 import { RequestRecord, type RequestMeter } from '../responses/request-meter.ts'
 import type { Responder } from '../responses/responder.ts'
+import { ROUTES, variantOf } from '../routes.ts'
 import type { RequestGuard } from './guard.ts'
-
-export interface DispatcherOptions {
-  readonly responder: Responder
-  readonly meter: RequestMeter
-  readonly guard: RequestGuard
-  readonly handlers: RouteHandlers
-}
+import { handlerOf, type RouteHandler } from './invoke.ts'
 
 export class Dispatcher {
-  /** The handlers by internal path and method. */
+  /** The handlers by declared path and method. */
   readonly routes: ReadonlyMap<string, ReadonlyMap<string, RouteHandler>>
   readonly #responder: Responder
   readonly #meter: RequestMeter
   readonly #guard: RequestGuard
 
-  constructor({ responder, meter, guard, handlers }: DispatcherOptions) {
-    this.routes = new Map(Object.keys(ROUTES).map((path) => [path, methodsOf(path as RoutePath, handlers)]))
+  constructor(context: HttpContext, guard: RequestGuard) {
+    const { responder, meter } = context
+    const handlersOf = (methods: Map<string, HttpEndpoint[]>) =>
+      new Map([...methods].map(([method, variants]) => [method, handlerOfVariants(variants, context)]))
+    this.routes = new Map([...ROUTES].map(([path, methods]) => [path, handlersOf(methods)]))
     this.#responder = responder
     this.#meter = meter
     this.#guard = guard
@@ -57,13 +56,10 @@ export class Dispatcher {
   }
 }
 
-/** HEAD uses the GET handler, and the responder omits the body. */
-function methodsOf(path: RoutePath, handlers: RouteHandlers): ReadonlyMap<string, RouteHandler> {
-  const methods = new Map<string, RouteHandler>()
-  for (const method of ROUTES[path]) {
-    const handler = handlers[path][method === 'HEAD' ? 'get' : (method.toLowerCase() as keyof MethodHandlers)]
-    assert(handler !== undefined, `${method} ${path} has no handler`)
-    methods.set(method, handler)
-  }
-  return methods
+function handlerOfVariants(variants: readonly HttpEndpoint[], context: HttpContext): RouteHandler {
+  const defaults = variants.filter(({ when }) => when === undefined)
+  assert(defaults.length === 1, 'each method of a path needs exactly one endpoint without `when`')
+  if (variants.length === 1) return handlerOf(variants[0]!, context)
+  const handlers = new Map(variants.map((one) => [one, handlerOf(one, context)]))
+  return (request, reply) => handlers.get(variantOf(variants, request.target)!)!(request, reply)
 }

@@ -6,11 +6,11 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { QuorateError } from '../../../api/errors.ts'
 import { containEvents } from '../../../lib/contain.ts'
 import { abortResponse, type ClientConnections } from '../connections/connections.ts'
-import type { RouteHandler } from '../context.ts'
 import type { BodySink, BodyStream, FlatHeaders, HttpReply, HttpRequest } from '../exchange.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import type { ProtocolErrors } from '../responses/protocol-errors.ts'
 import type { Dispatcher } from './dispatcher.ts'
+import type { RouteHandler } from './invoke.ts'
 import { Pipeline } from './pipeline.ts'
 
 export interface FastifyAdapterOptions {

@@ -2,11 +2,11 @@
 // requests during shutdown, and responds to unknown paths and methods.
 import { QuorateError } from '../../../api/errors.ts'
 import { isOtherStore, parseStoreIdentity } from '../../../api/store-identity.ts'
-import { ALLOW, ALLOW_ANYWHERE, KEY_ROUTE } from '../../../api/routes.ts'
 import type { Responder } from '../responses/responder.ts'
 import { isEncrypted, type TlsAcceptor } from '../connections/tls-acceptor.ts'
-import { keyOf } from '../parsing/target.ts'
-import type { HttpReply, HttpRequest } from '../exchange.ts'
+import { keyOf, KEY_ROUTE } from '../parsing/target.ts'
+import { ALL_METHODS, type HttpReply, type HttpRequest } from '../exchange.ts'
+import { ROUTES } from '../routes.ts'
 
 export interface GuardOptions {
   /** Whether the server listens on a loopback address. */
@@ -136,9 +136,10 @@ export class RequestGuard {
   handleUnrouted(request: HttpRequest, reply: HttpReply, isCrossOrigin: boolean): void {
     const responder = this.#responder
     const { method, target, route } = request
-    const allow = target === '*' ? ALLOW_ANYWHERE : ALLOW.get(route)
-    if (allow === undefined)
+    const methods = ROUTES.get(route)
+    if (methods === undefined && target !== '*')
       throw new QuorateError('NOT_FOUND', 'Unknown path; GET /v1/openapi.json describes all paths.')
+    const allow = ALL_METHODS.filter((one) => one === 'OPTIONS' || (methods?.has(one) ?? true)).join(', ')
     if (route === KEY_ROUTE) keyOf(target)
     if (method === 'OPTIONS') {
       const headers = responder.head(undefined)

@@ -1,9 +1,9 @@
 // The fast path's parser for a request line and its headers. It accepts a strict subset of what Node's parser accepts,
 // and must interpret that subset identically. It never rejects a request: Node's server handles everything else.
 import type { IncomingHttpHeaders } from 'node:http'
-import { KEY_ROUTE } from '../../../api/routes.ts'
 import type { RequestHeaders } from '../exchange.ts'
 import { HTTP_LIMITS } from '../limits.ts'
+import { KEY_ROUTE } from '../parsing/target.ts'
 
 export interface RequestHead {
   readonly method: string

@@ -16,30 +16,36 @@ import { returnsEntries, valuesReadBy } from '../../../api/operations/table.ts'
 import { expandedResultBytes, resultBytes } from '../../budget/sizes.ts'
 import { reserveResults } from '../../budget/writes.ts'
 import { DecodeError } from '../../../lib/bytes.ts'
+import { endpoint } from '../endpoint.ts'
+import * as param from '../parsing/parameters.ts'
+import { timeoutMs } from '../parsing/query.ts'
 import { executeBatch, type BatchCallback } from './batch-execution.ts'
-import { afterBody, rejectConditions, timeoutOf } from '../commands.ts'
+import { afterBody } from '../commands.ts'
 import { rejectEncoding, wrongMediaType } from '../parsing/body.ts'
-import type { RouteHandler, HttpContext } from '../context.ts'
 import type { Responder } from '../responses/responder.ts'
 import { HTTP_LIMITS } from '../limits.ts'
-import { rejectIdempotencyKey } from '../parsing/idempotency.ts'
 import type { HttpReply, HttpRequest } from '../exchange.ts'
 
-export function batchRoute(context: HttpContext): RouteHandler {
-  const { responder } = context
-  return (request, reply) => {
+export const batchEndpoint = endpoint({
+  method: 'POST',
+  path: '/v1/batch',
+  summary: 'Execute many commands and reads, in the binary encoding of the TypeScript client',
+  permission: { byNode: 'that of each command and read' },
+  changes: 'other',
+  parameters: param.TIMEOUT,
+  body: { kind: 'raw', type: BATCH_MEDIA_TYPE, description: 'Commands and reads', isRequired: true },
+  responses: { 200: { description: 'One result per command or read', types: [BATCH_MEDIA_TYPE] } },
+  handle({ context, responder, request, reply, query }) {
     const { headers } = request
-    const timeout = timeoutOf(request.target)
+    const timeout = timeoutMs(query)
     const type = headers['content-type']
     if (type?.split(';', 1)[0]!.trim().toLowerCase() !== BATCH_MEDIA_TYPE) throw wrongMediaType(BATCH_MEDIA_TYPE, type)
     rejectEncoding(headers['content-encoding'])
-    rejectConditions(headers)
-    rejectIdempotencyKey(headers)
     afterBody(context, request, reply, HTTP_LIMITS.batchBytesMax, (body) => {
       executeBody(responder, request, reply, body, timeout)
     })
-  }
-}
+  },
+})
 
 function executeBody(
   responder: Responder,

@@ -100,6 +100,18 @@ export function sendReadResult(
   responder.finish(reply, 200, headers, inline(entry.value))
 }
 
+/** Describes the headers of `pushMetadata`. */
+export const ENTRY_HEADERS = {
+  ETag: 'The revision of the last change',
+  'Quorate-Create-Revision': 'The revision at which the key was created',
+  'Quorate-Key-Version': 'The number of writes since the key was created',
+  'Quorate-Modified-At': 'The time of the last change',
+  'Quorate-Modified-By': 'The author of the last change, percent-encoded',
+  'Quorate-Note': 'The note of the last change, percent-encoded',
+  'Quorate-Lease': 'The lease of the key, if it has one',
+  'Quorate-Ttl-Ms': 'The remaining time of that lease',
+}
+
 function pushMetadata(responder: Responder, headers: FlatHeaders, entry: KeyEntry, isNow: boolean): void {
   headers.push(
     'ETag',

@@ -4,44 +4,41 @@ import { NO_CONDITION, type Condition, type Fence, type KeyCommand, type LeaseId
 import { QuorateError } from '../../../api/errors.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import type { ChangeAnnotation } from '../../../api/change-metadata.ts'
+import { LEASE_ID_FORM, isLeaseId } from '../../../lib/identifiers.ts'
 import { readBytes } from '../../budget/sizes.ts'
-import type { KeyString } from '../../../lib/bytes.ts'
+import { EMPTY_BYTES, type KeyString } from '../../../lib/bytes.ts'
 import type { NodeReadResult, NodeReadOptions } from '../../../node/facade.ts'
+import { endpoint } from '../endpoint.ts'
+import * as field from '../parsing/json-fields.ts'
+import * as param from '../parsing/parameters.ts'
 import { proposeToAnyRevision } from './any-revision.ts'
 import { rejectEncoding } from '../parsing/body.ts'
 import { afterBody, afterOptionalBody, propose, type ResultHandler } from '../commands.ts'
 import { checkReadConditions, writeCondition } from '../parsing/conditions.ts'
-import type { RouteHandler, HttpContext } from '../context.ts'
+import type { HttpContext, EndpointCall } from '../context.ts'
 import type { Responder } from '../responses/responder.ts'
-import { sendReadResult, sendWriteResult, OCTET_STREAM, readKey } from './key-responses.ts'
+import { sendReadResult, sendWriteResult, OCTET_STREAM, readKey, ENTRY_HEADERS } from './key-responses.ts'
 import { HistoryReader } from '../history/history-reader.ts'
 import { resolvePointInTime } from '../history/point-in-time.ts'
 import { proposeKeepingLease } from './keep-lease.ts'
 import { waitForChange } from './long-poll.ts'
-import { checkIdempotencyKey, dedupOf } from '../parsing/idempotency.ts'
-import {
-  fenceOf,
-  flag,
-  integer,
-  parseQuery,
-  timeoutMs,
-  timeToLive,
-  waitMs,
-  type QueryParameters,
-} from '../parsing/query.ts'
-import { DEFAULT_READ, READ_PARAMETERS, readOptions } from '../parsing/read-options.ts'
-import { CHANGE_METADATA_PARAMETERS, changeMetadataOf } from '../parsing/change-metadata.ts'
-import { isLeaseId, keyOf, LEASE_ID_FORM, queryOf } from '../parsing/target.ts'
+import { dedupOf } from '../parsing/idempotency.ts'
+import { fenceOf, flag, integer, timeoutMs, timeToLive, waitMs, type QueryParameters } from '../parsing/query.ts'
+import { DEFAULT_READ, readOptions } from '../parsing/read-options.ts'
+import { changeMetadataOf } from '../parsing/change-metadata.ts'
+import { KEY_ROUTE } from '../parsing/target.ts'
 import type { HttpReply, HttpRequest, RequestHeaders } from '../exchange.ts'
 
 /** curl's default content type for any body. It is not stored, because it does not describe the value. */
 const FORM = /^application\/x-www-form-urlencoded[ \t]*(?:;|$)/i
 
-const GET_PARAMETERS = [...READ_PARAMETERS, 'revision', 'at', 'wait', 'after']
-const PUT_PARAMETERS = ['cas', 'prev', 'timeout', 'ttl', 'lease', 'fence', ...CHANGE_METADATA_PARAMETERS]
-const DELETE_PARAMETERS = ['cas', 'prev', 'timeout', 'fence', ...CHANGE_METADATA_PARAMETERS]
-const APPEND_PARAMETERS = ['append', 'cas', 'timeout', 'fence', ...CHANGE_METADATA_PARAMETERS]
-const ADD_PARAMETERS = ['add', 'cas', 'timeout', 'fence', ...CHANGE_METADATA_PARAMETERS]
+const CONDITIONS = {
+  'If-Match': param.header('Entity tags, one of which must match; or *, the key must exist'),
+  'If-None-Match': param.header('*: the key must not exist'),
+  cas: param.integer('The modRevision that the key must have; 0: the key must not exist'),
+}
+const WRITE = { ...param.WRITE, ...param.FENCE, ...param.CHANGE_METADATA }
+const prev = param.flag('Return the previous entry')
 
 interface WriteOptions {
   readonly condition: Condition
@@ -62,29 +59,57 @@ interface WriteRest {
   readonly annotation?: ChangeAnnotation
 }
 
-export interface KeyRoutes {
-  readonly get: RouteHandler
-  readonly put: RouteHandler
-  readonly post: RouteHandler
-  readonly delete: RouteHandler
-}
-
-export function keyRoutes(context: HttpContext): KeyRoutes {
-  const { responder } = context
-  return {
-    get(request, reply) {
-      const target = request.target
-      const key = keyOf(target)
-      const query = queryOf(target)
-      checkReadConditions(request.headers)
-      if (query === undefined) readCurrent(responder, request, reply, key, DEFAULT_READ)
-      else readWithParameters(context, request, reply, key, parseQuery(query, GET_PARAMETERS))
+export const keyEndpoints = [
+  endpoint({
+    method: 'GET',
+    path: KEY_ROUTE,
+    summary: 'Read the value of a key',
+    permission: { byNode: 'read' },
+    parameters: {
+      ...param.READ,
+      revision: param.revision,
+      at: param.pointInTime('Read the value at a point in time'),
+      wait: param.duration('Long poll: wait up to this long for the key to change; 204 if it does not'),
+      after: param.integer('With wait: wait for a change after this revision; defaults to the current revision'),
+      'If-Match': param.header('* or entity tags; 412 if none matches'),
+      'If-None-Match': param.header('* or entity tags; 304 if one matches'),
     },
-
-    put(request, reply) {
-      const target = request.target
-      const key = keyOf(target)
-      const options = writeOptions(request.headers, queryOf(target), PUT_PARAMETERS)
+    responses: {
+      200: { description: 'The value', types: ['*/*'] },
+      204: { description: 'With wait: the key has not changed up to Quorate-Revision' },
+      304: { description: 'Not modified' },
+    },
+    responseHeaders: ENTRY_HEADERS,
+    errors: [404, 409, 410],
+    handle({ context, responder, request, reply, subject: key, query }) {
+      checkReadConditions(request.headers)
+      if (query.size === 0) readCurrent(responder, request, reply, key, DEFAULT_READ)
+      else readWithParameters(context, request, reply, key, query)
+    },
+  }),
+  endpoint({
+    method: 'PUT',
+    path: KEY_ROUTE,
+    summary: 'Create or replace a key',
+    permission: { byNode: 'write, and read for prev' },
+    changes: 'keys',
+    parameters: {
+      ...CONDITIONS,
+      prev,
+      ...param.TIMEOUT,
+      ttl: param.duration('Delete the key after this time'),
+      lease: param.text('Attach the key to this lease. keep retains its current lease and requires If-Match or cas'),
+      ...WRITE,
+    },
+    body: { kind: 'raw', type: '*/*', description: 'The value, of any content type' },
+    responses: {
+      200: { description: 'Replaced. Without prev, the body is empty', json: 'PutAnswer' },
+      201: { description: 'Created. Without prev, the body is empty', json: 'PutAnswer' },
+    },
+    responseHeaders: { ETag: 'The new revision' },
+    errors: [404],
+    handle({ context, responder, request, reply, subject: key, query }) {
+      const options = writeOptions(request.headers, query)
       const contentType = contentTypeOf(request.headers)
       afterBody(context, request, reply, WIRE_LIMITS.valueBytesMax, (body) => {
         const { condition, wantsPrevious, rest } = options
@@ -96,56 +121,64 @@ export function keyRoutes(context: HttpContext): KeyRoutes {
         write(responder, request, reply, command, options)
       })
     },
-
-    post(request, reply) {
-      const isAppend = /(?:^|&)append(?:=|&|$)/.test(queryOf(request.target) ?? '')
-      const change = isAppend ? append : add
-      change(context, request, reply)
-    },
-
-    delete(request, reply) {
-      const target = request.target
-      const key: KeyString = keyOf(target)
-      const options = writeOptions(request.headers, queryOf(target), DELETE_PARAMETERS)
+  }),
+  endpoint({
+    method: 'DELETE',
+    path: KEY_ROUTE,
+    summary: 'Delete a key',
+    permission: { byNode: 'write, and read for prev' },
+    changes: 'keys',
+    parameters: { ...CONDITIONS, prev, ...WRITE },
+    responses: { 200: 'DeleteAnswer' },
+    handle({ context, responder, request, reply, subject: key, query }) {
+      const options = writeOptions(request.headers, query)
       const { condition, wantsPrevious, rest } = options
       afterOptionalBody(context, request, reply, WIRE_LIMITS.valueBytesMax, (body) => {
         const dedup = dedupOf(request, body)
         write(responder, request, reply, { op: 'delete', key, condition, wantsPrevious, ...rest, ...dedup }, options)
       })
     },
-  }
-}
+  }),
+  endpoint({
+    method: 'POST',
+    path: KEY_ROUTE,
+    summary: 'Add to a counter (a decimal 64-bit integer)',
+    permission: { byNode: 'read and write' },
+    changes: 'keys',
+    parameters: { add: param.text('The number to add, which may be negative', field.INT64), ...CONDITIONS, ...WRITE },
+    responses: { 200: 'AddAnswer' },
+    handle(call) {
+      const by = summand(call.query)
+      change(call, (key, condition) => ({ op: 'add', key, by, condition }))
+    },
+  }),
+  endpoint({
+    method: 'POST',
+    path: KEY_ROUTE,
+    summary: 'Append the body to the value',
+    permission: { byNode: 'write' },
+    changes: 'keys',
+    when: 'append',
+    parameters: { append: param.flag('Append the body to the value'), ...CONDITIONS, ...WRITE },
+    body: { kind: 'raw', type: '*/*', description: 'With append: the bytes to append' },
+    responses: { 200: { description: 'Appended; the body is empty' }, 201: { description: 'Created' } },
+    responseHeaders: { ETag: 'With append: the new revision' },
+    handle(call) {
+      if (!flag(call.query, 'append')) throw missingOperation()
+      change(call, (key, condition, value) => ({ op: 'append', key, value, condition }))
+    },
+  }),
+]
 
-function add(context: HttpContext, request: HttpRequest, reply: HttpReply): void {
-  const target = request.target
-  const key = keyOf(target)
-  const query = queryOf(target)
-  const parameters = parseQuery(query, ADD_PARAMETERS)
-  const by = summand(parameters)
-  const options = writeOptions(request.headers, query, ADD_PARAMETERS)
-  const { condition, rest } = options
-  afterOptionalBody(context, request, reply, WIRE_LIMITS.valueBytesMax, (body) => {
-    write(
-      context.responder,
-      request,
-      reply,
-      { op: 'add', key, by, condition, ...rest, ...dedupOf(request, body) },
-      options,
-    )
-  })
-}
-
-/** Appends the request body to the value. */
-function append(context: HttpContext, request: HttpRequest, reply: HttpReply): void {
-  const target = request.target
-  const key = keyOf(target)
-  const query = queryOf(target)
-  if (!flag(parseQuery(query, APPEND_PARAMETERS), 'append')) throw missingOperation()
-  const options = writeOptions(request.headers, query, APPEND_PARAMETERS)
-  const { condition, rest } = options
-  afterBody(context, request, reply, WIRE_LIMITS.valueBytesMax, (value) => {
-    const command: KeyCommand = { op: 'append', key, value, condition, ...rest, ...dedupOf(request, value) }
-    write(context.responder, request, reply, command, options)
+/** Proposes a write to the key in the path, with the request's fence, change metadata and idempotency key. */
+function change(
+  { context, responder, request, reply, subject, query }: EndpointCall,
+  commandOf: (key: KeyString, condition: Condition, body: Uint8Array) => KeyCommand,
+): void {
+  const options = writeOptions(request.headers, query)
+  afterOptionalBody(context, request, reply, WIRE_LIMITS.valueBytesMax, (body = EMPTY_BYTES) => {
+    const command = { ...commandOf(subject, options.condition, body), ...options.rest, ...dedupOf(request, body) }
+    write(responder, request, reply, command, options)
   })
 }
 
@@ -242,11 +275,9 @@ const PLAIN: WriteOptions = {
   rest: NO_REST,
 }
 
-function writeOptions(headers: RequestHeaders, query: string | undefined, known: readonly string[]): WriteOptions {
-  if (headers['idempotency-key'] !== undefined) checkIdempotencyKey(headers)
-  const parameters = parseQuery(query, known)
+function writeOptions(headers: RequestHeaders, parameters: QueryParameters): WriteOptions {
   const condition = writeCondition(headers, integer(parameters, 'cas'))
-  if (query === undefined && condition === NO_CONDITION) return PLAIN
+  if (parameters.size === 0 && condition === NO_CONDITION) return PLAIN
   const isAny = condition.kind === 'any-revision'
   const keepsLease = parameters.get('lease') === 'keep'
   if (keepsLease && condition.kind !== 'revision')

@@ -3,58 +3,53 @@ import { QuorateError } from '../../../api/errors.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import { pageBytes } from '../../budget/sizes.ts'
 import type { NodeListResult, ListRequest, NodeReadOptions } from '../../../node/facade.ts'
+import { endpoint } from '../endpoint.ts'
 import { NDJSON, preferredType } from '../parsing/accept.ts'
-import { afterOptionalBody, propose, rejectConditions, unexpected } from '../commands.ts'
-import type { RouteHandler, HttpContext } from '../context.ts'
+import { afterOptionalBody, propose, unexpected } from '../commands.ts'
 import { decodeCursor, encodeCursor, type ListingParameters } from '../parsing/cursor.ts'
+import * as param from '../parsing/parameters.ts'
 import type { Responder } from '../responses/responder.ts'
 import { listedText, jsonMembers, keysField, type EntryShape } from '../responses/entry-json.ts'
 import { wordMatcher } from '../parsing/key-search.ts'
-import { checkIdempotencyKey, dedupOf } from '../parsing/idempotency.ts'
-import {
-  bytesParameter,
-  fenceOf,
-  flag,
-  integer,
-  limitOf,
-  parseQuery,
-  timeoutMs,
-  type QueryParameters,
-} from '../parsing/query.ts'
-import { EVERYTHING, RANGE_PARAMETERS, rangeParameters } from '../parsing/range-parameters.ts'
+import { dedupOf } from '../parsing/idempotency.ts'
+import { bytesParameter, fenceOf, flag, integer, limitOf, timeoutMs, type QueryParameters } from '../parsing/query.ts'
+import { EVERYTHING, rangeParameters } from '../parsing/range-parameters.ts'
 import { streamRange } from './range-stream.ts'
-import { CHANGE_METADATA_PARAMETERS, changeMetadataOf } from '../parsing/change-metadata.ts'
-import { READ_PARAMETERS, readOptions, stalenessHeaders } from '../parsing/read-options.ts'
-import { queryOf } from '../parsing/target.ts'
+import { changeMetadataOf } from '../parsing/change-metadata.ts'
+import { readOptions, stalenessHeaders } from '../parsing/read-options.ts'
 import type { HttpReply, HttpRequest } from '../exchange.ts'
-
-const LIST_PARAMETERS = [
-  ...RANGE_PARAMETERS,
-  ...READ_PARAMETERS,
-  'limit',
-  'cursor',
-  'keysOnly',
-  'valueBytes',
-  'countOnly',
-  'reverse',
-  'separator',
-  'contains',
-  'revision',
-]
-const DELETE_PARAMETERS = [...RANGE_PARAMETERS, 'fence', 'timeout', ...CHANGE_METADATA_PARAMETERS]
 
 const invalid = (detail: string): QuorateError => new QuorateError('BAD_PARAMETER', detail)
 
-export interface RangeRoutes {
-  readonly get: RouteHandler
-  readonly delete: RouteHandler
-}
-
-export function rangeRoutes(context: HttpContext): RangeRoutes {
-  const { responder } = context
-  return {
-    get(request, reply) {
-      const parameters = parseQuery(queryOf(request.target), LIST_PARAMETERS)
+export const rangeEndpoints = [
+  endpoint({
+    method: 'GET',
+    path: '/v1/kv',
+    summary: 'List a range, paginated or streamed',
+    permission: { byNode: 'read' },
+    parameters: {
+      ...param.RANGE,
+      ...param.READ,
+      limit: param.integer(`Number of entries and prefixes per page, at most ${WIRE_LIMITS.pageEntriesMax}`, {
+        default: String(WIRE_LIMITS.pageEntriesDefault),
+      }),
+      cursor: param.cursor,
+      keysOnly: param.flag('Omit the values and the change metadata'),
+      valueBytes: param.valueBytes,
+      countOnly: param.flag('Return only the number of keys in the whole range'),
+      reverse: param.flag('List in descending key order'),
+      separator: param.text('Group keys into common prefixes that end at the first separator after the prefix', {
+        minLength: 1,
+      }),
+      contains: param.text('Only keys whose names contain all of these words, ignoring case', { minLength: 1 }),
+      revision: param.revision,
+      Accept: param.header(`${NDJSON} streams the whole range, one entry per line`),
+    },
+    responses: {
+      200: { description: 'A page, or a stream with one entry per line', json: 'EntryPage', types: [NDJSON] },
+    },
+    errors: [410],
+    handle({ context, responder, request, reply, query: parameters }) {
       const options = readOptions(parameters)
       const listing = listingOf(parameters)
       const isStream = preferredType(request.headers.accept, [NDJSON, 'application/json']) === NDJSON
@@ -69,12 +64,16 @@ export function rangeRoutes(context: HttpContext): RangeRoutes {
       }
       list(responder, request, reply, listing, options)
     },
-
-    delete(request, reply) {
-      const { headers } = request
-      const parameters = parseQuery(queryOf(request.target), DELETE_PARAMETERS)
-      rejectConditions(headers)
-      checkIdempotencyKey(headers)
+  }),
+  endpoint({
+    method: 'DELETE',
+    path: '/v1/kv',
+    summary: 'Delete all keys in a range in one revision',
+    permission: { byNode: 'write' },
+    changes: 'keys',
+    parameters: { ...param.RANGE, ...param.FENCE, ...param.WRITE, ...param.CHANGE_METADATA },
+    responses: { 200: 'DeleteAnswer' },
+    handle({ context, responder, request, reply, query: parameters }) {
       const named = rangeParameters(parameters)
       if (named === undefined)
         throw new QuorateError(
@@ -91,8 +90,8 @@ export function rangeRoutes(context: HttpContext): RangeRoutes {
         })
       })
     },
-  }
-}
+  }),
+]
 
 interface Listing {
   readonly request: ListRequest

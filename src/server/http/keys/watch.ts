@@ -4,25 +4,40 @@ import { QuorateError } from '../../../api/errors.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import { rangeOfKey } from '../../../api/ranges.ts'
 import type { NodeWatchRequest } from '../../../node/facade.ts'
+import { endpoint } from '../endpoint.ts'
 import { EVENT_STREAM, NDJSON, preferredType } from '../parsing/accept.ts'
-import type { RouteHandler, HttpContext } from '../context.ts'
-import { createEventEncoders } from '../responses/event-encoder.ts'
-import { bytesParameter, choice, flag, integer, parseQuery, timeoutMs, type QueryParameters } from '../parsing/query.ts'
-import { EVERYTHING, RANGE_PARAMETERS, rangeParameters } from '../parsing/range-parameters.ts'
-import { queryOf } from '../parsing/target.ts'
+import * as param from '../parsing/parameters.ts'
+import { bytesParameter, choice, flag, integer, timeoutMs, type QueryParameters } from '../parsing/query.ts'
+import { EVERYTHING, rangeParameters } from '../parsing/range-parameters.ts'
 import { WatchStream } from './watch-stream.ts'
 import type { HttpRequest } from '../exchange.ts'
 
-const WATCH_PARAMETERS = ['key', 'key64', ...RANGE_PARAMETERS, 'revision', 'initial', 'prev', 'only', 'timeout']
-
-export function watchRoute(context: HttpContext): RouteHandler {
-  const texts = createEventEncoders()
-  return (request, reply) => {
-    const parameters = parseQuery(queryOf(request.target), WATCH_PARAMETERS)
+export const watchEndpoint = endpoint({
+  method: 'GET',
+  path: '/v1/watch',
+  summary: 'Watch a key or a range for changes',
+  permission: { byNode: 'read' },
+  isStream: true,
+  parameters: {
+    ...param.KEY_OR_RANGE,
+    revision: param.integer('Start with the events of this revision; by default, with the next change'),
+    initial: param.flag('Start with the existing entries, followed by a sync event'),
+    prev: param.flag('Add the previous entry to each event'),
+    only: param.oneOf(['put', 'delete'], 'Only events of this kind'),
+    ...param.TIMEOUT,
+    ...param.REQUIRE_LEADER,
+    'Last-Event-ID': param.header('Resume after the event with this id; takes precedence over revision'),
+    Accept: param.header(`${EVENT_STREAM} (default) or ${NDJSON}`),
+  },
+  responses: {
+    200: { description: 'Events: put, delete, sync, progress, compacted, lagging', types: [EVENT_STREAM, NDJSON] },
+  },
+  errors: [410],
+  handle({ context, request, reply, query: parameters }) {
     const type = preferredType(request.headers.accept, [EVENT_STREAM, NDJSON]) ?? EVENT_STREAM
-    new WatchStream(context, request, reply, texts[type]).start(watchOf(request, parameters))
-  }
-}
+    new WatchStream(context, request, reply, context.eventEncoders[type]).start(watchOf(request, parameters))
+  },
+})
 
 function watchOf(request: HttpRequest, parameters: QueryParameters): NodeWatchRequest {
   const revision = integer(parameters, 'revision')

@@ -5,7 +5,6 @@ import { DecodeError } from '../../../lib/bytes.ts'
 import type { JsonObjectReader } from './json-object.ts'
 import type { QueryParameters } from './query.ts'
 
-export const CHANGE_METADATA_PARAMETERS = ['note', 'client']
 const BYTES_MAX = 1_024
 
 /** Returns the field to spread into the command. */

@@ -6,8 +6,6 @@ import { ALL_KEYS, rangeOfPrefix } from '../../../api/ranges.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
 import { bytesParameter, type QueryParameters } from './query.ts'
 
-export const RANGE_PARAMETERS = ['prefix', 'prefix64', 'from', 'from64', 'to', 'to64']
-
 /** `prefix` cannot be combined with `from` or `to`. */
 interface Bounds {
   readonly prefix: KeyString | undefined

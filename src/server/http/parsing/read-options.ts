@@ -4,8 +4,6 @@ import { WIRE_LIMITS } from '../../../api/limits.ts'
 import type { NodeReadOptions } from '../../../node/facade.ts'
 import { choice, duration, integer, timeoutMs, type QueryParameters } from './query.ts'
 
-export const READ_PARAMETERS = ['consistency', 'maxStale', 'minRevision', 'timeout']
-
 export const DEFAULT_READ: NodeReadOptions = {
   consistency: 'linearizable',
   maxStaleMs: undefined,

@@ -3,36 +3,70 @@
 // segments.
 import { QuorateError } from '../../../api/errors.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
-import {
-  ALLOW,
-  ELECTION_PREFIX,
-  ELECTION_ROUTE,
-  GATEWAY_PREFIXES,
-  GATEWAY_ROUTE,
-  KEEP_ALIVE_ROUTE,
-  KEEP_ALIVE_SUFFIX,
-  KEY64_PREFIX,
-  KEY_PREFIX,
-  KEY_ROUTE,
-  LEASE_PREFIX,
-  LEASE_ROUTE,
-  LOCK_PREFIX,
-  LOCK_ROUTE,
-  MEMBER_PREFIX,
-  MEMBERS_ROUTE,
-  PAGE_PREFIX,
-  PAGE_ROUTE,
-  STORE_PREFIX,
-  STORE_ROUTE,
-} from '../../../api/routes.ts'
 import type { LeaseId } from '../../../api/commands.ts'
 import { fromBase64url, keyFromBytes, type KeyString } from '../../../lib/bytes.ts'
+import { LEASE_ID_FORM, isLeaseId, isMemberName } from '../../../lib/identifiers.ts'
 
 const SLASH = 0x2f
 const PERCENT = 0x25
 
-/** An internal path that matches no route. */
-const UNKNOWN_ROUTE = '/_'
+const KEY_PREFIX = '/v1/kv/'
+const KEY64_PREFIX = '/v1/kv64/'
+const LEASE_PREFIX = '/v1/leases/'
+const KEEP_ALIVE_SUFFIX = '/keepalive'
+const LOCK_PREFIX = '/v1/locks/'
+const ELECTION_PREFIX = '/v1/elections/'
+const MEMBER_PREFIX = '/v1/members/'
+const STORE_PREFIX = '/v1/stores/'
+const UI_PREFIX = '/ui/'
+const GATEWAY_PREFIXES = ['/v3/', '/v3beta/']
+
+export const KEY_ROUTE = '/v1/kv/{key}'
+/** The route of a target that matches no endpoint. */
+export const UNKNOWN_ROUTE = '/_'
+
+interface PathParameter {
+  readonly prefix: string
+  readonly description: string
+  /** Decodes and validates the parameter. `route` is the declared path. */
+  readonly read: (target: string, route: string) => string
+  /** Returns the end of the path that follows the parameter, such as `/move`. By default there is none. */
+  readonly actionOf?: (path: string, known: ReadonlyMap<string, string>) => string
+}
+
+const encoded = (bytesMax: number): string => `1 to ${bytesMax} bytes, percent-encoded except for slashes`
+
+/** The path prefixes that a parameter follows. */
+const PATH_PARAMETERS: readonly PathParameter[] = [
+  { prefix: KEY_PREFIX, description: encoded(WIRE_LIMITS.keyBytesMax), read: keyOf },
+  { prefix: LOCK_PREFIX, description: encoded(WIRE_LIMITS.lockNameBytesMax), read: nameOf },
+  { prefix: ELECTION_PREFIX, description: encoded(WIRE_LIMITS.lockNameBytesMax), read: nameOf },
+  {
+    prefix: LEASE_PREFIX,
+    description: '16 lowercase hexadecimal digits',
+    read: leaseOf,
+    actionOf: (path) => (path.endsWith(KEEP_ALIVE_SUFFIX) ? KEEP_ALIVE_SUFFIX : ''),
+  },
+  {
+    prefix: MEMBER_PREFIX,
+    description: 'The name of a member or, for names, several separated by commas',
+    read: membersOf,
+    actionOf(path, known) {
+      const end = path.lastIndexOf('/')
+      return end >= MEMBER_PREFIX.length || known.has(`${MEMBER_PREFIX}_${path.slice(end)}`) ? path.slice(end) : ''
+    },
+  },
+  {
+    prefix: STORE_PREFIX,
+    description: 'The name of a store, or of one shard, such as events.3',
+    read: (target) => decodePercent(pathOf(originForm(target)).slice(STORE_PREFIX.length).split('/')[0]!),
+    actionOf: (path) => path.slice(STORE_PREFIX.length).replace(/^[^/]*/, ''),
+  },
+  { prefix: UI_PREFIX, description: 'A file', read: (target) => pathOf(originForm(target)).slice(UI_PREFIX.length) },
+]
+
+export const pathParameterOf = (path: string): PathParameter | undefined =>
+  PATH_PARAMETERS.find(({ prefix }) => path.startsWith(prefix))
 
 /** Matches a leading `http://host:port`. Clients send this form to proxies, and servers must accept it. */
 const ABSOLUTE_FORM = /^[a-z][a-z0-9+.-]*:\/\/([^/?#]*)/i
@@ -49,24 +83,14 @@ function originForm(target: string): string {
   return rest.charCodeAt(0) === SLASH ? rest : `/${rest}`
 }
 
-/**
- * Returns the internal path for the router. It contains no keys, names or ids, so the router cannot misinterpret them.
- */
-export function routeOf(target: string): string {
+/** Returns the path of a target with `_` in place of its parameter. The keys of `known` are the routes in that form. */
+export function maskedPath(target: string, known: ReadonlyMap<string, string>): string {
   const origin = originForm(target)
-  if (origin.startsWith(KEY_PREFIX) || origin.startsWith(KEY64_PREFIX)) return KEY_ROUTE
+  if (origin.startsWith(KEY_PREFIX) || origin.startsWith(KEY64_PREFIX)) return '/v1/kv/_'
   const path = pathOf(origin)
-  if (path.startsWith(LOCK_PREFIX)) return LOCK_ROUTE
-  if (path.startsWith(ELECTION_PREFIX)) return ELECTION_ROUTE
-  if (path.startsWith(LEASE_PREFIX)) return path.endsWith(KEEP_ALIVE_SUFFIX) ? KEEP_ALIVE_ROUTE : LEASE_ROUTE
-  if (path.startsWith(PAGE_PREFIX)) return PAGE_ROUTE
-  if (gatewayPathOf(path) !== undefined) return GATEWAY_ROUTE
-  const route = path.startsWith(MEMBER_PREFIX)
-    ? memberRoute(path)
-    : path.startsWith(STORE_PREFIX)
-      ? storeRoute(path)
-      : path
-  return ALLOW.has(route) ? route : UNKNOWN_ROUTE
+  if (gatewayPathOf(path) !== undefined) return '/v3/_'
+  const parameter = pathParameterOf(path)
+  return parameter === undefined ? path : `${parameter.prefix}_${parameter.actionOf?.(path, known) ?? ''}`
 }
 
 /** Returns the part of the path after `/v3/` or `/v3beta/`, or undefined for any other target. */
@@ -118,37 +142,23 @@ export function nameOf(target: string): KeyString {
   return name
 }
 
-/** Extracts the name of a web UI file from a target. */
-export const uiFileOf = (target: string): string => pathOf(originForm(target)).slice(PAGE_PREFIX.length)
-
-/** Routes `/v1/members/<names>` and `/v1/members/<names>/<action>`. */
-function memberRoute(path: string): string {
-  const end = path.lastIndexOf('/')
-  const route = `${MEMBERS_ROUTE}${path.slice(end)}`
-  return ALLOW.has(route) || end >= MEMBER_PREFIX.length ? route : MEMBERS_ROUTE
-}
-
 /** Extracts the member names from a target: the part between `/v1/members/` and the action, if there is one. */
-export function membersIn(target: string, hasAction = true): string {
+function membersOf(target: string, route: string): string {
   const path = pathOf(originForm(target))
-  return decodePercent(path.slice(MEMBER_PREFIX.length, hasAction ? path.lastIndexOf('/') : undefined))
+  const text = decodePercent(path.slice(MEMBER_PREFIX.length, route.endsWith('}') ? undefined : path.lastIndexOf('/')))
+  if (memberNamesIn(text).length === 1 || route.includes('{names}')) return text
+  throw new QuorateError(
+    'BAD_PARAMETER',
+    'This request accepts only one member. Send a separate request for each member.',
+  )
 }
 
-/** Routes `/v1/stores/<name>` and `/v1/stores/<name>/<action>`. */
-function storeRoute(path: string): string {
-  const end = path.indexOf('/', STORE_PREFIX.length)
-  return end === -1 ? STORE_ROUTE : STORE_ROUTE + path.slice(end)
+/** Parses a comma-separated list of member names. */
+export function memberNamesIn(text: string): readonly string[] {
+  const names = text.split(',')
+  if (names.every(isMemberName)) return names
+  throw new QuorateError('BAD_PARAMETER', 'Specify member names separated by commas, such as n4,n5.')
 }
-
-/** Extracts the name of a store from a target. */
-export const storeIn = (target: string): string =>
-  decodePercent(pathOf(originForm(target)).slice(STORE_PREFIX.length).split('/')[0]!)
-
-const LEASE_ID = /^(?!0{16})[0-7][0-9a-f]{15}$/
-/** Describes the lease id format in error messages. */
-export const LEASE_ID_FORM = 'a lease id (a positive int64 written as 16 lowercase hexadecimal digits)'
-
-export const isLeaseId = (text: string): text is LeaseId => LEASE_ID.test(text)
 
 /** Extracts the lease id from a target. */
 export function leaseOf(target: string): LeaseId {

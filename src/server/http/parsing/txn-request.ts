@@ -1,5 +1,7 @@
 // Parses a JSON transaction: `if` becomes comparisons, and `then` and `else` become operations. Errors name the path of
 // the invalid field.
+// The lint rule below is disabled because transactions have a field named `then`.
+/* oxlint-disable unicorn/no-thenable */
 import {
   NO_CONDITION,
   type Compare,
@@ -13,11 +15,22 @@ import { QuorateError } from '../../../api/errors.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import { rangeOfKey } from '../../../api/ranges.ts'
 import { fromBase64url, type KeyString } from '../../../lib/bytes.ts'
+import * as field from './json-fields.ts'
+import { LEASE_ID_FORM, isLeaseId } from '../../../lib/identifiers.ts'
 import { JsonObjectReader } from './json-object.ts'
 import { rangeOf } from './range-parameters.ts'
-import { isLeaseId, LEASE_ID_FORM } from './target.ts'
 
-const TARGETS = ['version', 'createRevision', 'modRevision', 'value', 'value64', 'lease'] as const
+const NUMBER = { type: 'integer', minimum: 0, description: '0 for a missing key' }
+/** The schema of the operand for each property that can be compared. */
+const OPERANDS = {
+  version: NUMBER,
+  createRevision: NUMBER,
+  modRevision: NUMBER,
+  value: field.TEXT,
+  value64: field.TEXT,
+  lease: { ...field.TEXT, description: 'Empty for no lease' },
+}
+const TARGETS = Object.keys(OPERANDS) as (keyof typeof OPERANDS)[]
 const OPERATORS: readonly CompareOperator[] = ['=', '!=', '<', '>']
 
 /** `depth` is the number of enclosing transactions. */
@@ -56,11 +69,20 @@ function targetOf(document: JsonObjectReader): Target {
   return { range: named.range, key: undefined }
 }
 
-function keyOf(document: JsonObjectReader): KeyString {
-  const key = document.keyBytes('key')
-  if (key === undefined) throw document.error('is missing', 'key')
-  if (key === '') throw document.error('must not be empty', 'key')
-  return key
+const TARGET: field.RequestField<Target> = {
+  properties: () =>
+    Object.fromEntries(['key', 'prefix', 'from', 'to'].flatMap((name) => Object.entries(field.bytesProperties(name)))),
+  read: targetOf,
+}
+
+const KEY: field.RequestField<KeyString> = {
+  properties: field.bytesProperties,
+  read(document, name) {
+    const key = document.keyBytes(name)
+    if (key === undefined) throw document.error('is missing', name)
+    if (key === '') throw document.error('must not be empty', name)
+    return key
+  },
 }
 
 // ------------------------------------------------------------------------------------------------------------ compares
@@ -108,25 +130,86 @@ function valueOperand(holder: JsonObjectReader, name: string, isBase64: boolean)
 function leaseOperand(holder: JsonObjectReader, name: string): string {
   const text = holder.text(name, 16) ?? ''
   if (text === '' || text === '0'.repeat(16)) return ''
-  return leaseIn(holder, name, text)
-}
-
-function leaseIn(document: JsonObjectReader, name: string, text: string): string {
-  if (!isLeaseId(text)) throw document.error(`must be ${LEASE_ID_FORM}`, name)
+  if (!isLeaseId(text)) throw holder.error(`must be ${LEASE_ID_FORM}`, name)
   return text
 }
 
 // ---------------------------------------------------------------------------------------------------------- operations
 
-const OPERATIONS: Readonly<Record<StepName, (document: JsonObjectReader, depth: number) => TxnOperation>> = {
-  put: putOf,
-  add: addOf,
-  append: appendOf,
-  delete: deleteOf,
-  get: getOf,
-  txn: (document, depth) => txnOf(document, depth + 1),
+interface JsonStep {
+  readonly schema: () => field.JsonSchema
+  readonly read: (document: JsonObjectReader, depth: number) => TxnOperation
 }
-const NAMES = Object.keys(OPERATIONS) as StepName[]
+
+const step = <T>(
+  fields: field.RequestFields<T>,
+  build: (values: T, document: JsonObjectReader) => TxnOperation,
+): JsonStep => ({
+  schema: () => field.schemaOf(fields),
+  read: (document) => build(field.readFields(document, fields), document),
+})
+
+const VALUE = field.required(field.bytes(WIRE_LIMITS.valueBytesMax))
+const CONTENT_TYPE = field.checked(
+  field.text(WIRE_LIMITS.contentTypeBytesMax),
+  (text) => /^[\x20-\x7e]*$/.test(text),
+  'must be visible ASCII',
+)
+/** A number, or a string if it is too large to be represented exactly. The step rejects all other values. */
+const SUMMAND = field.required(
+  field.custom({ anyOf: [{ type: 'integer' }, field.INT64] }, (document, name) => document.value(name) ?? null),
+)
+
+/** The JSON fields of each operation, and the command that they stand for. */
+const STEPS: Readonly<Record<StepName, JsonStep>> = {
+  put: step(
+    { key: KEY, value: VALUE, contentType: CONTENT_TYPE, ttl: field.ttl, lease: field.leaseId, prev: field.flag },
+    ({ key, value, contentType = '', ttl, lease, prev }, document) => {
+      if (ttl !== undefined && lease !== undefined) throw document.error('can have lease or ttl, not both')
+      return {
+        op: 'put',
+        key,
+        value,
+        contentType: contentType.toLowerCase() === 'application/octet-stream' ? '' : contentType,
+        condition: NO_CONDITION,
+        wantsPrevious: prev,
+        ...(ttl === undefined ? {} : { ttlMs: ttl }),
+        ...(lease === undefined ? {} : { lease }),
+      }
+    },
+  ),
+  add: step({ key: KEY, by: SUMMAND }, ({ key, by }, document) => {
+    const isExact = typeof by === 'number' && Number.isSafeInteger(by)
+    const isText = typeof by === 'string' && /^-?\d{1,19}$/.test(by)
+    const summand = isExact || isText ? BigInt(by) : undefined
+    if (summand === undefined || BigInt.asIntN(64, summand) !== summand)
+      throw document.error('must be a 64-bit integer, sent as a string if it exceeds 2^53', 'by')
+    return { op: 'add', key, by: summand, condition: NO_CONDITION }
+  }),
+  append: step({ key: KEY, value: VALUE }, ({ key, value }) => ({ op: 'append', key, value, condition: NO_CONDITION })),
+  delete: step({ target: TARGET, prev: field.flag }, ({ target: { key, range }, prev }, document) => {
+    if (key !== undefined) return { op: 'delete', key, condition: NO_CONDITION, wantsPrevious: prev }
+    if (prev) throw document.error('is supported only when deleting a single key', 'prev')
+    return { op: 'delete-range', range }
+  }),
+  get: step(
+    {
+      target: TARGET,
+      limit: field.integer(1, WIRE_LIMITS.pageEntriesMax),
+      reverse: field.flag,
+      keysOnly: field.flag,
+      countOnly: field.flag,
+    },
+    ({ target: { range }, limit: given, reverse, keysOnly, countOnly }, document) => {
+      if (countOnly && (keysOnly || given !== undefined))
+        throw document.error('cannot combine countOnly with limit or keysOnly')
+      const limit = countOnly ? 0 : (given ?? WIRE_LIMITS.pageEntriesDefault)
+      return { op: 'get', range, limit, reverse, keysOnly, countOnly }
+    },
+  ),
+  txn: { schema: () => field.ref('TxnRequest'), read: (document, depth) => txnOf(document, depth + 1) },
+}
+const NAMES = Object.keys(STEPS) as StepName[]
 
 function operationOf(document: JsonObjectReader, depth: number): TxnOperation {
   const given = NAMES.filter((name) => document.has(name))
@@ -134,77 +217,25 @@ function operationOf(document: JsonObjectReader, depth: number): TxnOperation {
   const name = given[0]
   if (name === undefined || given.length > 1)
     throw document.error(`must be exactly one of these operations: ${NAMES.join(', ')}`)
-  return OPERATIONS[name](document.object(name) ?? document, depth)
+  return STEPS[name].read(document.object(name) ?? document, depth)
 }
 
-function putOf(document: JsonObjectReader): TxnOperation {
-  const key = keyOf(document)
-  const value = document.bytes('value', WIRE_LIMITS.valueBytesMax)
-  const contentType = document.text('contentType', WIRE_LIMITS.contentTypeBytesMax) ?? ''
-  const ttlMs = document.duration('ttl', 1, WIRE_LIMITS.ttlMsMax)
-  const lease = document.text('lease', 16)
-  const wantsPrevious = document.flag('prev')
-  document.close()
-  if (value === undefined) throw document.error('is missing', 'value')
-  if (!/^[\x20-\x7e]*$/.test(contentType)) throw document.error('must be visible ASCII', 'contentType')
-  if (ttlMs !== undefined && lease !== undefined) throw document.error('can have lease or ttl, not both')
-  return {
-    op: 'put',
-    key,
-    value,
-    contentType: contentType.toLowerCase() === 'application/octet-stream' ? '' : contentType,
-    condition: NO_CONDITION,
-    wantsPrevious,
-    ...(ttlMs === undefined ? {} : { ttlMs }),
-    ...(lease === undefined ? {} : { lease: leaseIn(document, 'lease', lease) }),
-  }
-}
+// -------------------------------------------------------------------------------------------------------------- schema
 
-/** `by` is a number, or a string if it is too large to be represented exactly. */
-function addOf(document: JsonObjectReader): TxnOperation {
-  const key = keyOf(document)
-  const by = document.value('by')
-  document.close()
-  const isExact = typeof by === 'number' && Number.isSafeInteger(by)
-  const isText = typeof by === 'string' && /^-?\d{1,19}$/.test(by)
-  const summand = isExact || isText ? BigInt(by) : undefined
-  if (summand === undefined || BigInt.asIntN(64, summand) !== summand)
-    throw document.error('must be a 64-bit integer, sent as a string if it exceeds 2^53', 'by')
-  return { op: 'add', key, by: summand, condition: NO_CONDITION }
-}
+const objectOf = (properties: object): field.JsonSchema => ({ type: 'object', properties, additionalProperties: false })
 
-function appendOf(document: JsonObjectReader): TxnOperation {
-  const key = keyOf(document)
-  const value = document.bytes('value', WIRE_LIMITS.valueBytesMax)
-  document.close()
-  if (value === undefined) throw document.error('is missing', 'value')
-  return { op: 'append', key, value, condition: NO_CONDITION }
-}
+const exactlyOneOf = <Name extends string>(names: readonly Name[], schemaOf: (name: Name) => field.JsonSchema) => ({
+  ...objectOf(Object.fromEntries(names.map((name) => [name, schemaOf(name)]))),
+  minProperties: 1,
+  maxProperties: 1,
+})
 
-function deleteOf(document: JsonObjectReader): TxnOperation {
-  const { key, range } = targetOf(document)
-  const wantsPrevious = document.flag('prev')
-  document.close()
-  if (key !== undefined) return { op: 'delete', key, condition: NO_CONDITION, wantsPrevious }
-  if (wantsPrevious) throw document.error('is supported only when deleting a single key', 'prev')
-  return { op: 'delete-range', range }
-}
-
-function getOf(document: JsonObjectReader): TxnOperation {
-  const { range } = targetOf(document)
-  const limit = document.integer('limit', 1, WIRE_LIMITS.pageEntriesMax)
-  const reverse = document.flag('reverse')
-  const keysOnly = document.flag('keysOnly')
-  const countOnly = document.flag('countOnly')
-  document.close()
-  if (countOnly && (keysOnly || limit !== undefined))
-    throw document.error('cannot combine countOnly with limit or keysOnly')
-  return {
-    op: 'get',
-    range,
-    limit: countOnly ? 0 : (limit ?? WIRE_LIMITS.pageEntriesDefault),
-    reverse,
-    keysOnly,
-    countOnly,
-  }
+export function txnSchema(): field.JsonSchema {
+  const compared = { ...TARGET.properties('') }
+  for (const name of TARGETS)
+    compared[name] = { anyOf: [OPERANDS[name], exactlyOneOf(OPERATORS, () => OPERANDS[name])] }
+  const description = 'A key or a range, and exactly one property to compare. An operand without an operator means ='
+  const items = exactlyOneOf(NAMES, (name) => STEPS[name].schema())
+  const branch = { type: 'array', items, maxItems: WIRE_LIMITS.txnOperationsMax }
+  return objectOf({ if: { type: 'array', items: { ...objectOf(compared), description } }, then: branch, else: branch })
 }

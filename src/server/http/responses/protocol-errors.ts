@@ -3,8 +3,8 @@
 // object.
 import { STATUS_CODES, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import { ALLOW_ANYWHERE } from '../../../api/routes.ts'
 import { responseOf } from '../connections/connections.ts'
+import { ALL_METHODS } from '../exchange.ts'
 import type { Responder } from './responder.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import { problem, retryHeaders, type Problem } from './problems.ts'
@@ -91,7 +91,7 @@ export class ProtocolErrors {
   attach(server: Server): void {
     server.on('connect', (_request: IncomingMessage, socket: Socket) => {
       const rejection = problem('METHOD_NOT_ALLOWED', 'CONNECT is not supported: this server is not a proxy.')
-      this.#reject(socket, rejection, ['Allow', ALLOW_ANYWHERE])
+      this.#reject(socket, rejection, ['Allow', ALL_METHODS.join(', ')])
     })
     server.on('checkExpectation', (_request: IncomingMessage, response: ServerResponse) => {
       const rejection = problem('EXPECTATION_FAILED', 'The only supported value of Expect is 100-continue.')

@@ -1,10 +1,9 @@
 // Counts responses and measures latency per route. A request only increments a few counters; labels and strings are
 // built on demand, for metrics and for the observer of slow or traced requests.
 import type { ErrorCode } from '../../../api/errors.ts'
-import { KEY_ROUTE, PUBLIC_PATHS, ROUTES } from '../../../api/routes.ts'
 import { Histogram, REQUEST_BOUNDS_MS } from '../../../lib/histogram.ts'
 import type { RequestTiming, RequestPhase } from '../../../node/facade.ts'
-import { keyOf } from '../parsing/target.ts'
+import { keyOf, KEY_ROUTE, UNKNOWN_ROUTE } from '../parsing/target.ts'
 import type { RequestRecorder } from '../exchange.ts'
 
 export type ResponseCode = ErrorCode | 'OK'
@@ -66,12 +65,12 @@ export class RequestMeter {
     this.observer = observer
   }
 
-  /** `route` is an internal path, as returned by `routeOf`. */
+  /** `route` is a declared path, as returned by `routeOf`. */
   countsOf(route: string, method: string): RouteCounts {
     const known = this.#byRoute.get(route)?.get(method)
     if (known !== undefined) return known
     // Unknown paths share one label, which bounds the cardinality of the metrics.
-    return Object.hasOwn(ROUTES, route) || route === OTHER ? this.#add(route, method) : this.countsOf(OTHER, method)
+    return route === UNKNOWN_ROUTE ? this.countsOf(OTHER, method) : this.#add(route, method)
   }
 
   /** `name` becomes a metric label, so it must come from a small, fixed set. */
@@ -85,8 +84,7 @@ export class RequestMeter {
 
   #add(route: string, method: string): RouteCounts {
     const methods = this.#byRoute.get(route) ?? new Map<string, RouteCounts>()
-    const path = PUBLIC_PATHS[route as keyof typeof PUBLIC_PATHS] ?? route
-    const counts = this.#create(path, method, false)
+    const counts = this.#create(route, method, false)
     this.#byRoute.set(route, methods.set(method, counts))
     return counts
   }
@@ -147,7 +145,7 @@ export class RequestRecord implements RequestRecorder {
 
   #describe({ route, method }: RouteCounts, endedAtMs: number): CompletedRequest {
     const { code, timing } = this
-    const key = route === PUBLIC_PATHS[KEY_ROUTE] ? keyIn(this.#target) : undefined
+    const key = route === KEY_ROUTE ? keyIn(this.#target) : undefined
     const slash = key?.indexOf('/') ?? -1
     return {
       route,
