@@ -21,6 +21,8 @@ export const LOCAL = 'local'
 export const NODE_VARIABLE = 'TEST_NODE_DIRECTORY'
 /** The timeout for any wait. It is generous, because machines are shared. */
 const WAIT_MS = 60_000
+/** Faster polling would take CPU time from the node that is starting. */
+const READY_PAUSE_MS = 100
 
 export interface HttpResponse {
   readonly status: number
@@ -49,13 +51,14 @@ export type PortSource = (count: number) => Promise<number[]>
 export async function until<T>(
   what: string | (() => string),
   condition: () => T | undefined | false | Promise<T | undefined | false>,
+  pauseMs = 20,
 ): Promise<T> {
   const endMs = Date.now() + WAIT_MS
   for (;;) {
     const value = await condition()
     if (value !== undefined && value !== false) return value
     if (Date.now() > endMs) throw new Error(`waited ${WAIT_MS} ms in vain: ${typeof what === 'string' ? what : what()}`)
-    await new Promise((resolve) => setTimeout(resolve, 20))
+    await new Promise((resolve) => setTimeout(resolve, pauseMs))
   }
 }
 
@@ -223,6 +226,7 @@ export class RealNode {
         const response = await this.http('GET', '/readyz').catch(() => undefined)
         return response?.status === 200
       },
+      READY_PAUSE_MS,
     )
   }
 }
