@@ -1,8 +1,6 @@
 // Types of membership requests and their response.
 import { count, object, type Infer } from './shape.ts'
 
-export { MEMBER_NAME } from '../../lib/identifiers.ts'
-
 /** With `replace`, the next new member named `by` replaces the lost member. */
 export type MemberChange =
   | { readonly action: 'remove' | 'promote' | 'demote'; readonly names: readonly string[] }

@@ -51,6 +51,8 @@ const problem = object({
   currentRevision: optional(count),
   /** With 429 and 503: when to retry. */
   retryAfterMs: optional(count),
+  /** If the connection does not meet the TLS requirements of the node: what it lacks. */
+  needs: optional(text),
 })
 export const Problem = refined(problem, { additionalProperties: true })
 
