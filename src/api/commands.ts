@@ -339,14 +339,12 @@ export type KeyWrite = PutCommand | DeleteCommand
 /** The commands that write the single key named by their `key` field. */
 export type KeyCommand = Extract<ClientCommand, { readonly key: KeyString }>
 
+/** The operations that write keys which they name individually. */
+export type PointWrite = Exclude<TxnOperation, { readonly range: KeyRange } | TxnCommand>
+
 /** The commands that clients may send. */
 export type ClientCommand =
-  | PutCommand
-  | DeleteCommand
-  | DeleteRangeCommand
-  | AddCommand
-  | AppendCommand
-  | TxnCommand
+  | Exclude<TxnOperation, TxnGet | FindOperation | ReviseOperation>
   | LeaseGrantCommand
   | LeaseKeepAliveCommand
   | LeaseRevokeCommand

@@ -1,4 +1,4 @@
-// Determines the permissions that a command requires. For key commands they are derived from the operation table. Any
+// Determines the permissions that a command requires. For key commands they are declared in the operation table. Any
 // other command must be listed here, or this file does not compile.
 import { unreachable } from '../lib/assert.ts'
 import type { KeyString } from '../lib/bytes.ts'
@@ -16,7 +16,6 @@ export type RequiredPermission =
   | { readonly kind: 'accounts' }
 
 export const reading = (range: KeyRange): RequiredPermission => ({ kind: 'read', range })
-const writing = (range: KeyRange): RequiredPermission => ({ kind: 'write', range })
 export const locking = (name: KeyString): RequiredPermission => ({ kind: 'lock', name })
 export const onCluster = (right: ClusterRight): RequiredPermission => ({ kind: 'cluster', right })
 
@@ -56,9 +55,8 @@ export function requiredPermissions(command: ClientCommand): readonly RequiredPe
  */
 function keyPermissions(command: TxnOperation): readonly RequiredPermission[] {
   const needs: RequiredPermission[] = []
-  const note = (range: KeyRange, { writes, reveals }: KeyAccess): void => {
-    if (writes !== 'nothing') needs.push(writing(range))
-    if (reveals !== 'nothing') needs.push(reading(range))
+  const note = (range: KeyRange, { requires }: KeyAccess): void => {
+    for (const kind of requires) needs.push({ kind, range })
   }
   visitKeys(command, { key: (key, use) => note(rangeOfKey(key), use), range: note })
   return needs

@@ -68,6 +68,7 @@ import { type Defaults, Settings, type SettingsOptions } from './settings/settin
 import type { AddResult, DeleteRangeResult } from './keys/results.ts'
 import { Scan } from './keys/scan.ts'
 import { runTransaction, type Transaction, type TransactionOptions } from './transactions/transaction.ts'
+import { op } from './transactions/txn-steps.ts'
 import { Txn } from './transactions/txn.ts'
 import { Watcher, type WatchOptions } from './watches/watch.ts'
 import * as writes from './keys/writes.ts'
@@ -226,12 +227,12 @@ export class Client {
    * with NOT_A_NUMBER if the value is not such an integer or the sum overflows.
    */
   add(key: Key, by: bigint | number = 1, options: AddOptions = NO_OPTIONS): Promise<AddResult> {
-    return writes.add(this.#core, key, by, options)
+    return writes.step(this.#core, () => op.add(key, by), options)
   }
 
   /** Atomically appends to a value. Creates the key if it does not exist. */
   append(key: Key, value: string | Uint8Array, options: AddOptions = NO_OPTIONS): Promise<PutResult> {
-    return writes.append(this.#core, key, value, options)
+    return writes.step(this.#core, () => op.append(key, value), options)
   }
 
   // Ranges

@@ -6,7 +6,7 @@ import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { DELETE_LAYOUT, KEY_OPERATIONS, PUT_LAYOUT } from '../../src/api/operations/key-operations.ts'
 import { READ_NUMBER, ANNOTATION_NUMBER, AUTH_STAMP_NUMBER } from '../../src/api/operations/types.ts'
-import { OPERATIONS } from '../../src/api/operations/table.ts'
+import { OPERATIONS, visitKeys } from '../../src/api/operations/table.ts'
 import { REJECTIONS } from '../../src/api/rejections.ts'
 import { RESULTS } from '../../src/api/codec/result-table.ts'
 import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
@@ -104,6 +104,20 @@ test('the hand-written encoders for puts and deletes match their layouts', () =>
 test('no operation requires a cluster version above that of this release', () => {
   const latest = Math.max(...Object.values(OPERATIONS).map(({ since }) => since))
   expect(latest).toBeLessThanOrEqual(CLUSTER_VERSION_MAX)
+})
+
+test('each operation requires permission for everything that it writes, returns or can copy', () => {
+  for (const sample of fc.sample(command, { numRuns: 2_000, seed: 1 }).flatMap(withInner)) {
+    if (sample.op === 'txn') continue
+    const uses = []
+    visitKeys(sample, { key: (_, use) => uses.push(use), range: (_, use) => uses.push(use) })
+    if ('key' in sample) expect(uses, `${sample.op} has a field named key, so it may access no other`).toHaveLength(1)
+    for (const { requires, writes, reveals, needsValues } of uses) {
+      if (writes !== 'nothing') expect(requires, `${sample.op} writes a key`).toContain('write')
+      if (reveals !== 'nothing') expect(requires, `${sample.op} reveals a key`).toContain('read')
+      if (needsValues && uses.length > 1) expect(requires, `${sample.op} can copy a value`).toContain('read')
+    }
+  }
 })
 
 describe('each key operation', () => {

@@ -52,7 +52,9 @@ const problem = object({
   /** With 429 and 503: when to retry. */
   retryAfterMs: optional(count),
   /** If the connection does not meet the TLS requirements of the node: what it lacks. */
-  needs: optional(text),
+  needs: optional(oneOf('https', 'client-certificate')),
+  /** With a revert that failed partway: the number of keys that it wrote. */
+  keysWritten: optional(count),
 })
 export const Problem = refined(problem, { additionalProperties: true })
 

@@ -16,25 +16,20 @@ import type {
 import { decodeList, encodeList } from '../codec/primitives.ts'
 import { bit, checkDepth, field, layout, optional } from '../codec/layout.ts'
 import { WIRE_LIMITS } from '../limits.ts'
-import type { Operation, KeyVisitor, KeyAccess } from './types.ts'
+import { ROW_DEFAULTS, type Operation, type KeyVisitor, type KeyAccess } from './types.ts'
 import { decodeDelete, decodePut, encodeDelete, encodePut } from '../codec/put-codec.ts'
 
-const use = (writes: KeyAccess['writes'], needsValues: boolean, reveals: KeyAccess['reveals']): KeyAccess => ({
-  writes,
-  needsValues,
-  reveals,
-})
-
-const SETS = use('value', false, 'nothing')
-const SETS_AND_RETURNS = use('value', true, 'entries')
-const DELETES = use('deletion', false, 'nothing')
-const DELETES_AND_RETURNS = use('deletion', true, 'entries')
-const ADDS = use('value', true, 'a number')
-const APPENDS = use('value', true, 'nothing')
-const LISTS = use('nothing', true, 'entries')
+const SETS: KeyAccess = { requires: ['write'], writes: 'value', needsValues: false, reveals: 'nothing' }
+const SETS_AND_RETURNS: KeyAccess = { ...SETS, requires: ['write', 'read'], needsValues: true, reveals: 'entries' }
+const DELETES: KeyAccess = { ...SETS, writes: 'deletion' }
+const DELETES_AND_RETURNS: KeyAccess = { ...SETS_AND_RETURNS, writes: 'deletion' }
+const ADDS: KeyAccess = { ...SETS_AND_RETURNS, reveals: 'a number' }
+/** The old value stays in the same key, so the client needs no permission to read it. */
+const APPENDS: KeyAccess = { ...SETS, needsValues: true }
+const LISTS: KeyAccess = { requires: ['read'], writes: 'nothing', needsValues: true, reveals: 'entries' }
 /** Also used for comparisons, because their outcome reveals information about the keys. */
-const COUNTS = use('nothing', false, 'a number')
-const COMPARES_VALUES = use('nothing', true, 'a number')
+const COUNTS: KeyAccess = { ...LISTS, needsValues: false, reveals: 'a number' }
+const COMPARES_VALUES: KeyAccess = { ...COUNTS, needsValues: true }
 
 const { dedup, fence, condition } = f
 
@@ -67,70 +62,56 @@ const operations = field<readonly TxnOperation[]>(
 
 export const KEY_OPERATIONS = {
   put: {
+    ...ROW_DEFAULTS,
     number: 1,
     since: 1,
-    usage: 'anywhere',
     codec: { ...PUT_LAYOUT, encode: encodePut, decode: decodePut },
     touches: ({ key, wantsPrevious }, touches) => touches.key(key, wantsPrevious ? SETS_AND_RETURNS : SETS),
-    isExclusive: false,
-    work: 0,
-    growth: 'by-keys',
   },
   delete: {
+    ...ROW_DEFAULTS,
     number: 2,
     since: 1,
-    usage: 'anywhere',
     codec: { ...DELETE_LAYOUT, encode: encodeDelete, decode: decodeDelete },
     touches: ({ key, wantsPrevious }, touches) => touches.key(key, wantsPrevious ? DELETES_AND_RETURNS : DELETES),
-    isExclusive: false,
-    work: 0,
-    growth: 'by-keys',
   },
   'delete-range': {
+    ...ROW_DEFAULTS,
     number: 4,
     since: 1,
-    usage: 'anywhere',
     codec: layout<DeleteRangeCommand, 'op'>({ op: 'delete-range' }, { dedup, fence, range: f.range }),
     touches: ({ range }, touches) => touches.range(range, DELETES),
     isExclusive: true,
-    work: 0,
-    growth: 'by-keys',
   },
   add: {
+    ...ROW_DEFAULTS,
     number: 5,
     since: 1,
-    usage: 'anywhere',
     codec: layout<AddCommand, 'op'>({ op: 'add' }, { dedup, fence, key: f.key, condition, by: f.int64 }),
     touches: ({ key }, touches) => touches.key(key, ADDS),
-    isExclusive: false,
-    work: 0,
-    growth: 'by-keys',
   },
   append: {
+    ...ROW_DEFAULTS,
     number: 20,
     since: 2,
-    usage: 'anywhere',
     codec: layout<AppendCommand, 'op'>({ op: 'append' }, { dedup, fence, key: f.key, condition, value: f.value }),
     touches: ({ key }, touches) => touches.key(key, APPENDS),
-    isExclusive: false,
     // Each append rewrites the whole value, and storage holds several copies of it until it is on disk.
     work: 3,
-    growth: 'by-keys',
   },
   txn: {
+    ...ROW_DEFAULTS,
     number: 6,
     since: 1,
-    usage: 'anywhere',
     codec: layout<TxnCommand, 'op'>(
       { op: 'txn' },
       { dedup, fence, compares: f.compares, success: operations, failure: operations },
     ),
     touches: touchesOfTxn,
     isExclusive: true,
-    work: 0,
-    growth: 'by-keys',
   },
   get: {
+    ...ROW_DEFAULTS,
     number: 17,
     since: 1,
     usage: 'inside',
@@ -140,11 +121,9 @@ export const KEY_OPERATIONS = {
       checkGet,
     ),
     touches: ({ range, countOnly }, touches) => touches.range(range, countOnly ? COUNTS : LISTS),
-    isExclusive: false,
-    work: 0,
-    growth: 'by-keys',
   },
   find: {
+    ...ROW_DEFAULTS,
     number: 25,
     since: 5,
     usage: 'inside',
@@ -164,11 +143,9 @@ export const KEY_OPERATIONS = {
       ({ limit }) => checkLimit(limit, limit > 0),
     ),
     touches: ({ range }, touches) => touches.range(range, LISTS),
-    isExclusive: false,
-    work: 0,
-    growth: 'by-keys',
   },
   revise: {
+    ...ROW_DEFAULTS,
     number: 26,
     since: 5,
     usage: 'inside',
@@ -183,9 +160,6 @@ export const KEY_OPERATIONS = {
     ),
     touches: ({ key, newValue, wantsPrevious }, touches) =>
       touches.key(key, wantsPrevious ? SETS_AND_RETURNS : newValue === undefined ? APPENDS : SETS),
-    isExclusive: false,
-    work: 0,
-    growth: 'by-keys',
   },
 } as const satisfies { readonly [O in TxnOperation['op']]: Operation<Extract<TxnOperation, { op: O }>> }
 

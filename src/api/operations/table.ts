@@ -2,7 +2,7 @@
 // space check are derived from it. A test compares it with the table in ../FORMAT.md.
 import type { KeyString } from '../../lib/bytes.ts'
 import { HISTORY_VERSION } from '../cluster-version.ts'
-import type { ClientCommand, Command, KeyRange, TxnOperation } from '../commands.ts'
+import type { ClientCommand, Command, KeyRange, PointWrite, TxnOperation } from '../commands.ts'
 import { COORDINATION_OPERATIONS } from './coordination-operations.ts'
 import { KEY_OPERATIONS } from './key-operations.ts'
 import { SCAN, type Growth, type Operation, type KeyVisitor, type KeyAccess } from './types.ts'
@@ -23,6 +23,9 @@ export const operationOf = <C extends Command | TxnOperation>(command: C): Opera
 /** Whether the command operates on keys, as opposed to leases, locks, sessions or the store as a whole. */
 export const isKeyCommand = (command: Command): command is Extract<ClientCommand, TxnOperation> =>
   command.op in KEY_OPERATIONS
+
+export const isPointWrite = (command: Command | TxnOperation): command is PointWrite =>
+  'key' in command || (command.op in KEY_OPERATIONS && command.op !== 'txn' && !('range' in command))
 
 const COORDINATION: ReadonlySet<Command['op']> = new Set([
   'lock',

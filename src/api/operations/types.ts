@@ -14,6 +14,11 @@ export const ANNOTATION_NUMBER = 24
 
 /** How a command accesses a key or a range. */
 export interface KeyAccess {
+  /**
+   * The permissions that the client needs on the key. It needs `read` if it can learn anything about the value, from
+   * the result or from another key that the command writes.
+   */
+  readonly requires: readonly ('read' | 'write')[]
   readonly writes: 'value' | 'deletion' | 'nothing'
   /** Apply needs the current values, not just their revisions. */
   readonly needsValues: boolean
@@ -60,5 +65,5 @@ export interface Operation<C> {
 /** The apply cost of scanning a range. One entry has room for four scans. */
 export const SCAN = 16
 
-/** The `touches` function of commands that access no keys. */
-export const noKeys = (): void => undefined
+/** What most rows have in common. `touches` is absent, because every row must state its keys. */
+export const ROW_DEFAULTS = { usage: 'anywhere', isExclusive: false, work: 0, growth: 'by-keys' } as const

@@ -22,7 +22,7 @@ export class Counter {
    * Adds to the counter and resolves with its new value. If all callers add positive numbers, each gets a unique value.
    */
   async add(by: bigint | number = 1, options: NotedOptions = {}): Promise<bigint> {
-    const command = addCommand(this.key, by, {})
+    const command = addCommand(this.key, by)
     return addResult(await this.#core.write(command, { ...options, name: 'add' })).value
   }
 

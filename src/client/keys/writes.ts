@@ -1,10 +1,12 @@
 // Writes to keys, ranges and leases. Client returns these promises directly, because an extra promise would slow small
 // writes.
+import type { TxnOperationResult } from '../../api/command-results.ts'
+import type { ClientCommand, TxnOperation } from '../../api/commands.ts'
 import type { DeleteResult, PutResult } from '../connection/responses.ts'
 import type { ClientCore } from '../core.ts'
 import { deleteRequest, putRequest, restrictToStore, type ClientRequest } from '../connection/requests.ts'
 import { issuerOf } from '../errors/issuer.ts'
-import { addCommand, appendCommand, deleteCommand, deleteRangeCommand, putCommand } from '../options/commands.ts'
+import { conditionOf, deleteCommand, deleteRangeCommand, fenceOf, putCommand } from '../options/commands.ts'
 import type { Key } from '../entries/keys.ts'
 import type {
   AddOptions,
@@ -14,17 +16,10 @@ import type {
   NotedOptions,
   PutOptions,
 } from '../options/options.ts'
-import { ALLOWED, checkOptions } from '../options/option-checks.ts'
+import { ALLOWED, checkOptions, NO_OPTIONS } from '../options/option-checks.ts'
 import { unexpectedResultError } from '../errors/result-errors.ts'
 import { checkIssuers, writeAsIssued } from './issuing-store.ts'
-import {
-  addResult,
-  deleteRangeResult,
-  deleteResult,
-  putResult,
-  type AddResult,
-  type DeleteRangeResult,
-} from './results.ts'
+import { deleteRangeResult, deleteResult, putResult, type DeleteRangeResult } from './results.ts'
 
 export async function put(
   core: ClientCore,
@@ -60,19 +55,24 @@ async function runAlone<T>(
   return core.runWrite(restrictToStore(request, issuerOf(options.fence)), options)
 }
 
-export async function add(core: ClientCore, key: Key, by: bigint | number, options: AddOptions): Promise<AddResult> {
-  checkOptions(options, ALLOWED.add)
-  return addResult(await writeAsIssued(core, addCommand(key, by, options), 'add', options))
+interface WriteStep<R> {
+  readonly operation: TxnOperation
+  readonly read: (result: TxnOperationResult) => R
 }
 
-export async function append(
-  core: ClientCore,
-  key: Key,
-  value: string | Uint8Array,
-  options: AddOptions,
-): Promise<PutResult> {
-  checkOptions(options, ALLOWED.add)
-  return putResult(await writeAsIssued(core, appendCommand(key, value, options), 'append', options), key)
+/**
+ * Executes a transaction step on its own. It accepts a fence, a note and, if the operation has one, a condition. The
+ * step is built here, so that invalid arguments reject the promise.
+ */
+export async function step<R>(core: ClientCore, stepOf: () => WriteStep<R>, options: AddOptions): Promise<R> {
+  const { operation, read } = stepOf()
+  const isConditional = 'condition' in operation
+  checkOptions(options, isConditional ? ALLOWED.add : ALLOWED.commit)
+  const command =
+    options === NO_OPTIONS
+      ? operation
+      : { ...operation, ...(isConditional && { condition: conditionOf(options) }), ...fenceOf(options.fence) }
+  return read((await writeAsIssued(core, command as ClientCommand, operation.op, options)) as TxnOperationResult)
 }
 
 export async function deleteRange(core: ClientCore, options: DeleteRangeOptions): Promise<DeleteRangeResult> {

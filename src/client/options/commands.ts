@@ -2,7 +2,6 @@
 import {
   NO_CONDITION,
   type AddCommand,
-  type AppendCommand,
   type Condition,
   type DeleteCommand,
   type DeleteRangeCommand,
@@ -16,7 +15,6 @@ import { argumentError } from '../errors/client-error.ts'
 import { boundString, keyString, LONE_SURROGATE, type Key } from '../entries/keys.ts'
 import { checkConditions, checkLifetime, leaseIdOf } from './option-checks.ts'
 import type {
-  AddOptions,
   DeleteOptions,
   DeleteRangeOptions,
   FenceOption,
@@ -59,22 +57,14 @@ export function deleteRangeCommand(options: DeleteRangeOptions): DeleteRangeComm
   return { op: 'delete-range', range: rangeOf({ prefix, from, to }), ...fenceOf(fence) }
 }
 
-export function addCommand(key: Key, by: bigint | number, options: AddOptions): AddCommand {
+export function addCommand(key: Key, by: bigint | number): AddCommand {
   if (typeof by === 'number' && !Number.isSafeInteger(by))
     throw argumentError('BAD_PARAMETER', 'the number to add must be a safe integer; use a bigint for larger values')
   const number = BigInt(by)
   if (BigInt.asIntN(64, number) !== number)
     throw argumentError('BAD_PARAMETER', 'the number to add must fit in a signed 64-bit integer')
-  return { op: 'add', key: keyString(key), by: number, condition: conditionOf(options), ...fenceOf(options.fence) }
+  return { op: 'add', key: keyString(key), by: number, condition: NO_CONDITION }
 }
-
-export const appendCommand = (key: Key, value: string | Uint8Array, options: AddOptions): AppendCommand => ({
-  op: 'append',
-  key: keyString(key),
-  value: valueBytes(value),
-  condition: conditionOf(options),
-  ...fenceOf(options.fence),
-})
 
 /** Converts range options to a key range. With no prefix and no bounds, the range covers all keys. */
 export function rangeOf({ prefix, from, to }: RangeOptions): KeyRange {
@@ -92,7 +82,7 @@ export function fenceOf(fence: FenceOption | undefined): { fence?: Fence } {
   return fence === undefined ? {} : { fence: { lock: keyString(fence.name), token: fence.token } }
 }
 
-function conditionOf(options: WriteConditions): Condition {
+export function conditionOf(options: WriteConditions): Condition {
   checkConditions(options)
   if (options.ifAbsent === true) return { kind: 'revision', revision: 0 }
   if (options.ifExists === true) return { kind: 'exists' }

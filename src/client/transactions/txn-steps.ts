@@ -1,20 +1,18 @@
 // The building blocks of a transaction: comparisons (`when`) and operations (`op`). Each operation carries its result
 // type, so the results of a transaction form a typed tuple.
 import { WIRE_LIMITS } from '../../api/limits.ts'
-import type { Compare, CompareOperator, KeyRange, TxnOperation } from '../../api/commands.ts'
+import {
+  NO_CONDITION,
+  type Compare,
+  type CompareOperator,
+  type KeyRange,
+  type TxnOperation,
+} from '../../api/commands.ts'
 import type { TxnOperationResult } from '../../api/command-results.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
 import type { DeleteResult, PutResult } from '../connection/responses.ts'
 import { argumentError } from '../errors/client-error.ts'
-import {
-  addCommand,
-  appendCommand,
-  deleteCommand,
-  deleteRangeCommand,
-  putCommand,
-  rangeOf,
-  valueBytes,
-} from '../options/commands.ts'
+import { addCommand, deleteCommand, deleteRangeCommand, putCommand, rangeOf, valueBytes } from '../options/commands.ts'
 import { unexpectedResultError } from '../errors/result-errors.ts'
 import { entryOfResult, type Entry } from '../entries/entry.ts'
 import { keyString, type Key } from '../entries/keys.ts'
@@ -81,11 +79,12 @@ export const op = {
 
   /** Adds to a counter. A missing key counts as 0. */
   add(key: Key, by: bigint | number): TxnStep<AddResult> {
-    return { operation: addCommand(key, by, {}), read: addResult }
+    return { operation: addCommand(key, by), read: addResult }
   },
 
   append(key: Key, value: string | Uint8Array): TxnStep<PutResult> {
-    return { operation: appendCommand(key, value, {}), read: (result) => putResult(result, key) }
+    const operation = { op: 'append', key: keyString(key), value: valueBytes(value), condition: NO_CONDITION } as const
+    return { operation, read: (result) => putResult(result, key) }
   },
 
   /** Reads a key. The result is undefined if it does not exist. */

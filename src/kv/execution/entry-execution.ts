@@ -14,7 +14,13 @@ import {
   RETAINED_DELETIONS_VERSION,
 } from '../../api/cluster-version.ts'
 import type { ChangeMetadata } from '../../api/change-metadata.ts'
-import { returnsEntries, isExclusive, versionNeededBy, type ExclusiveCommand } from '../../api/operations/table.ts'
+import {
+  returnsEntries,
+  isExclusive,
+  isPointWrite,
+  versionNeededBy,
+  type ExclusiveCommand,
+} from '../../api/operations/table.ts'
 import { decodeResult, isResultLongerThan } from '../../api/codec/result-codec.ts'
 import { assert, unreachable } from '../../lib/assert.ts'
 import { CommandAuthorizer } from './command-authorizer.ts'
@@ -355,7 +361,7 @@ export class EntryExecution implements Execution {
   }
 
   #perform(command: SharedCommand): CommandResult {
-    if ('key' in command) return this.#commands.write(command)
+    if (isPointWrite(command)) return this.#commands.write(command)
     switch (command.op) {
       case 'compact':
         return this.#compact(command)

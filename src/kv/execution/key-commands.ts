@@ -5,11 +5,12 @@ import type {
   AppendCommand,
   Condition,
   DeleteCommand,
-  KeyCommand,
   KeyRange,
   LeaseId,
   PutCommand,
   ReviseOperation,
+  KeyWrite,
+  PointWrite,
 } from '../../api/commands.ts'
 import { LIMITS_VERSION } from '../../api/cluster-version.ts'
 import type { AddedResult, CommandResult, DeletedResult, KeyResult, KeyPutResult } from '../../api/command-results.ts'
@@ -28,6 +29,8 @@ import type { KeyPointer, RangeRead } from '../types.ts'
 
 export type RejectedResult = CommandResult & { kind: 'refused' }
 export type PreconditionFailed = CommandResult & { kind: 'precondition-failed' }
+
+type WriteOutcome = KeyResult | PreconditionFailed | RejectedResult
 
 /** The index and cluster time of the entry being applied, and the cluster version before that entry. */
 export interface ApplyContext {
@@ -55,15 +58,22 @@ export class KeyCommands {
     this.#authorizer = authorizer
   }
 
-  /** Executes a command on a single key. */
-  write(command: KeyCommand | ReviseOperation): KeyResult | PreconditionFailed | RejectedResult {
+  /** All changes of the command share one revision. */
+  write(command: PointWrite): WriteOutcome {
+    if (command.op === 'put') return this.#put(command)
+    if (command.op === 'delete') return this.#delete(command)
+    if (this.keys.isBuffering) return this.#execute(command)
+    this.keys.beginSharedRevision()
+    const result = this.#execute(command)
+    this.keys.endSharedRevision()
+    return result
+  }
+
+  /** An executor may change several keys, but can reject the command only before its first change. */
+  #execute(command: Exclude<PointWrite, KeyWrite>): WriteOutcome {
     switch (command.op) {
       case 'revise':
         return this.#revise(command)
-      case 'put':
-        return this.#put(command)
-      case 'delete':
-        return this.#delete(command)
       case 'add':
         return this.#add(command)
       case 'append':

@@ -359,6 +359,10 @@ export class KeyWriter {
     return this.#buffer?.pending.length ?? 0
   }
 
+  get isBuffering(): boolean {
+    return this.#buffer !== undefined
+  }
+
   /** Buffers changes until `commit` or `rollback`. */
   begin(): void {
     assert(this.#buffer === undefined && this.#sharedRevisionCount === undefined, 'changes are already being buffered')

@@ -2,6 +2,7 @@
 // ones. If one is rejected, the whole transaction is rejected, and the caller rolls back the buffered changes.
 import type { TxnCommand, TxnGet, TxnOperation } from '../../api/commands.ts'
 import type { KeyEntry, RangeResult, TxnOperationResult, TxnResult } from '../../api/command-results.ts'
+import { isPointWrite } from '../../api/operations/table.ts'
 import { EMPTY_BYTES } from '../../lib/bytes.ts'
 import { assert, present, unreachable } from '../../lib/assert.ts'
 import { executeFind } from './find.ts'
@@ -37,7 +38,7 @@ function* executeOperation(
   plan: TxnPlan,
   commands: KeyCommands,
 ): Steps<TxnOperationResult | RejectedResult> {
-  if ('key' in operation) return unconditional(commands.write(operation))
+  if (isPointWrite(operation)) return unconditional(commands.write(operation))
   switch (operation.op) {
     case 'delete-range':
       return yield* commands.deleteRange(operation.range, plan.reads.get(operation))

@@ -7,10 +7,11 @@ import { returnsEntries } from '../../api/operations/table.ts'
 import { reserveResults, settleResult } from '../budget/writes.ts'
 import type { NodeFacade } from '../../node/facade.ts'
 import type { HttpContext, EndpointCall } from './context.ts'
+import { changeMetadataOf } from './parsing/change-metadata.ts'
 import { dedupOf } from './parsing/idempotency.ts'
 import { isQuorateError, type Responder } from './responses/responder.ts'
 import { checkBodyLength, readBody } from './parsing/body.ts'
-import { timeoutMs } from './parsing/query.ts'
+import { timeoutMs, fenceOf } from './parsing/query.ts'
 import { sendRejection, sendPreconditionFailed } from './responses/rejections.ts'
 import type { FlatHeaders, HttpReply, HttpRequest } from './exchange.ts'
 
@@ -25,14 +26,18 @@ const NONE: FlatHeaders = []
 
 type ResultOfKind<Kind> = Extract<CommandResult, { kind: Kind }>
 
-/** Proposes the command with the call's timeout and idempotency key. `onResult` responds to a successful result. */
+/**
+ * Proposes the command with the call's timeout, fence, change metadata and idempotency key. `onResult` responds to a
+ * successful result.
+ */
 export function execute<Kind extends CommandResult['kind']>(
   { responder, request, reply, query, bytes }: EndpointCall,
   command: ClientCommand,
   kind: Kind,
   onResult: (result: ResultOfKind<Kind>, extra: FlatHeaders) => void,
 ): void {
-  propose(responder, request, reply, { ...command, ...dedupOf(request, bytes) }, timeoutMs(query), (result, extra) => {
+  const complete = { ...command, ...fenceOf(query), ...changeMetadataOf(query), ...dedupOf(request, bytes) }
+  propose(responder, request, reply, complete, timeoutMs(query), (result, extra) => {
     if (result.kind !== kind) throw unexpected(result, command.op)
     onResult(result as ResultOfKind<Kind>, extra)
   })

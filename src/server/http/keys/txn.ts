@@ -8,8 +8,6 @@ import { execute } from '../commands.ts'
 import { endpoint } from '../endpoint.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import * as param from '../parsing/parameters.ts'
-import { fenceOf } from '../parsing/query.ts'
-import { changeMetadataOf } from '../parsing/change-metadata.ts'
 import { txnOf, txnSchema } from '../parsing/txn-request.ts'
 import { STREAMED_BYTES_MIN } from '../responses/responder.ts'
 import { jsonChunks } from '../responses/json-chunks.ts'
@@ -32,9 +30,8 @@ export const txnEndpoint = endpoint({
   },
   responses: { 200: 'TxnAnswer' },
   errors: [404],
-  handle(call, txn) {
-    const { responder, reply, query } = call
-    const command: TxnCommand = { ...txn, ...fenceOf(query), ...changeMetadataOf(query) }
+  handle(call, command) {
+    const { responder, reply } = call
     checkWhole(command)
     execute(call, command, 'txn', (result, extra) => {
       const { succeeded, revision } = result

@@ -1,5 +1,6 @@
 // Declarations of the fields of JSON requests. One declaration gives a field's parser, its type and its schema.
 import { WIRE_LIMITS } from '../../../api/limits.ts'
+import type { KeyString } from '../../../lib/bytes.ts'
 import { durationPattern } from '../../../lib/duration.ts'
 import { LEASE_ID, LEASE_ID_FORM, MEMBER_NAME, isLeaseId, isMemberName } from '../../../lib/identifiers.ts'
 import type { JsonObjectReader } from './json-object.ts'
@@ -91,6 +92,17 @@ export const bytes = (bytesMax: number): RequestField<Uint8Array | undefined> =>
   properties: bytesProperties,
   read: (document, name) => document.bytes(name, bytesMax),
 })
+
+/** A required, nonempty key. */
+export const key: RequestField<KeyString> = {
+  properties: bytesProperties,
+  read(document, name) {
+    const value = document.keyBytes(name)
+    if (value === undefined) throw document.error('is missing', name)
+    if (value === '') throw document.error('must not be empty', name)
+    return value
+  },
+}
 
 export const ttl = duration(1, WIRE_LIMITS.ttlMsMax, 'A duration such as 500ms, 30s, 5m, 1h or 1d, or whole seconds')
 

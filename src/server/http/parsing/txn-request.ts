@@ -75,16 +75,6 @@ const TARGET: field.RequestField<Target> = {
   read: targetOf,
 }
 
-const KEY: field.RequestField<KeyString> = {
-  properties: field.bytesProperties,
-  read(document, name) {
-    const key = document.keyBytes(name)
-    if (key === undefined) throw document.error('is missing', name)
-    if (key === '') throw document.error('must not be empty', name)
-    return key
-  },
-}
-
 // ------------------------------------------------------------------------------------------------------------ compares
 
 function compareOf(document: JsonObjectReader): Compare {
@@ -163,7 +153,7 @@ const SUMMAND = field.required(
 /** The JSON fields of each operation, and the command that they stand for. */
 const STEPS: Readonly<Record<StepName, JsonStep>> = {
   put: step(
-    { key: KEY, value: VALUE, contentType: CONTENT_TYPE, ttl: field.ttl, lease: field.leaseId, prev: field.flag },
+    { key: field.key, value: VALUE, contentType: CONTENT_TYPE, ttl: field.ttl, lease: field.leaseId, prev: field.flag },
     ({ key, value, contentType = '', ttl, lease, prev }, document) => {
       if (ttl !== undefined && lease !== undefined) throw document.error('can have lease or ttl, not both')
       return {
@@ -178,7 +168,7 @@ const STEPS: Readonly<Record<StepName, JsonStep>> = {
       }
     },
   ),
-  add: step({ key: KEY, by: SUMMAND }, ({ key, by }, document) => {
+  add: step({ key: field.key, by: SUMMAND }, ({ key, by }, document) => {
     const isExact = typeof by === 'number' && Number.isSafeInteger(by)
     const isText = typeof by === 'string' && /^-?\d{1,19}$/.test(by)
     const summand = isExact || isText ? BigInt(by) : undefined
@@ -186,7 +176,12 @@ const STEPS: Readonly<Record<StepName, JsonStep>> = {
       throw document.error('must be a 64-bit integer, sent as a string if it exceeds 2^53', 'by')
     return { op: 'add', key, by: summand, condition: NO_CONDITION }
   }),
-  append: step({ key: KEY, value: VALUE }, ({ key, value }) => ({ op: 'append', key, value, condition: NO_CONDITION })),
+  append: step({ key: field.key, value: VALUE }, ({ key, value }) => ({
+    op: 'append',
+    key,
+    value,
+    condition: NO_CONDITION,
+  })),
   delete: step({ target: TARGET, prev: field.flag }, ({ target: { key, range }, prev }, document) => {
     if (key !== undefined) return { op: 'delete', key, condition: NO_CONDITION, wantsPrevious: prev }
     if (prev) throw document.error('is supported only when deleting a single key', 'prev')
