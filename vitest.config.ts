@@ -32,6 +32,7 @@ const ISOLATED =
           'cli',
           'server/embed',
           'server/etcd',
+          'server/stores/scripted',
           'system/recovery',
           'system/simulation',
           'system/crash-sweep',
@@ -63,7 +64,7 @@ const OPERATIONS_CAMPAIGN = 'test/system/cluster/store-operations.test.ts'
 const QUICK = find(
   [
     'test/{api,conventions,kv,lib,node,raft,transport}/**/*.test.ts',
-    'test/{server/budget,server/config,server/stores,storage,storage/wal}/*.test.ts',
+    'test/{server/budget,server/config,server/stores,server/stores/scripted,storage,storage/wal}/*.test.ts',
     'test/backup/format/frames.test.ts',
     'test/cli/{help,manual}.test.ts',
     'test/client/{client,connection-events,discovery,gateway,leader-following,remaining-time,retry-policy}.test.ts',

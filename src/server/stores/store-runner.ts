@@ -164,7 +164,8 @@ export class StoreRunner {
       if (current !== undefined) [row, actions] = [current.row, decide(current)]
     }
     for (const action of actions) if (!this.#isStopping) await this.#execute(action, row).catch(note)
-    if (!isLive(row) && !facts.hasFiles) return 'finished'
+    // If only the confirmation has shown that the store is gone, another step must close its relay.
+    if (!isLive(facts.row) && !facts.hasFiles) return 'finished'
     const { child } = facts
     const isSettling = typeof child === 'object' && (child.report?.notReady !== null || row.phase === 'bootstrapping')
     return this.#problems.isStepClean && (actions.length > 0 || isSettling || child === 'delayed') ? 'busy' : 'idle'

@@ -13,7 +13,7 @@ import {
 } from '../../../src/server/stores/store-directory.ts'
 import { StoreAdmin } from '../../../src/server/stores/store-admin.ts'
 import { observeStores, statusOf } from '../../../src/server/stores/store-status.ts'
-import { STARTING_CHILDREN_MAX, StoreSupervisor } from '../../../src/server/stores/supervisor.ts'
+import { StoreSupervisor } from '../../../src/server/stores/supervisor.ts'
 import { nodeFileSystem } from '../../../src/storage/node-file-system.ts'
 import { replaceSmallFile } from '../../../src/storage/small-file.ts'
 import { temporaryDirectory } from '../../backup/schedule/test-source.ts'
@@ -25,12 +25,6 @@ const RESTORED = { id: storeRow(9).id, name: 's1', isOpen: true }
 
 /** A node that never finishes starting. */
 const STARTING = '() => ({ value: null })'
-/** A leader that rejects each promotion with a different lag. */
-const PROMOTING = `({ kind }, number) => {
-  if (kind === 'promote') return { error: 's1.n2 is still ' + number + ' log entries behind.', code: 'NOT_CAUGHT_UP' }
-  const members = [{ name: 's1.n1', kind: 'voter' }, { name: 's1.n2', kind: 'learner', reachable: true }]
-  return { value: { isMember: true, isListening: true, notReady: null, cluster: { clusterVersion: 99, members } } }
-}`
 
 /** `prepare` runs while the machine is still stopped. */
 async function open(respond = STARTING, prepare = async () => {}, storeWaitMs = 3_600_000) {
@@ -61,7 +55,6 @@ async function open(respond = STARTING, prepare = async () => {}, storeWaitMs = 
   const machine = {
     supervisor,
     main,
-    known,
     startedAtMs,
     dataDir,
     warnings,
@@ -232,15 +225,6 @@ test('of two stores with the same port, only one tries to open its relay', async
   expect(warnings).toEqual([])
 })
 
-test('a node without a leader is restarted when main learns a new address', async () => {
-  const { create, known, startedAtMs } = await open()
-  await create()
-  await expect.poll(() => startedAtMs).toHaveLength(1)
-  known.push({ id: 'n2', name: 'n2', peer: '127.0.0.1:7711' })
-  await expect.poll(() => startedAtMs).toHaveLength(2)
-  expect(startedAtMs[1] - startedAtMs[0], 'an ordinary election must not restart it').toBeGreaterThan(4_000)
-})
-
 test('a node that has failed permanently is started again as soon as its directory is moved away', async () => {
   const { create, dataDir, report, startedAtMs } = await open('() => process.exit(7)')
   const path = nodeDirectory(dataDir, s1(1).id)
@@ -285,22 +269,6 @@ test('the startup check gives up with a warning', async () => {
   const { supervisor, warnings } = await open(STARTING, ({ create }) => create(), 1_000)
   await expect.poll(() => supervisor.startup.state).toBe('ok')
   expect(warnings).toEqual([expect.stringContaining('--store-wait has passed')])
-})
-
-test('a step that keeps failing is reported with its latest error, and logged once', async () => {
-  const { report, create, warnings } = await open(PROMOTING)
-  await create(['n1', 'n2', 'n3'])
-  const problems = new Set()
-  await expect.poll(async () => problems.add((await report())[0]?.problem ?? null).size).toBeGreaterThan(2)
-  expect(warnings).toEqual([expect.stringMatching(/retried automatically.*entries behind/)])
-})
-
-test('only a few children start at a time, and those that keep waiting do not block the others', async () => {
-  const { main, startedAtMs } = await open()
-  const numbers = Array.from({ length: STARTING_CHILDREN_MAX + 1 }, (_, index) => index + 1)
-  await main.update(main.ownWriter, 60_000, ({ owner }) => numbers.map((n) => storeRow(n, { owner, machines: ['n1'] })))
-  await expect.poll(() => startedAtMs).toHaveLength(numbers.length)
-  expect(startedAtMs.at(-1) - startedAtMs[0]).toBeGreaterThan(5_000)
 })
 
 test('a request from a later release gets an empty response', async () => {
