@@ -2,6 +2,7 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import { ALL_KEYS } from '../../src/api/ranges.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
+import { Reader } from '../support/watch-reader.ts'
 
 const HASH = { admin: 'a'.repeat(64), shop: 'b'.repeat(64), other: 'c'.repeat(64), nobody: 'd'.repeat(64) }
 const credentials = (name) => ({ tokenId: HASH[name].slice(0, 16), hash: HASH[name] })
@@ -345,5 +346,37 @@ describe('leases and locks', () => {
     expect(await ask('n1', 'other', { op: 'lease-keep-alive', lease })).toBe('foreign-lease')
     expect(await ask('n1', 'shop', { op: 'lease-keep-alive', lease })).toBe('lease')
     expect(await ask('n1', 'admin', { op: 'lease-revoke', lease })).toBe('lease-revoked')
+  })
+})
+
+describe('with accounts', () => {
+  it('a slow watch pauses and resumes at each stage', async () => {
+    put(cluster.leader, 'shop', '1')
+    await cluster.advance(50)
+    const reader = Object.assign(new Reader(), { isBusy: true })
+    const node = cluster.node(cluster.leader).nodeFor(credentials('shop'))
+    const handle = node.watch({ range: ALL_KEYS, wantsInitial: true, timeoutMs: 5_000 }, reader)
+    await cluster.advance(20)
+    for (const value of ['2', '3']) put(cluster.leader, 'shop', value)
+    await cluster.advance(50)
+    handle.report()
+    for (const expected of ['initial a', 'sync 2', '3: a=2', '4: a=3', 'progress 4']) {
+      expect(reader.heard.splice(0)).toEqual([expected])
+      handle.resume()
+      await cluster.advance(5)
+    }
+  })
+
+  it('a waiter that gives up leaves the queue of its lock', async () => {
+    const lock = { op: 'lock', kind: 'lock', name: 'l', ttlMs: 60_000, owner: '', value: Buffer.alloc(0) }
+    const [holder, waiter, next] = Array.from('123', (id) => ({ ...lock, lease: id.repeat(16), waitMs: 60_000 }))
+    await ask(cluster.leader, 'admin', holder)
+    const [node, outcomes] = [cluster.node(cluster.leader).nodeFor(credentials('shop')), []]
+    const [waiting] = [waiter, next].map((command) => node.acquire(command, 5_000, (result) => outcomes.push(result)))
+    await cluster.advance(20)
+    waiting.abandon()
+    await ask(cluster.leader, 'admin', { op: 'lease-revoke', lease: holder.lease })
+    await cluster.advance(20)
+    expect(outcomes).toMatchObject([{ lease: next.lease, isHeld: true }])
   })
 })

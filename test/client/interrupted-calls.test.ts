@@ -1,0 +1,41 @@
+// Calls that consist of several requests, when a later request fails or reaches a node of an earlier release.
+import { expect, test } from 'vitest'
+import { ModelCluster } from './model-cluster.ts'
+
+test('a purge whose progress cannot be read is not reported as not applied', async () => {
+  await using cluster = await ModelCluster.start()
+  await using client = cluster.client({ timeoutMs: 60_000 })
+  await client.put('a', 'secret')
+  const abort = new AbortController()
+  cluster.fate = ({ path }) => {
+    if (!path.startsWith('/v1/purge')) return 'answered'
+    setImmediate(() => abort.abort())
+    return 'not sent'
+  }
+  await expect(client.purge('a', { signal: abort.signal })).rejects.toMatchObject({ outcome: 'unknown' })
+})
+
+test('a waiter polls a node that rejects long polls, and keeps its position', async () => {
+  await using cluster = await ModelCluster.start()
+  await using client = cluster.client({ timeoutMs: 60_000 })
+  const polls = []
+  cluster.fate = (request) => {
+    if (request.path.startsWith('/v1/locks')) polls.push(request.path.includes('lease=') ? 'long' : 'plain')
+    request.path = request.path.replace('lease=', 'unknown=')
+    return 'answered'
+  }
+  const first = await client.lock('a')
+  const waiting = client.lock('a')
+  await expect.poll(() => polls.slice(0, 3)).toEqual(['long', 'plain', 'plain'])
+  await first.release()
+  expect((await waiting).token).toBeGreaterThan(first.token)
+  expect(cluster.commands.filter(({ op }) => op === 'lock')).toHaveLength(2)
+})
+
+test('a waiter without a session recognizes its own entry after a lost response', async () => {
+  await using cluster = await ModelCluster.start()
+  await using client = cluster.client({ timeoutMs: 60_000, sessions: false })
+  cluster.fate = ({ method }) => (method === 'POST' && cluster.commands.length === 0 ? 'lost answer' : 'answered')
+  const { token } = await client.lock('a', { waitMs: 0 })
+  expect(await client.lockInfo('a')).toMatchObject({ holder: { token }, queue: [] })
+})
