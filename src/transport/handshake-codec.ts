@@ -2,7 +2,8 @@
 // future version must be able to read this layout in order to reject a peer with a reason, so new fields go at the end.
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { ByteReader, ByteWriter, DecodeError, varintLength } from '../lib/bytes.ts'
-import { INCARNATION, isHexId, MEMBER_NAME } from '../lib/identifiers.ts'
+import { INCARNATION, MEMBER_NAME, HEX_ID } from '../lib/identifiers.ts'
+import { checked, enumeration, latin1, struct, textMatching, varint, type Encoding } from '../lib/encodings.ts'
 import type { PeerHello, PeerRejection, ProcessStart } from '../node/ports.ts'
 import type { NodeId } from '../raft/types.ts'
 
@@ -76,47 +77,57 @@ export const isPeerRejection = (code: string): code is PeerRejection => REJECTIO
 const DETAIL_LENGTH_MAX = 1_024
 const CODE_LENGTH_MAX = 64
 
-const URL_TEXT = /^[\x21-\x7e]{0,2048}$/
-const VERSION_TEXT = /^[\x21-\x7e]{1,64}$/
 const PEER_ADDRESS = /^(?:\[[0-9a-f:.]+\]|[\w.-]{1,253}):\d{1,5}$/i
 
-export function encodeHello(hello: Hello): Buffer {
-  const writer = writePreamble(hello)
-  writeIdentity(writer, hello.caller)
-  writer.uint8(CHANNELS.indexOf(hello.channel))
-  writeText(writer, hello.callee.id)
-  writeText(writer, hello.callee.name)
-  writeTail(writer, hello.caller)
-  return writer.finish()
+const id = textMatching('id', HEX_ID)
+const name = textMatching('name', MEMBER_NAME)
+const versions = checked('version range', struct({ min: varint, max: varint }), ({ min, max }) => min <= max)
+const nonce: Encoding<Uint8Array> = {
+  write: (writer, bytes) => writer.bytes(bytes),
+  read: (reader) => reader.bytes(NONCE_BYTES),
 }
+
+/** The optional fields of an identity are at the end of the message: see `writeTail`. */
+const IDENTITY = struct<PeerHello>({
+  id,
+  name,
+  boot: checked('boot', varint, (boot) => boot <= BOOT_MAX),
+  incarnation: textMatching('incarnation', INCARNATION),
+  url: textMatching('URL', /^[\x21-\x7e]{0,2048}$/),
+  version: textMatching('version', /^[\x21-\x7e]{1,64}$/),
+})
+const PREAMBLE = { versions, clusterId: id, hasSecret: enumeration('flag for a secret', [false, true]), nonce }
+const HELLO = struct<Hello>({
+  ...PREAMBLE,
+  caller: IDENTITY,
+  channel: enumeration('channel', CHANNELS),
+  callee: struct({ id, name }),
+})
+const CHALLENGE = struct<Challenge>({ ...PREAMBLE, callee: IDENTITY })
+const REJECTION = struct<HandshakeRejection>({
+  code: checked('code', latin1, (code) => code.length <= CODE_LENGTH_MAX),
+  detail: checked('detail', latin1, (detail) => detail.length <= DETAIL_LENGTH_MAX),
+})
+
+export const encodeHello = (hello: Hello): Buffer =>
+  writeTail(HELLO.write(new ByteWriter(), hello), hello.caller).finish()
 
 export function decodeHello(bytes: Uint8Array): Hello {
   const reader = new ByteReader(bytes)
-  const opening = readPreamble(reader)
-  const caller = readIdentity(reader)
-  const channel = CHANNELS[reader.uint8()]
-  if (channel === undefined) throw new DecodeError('hello: the channel is unknown')
-  const callee = { id: readNodeId(reader), name: readText(reader, MEMBER_NAME, 'name') }
-  return { ...opening, caller: { ...caller, ...readTail(reader) }, channel, callee }
+  const hello = HELLO.read(reader)
+  return { ...hello, caller: { ...hello.caller, ...readTail(reader) } }
 }
 
 /** Reads the version range from a hello or challenge of any protocol version. */
-export function decodeVersions(bytes: Uint8Array): VersionRange {
-  return readVersions(new ByteReader(bytes))
-}
+export const decodeVersions = (bytes: Uint8Array): VersionRange => versions.read(new ByteReader(bytes))
 
-export function encodeChallenge(challenge: Challenge): Buffer {
-  const writer = writePreamble(challenge)
-  writeIdentity(writer, challenge.callee)
-  writeTail(writer, challenge.callee)
-  return writer.finish()
-}
+export const encodeChallenge = (challenge: Challenge): Buffer =>
+  writeTail(CHALLENGE.write(new ByteWriter(), challenge), challenge.callee).finish()
 
 export function decodeChallenge(bytes: Uint8Array): Challenge {
   const reader = new ByteReader(bytes)
-  const opening = readPreamble(reader)
-  const callee = readIdentity(reader)
-  return { ...opening, callee: { ...callee, ...readTail(reader) } }
+  const challenge = CHALLENGE.read(reader)
+  return { ...challenge, callee: { ...challenge.callee, ...readTail(reader) } }
 }
 
 /** The caller's proof is a MAC. */
@@ -144,17 +155,12 @@ export function decodeVerdict(bytes: Uint8Array): {
   return { mac, decision, rejection }
 }
 
-export function encodeRejection(rejection: HandshakeRejection): Buffer {
-  const writer = new ByteWriter()
-  writeText(writer, rejection.code)
-  writeText(writer, printable(rejection.detail))
-  return writer.finish()
-}
+export const encodeRejection = ({ code, detail }: HandshakeRejection): Buffer =>
+  REJECTION.write(new ByteWriter(), { code, detail: printable(detail) }).finish()
 
 export function decodeRejection(bytes: Uint8Array): HandshakeRejection {
-  const reader = new ByteReader(bytes)
-  const code = reader.latin1(length(reader, CODE_LENGTH_MAX, 'code'))
-  return { code: printable(code), detail: printable(reader.latin1(length(reader, DETAIL_LENGTH_MAX, 'detail'))) }
+  const { code, detail } = REJECTION.read(new ByteReader(bytes))
+  return { code: printable(code), detail: printable(detail) }
 }
 
 export type Side = 'caller' | 'callee'
@@ -178,62 +184,14 @@ export const isEqualProof = (a: Uint8Array, b: Uint8Array): boolean => a.length 
 
 /** Throws a RangeError if a peer could not decode this identity. Called before the transport starts. */
 export function checkIdentity(identity: PeerHello): void {
-  const writer = new ByteWriter()
-  writeIdentity(writer, identity)
-  const read = readIdentity(new ByteReader(writer.finish()))
+  const writer = IDENTITY.write(new ByteWriter(), identity)
+  const read = IDENTITY.read(new ByteReader(writer.finish()))
   for (const field of ['id', 'name', 'boot', 'incarnation', 'url', 'version'] as const)
     if (read[field] !== identity[field])
       throw new RangeError(`the ${field} "${identity[field]}" cannot be sent to peers`)
 }
 
 // ----------------------------------------------------------------------------------------------------------- helpers
-
-type Preamble = Pick<Hello, 'versions' | 'clusterId' | 'hasSecret' | 'nonce'>
-
-function writePreamble(opening: Preamble): ByteWriter {
-  const writer = new ByteWriter().varint(opening.versions.min).varint(opening.versions.max)
-  writeText(writer, opening.clusterId)
-  return writer.uint8(opening.hasSecret ? 1 : 0).bytes(opening.nonce)
-}
-
-function readVersions(reader: ByteReader): VersionRange {
-  const versions = { min: reader.varint(), max: reader.varint() }
-  if (versions.min > versions.max)
-    throw new DecodeError(`the versions ${versions.min} to ${versions.max} are not a valid range`)
-  return versions
-}
-
-function readPreamble(reader: ByteReader): Preamble {
-  const versions = readVersions(reader)
-  const clusterId = readNodeId(reader)
-  const hasSecret = reader.uint8()
-  if (hasSecret > 1) throw new DecodeError(`the flag for a secret must be 0 or 1, not ${hasSecret}`)
-  return { versions, clusterId, hasSecret: hasSecret === 1, nonce: reader.bytes(NONCE_BYTES) }
-}
-
-function writeIdentity(writer: ByteWriter, identity: PeerHello): void {
-  writeText(writer, identity.id)
-  writeText(writer, identity.name)
-  writer.varint(identity.boot)
-  writeText(writer, identity.incarnation)
-  writeText(writer, identity.url)
-  writeText(writer, identity.version)
-}
-
-function readIdentity(reader: ByteReader): PeerHello {
-  const id = readNodeId(reader)
-  const name = readText(reader, MEMBER_NAME, 'name')
-  const boot = reader.varint()
-  if (boot > BOOT_MAX) throw new DecodeError('a boot is above 2^48 - 1')
-  return {
-    id,
-    name,
-    boot,
-    incarnation: readText(reader, INCARNATION, 'incarnation'),
-    url: readText(reader, URL_TEXT, 'URL'),
-    version: readText(reader, VERSION_TEXT, 'version'),
-  }
-}
 
 /**
  * Tags of the optional fields that follow the start number and token. Each field is encoded as its tag, its length in
@@ -242,13 +200,13 @@ function readIdentity(reader: ByteReader): PeerHello {
 const TAG = { clusterVersionMax: 1, foundedVersion: 2, peer: 3 } as const
 
 /** Writes the fields added after release 0.1.0, which ignores them. */
-function writeTail(writer: ByteWriter, identity: PeerHello): void {
+function writeTail(writer: ByteWriter, identity: PeerHello): ByteWriter {
   writeStart(writer, identity.start)
   for (const name of ['clusterVersionMax', 'foundedVersion'] as const) {
     const value = identity[name]
     if (value !== undefined) writer.varint(TAG[name]).varint(varintLength(value)).varint(value)
   }
-  if (identity.peer !== undefined) writeText(writer.varint(TAG.peer), identity.peer)
+  return identity.peer === undefined ? writer : latin1.write(writer.varint(TAG.peer), identity.peer)
 }
 
 function readTail(reader: ByteReader): Pick<PeerHello, 'start' | 'clusterVersionMax' | 'foundedVersion' | 'peer'> {
@@ -283,29 +241,6 @@ function writeStart(writer: ByteWriter, start: ProcessStart | undefined): void {
 function readStart(reader: ByteReader): ProcessStart | undefined {
   const number = reader.remaining === 0 ? 0 : reader.varint()
   return number === 0 ? undefined : { number, token: Buffer.from(reader.bytes(START_TOKEN_BYTES)).toString('hex') }
-}
-
-/** Reads a node id or a cluster id, which have the same format. */
-function readNodeId(reader: ByteReader): NodeId {
-  const id = reader.latin1(length(reader, 16, 'id'))
-  if (!isHexId(id)) throw new DecodeError('an id must be 16 hex digits')
-  return id
-}
-
-function writeText(writer: ByteWriter, text: string): void {
-  writer.varint(text.length).latin1(text)
-}
-
-function readText(reader: ByteReader, pattern: RegExp, what: string): string {
-  const text = reader.latin1(length(reader, DETAIL_LENGTH_MAX * 2, what))
-  if (!pattern.test(text)) throw new DecodeError(`the ${what} has an invalid format`)
-  return text
-}
-
-function length(reader: ByteReader, max: number, what: string): number {
-  const value = reader.varint()
-  if (value > max) throw new DecodeError(`a ${what} of ${value} bytes is too long`)
-  return value
 }
 
 /** Sanitises text for logging: truncates it and replaces everything but printable ASCII. */

@@ -25,7 +25,7 @@ test('every truncated encoding is rejected', () => {
 
 test.each([
   ['a later layout', { at: 0, byte: 2 }, /layout 2; this release reads 1/],
-  ['more ids than bytes', { at: 1, byte: 127 }, /127 ids in/],
+  ['more ids than bytes', { at: 1, byte: 127 }, /127 items in/],
   ['a character that no id has', { at: 3, byte: 0x2f }, /member id is invalid/],
   ['a flag that is neither set nor not', { at: -1, byte: 2 }, /flag has the invalid value 2/],
 ])('%s is rejected', (_, { at, byte }, message) => {
