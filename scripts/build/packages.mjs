@@ -71,7 +71,7 @@ async function assembleClient(directory) {
   copyFileSync('LICENSE', join(directory, 'LICENSE'))
 
   const options = { entryPoints: CLIENT_ENTRY_POINTS, outdir: join(directory, 'dist/bundle') }
-  const { outputs } = await bundleModules({ ...options, plugins: CLIENT_PLUGINS })
+  const { outputs } = await bundleModules({ ...options, plugins: CLIENT_PLUGINS, minifySyntax: true })
   const dependency = Object.values(outputs)
     .flatMap(({ imports }) => imports)
     .find(({ path, external }) => external && !isBuiltin(path))
