@@ -110,7 +110,7 @@ describe('restore --wait', () => {
   const stores = join(dataDir, 'stores')
   const restoredIds = () => (existsSync(stores) ? readdirSync(stores) : [])
   const placement = { offset: 100, machines: [MACHINE], voters: null, leader: null, nodes: [], problems: [] }
-  const OLD = { name: 'orders', id: 'old', health: 'healthy', ...placement }
+  const OLD = { name: 'orders', id: 'old', phase: 'running', port: 7800, shards: 0, health: 'healthy', ...placement }
 
   /** Restores `orders` beside a scripted `main`, which reports the result of `storeAt` for the nth listing. */
   async function restore({ storeAt = () => OLD, machine = MACHINE, mode = 'off', file = fileOf('orders') }) {
