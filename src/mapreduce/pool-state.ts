@@ -136,3 +136,23 @@ export const tasksOf = (job: JobState, kind: 'map' | 'reduce'): readonly TaskSta
   Array.from({ length: (kind === 'map' ? job.record?.maps : job.record?.reducers) ?? 0 }, (_, number) =>
     taskOf(job, taskName(kind, number)),
   )
+
+export interface JobProgress {
+  readonly total: number
+  readonly done: number
+  readonly running: number
+  /** Unfinished tasks that have been assigned more than once. */
+  readonly again: number
+}
+
+export function progressOf(job: JobState, workers: ReadonlyMap<string, unknown>): JobProgress {
+  const tasks = [...tasksOf(job, 'map'), ...tasksOf(job, 'reduce')]
+  const left = tasks.filter(({ done }) => done === undefined)
+  const running = left.filter(({ given }) => [...given.keys()].some((worker) => workers.has(worker)))
+  return {
+    total: tasks.length,
+    done: tasks.length - left.length,
+    running: running.length,
+    again: left.filter(({ tries }) => tries > 1).length,
+  }
+}

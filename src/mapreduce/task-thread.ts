@@ -5,8 +5,10 @@ import { dirname, extname, join } from 'node:path'
 import { isMainThread, parentPort, Worker, workerData, type MessagePort } from 'node:worker_threads'
 import { messageOf } from '../lib/errors.ts'
 import { JobError, LostOutputsError } from './job-error.ts'
-import { runTask } from './run-task.ts'
 import type { Task, TaskStats } from './task.ts'
+import { loadJobModule } from './job-module.ts'
+import { runMap } from './map-task.ts'
+import { runReduce } from './reduce-task.ts'
 
 const MARK = 'quorate mapreduce'
 /** This file, or its own bundle next to the CLI's. */
@@ -86,3 +88,12 @@ async function serve(port: MessagePort): Promise<void> {
 }
 
 if (!isMainThread && workerData === MARK) void serve(parentPort!)
+
+/**
+ * Reads the input, calls the user's functions, and writes one output file.
+ * @throws {JobError} if the input or the module is at fault.
+ */
+async function runTask(task: Task): Promise<TaskStats> {
+  const module = await loadJobModule(task.module)
+  return task.kind === 'map' ? runMap(module, task) : runReduce(module, task)
+}

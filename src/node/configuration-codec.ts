@@ -10,7 +10,7 @@ import type { ClusterConfiguration, MemberInfo, MembershipState } from './config
 const id = textMatching('id in a configuration', HEX_ID)
 const MEMBERS = listOf(struct<MemberInfo>({ id, name: latin1, peer: latin1 }))
 const MEMBERSHIP = struct<MembershipState>({
-  life: id,
+  instanceId: id,
   standbys: listOf(id),
   successions: listOf(struct({ member: id, successor: latin1 })),
   removed: listOf(struct({ id, name: latin1 })),

@@ -22,9 +22,9 @@ export interface ClusterConfiguration {
 export interface MembershipState {
   /**
    * The cluster instance id, 16 random hex digits. It distinguishes clusters that were bootstrapped with the same
-   * settings.
+   * settings. `/version` and backups call it `life`.
    */
-  readonly life: string
+  readonly instanceId: string
   /** Learners that are never promoted automatically. */
   readonly standbys: readonly NodeId[]
   readonly successions: readonly Replacement[]

@@ -165,7 +165,7 @@ export class QuorateNode implements facade.NodeFacade {
     const { name } = this.#options.self
     const { term, leaderId } = this.#driver.raft
     const lacksLeader = leaderId === undefined || this.#services.reads.isUnconfirmed
-    const { store: storeName = MAIN_STORE, storeId = this.#roster.configuration.membership?.life } = this.#options
+    const { store: storeName = MAIN_STORE, storeId = this.#roster.configuration.membership?.instanceId } = this.#options
     const store = storeId === undefined ? storeName : `${storeName} ${storeId}`
     return { name, revision, clusterVersion, term, leaderName: this.#leaderName, lacksLeader, store }
   }
@@ -319,7 +319,7 @@ export class QuorateNode implements facade.NodeFacade {
       clusterId,
       store,
       lostClusters,
-      life: this.#roster.configuration.membership?.life ?? null,
+      life: this.#roster.configuration.membership?.instanceId ?? null,
     }
   }
 

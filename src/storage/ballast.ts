@@ -1,8 +1,8 @@
 // The ballast is a file that reserves disk space and is deleted when the disk fills up. LevelDB cannot open on a full
 // disk, and a node that cannot start can neither serve reads nor delete data. The file is recreated when enough space
 // is free.
+import { messageOf } from '../lib/errors.ts'
 import type { DiskSpace, Logger } from '../node/ports.ts'
-import { asError } from './errors.ts'
 import { createZeroFilled, type FileSystem } from './file-system.ts'
 
 /**
@@ -92,7 +92,7 @@ export class BallastFile implements Ballast, DiskSpace {
       await createZeroFilled(this.#fileSystem, temporary, this.sizeBytes)
       await this.#fileSystem.rename(temporary, this.#path)
     } catch (error) {
-      this.#logger.warn({ error: asError(error).message }, 'failed to create the ballast file')
+      this.#logger.warn({ error: messageOf(error) }, 'failed to create the ballast file')
     } finally {
       this.#creating = undefined
     }

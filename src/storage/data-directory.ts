@@ -5,13 +5,14 @@ import type { DiskSpace, IncarnationRegistry, Logger, MemberInfo, StartRegistry 
 import { CLUSTER_VERSION_MAX } from '../api/cluster-version.ts'
 import { BallastFile, type Ballast } from './ballast.ts'
 import { findForeignFile, lockDirectory, type DirectoryLock } from './directory-lock.ts'
-import { asError, DAMAGE_ADVICE, DataDirectoryError } from './errors.ts'
+import { DAMAGE_ADVICE, DataDirectoryError } from './errors.ts'
 import type { FileSystem } from './file-system.ts'
 import { readIdentity, writeIdentity, type ExpectedIdentity, type DirectoryIdentity } from './identity-file.ts'
 import { createIncarnations, openIncarnations } from './incarnation-registry.ts'
 import { makeDirectories } from './make-directories.ts'
 import { nodeFileSystem } from './node-file-system.ts'
 import { ConcurrencyLimiter } from '../lib/concurrency-limiter.ts'
+import { asError, messageOf } from '../lib/errors.ts'
 import { finishRetirement, RETIRED } from './retirement.ts'
 import { openStarts } from './start-registry.ts'
 
@@ -231,7 +232,7 @@ async function ensureDirectory(path: string): Promise<void> {
 /** Translates common operating system errors into a DataDirectoryError. */
 function translateError(path: string, error: unknown): Error {
   const { code } = error as { code?: string }
-  const { message } = asError(error)
+  const message = messageOf(error)
   if (
     code === 'EACCES' ||
     code === 'EPERM' ||

@@ -67,5 +67,3 @@ export class DataDirectoryError extends Error {
     this.code = code
   }
 }
-
-export const asError = (thrown: unknown): Error => (thrown instanceof Error ? thrown : new Error(String(thrown)))

@@ -1,5 +1,6 @@
 // The simulated disk of a cluster member, which survives restarts, and the clock of each of its processes.
 import { type Deferred, deferred } from '../lib/deferred.ts'
+import { sleep } from '../lib/timers.ts'
 import type { AmnesiaFlag, Clock, IncarnationRegistry, MemberStore, MemberInfo, Timer } from '../node/ports.ts'
 import { SimulatedFileSystem } from './simulated-file-system.ts'
 import { MemoryStore, type ScheduleWork } from './memory-engine.ts'
@@ -168,7 +169,7 @@ export class ProcessClock implements Clock {
 
   /** Resolves after `delayMs`, or never if the process dies first. */
   wait(delayMs: number): Promise<void> {
-    return new Promise((resolve) => void this.after(delayMs, resolve))
+    return sleep(this, delayMs)
   }
 
   suspend(): void {

@@ -1,6 +1,7 @@
 // An in-memory Raft log, for tests and simulations that do not exercise the disk. It plans writes with the same code as
 // the on-disk log. A MemoryLogDisk outlives the logs that are opened on it, just as a real disk outlives a process.
 import { assert } from '../lib/assert.ts'
+import { asError } from '../lib/errors.ts'
 import type { LogWrite, RaftStorage, RecoveredLog } from '../node/ports.ts'
 import type { LogEntry, EntryId, HardState, LogIndex, LogSlice, SnapshotMeta, Term } from '../raft/index.ts'
 import { ORIGIN } from '../storage/wal/log-positions.ts'
@@ -141,7 +142,7 @@ class MemoryRaftLog implements RaftStorage {
       for (const record of records) this.#disk.take(record)
       if (records.some(({ kind }) => kind === 'restart')) this.#compaction = undefined
     } catch (error) {
-      this.#failure = error instanceof Error ? error : new Error(String(error))
+      this.#failure = asError(error)
       throw error
     } finally {
       this.#outstanding = undefined

@@ -9,7 +9,7 @@ import type { ConfState, LogEntry, HardState, LogIndex, SnapshotMeta, Term } fro
 import type { FileSystem } from '../../src/storage/file-system.ts'
 import type { DirectoryIdentity } from '../../src/storage/identity-file.ts'
 import type { SimulatedFileSystem } from '../../src/testing/simulated-file-system.ts'
-import { openRaftLog } from '../../src/storage/wal/index.ts'
+import { openRaftLog } from '../../src/storage/wal/open-raft-log.ts'
 
 export const silent: Logger = { debug() {}, info() {}, warn() {}, error() {} }
 

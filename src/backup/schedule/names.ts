@@ -4,7 +4,7 @@
 //   CLUSTER/base-INDEX-TIME-RANDOM/done     the manifest that lists the chunks, written last
 //   CLUSTER/log-LAST-from-FIRST-RANDOM      a log segment, in the backup file format
 //
-// CLUSTER is the cluster id plus its life id, because clusters bootstrapped with the same settings share a cluster id.
+// CLUSTER is the cluster id plus its instance id, because clusters with the same settings share a cluster id.
 // Indexes are zero-padded so that names sort in log order. Log segments sort by their last entry, so those that follow
 // a base backup are contiguous in a listing. The random suffix keeps concurrent writers from colliding.
 import { randomBytes } from 'node:crypto'
@@ -30,8 +30,8 @@ export interface BaseObjectName {
 const padded = (index: number): string => String(index).padStart(INDEX_DIGITS, '0')
 const random = (): string => randomBytes(4).toString('hex')
 
-export const clusterName = (clusterId: string, life: string | null): string =>
-  life === null ? clusterId : `${clusterId}-${life}`
+export const clusterName = (clusterId: string, instanceId: string | null): string =>
+  instanceId === null ? clusterId : `${clusterId}-${instanceId}`
 
 /** Whether a directory name can belong to a cluster. Other directories belong to other applications. */
 export const isClusterName = (directory: string): boolean => /^[0-9a-f]{16}(-[0-9a-f]+)?$/.test(directory)

@@ -78,10 +78,10 @@ export class BackupScheduler {
   #failedAtMs = -Infinity
   #verifications = 0
   /**
-   * Number of ticks in which the cluster had no life id. The id is assigned when the cluster version is raised: in a
+   * Number of ticks without a cluster instance id. The id is assigned when the cluster version is raised: in a
    * new cluster once all initial members have started, and in an older one when its upgrade is finished.
    */
-  #ticksWithoutLife = 0
+  #ticksWithoutInstanceId = 0
 
   /** The archive may share `closing`, so that closing the scheduler also aborts its requests. */
   constructor(
@@ -305,7 +305,7 @@ export class BackupScheduler {
   }
 
   #waitForUpgrade(): void {
-    if (++this.#ticksWithoutLife !== TICKS_UNTIL_WARNING) return
+    if (++this.#ticksWithoutInstanceId !== TICKS_UNTIL_WARNING) return
     this.#logger.warn(
       {},
       'scheduled backups have not started: they require that all members have started and that any upgrade is finished. See "quorate upgrade status"',

@@ -1,7 +1,6 @@
 // The checkpoint of an etcd import, which is stored as a key in this store.
-import { isObject } from '../../lib/objects.ts'
+import { isObject, isCount } from '../../lib/objects.ts'
 import type { Entry } from '../../client/index.ts'
-import { isCount } from '../../client/entries/json.ts'
 import { keyToBytes, type KeyString } from '../../lib/bytes.ts'
 import { CommandFailure, EXIT, displayBytes } from '../shared/output.ts'
 import type { EtcdPosition } from './source.ts'

@@ -1,9 +1,9 @@
 // Reads Quorate's export format: one entry per line, as in `GET /v1/kv`, followed by a trailer line that marks the
 // export as complete. Hand-written entries have no revisions and need no trailer.
 import { isUtf8 } from 'node:buffer'
-import { isObject, type JsonObject } from '../../lib/objects.ts'
+import { isObject, isCount, type JsonObject } from '../../lib/objects.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
-import { isCount, keyOfJson, valueOfJson } from '../../client/entries/json.ts'
+import { keyOfJson, valueOfJson } from '../../client/entries/json.ts'
 import { LONE_SURROGATE } from '../../client/entries/keys.ts'
 import { asBuffer } from '../../lib/bytes.ts'
 import { LineSplitter } from '../../lib/lines.ts'

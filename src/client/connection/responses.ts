@@ -1,13 +1,13 @@
 // Parses HTTP responses strictly. A response that no node would send, such as a proxy's error page or a login form, is
 // treated as a failure and never as a value. Unknown fields are ignored.
 import { Mismatch, parseShape, type Shape } from '../../api/json/shape.ts'
-import { isObject, type JsonObject } from '../../lib/objects.ts'
+import { isObject, isCount, type JsonObject } from '../../lib/objects.ts'
 import { MEMBER_NAME } from '../../lib/identifiers.ts'
 import { ERRORS, type Outcome } from '../../api/errors.ts'
 import { isRetryableClientCode, type ClientErrorCode } from '../errors/client-error.ts'
 import type { NodeHeaders } from './endpoints.ts'
 import { decodeText, GetResult, OCTET_STREAM, type Entry, type EntryFacts } from '../entries/entry.ts'
-import { entryOfJson, isCount, isTime } from '../entries/json.ts'
+import { entryOfJson, isTime } from '../entries/json.ts'
 import type { Key } from '../entries/keys.ts'
 import { isErrorCode, type FailureKind } from './retry-policy.ts'
 import type { TransportResponse } from './transport.ts'

@@ -1,12 +1,9 @@
 // Parses entries, keys and values from JSON, where they appear as text if they are valid UTF-8 and as base64url
 // otherwise. The parsers return undefined for invalid input.
-import type { JsonObject } from '../../lib/objects.ts'
+import { isCount, type JsonObject } from '../../lib/objects.ts'
 import { fromBase64url } from '../../lib/bytes.ts'
 import { Entry, OCTET_STREAM, type EntryFacts } from './entry.ts'
 import type { Key } from './keys.ts'
-
-/** True for a non-negative integer. */
-export const isCount = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0
 
 /** True for a timestamp string. */
 export const isTime = (value: unknown): value is string => typeof value === 'string' && !Number.isNaN(Date.parse(value))
@@ -37,7 +34,7 @@ function metadataOfJson({ modifiedAt, account, client, note }: JsonObject): Part
   return { modifiedAt: new Date(atMs), modifiedBy: textOf(account) ?? textOf(client), note: textOf(note) }
 }
 
-export const textOf = (value: unknown): string | undefined => (typeof value === 'string' ? value : undefined)
+const textOf = (value: unknown): string | undefined => (typeof value === 'string' ? value : undefined)
 
 export function keyOfJson({ key, key64 }: JsonObject): Key | undefined {
   if (typeof key === 'string') return key

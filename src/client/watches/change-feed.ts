@@ -3,7 +3,7 @@
 // from it. This works because all nodes send the events of a revision in the same order.
 import { rangeOfKey } from '../../api/ranges.ts'
 import { keyToBytes } from '../../lib/bytes.ts'
-import { isObject, type JsonObject } from '../../lib/objects.ts'
+import { isObject, isCount, type JsonObject } from '../../lib/objects.ts'
 import type { ClientCore } from '../core.ts'
 import { readDocuments, streamEnded } from '../connection/attempts.ts'
 import type { ClientRequest } from '../connection/requests.ts'
@@ -12,7 +12,7 @@ import { CursorStore, storeReplaced, type ResponseHeaders } from '../connection/
 import { hasCode, type ErrorPolicy, type Supervisor } from '../connection/supervisor.ts'
 import { ClientError } from '../errors/client-error.ts'
 import type { Entry } from '../entries/entry.ts'
-import { entryOfJson, isCount, keyOfJson } from '../entries/json.ts'
+import { entryOfJson, keyOfJson } from '../entries/json.ts'
 import { keyString, keyText, type Key } from '../entries/keys.ts'
 import type { RangeOptions } from '../options/options.ts'
 import { keyParameter, pageRequest, rangeQuery, type Page } from '../keys/listing.ts'

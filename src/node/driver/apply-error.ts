@@ -3,6 +3,7 @@
 import { decodeEntry } from '../../api/codec/command-codec.ts'
 import { AssertionError } from '../../lib/assert.ts'
 import { DecodeError } from '../../lib/bytes.ts'
+import { asError } from '../../lib/errors.ts'
 import type { LogEntry } from '../../raft/index.ts'
 
 /** Error types that indicate a bug. Disk errors are passed through unchanged, because a restart may succeed. */
@@ -13,7 +14,7 @@ const ADVICE =
   'directories, install a fixed release on each node, and report this message.'
 
 export function applyError(entry: LogEntry | undefined, error: unknown): Error {
-  const cause = error instanceof Error ? error : new Error(String(error))
+  const cause = asError(error)
   if (entry === undefined || !FAULTS.some((fault) => cause instanceof fault)) return cause
   const message = `Entry ${entry.index} of the log (${contentOf(entry)}) cannot be applied: ${cause.message}. ${ADVICE}`
   return Object.assign(new Error(message, { cause }), { code: 'CANNOT_APPLY' })

@@ -18,6 +18,7 @@ import {
   type Write,
 } from '../../raft/index.ts'
 import { present } from '../../lib/assert.ts'
+import { asError } from '../../lib/errors.ts'
 import { type AppliedEntry, Applier } from './applier.ts'
 import { DivergenceReport } from './divergence.ts'
 import { LIMITS } from '../limits.ts'
@@ -262,7 +263,7 @@ export class NodeDriver {
   fail(cause: unknown): void {
     if (this.#isStopped) return
     this.#halt()
-    this.#owner.onFailure(cause instanceof Error ? cause : new Error(String(cause)))
+    this.#owner.onFailure(asError(cause))
   }
 
   /** Stops ticks and message handling. Resolves when the pending log write has finished. */

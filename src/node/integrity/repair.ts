@@ -1,5 +1,6 @@
 // Repairs a corrupt state by discarding it. The node restarts without a state, keeps its log and its vote, and receives
 // a snapshot from the leader.
+import { asError } from '../../lib/errors.ts'
 import { QuorateError } from '../../api/errors.ts'
 import type { NodeId, RaftNode } from '../../raft/index.ts'
 import type { Roster } from '../members/roster.ts'
@@ -96,7 +97,7 @@ export class Repair {
       await this.#parts.states.distrust(reason ?? error.message)
       return startWithoutState(reason ?? error.message)
     } catch (cause) {
-      return cause instanceof Error ? cause : new Error(String(cause))
+      return asError(cause)
     }
   }
 

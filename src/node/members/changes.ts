@@ -15,10 +15,10 @@ export const isManaged = (configuration: ClusterConfiguration): configuration is
 
 export const isJoint = ({ confState }: ClusterConfiguration): boolean => confState.votersOutgoing.length > 0
 
-/** Creates the first managed configuration. `life` is the cluster instance id, 16 random hex digits. */
-export const managed = (configuration: ClusterConfiguration, life: string): ManagedConfiguration => ({
+/** Creates the first managed configuration. `instanceId` has 16 random hex digits. */
+export const managed = (configuration: ClusterConfiguration, instanceId: string): ManagedConfiguration => ({
   ...configuration,
-  membership: { life, standbys: [], successions: [], removed: [] },
+  membership: { instanceId, standbys: [], successions: [], removed: [] },
 })
 
 /** Adds a learner. `replaces` is the lost member that it will replace. `superseded` lists lost learners to remove. */
@@ -127,7 +127,7 @@ function pruned(configuration: ManagedConfiguration): ManagedConfiguration {
     confState,
     members: members.filter(({ id }) => ids.has(id)),
     membership: {
-      life: membership.life,
+      instanceId: membership.instanceId,
       standbys: membership.standbys.filter((id) => ids.has(id)),
       successions: membership.successions.filter(({ member }) => ids.has(member)),
       removed: [...membership.removed, ...gone].slice(-REMOVED_MAX),

@@ -142,7 +142,7 @@ export class MembershipManager {
     // The latest configuration must be applied before the next one is derived from it.
     if (clusterVersion() >= MEMBERSHIP_VERSION && raft.configurationIndex <= appliedIndex()) {
       const { configuration } = roster
-      if (!isManaged(configuration)) void this.#propose(managed(configuration, this.#randomLife()))
+      if (!isManaged(configuration)) void this.#propose(managed(configuration, this.#randomInstanceId()))
       else if (isJoint(configuration)) void this.#propose(leaveJoint(configuration))
       else if (!this.#runTask(configuration)) this.#maintain(configuration)
     }
@@ -359,7 +359,7 @@ export class MembershipManager {
     return index
   }
 
-  #randomLife(): string {
+  #randomInstanceId(): string {
     const { prng } = this.#parts
     return [prng.uint32(), prng.uint32()].map((word) => word.toString(16).padStart(8, '0')).join('')
   }

@@ -84,5 +84,5 @@ function payloadOf({ clusterTimeMs }: KvMeta, { id }: MemberInfo, command: Comma
 const singleVoterConfiguration = (member: MemberInfo): ClusterConfiguration => ({
   confState: { voters: [member.id], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false },
   members: [member],
-  membership: { life: randomBytes(8).toString('hex'), standbys: [], successions: [], removed: [] },
+  membership: { instanceId: randomBytes(8).toString('hex'), standbys: [], successions: [], removed: [] },
 })

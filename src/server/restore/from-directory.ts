@@ -10,7 +10,7 @@ import { CorruptionError, DataDirectoryError } from '../../storage/errors.ts'
 import { nodeFileSystem } from '../../storage/node-file-system.ts'
 import { readSmallFile } from '../../storage/small-file.ts'
 import { PointerFile } from '../../storage/state-db/disk/pointer-file.ts'
-import { openRaftLog } from '../../storage/wal/index.ts'
+import { openRaftLog } from '../../storage/wal/open-raft-log.ts'
 import { Replay } from './replay.ts'
 import { type RestoreResult, type RestoreDestination, StagingDirectory } from './staging-directory.ts'
 

@@ -1,6 +1,7 @@
 // Applies log entries to an offline state, exactly as a node would.
 import type { StoreCatalog } from '../../api/stores.ts'
 import { type Deferred, deferred } from '../../lib/deferred.ts'
+import { asError } from '../../lib/errors.ts'
 import type { AuthState } from '../../kv/types.ts'
 import { Applier } from '../../node/driver/applier.ts'
 import type { Clock, StateStore } from '../../node/ports.ts'
@@ -52,7 +53,7 @@ export class Replay {
   }
 
   #fail(error: unknown): void {
-    this.#failure = error instanceof Error ? error : new Error(String(error))
+    this.#failure = asError(error)
     this.#waiting?.reached.reject(this.#failure)
   }
 }

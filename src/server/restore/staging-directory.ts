@@ -17,7 +17,7 @@ import { writeIdentity } from '../../storage/identity-file.ts'
 import { makeDirectories } from '../../storage/make-directories.ts'
 import { nodeFileSystem } from '../../storage/node-file-system.ts'
 import { openStateStorage, prepareLevelDb } from '../../storage/state-db/index.ts'
-import { openRaftLog } from '../../storage/wal/index.ts'
+import { openRaftLog } from '../../storage/wal/open-raft-log.ts'
 import { newAdministrator, bootstrapEntries } from './bootstrap-entries.ts'
 import { Replay } from './replay.ts'
 

@@ -3,6 +3,7 @@
 import { sleep } from '../../lib/timers.ts'
 import { assert, present } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
+import { asError } from '../../lib/errors.ts'
 import type { PurgeIndex, Purges } from '../../kv/history/purges.ts'
 import type {
   KeyChange,
@@ -30,7 +31,6 @@ import type {
   StateView,
 } from '../../node/ports.ts'
 import type { EntryId } from '../../raft/types.ts'
-import { asError } from '../errors.ts'
 import { ForegroundActivity } from './disk/foreground-activity.ts'
 import { Cache, KEY_BYTES } from './cache/cache.ts'
 import type { EngineLimiter } from './disk/engine-limiter.ts'

@@ -1,9 +1,10 @@
 // The on-disk Raft log, which implements RaftStorage (see README.md and FORMAT.md). Each append is one frame and one
 // durable write. Any failure is permanent, because it leaves the disk content unknown.
 import { assert, present } from '../../lib/assert.ts'
+import { asError } from '../../lib/errors.ts'
 import type { Logger, LogWrite, RaftStorage, RecoveredLog } from '../../node/ports.ts'
 import type { HardState, LogIndex, LogSlice, SnapshotMeta } from '../../raft/index.ts'
-import { asError, LogFailedError } from '../errors.ts'
+import { LogFailedError } from '../errors.ts'
 import { FRAME_FORMAT, FRAME_HEADER_BYTES, paddedFrameBytes, sealFrame, type Epoch } from './frame.ts'
 import { readEntries, type ReadRange } from './log-reader.ts'
 import type { FrameLocation, LogPositions } from './log-positions.ts'

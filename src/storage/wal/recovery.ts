@@ -6,8 +6,9 @@
 // data that is not on disk. Recovery therefore rewrites the last write durably before relying on it. All earlier writes
 // were durable before it started.
 import { DecodeError } from '../../lib/bytes.ts'
+import { messageOf } from '../../lib/errors.ts'
 import type { HardState } from '../../raft/index.ts'
-import { asError, CorruptionError, DataDirectoryError } from '../errors.ts'
+import { CorruptionError, DataDirectoryError } from '../errors.ts'
 import type { FileHandle, FileSystem } from '../file-system.ts'
 import {
   describeFormat,
@@ -363,7 +364,7 @@ function decoded<T>(file: string, offset: number, decode: () => T): T {
   try {
     return decode()
   } catch (error) {
-    const { message } = asError(error)
+    const message = messageOf(error)
     const what = error instanceof DecodeError ? 'its content is invalid' : 'its content contradicts the log before it'
     throw new CorruptionError({ file, offset }, `${what} (${message})`)
   }

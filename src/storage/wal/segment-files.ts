@@ -1,7 +1,7 @@
 // Manages segment files, which have a fixed size, are zero-filled once, and are reused. The next file is prepared in
 // the background, and a few spares are kept. Recovery identifies a file by its first frame rather than its name, so the
 // first sector of a spare is durably zeroed before reuse.
-import { asError } from '../errors.ts'
+import { asError } from '../../lib/errors.ts'
 import { createZeroFilled, type FileHandle, type FileSystem } from '../file-system.ts'
 import { SECTOR_BYTES, type Epoch } from './frame.ts'
 

@@ -6,7 +6,7 @@ import { expect, test } from 'vitest'
 
 import { SimulatedFileSystem } from '../../../src/testing/simulated-file-system.ts'
 import { replaceSmallFile } from '../../../src/storage/small-file.ts'
-import { openRaftLog } from '../../../src/storage/wal/index.ts'
+import { openRaftLog } from '../../../src/storage/wal/open-raft-log.ts'
 import { readRecords } from '../../../src/storage/wal/records.ts'
 import { silent } from '../support.ts'
 

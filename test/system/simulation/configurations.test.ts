@@ -20,7 +20,7 @@ function configurationOf(members, voters, votersOutgoing = []) {
     learnersNext: [],
     autoLeave: false,
   }
-  return { members, confState, membership: { life: '0'.repeat(16), standbys: [], successions: [], removed: [] } }
+  return { members, confState, membership: { instanceId: '0'.repeat(16), standbys: [], successions: [], removed: [] } }
 }
 
 function founded() {

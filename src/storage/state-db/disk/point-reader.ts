@@ -1,10 +1,10 @@
 // Batches point reads. A thread pool round trip costs ten times as much as the lookup, so requests that arrive while
 // earlier calls are running share one `getMany`. An isolated read starts in the next microtask, without waiting for
 // others.
-import { asError } from '../../errors.ts'
 import type { EngineLimiter } from './engine-limiter.ts'
 import type { Engine } from './engine.ts'
 import { microtask } from '../../../lib/microtask.ts'
+import { asError } from '../../../lib/errors.ts'
 
 /** Maximum number of keys per call: enough to amortise the round trip, but few enough to free the thread quickly. */
 const KEYS_PER_CALL = 256

@@ -3,6 +3,7 @@
 // sync the directory.
 import { crc32 } from '../../../lib/checksum.ts'
 import { HEX_ID } from '../../../lib/identifiers.ts'
+import { isCount } from '../../../lib/objects.ts'
 import type { ConfState, LogIndex, SnapshotMeta } from '../../../raft/types.ts'
 import { readWholeFile, type FileSystem } from '../../file-system.ts'
 import type { DistrustRecord } from './distrust.ts'
@@ -99,8 +100,6 @@ function parse(path: string, text: string): StatePointer {
 }
 
 const checksum = (line: string): string => crc32(Buffer.from(line, 'utf8')).toString(16).padStart(8, '0')
-
-const isCount = (count: unknown): boolean => Number.isSafeInteger(count) && (count as number) >= 0
 
 function isSnapshotMeta(value: SnapshotMeta): boolean {
   return isCount(value.term) && isCount(value.index) && isConfState(value.confState)

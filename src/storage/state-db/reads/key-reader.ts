@@ -2,8 +2,8 @@
 // in the table (see `WriteBehindTable.mark`). Its result is used and cached only if no commit has written the same key
 // since the mark.
 import type { KeyString } from '../../../lib/bytes.ts'
+import { asError } from '../../../lib/errors.ts'
 import type { KeyPointer, KeyRecord } from '../../../kv/types.ts'
-import { asError } from '../../errors.ts'
 import type { Cache, KeyBytes } from '../cache/cache.ts'
 import { checkRecord, corruptionAt, decodeStored } from '../format/decode-stored.ts'
 import { pointerKey, recordKey } from '../format/keys.ts'

@@ -2,10 +2,10 @@
 // key's record, and the digest. If the streaming check does not match, the state is read back, which gives a definite
 // result and identifies the fault.
 import { ByteWriter, DecodeError, type ByteReader } from '../../../lib/bytes.ts'
+import { asError } from '../../../lib/errors.ts'
 import type { KvMeta } from '../../../kv/types.ts'
 import type { ReceivedSnapshot, SnapshotSink } from '../../../node/ports.ts'
 import type { SnapshotMeta } from '../../../raft/types.ts'
-import { asError } from '../../errors.ts'
 import type { EngineLimiter } from '../disk/engine-limiter.ts'
 import type { Engine, EngineBatch, EngineStore } from '../disk/engine.ts'
 import { SnapshotStreamError } from '../format/errors.ts'
