@@ -76,6 +76,7 @@ export const DroppedStoreAnswer = object({
 export type StoreHealth = Infer<typeof storeHealth>
 const storeHealth = extensible(oneOf('healthy', 'starting', 'moving', 'degraded', 'unavailable', 'unregistered'))
 
+interface StoreNode extends Infer<typeof storeNode> {}
 const storeNode = object({
   machine: text,
   pid: count,
@@ -108,7 +109,7 @@ const storeStatus = object({
   /** Null unless one of its nodes writes scheduled backups. */
   backup: orNull<BackupStatus>(backupStatus),
   /** The processes that run the store, including those on machines that it is leaving. */
-  nodes: list(storeNode),
+  nodes: list<StoreNode>(storeNode),
   /** Complete sentences that say what is wrong and what to do. */
   problems: list(text),
   /** The ids of restores that will never take effect, until their directories are deleted. Absent in release 0.4.0. */
