@@ -173,7 +173,7 @@ export class Machine {
   /** Applies the rows on this machine, and gives the supervisor a second to act. */
   async put(...rows) {
     this.commit(...rows)
-    this.applied = this.committed
+    this.#apply()
     await this.pass(1_000)
   }
 
@@ -197,7 +197,13 @@ export class Machine {
     }
   }
 
+  #apply() {
+    this.applied = this.committed
+    this.#node.onCatalogChange()
+  }
+
   #node = {
+    onCatalogChange() {},
     catalog: () => this.applied,
     identity: () => IDENTITY,
     members: () => this.members,
@@ -206,11 +212,12 @@ export class Machine {
     nodeInfo: () => ({ name: 'n1', leaderName: 'n1', clusterVersion: CLUSTER_VERSION_MAX }),
     inspect: (_options, look, done) => {
       if (this.readFailure !== undefined) return done(this.readFailure)
-      this.applied = this.committed
+      this.#apply()
       return done({ found: look() })
     },
     write: ({ catalog }, _timeoutMs, done) => {
-      this.applied = this.committed = catalog
+      this.committed = catalog
+      this.#apply()
       done({ kind: 'catalog' })
     },
     askMachine: async (id, request) => {
