@@ -1,6 +1,6 @@
 // The interface that a node offers to its front ends, such as HTTP. All errors are QuorateErrors. The hot path uses
 // callbacks instead of promises.
-import type { ClientCommand, KeyRange, LeaseId, LockCommand, LockKind } from '../api/commands.ts'
+import type { ClientCommand, KeyRange, KeyWrite, LeaseId, LockCommand, LockKind, TxnCommand } from '../api/commands.ts'
 import type { CommandResult, KeyEntry } from '../api/command-results.ts'
 import type { Account, AuthMode, ClusterRight, Role } from '../api/auth.ts'
 import type { QuorateError } from '../api/errors.ts'
@@ -152,7 +152,18 @@ export interface NodeWatchEvent {
   readonly isPreviousOmitted?: true
 }
 
+/** The memory for the events that a watch has read but not yet delivered. */
+export interface WatchMemory {
+  /** Raises the amount held to `bytes`. If it returns false, the watch drops the events and calls `waitFor`. */
+  tryHold(bytes: number): boolean
+  /** Resolves when `bytes` are held, or when `release` is called. */
+  waitFor(bytes: number): Promise<void>
+  release(): void
+}
+
 export interface NodeWatchRequest {
+  /** Absent for the server's own watches, which keep no values and must not wait. */
+  readonly memory?: WatchMemory
   readonly range: KeyRange
   /** The first revision to deliver. If undefined, the watch starts at the current revision, as of a read index. */
   readonly fromRevision: number | undefined
@@ -371,9 +382,8 @@ export interface SelfReport {
   readonly roles: readonly string[]
 }
 
-export interface NodeFacade {
-  nodeInfo(): NodeInfo
-  /** Calls back exactly once. A rejection by the state machine is a result, not an error. */
+/** Adds the methods that return stored values. Request handlers reach them only through the memory budget. */
+export interface NodeWithValues extends NodeFacade {
   write(command: ClientCommand, timeoutMs: number, done: Done<CommandResult>): void
   /** Calls back exactly once, possibly before it returns. */
   read(key: KeyString, options: NodeReadOptions, done: Done<NodeReadResult>): void
@@ -383,9 +393,16 @@ export interface NodeFacade {
   history(request: HistoryRequest, options: NodeReadOptions, done: Done<NodeHistoryResult>): void
   /** The keys of a range that were written or deleted after a revision, in key order. Reads no values. */
   changedKeys(query: ChangedKeysQuery, options: NodeReadOptions, done: Done<ChangedKeysResult>): void
+  stream(request: ListRequest, options: NodeReadOptions, done: Done<EntryStream>): void
+  watch(request: NodeWatchRequest, sink: WatchSink): WatchHandle
+}
+
+export interface NodeFacade {
+  nodeInfo(): NodeInfo
+  /** Calls back exactly once. A rejection by the state machine is a result, not an error. */
+  write(command: Exclude<ClientCommand, KeyWrite | TxnCommand>, timeoutMs: number, done: Done<CommandResult>): void
   /** Finds the revision that was current at a wall-clock time, given in Unix milliseconds. */
   revisionAt(atMs: number, options: NodeReadOptions, done: Done<Freshness & RevisionAtTime>): void
-  stream(request: ListRequest, options: NodeReadOptions, done: Done<EntryStream>): void
   /** Reads leases and locks. `callback` runs once the read is confirmed, and must be synchronous. */
   inspect<T>(
     options: NodeReadOptions,
@@ -394,7 +411,6 @@ export interface NodeFacade {
   ): void
   /** The estimated time until the lease expires, or undefined if it does not exist. */
   leaseTtlMs(lease: LeaseId): number | undefined
-  watch(request: NodeWatchRequest, sink: WatchSink): WatchHandle
   /**
    * Queues for a lock and waits until it is acquired. If `waitMs` elapses first, the request leaves the queue and the
    * result is `locked`.

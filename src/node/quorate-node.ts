@@ -41,7 +41,7 @@ export type { NodeOptions, NodePorts } from './node-options.ts'
 /** The interval of the sweep, which times out overdue requests. It runs even before the node is active. */
 const SWEEP_MS = 50
 
-export class QuorateNode implements facade.NodeFacade {
+export class QuorateNode implements facade.NodeWithValues {
   readonly #options: NodeOptions
   readonly #ports: NodePorts
   readonly #driver: NodeDriver
@@ -171,7 +171,7 @@ export class QuorateNode implements facade.NodeFacade {
   }
 
   /** Returns a view of the node that enforces this client's permissions. Call it once per request. */
-  nodeFor(...client: Parameters<AccessControl['nodeFor']>): facade.NodeFacade {
+  nodeFor(...client: Parameters<AccessControl['nodeFor']>): facade.NodeWithValues {
     return this.#accessControl.nodeFor(...client)
   }
 
@@ -259,7 +259,7 @@ export class QuorateNode implements facade.NodeFacade {
     return this.#services.locks.observe(kind, name, onHolder)
   }
 
-  digest(): ReturnType<facade.NodeFacade['digest']> {
+  digest(): ReturnType<facade.NodeWithValues['digest']> {
     const { digest, index, revision } = this.#ports.states.current.meta
     return { digest: hashToHex(digest.live), appliedIndex: index, revision, version: DIGEST_VERSION }
   }

@@ -1,6 +1,10 @@
 // Builds a node's HTTP server from its configuration.
 import type { Logger as PinoLogger } from 'pino'
 import type { BackupScheduler } from '../backup/schedule/scheduler.ts'
+import { BUDGET_LIMITS } from './budget/limits.ts'
+import { MemoryBudget } from './budget/memory-budget.ts'
+import { memoryGuard } from './memory-guard.ts'
+import { containerLimit } from './table-memory.ts'
 import { isLoopback, type NodeConfig } from './config/index.ts'
 import { openEtcd } from './etcd/index.ts'
 import { ETCD_VERSION } from './etcd/version.ts'
@@ -33,6 +37,7 @@ interface HttpDependencies {
 function metricsOf(
   { backup, cacheBytes: cacheBytesMax }: NodeConfig,
   node: QuorateNode,
+  budget: MemoryBudget,
   { scheduler, certificates }: Pick<HttpDependencies, 'scheduler' | 'certificates'>,
 ): NonNullable<HttpAppOptions['metrics']> {
   let exporter: Promise<MetricsExporter> | undefined
@@ -45,6 +50,7 @@ function metricsOf(
           backup: scheduler && backup && { ...scheduler.reached, everyMs: backup.everyMs },
           certificates: certificates === undefined ? [] : [{ use: 'http', expiresAtMs: certificates.expiresAtMs }],
           cacheBytesMax,
+          budget,
         })),
     )
     return (await exporter).render()
@@ -64,12 +70,14 @@ export function appOf(
     return commonName === undefined ? undefined : { commonName }
   }
   const proxies = config.trustedProxies && new TrustedProxies(config.trustedProxies)
+  const budget = new MemoryBudget(undefined, BUDGET_LIMITS, memoryGuard(containerLimit()))
   const app = buildApp({
+    budget,
     node,
     nodeFor: (credentials, caller, onFault, forwardedFor) =>
       node.nodeFor(credentials ?? certifiedOf(caller), proxies?.clientOf(caller, forwardedFor) ?? caller, onFault),
     backupStatus: () => scheduler?.status,
-    metrics: metricsOf(config, node, dependencies),
+    metrics: metricsOf(config, node, budget, dependencies),
     stores,
     observer: reports,
     protocolHandler: (host) => openEtcd(host, clock),

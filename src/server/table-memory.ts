@@ -21,7 +21,7 @@ export function tableMemoryBytes(
 }
 
 /** Node.js reports the absence of a limit as undefined, 0 or a huge number, depending on its version. */
-function containerLimit(): number {
+export function containerLimit(): number {
   const bytes = process.constrainedMemory()
   return bytes > 0 && bytes < totalmem() ? bytes : Infinity
 }

@@ -267,7 +267,7 @@ class NodeObserver {
   }
 }
 
-export type ObservedNode = NodeObserver & facade.NodeFacade
+export type ObservedNode = NodeObserver & facade.NodeWithValues
 
 const promised = <T>(call: (done: Done<T>) => void): Promise<T> =>
   new Promise((resolve, reject) => {

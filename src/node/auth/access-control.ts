@@ -1,6 +1,6 @@
 // Gives each client a view of the node that enforces the client's permissions. The view is used even while auth is off,
 // because auth may be enabled during a long-running request.
-import type { Caller, NodeFacade, AuthReport } from '../facade.ts'
+import type { Caller, NodeWithValues, AuthReport } from '../facade.ts'
 import type { FaultHandler } from '../../lib/contain.ts'
 import { FaultIsolatedNode } from './fault-isolated-node.ts'
 import { GuardedClient, type AuthContext, type ClientCredentials } from './guarded-client.ts'
@@ -12,7 +12,7 @@ import { OpenRequests } from './open-requests.ts'
 const REVIEW_SWEEPS = 20
 
 export class AccessControl {
-  readonly #node: UnguardedNode & NodeFacade
+  readonly #node: UnguardedNode & NodeWithValues
   readonly #context: AuthContext
   readonly #missing = new MissingPermissions()
   readonly #open = new OpenRequests()
@@ -20,7 +20,7 @@ export class AccessControl {
   #sweeps = 0
 
   constructor(
-    node: UnguardedNode & NodeFacade,
+    node: UnguardedNode & NodeWithValues,
     context: AuthContext,
     awaitPropagation: SharedGuardState['awaitPropagation'],
   ) {
@@ -33,7 +33,7 @@ export class AccessControl {
    * Call once per request. `credentials` is undefined for an anonymous client. `onFault` receives exceptions thrown by
    * callbacks.
    */
-  nodeFor(credentials: ClientCredentials | undefined, caller?: Caller, onFault?: FaultHandler): NodeFacade {
+  nodeFor(credentials: ClientCredentials | undefined, caller?: Caller, onFault?: FaultHandler): NodeWithValues {
     const client = new GuardedClient(this.#context, credentials, caller, this.#missing)
     if (onFault === undefined) return new GuardedNode(this.#node, client, this.#common)
     return new FaultIsolatedNode(onFault, this.#node, client, this.#common)

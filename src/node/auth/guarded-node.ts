@@ -32,7 +32,7 @@ import type { OpenRequests } from './open-requests.ts'
 import type { FairShare, RequestShares } from './fair-share.ts'
 
 /** The underlying node. Writes carry their author, because they may have to be authorized again. */
-export interface UnguardedNode extends Omit<facade.NodeFacade, 'write' | 'acquire'> {
+export interface UnguardedNode extends Omit<facade.NodeWithValues, 'write' | 'acquire'> {
   write(command: ClientCommand, timeoutMs: number, done: Done<CommandResult>, author: WriteAuthor): void
   acquire(command: LockCommand, timeoutMs: number, done: Done<CommandResult>, author: WriteAuthor): { abandon(): void }
 }
@@ -45,7 +45,7 @@ export interface SharedGuardState {
   readonly awaitPropagation: () => Promise<void>
 }
 
-export class GuardedNode implements facade.NodeFacade {
+export class GuardedNode implements facade.NodeWithValues {
   readonly #node: UnguardedNode
   readonly #client: GuardedClient
   readonly #open: OpenRequests
@@ -297,7 +297,7 @@ export class GuardedNode implements facade.NodeFacade {
 
   // ----------------------------------------------------------------------------------------------------------- cluster
 
-  digest(): ReturnType<facade.NodeFacade['digest']> {
+  digest(): ReturnType<facade.NodeWithValues['digest']> {
     this.#check([])
     return this.#node.digest()
   }

@@ -1,4 +1,5 @@
 // The events of one revision, created once and shared by all watchers.
+import type { ConcurrencyLimiter } from '../../lib/concurrency-limiter.ts'
 import { EMPTY_BYTES } from '../../lib/bytes.ts'
 import type { KeyEntry } from '../../api/command-results.ts'
 import type { KeyRecord, Revision } from '../../kv/types.ts'
@@ -9,8 +10,20 @@ import { toEntry } from '../reads/reads.ts'
 
 /** Approximate memory overhead of one event. */
 const EVENT_OVERHEAD_BYTES = 128
-/** The number of previous values that are read concurrently. */
-const PREVIOUS_READS_MAX = 16
+/** One watcher reads about this much at a time, because the allocator keeps the peak of each reading thread. */
+const PREVIOUS_READ_BYTES = 1_048_576
+/** An estimate that is too low costs another wait for memory. */
+const ESTIMATE_MARGIN = 1.25
+/** The number of previous values that are read concurrently, by all watchers together. */
+export const PREVIOUS_READS_MAX = 16
+
+interface PreviousSource {
+  readonly store: StateStore
+  readonly reads: ConcurrencyLimiter
+  readonly bytesMax: number
+  /** Receives the total size so far. Returns false if there is no memory for it. */
+  readonly tryHold: (bytes: number) => boolean
+}
 
 export class RevisionEvents {
   readonly revision: Revision
@@ -33,20 +46,36 @@ export class RevisionEvents {
   /**
    * Returns the events that match `wants`, with their previous values. An event whose previous value has been compacted
    * has none. Once the previous values exceed `bytesMax` in total, the remaining ones are marked as omitted.
+   * If memory runs out, returns an estimate of the bytes needed instead.
    */
   async withPrevious(
     wants: (event: NodeWatchEvent) => boolean,
-    store: StateStore,
-    bytesMax: number,
-  ): Promise<readonly NodeWatchEvent[]> {
+    source: PreviousSource,
+  ): Promise<readonly NodeWatchEvent[] | number> {
+    const { bytesMax, tryHold } = source
     const picked: number[] = []
     for (let at = 0; at < this.events.length; at++) if (wants(this.events[at]!)) picked.push(at)
+    const eventBytes = sizeOf(picked.map((at) => this.events[at]!))
+    const read = { count: 0, bytes: 0, fits: tryHold(eventBytes) }
+    if (!read.fits) return eventBytes
+    const keep = (entry: KeyEntry | undefined): KeyEntry | undefined => {
+      read.bytes += entry === undefined ? 0 : entrySize(entry)
+      read.fits &&= tryHold(eventBytes + read.bytes)
+      return read.fits ? entry : undefined
+    }
     const found: NodeWatchEvent[] = []
     let bytes = 0
-    for (let from = 0; from < picked.length; from += PREVIOUS_READS_MAX) {
-      const some = picked.slice(from, from + PREVIOUS_READS_MAX)
+    while (read.count < picked.length) {
+      // Start with few reads, because they are wasted if there is no memory.
+      const fitting = Math.floor((PREVIOUS_READ_BYTES * read.count) / (read.bytes + 1))
+      const count = Math.max(1, Math.min(2 * read.count, fitting, PREVIOUS_READS_MAX))
+      const some = picked.slice(read.count, read.count + count)
       const isFull = bytes > bytesMax
-      const values = isFull ? [] : await Promise.all(some.map((at) => this.#previousOf(at, store)))
+      const values = isFull ? [] : await Promise.all(some.map((at) => this.#previousOf(at, source).then(keep)))
+      read.count += some.length
+      // Hold the expected total, so that several watchers do not each read a part and then drop it.
+      const expected = eventBytes + Math.max(read.bytes, Math.min((read.bytes * picked.length) / read.count, bytesMax))
+      if (!read.fits || !tryHold(Math.ceil(expected))) return Math.ceil(ESTIMATE_MARGIN * expected)
       for (const [order, at] of some.entries()) {
         const entry = values[order]
         bytes += entry?.value.length ?? 0
@@ -71,14 +100,14 @@ export class RevisionEvents {
     return undefined
   }
 
-  #previousOf(at: number, store: StateStore): Promise<KeyEntry | undefined> {
+  #previousOf(at: number, { store, reads }: PreviousSource): Promise<KeyEntry | undefined> {
     const record = this.#records[at]!
     const { predecessor } = record
     if (predecessor === undefined || predecessor.isTombstone) return Promise.resolve(undefined)
     const known = this.#previous.get(record)
     if (known !== undefined) return known
-    const fetching = store
-      .recordAt(predecessor)
+    const fetching = reads
+      .run(() => store.recordAt(predecessor))
       .then((found) => (found && store.purges.of(found) ? undefined : toEntry(found)))
     this.#previous.set(record, fetching)
     const forget = (): void => void this.#previous.delete(record)
@@ -100,10 +129,12 @@ export function byRevision(records: readonly KeyRecord[]): RevisionEvents[] {
   return revisions
 }
 
+export const entrySize = ({ key, value }: KeyEntry): number => EVENT_OVERHEAD_BYTES + key.length + value.length
+
 /** Approximate size of these events. */
 export function sizeOf(events: readonly NodeWatchEvent[]): number {
   let bytes = 0
-  for (const { entry } of events) bytes += EVENT_OVERHEAD_BYTES + entry.key.length + entry.value.length
+  for (const { entry } of events) bytes += entrySize(entry)
   return bytes
 }
 

@@ -11,7 +11,7 @@ import type { PinPort } from '../reads/revision-pin.ts'
 import type { Clock } from '../ports.ts'
 import type { Reads } from '../reads/reads.ts'
 import { overloaded, shuttingDown } from '../errors.ts'
-import { byRevision, ownRecord } from './watch-events.ts'
+import { byRevision, ownRecord, PREVIOUS_READS_MAX } from './watch-events.ts'
 import { RecentDeletions } from './compacted-history.ts'
 import { WatchIndex } from './watch-index.ts'
 import { WatchWindow } from './watch-window.ts'
@@ -179,6 +179,7 @@ export class WatchHub {
       deletions: this.#deletions,
       lagBytesMax: this.#lagBytesMax,
       pageReads: this.#pageReads,
+      previousReads: new ConcurrencyLimiter(PREVIOUS_READS_MAX),
       reads: this.#reads,
       fail: (error) => this.#port.fail(error),
       onEnded: (watcher, why) => {

@@ -1,5 +1,6 @@
 // A watcher tracks the position of one watch and advances it. It buffers no events. Undelivered events are read again
-// from the window of recent revisions or from the stored history, so a slow reader costs no memory.
+// from the window of recent revisions or from the stored history, so a slow reader costs no memory. The same holds
+// for events that do not fit in the memory budget: the watcher drops them, waits for memory, and reads them again.
 import { QuorateError } from '../../api/errors.ts'
 import { assert } from '../../lib/assert.ts'
 import { type Deferred, deferred } from '../../lib/deferred.ts'
@@ -12,7 +13,7 @@ import { RevisionPin } from '../reads/revision-pin.ts'
 import type { ListItem } from '../ports.ts'
 import { type Reads, toEntry } from '../reads/reads.ts'
 import { notReady, stateUnreadable } from '../errors.ts'
-import { byRevision, type RevisionEvents } from './watch-events.ts'
+import { byRevision, entrySize, sizeOf, type RevisionEvents } from './watch-events.ts'
 import type { GroupMember, WatchGroup } from './watch-index.ts'
 import { resumeAfterCompaction, type HistorySource } from './compacted-history.ts'
 import type { WatchWindow } from './watch-window.ts'
@@ -29,6 +30,7 @@ export interface WatchSource extends HistorySource {
   readonly lagBytesMax: number
   /** Limits concurrent reads of history pages. */
   readonly pageReads: ConcurrencyLimiter
+  readonly previousReads: ConcurrencyLimiter
   readonly canServe: boolean
   /** The time of the last sweep, which is precise enough to find idle watches. */
   readonly nowMs: number
@@ -73,6 +75,8 @@ export class NodeWatcher implements WatchHandle, GroupMember {
    */
   #pageRecords: number = LIMITS.watchPageRecordsMin
   #sentAtMs = 0
+  /** The size of the events that were dropped for lack of memory, or 0. */
+  #neededBytes = 0
   /** Set while the reader pauses between pages of initial entries. */
   #listingPause: Deferred<void> | undefined
 
@@ -126,7 +130,7 @@ export class NodeWatcher implements WatchHandle, GroupMember {
   onApplied({ revision }: RevisionEvents, events: readonly NodeWatchEvent[], sizeBytes: number): void {
     if (revision <= this.#position) return
     if (this.#stage === 'live') {
-      if (!this.group.wantsPrevious) return this.#send(revision, events)
+      if (!this.group.wantsPrevious && this.#tryHold(sizeBytes)) return this.#deliver(revision, events)
       this.#position = Math.max(this.#position, revision - 1)
       this.#stage = 'catching-up'
       void this.#catchUp()
@@ -236,6 +240,7 @@ export class NodeWatcher implements WatchHandle, GroupMember {
   /** Returns false when the listing has ended. */
   async #sendPage(pages: RangePager): Promise<boolean> {
     if (this.#stage !== 'listing') return false
+    const rewind = pages.mark()
     const items = await pages.next()
     if (this.#isEnded()) return false
     this.#sentAtMs = this.#source.nowMs
@@ -244,7 +249,10 @@ export class NodeWatcher implements WatchHandle, GroupMember {
       if (!this.#sink.onSync(this.#position)) this.#pause()
       return false
     }
-    if (!this.#sink.onInitial(items.flatMap(entriesOf))) this.#listingPause = deferred()
+    const entries = items.flatMap(entriesOf)
+    if (!this.#tryHold(entries.reduce((bytes, entry) => bytes + entrySize(entry), 0))) rewind()
+    else if (!this.#sink.onInitial(entries)) this.#listingPause = deferred()
+    this.#request.memory?.release()
     return true
   }
 
@@ -253,6 +261,7 @@ export class NodeWatcher implements WatchHandle, GroupMember {
    * compacted meanwhile, the watch ends.
    */
   async #whilePaused(state: RevisionPin): Promise<void> {
+    if (this.#neededBytes > 0) await this.#waitForMemory()
     const pause = this.#listingPause
     if (pause === undefined || this.#isEnded()) return
     await state.release()
@@ -274,17 +283,36 @@ export class NodeWatcher implements WatchHandle, GroupMember {
           if (this.#owesProgress) this.#progress()
           break
         }
-        const next = this.#source.window.after(this.#position)
-        if (next === undefined) await this.#source.pageReads.run(() => this.#readPage())
-        else if (this.#endsAtPurge(next)) break
-        else if (this.group.wantsPrevious) await this.#sendWithPrevious(next)
-        else this.#send(next.revision, this.group.pick(next))
+        const pending = this.#neededBytes > 0 ? this.#waitForMemory() : this.#sendNext()
+        if (pending !== undefined) await pending
       }
     } catch (error) {
       this.#failWith(error)
     } finally {
       this.#isCatchingUp = false
+      this.#request.memory?.release()
     }
+  }
+
+  /** Returns a promise if the next revision has to be read. */
+  #sendNext(): Promise<void> | undefined {
+    const next = this.#source.window.after(this.#position)
+    if (next === undefined) return this.#source.pageReads.run(() => this.#readPage())
+    if (this.#endsAtPurge(next)) return undefined
+    if (this.group.wantsPrevious) return this.#sendWithPrevious(next)
+    this.#send(next.revision, this.group.pick(next))
+    return undefined
+  }
+
+  #tryHold(bytes: number): boolean {
+    if (!this.#isEnded() && this.#request.memory?.tryHold(bytes) !== false) return true
+    this.#neededBytes = bytes
+    return false
+  }
+
+  async #waitForMemory(): Promise<void> {
+    if (!this.#isEnded()) await this.#request.memory?.waitFor(this.#neededBytes)
+    this.#neededBytes = 0
   }
 
   async #readPage(): Promise<void> {
@@ -300,7 +328,7 @@ export class NodeWatcher implements WatchHandle, GroupMember {
       if (this.#endsAtPurge(events)) return
       if (this.group.wantsPrevious) await this.#sendWithPrevious(events)
       else this.#send(events.revision, this.group.pick(events))
-      // If the state was replaced while previous values were being read, nothing was sent and the page is obsolete.
+      // Nothing was sent if memory ran out, or if the state was replaced while previous values were being read.
       if (this.#stage !== 'catching-up' || this.#position < events.revision) return
     }
     this.#position = Math.max(this.#position, page.through)
@@ -325,25 +353,32 @@ export class NodeWatcher implements WatchHandle, GroupMember {
     const { store } = this.#source
     const bytesMax = this.#request.previousBytesMax ?? LIMITS.watchPreviousBytesMax
     const wants = (event: NodeWatchEvent): boolean => this.group.wants(event)
-    const events = await this.#reading(store, () => revision.withPrevious(wants, store, bytesMax))
-    if (events !== 'replaced' && this.#stage === 'catching-up') this.#send(revision.revision, events)
+    const source = { store, bytesMax, reads: this.#source.previousReads, tryHold: this.#tryHold.bind(this) }
+    const events = await this.#reading(store, () => revision.withPrevious(wants, source))
+    if (typeof events === 'number') this.#neededBytes = events
+    else if (events !== 'replaced' && this.#stage === 'catching-up') this.#deliver(revision.revision, events)
   }
 
-  /** Returns `replaced` if the read failed because the state was replaced. */
+  /** Returns `replaced` if the read failed because the state was replaced, or closed after the watch had ended. */
   async #reading<T>(store: WatchSource['store'], read: () => Promise<T>): Promise<T | 'replaced'> {
     try {
       return await read()
     } catch (error) {
-      if (store !== this.#source.store) return 'replaced'
+      if (store !== this.#source.store || this.#isEnded()) return 'replaced'
       throw error
     }
   }
 
   #send(revision: Revision, events: readonly NodeWatchEvent[]): void {
+    if (this.#tryHold(sizeOf(events))) this.#deliver(revision, events)
+  }
+
+  #deliver(revision: Revision, events: readonly NodeWatchEvent[]): void {
     this.#position = revision
     if (events.length === 0) return
     this.#sentAtMs = this.#source.nowMs
     if (!this.#sink.onEvents(revision, events)) this.#pause()
+    this.#request.memory?.release()
   }
 
   #progress(): void {
@@ -383,6 +418,7 @@ export class NodeWatcher implements WatchHandle, GroupMember {
     if (this.#isEnded()) return
     this.#stage = 'ended'
     this.#listingPause?.resolve()
+    this.#request.memory?.release()
     this.#source.onEnded(this, reason)
     notify()
   }

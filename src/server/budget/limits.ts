@@ -30,6 +30,14 @@ export const SLICE_BYTES = 64 * KiB
 /** Memory overhead of a decoded entry, excluding its key and value. */
 export const ENTRY_BYTES = 256
 
+/** The part of the budget that large requests may use while the process is short of memory. */
+export const SHORTAGE_SHARE = 1 / 8
+/**
+ * The part of the budget that clients without visible progress may keep. The kernel buffers megabytes for a socket and
+ * reports only when a third of them has been sent, so a slow but steady reader looks stalled for many seconds.
+ */
+export const STALLED_SHARE = 1 / 8
+
 /** Time limits, counted in sweeps so that a pause of this process does not make its clients look stalled. */
 export const SWEEPS = {
   /** Stalled clients are disconnected when a request has waited this long. */
@@ -40,4 +48,6 @@ export const SWEEPS = {
    * The stall limit for a stream whose connection makes progress. The stream may be sharing a slow link with others.
    */
   starved: 40,
+  /** The stall limit within `STALLED_SHARE`. It is enough to send a third of a 4 MiB socket buffer at 32 KiB/s. */
+  abandoned: 240,
 } as const

@@ -3,7 +3,15 @@ import { systemClock } from '../../system-clock.ts'
 import type { Timer, Timers } from '../../lib/timers.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { TransientSet, type SlotHolder } from '../../lib/transient.ts'
-import { BUDGET_LIMITS, SMALL_BYTES, SWEEPS, TINY_BYTES, type BudgetLimits } from './limits.ts'
+import {
+  BUDGET_LIMITS,
+  SHORTAGE_SHARE,
+  SMALL_BYTES,
+  STALLED_SHARE,
+  SWEEPS,
+  TINY_BYTES,
+  type BudgetLimits,
+} from './limits.ts'
 
 /** The callback of a request for memory. It is called without an error if the bytes were reserved. */
 export type Granted = (error?: QuorateError) => void
@@ -24,7 +32,15 @@ interface Waiter {
   readonly done: Granted
 }
 
-export const budgetExhausted = (): QuorateError =>
+const NO_CLIENT: BudgetClient = { disconnect: () => {} }
+
+const nearLimit = (): QuorateError =>
+  new QuorateError(
+    'OVERLOADED',
+    'This node is close to the memory limit of its container. Retry later or on another node, or raise the limit.',
+  )
+
+const budgetExhausted = (): QuorateError =>
   new QuorateError(
     'OVERLOADED',
     'The memory budget of this node is exhausted by other large requests. Retry later or on another node.',
@@ -33,6 +49,11 @@ export const budgetExhausted = (): QuorateError =>
 /** Tracks the reserved bytes of one server. Requests access it through a `Reservation`. */
 export class MemoryBudget {
   readonly setTimer: Timers['after']
+  /** The number of stalled clients that have been disconnected. */
+  disconnectedCount = 0
+  /** The guard's latest verdict. */
+  isShort = false
+  readonly #guard: (bytes: number) => boolean
   readonly #limits: BudgetLimits
   /** The total of all reservations except `#exempt`. */
   #usedBytes = 0
@@ -49,8 +70,16 @@ export class MemoryBudget {
   #sweeps = 0
   #sweepTimer: Timer | undefined
   #isGrantDue = false
+  /** Deadlocks are checked at each sweep and after each exemption, because the check visits all waiters. */
+  #mayBeDeadlocked = false
 
-  constructor(setTimer: Timers['after'] = systemClock.after, limits: BudgetLimits = BUDGET_LIMITS) {
+  /** `guard` tells whether the process is short of memory. It receives the size of each large reservation. */
+  constructor(
+    setTimer: Timers['after'] = systemClock.after,
+    limits: BudgetLimits = BUDGET_LIMITS,
+    guard: (bytes: number) => boolean = () => false,
+  ) {
+    this.#guard = guard
     this.setTimer = setTimer
     this.#limits = limits
   }
@@ -78,26 +107,25 @@ export class MemoryBudget {
 
   // The remaining public methods are called only by Reservation.
 
-  /**
-   * Whether the reservation may grow by `bytes`. `isInTurn` means that it has already waited and may bypass the queue.
-   */
-  hasRoom(reservation: Reservation, bytes: number, isInTurn: boolean): boolean {
+  /** Whether the reservation may grow by `bytes`. */
+  hasRoom(reservation: Reservation, bytes: number, hasWaited: boolean): boolean {
     const total = reservation.bytes + bytes
-    if (total <= TINY_BYTES || reservation === this.#exempt) return true
+    if (total <= TINY_BYTES || (bytes === 0 && !hasWaited)) return true
     const isSmall = total <= SMALL_BYTES
-    if (!isInTurn && (isSmall ? this.#smallWaiters : this.#largeWaiters).size > 0) return false
+    if (!isSmall) this.isShort = this.#guard(bytes)
+    if (reservation === this.#exempt) return hasWaited || !this.isShort
+    if (!hasWaited && (isSmall ? this.#smallWaiters : this.#largeWaiters).size > 0) return false
     return this.#usedBytes + bytes <= this.#ceiling(isSmall)
   }
 
   /** Updates the total after the size of the reservation has changed by `bytes`, which may be negative. */
   account(reservation: Reservation, bytes: number): void {
     if (reservation !== this.#exempt) this.#usedBytes += bytes
-    else if (reservation.bytes === 0) this.#exempt = undefined
+    else if (reservation.bytes === 0) {
+      this.#exempt = undefined
+      this.#mayBeDeadlocked = true
+    }
     if (bytes < 0) this.#requestGrants()
-  }
-
-  isShared(data: object): boolean {
-    return this.#shareCounts.has(data)
   }
 
   /** Data that several responses share is counted once, until the last of them is sent. */
@@ -148,7 +176,9 @@ export class MemoryBudget {
   }
 
   #ceiling(isSmall: boolean): number {
-    return this.#limits.bytesMax + (isSmall ? this.#limits.smallHeadroomBytes : 0)
+    const { bytesMax, smallHeadroomBytes } = this.#limits
+    if (isSmall) return bytesMax + smallHeadroomBytes
+    return this.isShort ? SHORTAGE_SHARE * bytesMax : bytesMax
   }
 
   /** Waiters are resumed in a microtask, because the call that released the memory may be part of apply. */
@@ -158,6 +188,7 @@ export class MemoryBudget {
     queueMicrotask(() => {
       this.#isGrantDue = false
       this.#grantInOrder(this.#smallWaiters)
+      if (this.#mayBeDeadlocked) this.#resolveDeadlock()
       this.#grantInOrder(this.#largeWaiters)
       this.#stopSweepsIfIdle()
     })
@@ -182,7 +213,8 @@ export class MemoryBudget {
       this.#sweepTimer = undefined
       this.#sweeps++
       this.#disconnectStalled()
-      this.#resolveDeadlock()
+      this.#mayBeDeadlocked = true
+      this.#requestGrants()
       if (this.waitingCount > 0) this.#planSweep()
     })
   }
@@ -197,26 +229,44 @@ export class MemoryBudget {
     const [[small], [large]] = [this.#smallWaiters, this.#largeWaiters]
     const waitingSince = Math.min(small?.sinceSweep ?? Infinity, large?.sinceSweep ?? Infinity)
     if (this.#sweeps - waitingSince < SWEEPS.waiting) return
-    for (const reservation of this.#transfers.values()) {
+    const stalled = [...this.#transfers.values()].filter((reservation) => this.#isStalled(reservation))
+    let toleratedBytes = STALLED_SHARE * this.#ceiling(false)
+    for (const reservation of stalled.sort((a, b) => a.heldBytes - b.heldBytes)) {
       // Disconnecting an earlier client may have closed this reservation.
       if (reservation.isClosed) continue
-      const since = reservation.progressSweep
-      const { connection } = reservation.client
-      const connectionSince = (connection && this.#connectionProgress.get(connection)) ?? since
-      const isStalled = this.#sweeps - Math.max(since, connectionSince) >= SWEEPS.stalled
-      if (!isStalled && this.#sweeps - since < SWEEPS.starved) continue
-      reservation.close()
-      reservation.client.disconnect()
+      const mayStay = reservation !== this.#exempt && this.#sweeps - reservation.progressSweep < SWEEPS.abandoned
+      if (mayStay && reservation.heldBytes <= toleratedBytes) toleratedBytes -= reservation.heldBytes
+      else {
+        this.disconnectedCount++
+        reservation.close()
+        reservation.client.disconnect()
+      }
     }
   }
 
-  /**
-   * If the first waiter would not fit even after all running requests have finished, the waiters are deadlocked. The
-   * largest reservation is then exempt from the budget until it has released everything.
-   */
+  #isStalled({ progressSweep: since, client: { connection } }: Reservation): boolean {
+    const connectionSince = (connection && this.#connectionProgress.get(connection)) ?? since
+    return this.#sweeps - Math.max(since, connectionSince) >= SWEEPS.stalled || this.#sweeps - since >= SWEEPS.starved
+  }
+
+  /** Exempts one reservation from the budget, until it has released everything, if the waiters cannot continue. */
   #resolveDeadlock(): void {
+    this.#mayBeDeadlocked = false
+    if (this.#exempt === undefined) {
+      this.#exempt = this.#largestDeadlocked()
+      this.#usedBytes -= this.#exempt?.bytes ?? 0
+    }
+    // A grant can end the exemption, or make the same reservation wait again.
+    const exempt = this.#exempt
+    for (const queue of [this.#smallWaiters, this.#largeWaiters])
+      for (const waiter of Array.from(queue))
+        if (waiter.reservation === exempt && queue.has(waiter)) this.#grant(queue, waiter)
+  }
+
+  /** The waiters are deadlocked if the first would not fit even after all prompt clients have finished. */
+  #largestDeadlocked(): Reservation | undefined {
     const [first] = this.#largeWaiters
-    if (first === undefined || this.#exempt !== undefined) return
+    if (first === undefined) return undefined
     const waiters = [...this.#smallWaiters, ...this.#largeWaiters]
     let blockedBytes = 0
     let largest = first.reservation
@@ -225,12 +275,10 @@ export class MemoryBudget {
       blockedBytes += reservation.bytes
       if (reservation.bytes > largest.bytes) largest = reservation
     }
-    if (blockedBytes + first.bytes <= this.#limits.bytesMax) return
-    this.#exempt = largest
-    this.#usedBytes -= largest.bytes
-    for (const queue of [this.#smallWaiters, this.#largeWaiters])
-      for (const waiter of queue) if (waiter.reservation === largest) this.#grant(queue, waiter)
-    this.#requestGrants()
+    const ceiling = this.#ceiling(false)
+    // The events of an exempt watch are charged to its stream, and must be sent before the next exemption.
+    if (this.#usedBytes - blockedBytes >= ceiling) return undefined
+    return blockedBytes + first.bytes > (1 - STALLED_SHARE) * ceiling ? largest : undefined
   }
 }
 
@@ -244,16 +292,22 @@ export class Reservation implements SlotHolder {
   /** The number of the sweep in which the client last made progress. Only the budget writes it. */
   progressSweep = 0
   #bytes = 0
+  #sharedBytes = 0
   #isClosed = false
   #onClose: Set<() => void> | undefined
 
-  constructor(budget: MemoryBudget, client: BudgetClient) {
+  constructor(budget: MemoryBudget, client = NO_CLIENT) {
     this.budget = budget
     this.client = client
   }
 
   get bytes(): number {
     return this.#bytes
+  }
+
+  /** Includes the data that is shared with other reservations. */
+  get heldBytes(): number {
+    return this.#bytes + this.#sharedBytes
   }
 
   get isClosed(): boolean {
@@ -269,19 +323,19 @@ export class Reservation implements SlotHolder {
 
   /** Replaces `granted` bytes with the size actually needed. If that does not fit, releases them and returns false. */
   tryAdjust(granted: number, needed: number): boolean {
-    this.release(granted)
-    if (this.#isClosed || !this.budget.hasRoom(this, needed, true)) return false
-    this.charge(needed)
-    return true
+    const fits = !this.#isClosed && this.budget.hasRoom(this, needed - granted, true)
+    this.charge((fits ? needed : 0) - granted)
+    return fits
   }
 
   /**
    * Calls `done` once, possibly synchronously. It fails with OVERLOADED after the timeout or when the reservation is
-   * closed.
+   * closed. While the process is short of memory, a large request with a timeout fails instead of waiting.
    */
   reserve(bytes: number, timeoutMs: number, done: Granted): void {
     if (this.tryReserve(bytes)) return done()
     if (this.#isClosed || timeoutMs <= 0) return done(budgetExhausted())
+    if (this.budget.isShort && timeoutMs < Infinity && this.#bytes + bytes > SMALL_BYTES) return done(nearLimit())
     const abort = this.budget.enqueue(this, bytes, timeoutMs, (error) => {
       forget()
       done(error)
@@ -313,11 +367,6 @@ export class Reservation implements SlotHolder {
     this.charge(-Math.min(bytes, this.#bytes))
   }
 
-  /** Whether `share` would stay within the budget. */
-  canShare(data: object, bytes: number): boolean {
-    return this.budget.isShared(data) || this.budget.hasRoom(this, bytes, false)
-  }
-
   /** Like `charge`, for data that other responses may refer to as well. Returns a function that releases it. */
   share(data: object, bytes: number): () => void {
     let isHeld = true
@@ -325,8 +374,10 @@ export class Reservation implements SlotHolder {
       if (!isHeld) return
       isHeld = false
       this.#onClose?.delete(release)
+      this.#sharedBytes -= bytes
       this.budget.share(data, bytes, -1)
     }
+    this.#sharedBytes += bytes
     this.budget.share(data, bytes, 1)
     this.onClose(release)
     return release

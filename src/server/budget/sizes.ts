@@ -3,6 +3,8 @@ import type { CommandResult, KeyEntry, TxnOperationResult } from '../../api/comm
 import type { NodeHistoryResult, ListedItem, NodeReadResult } from '../../node/facade.ts'
 import { ENTRY_BYTES } from './limits.ts'
 
+const MEMBER_BYTES = 24
+
 export const entryBytes = (entry: KeyEntry | undefined): number =>
   entry === undefined ? 0 : ENTRY_BYTES + entry.key.length + entry.value.length
 
@@ -16,6 +18,16 @@ export function pageBytes({ items }: { readonly items: readonly ListedItem[] }):
 
 export const historyBytes = ({ changes }: NodeHistoryResult): number =>
   changes.reduce((bytes, { key, value }) => bytes + ENTRY_BYTES + key.length + (value?.length ?? 0), 0)
+
+/** The approximate size of plain data. */
+export function documentBytes(data: unknown): number {
+  if (typeof data === 'string') return MEMBER_BYTES + data.length
+  if (typeof data !== 'object' || data === null) return MEMBER_BYTES
+  if (data instanceof Uint8Array) return ENTRY_BYTES / 2 + data.length
+  let bytes = MEMBER_BYTES
+  for (const member of Array.isArray(data) ? data : Object.values(data)) bytes += documentBytes(member)
+  return bytes
+}
 
 type Result = CommandResult | TxnOperationResult
 

@@ -1,21 +1,20 @@
 // Reserves memory for the results of writes that return entries. A write cannot be executed twice and apply never
 // waits, so the memory is reserved before the write is proposed. After that, the result is always delivered.
 import type { ClientCommand, KeyRange } from '../../api/commands.ts'
-import type { CommandResult } from '../../api/command-results.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { visitKeys } from '../../api/operations/table.ts'
 import { rangeOfKey, singleKeyOf } from '../../api/ranges.ts'
-import type { NodeFacade, NodeReadOptions } from '../../node/facade.ts'
+import type { NodeWithValues, NodeReadOptions } from '../../node/facade.ts'
 import { ENTRY_BYTES } from './limits.ts'
 import type { Reservation } from './memory-budget.ts'
-import { pageBytes, readBytes, resultBytes } from './sizes.ts'
+import { pageBytes, readBytes } from './sizes.ts'
 
 /** The state machine rejects a command that reads more value bytes than this. */
 const VALUE_BYTES_MAX = 4 * 1_048_576
 
 /** The node without permission checks. The sizes that it reports never reach the client. */
-export type SizeSource = Pick<NodeFacade, 'read' | 'list'>
+type SizeSource = Pick<NodeWithValues, 'read' | 'list'>
 
 export interface ResultsToReserve {
   readonly node: SizeSource
@@ -42,12 +41,6 @@ export function reserveResults(
     memory.reserve(bytes, timeoutMs, (error) => done(error ?? bytes))
   }
   void reserveCurrentSize()
-}
-
-/** Replaces the reserved estimate with the actual size of the result. */
-export function settleResult(memory: Reservation, reserved: number, outcome: CommandResult | QuorateError): void {
-  memory.release(reserved)
-  if (!(outcome instanceof QuorateError)) memory.charge(resultBytes(outcome))
 }
 
 /** The keys and ranges whose entries the result may contain. */

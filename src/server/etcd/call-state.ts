@@ -2,8 +2,9 @@
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { Reservation } from '../budget/memory-budget.ts'
 import type { ProtocolHost, RequestMeasurement } from '../http/protocol-handler.ts'
-import type { Caller, NodeFacade } from '../../node/facade.ts'
-import type { RpcContext } from './context.ts'
+import type { Caller, NodeWithValues } from '../../node/facade.ts'
+import { ValueAccess } from '../budget/values.ts'
+import { MEMORY_WAIT_MS, type RpcContext } from './context.ts'
 import { CODE, errorCodeOf, ETCD, knownStatus, GrpcError } from './status.ts'
 import type { WatchQuota, EtcdServer } from './server.ts'
 
@@ -29,7 +30,7 @@ export class CallState {
   readonly requiresLeader: boolean
   readonly measured: RequestMeasurement
   readonly #options: CallStateOptions
-  readonly #node: NodeFacade
+  readonly #node: NodeWithValues
 
   constructor(options: CallStateOptions) {
     this.host = options.host
@@ -44,8 +45,9 @@ export class CallState {
     // This runs for every call, and an object spread is several times slower.
     const { store, memory, watches, localUrl, authority, measured } = this.#options
     const node = this.#node
+    const values = new ValueAccess(this.host, node, memory, MEMORY_WAIT_MS)
     const deadlineMs = store.clock.now() + timeoutMs
-    return { store, memory, watches, localUrl, authority, measured, node, hasToken: this.hasToken, deadlineMs }
+    return { store, memory, watches, localUrl, authority, measured, node, values, hasToken: this.hasToken, deadlineMs }
   }
 
   /** Throws if the caller requires a leader and this node knows none. Unary calls check this before they start. */

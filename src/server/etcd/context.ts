@@ -4,9 +4,8 @@ import { checkClientCommand } from '../../api/command-validation.ts'
 import type { ClientCommand } from '../../api/commands.ts'
 import type { CommandResult, KeyEntry } from '../../api/command-results.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
-import { returnsEntries } from '../../api/operations/table.ts'
 import type { Reservation } from '../budget/memory-budget.ts'
-import { reserveResults, settleResult } from '../budget/writes.ts'
+import type { ValueAccess } from '../budget/values.ts'
 import type { RequestMeasurement } from '../http/protocol-handler.ts'
 import { EMPTY_BYTES, keyFromBytes, keyToBytes } from '../../lib/bytes.ts'
 import type { NodeFacade, NodeReadOptions } from '../../node/facade.ts'
@@ -18,6 +17,7 @@ import type { WatchQuota, EtcdServer } from './server.ts'
 export interface RpcContext {
   /** The node, restricted to the permissions of the caller. */
   readonly node: NodeFacade
+  readonly values: ValueAccess
   readonly hasToken: boolean
   readonly store: EtcdServer
   /** The memory reservation of the call, held until its response is sent. */
@@ -55,14 +55,6 @@ export const linearizable = (context: RpcContext): NodeReadOptions => readOption
  */
 export const MEMORY_WAIT_MS = WIRE_LIMITS.timeoutMsMax
 
-/** Reserves memory for the entries that the result of a command may contain. */
-const reserveFor = ({ memory, store }: RpcContext, command: ClientCommand): Promise<number> =>
-  new Promise((resolve, reject) => {
-    reserveResults(memory, { node: store.node, commands: [command], timeoutMs: MEMORY_WAIT_MS }, (outcome) =>
-      typeof outcome === 'number' ? resolve(outcome) : reject(outcome),
-    )
-  })
-
 /**
  * Maximum number of native operations in a transaction. etcd allows 128 operations in each of the two branches, and
  * some of them translate to two native operations.
@@ -80,10 +72,8 @@ export async function write<K extends CommandResult['kind']>(
   checkClientCommand(command, OPERATIONS_MAX)
   // Time spent waiting for memory does not count against the write, because a timeout would leave its outcome unknown.
   const timeoutMs = timeLeft(context)
-  const reserved = returnsEntries(command) ? await reserveFor(context, command) : undefined
   const result = await callNode<CommandResult>((done) =>
-    context.node.write(command, timeoutMs, (outcome, timing) => {
-      if (reserved !== undefined) settleResult(context.memory, reserved, outcome)
+    context.values.write(command, timeoutMs, (outcome, timing) => {
       context.measured.timing = timing
       done(outcome)
     }),

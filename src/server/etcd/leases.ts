@@ -52,11 +52,14 @@ export async function revoke(context: RpcContext, { ID: lease }: LeaseRequest) {
 }
 
 const inspect = <T>(context: RpcContext, look: (facts: CoordinationView) => T): Promise<Freshness & { found: T }> =>
-  callNode((done) => context.node.inspect(linearizable(context), look, done))
+  callNode((done) => context.values.inspect(linearizable(context), look, done))
 
 /** For a lease that does not exist, the response has a TTL of -1 and is not an error. */
 export async function timeToLive(context: RpcContext, { ID: id, keys }: Decoded<typeof LeaseTimeToLiveRequest>) {
-  const { found, revision } = await inspect(context, (facts) => facts.lease(id))
+  const { found, revision } = await inspect(context, (facts) => {
+    const lease = facts.lease(id)
+    return lease && { ...lease, keys: keys ? lease.keys.map(keyToBytes) : [] }
+  })
   const header = context.store.header(revision)
   if (found === undefined) return { header, ID: id, TTL: -1 }
   return {
@@ -64,7 +67,7 @@ export async function timeToLive(context: RpcContext, { ID: id, keys }: Decoded<
     ID: id,
     TTL: Math.floor(found.remainingMs / 1_000),
     grantedTTL: seconds(found.ttlMs),
-    keys: keys ? found.keys.map(keyToBytes) : [],
+    keys: found.keys,
   }
 }
 

@@ -6,7 +6,9 @@ import { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { rangeOfPrefix } from '../../api/ranges.ts'
 import { EMPTY_BYTES, type KeyString } from '../../lib/bytes.ts'
-import type { NodeFacade, NodeWatchEvent, WatchHandle, WatchSink } from '../../node/facade.ts'
+import type { NodeWatchEvent, WatchHandle, WatchSink } from '../../node/facade.ts'
+import { Reservation } from '../budget/memory-budget.ts'
+import { ValueAccess, type BudgetHost } from '../budget/values.ts'
 import { ETCD } from './status.ts'
 
 /** Larger values are not mirrored; they are read when an observer needs them. */
@@ -45,7 +47,7 @@ interface Delivery {
 }
 
 export class EtcdLockQueue implements WatchSink {
-  readonly #node: NodeFacade
+  readonly #host: BudgetHost
   readonly #prefix: KeyString
   readonly #onUnused: () => void
   /** The keys of the queue. Once the initial entries have all arrived, the map is in order of creation. */
@@ -59,9 +61,9 @@ export class EtcdLockQueue implements WatchSink {
   readonly #observers = new Map<QueueObserver, Delivery>()
   #watch: WatchHandle | undefined
 
-  /** `node` does not check permissions, so callers must. `onUnused` is called when the last listener has left. */
-  constructor(node: NodeFacade, prefix: KeyString, onUnused: () => void) {
-    this.#node = node
+  /** `host` does not check permissions, so callers must. `onUnused` is called when the last listener has left. */
+  constructor(host: BudgetHost, prefix: KeyString, onUnused: () => void) {
+    this.#host = host
     this.#prefix = prefix
     this.#onUnused = onUnused
   }
@@ -162,7 +164,7 @@ export class EtcdLockQueue implements WatchSink {
     this.#revision = 0
     const range = rangeOfPrefix(this.#prefix)
     const isForLock = this.#waiters.size > 0 || [...this.#pending].some(isWaiter)
-    this.#watch = this.#node.watch(
+    this.#watch = this.#host.node.watch(
       {
         range,
         fromRevision: undefined,
@@ -217,7 +219,10 @@ export class EtcdLockQueue implements WatchSink {
     if (leader.isLoading) return
     leader.isLoading = true
     const options = { consistency: 'stale', maxStaleMs: undefined, minRevision: this.#revision, timeoutMs } as const
-    this.#node.read(leader.entry.key, options, (outcome) => {
+    const memory = new Reservation(this.#host.budget)
+    new ValueAccess(this.#host, this.#host.node, memory, Infinity).read(leader.entry.key, options, (outcome) => {
+      // The observers' streams charge the value until it is sent.
+      memory.close()
       leader.isLoading = false
       if (outcome instanceof QuorateError) for (const observer of this.#observers.keys()) observer.onFailure(outcome)
       // If the key has changed in the meantime, the watch event for that change notifies the observers.

@@ -3,6 +3,7 @@ import { reading } from '../../api/required-permissions.ts'
 import { rangeOfPrefix } from '../../api/ranges.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import type { NodeFacade } from '../../node/facade.ts'
+import type { BudgetHost } from '../budget/values.ts'
 import { EtcdLockQueue, type QueueObserver, type QueueWaiter } from './lock-queue.ts'
 import { ETCD } from './status.ts'
 
@@ -28,13 +29,12 @@ export interface QueueSubscription {
 }
 
 export class LockQueues {
-  readonly #node: NodeFacade
+  readonly #host: BudgetHost
   readonly #queues = new Map<KeyString, EtcdLockQueue>()
   readonly #counts = { waiter: 0, observer: 0 }
 
-  /** `node` does not check permissions. */
-  constructor(node: NodeFacade) {
-    this.#node = node
+  constructor(host: BudgetHost) {
+    this.#host = host
   }
 
   /** Throws if this node has too many listeners of that role. */
@@ -69,7 +69,7 @@ export class LockQueues {
   #queueOf(prefix: KeyString): EtcdLockQueue {
     let queue = this.#queues.get(prefix)
     if (queue === undefined) {
-      queue = new EtcdLockQueue(this.#node, prefix, () => this.#queues.delete(prefix))
+      queue = new EtcdLockQueue(this.#host, prefix, () => this.#queues.delete(prefix))
       this.#queues.set(prefix, queue)
     }
     return queue

@@ -6,17 +6,10 @@ import { QuorateError } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { isEmptyRange } from '../../api/ranges.ts'
 import { SMALL_BYTES } from '../budget/limits.ts'
-import { nextPageWithin, readWithinAsync } from '../budget/reads.ts'
-import { pageBytes, readBytes } from '../budget/sizes.ts'
+import { pageBytes } from '../budget/sizes.ts'
+import type { ReservedStream } from '../budget/values.ts'
 import { keyFromBytes } from '../../lib/bytes.ts'
-import type {
-  EntryStream,
-  NodeListResult,
-  ListedItem,
-  ListRequest,
-  NodeReadResult,
-  NodeReadOptions,
-} from '../../node/facade.ts'
+import type { NodeListResult, ListedItem, ListRequest, NodeReadResult, NodeReadOptions } from '../../node/facade.ts'
 import { keyValue, MEMORY_WAIT_MS, rangeOf, linearizable, readOptions, timeLeft, type RpcContext } from './context.ts'
 import { KEPT_BYTES_MAX, KeptPages, sizeOf, type KeyValues } from './kept-pages.ts'
 import { SORT_ORDER, SORT_TARGET, type KeyValue, type RangeRequest, type RangeResponse } from './messages.ts'
@@ -103,21 +96,18 @@ async function oneKey(
   revision: number | undefined,
 ): Promise<RangeResult> {
   const key = keyFromBytes(request.key)
-  const { node } = context
-  const found = await readWithinAsync<NodeReadResult>(context.memory, {
-    timeoutMs: MEMORY_WAIT_MS,
-    sizeOf: readBytes,
-    start: (done) =>
-      revision === undefined ? node.read(key, options, done) : node.readAtRevision(key, revision, options, done),
-  })
+  const { values } = context
+  const found = await callNode<NodeReadResult>((done) =>
+    revision === undefined ? values.read(key, options, done) : values.readAtRevision(key, revision, options, done),
+  )
   const header = context.store.header(found.revision)
   if (found.entry === undefined) return { header }
   const { kvs } = select(request, [keyValue(found.entry, request.keys_only)])
   return request.count_only ? { header, count: 1 } : { header, count: 1, kvs }
 }
 
-const count = ({ node }: RpcContext, all: ListRequest, options: NodeReadOptions): Promise<NodeListResult> =>
-  callNode((done) => node.list({ ...all, countOnly: true }, options, done))
+const count = ({ values }: RpcContext, all: ListRequest, options: NodeReadOptions): Promise<NodeListResult> =>
+  callNode((done) => values.list({ ...all, countOnly: true }, options, done))
 
 /** Reads at most `limit` entries. Returns undefined if they do not fit into one page. */
 async function onePage(
@@ -126,11 +116,9 @@ async function onePage(
   all: ListRequest,
   options: NodeReadOptions,
 ): Promise<RangeResult | undefined> {
-  const page = await readWithinAsync<NodeListResult>(context.memory, {
-    timeoutMs: MEMORY_WAIT_MS,
-    sizeOf: pageBytes,
-    start: (done) => context.node.list({ ...all, limit: request.limit }, options, done),
-  })
+  const page = await callNode<NodeListResult>((done) =>
+    context.values.list({ ...all, limit: request.limit }, options, done),
+  )
   const more = page.rest !== undefined
   if (more && page.items.length < request.limit) {
     context.memory.release(pageBytes(page))
@@ -151,7 +139,7 @@ function keyValues(items: readonly ListedItem[], isKeyOnly: boolean): Encodable<
 class Scan {
   readonly #context: RpcContext
   readonly #request: RangeRequest
-  readonly #stream: EntryStream
+  readonly #stream: ReservedStream
   readonly #rewind: () => void
   readonly close: () => void
   /** The number of entries read, and the number that passed the filters. */
@@ -161,10 +149,14 @@ class Scan {
   /** The revision stays pinned until `close`, or until the call ends. */
   static async open(context: RpcContext, request: RangeRequest): Promise<Scan> {
     const options = optionsOf(context, request)
-    return new Scan(context, request, await callNode((done) => context.node.stream(listingOf(request), options, done)))
+    return new Scan(
+      context,
+      request,
+      await callNode((done) => context.values.stream(listingOf(request), options, done)),
+    )
   }
 
-  private constructor(context: RpcContext, request: RangeRequest, stream: EntryStream) {
+  private constructor(context: RpcContext, request: RangeRequest, stream: ReservedStream) {
     this.#context = context
     this.#request = request
     this.#stream = stream
@@ -177,21 +169,21 @@ class Scan {
     }
   }
 
-  /**
-   * Reads the next page, or returns undefined at the end. The caller must reserve memory for the page or drop it
-   * immediately.
-   */
-  async next(): Promise<KeyValues | undefined> {
-    const items = await this.#stream.next()
-    return items && this.#accept(keyValues(items, this.#request.keys_only))
+  /** Adds the remaining pages to `kept`, which reserves each page or drops it immediately. */
+  async addTo(kept: KeptPages): Promise<void> {
+    const add = (items: readonly ListedItem[]): boolean => {
+      kept.add(this.#accept(keyValues(items, this.#request.keys_only)))
+      return !this.isPastLimit
+    }
+    while ((await this.#stream.next(0, add, () => 0)) === true);
   }
 
   /** Yields the remaining pages. The memory for each page stays reserved until the next one is requested. */
-  async *reservedPages(): AsyncGenerator<KeyValues> {
+  async *reservedPages(waitMs = Infinity): AsyncGenerator<KeyValues> {
     const { memory } = this.#context
     const convert = (items: readonly ListedItem[]): Encodable<KeyValue>[] => keyValues(items, this.#request.keys_only)
     while (!this.isPastLimit) {
-      const page = await nextPageWithin(memory, this.#stream, Infinity, convert, sizeOf)
+      const page = await this.#stream.next(waitMs, convert, sizeOf)
       if (page === undefined) return
       const bytes = sizeOf(page)
       const accepted = this.#accept(page)
@@ -242,14 +234,9 @@ class Scan {
 async function scannedRange(context: RpcContext, request: RangeRequest): Promise<RangeResult> {
   const scan = await Scan.open(context, request)
   const kept = new KeptPages(context.memory, { mayEncode: context.hasSeveralRanges !== true })
-  const take = (kvs: KeyValues | undefined): boolean => {
-    if (kvs === undefined) return false
-    kept.add(kvs)
-    return !scan.isPastLimit
-  }
   let isDeferred = false
   try {
-    while (await scan.next().then(take));
+    await scan.addTo(kept)
     const summary = await scan.summary()
     let kvs = kept.take()
     if (kvs === undefined) {
@@ -272,7 +259,7 @@ async function sortedRange(context: RpcContext, request: RangeRequest): Promise<
   let keptBytes = 0
   let hasDropped = false
   try {
-    for await (const page of scan.reservedPages()) {
+    for await (const page of scan.reservedPages(MEMORY_WAIT_MS)) {
       for (const entry of page) kept.push(entry)
       let bytes = keptBytes + sizeOf(page)
       if (request.limit > 0 && kept.length >= 2 * request.limit) {

@@ -1,6 +1,6 @@
 // State shared by all calls: the node without permission checks, the lock queues, and the cluster and member ids.
 import { CredentialReader } from '../http/parsing/credentials.ts'
-import type { Caller, NodeFacade } from '../../node/facade.ts'
+import type { Caller, NodeFacade, NodeWithValues } from '../../node/facade.ts'
 import type { Clock } from '../../node/ports.ts'
 import type { ProtocolHost } from '../http/protocol-handler.ts'
 import { LockQueues } from './lock-queues.ts'
@@ -47,13 +47,13 @@ export class EtcdServer {
     this.node = host.node
     this.clock = clock
     this.stores = host.stores
-    this.lockQueues = new LockQueues(host.node)
+    this.lockQueues = new LockQueues(host)
     this.renewals = new RenewalScheduler(clock)
     this.#host = host
   }
 
   /** Returns the node, restricted to the permissions of this token. */
-  nodeFor(token: string | undefined, caller?: Caller, forwardedFor?: string | string[]): NodeFacade {
+  nodeFor(token: string | undefined, caller?: Caller, forwardedFor?: string | string[]): NodeWithValues {
     const authorization = token === undefined ? undefined : `Bearer ${token}`
     return this.#host.nodeFor(this.#credentials.of({ authorization }), caller, forwardedFor)
   }

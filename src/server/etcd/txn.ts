@@ -145,7 +145,7 @@ async function readSnapshot(
 async function checkRangeSizes(context: RpcContext, { fullRanges }: Plan): Promise<void> {
   for (const range of fullRanges) {
     const all = { range, limit: 0, reverse: false, countOnly: true, separator: undefined, revision: undefined }
-    const { count } = await callNode<NodeListResult>((done) => context.node.list(all, linearizable(context), done))
+    const { count } = await callNode<NodeListResult>((done) => context.values.list(all, linearizable(context), done))
     if (count > KEYS_MAX) {
       const advice = 'Set a limit, or read the range in a separate request'
       throw new GrpcError(

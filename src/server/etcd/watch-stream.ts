@@ -1,6 +1,5 @@
 // Watch.Watch: many watches on one stream. Clients match responses to create requests by their order, so watches start
 // concurrently but are confirmed in request order.
-import type { Reservation } from '../budget/memory-budget.ts'
 import type { StreamHandler, StreamWriter } from './context.ts'
 import type { WatchCreateRequest, EtcdWatchRequest, WatchResponse } from './messages.ts'
 import type { Encodable } from './schema.ts'
@@ -29,15 +28,10 @@ export class EtcdWatchStream implements StreamHandler<EtcdWatchRequest>, WatchOw
   #isCheckScheduled = false
   /** Bytes of events sent since the output last drained. */
   #unreadBytes = 0
-  readonly #memory: Reservation
-  #isWaitingForMemory = false
-  /** Bytes reserved for events that were dropped because the memory budget had no room, and that will be read again. */
-  #grantedBytes = 0
 
   constructor(writer: StreamWriter<WatchResponse>) {
     this.#writer = writer
     this.#store = writer.context().store
-    this.#memory = writer.context().memory
   }
 
   take(request: EtcdWatchRequest): void {
@@ -103,46 +97,8 @@ export class EtcdWatchStream implements StreamHandler<EtcdWatchRequest>, WatchOw
 
   reserve(bytes: number): boolean {
     if (this.#unreadBytes > 0 && this.#unreadBytes + bytes > UNREAD_BYTES_MAX) return false
-    if (!this.#fitsBudget(bytes)) return false
     this.#unreadBytes += bytes
     return true
-  }
-
-  /**
-   * Checks whether events of this size fit in the budget, without reserving the memory: events are charged when they
-   * are sent. If they do not fit, the watches are resumed once memory is available.
-   */
-  #fitsBudget(bytes: number): boolean {
-    const granted = this.#grantedBytes
-    // The memory was granted for these events. They are not checked again, because one revision may exceed the whole
-    // budget.
-    if (bytes === granted) {
-      this.#releaseGrant()
-      return true
-    }
-    if (this.#memory.budget.admitsUnreserved(bytes)) return true
-    this.#grantedBytes = 0
-    if (granted > 0 ? this.#memory.tryAdjust(granted, bytes) : this.#memory.tryReserve(bytes)) {
-      this.#memory.release(bytes)
-      return true
-    }
-    if (this.#isWaitingForMemory) return false
-    this.#isWaitingForMemory = true
-    this.#memory.reserve(bytes, Infinity, (error) => {
-      if (error !== undefined) return
-      this.#grantedBytes = bytes
-      this.#store.clock.soon(() => {
-        this.#isWaitingForMemory = false
-        if (this.#watches.size === 0) this.#releaseGrant()
-        for (const watch of this.#watches.values()) watch.resume()
-      })
-    })
-    return false
-  }
-
-  #releaseGrant(): void {
-    this.#memory.release(this.#grantedBytes)
-    this.#grantedBytes = 0
   }
 
   reject(reason: string): void {
@@ -171,7 +127,6 @@ export class EtcdWatchStream implements StreamHandler<EtcdWatchRequest>, WatchOw
 
   left({ id }: EtcdWatch): void {
     if (this.#watches.delete(id)) this.#writer.context().watches.remove()
-    this.#releaseGrant()
     this.moved()
     this.#endIfUnused()
   }

@@ -33,7 +33,7 @@ export interface WatchOwner {
    * slowly.
    */
   send(response: Encodable<WatchResponse>, revision?: number): boolean
-  /** Returns whether events of this size fit in memory. If not, the watch's `resume` is called once there is room. */
+  /** Whether events of this size fit in the stream. If not, the watch's `resume` is called once there is room. */
   reserve(bytes: number): boolean
   /** Sends the response that rejects a create request. */
   reject(reason: string): void
@@ -54,7 +54,7 @@ export class EtcdWatch implements WatchSink {
   /** A client would resume the watch after this revision, so no progress response may report an earlier one. */
   position: number
   readonly #request: WatchCreateRequest
-  readonly #context: Pick<RpcContext, 'node' | 'store' | 'hasToken'>
+  readonly #context: Pick<RpcContext, 'values' | 'store' | 'hasToken'>
   readonly #stream: WatchOwner
   readonly #range: ReturnType<typeof rangeOf>
   readonly #only: 'put' | 'delete' | undefined
@@ -98,7 +98,7 @@ export class EtcdWatch implements WatchSink {
     const reached = Math.max(this.through, this.position)
     this.#retry = undefined
     this.#expectsProgress = true
-    const handle = this.#context.node.watch(
+    const handle = this.#context.values.watch(
       {
         range: this.#range,
         fromRevision: reached >= 0 ? reached + 1 : fromRevision,

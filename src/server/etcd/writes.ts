@@ -1,8 +1,8 @@
 // KV.Put and KV.Compact.
+import { callNode } from '../../api/call-node.ts'
 import { HISTORY_VERSION } from '../../api/cluster-version.ts'
 import { NO_CONDITION, type PutCommand, type ReviseOperation } from '../../api/commands.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
-import { readWithinAsync } from '../budget/reads.ts'
 import { readBytes } from '../budget/sizes.ts'
 import { keyFromBytes } from '../../lib/bytes.ts'
 import type { NodeReadResult } from '../../node/facade.ts'
@@ -60,11 +60,9 @@ async function revise(context: RpcContext, request: PutRequest): Promise<Encodab
   const command = putCommand(request)
   checkKept(request)
   while (timeLeft(context) > 1) {
-    const { entry } = await readWithinAsync<NodeReadResult>(context.memory, {
-      timeoutMs: timeLeft(context),
-      sizeOf: readBytes,
-      start: (done) => context.node.read(command.key, linearizable(context), done),
-    })
+    const { entry } = await callNode<NodeReadResult>((done) =>
+      context.values.read(command.key, linearizable(context), done),
+    )
     const hasLease = request.lease === ZERO_ID || context.node.leaseTtlMs(request.lease) !== undefined
     if (entry === undefined) throw hasLease ? ETCD.keyNotFound() : ETCD.leaseNotFound()
     const { lease, ...rest } = command

@@ -8,7 +8,7 @@ import { systemClock } from '../../system-clock.ts'
 import type { LeaseId } from '../../api/commands.ts'
 import type { MemoryBudget } from '../budget/memory-budget.ts'
 import { assert, type AssertionError } from '../../lib/assert.ts'
-import type { NodeFacade } from '../../node/facade.ts'
+import type { NodeWithValues } from '../../node/facade.ts'
 import type { HttpContext, HttpServices } from './context.ts'
 import { ClientConnections, type TrackedConnection } from './connections/connections.ts'
 import { randomLeaseId } from './coordination/leases.ts'
@@ -30,7 +30,7 @@ import { authorityOf } from './parsing/target.ts'
 import { routeOf } from './routes.ts'
 
 export interface HttpAppOptions extends HttpServices {
-  readonly node: NodeFacade
+  readonly node: NodeWithValues
   /** Applies a client's permissions to the node. */
   readonly nodeFor: NodeFor
   readonly log: FastifyBaseLogger

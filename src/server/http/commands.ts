@@ -3,8 +3,6 @@
 import type { ClientCommand } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { QuorateError } from '../../api/errors.ts'
-import { returnsEntries } from '../../api/operations/table.ts'
-import { reserveResults, settleResult } from '../budget/writes.ts'
 import type { NodeFacade } from '../../node/facade.ts'
 import type { HttpContext, EndpointCall } from './context.ts'
 import { changeMetadataOf } from './parsing/change-metadata.ts'
@@ -64,31 +62,9 @@ export function propose(
   timeoutMs: number,
   onResult: ResultHandler,
 ): void {
-  writeWithinBudget(responder, reply, command, timeoutMs, (outcome, timing) => {
+  responder.valuesFor(reply).write(command, timeoutMs, (outcome, timing) => {
     request.record.timing = timing
     handleOutcome(responder, request, reply, outcome, onResult)
-  })
-}
-
-/** Submits a write to the node. If the result can contain entries, memory for them is reserved first. */
-export function writeWithinBudget(
-  responder: Responder,
-  reply: HttpReply,
-  command: ClientCommand,
-  timeoutMs: number,
-  done: Parameters<NodeFacade['write']>[2],
-): void {
-  const node = responder.nodeFor(reply.request)
-  if (!returnsEntries(command)) return node.write(command, timeoutMs, done)
-  const memory = responder.memory.of(reply)
-  reserveResults(memory, { node: responder.sizes, commands: [command], timeoutMs }, (reserved) => {
-    if (typeof reserved !== 'number') return done(reserved)
-    responder.guarded(reply.request, reply, () =>
-      node.write(command, timeoutMs, (outcome, timing) => {
-        settleResult(memory, reserved, outcome)
-        done(outcome, timing)
-      }),
-    )
   })
 }
 

@@ -5,7 +5,7 @@ import type { Socket } from 'node:net'
 import type { QuorateError } from '../../api/errors.ts'
 import type { MemoryBudget, Reservation } from '../budget/memory-budget.ts'
 import type { ResponseOutput, ResponsePieces } from '../budget/output.ts'
-import type { Caller, TokenCredentials, NodeFacade } from '../../node/facade.ts'
+import type { Caller, TokenCredentials, NodeWithValues } from '../../node/facade.ts'
 import type { RequestRecord } from './responses/request-meter.ts'
 import type { TrackedConnection } from './connections/connections.ts'
 import type { StoreService } from './store-service.ts'
@@ -16,14 +16,14 @@ export type RequestMeasurement = Pick<RequestRecord, 'isWaiting' | 'code' | 'tim
 /** The services that the server provides to a protocol handler. */
 export interface ProtocolHost {
   /** The node without permission checks. Use it only for information that every client may see. */
-  readonly node: NodeFacade
+  readonly node: NodeWithValues
   readonly budget: MemoryBudget
   /** True from the announcement or the start of a shutdown. */
   readonly isLeaving?: () => boolean
   /** If present, membership changes must go through it, because they can affect other stores. */
   readonly stores?: StoreService | undefined
   /** Applies a client's permissions to the node. If `caller` is a socket, an exception in a node callback closes it. */
-  nodeFor(credentials: TokenCredentials | undefined, caller?: Caller, forwardedFor?: string | string[]): NodeFacade
+  nodeFor(credentials: TokenCredentials | undefined, caller?: Caller, forwardedFor?: string | string[]): NodeWithValues
   /**
    * Starts measuring a call. `name` becomes the route label in the metrics, so it must come from a small, fixed set.
    */

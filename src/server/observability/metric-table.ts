@@ -30,6 +30,7 @@ export interface MetricsInput {
   readonly certificates: readonly CertificateMetrics[]
   /** The value of `--cache-size`. */
   readonly cacheBytesMax: number
+  readonly budget: { readonly usedBytes: number; readonly waitingCount: number; readonly disconnectedCount: number }
 }
 
 export type Labels = Readonly<Record<string, string>>
@@ -144,6 +145,16 @@ export const GAUGES: readonly MetricDefinition<number>[] = [
     'Cache size needed to index all keys. With less, some writes need a disk read.',
     (node) => node.cacheWantedBytes,
   ),
+  {
+    name: 'quorate_memory_budget_used_bytes',
+    help: 'Memory reserved for requests and responses.',
+    read: ({ budget }) => one(budget.usedBytes),
+  },
+  {
+    name: 'quorate_memory_budget_waiters',
+    help: 'Number of requests and watches that are waiting for memory.',
+    read: ({ budget }) => one(budget.waitingCount),
+  },
   ofNode('quorate_disk_free_bytes', 'Free space on the disk of the data directory.', (node) => node.diskFreeBytes),
   ofNode(
     'quorate_disk_reserve_bytes',
@@ -175,6 +186,11 @@ export const GAUGES: readonly MetricDefinition<number>[] = [
 
 export const COUNTERS: readonly MetricDefinition<number>[] = [
   ofNode('quorate_leader_changes_total', 'Number of leader changes seen by this node.', (node) => node.leaderChanges),
+  {
+    name: 'quorate_memory_budget_disconnections_total',
+    help: 'Stalled clients that were disconnected because other requests needed their memory.',
+    read: ({ budget }) => one(budget.disconnectedCount),
+  },
   {
     name: 'quorate_http_requests_total',
     help: 'Completed requests. The code is OK or the error code (for a batch, the first one). Streams are counted when they start.',

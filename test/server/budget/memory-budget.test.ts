@@ -1,19 +1,19 @@
 // The rules of the memory budget, tested with manual timers.
 import { expect, it } from 'vitest'
-import { BUDGET_LIMITS, SWEEPS } from '../../../src/server/budget/limits.ts'
+import { BUDGET_LIMITS, ENTRY_BYTES, SWEEPS } from '../../../src/server/budget/limits.ts'
 import { MemoryBudget, Reservation } from '../../../src/server/budget/memory-budget.ts'
-import { readWithinAsync } from '../../../src/server/budget/reads.ts'
+import { ValueAccess } from '../../../src/server/budget/values.ts'
 
 const MiB = 1_048_576
 
-function setUp() {
+function setUp(guard?) {
   const timers = new Set<{ callback: () => void }>()
   const setTimer = (_delayMs, callback) => {
     const timer = { callback }
     timers.add(timer)
     return { cancel: () => void timers.delete(timer) }
   }
-  const budget = new MemoryBudget(setTimer, { ...BUDGET_LIMITS, bytesMax: 4 * MiB })
+  const budget = new MemoryBudget(setTimer, { ...BUDGET_LIMITS, bytesMax: 4 * MiB }, guard)
   const log: string[] = []
   const open = (name) => new Reservation(budget, { disconnect: () => void log.push(`${name} disconnected`) })
   const wait = (memory, name, bytes) =>
@@ -88,13 +88,49 @@ it('drops a result that does not fit, and reads it again when it does', async ()
   const holder = open('holder')
   holder.charge(4 * MiB)
   const sizes = [MiB, 2 * MiB]
-  const result = readWithinAsync<{ size: number }>(open('reader'), {
-    timeoutMs: Infinity,
-    start: (done) => done({ size: sizes.shift() }),
-    sizeOf: ({ size }) => size,
-  })
+  const node = { read: (key, _options, done) => done({ entry: { key, value: Buffer.alloc(sizes.shift()) } }) }
+  const values = new ValueAccess({ budget, node }, node, open('reader'))
+  const result = new Promise((resolve) => values.read('', { timeoutMs: Infinity }, resolve))
   expect(budget.waitingCount).toBe(1)
   holder.close()
-  expect(await result).toEqual({ size: 2 * MiB })
-  expect(budget.usedBytes).toBe(2 * MiB)
+  expect((await result).entry.value.length).toBe(2 * MiB)
+  expect(budget.usedBytes).toBe(2 * MiB + ENTRY_BYTES)
+})
+
+it('gives a reader that holds little the time to empty its socket buffer', async () => {
+  const { budget, log, open, wait, sweep } = setUp()
+  const [reader, hoarder] = [open('reader'), open('hoarder')]
+  reader.charge(300_000)
+  hoarder.share({}, MiB)
+  for (const memory of [reader, hoarder]) memory.awaitClient()
+  open('busy').charge(4 * MiB)
+  wait(open('next'), 'next', MiB)
+  await sweep(SWEEPS.abandoned - 1)
+  expect(log).toEqual(['hoarder disconnected'])
+  await sweep(1)
+  expect([log.at(-1), budget.disconnectedCount]).toEqual(['reader disconnected', 2])
+})
+
+it('does not let such a reader block a request that needs the whole budget', async () => {
+  const { log, open, wait, sweep } = setUp()
+  const reader = open('reader')
+  reader.charge(300_000)
+  reader.awaitClient()
+  wait(open('next'), 'next', 4 * MiB)
+  await sweep(1)
+  expect(log).toEqual(['next granted'])
+})
+
+it('rejects large requests while the process is short of memory, and delays streams', async () => {
+  let isShort = true
+  const { log, open, wait, sweep } = setUp(() => isShort)
+  open('busy').charge(MiB)
+  open('large').reserve(MiB, 1_000, (error) => log.push(`large ${error?.code}`))
+  wait(open('stream'), 'stream', MiB)
+  wait(open('small'), 'small', 30_000)
+  await sweep(3)
+  expect(log).toEqual(['large OVERLOADED', 'small granted'])
+  isShort = false
+  await sweep(1)
+  expect(log.at(-1)).toBe('stream granted')
 })

@@ -2,7 +2,7 @@
 // violation, and every linearizable read is checked against the acknowledged writes and the model.
 import { QuorateError } from '../../../src/api/errors.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
-import type { NodeFacade } from '../../../src/node/facade.ts'
+import type { NodeWithValues } from '../../../src/node/facade.ts'
 import type { QuorateNode } from '../../../src/node/quorate-node.ts'
 import { MemoryServer } from '../../../src/server/embed/memory-server.ts'
 import type { SimulatedCluster } from './cluster.ts'
@@ -35,8 +35,12 @@ export function simulatedServer(cluster: SimulatedCluster, prng: Prng, running: 
   })
 }
 
-function withObservedReads({ observer }: SimulatedCluster, { name, host }: RunningNode, view: NodeFacade): NodeFacade {
-  const read: NodeFacade['read'] = (key, options, done) => {
+function withObservedReads(
+  { observer }: SimulatedCluster,
+  { name, host }: RunningNode,
+  view: NodeWithValues,
+): NodeWithValues {
+  const read: NodeWithValues['read'] = (key, options, done) => {
     const floor = observer.revisionMax
     view.read(key, options, (outcome, timing) => {
       if (host.isAlive && options.consistency === 'linearizable' && !(outcome instanceof QuorateError)) {

@@ -22,7 +22,7 @@ export const pageSizeOf = (query: QueryParameters): number =>
   query.has('limit') ? limitOf(query, WIRE_LIMITS.pageEntriesMax) : Infinity
 
 export function inspect({ responder, request, reply, query }: EndpointCall, inspection: Inspection): void {
-  responder.nodeFor(request).inspect(readOptions(query), inspection, (outcome) => {
+  responder.valuesFor(reply).inspect(readOptions(query), inspection, (outcome) => {
     responder.guarded(request, reply, () => {
       if (isQuorateError(outcome)) throw outcome
       const { found, revision, stalenessMs } = outcome

@@ -40,7 +40,7 @@ export const changesEndpoint = endpoint({
     const valueBytes = integer(parameters, 'valueBytes')
     const wantsValues = flag(parameters, 'values') || valueBytes !== undefined
     const cursor = cursorOf(parameters)
-    const node = new HistoryReader(responder.nodeFor(request), options, { memory: responder.memory.of(reply) })
+    const node = new HistoryReader(responder, reply, options)
     const respond = async (): Promise<void> => {
       const since = await sinceOf(node, parameters, wallMs())
       const end = await pointInTimeParameter(node, parameters, 'until', wallMs())

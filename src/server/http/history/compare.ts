@@ -50,24 +50,33 @@ export async function compare(
   visit: (comparison: KeyComparison) => boolean | Promise<boolean>,
 ): Promise<KeyString | undefined> {
   const { range, from, to, rest: start = range, filter, onSkipped, isDue } = request
-  for (let rest: KeyRange | undefined = start; rest !== undefined;) {
-    if (rest !== start && isDue?.() === true) return rest.from
-    const page = await changedKeys(node, request, rest)
-    const wanted = new Set<KeyString>()
-    for (const { key } of page.keys) if (filter === undefined || (await filter(key))) wanted.add(key)
-    const [earlier, later] = [versionsAt(node, [...wanted], from), versionsAt(node, [...wanted], to)]
-    for (const [nth, { key, mayHaveChildren }] of page.keys.entries()) {
-      if (nth > 0 && isDue?.() === true) return key
-      if (!wanted.has(key)) {
-        onSkipped?.(key)
-        continue
+  const [names, earlier, later] = [node.fork(), new Versions(node.fork(), from), new Versions(node.fork(), to)]
+  // A variable of the loop would keep released values alive while the next page waits for memory.
+  const visitNext = (key: KeyString, mayHaveChildren: boolean) =>
+    visit({ key, mayHaveChildren, before: earlier.take(), after: later.take() })
+  try {
+    for (let rest: KeyRange | undefined = start; rest !== undefined;) {
+      if (rest !== start && isDue?.() === true) return rest.from
+      names.release()
+      const page = await changedKeys(names, request, rest)
+      const wanted: KeyString[] = []
+      for (const { key } of page.keys) if (filter === undefined || (await filter(key))) wanted.push(key)
+      for (const [nth, { key, mayHaveChildren }] of page.keys.entries()) {
+        if (nth > 0 && isDue?.() === true) return key
+        if (key !== wanted[0]) {
+          onSkipped?.(key)
+          continue
+        }
+        if (earlier.isEmpty || later.isEmpty) await Promise.all([earlier.load(wanted), later.load(wanted)])
+        wanted.shift()
+        if (!(await visitNext(key, mayHaveChildren))) return key
       }
-      const [{ value: before }, { value: after }] = await Promise.all([earlier.next(), later.next()])
-      if (!(await visit({ key, mayHaveChildren, before, after }))) return key
+      rest = page.rest
     }
-    rest = page.rest
+    return undefined
+  } finally {
+    for (const reader of [names, earlier.reader, later.reader]) reader.release()
   }
-  return undefined
 }
 
 async function changedKeys(
@@ -84,26 +93,51 @@ async function changedKeys(
 }
 
 /**
- * Yields the version of each key in turn. Listings are several times cheaper than individual reads, but only those can
- * fall back to retained versions and tell which value was purged.
+ * The versions of the next keys at one revision. Listings are several times cheaper than individual reads, but only
+ * those can fall back to retained versions and tell which value was purged.
  */
-async function* versionsAt(
-  node: HistoryReader,
-  keys: readonly KeyString[],
-  revision: number,
-): AsyncGenerator<KeyVersionAt, undefined> {
-  let at = 0
-  while (keys.length - at > FEW_KEYS) {
-    const page = await node.entriesAt(keys.slice(at), revision).catch((error: unknown) => {
-      if (!isCompacted(error)) throw error
-    })
-    if (page === undefined) break
-    const entries = new Map<KeyString, KeyEntry>()
-    for (const item of page.items) if (item.kind === 'entry') entries.set(item.entry.key, item.entry)
-    while (at < keys.length && (page.rest === undefined || keys[at]! < page.rest.from)) yield entries.get(keys[at++]!)
+class Versions {
+  readonly reader: HistoryReader
+  readonly #revision: number
+  #queue: KeyVersionAt[] = []
+  /** A listing has failed for the keys up to this one. */
+  #unlistedThrough: KeyString = ''
+
+  constructor(reader: HistoryReader, revision: number) {
+    this.reader = reader
+    this.#revision = revision
   }
-  for (; at < keys.length; at += READ_CONCURRENCY)
-    yield* await Promise.all(keys.slice(at, at + READ_CONCURRENCY).map((key) => versionAt(node, key, revision)))
+
+  get isEmpty(): boolean {
+    return this.#queue.length === 0
+  }
+
+  take(): KeyVersionAt {
+    return this.#queue.shift()
+  }
+
+  /** If all versions have been taken, releases them and reads at least the first of `keys`. */
+  async load(keys: readonly KeyString[]): Promise<void> {
+    if (!this.isEmpty) return
+    this.reader.release()
+    if (keys.length > FEW_KEYS && keys[0]! > this.#unlistedThrough) this.#queue = await this.#list(keys)
+    if (this.#queue.length > 0) return
+    const some = keys.slice(0, READ_CONCURRENCY)
+    this.#queue = await Promise.all(some.map((key) => versionAt(this.reader, key, this.#revision)))
+  }
+
+  async #list(keys: readonly KeyString[]): Promise<KeyVersionAt[]> {
+    try {
+      const { items, rest } = await this.reader.entriesAt(keys, this.#revision)
+      const entries = new Map<KeyString, KeyEntry>()
+      for (const item of items) if (item.kind === 'entry') entries.set(item.entry.key, item.entry)
+      return keys.filter((key) => rest === undefined || key < rest.from).map((key) => entries.get(key))
+    } catch (error) {
+      if (!isCompacted(error)) throw error
+      this.#unlistedThrough = keys.at(-1)!
+      return []
+    }
+  }
 }
 
 const isCompacted = (error: unknown): error is QuorateError =>

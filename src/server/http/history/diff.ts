@@ -57,7 +57,7 @@ export const diffEndpoint = endpoint({
     const isPaged = parameters.has('limit') || cursor !== undefined
     const bounds = isPaged ? { keys: limitOf(parameters, WIRE_LIMITS.pageEntriesDefault), bytes: PAGE_BYTES } : UNPAGED
     const pace = new RequestPace(request, options.timeoutMs, wallMs)
-    const node = new HistoryReader(responder.nodeFor(request), options, { memory: responder.memory.of(reply), pace })
+    const node = new HistoryReader(responder, reply, options, pace)
     const respond = async (): Promise<void> => {
       const [from, to] =
         cursor === undefined
@@ -118,14 +118,10 @@ async function readPage(
     const count = page.keys.length + page.unknown.length
     if (isKnown) bytes += shown(before) + shown(after)
     if (count === bounds.keys || (count > 0 && bytes > bounds.bytes)) return false
-    if (!isKnown) page.unknown.push(keyField(key))
-    else
-      page.keys.push(
-        Object.assign(keyField(key), {
-          before: entryOrNull(before, { valueBytes }),
-          after: entryOrNull(after, { valueBytes }),
-        }),
-      )
+    if (isKnown) {
+      const versions = { before: entryOrNull(before, { valueBytes }), after: entryOrNull(after, { valueBytes }) }
+      page.keys.push(node.keep(Object.assign(keyField(key), versions)))
+    } else page.unknown.push(node.keep(keyField(key)))
     return true
   })
   return { ...page, next }

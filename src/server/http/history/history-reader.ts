@@ -1,15 +1,15 @@
-// Promise-based access to the node for the history, diff and revert routes.
+// Promise-based access to the node for the history, diff and revert routes. They read far more than they keep, so
+// each reader holds only the memory of its own results, until `release`.
 import { callNode } from '../../../api/call-node.ts'
 import type { ClientCommand, KeyRange } from '../../../api/commands.ts'
 import type { CommandResult, KeyEntry } from '../../../api/command-results.ts'
 import { QuorateError } from '../../../api/errors.ts'
-import type { Reservation } from '../../budget/memory-budget.ts'
-import { readWithinAsync, type BudgetedRead } from '../../budget/reads.ts'
-import { historyBytes, pageBytes, readBytes } from '../../budget/sizes.ts'
+import { documentBytes, historyBytes, pageBytes, readBytes } from '../../budget/sizes.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
 import type {
   ChangedKeysQuery,
   ChangedKeysResult,
+  Done,
   Freshness,
   NodeHistoryResult,
   NodeListResult,
@@ -18,38 +18,67 @@ import type {
   NodeFacade,
   NodeReadOptions,
 } from '../../../node/facade.ts'
+import type { ValueAccess } from '../../budget/values.ts'
+import type { HttpReply } from '../exchange.ts'
+import type { Responder } from '../responses/responder.ts'
 import type { RequestPace } from './request-pace.ts'
 
 export class HistoryReader {
   readonly #node: NodeFacade
   readonly #options: NodeReadOptions
   readonly #pace: RequestPace | undefined
-  readonly #memory: Reservation | undefined
+  readonly #responder: Responder
+  readonly #reply: HttpReply
+  readonly #values: ValueAccess
+  #heldBytes = 0
   /** The options for reads at a past revision. Such a read needs no read index once `now` has confirmed the state. */
   #historyOptions: NodeReadOptions
 
-  /**
-   * If `memory` is given, values that are read stay reserved until the response is sent. If `pace` is given, every call
-   * fails once the client has abandoned the request.
-   */
-  constructor(
-    node: NodeFacade,
-    options: NodeReadOptions,
-    { memory, pace }: { readonly memory?: Reservation; readonly pace?: RequestPace } = {},
-  ) {
-    this.#memory = memory
+  /** If `pace` is given, every call fails once the client has abandoned the request. */
+  constructor(responder: Responder, reply: HttpReply, options: NodeReadOptions, pace?: RequestPace) {
+    this.#responder = responder
+    this.#reply = reply
+    this.#node = responder.nodeFor(reply.request)
+    this.#values = responder.valuesFor(reply, responder.memory.of(reply))
     this.#pace = pace
-    this.#node = node
     this.#options = options
     this.#historyOptions = options
   }
 
+  /** Returns a reader for the same request, whose results can be released separately. */
+  fork(): HistoryReader {
+    const reader = new HistoryReader(this.#responder, this.#reply, this.#options, this.#pace)
+    reader.#historyOptions = this.#historyOptions
+    return reader
+  }
+
+  /** Runs `use` with a fork, and then releases what it has read. */
+  async briefly<T>(use: (reader: HistoryReader) => Promise<T>): Promise<T> {
+    const reader = this.fork()
+    const result = await use(reader)
+    reader.release()
+    return result
+  }
+
+  /** Accounts for data that outlives the result from which it was taken. */
+  keep<T>(data: T): T {
+    const bytes = documentBytes(data)
+    this.#heldBytes += bytes
+    this.#values.memory.charge(bytes)
+    return data
+  }
+
+  release(): void {
+    this.#values.memory.release(this.#heldBytes)
+    this.#heldBytes = 0
+  }
+
   history(request: HistoryRequest): Promise<NodeHistoryResult> {
-    return this.#read((done) => this.#node.history(request, this.#options, done), historyBytes)
+    return this.#read((done) => this.#values.history(request, this.#options, done), historyBytes)
   }
 
   changedKeys(query: ChangedKeysQuery): Promise<ChangedKeysResult> {
-    return this.#call((done) => this.#node.changedKeys(query, this.#options, done))
+    return this.#read<ChangedKeysResult>((done) => this.#values.changedKeys(query, this.#options, done), documentBytes)
   }
 
   admitWrites(ranges: readonly KeyRange[]): Promise<void> {
@@ -69,7 +98,7 @@ export class HistoryReader {
 
   async entryAt(key: KeyString, revision: number): Promise<KeyEntry | undefined> {
     const read = await this.#read<{ entry: KeyEntry | undefined }>(
-      (done) => this.#node.readAtRevision(key, revision, this.#historyOptions, done),
+      (done) => this.#values.readAtRevision(key, revision, this.#historyOptions, done),
       readBytes,
     )
     return read.entry
@@ -87,24 +116,21 @@ export class HistoryReader {
       separator: undefined,
       revision,
     }
-    return this.#read<NodeListResult>((done) => this.#node.list(request, this.#historyOptions, done), pageBytes)
+    return this.#read<NodeListResult>((done) => this.#values.list(request, this.#historyOptions, done), pageBytes)
   }
 
   write(command: ClientCommand): Promise<CommandResult> {
-    return this.#call((done) => this.#node.write(command, this.#options.timeoutMs, done))
+    return this.#call((done) => this.#values.write(command, this.#options.timeoutMs, done))
   }
 
-  #read<T>(start: BudgetedRead<T>['start'], sizeOf: (result: T) => number): Promise<T> {
-    if (this.#memory === undefined) return this.#call(start)
-    return readWithinAsync(this.#memory, { timeoutMs: this.#options.timeoutMs, start: this.#paced(start), sizeOf })
+  async #read<T>(start: (done: Done<T>) => void, sizeOf: (result: T) => number): Promise<T> {
+    const result = await this.#call(start)
+    this.#heldBytes += sizeOf(result)
+    return result
   }
 
-  #call<T>(start: BudgetedRead<T>['start']): Promise<T> {
-    return callNode(this.#paced(start))
-  }
-
-  #paced<T>(start: BudgetedRead<T>['start']): BudgetedRead<T>['start'] {
-    return (done) => (this.#pace?.isAbandoned === true ? done(abandoned()) : start(done))
+  #call<T>(start: (done: Done<T>) => void): Promise<T> {
+    return this.#pace?.isAbandoned === true ? Promise.reject(abandoned()) : callNode(start)
   }
 }
 

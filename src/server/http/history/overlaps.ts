@@ -26,6 +26,7 @@ export interface OverlapMember {
 
 /** Finds the keys that overlapped at one revision. */
 export class Overlaps {
+  /** Holds the memory of `#objects`. */
   readonly #node: HistoryReader
   readonly #range: KeyRange
   readonly #from: number
@@ -35,7 +36,7 @@ export class Overlaps {
 
   /** Only keys in `range` are considered. `from` is the revert target and `to` is the current revision. */
   constructor(node: HistoryReader, { range, from, to }: { range: KeyRange; from: number; to: number }) {
-    this.#node = node
+    this.#node = node.fork()
     this.#range = range
     this.#from = from
     this.#to = to
@@ -82,15 +83,15 @@ export class Overlaps {
 
   async #objectOf(key: KeyString): Promise<JsonObject | undefined> {
     if (this.#objects.has(key)) return this.#objects.get(key)
-    const version = await versionAt(this.#node, key, this.#from)
-    const object = isEntry(version) ? parseObject(version.value) : undefined
     if (this.#cachedBytes > CACHE_BYTES) {
       this.#objects.clear()
       this.#cachedBytes = 0
+      this.#node.release()
     }
+    const version = await versionAt(this.#node, key, this.#from)
+    const object = isEntry(version) ? parseObject(version.value) : undefined
     this.#objects.set(key, object)
-    this.#cachedBytes +=
-      ENTRY_BYTES + key.length + (object !== undefined && isEntry(version) ? version.value.length : 0)
+    this.#cachedBytes += ENTRY_BYTES + key.length + (isEntry(version) ? version.value.length : 0)
     return object
   }
 }

@@ -93,7 +93,7 @@ export class RevertPlanner {
         if (!isSameValue(before, after) || before?.lease !== after?.lease) leased.add(key)
       } else if (before?.modRevision !== after?.modRevision)
         for (const write of await this.#writesFor(comparison, groups)) {
-          writes.push(write)
+          writes.push(this.#node.keep(write))
           bytes += write.bytes
         }
       return true
@@ -112,8 +112,8 @@ export class RevertPlanner {
     const request = { range, rest: part, from: seen, to, filter: this.#isWanted }
     await compare(this.#node, request, async ({ key, before, after }) => {
       if (before !== 'unknown' && after !== 'unknown' && before?.modRevision === after?.modRevision) return true
-      const target = await versionAt(this.#node, key, from)
-      if (!needsWrite(target, before) && !needsWrite(target, after)) return true
+      const isWritten = (target: KeyVersionAt): boolean => needsWrite(target, before) || needsWrite(target, after)
+      if (!(await this.#node.briefly((node) => versionAt(node, key, from).then(isWritten)))) return true
       throw new QuorateError(
         'PRECONDITION_FAILED',
         `The key ${textOf(key)} was changed after revision ${seen}. Nothing was written; review the diff and try again.`,
@@ -148,8 +148,10 @@ export class RevertPlanner {
       const write = writeOf(comparison, 0)
       members.set({ key, target: before.modRevision, now: write.expected, hasSameValue: write.isPrecedenceOnly }, write)
     }
-    const [before, after] = await Promise.all([versionAt(this.#node, root, from), versionAt(this.#node, root, to)])
-    add({ key: root, mayHaveChildren: true, before, after })
+    await this.#node.briefly(async (node) => {
+      const [before, after] = await Promise.all([versionAt(node, root, from), versionAt(node, root, to)])
+      add({ key: root, mayHaveChildren: true, before, after })
+    })
     await this.#overlaps.below(root, add)
     const all = [...members.keys()]
     const passes = passesOf(await this.#overlaps.parentsAmong(all))

@@ -52,20 +52,16 @@ export async function writeBatches(
   let revision: number | undefined
   try {
     for (const batch of batches) {
-      const success: TxnOperation[] = []
-      for (const write of batch) success.push(await operationOf(node, write, target))
       const compares = batch.map(({ key, expected }) => ({
         range: rangeOfKey(key),
         operator: '=' as const,
         target: 'modRevision' as const,
         operand: written.get(key) ?? expected,
       }))
-      revision = await commit(node, {
-        op: 'txn',
-        compares,
-        success,
-        failure: [],
-        ...(annotation && { annotation }),
+      revision = await node.briefly(async (reader) => {
+        const success: TxnOperation[] = []
+        for (const write of batch) success.push(await operationOf(reader, write, target))
+        return commit(node, { op: 'txn', compares, success, failure: [], ...(annotation && { annotation }) })
       })
       for (const { key } of batch) written.set(key, revision)
     }

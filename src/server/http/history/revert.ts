@@ -56,7 +56,7 @@ export const revertEndpoint = endpoint({
   handle({ context: { wallMs }, responder, request, reply, query }, body) {
     const options = readOptions(query)
     const pace = new RequestPace(request, options.timeoutMs, wallMs)
-    revert(new HistoryReader(responder.nodeFor(request), options, { pace }), body, pace, wallMs())
+    revert(new HistoryReader(responder, reply, options, pace), body, pace, wallMs())
       .then((result) => responder.json(reply, 200, result, result.revision))
       .catch((error: unknown) => responder.fail(request, reply, error))
   },

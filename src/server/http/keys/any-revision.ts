@@ -3,7 +3,7 @@
 // between.
 import type { Condition, KeyCommand } from '../../../api/commands.ts'
 import { QuorateError } from '../../../api/errors.ts'
-import { handleOutcome, writeWithinBudget, type ResultHandler } from '../commands.ts'
+import { handleOutcome, type ResultHandler } from '../commands.ts'
 import { isQuorateError, type Responder } from '../responses/responder.ts'
 import { DEFAULT_READ } from '../parsing/read-options.ts'
 import { describeKeyRevision } from '../responses/rejections.ts'
@@ -20,15 +20,15 @@ export function proposeToAnyRevision(
   onResult: ResultHandler,
 ): void {
   const stepMs = Math.ceil(timeoutMs / 2)
-  responder.nodeFor(request).read(command.key, { ...DEFAULT_READ, timeoutMs: stepMs }, (found) => {
+  responder.valuesFor(reply).readMetadata(command.key, { ...DEFAULT_READ, timeoutMs: stepMs }, (found) => {
     responder.guarded(request, reply, () => {
       if (isQuorateError(found)) throw notApplied(found)
-      const revision = found.entry?.modRevision ?? 0
+      const revision = found.modRevision
       const isCurrent = revisions.includes(revision)
       // With an Idempotency-Key, this may be a retry of a write that was applied and thereby changed the revision.
       if (!isCurrent && !('dedup' in command)) throw noneIsCurrent(revision)
       const condition: Condition = isCurrent ? { kind: 'revision', revision } : { kind: 'never' }
-      writeWithinBudget(responder, reply, { ...command, condition }, stepMs, (outcome) => {
+      responder.valuesFor(reply).write({ ...command, condition }, stepMs, (outcome) => {
         const isReplayed = !isQuorateError(outcome) && outcome.kind === 'replayed'
         const result = isReplayed ? outcome.result : outcome
         if (isQuorateError(result) || result.kind !== 'precondition-failed')

@@ -5,10 +5,9 @@ import type { BatchRead } from '../../../api/codec/batch-reads.ts'
 import type { CommandResult } from '../../../api/command-results.ts'
 import type { QuorateError } from '../../../api/errors.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
-import type { Reservation } from '../../budget/memory-budget.ts'
-import { readAgain } from '../../budget/reads.ts'
+import type { ValueAccess } from '../../budget/values.ts'
 import { readBytes } from '../../budget/sizes.ts'
-import type { RequestTiming, NodeFacade, NodeReadResult } from '../../../node/facade.ts'
+import type { RequestTiming, NodeFacade, NodeWithValues, NodeReadResult } from '../../../node/facade.ts'
 import { isQuorateError } from '../responses/responder.ts'
 import { problemOf } from '../responses/problems.ts'
 
@@ -22,43 +21,42 @@ export type BatchCallback = (
   timing: RequestTiming | undefined,
 ) => void
 
-type BatchNode = Pick<NodeFacade, 'write' | 'read' | 'leaseTtlMs' | 'nodeInfo'>
+type BatchNode = Pick<NodeFacade, 'leaseTtlMs' | 'nodeInfo'>
+
+interface BatchTarget {
+  readonly node: BatchNode
+  readonly writer: Pick<NodeWithValues, 'write'>
+  readonly values: ValueAccess
+}
 
 /** Starts all items in batch order. Calls `done` exactly once, possibly synchronously. */
 export function executeBatch(
-  node: BatchNode,
+  { node, writer, values }: BatchTarget,
   items: readonly BatchItem[],
   timeoutMs: number,
   done: BatchCallback,
-  memory?: Reservation,
 ): void {
   const batch = new PendingBatch(node, items.length, done)
   let isWaiting = false
   // A value that does not fit in the memory budget is omitted from the response. To guarantee progress, one read waits
   // for memory instead if the batch has no value yet.
-  const readItem = (item: BatchRead, at: number): void => {
-    read(node, item, timeoutMs, (outcome, timing) => {
-      const bytes = isQuorateError(outcome) || !batch.hasRoomFor(outcome) ? 0 : readBytes(outcome)
-      if (memory === undefined || bytes === 0 || memory.tryReserve(bytes)) return batch.wasRead(at, outcome, timing)
+  const readItem = ({ key, consistency, maxStaleMs, minRevision }: BatchRead, at: number): void => {
+    const options = { consistency, maxStaleMs, minRevision, timeoutMs }
+    const onRead = (outcome: NodeReadResult | QuorateError | undefined, timing?: RequestTiming): void => {
+      if (outcome !== undefined) {
+        if (!isQuorateError(outcome) && !batch.hasRoomFor(outcome)) values.memory.release(readBytes(outcome))
+        return batch.wasRead(at, outcome, timing)
+      }
       if (isWaiting || batch.hasValues) return batch.leaveOut(at)
       isWaiting = true
-      readAgain<NodeReadResult>(
-        memory,
-        { timeoutMs, sizeOf: readBytes, start: (again) => read(node, item, timeoutMs, again) },
-        bytes,
-        (found, foundTiming) => batch.wasRead(at, found, foundTiming),
-      )
-    })
+      values.read(key, options, onRead)
+    }
+    values.tryRead(key, options, onRead)
   }
   for (const [at, item] of items.entries()) {
     if (item.op === 'read') readItem(item, at)
-    else node.write(item, timeoutMs, (outcome, timing) => batch.wasWritten(at, outcome, timing))
+    else writer.write(item, timeoutMs, (outcome, timing) => batch.wasWritten(at, outcome, timing))
   }
-}
-
-function read(node: BatchNode, item: BatchRead, timeoutMs: number, done: Parameters<NodeFacade['read']>[2]): void {
-  const { key, consistency, maxStaleMs, minRevision } = item
-  node.read(key, { consistency, maxStaleMs, minRevision, timeoutMs }, done)
 }
 
 class PendingBatch {

@@ -14,7 +14,6 @@ import { QuorateError } from '../../../api/errors.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import { returnsEntries, valuesReadBy } from '../../../api/operations/table.ts'
 import { expandedResultBytes, resultBytes } from '../../budget/sizes.ts'
-import { reserveResults } from '../../budget/writes.ts'
 import { DecodeError } from '../../../lib/bytes.ts'
 import { endpoint } from '../endpoint.ts'
 import * as param from '../parsing/parameters.ts'
@@ -55,20 +54,20 @@ function executeBody(
   timeout: number,
 ): void {
   const items = decode(body)
-  const memory = responder.memory.of(reply)
+  const values = responder.valuesFor(reply, responder.memory.of(reply))
   const done: BatchCallback = (results, revision, timing) => {
     request.record.timing = timing
     const failure = results.find(({ kind }) => kind === 'error')
     if (failure?.kind === 'error') request.record.code = failure.code
     responder.guarded(request, reply, () => sendResults(responder, request, reply, results, revision))
   }
-  const start = (): void => executeBatch(responder.nodeFor(request), items, timeout, done, memory)
-  const commands = items.filter(mayReturnLargeResult)
-  if (commands.length === 0) return start()
-  reserveResults(memory, { node: responder.sizes, commands, timeoutMs: timeout }, (reserved) => {
-    if (typeof reserved === 'number') responder.guarded(request, reply, start)
-    else responder.fail(request, reply, reserved)
-  })
+  values.prepareWrites(
+    items.filter(mayReturnLargeResult),
+    timeout,
+    responder.onResult(reply, ({ writer }) =>
+      executeBatch({ node: responder.node, writer, values }, items, timeout, done),
+    ),
+  )
 }
 
 /** Commands that belong to a session always have small results. */

@@ -17,12 +17,12 @@ export function proposeKeepingLease(
   onResult: ResultHandler,
 ): void {
   const stepMs = Math.ceil(timeoutMs / 2)
-  responder.nodeFor(request).read(command.key, { ...DEFAULT_READ, timeoutMs: stepMs }, (found) => {
+  responder.valuesFor(reply).readMetadata(command.key, { ...DEFAULT_READ, timeoutMs: stepMs }, (found) => {
     responder.guarded(request, reply, () => {
       if (isQuorateError(found)) throw notApplied(found)
       // If the revision differs, the lease is irrelevant: the write either fails or is a retry of one that was already
       // applied.
-      const lease = found.entry?.lease ?? ''
+      const { lease } = found
       const complete = lease === '' ? command : { ...command, lease }
       propose(responder, request, reply, complete, stepMs, onResult)
     })

@@ -1,7 +1,6 @@
 // Responses of the single-key routes.
 import type { CommandResult, KeyEntry } from '../../../api/command-results.ts'
 import type { QuorateError } from '../../../api/errors.ts'
-import { readBytes } from '../../budget/sizes.ts'
 import { asBuffer, type KeyString } from '../../../lib/bytes.ts'
 import { isoTime } from '../../../lib/iso-time.ts'
 import type { NodeReadResult, NodeReadOptions } from '../../../node/facade.ts'
@@ -55,13 +54,7 @@ export function readKey(
   options: NodeReadOptions,
   respond: (found: NodeReadResult) => void,
 ): void {
-  const node = responder.nodeFor(reply.request)
-  const { timeoutMs } = options
-  responder.read<NodeReadResult>(
-    reply,
-    { timeoutMs, sizeOf: readBytes, start: (done) => node.read(key, options, done) },
-    respond,
-  )
+  responder.valuesFor(reply).read(key, options, responder.onResult(reply, respond))
 }
 
 /** Sends the result of a read. If `isNow` is true, the entry is current and its lease's remaining TTL is included. */

@@ -5,7 +5,6 @@ import { QuorateError } from '../../../api/errors.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import type { ChangeAnnotation } from '../../../api/change-metadata.ts'
 import { LEASE_ID_FORM, isLeaseId } from '../../../lib/identifiers.ts'
-import { readBytes } from '../../budget/sizes.ts'
 import { EMPTY_BYTES, type KeyString } from '../../../lib/bytes.ts'
 import type { NodeReadResult, NodeReadOptions } from '../../../node/facade.ts'
 import { endpoint } from '../endpoint.ts'
@@ -202,7 +201,7 @@ function readWithParameters(
   if (at !== undefined && (revision !== undefined || wait !== undefined))
     throw new QuorateError('BAD_PARAMETER', 'The parameter at cannot be combined with revision or wait.')
   if (at !== undefined) {
-    const node = new HistoryReader(responder.nodeFor(request), options)
+    const node = new HistoryReader(responder, reply, options)
     resolvePointInTime(node, 'at', at ?? '', context.wallMs()).then(
       (pointInTime) => readAt(responder, request, reply, key, pointInTime.revision, options),
       (error: unknown) => responder.fail(request, reply, error),
@@ -236,16 +235,8 @@ function readAt(
   revision: number,
   options: NodeReadOptions,
 ): void {
-  const node = responder.nodeFor(request)
-  responder.read<NodeReadResult>(
-    reply,
-    {
-      timeoutMs: options.timeoutMs,
-      sizeOf: readBytes,
-      start: (done) => node.readAtRevision(key, revision, options, done),
-    },
-    (found) => sendReadResult(responder, request, reply, found, false),
-  )
+  const respond = (found: NodeReadResult): void => sendReadResult(responder, request, reply, found, false)
+  responder.valuesFor(reply).readAtRevision(key, revision, options, responder.onResult(reply, respond))
 }
 
 function write(

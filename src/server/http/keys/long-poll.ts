@@ -78,7 +78,7 @@ class LongPoll {
       only: undefined,
       timeoutMs: options.timeoutMs,
     }
-    this.#handle = responder.nodeFor(this.#request).watch(watch, {
+    this.#handle = responder.valuesFor(this.#reply).watch(watch, {
       onInitial: () => true,
       onSync: () => true,
       onEvents: (changed, events) => {

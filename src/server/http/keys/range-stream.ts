@@ -3,8 +3,8 @@
 // Otherwise it would look complete over HTTP/1.0, which nginx may use upstream and in which closing the connection
 // marks the end of the response.
 import { writePieces } from '../../budget/output.ts'
-import { nextPageWithin } from '../../budget/reads.ts'
-import type { EntryStream, ListedItem, ListRequest, NodeReadOptions } from '../../../node/facade.ts'
+import type { ReservedStream } from '../../budget/values.ts'
+import type { ListedItem, ListRequest, NodeReadOptions } from '../../../node/facade.ts'
 import { NDJSON } from '../parsing/accept.ts'
 import type { HttpContext } from '../context.ts'
 import { isQuorateError, type Responder } from '../responses/responder.ts'
@@ -31,7 +31,7 @@ export function streamRange(
   const { timeoutMs } = options
   // A listing is finite, so it is allowed to finish during shutdown. A disconnect closes its reservation.
   const registration = streams.register(request, { onGone: () => {}, onDrain: () => {} })
-  responder.nodeFor(request).stream(listing, options, (outcome) => {
+  responder.valuesFor(reply, responder.memory.of(reply)).stream(listing, options, (outcome) => {
     if (isQuorateError(outcome)) {
       registration.leave()
       responder.fail(request, reply, outcome)
@@ -53,13 +53,13 @@ type Encode = (items: readonly ListedItem[]) => Buffer
 async function send(
   responder: Responder,
   reply: HttpReply,
-  stream: EntryStream,
+  stream: ReservedStream,
   { encode, timeoutMs }: { readonly encode: Encode; readonly timeoutMs: number },
   registration: StreamRegistration,
 ): Promise<void> {
   const { request } = reply
   const memory = responder.memory.of(reply)
-  const nextLines = (waitMs: number) => nextPageWithin(memory, stream, waitMs, encode, (lines) => lines.length)
+  const nextLines = (waitMs: number) => stream.next(waitMs, encode, (lines) => lines.length)
   try {
     const headers = responder.head(Math.max(stream.revision, stream.listedRevision))
     headers.push('Content-Type', NDJSON, 'Cache-Control', 'no-store', ...stalenessHeaders(stream.stalenessMs))

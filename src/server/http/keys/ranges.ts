@@ -1,7 +1,6 @@
 // Range routes: paginated listing, streaming listing, and deletion.
 import { QuorateError } from '../../../api/errors.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
-import { pageBytes } from '../../budget/sizes.ts'
 import type { NodeListResult, ListRequest, NodeReadOptions } from '../../../node/facade.ts'
 import { endpoint } from '../endpoint.ts'
 import { NDJSON, preferredType } from '../parsing/accept.ts'
@@ -17,7 +16,7 @@ import { EVERYTHING, rangeParameters } from '../parsing/range-parameters.ts'
 import { streamRange } from './range-stream.ts'
 import { changeMetadataOf } from '../parsing/change-metadata.ts'
 import { readOptions, stalenessHeaders } from '../parsing/read-options.ts'
-import type { HttpReply, HttpRequest } from '../exchange.ts'
+import type { HttpReply } from '../exchange.ts'
 
 const invalid = (detail: string): QuorateError => new QuorateError('BAD_PARAMETER', detail)
 
@@ -62,7 +61,7 @@ export const rangeEndpoints = [
         streamRange(context, request, reply, listing.request, listing.shape, options)
         return
       }
-      list(responder, request, reply, listing, options)
+      list(responder, reply, listing, options)
     },
   }),
   endpoint({
@@ -146,25 +145,15 @@ function listingOf(query: QueryParameters): Listing {
   }
 }
 
-function list(
-  responder: Responder,
-  request: HttpRequest,
-  reply: HttpReply,
-  listing: Listing,
-  options: NodeReadOptions,
-): void {
+function list(responder: Responder, reply: HttpReply, listing: Listing, options: NodeReadOptions): void {
   const { cursorRevision } = listing
   // A later page may be served by a lagging node, which must first reach the revision of the first page.
   const waiting =
     cursorRevision === undefined
       ? options
       : { ...options, minRevision: Math.max(cursorRevision, options.minRevision ?? 0) }
-  const node = responder.nodeFor(request)
-  responder.read<NodeListResult>(
-    reply,
-    { timeoutMs: options.timeoutMs, sizeOf: pageBytes, start: (done) => node.list(listing.request, waiting, done) },
-    (page) => sendPage(responder, reply, listing, page),
-  )
+  const respond = (page: NodeListResult): void => sendPage(responder, reply, listing, page)
+  responder.valuesFor(reply).list(listing.request, waiting, responder.onResult(reply, respond))
 }
 
 function sendPage(responder: Responder, reply: HttpReply, listing: Listing, result: NodeListResult): void {

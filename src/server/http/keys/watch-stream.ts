@@ -5,7 +5,6 @@ import type { KeyEntry } from '../../../api/command-results.ts'
 import { SLICE_BYTES } from '../../budget/limits.ts'
 import type { Reservation } from '../../budget/memory-budget.ts'
 import { drained, writePieces } from '../../budget/output.ts'
-import { microtask } from '../../../lib/microtask.ts'
 import type { NodeWatchEvent, WatchHandle, NodeWatchRequest, WatchSink } from '../../../node/facade.ts'
 import { allowIdle, lostLeader, requiresLeader } from '../connections/streams.ts'
 import type { HttpContext } from '../context.ts'
@@ -19,11 +18,7 @@ export class WatchStream implements WatchSink {
   readonly #reply: HttpReply
   readonly #text: EventEncoder
   readonly #memory: Reservation
-  #watch!: NodeWatchRequest
   #handle: WatchHandle | undefined
-  /** Memory that has already been reserved for the next events, which can therefore be sent without another check. */
-  #grantedBytes = 0
-  #hasSentInitial = false
   /** Set while large events are being written in chunks. The end of the stream must wait for it. */
   #writing: Promise<void> | undefined
   /** Whether the headers have been sent. Until then, an error is sent as a problem document. */
@@ -51,63 +46,24 @@ export class WatchStream implements WatchSink {
     })
     this.#leave = () => registration.leave()
     allowIdle(this.#reply)
-    this.#open(watch)
-  }
-
-  #open(watch: NodeWatchRequest): void {
-    this.#watch = watch
-    this.#handle = this.#context.responder.nodeFor(this.#request).watch(watch, this)
+    this.#handle = this.#context.responder.valuesFor(this.#reply).watch(watch, this)
     if (this.#isOver) this.#handle.cancel()
   }
 
-  /**
-   * Drops events that do not fit in the memory budget, and reopens the watch at their revision once memory is
-   * available.
-   */
-  #reopenWhenRoom(bytes: number, watch: NodeWatchRequest): false {
-    // The node may deliver events before it has returned the handle.
-    microtask(() => {
-      this.#handle?.cancel()
-      this.#whenRoom(bytes, () => this.#open(watch))
-    })
-    return false
-  }
-
-  #whenRoom(bytes: number, then: () => void): void {
-    if (this.#isOver) return
-    this.#memory.reserve(bytes, Infinity, (error) => {
-      if (error !== undefined || this.#isOver) return
-      this.#grantedBytes = bytes
-      this.#context.responder.guarded(this.#request, this.#reply, then)
-    })
-  }
-
-  #hasRoom(text: EncodedEvents): boolean {
-    return this.#grantedBytes > 0 || this.#memory.canShare(sourceOf(text), text.length)
-  }
-
   onInitial(items: readonly KeyEntry[]): boolean {
-    const text = this.#text.initial(items)
-    // Later pages cannot be dropped. Their memory is reserved before the watch resumes.
-    if (!this.#hasSentInitial && !this.#hasRoom(text)) return this.#reopenWhenRoom(text.length, this.#watch)
-    this.#hasSentInitial = true
-    return this.#write(text)
+    return this.#write(this.#text.initial(items))
   }
 
   onSync(revision: number): boolean {
     this.#isSyncing = false
-    this.#releaseGrant()
     this.#through = revision
     return this.#write(this.#text.mark('sync', revision))
   }
 
   onEvents(revision: number, events: readonly NodeWatchEvent[]): boolean {
     if (events.length === 0) return true
-    const text = this.#text.revision(revision, events)
-    if (!this.#hasRoom(text))
-      return this.#reopenWhenRoom(text.length, { ...this.#watch, fromRevision: revision, wantsInitial: false })
     this.#through = revision
-    return this.#write(text)
+    return this.#write(this.#text.revision(revision, events))
   }
 
   onProgress(revision: number): boolean {
@@ -145,13 +101,10 @@ export class WatchStream implements WatchSink {
   #write(text: string | EncodedEvents): boolean {
     if (this.#isOver) return false
     this.#begin()
-    // A reopened watch first reports its position, so keep the reservation until the events arrive.
-    if (typeof text !== 'string') this.#releaseGrant()
     const isLazy = text instanceof LazyEvents
     const isLarge = isLazy || text.length > SLICE_BYTES
     if (text.length === 0 || (!isLarge && this.#reply.write(text))) return true
-    const { length } = text
-    const release = typeof text === 'string' ? undefined : this.#memory.share(sourceOf(text), length)
+    const release = typeof text === 'string' ? undefined : this.#memory.share(sourceOf(text), text.length)
     const sent = isLarge
       ? writePieces(this.#memory, this.#reply, isLazy ? text.pieces : [text])
       : drained(this.#memory, this.#reply)
@@ -159,20 +112,13 @@ export class WatchStream implements WatchSink {
       await sent
       this.#writing = undefined
       release?.()
-      this.#releaseGrant()
-      if (this.#isSyncing && isLarge) this.#whenRoom(length, () => this.#handle?.resume())
-      else if (!this.#isOver) this.#handle?.resume()
+      if (!this.#isOver) this.#handle?.resume()
     }
     const writing = resumeWhenSent().catch((error: unknown) =>
       this.#context.responder.fail(this.#request, this.#reply, error),
     )
     if (isLarge) this.#writing = writing
     return false
-  }
-
-  #releaseGrant(): void {
-    if (this.#grantedBytes > 0) this.#memory.release(this.#grantedBytes)
-    this.#grantedBytes = 0
   }
 
   #begin(): void {

@@ -3,13 +3,12 @@
 import { Socket } from 'node:net'
 import { QuorateError } from '../../../api/errors.ts'
 import { SLICE_BYTES } from '../../budget/limits.ts'
-import { MemoryBudget } from '../../budget/memory-budget.ts'
+import { MemoryBudget, type Reservation } from '../../budget/memory-budget.ts'
 import { writePieces, type ResponsePieces } from '../../budget/output.ts'
-import { readAgain, type BudgetedRead } from '../../budget/reads.ts'
-import type { SizeSource } from '../../budget/writes.ts'
+import { ValueAccess, type BudgetHost } from '../../budget/values.ts'
 import { AssertionError } from '../../../lib/assert.ts'
 import type { FaultHandler } from '../../../lib/contain.ts'
-import type { Caller, RequestTiming, TokenCredentials, NodeFacade } from '../../../node/facade.ts'
+import type { Caller, TokenCredentials, NodeFacade, NodeWithValues, Done } from '../../../node/facade.ts'
 import { abortResponse, responseOf } from '../connections/connections.ts'
 import type { ForwardedFor } from '../connections/trusted-proxies.ts'
 import { CredentialReader } from '../parsing/credentials.ts'
@@ -39,10 +38,10 @@ export type NodeFor = (
   caller?: Caller,
   onFault?: FaultHandler,
   forwardedFor?: ForwardedFor,
-) => NodeFacade
+) => NodeWithValues
 
 export interface ResponderOptions {
-  readonly node: NodeFacade
+  readonly node: NodeWithValues
   /** Applies a client's permissions to the node. */
   readonly nodeFor: NodeFor
   readonly log: ResponderLog
@@ -67,8 +66,7 @@ export class Responder {
    */
   readonly isolation: FlatHeaders = ['Content-Security-Policy', "sandbox; frame-ancestors 'none'"]
   readonly memory: ResponseMemory
-  /** Used only to estimate sizes, because it does not check permissions. */
-  readonly sizes: SizeSource
+  readonly #host: BudgetHost
   readonly #credentials = new CredentialReader()
   readonly #resolveNode: NodeFor
   readonly #log: ResponderLog
@@ -78,7 +76,7 @@ export class Responder {
   constructor(options: ResponderOptions) {
     const { node, log, onAssertionFailure = rethrow, nodeFor, isEmbeddable = false } = options
     this.memory = new ResponseMemory(options.budget ?? new MemoryBudget())
-    this.sizes = node
+    this.#host = { node, budget: this.memory.budget }
     if (!isEmbeddable) this.isolation.push('Cross-Origin-Resource-Policy', 'same-origin')
     this.node = node
     this.#resolveNode = nodeFor
@@ -88,6 +86,15 @@ export class Responder {
 
   /** Returns a view of the node that enforces the permissions of the request's client. */
   nodeFor(request: HttpRequest): NodeFacade {
+    return this.#viewFor(request)
+  }
+
+  /** Like `nodeFor`, for stored values. Without `memory`, the caller must respond as soon as it has a result. */
+  valuesFor(reply: HttpReply, memory?: Reservation): ValueAccess {
+    return new ValueAccess(this.#host, this.#viewFor(reply.request), memory ?? (() => this.memory.of(reply)))
+  }
+
+  #viewFor(request: HttpRequest): NodeWithValues {
     return this.nodeOf(this.#credentials.of(request.headers), request.connection, request.headers['x-forwarded-for'])
   }
 
@@ -96,7 +103,7 @@ export class Responder {
     credentials: TokenCredentials | undefined,
     caller: Caller | undefined,
     forwardedFor?: ForwardedFor,
-  ): NodeFacade {
+  ): NodeWithValues {
     return this.#resolveNode(credentials, caller, (error) => this.abort(caller, error), forwardedFor)
   }
 
@@ -181,19 +188,14 @@ export class Responder {
     this.memory.ended(reply)
   }
 
-  /** Runs a read within the memory budget and passes the result to `respond`. Errors are sent to the client. */
-  read<T>(reply: HttpReply, read: BudgetedRead<T>, respond: (result: T) => void): void {
+  /** Returns a callback for the node that passes a result to `respond`, and sends an error to the client. */
+  onResult<T>(reply: HttpReply, respond: (result: T) => void): Done<T> {
     const { request } = reply
-    const done = (outcome: T | QuorateError, timing?: RequestTiming): void => {
+    return (outcome, timing) => {
       request.record.timing = timing
       if (outcome instanceof QuorateError) this.fail(request, reply, outcome)
       else this.guarded(request, reply, () => respond(outcome))
     }
-    read.start((outcome, timing) => {
-      const bytes = outcome instanceof QuorateError ? 0 : read.sizeOf(outcome)
-      if (this.memory.budget.admitsUnreserved(bytes) || this.memory.of(reply).tryReserve(bytes)) done(outcome, timing)
-      else readAgain(this.memory.of(reply), read, bytes, done)
-    })
   }
 
   /** Sends the headers of an event stream. The caller writes the events and ends the response. */

@@ -11,7 +11,7 @@ import { asStatus, monitorLeader, CallState } from '../../../../src/server/etcd/
 import type { ProtocolHost as Server } from '../../../../src/server/http/protocol-handler.ts'
 import { assert } from '../../../../src/lib/assert.ts'
 import type { Prng } from '../../../../src/lib/prng.ts'
-import type { NodeFacade } from '../../../../src/node/facade.ts'
+import type { NodeWithValues } from '../../../../src/node/facade.ts'
 import type { QuorateNode } from '../../../../src/node/quorate-node.ts'
 import type { SimulatedCluster } from '../cluster.ts'
 import type { Host } from '../host.ts'
@@ -43,7 +43,7 @@ const overWire = (message: ProtoMessage<object>, value: Encodable<object>): obje
   decode(message, encode(message, value))
 
 /** Scales the node's default limit on previous values to the values of the simulation. etcd's watches set their own. */
-function withSmallDefaultLimit(node: NodeFacade): NodeFacade {
+function withSmallDefaultLimit(node: NodeWithValues): NodeWithValues {
   const watch = node.watch.bind(node)
   node.watch = (request, sink) => watch({ previousBytesMax: 8, ...request }, sink)
   return node
