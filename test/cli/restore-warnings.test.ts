@@ -1,9 +1,11 @@
 // Tests the warnings of `quorate restore` and `backup list` for backups that end too early or contain a gap.
+import { readdirSync } from 'node:fs'
 import { Readable } from 'node:stream'
 import { expect, it } from 'vitest'
 import { Archive } from '../../src/backup/schedule/archive.ts'
 import { DirectoryBackend } from '../../src/backup/schedule/directory-backend.ts'
 import { preambleOf } from '../../src/backup/format/preamble.ts'
+import { gapWarning } from '../../src/cli/backup/restore-warnings.ts'
 import { temporaryDirectory } from '../backup/schedule/test-source.ts'
 import { run } from './data-harness.ts'
 
@@ -43,6 +45,13 @@ it('warns about unreachable log segments if the target needs them', async () => 
   for (const args of [[], at(4.5), ['--revision', '45']]) expect((await restore(...args)).stderr).toMatch(gap)
   for (const args of [at(1.5), ['--revision', '15']]) expect((await restore(...args)).stderr).not.toContain('warning')
   expect((await run(['backup', 'list', directory])).stderr).toMatch(gap)
+})
+
+it('does not mistake a segment that was written in the meantime for a gap', async () => {
+  const { archive, folder } = await backupsWith(20, 30)
+  const [cluster] = readdirSync(folder)
+  expect(await gapWarning(archive, cluster, 9)).toContain('entries 10 to 10 are missing')
+  expect(await gapWarning(archive, cluster, 20)).toBeUndefined()
 })
 
 it('warns that the backups end before the requested point', async () => {

@@ -54,6 +54,8 @@ export async function gapWarning(archive: Archive, cluster: string, index: numbe
   const end = later.at(-1)
   if (end === undefined) return undefined
   const first = Math.min(...later.map((log) => log.first))
+  // A running cluster may have extended the chain since the caller listed it.
+  if (first <= index + 1) return undefined
   const { takenAtMs, revision } = await archive.logPreamble(end)
   return (
     `later log segments, up to ${timeText(takenAtMs)} and revision ${revision}, cannot be restored: ` +
