@@ -161,7 +161,14 @@ class LevelDbEngine implements Engine {
       fillCache: false,
     })
     try {
-      return (await iterator.nextv(rowsMax)) as [Key, Buffer][]
+      const rows = (await iterator.nextv(rowsMax)) as [Key, Buffer][]
+      // A closed iterator keeps a native copy of its last rows until it is collected, and V8 does not count that
+      // memory. An empty read frees the copy.
+      if ((rows.at(-1)?.[1].length ?? 0) >= RANGE_BYTES / 4) {
+        iterator.seek(lt)
+        await iterator.nextv(1)
+      }
+      return rows
     } catch (error) {
       throw await withCorruptFile(this.#where, error)
     } finally {
