@@ -1,17 +1,16 @@
-// Builds the values of repeated appends to one key. Each value is a prefix of the next, so all of them can be views
-// of one buffer. Otherwise a transaction with 128 appends to large values would hold 128 copies.
+// Builds the values of consecutive appends to one key. Each value is a prefix of the next, so all of them can be views
+// of one buffer. Otherwise an entry with 64 appends to a large value would hold 64 copies of it.
 import { ByteWriter } from '../../lib/bytes.ts'
 
 export class AppendBuffer {
-  /** The buffer that each value ends. It is freed along with the value. */
-  readonly #writers = new WeakMap<Uint8Array, ByteWriter>()
+  #writer: ByteWriter | undefined
+  #latest: Uint8Array | undefined
 
   /** Returns `value` followed by `suffix`. Values returned earlier never change. */
   concat(value: Uint8Array, suffix: Uint8Array): Uint8Array {
-    const writer = this.#writers.get(value) ?? new ByteWriter(value.length + suffix.length).bytes(value)
-    this.#writers.delete(value)
-    const longer = writer.bytes(suffix).slice(0)
-    this.#writers.set(longer, writer)
-    return longer
+    if (this.#writer === undefined || value !== this.#latest)
+      this.#writer = new ByteWriter(value.length + suffix.length).bytes(value)
+    this.#latest = this.#writer.bytes(suffix).slice(0)
+    return this.#latest
   }
 }

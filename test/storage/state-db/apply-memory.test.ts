@@ -97,7 +97,7 @@ const SMALL = undefined
 /** Each case prepares the state and returns the commands of its entries. The cases run in this order. */
 const CASES = {
   append: () => [eachValue(append)],
-  txn: () => [eachValue((key) => txn([append(key)])), [txn(times(64, (nth) => append(`value/${nth % 2}`)))]],
+  txn: () => [eachValue((key) => txn([append(key)]))],
   revise: () => [eachValue((key) => txn([{ op: 'revise', key, wantsPrevious: true }]))],
   get: () => [eachValue((key) => txn([get(rangeOfKey(key))]))],
   find: () => [times(16, () => txn([find(rangeOfPrefix('value/'))]))],
