@@ -44,6 +44,9 @@ export const BACKUP_LAYOUT_VERSION = 7
 /** Enables lock waiters whose TTL does not restart when they acquire the lock. */
 export const RENEWED_WAITER_VERSION = 7
 
+/** A put that renews a key's TTL keeps the key's lease. */
+export const RENEWED_TTL_VERSION = 7
+
 /** Every member responds to the retry of a purged write itself, so a leader need not propose it. */
 export const PURGED_RETRY_VERSION = 7
 

@@ -106,6 +106,32 @@ describe('a lease', () => {
     expect(replica.coordination.lease(LEASE)?.keys).toEqual(['n'])
   })
 
+  test.each([
+    ['is replaced at cluster version 6', 6, 50, false, false],
+    ['is kept from cluster version 7', 7, 50, false, true],
+    ['is replaced if the TTL differs', 7, 60, false, false],
+    ['is replaced if another key shares it', 7, 50, true, false],
+  ])('of a key that gets a new TTL %s', (_name, version, ttlMs, isShared, isKept) => {
+    const replica = new Replica()
+    replica.do({ op: 'raise-version', version })
+    replica.do(put('a', '', { ttlMs: 50 }))
+    const { lease } = replica.coordination.leases()[0]!
+    if (isShared) replica.do(put('b', '', { lease }))
+    replica.entry([put('a', '', { ttlMs }), { op: 'expire', leases: [lease], sessions: [] }], 50)
+    expect(replica.coordination.leases()).toMatchObject([{ expiresAtMs: 50 + ttlMs, keys: ['a'] }])
+    expect(replica.coordination.lease(lease) !== undefined).toBe(isKept)
+  })
+
+  test('is not renewed by a rejected transaction', () => {
+    const replica = new Replica()
+    replica.do({ op: 'raise-version', version: 7 })
+    replica.do(put('a', '', { ttlMs: 50 }))
+    const { digest } = replica.meta
+    const success = [put('a', '', { ttlMs: 50 }), put('b', '', { lease: LEASE })]
+    replica.entry([{ op: 'txn', compares: [], success, failure: [] }], 40)
+    expect([replica.coordination.nextExpiryMs, replica.meta.digest]).toEqual([50, digest])
+  })
+
   test('that is private to a key is removed with the key', () => {
     const replica = new Replica()
     for (let round = 0; round < 5; round++) replica.entry([put('a', '', { ttlMs: 50 })], round * 10)

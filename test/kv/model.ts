@@ -33,6 +33,7 @@ export class Model {
   #index = 0
   #nowMs = 0
   #privateLeases = 0
+  #versionBeforeEntry = 1
   #isInTxn = false
   #subs = 0
   readonly #decided = new Map<TxnCommand, boolean>()
@@ -57,6 +58,7 @@ export class Model {
     this.#index += 1
     this.#nowMs = Math.max(this.#nowMs, clusterTimeMs)
     this.#privateLeases = 0
+    this.#versionBeforeEntry = this.state.version
     return commands.map((command) => this.execute(command))
   }
 
@@ -243,8 +245,13 @@ export class Model {
     let lease = command.lease ?? ''
     if (lease !== '' && !this.state.leases.has(lease)) throw new Rejection('lease-not-found')
     if (ttlMs !== undefined) {
-      do lease = privateLeaseId(this.#index, this.#privateLeases++)
-      while (this.state.leases.has(lease))
+      lease = this.live.get(key)?.lease ?? ''
+      const held = this.state.leases.get(lease)
+      const isShared = [...this.live.values()].some((entry) => entry.lease === lease && entry.key !== key)
+      if (this.#versionBeforeEntry < 7 || held?.isPrivate !== true || held.ttlMs !== ttlMs || isShared) {
+        do lease = privateLeaseId(this.#index, this.#privateLeases++)
+        while (this.state.leases.has(lease))
+      }
       const expiresAtMs = this.#nowMs + ttlMs
       this.state.leases = new Map(this.state.leases).set(lease, { ttlMs, expiresAtMs, isPrivate: true })
     }

@@ -12,7 +12,7 @@ import type {
   KeyWrite,
   PointWrite,
 } from '../../api/commands.ts'
-import { LIMITS_VERSION } from '../../api/cluster-version.ts'
+import { LIMITS_VERSION, RENEWED_TTL_VERSION } from '../../api/cluster-version.ts'
 import type { AddedResult, CommandResult, DeletedResult, KeyResult, KeyPutResult } from '../../api/command-results.ts'
 import type { RejectionReason } from '../../api/rejections.ts'
 import { singleKeyOf } from '../../api/ranges.ts'
@@ -225,14 +225,16 @@ export class KeyCommands {
     return this.#leases.hasRoom(found, key, clusterVersion) ? undefined : 'lease-full'
   }
 
-  /** Returns the lease that the command names, or creates a private lease for `ttlMs`. */
-  #leaseFor({ lease, ttlMs }: PutCommand): LeaseRecord | undefined {
+  /** Returns the lease that the command names, or renews or creates a private lease for `ttlMs`. */
+  #leaseFor({ key, lease, ttlMs }: PutCommand): LeaseRecord | undefined {
     if (ttlMs === undefined) return this.#leases.get(lease ?? '')
-    const { index, clusterTimeMs } = this.#context
+    const { index, clusterTimeMs, clusterVersion } = this.#context
+    const fields = { ttlMs, expiresAtMs: clusterTimeMs + ttlMs, isPrivate: true, account: this.#authorizer.account }
+    const renewed = clusterVersion >= RENEWED_TTL_VERSION ? this.#leases.renew(key, fields) : undefined
+    if (renewed !== undefined) return renewed
     let id = privateLeaseId(index, this.#privateLeases++)
     while (this.#leases.get(id) !== undefined) id = privateLeaseId(index, this.#privateLeases++)
-    const { account } = this.#authorizer
-    return this.#leases.create(id, { ttlMs, expiresAtMs: clusterTimeMs + ttlMs, isPrivate: true, account })
+    return this.#leases.create(id, fields)
   }
 }
 

@@ -133,7 +133,7 @@ export class LeaseTable {
   ttlRejection(key: KeyString, clusterVersion: number): 'too-many-leases' | 'lease-full' | undefined {
     if (clusterVersion < LIMITS_VERSION) return this.admits('ttl', clusterVersion) ? undefined : 'too-many-leases'
     const current = this.#leaseOf.get(key)
-    // Extending a TTL replaces one private lease with another, so it needs no extra capacity.
+    // Extending a TTL renews or replaces a private lease, so it needs no extra capacity.
     if (current?.isPrivate === true && current.keys.size === 1) return undefined
     if (!this.admits('ttl', clusterVersion)) return 'too-many-leases'
     return current !== undefined || this.#quota.admitsKey('ttl', true, clusterVersion) ? undefined : 'lease-full'
@@ -165,6 +165,17 @@ export class LeaseTable {
     lease.expiresAtMs = expiresAtMs
     this.#expiries[lease.leaseClass].track(lease)
     this.#markDirty(lease)
+  }
+
+  /** Renews and returns the key's private lease, if it has this TTL and owner, and no other keys. */
+  renew(key: KeyString, { ttlMs, expiresAtMs, account }: LeaseFields): LeaseRecord | undefined {
+    const lease = this.#leaseOf.get(key)
+    if (lease?.isPrivate !== true || lease.keys.size !== 1) return undefined
+    if (lease.ttlMs !== ttlMs || lease.account !== account) return undefined
+    const beforeMs = lease.expiresAtMs
+    this.setExpiry(lease, expiresAtMs)
+    if (this.#undo.isRecording) this.#undo.note(() => this.setExpiry(lease, beforeMs))
+    return lease
   }
 
   /** Assigns an unowned lease to the first account that renews it. */
