@@ -5,7 +5,7 @@ import type { RetentionLimits } from '../kv/index.ts'
 import type { Boot, RaftConfig } from '../raft/index.ts'
 import { LIMITS } from './limits.ts'
 import type { RetentionOptions } from './driver/log-compaction.ts'
-import { TICK_MS } from './driver/node-driver.ts'
+import { TICK_MS } from './driver/ticker.ts'
 import type {
   AmnesiaFlag,
   AuditSink,

@@ -22,7 +22,8 @@ import { ClusterServices } from './cluster/cluster-services.ts'
 import type * as facade from './facade.ts'
 import { collectStats, type NodeStats } from './metrics.ts'
 import { LIMITS } from './limits.ts'
-import { NodeDriver, TICK_MS } from './driver/node-driver.ts'
+import { NodeDriver, SWEEP_MS } from './driver/node-driver.ts'
+import { TICK_MS } from './driver/ticker.ts'
 import { raftConfig, type NodeOptions, type NodePorts } from './node-options.ts'
 import { Roster } from './members/roster.ts'
 import type { MemberInfo, Timer } from './ports.ts'
@@ -37,9 +38,6 @@ import { statusOf } from './status.ts'
 import { LowSpaceTransfer } from './cluster/low-space-transfer.ts'
 
 export type { NodeOptions, NodePorts } from './node-options.ts'
-
-/** The interval of the sweep, which times out overdue requests. It runs even before the node is active. */
-const SWEEP_MS = 50
 
 export class QuorateNode implements facade.NodeWithValues {
   readonly #options: NodeOptions
@@ -56,6 +54,8 @@ export class QuorateNode implements facade.NodeWithValues {
   #leaderName: string | undefined
   #sweepTimer: Timer | undefined
   #closing: Promise<void> | undefined
+  /** Called after the catalog of stores has changed. */
+  onCatalogChange = (): void => {}
 
   /**
    * Recovers from the log and the state. Nothing runs until `start`. Rejects if the log and the state are inconsistent.
@@ -96,6 +96,7 @@ export class QuorateNode implements facade.NodeWithValues {
         onRoleChange: (change) => this.#onRoleChange(change),
         onConfiguration: (configuration) => this.#cluster.onConfiguration(configuration),
         onReconfigured: () => transport.review(),
+        onSweep: () => this.#sweep(),
         // Defer the call, because the state may fail while this constructor is still running.
         onFailure: (error) => queueMicrotask(() => void this.#fail(error)),
       },
@@ -114,6 +115,7 @@ export class QuorateNode implements facade.NodeWithValues {
     })
     this.#accessControl = new AccessControl(this, this.#services, () => this.#cluster.awaitPropagation())
     this.#services.onAuthChange = () => this.#accessControl.review()
+    this.#services.onCatalogChange = () => clock.soon(() => this.onCatalogChange())
     this.#space = new SpaceGuard(ports.diskSpace, clock, options.spaceReserveBytes, logger)
     this.#lowSpaceTransfer = new LowSpaceTransfer(clock, {
       raft: this.#driver.raft,
@@ -138,7 +140,7 @@ export class QuorateNode implements facade.NodeWithValues {
     await this.#cluster.connect()
     await this.#space.start((level) => this.#driver.raft.reportSpaceLow(level !== 'enough'))
     if (this.#closing !== undefined) return
-    this.#scheduleSweep()
+    this.#sweepWhileInactive()
     void this.#cluster.start(() => this.#driver.activate(this.#services))
   }
 
@@ -434,17 +436,25 @@ export class QuorateNode implements facade.NodeWithValues {
     this.#cluster.control.onRoleChange()
   }
 
-  #scheduleSweep(): void {
+  #sweep(): void {
+    this.#services.sweep()
+    if (this.#driver.isActive) this.#lowSpaceTransfer.check()
+    this.#cluster.sweep()
+    this.#accessControl.sweep()
+  }
+
+  /** Requests must also time out before the driver is active, and after it has failed. */
+  #sweepWhileInactive(): void {
+    this.#sweepTimer?.cancel()
+    if (this.#driver.isActive || this.#closing !== undefined) return
     this.#sweepTimer = this.#ports.clock.after(SWEEP_MS, () => {
-      this.#services.sweep()
-      if (this.#driver.isActive) this.#lowSpaceTransfer.check()
-      this.#cluster.sweep()
-      this.#accessControl.sweep()
-      this.#scheduleSweep()
+      this.#sweep()
+      this.#sweepWhileInactive()
     })
   }
 
   async #fail(error: Error): Promise<void> {
+    this.#sweepWhileInactive()
     this.#failed.resolve(await this.#cluster.integrity.repair.afterFailure(error))
   }
 

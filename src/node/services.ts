@@ -19,7 +19,7 @@ import { Expiry } from './time/expiry.ts'
 import { HistoryLimits } from './time/history-limits.ts'
 import { Listings } from './reads/listings.ts'
 import { Locks } from './locks.ts'
-import type { DriverListener, NodeDriver } from './driver/node-driver.ts'
+import { SWEEP_MS, type DriverListener, type NodeDriver } from './driver/node-driver.ts'
 import type { DriverMetrics } from './driver/driver-metrics.ts'
 import type { NodeOptions, NodePorts } from './node-options.ts'
 import { NodeView, type WriteAdmission } from './node-view.ts'
@@ -65,6 +65,8 @@ export class NodeServices implements DriverListener {
   #authChanges = 0
   /** Called when permissions have changed. */
   onAuthChange = (): void => {}
+  #catalogVersion = 0
+  onCatalogChange = (): void => {}
 
   constructor(options: NodeOptions, ports: NodePorts, driver: NodeDriver, admission: WriteAdmission) {
     const { clock, states } = ports
@@ -160,6 +162,9 @@ export class NodeServices implements DriverListener {
 
   onProgress(): void {
     this.reads.onApplied()
+    const { version } = this.#view.coordination.catalog
+    if (version !== this.#catalogVersion) this.onCatalogChange()
+    this.#catalogVersion = version
   }
 
   onReads(confirmed: readonly ConfirmedRead[], aborted: readonly ReadId[]): void {
@@ -182,7 +187,7 @@ export class NodeServices implements DriverListener {
     this.audit?.onInstalled(index)
     this.watches.onInstalled()
     this.locks.onInstalled()
-    this.reads.onApplied()
+    this.onProgress()
     this.#authChanges = this.#view.auth.changes
     this.onAuthChange()
   }
@@ -198,6 +203,11 @@ export class NodeServices implements DriverListener {
     if (times === undefined) return
     this.#view.clusterClock.received(times.clusterTimeMs, this.#clock.now())
     this.#view.wallClock.received(times.wallMs)
+  }
+
+  get hasNearDeadline(): boolean {
+    if (this.writes.outstandingCount + this.reads.waitingCount + this.listings.pendingCount > 0) return true
+    return this.#raft.isLeader && (this.#view.coordination.nextExpiryMs ?? Infinity) < this.timeMs + SWEEP_MS
   }
 
   onTick(): void {

@@ -5,6 +5,7 @@ import { unreachable } from '../lib/assert.ts'
 import { handleAppendEntriesResponse, handleHeartbeatResponse, handleRequestSnapshot } from './acknowledgements.ts'
 import { assertConfig, assertInit, type RaftConfig, type RaftInit } from './config.ts'
 import { Core } from './core.ts'
+import { ticksUntilDue } from './deadline.ts'
 import { nextWrite, persisted, sendDeferredMessages } from './durability.ts'
 import {
   handleRequestPreVote,
@@ -292,6 +293,11 @@ export class RaftNode {
 
   get standing(): Standing {
     return this.#core.standing
+  }
+
+  /** How many ticks the driver may deliver together (deadline.ts). */
+  get ticksUntilDue(): number {
+    return ticksUntilDue(this.#core)
   }
 
   get isTransferring(): boolean {

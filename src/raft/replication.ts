@@ -53,12 +53,16 @@ export function flush(core: Core, leader: LeaderRole): void {
     // If no append was sent, a heartbeat delivers a new read round or a new commit index. Only peers with waiting
     // clients get the commit index before the next tick. Regular heartbeats are always sent, because their responses do
     // not wait for the peer's disk.
-    const isNews = progress.state.kind === 'replicate' && committedAt(core, progress) > progress.sentCommitIndex
-    const isTold = isNews && !isAppendNear && (isNewsDue || progress.isCommitAwaited)
+    const isTold = lacksCommitIndex(core, progress) && !isAppendNear && (isNewsDue || progress.isCommitAwaited)
     const isRoundDue = isRoundNew && isVoter(core.confState, peer)
     if (isHeartbeatDue || (!hasAppended && (isTold || isRoundDue))) sendHeartbeat(core, leader, peer, progress)
   }
   if (isRoundNew) confirmRounds(core, leader) // A single voter is a quorum by itself.
+}
+
+/** Whether the peer holds committed entries and has not been told that they are committed. */
+export function lacksCommitIndex(core: Core, progress: PeerProgress): boolean {
+  return progress.state.kind === 'replicate' && committedAt(core, progress) > progress.sentCommitIndex
 }
 
 /** The last committed entry that the peer is known to hold. */

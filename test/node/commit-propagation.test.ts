@@ -2,7 +2,7 @@
 // tick. Messages and disk writes take 1 ms each here, so waiting for a tick would show as up to 10 ms.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { present } from '../../src/lib/assert.ts'
-import { TICK_MS } from '../../src/node/driver/node-driver.ts'
+import { TICK_MS } from '../../src/node/driver/ticker.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 
 let cluster: MemoryCluster

@@ -1,7 +1,7 @@
 // A leadership transfer finds a target at any time, even just after the quorum check that runs once per election
 // timeout.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { TICK_MS } from '../../src/node/driver/node-driver.ts'
+import { TICK_MS } from '../../src/node/driver/ticker.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 
 const ELECTION_TIMEOUT_MS = 300

@@ -31,19 +31,15 @@ import type {
   PeerTransport,
   RaftStorage,
   StateStorage,
-  Timer,
 } from '../ports.ts'
 import { type SnapshotPort, SnapshotCoordinator } from './snapshots.ts'
 import { DriverMetrics } from './driver-metrics.ts'
+import { TICK_MS, Ticker } from './ticker.ts'
 import { TurnScheduler } from './turn-scheduler.ts'
 
-/** The interval between Raft ticks. */
-export const TICK_MS = 10
-/**
- * A tick that fires more than this late indicates that the process has stalled. Sockets are read before such a tick is
- * processed, so that pending messages from the leader prevent an election.
- */
-const LATE_MS = 2 * TICK_MS
+/** The interval of the sweep, which times out overdue requests and starts periodic work. */
+export const SWEEP_MS = 50
+const SWEEP_TICKS = SWEEP_MS / TICK_MS
 
 export interface DriverDeps {
   readonly clock: Clock
@@ -67,6 +63,8 @@ export interface DriverOwner {
   onConfiguration(configuration: ClusterConfiguration): void
   /** Called when the latest configuration in the log has changed, before it is applied. */
   onReconfigured(): void
+  /** Called about every SWEEP_MS while the driver is active, when the node is awake anyway. */
+  onSweep(): void
   onFailure(error: Error): void
 }
 
@@ -82,6 +80,9 @@ export interface DriverListener {
   onLeaderHeard(): void
   /** Entries received from the leader are about to be written to the log. */
   onReceived(entries: readonly LogEntry[]): void
+  /** Whether a timeout or an expiry may be due soon, so that ticks must not be postponed. */
+  readonly hasNearDeadline: boolean
+  /** One or more ticks have passed. */
   onTick(): void
   /** The turn is ending. Proposals and read index requests made now are sent with this turn's messages. */
   onTurnEnd(): void
@@ -98,13 +99,15 @@ export class NodeDriver {
   readonly #compaction: LogCompaction
   readonly #divergence: DivergenceReport
   readonly #turn: TurnScheduler
+  readonly #ticker: Ticker
   #listener: DriverListener | undefined
   #isPumping = false
   #isActive = false
   #isStopped = false
   #isClearingAmnesia = false
-  #tickTimer: Timer | undefined
-  #nextTickMs = 0
+  #hasTicked = false
+  #ticksSinceLeaderHeard = Infinity
+  #nextSweepMs = -Infinity
   /** The pending log write, which `stop` waits for. */
   #writing: Promise<void> = Promise.resolve()
   #isPersisting = false
@@ -123,8 +126,12 @@ export class NodeDriver {
     this.#turn = new TurnScheduler(
       deps.clock,
       () => this.#endTurn(),
-      () => this.#pump(),
+      () => {
+        this.#pump()
+        this.#planTicks()
+      },
     )
+    this.#ticker = new Ticker(deps.clock, this.measures.tickDelay, (count) => this.#tick(count))
     this.applier = new Applier(deps.clock, deps.states.current, {
       isAwaited: ({ member, boot }) => member === deps.raft.id && boot === deps.raft.boot,
       onApplied: (applied) => {
@@ -147,8 +154,6 @@ export class NodeDriver {
     if (this.#isActive || this.#isStopped) return
     this.#listener = listener
     this.#isActive = true
-    this.#nextTickMs = this.#deps.clock.now()
-    this.#scheduleTick()
     this.requestTurn()
   }
 
@@ -177,7 +182,9 @@ export class NodeDriver {
       const outcome = this.raft.step(message)
       this.#noteOutcome(outcome)
       if (message.type === 'heartbeat-response') this.measures.onHeartbeatResponse(message.from, this.#deps.clock.now())
-      if (outcome.kind === 'accepted' && message.from === this.raft.leaderId) this.#events.onLeaderHeard()
+      if (outcome.kind !== 'accepted' || message.from !== this.raft.leaderId) return
+      this.#ticksSinceLeaderHeard = 0
+      this.#events.onLeaderHeard()
     })
   }
 
@@ -217,6 +224,8 @@ export class NodeDriver {
   }
 
   #endTurn(): void {
+    this.#ticker.catchUp()
+    if (this.isActive && this.#hasTicked) this.#afterTicks()
     if (this.isActive) this.#events.onTurnEnd()
   }
 
@@ -274,12 +283,17 @@ export class NodeDriver {
 
   #halt(): void {
     this.#isStopped = true
-    this.#tickTimer?.cancel()
+    this.#ticker.stop()
     this.applier.stop()
     this.#snapshots.abort()
   }
 
   #input(change: () => void): void {
+    this.#ticker.catchUp()
+    this.#run(change)
+  }
+
+  #run(change: () => void): void {
     try {
       change()
     } catch (error) {
@@ -295,23 +309,37 @@ export class NodeDriver {
     if (failure !== undefined) this.fail(failure)
   }
 
-  #scheduleTick(): void {
-    const { clock } = this.#deps
-    this.#nextTickMs = Math.max(this.#nextTickMs + TICK_MS, clock.now())
-    this.#tickTimer = clock.after(this.#nextTickMs - clock.now(), () => {
-      const lateMs = clock.now() - this.#nextTickMs
-      this.measures.tickDelay.observe(Math.max(0, lateMs))
-      if (lateMs > LATE_MS) clock.soon(() => this.#tick())
-      else this.#tick()
+  #planTicks(): void {
+    if (this.isActive) this.#ticker.plan(Math.min(this.raft.ticksUntilDue, this.#postponedTicksMax()))
+  }
+
+  #postponedTicksMax(): number {
+    if (this.#events.hasNearDeadline) return 1
+    // If heartbeats wake this node for its sweeps, the timer is needed only when they stop.
+    return this.#ticksSinceLeaderHeard < SWEEP_TICKS && this.#deps.raft.heartbeatTicks <= SWEEP_TICKS
+      ? 3 * SWEEP_TICKS
+      : SWEEP_TICKS
+  }
+
+  #tick(count: number): void {
+    // After a stall, the services wait for the timer, so that pending keep-alives are proposed before any expiry.
+    if (!this.#ticker.isOverdue) this.#hasTicked = true
+    this.#ticksSinceLeaderHeard += count
+    this.#run(() => {
+      for (let tick = 0; tick < count; tick++) this.raft.tick()
     })
   }
 
-  #tick(): void {
-    if (!this.isActive) return
-    this.#input(() => this.raft.tick())
+  /** Runs at the end of a turn, so that the services never run in the middle of an input. */
+  #afterTicks(): void {
+    this.#hasTicked = false
     this.#events.onTick()
     this.#clearAmnesia()
-    if (this.isActive) this.#scheduleTick()
+    const nowMs = this.#deps.clock.now()
+    if (nowMs < this.#nextSweepMs) return
+    // After a late sweep, the next one is due early enough that a heartbeat with some jitter does not miss it.
+    this.#nextSweepMs = Math.max(this.#nextSweepMs + SWEEP_MS, nowMs + SWEEP_MS / 2)
+    this.#owner.onSweep()
   }
 
   /** Clears the amnesia flag once the log has caught up, so that this node can still vote after the next restart. */

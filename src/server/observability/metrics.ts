@@ -13,6 +13,20 @@ import {
   type MetricsInput,
 } from './metric-table.ts'
 
+/** By default, prom-client samples the event loop every 10 ms, which is most of the wake-ups of an idle node. */
+const LAG_SAMPLE_MS = 200
+const DEFAULT_LAG_SAMPLE_MS = 10
+
+/** These gauges include the sampling interval. Dashboards expect the values that the default interval gives. */
+function correctLagGauges(registry: Registry): void {
+  const excess = (LAG_SAMPLE_MS - DEFAULT_LAG_SAMPLE_MS) / SECOND_MS
+  for (const statistic of ['min', 'max', 'mean', 'p50', 'p90', 'p99']) {
+    const gauge = registry.getSingleMetric(`nodejs_eventloop_lag_${statistic}_seconds`) as Gauge
+    const set = gauge.set.bind(gauge)
+    Object.assign(gauge, { set: (labels: Labels, seconds: number) => set(labels, Math.max(0, seconds - excess)) })
+  }
+}
+
 let processRegistry: Registry | undefined
 
 /**
@@ -21,7 +35,8 @@ let processRegistry: Registry | undefined
 function metricsOfProcess(): Registry {
   if (processRegistry !== undefined) return processRegistry
   processRegistry = new Registry()
-  collectDefaultMetrics({ register: processRegistry })
+  collectDefaultMetrics({ register: processRegistry, eventLoopMonitoringPrecision: LAG_SAMPLE_MS })
+  correctLagGauges(processRegistry)
   return processRegistry
 }
 

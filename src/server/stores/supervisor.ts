@@ -15,7 +15,8 @@ import { StartupCheck } from './startup-check.ts'
 import { listStoreIds } from './store-directory.ts'
 import { StoreRunner, type RunnerContext } from './store-runner.ts'
 
-const CATALOG_POLL_MS = 100
+/** The interval of the startup check, and between requests for a missing address. */
+const RETRY_MS = 100
 /** The interval for finding directories that `quorate restore` has added. */
 const SCAN_MS = 1_000
 /** How long the relay uses the addresses of other machines before it asks for them again. */
@@ -57,7 +58,7 @@ export class StoreSupervisor {
 
   /** Starts the stores that have a directory. */
   start(): void {
-    this.#timer = setInterval(() => this.#poll(), CATALOG_POLL_MS)
+    this.#timer = setTimeout(() => this.#poll(), RETRY_MS)
     void this.#scan()
   }
 
@@ -65,6 +66,7 @@ export class StoreSupervisor {
   attach(main: { readonly node: QuorateNode; readonly clock: Clock } | undefined): void {
     this.#main = main && new MainStore(main.node, main.clock)
     this.#catalogVersion = undefined
+    if (main !== undefined) main.node.onCatalogChange = () => this.#applyCatalog()
   }
 
   notify(notice: NodeNotice): void {
@@ -75,7 +77,7 @@ export class StoreSupervisor {
 
   /** Stops all children in parallel. */
   async stop(): Promise<void> {
-    clearInterval(this.#timer)
+    clearTimeout(this.#timer)
     this.#timer = undefined
     await Promise.all([this.#context.relay.drain(), ...Array.from(this.#runners.values(), (runner) => runner.stop())])
   }
@@ -109,10 +111,16 @@ export class StoreSupervisor {
 
   #poll(): void {
     void this.startup.update(this.#main, () => this.#report())
+    this.#applyCatalog()
+    const isStarted = this.startup.state === 'ok'
+    const isScanDue = isStarted || performance.now() - this.#scannedAtMs >= SCAN_MS
+    if (this.#catalogVersion !== undefined && isScanDue) void this.#scan()
+    this.#timer = setTimeout(() => this.#poll(), isStarted ? SCAN_MS : RETRY_MS)
+  }
+
+  #applyCatalog(): void {
     const version = this.#main?.node.catalog().version
-    if (this.#main === undefined || version === 0) return
-    if (performance.now() - this.#scannedAtMs >= SCAN_MS) void this.#scan()
-    if (version === this.#catalogVersion) return
+    if (this.#main === undefined || version === 0 || version === this.#catalogVersion) return
     const view = this.#main.local
     this.#catalogVersion = version
     for (const row of view.catalog.stores) if (isLive(row) && row.owner === view.owner) this.#supervise(row.id)
@@ -155,7 +163,7 @@ export class StoreSupervisor {
     const main = this.#main
     const isMissing = machines.some((name) => !this.#listens.has(name))
     const ageMs = performance.now() - (this.#refresh?.atMs ?? -Infinity)
-    if (main !== undefined && ageMs >= (isMissing ? CATALOG_POLL_MS : ADDRESSES_TTL_MS))
+    if (main !== undefined && ageMs >= (isMissing ? RETRY_MS : ADDRESSES_TTL_MS))
       this.#refresh = { atMs: performance.now(), done: this.#refreshAddresses(main) }
     // A suspended machine delays the response, so wait only if there is no target at all.
     if (!machines.some((name) => this.#listens.has(name))) await this.#refresh?.done

@@ -112,7 +112,9 @@ export const NODE_BUGS: readonly Bug[] = [
     id: 'N1',
     what: 'a tick after a stall counts before the sockets are read',
     isStarred: true,
-    patches: [src('node/driver/node-driver.ts', 'clock.soon(() => this.#tick())', 'this.#tick()')],
+    patches: [
+      src('node/driver/ticker.ts', 'clock.soon(() => this.#advance(this.#planned))', 'this.#advance(this.#planned)'),
+    ],
     suites: ['test/node/stall.test.ts'],
   },
   {
@@ -230,7 +232,7 @@ export const NODE_BUGS: readonly Bug[] = [
     id: 'D8c',
     what: 'a leader that is low on disk space keeps leading, and rejects writes that others could store',
     isStarred: true,
-    patches: [src('node/quorate-node.ts', '      if (this.#driver.isActive) this.#lowSpaceTransfer.check()\n', '')],
+    patches: [src('node/quorate-node.ts', '    if (this.#driver.isActive) this.#lowSpaceTransfer.check()\n', '')],
     suites: ['test/node/disk-space.test.ts'],
   },
 ]

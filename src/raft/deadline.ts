@@ -1,0 +1,20 @@
+// Tells the driver how long it may postpone ticks, so that an idle node does not wake for each one.
+import type { Core } from './core.ts'
+import { lacksCommitIndex } from './replication.ts'
+
+/**
+ * Returns the number of ticks until the next one that must be on time, unless an input arrives first. The result is at
+ * least 1. The ticks before that one may be delivered late, but must precede the next input.
+ */
+export function ticksUntilDue(core: Core): number {
+  const { role, config } = core
+  if (core.write !== undefined || core.standing !== 'full') return 1
+  if (role.kind === 'leader') {
+    if (role.transfer !== undefined) return 1
+    for (const progress of role.peers.values()) if (lacksCommitIndex(core, progress)) return 1
+    return Math.min(config.heartbeatTicks - role.heartbeatTicks, config.electionTimeoutTicks - role.quorumCheckTicks)
+  }
+  if (role.kind !== 'candidate' && role.fastElection !== undefined) return 1
+  // Postponed ticks also count if the whole cluster was paused, so they must not add up to an election timeout.
+  return Math.max(1, Math.min(core.electionTimeout - core.electionTicks, config.electionTimeoutTicks >> 1))
+}
