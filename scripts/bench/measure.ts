@@ -14,10 +14,14 @@ export const cpuMicros = (pid: number): number => statMicros(`/proc/${pid}/stat`
 /** Returns the user and system time of the main thread, which runs JavaScript in Node.js, in microseconds. */
 export const mainThreadMicros = (pid: number): number => statMicros(`/proc/${pid}/task/${pid}/stat`)
 
-function statMicros(path: string): number {
+/** Returns the user and system time of this process's children that have exited, in microseconds. */
+export const exitedChildrenMicros = (): number => statMicros('/proc/self/stat', 13)
+
+/** `userField` counts from the field after the process name. The system time follows it. */
+function statMicros(path: string, userField = 11): number {
   const stat = readFileSync(path, 'utf8')
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
-  return ((Number(fields[11]) + Number(fields[12])) * 1_000_000) / TICKS_PER_SECOND
+  return ((Number(fields[userField]) + Number(fields[userField + 1])) * 1_000_000) / TICKS_PER_SECOND
 }
 
 /** Resident memory, including shared pages and mapped files. */

@@ -1,5 +1,6 @@
 // All parts, in the order in which they run.
 import { failover } from './failover.ts'
+import { idle } from './idle.ts'
 import { largeValues } from './large-values.ts'
 import { listings } from './listings.ts'
 import type { Part } from './part.ts'
@@ -9,4 +10,14 @@ import { scaling } from './scaling.ts'
 import { throughput } from './throughput.ts'
 import { ycsb } from './ycsb.ts'
 
-export const PARTS: readonly Part[] = [scaling, requests, ycsb, throughput, failover, listings, largeValues, profile]
+export const PARTS: readonly Part[] = [
+  idle,
+  scaling,
+  requests,
+  ycsb,
+  throughput,
+  failover,
+  listings,
+  largeValues,
+  profile,
+]

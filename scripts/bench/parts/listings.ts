@@ -144,12 +144,12 @@ function memoryRows(stores: readonly Subject[]): string[][] {
     stores.map(({ system }) => rangeCell(summarize(system.pids.map((pid) => bytesOf(pid))), mebibytes))
   return [
     ['Resident memory of a node after filling, MiB', ...cells(residentBytes)],
-    ['The same without mapped files, MiB', ...cells(anonymousBytes)],
+    ['Private memory (without mapped files), MiB', ...cells(anonymousBytes)],
   ]
 }
 
 /** Kills and restarts a follower of each store in each round. */
-async function restartRows({ rounds, progress }: BenchContext, stores: readonly Subject[]): Promise<string[][]> {
+export async function restartRows({ rounds, progress }: BenchContext, stores: readonly Subject[]): Promise<string[][]> {
   const restarts = stores.map((): Timing[] => [])
   for (let round = 1; round <= rounds; round++)
     for (const [at, { name, system }] of stores.entries()) {

@@ -123,7 +123,7 @@ async function run(context: BenchContext): Promise<PartResult> {
       title: 'Requests',
       tables,
       ...(chart.groups.length > 0 && { chart }),
-      ...comparison.summary(NOTES),
+      ...comparison.summary([...NOTES, ...ttlNotes(results, rows)]),
     }
   } finally {
     await testbed.stop()
@@ -141,6 +141,14 @@ async function startRows(testbed: Testbed): Promise<Row[]> {
         : testbed.wrk(subject, { ...http, connections: CALLERS }),
     )
     return Object.assign({ trials: [first, onEtcd.get(call), third] }, request)
+  })
+}
+
+function ttlNotes(results: Results, rows: readonly Row[]): string[] {
+  const [withTtl, bare] = ['ttl-put', 'http-put'].map((wanted) => rows.find(({ id }) => id === wanted)!.trials)
+  return withTtl!.flatMap((trial, at) => {
+    const ratio = rangeCell(results.ratio(trial, bare![at]), twoPlaces)
+    return ratio === '' ? [] : [`${trial!.subject.name}: a PUT with a TTL has ${ratio} of the rate of a bare PUT.`]
   })
 }
 

@@ -174,7 +174,7 @@ async function idleStoreCosts({ seconds }: BenchContext, { machines }: ShardedCl
   const shares = pids.map((pid, at) => (cpuMicros(pid) - before[at]!) / (10 * (performance.now() - startMs)))
   return [
     ['Idle store: resident memory, MiB', sizes(pids.map((pid) => residentBytes(pid)))],
-    ['The same without files that all processes share, MiB', sizes(pids.map((pid) => anonymousBytes(pid)))],
+    ['Idle store: private memory, MiB', sizes(pids.map((pid) => anonymousBytes(pid)))],
     ['Idle store: disk, MiB', sizes(machines.map(({ node }) => folderBytes(join(node.dataDir, 'stores'))))],
     ['Idle store: CPU, % of a core', rangeCell(summarize(shares), (share) => share.toFixed(1))],
   ]

@@ -35,6 +35,7 @@ export const quorate: System = {
   promises:
     'a write is on the disks of a majority (O_DSYNC) and applied before the answer; a majority confirms each read, so reads are linearizable; history, digests and sessions are enabled; ' +
     (SETTINGS.length === 0 ? 'default settings' : SETTINGS.join(', ')),
+  cli: BIN,
   start,
 }
 
@@ -47,6 +48,7 @@ export function baselineIn(checkout: string): System | { readonly absent: string
     name: `Baseline ${version}`,
     version: `on Node.js ${process.version}`,
     promises: 'another build of Quorate, with the same settings',
+    cli: bin,
     start: (dir, options) => start(dir, { ...options, bin }),
   }
 }

@@ -20,6 +20,8 @@ export interface System {
   readonly version: string
   /** The guarantees of a write and a read in this configuration; printed with the results. */
   readonly promises: string
+  /** For Quorate: the path of its executable. */
+  readonly cli?: string
   /** Starts all nodes on loopback with their data in `dir`, and resolves when all of them serve. */
   start(dir: string, options: StartOptions): Promise<RunningSystem>
 }

@@ -1,0 +1,80 @@
+// Measures the fixed costs of a cluster with almost no data: CPU time and memory while it is idle, the start of a node,
+// and one run of the CLI.
+import { execPath } from 'node:process'
+import { setTimeout as pause } from 'node:timers/promises'
+import { request } from 'undici'
+import { mebibytes, rangeCell, whole } from '../format.ts'
+import { runProgram } from '../load/run-program.ts'
+import { anonymousBytes, cpuMicros, exitedChildrenMicros } from '../measure.ts'
+import { summarize } from '../statistics.ts'
+import { Testbed, type Subject } from './comparison/testbed.ts'
+import { restartRows } from './listings.ts'
+import type { BenchContext, Part, PartResult } from './part.ts'
+
+/** V8 shrinks its heap some seconds after a start. That is not part of the idle cost. */
+const SETTLE_MS = 12_000
+const COMMANDS_PER_ROUND = 2
+
+export const idle: Part = {
+  name: 'idle',
+  runs: 'default',
+  summary: 'CPU time and memory of an idle cluster; the start of a node and of the CLI',
+  run,
+}
+
+async function run(context: BenchContext): Promise<PartResult> {
+  const testbed = new Testbed(context, { keys: 100, valueBytes: 128 })
+  const stores = testbed.subjects
+  try {
+    await testbed.startStores()
+    for (const url of stores.flatMap(({ system }) => system.urls)) await (await request(`${url}/metrics`)).body.text()
+    context.progress('idle: measuring')
+    await pause(SETTLE_MS)
+    const rows = [
+      ['Idle CPU of three nodes, % of a core', ...(await Promise.all(stores.map((store) => idleCell(context, store))))],
+      ['Private memory of an idle node, MiB', ...stores.map(memory)],
+      ['CPU time of `quorate get`, ms', ...(await commandCells(context, stores))],
+      ...(await restartRows(context, stores)),
+    ]
+    return {
+      title: 'Idle cost and startup',
+      tables: [{ title: 'Three nodes with 100 keys', head: ['', ...stores.map(({ name }) => name)], rows }],
+      notes: ['The metrics of each node were scraped once beforehand. Starts use the code cache of an earlier run.'],
+      raw: rows,
+    }
+  } finally {
+    await testbed.stop()
+  }
+}
+
+const memory = ({ system }: Subject): string => rangeCell(summarize(system.pids.map(anonymousBytes)), mebibytes)
+
+async function idleCell({ rounds, seconds }: BenchContext, { system }: Subject): Promise<string> {
+  const used = (): number => system.pids.reduce((sum, pid) => sum + cpuMicros(pid), 0)
+  const percentages: number[] = []
+  while (percentages.length < rounds) {
+    const [before, startMs] = [used(), performance.now()]
+    await pause(2_000 * seconds)
+    percentages.push((used() - before) / (10 * (performance.now() - startMs)))
+  }
+  return rangeCell(summarize(percentages), (percentage) => percentage.toFixed(1))
+}
+
+/** The first run of each build is not counted, because it fills the code cache. */
+async function commandCells(
+  { quorate, baseline, rounds }: BenchContext,
+  stores: readonly Subject[],
+): Promise<string[]> {
+  const samples = stores.map((): number[] => [])
+  for (let turn = 0; turn <= COMMANDS_PER_ROUND * rounds; turn++)
+    for (const [at, { name, system }] of stores.entries()) {
+      const cli = [quorate, baseline].find((build) => build?.name === name)?.cli
+      if (cli === undefined) continue
+      const command = (...args: string[]) => runProgram(execPath, [cli, ...args, '--endpoints', system.urls[0]!])
+      if (turn === 0) await command('put', 'key', 'value')
+      const before = exitedChildrenMicros()
+      await command('get', 'key')
+      if (turn > 0) samples[at]!.push((exitedChildrenMicros() - before) / 1_000)
+    }
+  return samples.map((times) => (times.length === 0 ? '' : rangeCell(summarize(times), whole)))
+}
