@@ -50,6 +50,9 @@ export const RENEWED_TTL_VERSION = 7
 /** Every member responds to the retry of a purged write itself, so a leader need not propose it. */
 export const PURGED_RETRY_VERSION = 7
 
+/** Every member saves the cluster time itself, so an idle leader need not write it to the log. */
+export const SAVED_TIME_VERSION = 7
+
 /** Every member skips a group number after a rejection, so a leader can reject the groups that were in transit. */
 export const ORDERED_FORWARDS_VERSION = 7
 

@@ -21,6 +21,7 @@ import type {
   RaftStorage,
   StartRegistry,
   StateStorage,
+  TimeStore,
 } from './ports.ts'
 
 /** Limits on the events that are kept for slow watches. */
@@ -112,6 +113,8 @@ export interface NodePorts {
   /** Undefined in a single-node cluster, where no peer could detect an older copy. */
   readonly starts: StartRegistry | undefined
   readonly amnesia: AmnesiaFlag
+  /** Either all members have one or none. Without it, the cluster time is kept only in the log. */
+  readonly timeStore?: TimeStore
   readonly memberStore: MemberStore
   readonly diskSpace: DiskSpace
   /** Undefined disables the audit log. */

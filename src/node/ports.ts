@@ -330,6 +330,18 @@ export interface AmnesiaFlag {
   clear(): Promise<void>
 }
 
+/** The cluster time that a node had counted while its log ended with this entry. */
+export interface SavedTime extends EntryId {
+  readonly timeMs: number
+}
+
+export interface TimeStore {
+  /** What the previous run saved last. */
+  readonly recovered: SavedTime | undefined
+  /** Resolves when durable. Calls must not overlap. */
+  save(time: SavedTime): Promise<void>
+}
+
 export interface MemberStore {
   /** Persists the members and their addresses. Resolves when durable. */
   remember(members: readonly MemberInfo[]): Promise<void>

@@ -31,6 +31,7 @@ import { recover, type Recovery } from './driver/recovery.ts'
 import { statesDiffer, tablesFull } from './errors.ts'
 import { NodeServices } from './services.ts'
 import { remainingOf } from './time/coordination-view.ts'
+import { recoverTimeMs } from './time/time-checkpoints.ts'
 import type { WriteAuthor } from './writes/pending-write.ts'
 import { lowMembers, SpaceGuard, spaceRejection } from './writes/space-guard.ts'
 import { changeInProgress } from './members/describe-change.ts'
@@ -101,7 +102,8 @@ export class QuorateNode implements facade.NodeWithValues {
         onFailure: (error) => queueMicrotask(() => void this.#fail(error)),
       },
     )
-    this.#services = new NodeServices(options, ports, this.#driver, {
+    const savedTimeMs = recoverTimeMs(ports.timeStore?.recovered, recovery.init)
+    this.#services = new NodeServices(options, ports, this.#driver, savedTimeMs, {
       rejection: (command) => this.#rejection(command),
       isBootstrapping: () => this.#cluster.upgrade.isBootstrapping,
     })

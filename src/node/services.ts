@@ -17,6 +17,7 @@ import { FirstAdministrator } from './auth/administrator.ts'
 import type { AppliedEntry } from './driver/applier.ts'
 import { Expiry } from './time/expiry.ts'
 import { HistoryLimits } from './time/history-limits.ts'
+import { TimeCheckpoints } from './time/time-checkpoints.ts'
 import { Listings } from './reads/listings.ts'
 import { Locks } from './locks.ts'
 import { SWEEP_MS, type DriverListener, type NodeDriver } from './driver/node-driver.ts'
@@ -52,6 +53,7 @@ export class NodeServices implements DriverListener {
   readonly #slowEntries: SlowEntryReporter | undefined
   readonly #view: NodeView
   readonly #expiry: Expiry
+  readonly #checkpoints: TimeCheckpoints
   readonly #history: HistoryLimits
   /**
    * The compact revision for which history removal was last started. The state store resumes an unfinished removal when
@@ -68,7 +70,13 @@ export class NodeServices implements DriverListener {
   #catalogVersion = 0
   onCatalogChange = (): void => {}
 
-  constructor(options: NodeOptions, ports: NodePorts, driver: NodeDriver, admission: WriteAdmission) {
+  constructor(
+    options: NodeOptions,
+    ports: NodePorts,
+    driver: NodeDriver,
+    savedTimeMs: number,
+    admission: WriteAdmission,
+  ) {
     const { clock, states } = ports
     const view = new NodeView(options, ports, driver, admission)
     const self = { id: options.self.id, boot: options.boot }
@@ -86,6 +94,7 @@ export class NodeServices implements DriverListener {
     this.watches = new WatchHub(clock, view, this.reads, options.watching)
     this.locks = new Locks(clock, view, this.writes)
     this.#expiry = new Expiry(view, this.proposer)
+    this.#checkpoints = new TimeCheckpoints(ports, driver, view.clusterClock)
     const { adminTokenHash } = options
     if (adminTokenHash !== undefined)
       this.#firstAdministrator = new FirstAdministrator(adminTokenHash, options, ports, view)
@@ -97,6 +106,7 @@ export class NodeServices implements DriverListener {
       watches: new FairShare(clock, LIMITS.watchersMax, 'open watches'),
     }
     view.clusterClock.atLeast(meta.clusterTimeMs)
+    view.clusterClock.atLeast(savedTimeMs)
     this.#history = new HistoryLimits(options.historyRetention, states.current, ports.wallMs)
     this.#compactRevision = meta.compactRevision
   }
@@ -213,7 +223,7 @@ export class NodeServices implements DriverListener {
   onTick(): void {
     if (!this.#raft.isLeader) return
     this.#view.countTime()
-    this.#expiry.check()
+    this.#expiry.check(this.#checkpoints.replaceStamps)
   }
 
   onTurnEnd(): void {
@@ -230,6 +240,7 @@ export class NodeServices implements DriverListener {
     this.reads.sweep()
     this.listings.sweep()
     this.watches.sweep()
+    this.#checkpoints.sweep()
     if (this.#sweeps % PROBE_SWEEPS === 0) {
       this.reads.probe()
       if (this.#raft.isLeader) this.#firstAdministrator?.check((command) => this.proposer.addOwn(command, () => {}))
@@ -250,6 +261,7 @@ export class NodeServices implements DriverListener {
     this.reads.abort()
     this.watches.close()
     await this.listings.close()
+    await this.#checkpoints.close()
   }
 
   #proposeCompaction(): void {

@@ -30,6 +30,7 @@ import { bootstrapConfiguration, openDirectory } from './open-directory.ts'
 import { findPreviousCopies } from './previous-copies.ts'
 import { loadModule } from '../package-root.ts'
 import { AuditFile } from './observability/audit-file.ts'
+import { openTimeFile } from '../storage/time-file.ts'
 import { openAmnesiaFlag } from '../storage/amnesia-flag.ts'
 import type { DataDirectory } from '../storage/data-directory.ts'
 import { nodeFileSystem } from '../storage/node-file-system.ts'
@@ -126,14 +127,24 @@ async function start(
   const directory = await openDirectory(config, target, logger)
   closers.push(() => directory.close())
   const identity = { ...identityOf(config, directory), store: store?.name, storeId: store && config.clusterToken }
-  const { states, log, amnesia } = await openStorage(config, directory, logger, closers)
+  const { states, log, amnesia, timeStore } = await openStorage(config, directory, logger, closers)
   const { incarnations: registry, starts, diskSpace } = directory
   const hello = peerHelloOf(identity.self, identity.boot, identity.url, directory)
   const transport = hasPeers ? peerPort(config, hello, directory, logger) : new NoPeers()
   const prng = new Prng(randomBytes(16).toString('hex'))
   const audit = config.auditFile === undefined ? undefined : new AuditFile(config.auditFile, logger)
   if (audit !== undefined) closers.push(() => audit.close())
-  const files = { audit, log, states, registry, starts, amnesia, memberStore: memberStoreOf(directory), diskSpace }
+  const files = {
+    audit,
+    log,
+    states,
+    registry,
+    starts,
+    amnesia,
+    timeStore,
+    memberStore: memberStoreOf(directory),
+    diskSpace,
+  }
   const reports = new RequestReporter(config.slowMs, logger)
   const options = nodeOptions(config, hasPeers ? identity : { ...identity, ...SINGLE_NODE }, initialVersion)
   const node = await QuorateNode.open(options, {
@@ -317,7 +328,8 @@ async function openStorage(config: NodeConfig, directory: DataDirectory, logger:
   })
   closers.push(() => log.close())
   const amnesia = await openAmnesiaFlag(nodeFileSystem, join(groupPath, 'amnesia'))
-  return { states, log, amnesia }
+  const timeStore = await openTimeFile(nodeFileSystem, join(groupPath, 'time'), logger)
+  return { states, log, amnesia, timeStore }
 }
 
 type Identity = Pick<

@@ -1,7 +1,16 @@
 // The simulated disk of a cluster member, which survives restarts, and the clock of each of its processes.
 import { type Deferred, deferred } from '../lib/deferred.ts'
 import { sleep } from '../lib/timers.ts'
-import type { AmnesiaFlag, Clock, IncarnationRegistry, MemberStore, MemberInfo, Timer } from '../node/ports.ts'
+import type {
+  AmnesiaFlag,
+  Clock,
+  IncarnationRegistry,
+  MemberStore,
+  MemberInfo,
+  SavedTime,
+  Timer,
+  TimeStore,
+} from '../node/ports.ts'
 import { SimulatedFileSystem } from './simulated-file-system.ts'
 import { MemoryStore, type ScheduleWork } from './memory-engine.ts'
 import { MemoryLogDisk } from './memory-raft-log.ts'
@@ -70,6 +79,15 @@ class MemoryAmnesiaNote implements AmnesiaFlag {
   }
 }
 
+class MemoryTimeStore implements TimeStore {
+  recovered: SavedTime | undefined
+
+  save(time: SavedTime): Promise<void> {
+    this.recovered = time
+    return Promise.resolve()
+  }
+}
+
 class MemoryMemberStore implements MemberStore {
   members: readonly MemberInfo[] | undefined
   isRemoved = false
@@ -96,6 +114,7 @@ export class MemberDisk {
   fileSystem = new SimulatedFileSystem()
   registry: MemoryRegistry
   readonly amnesia = new MemoryAmnesiaNote()
+  readonly timeStore = new MemoryTimeStore()
   readonly memberStore = new MemoryMemberStore()
   freeBytes = 1e12
   /** Offset of this machine's wall clock. */

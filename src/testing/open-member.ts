@@ -77,7 +77,7 @@ export async function openMember(options: OpenMemberOptions): Promise<MemberProc
   })
   const states = await openStates(options, clock)
   const log = openMemoryRaftLog({ disk: disk.log })
-  const { registry, amnesia, memberStore } = disk
+  const { registry, amnesia, timeStore, memberStore } = disk
   const token = Buffer.from(boot.toString().padStart(8, '0'))
   const starts = await openStarts(disk.fileSystem, '/starts', () => token)
   const transport = network.transport(helloOf(options, starts.own))
@@ -108,6 +108,7 @@ export async function openMember(options: OpenMemberOptions): Promise<MemberProc
       registry,
       starts,
       amnesia,
+      timeStore,
       memberStore,
       logger,
       disk,

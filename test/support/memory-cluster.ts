@@ -134,7 +134,7 @@ export class MemoryCluster {
       clock,
       logger,
     })
-    const { appends, registry, amnesia, memberStore } = disk
+    const { appends, registry, amnesia, timeStore, memberStore } = disk
     const log = openMemoryRaftLog({
       disk: disk.log,
       delay: async (operation) => {
@@ -180,6 +180,7 @@ export class MemoryCluster {
           registry,
           starts,
           amnesia,
+          timeStore,
           memberStore,
           disk,
           logger,

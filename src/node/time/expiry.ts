@@ -17,10 +17,10 @@ export interface ExpiryPort {
 }
 
 /**
- * While leases or sessions exist, the time is written to the log at least this often. A restarted node knows only the
- * time in its log, so if it is elected, expiry is late by up to this interval.
+ * While leases or sessions exist, the time is made durable at least this often. A restarted node knows only that
+ * time, so if it is elected, expiry is late by up to this interval.
  */
-const STAMP_EVERY_MS = 5_000
+export const STAMP_EVERY_MS = 5_000
 /**
  * A new leader whose clock is more than this ahead of the log stamps an entry immediately. Otherwise cluster time would
  * stand still if every leader crashed before its first stamp.
@@ -40,8 +40,8 @@ export class Expiry {
     this.#proposer = proposer
   }
 
-  /** Called on each tick. */
-  check(): void {
+  /** Called after ticks. `isTimeSaved` means that the members save the time themselves (time-checkpoints.ts). */
+  check(isTimeSaved = false): void {
     const { isLeader, appliedIndex, coordination, clusterTimeMs, appliedTimeMs } = this.#port
     if (!isLeader) {
       this.#proposed = undefined
@@ -51,7 +51,8 @@ export class Expiry {
     if (this.#proposed !== undefined && this.#proposed > appliedIndex) return
     this.#proposed = undefined
     const { nextExpiryMs } = coordination
-    const stampFromMs = this.#isTermNew ? FIRST_STAMP_MS : STAMP_EVERY_MS
+    const intervalMs = isTimeSaved ? Infinity : STAMP_EVERY_MS
+    const stampFromMs = this.#isTermNew ? FIRST_STAMP_MS : intervalMs
     this.#isTermNew = false
     if (nextExpiryMs === undefined) return
     const due = clusterTimeMs >= nextExpiryMs ? coordination.due(clusterTimeMs) : undefined
