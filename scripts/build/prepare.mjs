@@ -12,6 +12,7 @@ const INSTALL_STAMP = 'node_modules/.package-lock.json'
 const BUILD_STAMP = 'dist/.built'
 const BUILD_INPUTS = [
   'scripts/build/common.mjs',
+  'scripts/build/declarations.mjs',
   'scripts/build/field-comments.mjs',
   'scripts/build/library.mjs',
   'scripts/build/ui.mjs',
@@ -45,6 +46,7 @@ if (process.argv.includes('--force') || modified(BUILD_STAMP) < newest([...sourc
   rmSync('dist', { recursive: true, force: true })
   run('Building the web UI', process.execPath, ['scripts/build/ui.mjs'])
   run('Building', process.execPath, [COMPILER, '-p', 'tsconfig.build.json'])
+  run('Building the declarations', process.execPath, ['scripts/build/declarations.mjs'])
   run('Building the CLI', process.execPath, ['scripts/build/program.mjs'])
   run('Building the library', process.execPath, ['scripts/build/library.mjs'])
   chmodSync('dist/cli/quorate.cjs', 0o755)

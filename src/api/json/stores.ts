@@ -49,12 +49,13 @@ export interface CreateStoreOptions {
   readonly shards?: number | undefined
 }
 
+interface AdminToken extends Infer<typeof adminToken> {}
 const adminToken = object({
   /** The store's admin token, shared by all shards. It is null unless `main` enforces accounts. */
   token: orNull(text),
 })
 
-export type CreatedStore = (StoreLocation | ShardsLocation) & Infer<typeof adminToken>
+export type CreatedStore = (StoreLocation | ShardsLocation) & AdminToken
 export const CreatedStoreAnswer: Shape<CreatedStore> = either(
   object({ ...shardsLocation.properties, ...adminToken.properties }),
   object({ ...storeLocation.properties, ...adminToken.properties }),

@@ -53,6 +53,16 @@ test.each(['program.mts', 'program.cts'] as const)(`a %s for release ${LAST_RELE
   expect(await compile(file), 'make a new member optional, or put it on a subtype').toBe('')
 })
 
+test.each([
+  ['purge', 'PurgeResult', 'complete'],
+  ['purge', 'PurgeResult', 'previousCopies?'],
+  ['stores', 'AdminToken', 'token'],
+])('in %s.d.ts, %s restates the field %s with its comment, for editors', async (file, name, field) => {
+  const text = await readFile(installed(`dist/api/json/${file}.d.ts`), 'utf8')
+  const [body] = text.split(`interface ${name} `)[1].split('\n}')
+  expect(body).toContain(`*/\n    readonly ${field}: `)
+})
+
 /** Compiles the program with a change to the installed declaration that starts with `head`. */
 async function compileWith(head: string, pattern: RegExp, replacement: string): Promise<string> {
   for (const file of globSync('dist/{client,server/embed,testing}/**/*.d.ts', { cwd: installed(), absolute: true })) {
