@@ -122,7 +122,7 @@ export const REJECTIONS = {
     'The store has the maximum number of accounts, roles or tokens; remove some.',
   ),
   /** `revise` requires an existing key. */
-  'key-missing': row(30, 'NOT_FOUND', 'The key does not exist, so there is no value or lease to keep.'),
+  'key-missing': row(30, 'NOT_FOUND', 'The operation requires a key that does not exist.'),
   /**
    * Replaces a stored result that contained a purged value. This is the only reason for which the command was actually
    * executed.

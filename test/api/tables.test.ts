@@ -106,12 +106,16 @@ test('no operation requires a cluster version above that of this release', () =>
   expect(latest).toBeLessThanOrEqual(CLUSTER_VERSION_MAX)
 })
 
-test('each operation requires permission for everything that it writes, returns or can copy', () => {
+test('each operation declares the permissions and cost of everything that it writes, returns or can copy', () => {
   for (const sample of fc.sample(command, { numRuns: 2_000, seed: 1 }).flatMap(withInner)) {
     if (sample.op === 'txn') continue
     const uses = []
     visitKeys(sample, { key: (_, use) => uses.push(use), range: (_, use) => uses.push(use) })
     if ('key' in sample) expect(uses, `${sample.op} has a field named key, so it may access no other`).toHaveLength(1)
+    // A failed condition reveals a revision, and `redactResult` checks the permission only for the field `key`.
+    if ('condition' in sample) expect(sample, `${sample.op} has a condition`).toHaveProperty('key')
+    if (uses.length > 1 && uses.some(({ needsValues }) => needsValues))
+      expect(OPERATIONS[sample.op], `${sample.op} can copy a value`).toHaveProperty('countsAsAppend', true)
     for (const { requires, writes, reveals, needsValues } of uses) {
       if (writes !== 'nothing') expect(requires, `${sample.op} writes a key`).toContain('write')
       if (reveals !== 'nothing') expect(requires, `${sample.op} reveals a key`).toContain('read')
@@ -147,8 +151,8 @@ describe('each key operation', () => {
 
   test.each(ownNames)('%s: http.md and client.md document it', (name) => {
     const spoken = name.startsWith('delete') ? 'delete' : name
-    expect(read('docs/http.md')).toMatch(new RegExp(`\\b${spoken}\\b`, 'i'))
-    expect(read('docs/client.md')).toContain(`${camelCase(name)}(`)
+    expect(new RegExp(`\\b${spoken}\\b`, 'i').test(read('docs/http.md')), 'add it to docs/http.md').toBe(true)
+    expect(read('docs/client.md').includes(`${camelCase(name)}(`), 'add it to docs/client.md').toBe(true)
   })
 
   test.each(ownNames)('%s: the client has a method and a transaction step for it', (name) => {

@@ -28,10 +28,13 @@ test('range scans and lease removals cost more than single-key commands', () => 
   const one = { from: 'k', to: 'k\0' }
   const count = { ...get, limit: 0, countOnly: true } as const
   const version = { target: 'version', operand: 0, operator: '=' } as const
+  const append = { op: 'append', key: 'k', value: new Uint8Array(1), condition: NO_CONDITION } as const
   const scan = applyCostOf({ op: 'delete-range', range: get.range })
   expect(scan).toBeGreaterThan(4)
   const commands: readonly (readonly [Command, number])[] = [
     [remove, 0],
+    [append, 4],
+    [txn(append, txn(append)), 8],
     [{ op: 'delete-range', range: one }, 0],
     [{ op: 'expire', leases: [], sessions: [] }, scan],
     [txn(remove, { ...count, range: one }), 0],

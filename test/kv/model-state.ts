@@ -149,11 +149,10 @@ export function isMet(condition: Condition, currentRevision: number): boolean {
 
 /** The cluster version that a command or nested operation requires. */
 export function versionOf(command: Command | TxnOperation): number {
-  if ('annotation' in command && command.annotation !== undefined && command.annotation.note !== '')
-    return Math.max(5, OPERATIONS[command.op].since)
   if (command.op === 'compact' && command.keepsVersions === true) return 5
-  if (command.op !== 'txn') return OPERATIONS[command.op].since
-  return Math.max(1, ...[...command.success, ...command.failure].map(versionOf))
+  const hasNote = 'annotation' in command && command.annotation !== undefined && command.annotation.note !== ''
+  const inner = command.op === 'txn' ? [...command.success, ...command.failure] : []
+  return Math.max(OPERATIONS[command.op].since, hasNote ? 5 : 1, ...inner.map(versionOf))
 }
 
 /** Whether the command requires a cluster version above 1. */

@@ -96,8 +96,7 @@ export const KEY_OPERATIONS = {
     since: 2,
     codec: layout<AppendCommand, 'op'>({ op: 'append' }, { dedup, fence, key: f.key, condition, value: f.value }),
     touches: ({ key }, touches) => touches.key(key, APPENDS),
-    // Each append rewrites the whole value, and storage holds several copies of it until it is on disk.
-    work: 3,
+    countsAsAppend: true,
   },
   txn: {
     ...ROW_DEFAULTS,

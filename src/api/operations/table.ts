@@ -67,10 +67,13 @@ export function largestValueOf(command: Command | TxnOperation): number {
 
 /** The number of appends that a command may execute. */
 export function appendsIn(command: Command | TxnOperation): number {
-  if (command.op !== 'txn') return command.op === 'append' ? 1 : 0
+  if (command.op !== 'txn') return operationOf(command).countsAsAppend ? 1 : 0
   const count = (branch: readonly TxnOperation[]): number => branch.reduce((sum, inner) => sum + appendsIn(inner), 0)
   return Math.max(count(command.success), count(command.failure))
 }
+
+/** Each append rewrites the whole value, and storage holds several copies of it until it is on disk. */
+const APPEND_WORK = 3
 
 /** Apply limits the bytes that one transaction reads to roughly this many maximum-size values. */
 const TXN_VALUES_MAX = 4
@@ -119,7 +122,7 @@ export const valuesReadBy = (command: Command | TxnOperation): number =>
  */
 export function applyCostOf(command: Command): number {
   const { values, scans } = tallyOf(command)
-  const work = command.op === 'txn' ? appendsIn(command) * OPERATIONS.append.work : operationOf(command).work
+  const work = operationOf(command).work + appendsIn(command) * APPEND_WORK
   return Math.min(values, TXN_VALUES_MAX) + (scans > 0 ? SCAN : 0) + work
 }
 

@@ -56,8 +56,13 @@ export interface Operation<C> {
   readonly touches: (command: C, touches: KeyVisitor) => void
   /** The command writes many keys, or keys that depend on the state, so apply executes it in a step of its own. */
   readonly isExclusive: boolean
-  /** Apply cost in addition to that of the visited keys, in units of one value read. */
+  /** Apply cost in addition to that of the visited keys, in units of one value read. Ignored in a transaction. */
   readonly work: number
+  /**
+   * A small command can make apply write a whole stored value. Such operations cost more, also in a transaction, and
+   * count towards the node's limit on appends in flight.
+   */
+  readonly countsAsAppend: boolean
   /** `by-keys` means `adds` if the command writes a value, and `removes` otherwise. */
   readonly growth: Growth | 'by-keys'
 }
@@ -66,4 +71,10 @@ export interface Operation<C> {
 export const SCAN = 16
 
 /** What most rows have in common. `touches` is absent, because every row must state its keys. */
-export const ROW_DEFAULTS = { usage: 'anywhere', isExclusive: false, work: 0, growth: 'by-keys' } as const
+export const ROW_DEFAULTS = {
+  usage: 'anywhere',
+  isExclusive: false,
+  work: 0,
+  countsAsAppend: false,
+  growth: 'by-keys',
+} as const

@@ -113,6 +113,7 @@ describe('every endpoint', () => {
       const query = new URLSearchParams(Object.entries(NEEDED).filter(([name]) => name in parameters))
       const [url, body] = [`${urlOf(path)}?${query.toString()}`, bodies[endpoint.body?.name]]
       const anonymous = await accounts.ask(method, url, { token: '', body })
+      expect(anonymous.status, `${method} ${path} needs a sample in bodies or NEEDED`).not.toBe(400)
       expect.soft(anonymous.status === 401, `${method} ${url}: ${anonymous.status}`).toBe(permission !== 'none')
       const isOpen = /^(none|account|ownership)/.test(permission.byNode ?? permission)
       const { status } = await accounts.ask(method, url, { token, body })
