@@ -1,5 +1,8 @@
 // Calls that consist of several requests, when a later request fails or reaches a node of an earlier release.
 import { expect, test } from 'vitest'
+import { Client } from '../../src/client/index.ts'
+import { FakeTransport, problemResponse } from '../support/fake-transport.ts'
+import { VirtualClock } from '../support/virtual-clock.ts'
 import { ModelCluster } from './model-cluster.ts'
 
 test('a purge whose progress cannot be read is not reported as not applied', async () => {
@@ -13,6 +16,28 @@ test('a purge whose progress cannot be read is not reported as not applied', asy
     return 'not sent'
   }
   await expect(client.purge('a', { signal: abort.signal })).rejects.toMatchObject({ outcome: 'unknown' })
+})
+
+test.each([
+  [5, 60],
+  [120, 120],
+])('during an outage, the revocation of a lease of %i s is retried for %i s', async (ttl, retried) => {
+  const [clock, endpoint] = [new VirtualClock(), 'http://n1:7700']
+  const transport = new FakeTransport({ [endpoint]: problemResponse('TIMEOUT', 504, { outcome: 'unknown' }) })
+  await using client = new Client({ endpoints: [endpoint], timeoutMs: 1_000 }, { transport, clock })
+  const requestsIn = async (seconds) => {
+    const before = transport.requests.length
+    for (let second = 0; second < seconds; second++) {
+      await clock.drain()
+      clock.advance(1_000)
+    }
+    return transport.requests.length - before
+  }
+  const registration = client.keepRegistered('a', '', { ttlMs: ttl * 1_000, onProblem: () => {} })
+  await requestsIn(1)
+  await Promise.all([registration.close(), requestsIn(retried - 15)])
+  expect(await requestsIn(30)).toBeGreaterThan(0)
+  expect(await requestsIn(30)).toBe(0)
 })
 
 test('a waiter polls a node that rejects long polls, and keeps its position', async () => {

@@ -220,6 +220,17 @@ describe('the batch limiter', () => {
     for (let request = 0; request < 3; request++) gate.leave()
     expect(gate.isIdle).toBe(true)
   })
+
+  test('keeps admitting one batch per delay while none completes', () => {
+    const [clock, sentAtMs] = [new VirtualClock(), []]
+    const send = () => {
+      while (gate.enter()) sentAtMs.push(clock.now())
+    }
+    const gate = new BatchLimiter(clock, 5, send)
+    send()
+    clock.advance(1_000)
+    expect(sentAtMs).toEqual([0, 0, 20, 40, 60])
+  })
 })
 
 describe('deadlines', () => {

@@ -228,6 +228,23 @@ describe('removed members (§4.2.2, §4.2.3)', () => {
     expect(peers()).toEqual(['n2', 'n3', 'n4'])
   })
 
+  test('they learn of a removal that takes several election timeouts to commit', () => {
+    const { cluster } = clusterOf({ voters: THREE, learners: ['n4'] })
+    const leader = cluster.raft('n1')
+    for (const id of ['n2', 'n3']) cluster.node(id).isDiskHeld = true
+    cluster.reconfigure('n1', confStateOf({ voters: THREE }))
+    for (let tick = 0; tick < 25; tick++) {
+      cluster.tick('n1')
+      cluster.settle()
+    }
+    expect(leader.commitIndex).toBe(leader.lastIndex - 1)
+    cluster.persist('n2')
+    cluster.settle()
+    cluster.tick('n1')
+    cluster.settle()
+    expect(cluster.raft('n4').commitIndex).toBe(leader.lastIndex)
+  })
+
   test('one that does not know of its removal does not disturb the leader', () => {
     const { cluster } = clusterOf({ voters: FIVE })
     cluster.partition(['n1', 'n2', 'n3', 'n4'])

@@ -124,6 +124,17 @@ describe('ReadIndex (§6.4)', () => {
     }
   })
 
+  test('a response that confirms several rounds frees the slots of all of them', () => {
+    const bench = leading()
+    const ask = (id) => bench.raft.step({ type: 'read-index', term: 1, from: 'n3', to: 'n1', id, boot: 1 }).kind
+    for (let round = 1; round <= 3; round++) {
+      ask(round)
+      bench.pump()
+    }
+    bench.ackHeartbeat(3)
+    expect(Array.from({ length: 4_097 }, (_, id) => ask(4 + id)).indexOf('dropped')).toBe(4_096)
+  })
+
   test('a follower has a bounded number of pending reads, excluding confirmed ones', () => {
     const bench = following()
     for (let id = 0; id < 3 * 4_096; id++) {

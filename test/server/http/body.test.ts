@@ -4,6 +4,7 @@ import { describe, expect, it } from 'vitest'
 import { QuorateError } from '../../../src/api/errors.ts'
 import { BUDGET_LIMITS } from '../../../src/server/budget/limits.ts'
 import { MemoryBudget, Reservation } from '../../../src/server/budget/memory-budget.ts'
+import { SocketBody } from '../../../src/server/http/ingress/socket-body.ts'
 import { readBody } from '../../../src/server/http/parsing/body.ts'
 import { eventually } from './harness.ts'
 
@@ -34,6 +35,18 @@ describe('a body', () => {
     await eventually(() => budget.usedBytes).toBe(12)
     raw.end('def')
     await eventually(() => outcomes.map(String)).toEqual(['abcdef'])
+  })
+
+  it('on the fast path is delivered if its last chunk arrives while it waits for memory', async () => {
+    const budget = new MemoryBudget()
+    const [holder, memory] = [new Reservation(budget), new Reservation(budget)]
+    holder.charge(BUDGET_LIMITS.bytesMax)
+    const [body, lengths] = [new SocketBody(new PassThrough(), MiB), []]
+    readBody(body, { declaredBytes: MiB, bytesMax: MiB, memoryOf: () => memory }, ({ length }) => lengths.push(length))
+    for (const bytes of [1, MiB - 1]) body.push(Buffer.alloc(bytes))
+    expect(lengths).toEqual([])
+    holder.close()
+    await eventually(() => lengths).toEqual([MiB])
   })
 
   it('that is truncated releases its memory and does not call back', async () => {

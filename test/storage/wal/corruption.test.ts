@@ -219,6 +219,14 @@ describe('the vote file', () => {
     expect(outcome.kind === 'refused' && outcome.error.message).toMatch(/a vote may be lost/)
   })
 
+  test('restores a vote that a crash kept from the log, so that it survives later corruption', async () => {
+    const crashed = await voted(undefined)
+    crashed.plant('/vote', (await voted(NODE_A)).content('/vote'))
+    await withLog(crashed, contentOf, options)
+    for (const byte of [0, 4096]) crashed.flipBit('/vote', byte, 2)
+    expect((await withLog(crashed, contentOf, options)).hardState).toEqual(hardState(3, NODE_A))
+  })
+
   test('reports two different votes in one term as corruption', async () => {
     const mixed = await voted(NODE_A)
     mixed.plant('/vote', (await voted(NODE_B)).content('/vote'))
