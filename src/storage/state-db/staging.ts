@@ -71,6 +71,8 @@ export class Staging implements EntryChanges {
    */
   #known = new Map<KeyString, KnownKey>()
   #ranges = new Map<RangeRead, readonly KeyString[]>()
+  /** One copy of each name in `#ranges`, because the ranges of a transaction may all cover the same keys. */
+  readonly #names = new Map<KeyString, KeyString>()
   /** The rows of the latest prefetch that had any. */
   #fetchedRows: Map<RowKey, Uint8Array> | undefined
 
@@ -105,7 +107,7 @@ export class Staging implements EntryChanges {
   release(): void {
     if (this.#readBytes <= this.#options.bytesMax) return
     this.#readBytes = 0
-    this.#ranges = new Map()
+    this.#releaseRanges()
     this.#known = new Map(this.changes.map((change) => [change.record.key, change]))
   }
 
@@ -163,7 +165,7 @@ export class Staging implements EntryChanges {
       views.counts.note(record)
     }
     this.#known = new Map()
-    this.#ranges = new Map()
+    this.#releaseRanges()
     this.#fetchedRows = undefined
     this.#readBytes = 0
     this.#clearWrites([])
@@ -186,6 +188,12 @@ export class Staging implements EntryChanges {
       cache.set(key, pointerBytes(pairs.value))
     }
     for (const change of flushed.changes) views.counts.note(change)
+  }
+
+  #releaseRanges(): void {
+    if (this.#ranges.size === 0) return
+    this.#ranges = new Map()
+    this.#names.clear()
   }
 
   #clearWrites(rows: RowChange[]): void {
@@ -262,6 +270,7 @@ export class Staging implements EntryChanges {
     if (read.wantsRecords) await this.#attachRecords(state, found)
     for (const [key, known] of found) {
       this.#known.set(key, known)
+      this.#names.set(key, key)
       this.#readBytes += SCANNED_KEY_BYTES + key.length
     }
     this.#ranges.set(read, [...found.keys()])
@@ -274,7 +283,7 @@ export class Staging implements EntryChanges {
       const keys = await scan.next(Math.min(KEYS_PER_TURN, keysMax))
       if (keys.length === 0) break
       for (const { key, known } of keys)
-        if (found.size < keysMax && isLive(known)) found.set(key, this.#known.get(key) ?? known)
+        if (found.size < keysMax && isLive(known)) found.set(this.#names.get(key) ?? key, this.#known.get(key) ?? known)
     }
     return found
   }

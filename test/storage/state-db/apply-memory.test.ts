@@ -99,7 +99,11 @@ const CASES = {
   append: () => [eachValue(append)],
   txn: () => [eachValue((key) => txn([append(key)]))],
   revise: () => [eachValue((key) => txn([{ op: 'revise', key, wantsPrevious: true }]))],
-  get: () => [eachValue((key) => txn([get(rangeOfKey(key))]))],
+  get: async () => {
+    await putNames('counted')
+    const counts = times(5, () => ({ ...get(rangeOfPrefix('counted/')), countOnly: true }))
+    return [eachValue((key) => txn([get(rangeOfKey(key))])), [txn(counts)]]
+  },
   find: () => [times(16, () => txn([find(rangeOfPrefix('value/'))]))],
   add: () => [eachValue((key) => ({ op: 'add', key, by: 1n, condition: NO_CONDITION }))],
   put: () => [eachValue((key) => put(key, '', { wantsPrevious: true, condition: { kind: 'never' } }))],
