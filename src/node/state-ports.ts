@@ -114,7 +114,7 @@ export interface DigestCheckpoint {
 export interface HistoryBounds {
   readonly recordsMax: number
   readonly bytesMax: number
-  /** A larger first revision is incomplete. Only for estimates. */
+  /** A larger first revision is incomplete. Only for estimates and timestamps. */
   readonly revisionBytesMax?: number
 }
 

@@ -147,8 +147,8 @@ function changeOf(record: KeyRecord, { wantsValues }: HistoryRequest, { purges }
 
 // ------------------------------------------------------------------------------------------------------ lookup by time
 
-/** Bounds that read a single revision. */
-const ONE = { recordsMax: 1, bytesMax: 1 }
+/** Bounds that read a single record. */
+const ONE = { recordsMax: 1, bytesMax: 1, revisionBytesMax: 0 }
 
 /**
  * Finds the last revision written at or before `atMs` (Unix milliseconds). Throws if the history does not reach back

@@ -2,6 +2,7 @@
 // from the window of recent revisions or from the stored history, so a slow reader costs no memory. The same holds
 // for events that do not fit in the memory budget: the watcher drops them, waits for memory, and reads them again.
 import { QuorateError } from '../../api/errors.ts'
+import { isInRange } from '../../api/ranges.ts'
 import { assert } from '../../lib/assert.ts'
 import { type Deferred, deferred } from '../../lib/deferred.ts'
 import type { ConcurrencyLimiter } from '../../lib/concurrency-limiter.ts'
@@ -10,7 +11,7 @@ import type { NodeWatchEvent, WatchHandle, NodeWatchRequest, WatchSink } from '.
 import { LIMITS } from '../limits.ts'
 import { RangePager } from '../reads/listings.ts'
 import { RevisionPin } from '../reads/revision-pin.ts'
-import type { ListItem } from '../ports.ts'
+import type { HistoryPage, ListItem } from '../ports.ts'
 import { type Reads, toEntry } from '../reads/reads.ts'
 import { notReady, stateUnreadable } from '../errors.ts'
 import { byRevision, entrySize, sizeOf, type RevisionEvents } from './watch-events.ts'
@@ -318,8 +319,7 @@ export class NodeWatcher implements WatchHandle, GroupMember {
   async #readPage(): Promise<void> {
     if (this.#stage !== 'catching-up') return
     const { store } = this.#source
-    const bounds = { recordsMax: this.#pageRecords, bytesMax: LIMITS.watchPageBytesMax }
-    const page = await this.#reading(store, () => store.changesFrom(this.#position + 1, bounds))
+    const page = await this.#reading(store, () => this.#nextChanges(store))
     if (page === 'replaced' || this.#stage !== 'catching-up') return
     if (page === undefined) return this.#skipCompacted()
     assert(page.through > this.#position, `history after revision ${this.#position} ends at ${page.through}`)
@@ -333,6 +333,13 @@ export class NodeWatcher implements WatchHandle, GroupMember {
     }
     this.#position = Math.max(this.#position, page.through)
     this.#pageRecords = Math.min(2 * this.#pageRecords, LIMITS.watchPageRecordsMax)
+  }
+
+  /** Drops the changes of other keys immediately, because no reservation covers them. */
+  async #nextChanges(store: WatchSource['store']): Promise<HistoryPage | undefined> {
+    const bounds = { recordsMax: this.#pageRecords, bytesMax: LIMITS.watchPageBytesMax }
+    const page = await store.changesFrom(this.#position + 1, bounds)
+    return page && { ...page, records: page.records.filter(({ key }) => isInRange(this.#request.range, key)) }
   }
 
   /** Ends the watch if this past revision would deliver a purged value. Skipping the event would leave a gap. */

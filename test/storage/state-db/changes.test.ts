@@ -126,6 +126,27 @@ describe('a revision with many more changes than the page limit', () => {
     expect(reads).toBeLessThan(30)
     await store.close()
   })
+
+  it('is read for one caller at a time if it needs megabytes', async () => {
+    let reads = 0
+    const fixture = await memoryFixture(async (kind, work) => {
+      if (kind === 'read') reads++
+      await Promise.resolve()
+      return work()
+    })
+    const { current: store } = await fixture.open()
+    await new Writer(store).txn(Array.from({ length: 2_560 }, (_, n) => [`k${n}`, Buffer.alloc(2_000)]))
+    await store.drain()
+    const read = async () => {
+      const page = await store.changesFrom(2, { recordsMax: 10, bytesMax: 1_000 })
+      expect([page.records.length, page.through]).toEqual([2_560, 2])
+      return reads
+    }
+    const [first, second] = await Promise.all([read(), read()])
+    // The revision takes ten reads of 256 rows.
+    expect(second - first).toBeGreaterThanOrEqual(10)
+    await store.close()
+  })
 })
 
 describe('changes that are compacted while they are read', () => {

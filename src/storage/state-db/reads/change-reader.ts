@@ -1,6 +1,7 @@
 // Reads past changes in revision order, for watches. Recent changes come from the write-behind table, all others from
 // disk.
 import { assert } from '../../../lib/assert.ts'
+import { ConcurrencyLimiter } from '../../../lib/concurrency-limiter.ts'
 import type { KeyRecord, KvMeta, Revision, RevisionId } from '../../../kv/types.ts'
 import type { HistoryBounds, HistoryPage } from '../../../node/ports.ts'
 import { corruptionAt, decodeStored } from '../format/decode-stored.ts'
@@ -13,6 +14,10 @@ import { decodeRecord } from '../format/record-codec.ts'
 import type { WriteBehindTable } from '../table/table.ts'
 
 const ROWS_PER_CALL = 256
+/** A revision that needs more memory than this is large. One value alone never does. */
+const LARGE_REVISION_BYTES = 2 * 1_048_576
+/** Memory of a decoded record, excluding its key and value. */
+const RECORD_BYTES = 400
 
 export interface ChangeReaderOptions {
   readonly engine: Engine
@@ -26,23 +31,31 @@ export interface ChangeReaderOptions {
 
 export class ChangeReader {
   readonly #options: ChangeReaderOptions
+  readonly #largeReads = new ConcurrencyLimiter(1)
 
   constructor(options: ChangeReaderOptions) {
     this.#options = options
   }
 
+  /** The first revision is returned whole even if it exceeds the bounds, so large ones are read one at a time. */
   async changesFrom(from: Revision, bounds: HistoryBounds): Promise<HistoryPage | undefined> {
+    const builder = new PageBuilder(bounds, LARGE_REVISION_BYTES)
+    const page = await this.#fill(builder, from)
+    if (!builder.isAbandoned) return page
+    return await this.#largeReads.run(() => this.#fill(new PageBuilder(bounds, Infinity), from))
+  }
+
+  async #fill(page: PageBuilder, from: Revision): Promise<HistoryPage | undefined> {
     const { table, meta } = this.#options
     const { revision, compactRevision } = meta()
     if (from < compactRevision) return undefined
-    const page = new PageBuilder(bounds)
     // Capture the recent changes before the disk read, because they may leave the table while it runs.
     const recent = table.recordsFrom(from)
     const recentFrom = firstOf(recent)?.revision ?? revision + 1
     if (from < recentFrom) await this.#fromDisk(from, recentFrom, page)
     for (const record of recordsOf(recent)) if (!page.add(record)) break
     // If these revisions were compacted during the read, the oldest changes may be missing.
-    return from < meta().compactRevision ? undefined : page.finish(revision)
+    return page.isAbandoned || from < meta().compactRevision ? undefined : page.finish(revision)
   }
 
   async recordAt(at: RevisionId): Promise<KeyRecord | undefined> {
@@ -90,15 +103,19 @@ function firstOf(parts: readonly ChangesPart[]): RevisionId | undefined {
 
 /** Collects complete revisions up to the bounds, but always at least one. */
 class PageBuilder {
+  /** True if the first revision exceeded both the bounds and `memoryBytesMax`. Its records have been dropped. */
+  isAbandoned = false
   readonly #bounds: HistoryBounds
+  readonly #memoryBytesMax: number
   readonly #records: KeyRecord[] = []
   #bytes = 0
   /** Position of the first record of the current revision. */
   #revisionStart = 0
   #isFull = false
 
-  constructor(bounds: HistoryBounds) {
+  constructor(bounds: HistoryBounds, memoryBytesMax: number) {
     this.#bounds = bounds
+    this.#memoryBytesMax = memoryBytesMax
   }
 
   /**
@@ -117,7 +134,9 @@ class PageBuilder {
     const { recordsMax, bytesMax, revisionBytesMax = Infinity } = this.#bounds
     this.#bytes += record.key.length + (record.value?.length ?? 0)
     const isOver = this.#records.length >= recordsMax || this.#bytes > bytesMax
-    if (isOver && this.#revisionStart > 0) {
+    const isLarge = this.#bytes + RECORD_BYTES * this.#records.length > this.#memoryBytesMax
+    if (isOver && (this.#revisionStart > 0 || isLarge)) {
+      this.isAbandoned = this.#revisionStart === 0
       this.#records.length = this.#revisionStart
       this.#isFull = true
       return false
