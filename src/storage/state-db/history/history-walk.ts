@@ -23,7 +23,8 @@ import type { HistoryRemoval, WriteBehindTable } from '../table/table.ts'
 
 /** The number of purge lists read per slice. Each list covers up to 128 changes, usually from one batch. */
 const LISTS_PER_SLICE = 4
-const RECORDS_PER_SLICE = 128
+/** The sizes of records are unknown, so a slice copies more of them only while they turn out to be small. */
+const RECORDS_PER_SLICE = { min: 4, max: 128 }
 /**
  * Removals are passed to the write-behind table whenever this many records or copied bytes have accumulated, and at the
  * end of the walk.
@@ -150,12 +151,16 @@ export class HistoryWalk {
     this.#checkRevision(this.#bounds.end)
     const kept: EngineRow[] = []
     let bytes = 0
+    let keysMax = RECORDS_PER_SLICE.min
     for (let next = 0; next < dropped.count;) {
       const first = next
       const keys: Buffer[] = []
-      for (; next < dropped.count && keys.length < RECORDS_PER_SLICE; next++)
+      for (; next < dropped.count && keys.length < keysMax; next++)
         if (!dropped.isReplaced(next)) keys.push(recordKey(dropped.at(next)))
       const stored = await limiter.run(() => engine.getMany(keys))
+      const readBytes = stored.reduce((sum, value) => sum + (value?.length ?? 0), 0)
+      keysMax =
+        readBytes > COPIED_BYTES_PER_PORTION ? RECORDS_PER_SLICE.min : Math.min(2 * keysMax, RECORDS_PER_SLICE.max)
       for (const [nth, key] of keys.entries()) {
         const value = stored[nth]
         if (value === undefined && revisionOfKey(key) < sweptBelow) continue

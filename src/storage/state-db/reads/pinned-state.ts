@@ -5,6 +5,7 @@
 import type { KeyRange } from '../../../api/commands.ts'
 import { assert } from '../../../lib/assert.ts'
 import { EMPTY_BYTES, type KeyString } from '../../../lib/bytes.ts'
+import { UNIT_BYTES } from '../../../kv/history/retained-versions.ts'
 import { seekFromPointer, seekFromRecord, type SeekStep } from '../../../kv/history/skip-list.ts'
 import type { KeyPointer, KeyRecord, Revision, RevisionId } from '../../../kv/types.ts'
 import type { Cache } from '../cache/cache.ts'
@@ -19,11 +20,11 @@ import type { KnownKey } from '../format/known-key.ts'
 import type { FrozenTable } from '../table/table.ts'
 
 /**
- * Target bytes per engine call for records. Record sizes are not known in advance, so the number of records per call
- * adapts to earlier calls. Reading and decoding this much takes about a third of a millisecond.
+ * Target bytes per engine call for records. Reading and decoding this much takes about a third of a millisecond. Only
+ * the latest record of a key has a known size, so the number of other records per call adapts to earlier calls.
  */
 const CALL_BYTES = 256 * 1024
-const RECORDS_FIRST = 16
+const UNSIZED_FIRST = 2
 const RECORDS_MAX = 128
 
 export interface PinnedSource {
@@ -42,6 +43,8 @@ export interface RecordLocation {
   readonly key: KeyString
   readonly at: RevisionId
   readonly record: KeyRecord | undefined
+  /** The size of the record in units of `UNIT_BYTES`, if its pointer has one. */
+  readonly weight?: number | undefined
 }
 
 /** A key's latest change. */
@@ -55,7 +58,7 @@ export class PinnedState {
   /** The frozen layers of the table, newest first. */
   readonly #layers: readonly Overlay[]
   readonly #changes: FrozenTable['changes']
-  #recordsPerCall = RECORDS_FIRST
+  #unsizedPerCall = UNSIZED_FIRST
 
   /** `staged` is layered over the committed changes. */
   constructor(source: PinnedSource, table: FrozenTable, staged?: Overlay) {
@@ -130,16 +133,19 @@ export class PinnedState {
     const seeks: Seek[] = []
     for (const [nth, { key, known }] of keys.entries()) {
       const step = seekFromPointer(known.pointer!, revision)
-      if (step.kind === 'read') seeks.push({ nth, key, at: step.at })
+      if (step.kind === 'read') seeks.push({ nth, key, at: step.at, record: undefined })
       steps.push(step.kind === 'read' ? ABSENT : step)
     }
     for (let open = seeks; open.length > 0;) {
       const again: Seek[] = []
-      const records = await this.records(open.map(({ key, at }) => ({ key, at, record: undefined })))
-      for (const [index, { nth, key }] of open.entries()) {
-        const step = this.#stepBack(records[index]!, revision)
-        if (step.kind === 'read') again.push({ nth, key, at: step.at })
-        else steps[nth] = step
+      // Only the links are needed, so the values of one call are dropped before the next.
+      for (let from = 0; from < open.length;) {
+        for (const record of await this.nextRecords(open, from)) {
+          const { nth, key } = open[from++]!
+          const step = this.#stepBack(record, revision)
+          if (step.kind === 'read') again.push({ nth, key, at: step.at, record: undefined })
+          else steps[nth] = step
+        }
       }
       open = again
     }
@@ -172,12 +178,15 @@ export class PinnedState {
     const missing: RevisionId[] = []
     const end = Math.min(locations.length, from + RECORDS_MAX)
     let bytes = 0
-    for (let at = from; at < end && missing.length < this.#recordsPerCall && bytes < CALL_BYTES; at++) {
+    let unsized = 0
+    for (let at = from; at < end && unsized < this.#unsizedPerCall && bytes < CALL_BYTES; at++) {
       const location = locations[at]!
       const record = location.record ?? this.#inMemory(location)
       found.push(record)
       if (record === undefined) missing.push(location.at)
-      else bytes += record.value?.length ?? 0
+      if (record !== undefined) bytes += record.value?.length ?? 0
+      else if (location.weight === undefined) unsized++
+      else bytes += location.weight * UNIT_BYTES
     }
     if (missing.length === 0) await this.#source.pause()
     const fetched = missing.length === 0 ? [] : await this.#fetch(missing)
@@ -210,16 +219,14 @@ export class PinnedState {
         return decodeStored(where, keys[nth]!, value, decodeRecord)
       })
       const fitting = Math.floor((CALL_BYTES * keys.length) / Math.max(1, bytes))
-      this.#recordsPerCall = Math.min(Math.max(fitting, 1), RECORDS_MAX, this.#recordsPerCall * 4)
+      this.#unsizedPerCall = Math.min(Math.max(fitting, 1), RECORDS_MAX, this.#unsizedPerCall * 4)
       return records
     })
   }
 }
 
-interface Seek {
+interface Seek extends RecordLocation {
   readonly nth: number
-  readonly key: KeyString
-  readonly at: RevisionId
 }
 
 type LastStep = Exclude<SeekStep, { kind: 'read' }>
@@ -232,7 +239,8 @@ function locationOf({ key, known }: ScannedKey, step: LastStep, keysOnly: boolea
   const isLatest = pointer !== undefined && pointer.at.revision === step.at.revision
   assert(!isLatest || pointer.at.sub === step.at.sub, 'a key was found at a revision that its pointer does not contain')
   if (!isLatest) return { key, at: step.at, record: undefined }
-  return { key, at: step.at, record: keysOnly && pointer.isPlain ? recordStubOf(key, pointer) : known.record }
+  const record = keysOnly && pointer.isPlain ? recordStubOf(key, pointer) : known.record
+  return { key, at: step.at, record, weight: pointer.weight }
 }
 
 /** Builds a record without a value from the fields of its pointer. */

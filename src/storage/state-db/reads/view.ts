@@ -169,7 +169,8 @@ export class PinnedView implements StateView {
         if (slot === undefined || (rolledUp !== undefined && slot.key.startsWith(rolledUp))) continue
         const prefix = separator && prefixOf(slot.key, separator)
         // The fields are listed explicitly, because a spread is slow.
-        if (prefix === undefined) slots.push({ kind: 'record', key: slot.key, at: slot.at, record: slot.record })
+        const { key, at, record, weight } = slot
+        if (prefix === undefined) slots.push({ kind: 'record', key, at, record, weight })
         else slots.push({ kind: 'prefix', prefix })
         rolledUp = prefix
         if (slots.length > itemsMax) return slots

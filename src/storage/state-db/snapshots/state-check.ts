@@ -1,8 +1,9 @@
 // Verifies an immutable state against its digest by reading every key, its latest record, and every row. This also
 // detects corruption that no checksum reveals, such as a flipped bit in a key, which makes the key disappear.
-import { DecodeError } from '../../../lib/bytes.ts'
+import { DecodeError, type KeyString } from '../../../lib/bytes.ts'
 import { HashSum, equalHash, hashToHex, type Hash64 } from '../../../lib/hash.ts'
-import type { KeyRecord, KvMeta } from '../../../kv/types.ts'
+import { UNIT_BYTES } from '../../../kv/history/retained-versions.ts'
+import type { KeyPointer, KeyRecord, KvMeta } from '../../../kv/types.ts'
 import type { EngineCallRunner } from '../disk/engine-limiter.ts'
 import { scanRows, type Engine, type EngineRow } from '../disk/engine.ts'
 import { KEYSPACE, keyspaceRange, recordKey, userKeyOf } from '../format/keys.ts'
@@ -10,6 +11,9 @@ import { readRows, type RowDigest } from '../disk/rows.ts'
 import { decodePointer, decodeRecord } from '../format/record-codec.ts'
 
 const ROWS_PER_CALL = 256
+const RECORD_BYTES_PER_CALL = 2 * 1_048_576
+/** The assumed size of a value that was written before cluster version 5, whose pointer has no size. */
+const UNSIZED_BYTES = RECORD_BYTES_PER_CALL / 32
 
 /** Computes a live record's contribution to the digest. */
 export type RecordDigest = (record: KeyRecord) => Hash64
@@ -57,24 +61,42 @@ export async function checkState(state: CheckedState, meta: KvMeta): Promise<voi
   const { engine, limiter, where, rowDigest } = state
   const live = new LiveSum()
   for await (const rows of scanRows(engine, limiter, keyspaceRange(KEYSPACE.pointers), ROWS_PER_CALL)) {
-    for (const share of await sharesOf(state, rows)) live.addKey(share)
+    for (const keys of portionsOf(rows)) for (const share of await sharesOf(state, keys)) live.addKey(share)
   }
   for await (const rows of readRows(engine, limiter, where))
     for (const [key, value] of rows) live.addRow(rowDigest(key, value))
   live.confirm(meta)
 }
 
+interface CheckedKey {
+  readonly key: KeyString
+  readonly pointer: KeyPointer
+}
+
+/** Decodes pointers, in groups whose records are small enough to be read together. */
+function* portionsOf(rows: readonly EngineRow[]): Generator<readonly CheckedKey[]> {
+  const keys: CheckedKey[] = []
+  let bytes = 0
+  for (const [name, stored] of rows) {
+    const pointer = decodePointer(name, stored)
+    keys.push({ key: userKeyOf(name), pointer })
+    if (!pointer.isTombstone) bytes += pointer.weight === undefined ? UNSIZED_BYTES : pointer.weight * UNIT_BYTES
+    if (bytes < RECORD_BYTES_PER_CALL) continue
+    yield keys.splice(0)
+    bytes = 0
+  }
+  if (keys.length > 0) yield keys
+}
+
 /** Verifies the pointers against their records, and returns the digest contributions of the live keys. */
 async function sharesOf(
   { engine, limiter, recordDigest }: CheckedState,
-  rows: readonly EngineRow[],
+  keys: readonly CheckedKey[],
 ): Promise<readonly Hash64[]> {
-  const pointers = rows.map(([key, stored]) => decodePointer(key, stored))
-  const recordKeys = pointers.map((pointer) => recordKey(pointer.at))
+  const recordKeys = keys.map(({ pointer }) => recordKey(pointer.at))
   const stored = await limiter.run(() => engine.getMany(recordKeys))
   const shares: Hash64[] = []
-  for (const [index, pointer] of pointers.entries()) {
-    const key = userKeyOf(rows[index]![0])
+  for (const [index, { key, pointer }] of keys.entries()) {
     const found = stored[index]
     if (found === undefined) throw new DecodeError('the record of the latest change of a key is missing')
     const record = decodeRecord(recordKeys[index]!, found)
