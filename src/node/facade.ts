@@ -30,6 +30,8 @@ export interface NodeReadOptions {
    */
   readonly honorsFloor?: boolean
   readonly timeoutMs: number
+  /** A queued listing fails without reading its page if this returns true. */
+  readonly isAbandoned?: () => boolean
 }
 
 /** Describes the state that served a read. */

@@ -177,9 +177,9 @@ export class Listings {
       }
       const pending: Pending = { deadlineMs, timeoutMs: options.timeoutMs, fail: respond }
       this.#pending.add(pending)
-      // Skip the read if the listing timed out while it was queued.
-      const read = () =>
-        this.#pending.has(pending) ? callback(state, outcome) : Promise.reject(timedOut(options.timeoutMs))
+      // Skip the read if the listing timed out or was abandoned while it was queued.
+      const isWanted = (): boolean => this.#pending.has(pending) && options.isAbandoned?.() !== true
+      const read = () => (isWanted() ? callback(state, outcome) : Promise.reject(timedOut(options.timeoutMs)))
       void this.#run(state, readsValues ? () => this.#pageReads.run(read) : read, respond)
     })
   }

@@ -86,15 +86,17 @@ export class ValueAccess {
 
   readAtRevision(key: KeyString, at: number, options: Options, done: Done<facade.NodeReadResult>): void {
     const waitMs = this.#waitFor(options)
-    this.#reserved((found) => this.#node.readAtRevision(key, at, options, found), readBytes, waitMs, done)
+    this.#reserved((found) => this.#node.readAtRevision(key, at, this.#queued(options), found), readBytes, waitMs, done)
   }
 
   list(request: facade.ListRequest, options: Options, done: Done<facade.NodeListResult>): void {
-    this.#reserved((found) => this.#node.list(request, options, found), pageBytes, this.#waitFor(options), done)
+    const waitMs = this.#waitFor(options)
+    this.#reserved((found) => this.#node.list(request, this.#queued(options), found), pageBytes, waitMs, done)
   }
 
   history(request: facade.HistoryRequest, options: Options, done: Done<facade.NodeHistoryResult>): void {
-    this.#reserved((found) => this.#node.history(request, options, found), historyBytes, this.#waitFor(options), done)
+    const waitMs = this.#waitFor(options)
+    this.#reserved((found) => this.#node.history(request, this.#queued(options), found), historyBytes, waitMs, done)
   }
 
   changedKeys(query: facade.ChangedKeysQuery, options: Options, done: Done<facade.ChangedKeysResult>): void {
@@ -158,6 +160,12 @@ export class ValueAccess {
       })
     const { revision, listedRevision, stalenessMs } = stream
     return { revision, listedRevision, stalenessMs, next, mark: () => stream.mark(), close: () => stream.close() }
+  }
+
+  /** The options of a read that waits in the node's queue, where it is skipped if its client disconnects. */
+  #queued(options: Options): Options {
+    const { memory } = this
+    return { ...options, isAbandoned: () => memory.isClosed }
   }
 
   #waitFor({ timeoutMs }: Options): number {

@@ -35,7 +35,13 @@ export function reserveResults(
   const ranges = commands.map(returnedRanges)
   const upperBound = ranges.reduce((sum, some) => sum + largestResult(some), 0)
   if (memory.tryReserve(upperBound)) return done(upperBound)
-  const options: NodeReadOptions = { consistency: 'stale', maxStaleMs: undefined, minRevision: undefined, timeoutMs }
+  const options: NodeReadOptions = {
+    consistency: 'stale',
+    maxStaleMs: undefined,
+    minRevision: undefined,
+    timeoutMs,
+    isAbandoned: () => memory.isClosed,
+  }
   const reserveCurrentSize = async (): Promise<void> => {
     const bytes = await currentSize(node, ranges, options)
     memory.reserve(bytes, timeoutMs, (error) => done(error ?? bytes))
@@ -73,7 +79,9 @@ async function currentSize(
   for (const ranges of commands) {
     const largest = largestResult(ranges)
     let bytes = 0
-    for (const range of ranges) if (bytes < largest) bytes += (await sizeOfRange(node, range, options)) ?? largest
+    for (const range of ranges)
+      if (bytes < largest && options.isAbandoned?.() !== true)
+        bytes += (await sizeOfRange(node, range, options)) ?? largest
     total += Math.min(bytes, largest)
   }
   return total
