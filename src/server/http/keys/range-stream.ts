@@ -59,33 +59,37 @@ async function send(
 ): Promise<void> {
   const { request } = reply
   const memory = responder.memory.of(reply)
-  const nextLines = (waitMs: number) => stream.next(waitMs, encode, (lines) => lines.length)
-  try {
-    const headers = responder.head(Math.max(stream.revision, stream.listedRevision))
-    headers.push('Content-Type', NDJSON, 'Cache-Control', 'no-store', ...stalenessHeaders(stream.stalenessMs))
+  let isStarted = false
+  let held = ''
+  // Each page has its own call, because a suspended loop would keep the previous page alive without a reservation.
+  const sendPage = async (): Promise<boolean> => {
     // Read the first page before sending the headers, so that an error can be sent as a problem document.
-    let lines = await nextLines(timeoutMs)
+    const lines = await stream.next(isStarted ? Infinity : timeoutMs, encode, (page) => page.length)
+    if (!isStarted) request.record.responded()
+    if (memory.isClosed) return false
     // Do not flush the headers early: headers followed by a closed connection would look like an empty listing.
-    request.record.responded()
-    if (memory.isClosed) return
-    reply.writeHead(200, headers)
-    let held = ''
-    while (lines !== undefined) {
-      // A search can return empty pages.
-      if (lines.length > 0) {
-        if (!(await writePieces(memory, reply, [held, lines.subarray(0, -LINE_END.length)]))) return
-        held = LINE_END
-      }
-      memory.release(lines.length)
-      // Release the page while waiting for the next one.
-      lines = undefined
-      lines = await nextLines(Infinity)
-    }
-    responder.end(reply, held)
+    if (!isStarted) reply.writeHead(200, headersOf(responder, stream))
+    isStarted = true
+    if (lines === undefined) return false
+    // A search can return empty pages.
+    if (lines.length === 0) return true
+    const isWritten = await writePieces(memory, reply, [held, lines.subarray(0, -LINE_END.length)])
+    held = LINE_END
+    memory.release(lines.length)
+    return isWritten
+  }
+  try {
+    while (await sendPage());
+    if (!memory.isClosed) responder.end(reply, held)
   } catch (error) {
     if (!memory.isClosed) responder.fail(request, reply, error)
   } finally {
     registration.leave()
     await stream.close().catch((error: unknown) => responder.report(error))
   }
+}
+
+function headersOf(responder: Responder, { revision, listedRevision, stalenessMs }: ReservedStream): string[] {
+  const headers = responder.head(Math.max(revision, listedRevision))
+  return [...headers, 'Content-Type', NDJSON, 'Cache-Control', 'no-store', ...stalenessHeaders(stalenessMs)]
 }
