@@ -3,8 +3,7 @@ import type { Logger as PinoLogger } from 'pino'
 import type { BackupScheduler } from '../backup/schedule/scheduler.ts'
 import { BUDGET_LIMITS } from './budget/limits.ts'
 import { MemoryBudget } from './budget/memory-budget.ts'
-import { memoryGuard } from './memory-guard.ts'
-import { containerLimit } from './table-memory.ts'
+import { processGuard } from './memory-guard.ts'
 import { isLoopback, type NodeConfig } from './config/index.ts'
 import { openEtcd } from './etcd/index.ts'
 import { ETCD_VERSION } from './etcd/version.ts'
@@ -70,7 +69,7 @@ export function appOf(
     return commonName === undefined ? undefined : { commonName }
   }
   const proxies = config.trustedProxies && new TrustedProxies(config.trustedProxies)
-  const budget = new MemoryBudget(undefined, BUDGET_LIMITS, memoryGuard(containerLimit()))
+  const budget = new MemoryBudget(undefined, BUDGET_LIMITS, processGuard())
   const app = buildApp({
     budget,
     node,

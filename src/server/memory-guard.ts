@@ -1,12 +1,15 @@
 // The last line of defence in a container. The budget counts live requests, but not garbage or anything else in the
-// process, so this guard compares the real memory use with the container's limit. It needs no timer, because the budget
-// consults it for every large reservation.
+// process, so this guard compares the real memory use with the container's limit. It needs no timer, because it is
+// consulted for every large reservation and after every garbage collection.
 import { readFileSync } from 'node:fs'
+import { PerformanceObserver } from 'node:perf_hooks'
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
+import { containerLimit } from './table-memory.ts'
 
-/** Above this share of the limit, garbage is collected whenever the process has grown by `STEP_BYTES`. */
+/** Above this share of the limit, garbage is collected whenever the process has used `GROWTH_SHARE` of the rest. */
 const COLLECT_SHARE = 0.5
+const GROWTH_SHARE = 1 / 5
 const SHORT_SHARE = 0.75
 const STEP_BYTES = 4 * 1_048_576
 /** Memory is measured after this time, or after reservations of `STEP_BYTES`. */
@@ -15,6 +18,18 @@ const MEASURE_MS = 100
 const RECOLLECT_MS = 2_000
 
 const PROCESS = { usedBytes, collectGarbage, now: () => performance.now() }
+
+let shared: ((bytes: number) => boolean) | undefined
+
+/** The guard of this process, which all of its servers share. */
+export function processGuard(): (bytes: number) => boolean {
+  if (shared !== undefined) return shared
+  const limitBytes = containerLimit()
+  const guard = (shared = memoryGuard(limitBytes))
+  // Small requests and apply reserve nothing, but their garbage causes minor collections.
+  if (limitBytes < Infinity) new PerformanceObserver(() => void guard(0)).observe({ type: 'gc' })
+  return guard
+}
 
 /** Returns a function that tells whether memory is short. Its argument is the size of the requested reservation. */
 export function memoryGuard(limitBytes: number, system = PROCESS): (bytes: number) => boolean {
@@ -32,7 +47,9 @@ export function memoryGuard(limitBytes: number, system = PROCESS): (bytes: numbe
     measuredAtMs = system.now()
     let used = system.usedBytes()
     lowestBytes = Math.min(lowestBytes, used)
-    const isDue = used - lowestBytes >= STEP_BYTES || (isShort && measuredAtMs - collectedAtMs >= RECOLLECT_MS)
+    const hasGrown = used - lowestBytes >= Math.max(STEP_BYTES, GROWTH_SHARE * (limitBytes - lowestBytes))
+    const becomesShort = !isShort && used > SHORT_SHARE * limitBytes
+    const isDue = hasGrown || becomesShort || (isShort && measuredAtMs - collectedAtMs >= RECOLLECT_MS)
     if (isDue && used > COLLECT_SHARE * limitBytes) {
       system.collectGarbage()
       collectedAtMs = system.now()

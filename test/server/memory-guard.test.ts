@@ -17,6 +17,7 @@ it('collects garbage before it reports a shortage, and recovers without collecti
   }
   expect(after({ garbage: 50 })).toEqual([false, 0])
   expect(after({ garbage: 280 })).toEqual([false, 1])
+  expect(after({ garbage: 60 })).toEqual([false, 1])
   expect(after({ live: 480 })).toEqual([true, 2])
   expect(after({ live: 200, garbage: 280 })).toEqual([true, 2])
   expect(after({ nowMs: 5_000 })).toEqual([false, 3])
