@@ -21,7 +21,7 @@ COPY --from=build /build/dist dist
 RUN ln -s /opt/quorate/dist/cli/quorate.cjs /usr/local/bin/quorate \
  && mkdir /data && chown node:node /data
 ENV NODE_ENV=production \
-    MALLOC_ARENA_MAX=4 MALLOC_MMAP_THRESHOLD_=16777216 MALLOC_TRIM_THRESHOLD_=33554432 GLIBC_TUNABLES=glibc.malloc.hugetlb=1 \
+    MALLOC_ARENA_MAX=4 MALLOC_MMAP_THRESHOLD_=524288 MALLOC_TRIM_THRESHOLD_=33554432 GLIBC_TUNABLES=glibc.malloc.hugetlb=1 \
     NODE_OPTIONS="--v8-pool-size=1 --max-semi-space-size=16" \
     QUORATE_DATA_DIR=/data \
     QUORATE_WHEN_LOST=rejoin \

@@ -44,12 +44,12 @@ const HOST = '127.0.0.1'
 const PORT_STEP = 10
 
 /**
- * Settings for glibc malloc. It uses four arenas, keeps the memory freed by LevelDB write batches for reuse, and uses
+ * Settings for glibc malloc. It uses four arenas, returns the memory of large values to the system, and uses
  * huge pages if they are available.
  */
 const GLIBC_MEMORY = {
   MALLOC_ARENA_MAX: '4',
-  MALLOC_MMAP_THRESHOLD_: '16777216',
+  MALLOC_MMAP_THRESHOLD_: '524288',
   MALLOC_TRIM_THRESHOLD_: '33554432',
   GLIBC_TUNABLES: 'glibc.malloc.hugetlb=1',
 }
