@@ -117,7 +117,6 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
     outside: [
       'fastify',
       '@fastify/*',
-      'typebox',
       'node:buffer',
       'node:crypto',
       'node:http',
@@ -167,7 +166,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
   },
   'server/config': {
     inside: ['lib', 'node/ports.ts'],
-    outside: ['ajv', 'typebox', 'node:fs', 'node:net', 'node:os', 'node:path', 'node:crypto'],
+    outside: ['ajv', 'node:fs', 'node:net', 'node:os', 'node:path', 'node:crypto'],
   },
   /** Runs in the browser and uses only the HTTP API. */
   ui: {

@@ -1,11 +1,11 @@
 // History, diff and revert over HTTP, on a real in-memory node.
 import { describe, expect, it, onTestFinished } from 'vitest'
 import pino from 'pino'
-import { Value } from 'typebox/value'
 import { DiffAnswer, EntryPage, HistoryAnswer } from '../../../src/api/json/schemas.ts'
 import { MemoryCluster } from '../../support/memory-cluster.ts'
 import { WALL_MS } from '../../../src/testing/memory-member.ts'
 import { buildCheckedApp } from './conformance.ts'
+import { schemaErrors } from '../../support/schema-errors.ts'
 
 async function openStore(options = { isNew: true }) {
   const cluster = await MemoryCluster.started(1, options)
@@ -24,7 +24,7 @@ async function openStore(options = { isNew: true }) {
   const get = async (url, schema) => {
     const response = await ask('GET', url)
     const document = response.json()
-    if (schema !== undefined) expect([...Value.Errors(schema, document)]).toEqual([])
+    if (schema !== undefined) expect(schemaErrors(schema, document)).toEqual([])
     return document
   }
   const revert = async (order) => (await ask('POST', '/v1/revert', JSON.stringify(order))).json()

@@ -2,11 +2,11 @@
 // history to be compacted.
 import { describe, expect, it, onTestFinished } from 'vitest'
 import pino from 'pino'
-import { Value } from 'typebox/value'
 import { DiffAnswer, HistoryAnswer } from '../../../src/api/json/schemas.ts'
 import { MemoryCluster } from '../../support/memory-cluster.ts'
 import { WALL_MS } from '../../../src/testing/memory-member.ts'
 import { buildCheckedApp } from './conformance.ts'
+import { schemaErrors } from '../../support/schema-errors.ts'
 
 const NEVER = 2 ** 50
 
@@ -29,7 +29,7 @@ async function openStore() {
   const ask = (method, url, payload) => cluster.settled(server.inject({ method, url, payload }))
   const get = async (url, schema) => {
     const document = (await ask('GET', url)).json()
-    if (schema !== undefined) expect([...Value.Errors(schema, document)]).toEqual([])
+    if (schema !== undefined) expect(schemaErrors(schema, document)).toEqual([])
     return document
   }
   const post = async (url, document) => (await ask('POST', url, JSON.stringify(document))).json()

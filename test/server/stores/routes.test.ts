@@ -1,5 +1,4 @@
 // The routes of /v1/stores on a real in-memory node. Only the responses of the other machines are scripted.
-import { Value } from 'typebox/value'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { systemClock } from '../../../src/system-clock.ts'
 import { QuorateError } from '../../../src/api/errors.ts'
@@ -12,6 +11,7 @@ import { Reservations } from '../../../src/server/stores/reservations.ts'
 import { StoreAdmin } from '../../../src/server/stores/store-admin.ts'
 import { startObservedNode } from '../../support/observed-node.ts'
 import { storeRow } from './rows.ts'
+import { schemaErrors } from '../../support/schema-errors.ts'
 
 const MACHINES = ['n1', 'n2', 'n3', 'n4']
 
@@ -72,7 +72,7 @@ async function open(options = {}) {
   return { node, ask, main, stores, remove }
 }
 
-const fits = (schema, { body }) => expect([...Value.Errors(schema, body)]).toEqual([])
+const fits = (schema, { body }) => expect(schemaErrors(schema, body)).toEqual([])
 
 test('responses match their schemas', async () => {
   const { ask } = await open()
@@ -115,7 +115,7 @@ test('a drop succeeds although a machine is late, and the list names that machin
   main.reports.n2 = [{ id, name: 'orders', record: null, pid: 1, child: null, problem: null }]
   expect(await ask('DELETE', '/orders?timeout=500ms')).toMatchObject({ status: 200, body: { dropped: ['orders'] } })
   const { body } = await ask('GET', '')
-  expect([body.stopping, Value.Check(schemas.StoresAnswer, body)]).toEqual([[{ name: 'orders', machine: 'n2' }], true])
+  expect([body.stopping, schemaErrors(schemas.StoresAnswer, body)]).toEqual([[{ name: 'orders', machine: 'n2' }], []])
 })
 
 test('a create waits until a new cluster can own stores', async () => {
