@@ -65,6 +65,7 @@ export class Locks {
   readonly #waiters = new Set<Waiter>()
   /** The number of waiters for each lock that has any. */
   readonly #waiterCounts = new Map<string, number>()
+  readonly #retryTimers = new Set<Timer>()
   #observerCount = 0
   #isClosed = false
 
@@ -167,6 +168,7 @@ export class Locks {
   /** Cancels all waits, and releases their queue entries while writes are still possible. */
   close(): void {
     this.#isClosed = true
+    for (const timer of this.#retryTimers) timer.cancel()
     for (const waiter of this.#waiters) if (waiter.stage === 'waiting') this.#leave(waiter, shuttingDown())
   }
 
@@ -239,6 +241,7 @@ export class Locks {
         const { revision } = outcome
         return this.#resolve(waiter, error ?? { kind: 'refused', revision, reason: 'locked' })
       }
+      if (dedup === undefined) this.#retryRelease(waiter)
       const unknown = new QuorateError((error ?? outcome).code, MAYBE_QUEUED, { outcome: 'unknown' })
       const isKept = outcome.outcome === 'not-applied'
       if (!isKept || error !== undefined) return this.#resolve(waiter, unknown)
@@ -248,9 +251,22 @@ export class Locks {
         else this.#resolve(waiter, unknown)
       })
     }
-    // Skip authorization. Even if the account has lost the lock permission, its queue entry must be released.
-    const author = { account: waiter.author?.account ?? '', rejection: () => undefined }
-    this.#writes.submit(unlock, waiter.timeoutMs, done, author)
+    this.#writes.submit(unlock, waiter.timeoutMs, done, releaserOf(waiter))
+  }
+
+  /** Retries a failed release until the entry has left the queue. Otherwise it would acquire the lock for nobody. */
+  #retryRelease(waiter: Waiter): void {
+    if (this.#isClosed) return
+    const timer = this.#clock.after(RELEASE_RETRY_MS, () => {
+      this.#retryTimers.delete(timer)
+      const { kind, name } = waiter.command
+      const unlock = { op: 'unlock', kind, name, token: waiter.token, onlyWaiting: true } as const
+      const done = (outcome: Outcome): void => {
+        if (outcome instanceof QuorateError && this.#isQueued(waiter)) this.#retryRelease(waiter)
+      }
+      this.#writes.submit(unlock, Math.max(waiter.timeoutMs, RELEASE_RETRY_MS), done, releaserOf(waiter))
+    })
+    this.#retryTimers.add(timer)
   }
 
   #abandon(waiter: Waiter): void {
@@ -318,6 +334,11 @@ export class Locks {
     if (waiters.size + observers.size === 0) this.#listeners.delete(idOf(kind, name))
   }
 }
+
+const RELEASE_RETRY_MS = 500
+
+/** Skips authorization. Even if the account has lost the lock permission, its queue entry must be released. */
+const releaserOf = ({ author }: Waiter): WriteAuthor => ({ account: author?.account ?? '', rejection: () => undefined })
 
 const MAYBE_QUEUED = 'The request may still be in the lock queue; it is removed when its lease expires.'
 

@@ -263,3 +263,18 @@ describe('a retried write', () => {
     expect(await cluster.mustGet('n3', 'n')).toBe('1')
   })
 })
+
+it.each(['times out', 'disconnects'])('removes a waiter that %s without a quorum, once it returns', async (how) => {
+  cluster = await MemoryCluster.started(3)
+  const holder = acquire('n1', lock('a', { ttlMs: 3_600_000 }))
+  await cluster.until(() => holder.heard.answers.length > 0)
+  const waiter = acquire('n1', lock('b', { ttlMs: 3_600_000, waitMs: 2_000 }))
+  await cluster.until(() => ownersOf('n1').length === 2)
+  cluster.isolate('n1')
+  await cluster.advance(1_500)
+  if (how === 'disconnects') waiter.abandon()
+  await cluster.advance(15_000)
+  cluster.rejoin('n1')
+  await cluster.advance(3_000)
+  expect(ownersOf('n1')).toEqual(['a'])
+})
