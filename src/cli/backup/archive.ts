@@ -86,7 +86,9 @@ async function select(archive: Archive, options: ArchiveCommandOptions): Promise
 /** `quorate backup` saves files in a directory, which are not part of an archive. A bucket has no such files. */
 async function fileHint(directory: string): Promise<string> {
   const file = (await readdir(directory).catch(() => [])).find((name) => name.endsWith('.backup'))
-  return file === undefined ? '' : ` other than files; to restore one, pass its path, such as ${join(directory, file)}`
+  return file === undefined
+    ? ''
+    : ` from --backup-to. To use a backup file, pass its path, such as ${join(directory, file)}`
 }
 
 /** Like {@link select}, but throws if no cluster matches. */

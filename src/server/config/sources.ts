@@ -61,9 +61,8 @@ const OTHER_VARIABLES: ReadonlySet<string> = new Set([
 const VERBATIM: SettingName = 'cluster-token'
 
 /**
- * Ajv, which Fastify also uses, loads faster than the TypeBox validator. `strict: false` allows the keywords of
- * `Setting`. The schema itself is validated by a test, because doing so at startup would take longer than all other
- * checks.
+ * `strict: false` allows the keywords of `Setting`. The schema itself is validated by a test, because doing so at
+ * startup would take longer than all other checks.
  */
 const check = new Ajv({ allErrors: true, strict: false, meta: false, validateSchema: false }).compile(SETTINGS_SCHEMA)
 
