@@ -380,12 +380,14 @@ describe('a registration', () => {
 
 describe('a candidacy', () => {
   test('leads again soon after an outage', async () => {
-    const { client, onProblem, pass, outage } = await open()
+    const { cluster, client, onProblem, pass } = await open()
     const terms = []
     const candidacy = client.election('e').lead('me', (leadership) => terms.push(leadership), { onProblem })
     await pass(1)
-    await outage(20)
+    for (const name of ['n1', 'n2']) await cluster.kill(name)
+    await pass(20)
     expect(candidacy.isLeader).toBe(false)
+    for (const name of ['n1', 'n2']) await cluster.restart(name)
     await pass(6)
     expect([candidacy.isLeader, ...terms.map(({ signal }) => signal.aborted)]).toEqual([true, true, false])
     await candidacy.close()
