@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { systemClock } from '../../src/system-clock.ts'
 import { MemoryBudget, Reservation } from '../../src/server/budget/memory-budget.ts'
+import { ValueAccess } from '../../src/server/budget/values.ts'
 import { EtcdServer } from '../../src/server/etcd/server.ts'
 import { TxnRequest } from '../../src/server/etcd/messages.ts'
 import { decode, encode } from '../../src/server/etcd/protobuf.ts'
@@ -14,10 +15,12 @@ beforeAll(async () => {
   cluster = await MemoryCluster.started(1)
   const node = cluster.node('n1')
   const store = new EtcdServer({ node, nodeFor: () => node }, systemClock)
+  const memory = new Reservation(new MemoryBudget())
   context = {
     node,
     store,
-    memory: new Reservation(new MemoryBudget(), { disconnect: () => {} }),
+    memory,
+    values: new ValueAccess({ budget: memory.budget, node }, node, memory),
     watches: undefined,
     deadlineMs: Infinity,
     localUrl: '',
