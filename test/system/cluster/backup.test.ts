@@ -94,8 +94,8 @@ it('caches and locks notice that a cluster was restored', async () => {
   await restore(file, '--dead', 'n1')
   await until('the mirror has what was restored', () => mirror.get('web/a')?.text() === 'old' && !mirror.has('web/c'))
   expect(mirror.get('web/b').text()).toBe('stays')
-  // The lost cluster's session no longer exists, so the next write opens a new one.
-  await expect(client.put('work', 'late')).rejects.toMatchObject({ code: 'SESSION_EXPIRED' })
+  // The client has seen the restored cluster, so its next write opens a new session.
+  await expect(client.put('work', 'late')).resolves.toMatchObject({ created: true })
   await expect(client.put('work', 'late', { fence: lock })).rejects.toMatchObject({ code: 'PRECONDITION_FAILED' })
   const next = await client.lock('job')
   expect(next.token).toBeGreaterThan(lock.token)

@@ -113,7 +113,6 @@ test('restore --wait returns when every machine serves the restored data, also t
   for (const url of cluster.urls((await cluster.list()).stores.find(({ name }) => name === 'orders')!))
     expect((await call('GET', `${url}/v1/kv/a`, { token })).text).toBe('1')
   expect((await orders.get('a'))?.text()).toBe('1')
-  await expect(orders.put('b', '1')).rejects.toMatchObject({ code: 'SESSION_EXPIRED' })
   await orders.put('b', '1')
 }, 180_000)
 
