@@ -1,6 +1,7 @@
 // Tests that `quorate export` produces a complete file or none, even if connections fail.
 import {
   chmodSync,
+  chownSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
@@ -111,8 +112,11 @@ describe('an export to a file', () => {
     await exported(['--output', file])
     expect(statSync(file).mode & 0o777).toBe(0o600)
     chmodSync(file, 0o666)
+    if (process.getuid() === 0) chownSync(file, 65534, 65534)
+    const { uid, gid } = statSync(file)
     await exported(['--output', file])
     expect(statSync(file).mode & 0o777).toBe(0o666)
+    expect(statSync(file)).toMatchObject({ uid, gid })
   })
 
   test('replaces the file on completion and reports the count', async () => {

@@ -1,5 +1,6 @@
 // A file that is written under a temporary name and renamed when it is complete. The temporary file is removed on
 // failure.
+import type { Stats } from 'node:fs'
 import { open, realpath, rename, rm, stat, type FileHandle } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { messageOf } from '../../lib/errors.ts'
@@ -9,8 +10,8 @@ export class AtomicFile {
   readonly #path: string
   readonly #temporary: string
   readonly #handle: FileHandle
-  /** The permissions of the file that is being replaced. A new file is readable only by its owner. */
-  #mode: number | undefined
+  /** The file whose permissions this one inherits. A new file is readable only by its owner. */
+  #replaced: Stats | undefined
 
   private constructor(path: string, temporary: string, handle: FileHandle) {
     this.#path = path
@@ -27,7 +28,7 @@ export class AtomicFile {
       const target = known === undefined ? path : await realpath(path)
       const temporary = `${target}.${process.pid}.tmp`
       const file = new AtomicFile(target, temporary, await open(temporary, 'w', 0o600))
-      file.#mode = known && known.mode & 0o777
+      file.#replaced = known
       return file
     })
   }
@@ -39,8 +40,7 @@ export class AtomicFile {
   /** Resolves when the content is durable under the final name. */
   finish(): Promise<void> {
     return orFailure(this.#path, async () => {
-      // Unlike the mode given to `open`, this is not reduced by the umask.
-      if (this.#mode !== undefined) await this.#handle.chmod(this.#mode)
+      if (this.#replaced !== undefined) await inheritPermissions(this.#handle, this.#replaced)
       await this.#handle.sync()
       await this.#handle.close()
       await rename(this.#temporary, this.#path)
@@ -66,4 +66,15 @@ async function orFailure<T>(path: string, step: () => Promise<T>): Promise<T> {
   } catch (error) {
     throw new CommandFailure('OUTPUT', EXIT.notApplied, `${path} cannot be written: ${messageOf(error)}`)
   }
+}
+
+/** The errors of a user, user namespace or file system that cannot assign the owner. The file then keeps its own. */
+const CANNOT_CHOWN: ReadonlySet<unknown> = new Set(['EPERM', 'EACCES', 'EINVAL', 'ENOTSUP', 'ENOSYS'])
+
+async function inheritPermissions(handle: FileHandle, { uid, gid, mode }: Stats): Promise<void> {
+  // Unlike the mode given to `open`, this is not reduced by the umask.
+  await handle.chmod(mode & 0o777)
+  await handle.chown(uid, gid).catch((error: NodeJS.ErrnoException) => {
+    if (!CANNOT_CHOWN.has(error.code)) throw error
+  })
 }
