@@ -179,7 +179,8 @@ describe('the digest', () => {
 
 describe('a rejection by the state machine', () => {
   it.each(Object.entries(REJECTIONS))('%s maps to a code in the error table', async (reason, { code, detail }) => {
-    const fixture = await openApp()
+    // A real put cannot cause every rejection, so its endpoint does not declare all of their statuses.
+    const fixture = await openApp({ isChecked: false })
     fixture.node.script = () => ({ kind: 'refused', revision: 5, reason: reason as keyof typeof REJECTIONS })
     const response = await fixture.app.server.inject({ method: 'PUT', url: '/v1/kv/a', payload: 'x' })
     const document = expectInjectedProblem(response, ERRORS[code].status, code)
