@@ -37,7 +37,7 @@ const RUNS = {
 const HELP = `npm run bench -- [options]
 
 Measures a cluster of Quorate on this machine, and one of etcd if it is installed, in turns and with fresh data. Prints the
-results, and writes results.md, results.json and a chart to a folder. Without options it measures what docs/benchmarks.md publishes, in about
+results, and writes results.md, results.json and a chart to a folder. Without options it measures what docs/internals/benchmarks.md publishes, in about
 15 minutes.
 
   --short          a first impression in about two minutes: fewer parts, one round of one second

@@ -29,7 +29,7 @@ await client.close()
 | \`quorate-client/unstorage\` | \`quorate/unstorage\` |
 
 TypeScript projects also need \`@types/node\`. The server, the CLI, the test cluster (\`quorate/testing\`) and the manual
-(\`docs/client.md\`) are in the \`quorate\` package.
+(\`docs/guides/client.md\`) are in the \`quorate\` package.
 `
 
 const clientManifest = {

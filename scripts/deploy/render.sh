@@ -9,7 +9,7 @@ manifest() {
 # Three nodes on Kubernetes. Set the image and the secret, then: kubectl apply -f kubernetes.yaml
 # A running cluster must keep its secret. For a new one, use: openssl rand -hex 32
 # If it has more than three pods, set replicas to their number first. Otherwise it can lose its quorum.
-# docs/kubernetes.md explains how to grow, shrink and repair the cluster.
+# docs/operations/kubernetes.md explains how to grow, shrink and repair the cluster.
 # This file is rendered from the Helm chart by scripts/deploy/render.sh.
 END
   helm template quorate scripts/deploy/chart --no-hooks --set peerSecret.value=change-me-this-default-is-public |

@@ -1,4 +1,4 @@
-# The first volume of a new release, and an idle pod in which to restore a backup into it. docs/kubernetes.md has the
+# The first volume of a new release, and an idle pod in which to restore a backup into it. docs/operations/kubernetes.md has the
 # procedure. Set the image. The claim needs the name, size and class that the release would give it.
 apiVersion: v1
 kind: PersistentVolumeClaim

@@ -1,4 +1,4 @@
-# Prometheus alerting rules. Every alert requires action (see docs/monitoring.md), and a rolling restart triggers none.
+# Prometheus alerting rules. Every alert requires action (see docs/operations/monitoring.md), and a rolling restart triggers none.
 # Alerts with the severity `page` should page the on-call engineer.
 # Each store is evaluated separately, by the label `store` from /v1/stores?format=prometheus. Static targets need no such label.
 groups:
@@ -66,7 +66,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: The members hold different data.
-          action: The leader logs which member differs. It is repaired automatically if a majority agrees; see docs/corruption.md.
+          action: The leader logs which member differs. It is repaired automatically if a majority agrees; see docs/operations/disaster-recovery.md.
 
       - alert: QuorateCertificateExpires
         expr: quorate_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400

@@ -8,7 +8,7 @@ import { launchBrowser } from './try-ui/session.ts'
 
 const HELP = `npx tsx scripts/release/screenshot-ui.ts [--all DIRECTORY]
 
-Writes docs/page.png. With --all, also captures every view at desktop and phone widths for a visual review.
+Writes docs/guides/web-ui.png. With --all, also captures every view at desktop and phone widths for a visual review.
 Requires a build, and Chromium on PATH.
 `
 const { all } = parseCommandLine(HELP, {
@@ -108,7 +108,7 @@ try {
   await page.getByText('All 3 members are up').waitFor()
   await previewRollback(page)
   await page.mouse.move(0, 0)
-  await page.screenshot({ path: fileURLToPath(new URL('../../docs/page.png', import.meta.url)) })
+  await page.screenshot({ path: fileURLToPath(new URL('../../docs/guides/web-ui.png', import.meta.url)) })
   await page.close()
   if (all !== undefined) await captureAll(browser, url, all)
 } finally {

@@ -69,7 +69,7 @@ echo "a git URL on Node.js $(node --version): passed"
 for version in 5.4 latest; do
   project "typescript-$version"
   npm_install "$archive" "typescript@$version" @types/node@20
-  sed -n '/^```ts$/,/^```$/p' "$root/docs/client.md" | sed '/^```/d' >client.ts
+  sed -n '/^```ts$/,/^```$/p' "$root/docs/guides/client.md" | sed '/^```/d' >client.ts
   echo "import { startNode } from 'quorate'; export const start: typeof startNode = startNode" >node.ts
   quiet node_modules/.bin/tsc --noEmit --strict --skipLibCheck false --target es2022 --module nodenext client.ts node.ts
   echo "TypeScript $(node_modules/.bin/tsc --version | cut -d' ' -f2): compiled, with all declarations checked"

@@ -1,6 +1,6 @@
 // Withdraws an uncommitted joint configuration: the leader that proposed it appends a configuration with the old
 // voters. Without this, a healthy majority could be left without a leader if the change depends on a member that has
-// just crashed. docs/decisions/withdrawn-changes.md has the safety argument.
+// just crashed. docs/internals/decisions/withdrawn-changes.md has the safety argument.
 import type { Core } from './core.ts'
 import { hasQuorum, isSameVoters } from './quorum.ts'
 import type { LeaderRole } from './roles.ts'

@@ -57,7 +57,7 @@ export async function readWholeFile(fileSystem: FileSystem, path: string): Promi
 
 /**
  * Zeros are written in small chunks. The page cache stores the data of each write call as one unit, and later writes
- * are slower if that unit is large (docs/decisions/own-log-file.md).
+ * are slower if that unit is large (docs/internals/decisions/own-log-file.md).
  */
 const ZERO_CHUNK_BYTES = 64 * 1024
 

@@ -1,5 +1,5 @@
 // An in-memory cluster for testing applications that use Quorate. It runs the real node code without ports or files, on
-// a clock that tests can advance. See docs/testing.md.
+// a clock that tests can advance. See docs/guides/testing.md.
 import { CLUSTER_VERSION_MAX } from '../api/cluster-version.ts'
 import { MAIN_STORE, STORE_LIMITS, storeMemberName } from '../api/stores.ts'
 import { Client } from '../client/client.ts'

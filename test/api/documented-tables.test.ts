@@ -9,7 +9,7 @@ import { LIMITS } from '../../src/node/limits.ts'
 import { readPage } from '../support/docs/page.ts'
 
 test('errors.md lists every error code with its properties', () => {
-  const page = readPage('docs/errors.md')
+  const page = readPage('docs/reference/errors.md')
   const rows = [...page.matchAll(/^\| (\d{3}) \| `([A-Z_]+)` \| (.+) \| (yes|no) \| `([a-z-]+)` \|$/gm)]
   const documented = rows.map(([, status, code, title, retryable, outcome]) => [
     code!,
@@ -59,7 +59,7 @@ test.each<[string, ...number[]]>([
   ['reads in flight; listings', LIMITS.waitingReadsMax, LIMITS.openListingsMax],
   ['writes that wait for a leader', LIMITS.heldRequestsMax, LIMITS.leaderWaitMsMax],
 ])('limits.md states the limit for: %s', (what, ...limits) => {
-  const row = readPage('docs/limits.md')
+  const row = readPage('docs/reference/limits.md')
     .split('\n')
     .find((line) => line.startsWith(`| ${what} |`))
   const numbers =

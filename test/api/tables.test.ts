@@ -151,8 +151,10 @@ describe('each key operation', () => {
 
   test.each(ownNames)('%s: http.md and client.md document it', (name) => {
     const spoken = name.startsWith('delete') ? 'delete' : name
-    expect(new RegExp(`\\b${spoken}\\b`, 'i').test(read('docs/http.md')), 'add it to docs/http.md').toBe(true)
-    expect(read('docs/client.md').includes(`${camelCase(name)}(`), 'add it to docs/client.md').toBe(true)
+    expect(new RegExp(`\\b${spoken}\\b`, 'i').test(read('docs/guides/http.md')), 'add it to docs/guides/http.md').toBe(
+      true,
+    )
+    expect(read('docs/guides/client.md').includes(`${camelCase(name)}(`), 'add it to docs/guides/client.md').toBe(true)
   })
 
   test.each(ownNames)('%s: the client has a method and a transaction step for it', (name) => {
@@ -163,7 +165,7 @@ describe('each key operation', () => {
   test.each(ownNames)('%s: the CLI has a documented command for it', (name) => {
     const spoken = name.startsWith('delete') ? 'del' : name
     expect(buildProgram().commands.map((found) => found.name())).toContain(spoken)
-    expect(read('docs/cli-keys.md')).toContain(`quorate ${spoken}`)
+    expect(read('docs/guides/command-line.md')).toContain(`quorate ${spoken}`)
   })
 
   test.each(ownNames)('%s: HTTP exposes it as a method, a route or a POST parameter', (name) => {

@@ -1,5 +1,5 @@
-// Tests that every command uses the exit codes in docs/cli.md and prints only JSON with --json, with and without a
-// running node.
+// Tests that every command uses the exit codes in docs/guides/command-line.md and prints only JSON with --json, with
+// and without a running node.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

@@ -1,11 +1,11 @@
-// Checks that the table in docs/cli.md links every command to a section that documents all its flags.
+// Checks that the table in docs/guides/command-line.md links every command to a section that documents all its flags.
 import type { Command } from 'commander'
 import { expect, test } from 'vitest'
 import { buildProgram } from '../../src/cli/main.ts'
 import { readPage, sectionOf } from '../support/docs/page.ts'
 
-const OVERVIEW = 'docs/cli.md'
-/** The flags of `serve` are settings, which test/server/config checks against docs/configuration.md. */
+const OVERVIEW = 'docs/guides/command-line.md'
+/** The flags of `serve` are settings, which test/server/config checks against docs/reference/settings.md. */
 const ELSEWHERE = 'serve'
 
 const shared = sectionOf(OVERVIEW, '#flags-of-all-commands-that-use-a-cluster')

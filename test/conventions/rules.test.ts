@@ -244,13 +244,13 @@ describe('indexes', () => {
   test('list each module and each subdirectory', () => {
     const listed = LAYERS['client'].flat().filter((name) => !['keys', 'adapters'].includes(name))
     const pages = [
-      { path: 'docs/architecture.md', text: 'other\n| [lib](x.md), `kv` | |' },
+      { path: 'docs/internals/architecture.md', text: 'other\n| [lib](x.md), `kv` | |' },
       { path: 'src/client/README.md', text: `| ${listed.map((name) => `\`${name}/\``).join(', ')} | |\n\`keys/\`` },
     ]
     const files = ['lib/a.ts', 'kv/b.ts', 'other/c.ts', 'd.ts'].map((path) => sourceFile(`src/${path}`, ''))
     const found = checkModuleIndexes(files, pages).map(describeViolation)
     expect(found.filter((text) => /architecture|client/.test(text))).toEqual([
-      'docs/architecture.md:1: index: no table has other',
+      'docs/internals/architecture.md:1: index: no table has other',
       'src/client/README.md:1: index: no table has keys',
       'src/client/README.md:1: index: no table has adapters',
     ])

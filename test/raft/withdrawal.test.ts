@@ -1,4 +1,5 @@
-// Tests that a leader can withdraw an uncommitted voter change that it proposed (docs/decisions/withdrawn-changes.md).
+// Tests that a leader can withdraw an uncommitted voter change that it proposed
+// (docs/internals/decisions/withdrawn-changes.md).
 import { describe, expect, test } from 'vitest'
 import { Bench, configuration, confOf, jointOf, logOf } from './support/bench.ts'
 import { Cluster, confStateOf } from './support/cluster.ts'

@@ -1,4 +1,4 @@
-# The values of the Quorate chart. docs/kubernetes.md explains the procedures.
+# The values of the Quorate chart. docs/operations/kubernetes.md explains the procedures.
 
 image:
   # Build the image and push it to your own registry.

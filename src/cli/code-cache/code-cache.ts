@@ -1,5 +1,5 @@
 // Reuses the code that V8 compiled in an earlier run of the same command. Unlike the compile cache of Node.js 22, it
-// works on Node.js 20 and checks who owns its files. See docs/decisions/short-start.md.
+// works on Node.js 20 and checks who owns its files. See docs/internals/decisions/short-start.md.
 import { createRequire, Module } from 'node:module'
 import { dirname, isAbsolute, join } from 'node:path'
 import { Script } from 'node:vm'

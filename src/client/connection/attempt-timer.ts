@@ -2,7 +2,7 @@
 // and the first request to a host name learns only after it has started that the name has several addresses.
 //
 // The timer must not refer to its call. V8 may allocate requests in the old generation, where they would keep the call
-// and its batch alive (see docs/decisions/client-batches.md).
+// and its batch alive (see docs/internals/decisions/client-batches.md).
 import type { Endpoint } from './endpoints.ts'
 import { Cancellation, type ClientClock } from './transport.ts'
 

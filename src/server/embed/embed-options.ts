@@ -91,7 +91,7 @@ function validateOptions(options: EmbedOptions): string[] {
     problems.push("the option dataDir is missing; set it to the data directory, such as { dataDir: 'data' }")
   for (const setting of Object.keys(settings))
     if (!SETTING_NAMES.some((known) => known === setting))
-      problems.push(`there is no setting ${setting}; see docs/configuration.md for the valid settings`)
+      problems.push(`there is no setting ${setting}; see docs/reference/settings.md for the valid settings`)
   if (!['main', 'worker'].includes(thread)) problems.push("the option thread must be 'main' or 'worker'")
   const isMember = cluster !== undefined || join !== undefined
   if (isMember && name === undefined)

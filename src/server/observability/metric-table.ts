@@ -1,4 +1,5 @@
-// Defines every Quorate metric: its name, help text and source. docs/monitoring.md explains the important ones.
+// Defines every Quorate metric: its name, help text and source. docs/operations/monitoring.md explains the important
+// ones.
 import type { Histogram } from '../../lib/histogram.ts'
 import type { NodeStats } from '../../node/metrics.ts'
 import type { RouteCounts } from '../http/responses/request-meter.ts'

@@ -5,7 +5,7 @@ import type { Page } from './links.ts'
 import type { SourceFile, Violation } from './source.ts'
 
 /** Not part of the package; CONTRIBUTING.md links to it. */
-const FOR_DEVELOPERS = 'docs/architecture.md'
+const FOR_DEVELOPERS = 'docs/internals/architecture.md'
 
 const tablesOf = (pages: readonly Page[], path: string): string =>
   (pages.find((page) => page.path === path)?.text.match(/^\|.*$/gm) ?? []).join('\n')

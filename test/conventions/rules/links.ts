@@ -34,7 +34,7 @@ export function checkPathsInCode(pages: readonly Page[], files: readonly string[
   const listing = files.map((file) => `/${file}/\n`).join('')
   return pages.flatMap(({ path, text }) => {
     const fences = text.match(/^```[\s\S]*?^```/gm)?.join('\n') ?? ''
-    const isForUsers = /^(?:docs\/(?!decisions|architecture)|README|CHANGELOG)/.test(path)
+    const isForUsers = /^(?:docs\/(?!internals)|README|CHANGELOG)/.test(path)
     return [...text.matchAll(/`([\w.@/-]+)`/g)].flatMap((match) => {
       const span = match[1]!.replace(/^(?:\.\.?\/)+|\/$/g, '')
       const isRooted = /^(?:src|test|scripts|docs)\//.test(span)

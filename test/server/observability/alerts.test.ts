@@ -58,7 +58,7 @@ it('alerts and dashboard queries never aggregate over several stores', () => {
 })
 
 it('the manual mentions only existing metrics and alerts', () => {
-  const manual = read('docs/monitoring.md')
+  const manual = read('docs/operations/monitoring.md')
   const metrics = new Set([...page.matchAll(/^# TYPE (\w+) /gm)].map(([, name]) => name))
   expect(manual.match(/\b(?:quorate|process)_\w+[a-z](?=`)/g).filter((name) => !metrics.has(name))).toEqual([])
   const alerts = [...read(ALERTS).matchAll(/alert: (\w+)/g)].map(([, name]) => name)

@@ -64,7 +64,7 @@ async function forgive(node) {
 
 /**
  * Some kinds of corruption make LevelDB abort the process. A supervisor restarts the node, and if that does not help,
- * the operator removes the state as docs/corruption.md describes.
+ * the operator removes the state as docs/operations/disaster-recovery.md describes.
  */
 function keepRunning(node) {
   if (node.isRunning) return

@@ -1,38 +1,16 @@
 // Runs every code block of the README and docs/ in page order, and checks the output that the page shows.
 // test/support/docs/page.ts lists the markers for blocks that run differently.
-import { readdirSync } from 'node:fs'
-import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
+import { globSync } from 'tinyglobby'
+import { expect, onTestFinished, test } from 'vitest'
 import { Clone } from '../../support/docs/clone.ts'
-import { readPage, sectionOf } from '../../support/docs/page.ts'
+import { blocksOf, readPage, sectionOf } from '../../support/docs/page.ts'
 import { Reader } from '../../support/docs/reader.ts'
 import { checkCommand } from '../../support/docs/static-checks.ts'
 import { claimBlock } from '../../support/real-cluster.ts'
 
-/** Pages that start their own nodes. All other pages get the quick start cluster. */
-const WITHOUT_CLUSTER = new Set([
-  'README.md',
-  'docs/compatibility.md',
-  'docs/configuration.md',
-  'docs/containers.md',
-  'docs/embedding.md',
-  'docs/kubernetes.md',
-  'docs/operations.md',
-  'docs/proxies.md',
-  'docs/scheduled-backups.md',
-  'docs/security.md',
-  'docs/testing.md',
-  'docs/upgrades.md',
-])
-const PAGES = ['README.md', ...readdirSync('docs').flatMap((name) => (name.endsWith('.md') ? `docs/${name}` : []))]
-/**
- * Pages that share a cluster, in this order: the first depends on revision numbers, and the last may delete a node's
- * data. Any other page gets its own cluster.
- */
-const TOGETHER = [
-  ['http', 'client', 'errors', 'monitoring', 'moving-data', 'backups', 'members', 'lost-machines'],
-  ['cli-keys', 'cli-locks', 'cli', 'mapreduce'],
-].map((names) => names.map((name) => `docs/${name}.md`))
-const ALONE = PAGES.filter((page) => !TOGETHER.flat().includes(page)).map((page) => [page])
+/** Marks a page that starts its own nodes. All other pages get the quick start cluster. */
+const OWN_NODES = '<!-- starts its own nodes -->'
+const PAGES = ['README.md', ...globSync(['docs/*.md', 'docs/*/*.md']).sort()]
 
 async function openClone(withCluster: boolean, withStores = false): Promise<Clone> {
   const clone = new Clone((await claimBlock(withStores ? 3 : 1)) + 10)
@@ -55,17 +33,13 @@ async function problemsOf(page: string, clone: Clone): Promise<string> {
   return reader.problems.join('\n\n')
 }
 
-describe.each([...TOGETHER, ...ALONE].map((pages) => ({ pages })))('with a clone', ({ pages }) => {
-  let clone: Clone | undefined
+test.each(PAGES)('%s runs as documented', async (path) => {
+  const page = readPage(path)
+  const runsCode = blocksOf(page).some(({ kind }) => ['command', 'terminal', 'program'].includes(kind))
   // Each store needs another hundred ports.
-  const withStores = pages.some((path) => readPage(path).includes('quorate store create'))
-  afterAll(() => clone?.close())
-
-  test.each(pages)('%s runs as documented', async (path) => {
-    const page = readPage(path)
-    clone ??= await openClone(!WITHOUT_CLUSTER.has(path) && /^```(?:sh|[jt]s)$/m.test(page), withStores)
-    expect(await problemsOf(page, clone)).toBe('')
-  })
+  const clone = await openClone(runsCode && !page.includes(OWN_NODES), page.includes('quorate store create'))
+  onTestFinished(() => clone.close())
+  expect(await problemsOf(page, clone)).toBe('')
 })
 
 test('commands in the text use existing names and flags', () => {

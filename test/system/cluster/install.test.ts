@@ -258,12 +258,12 @@ test('stack traces of the installed CLI refer to source lines', async () => {
 })
 
 test('the embedding example runs', async () => {
-  await writeFile(at('program.js'), await exampleOf('embedding.md', 'js'))
+  await writeFile(at('program.js'), await exampleOf('guides/embedding.md', 'js'))
   expect((await run(process.execPath, ['program.js'], { cwd: folder })).stdout).toBe('hello\n')
 })
 
 test('a TypeScript application compiles without skipLibCheck', async () => {
-  await writeFile(at('client.ts'), await exampleOf('client.md', 'ts'))
+  await writeFile(at('client.ts'), await exampleOf('guides/client.md', 'ts'))
   await writeFile(
     at('node.ts'),
     "import { startNode } from 'quorate'\nexport const start: typeof startNode = startNode\n",
@@ -305,7 +305,8 @@ test.each([
 })
 
 test('the installed pages link only to installed files', async () => {
-  const names = ['README.md', 'CHANGELOG.md', ...(await readdir(installed('docs'))).map((name) => `docs/${name}`)]
+  const manual = (await readdir(installed('docs'), { recursive: true })).filter((name) => name.endsWith('.md'))
+  const names = ['README.md', 'CHANGELOG.md', ...manual.map((name) => `docs/${name}`)]
   expect(names.length).toBeGreaterThan(5)
   const pages = await Promise.all(names.map(async (path) => ({ path, text: await readFile(installed(path), 'utf8') })))
   // The README says that CONTRIBUTING.md is only in the repository.

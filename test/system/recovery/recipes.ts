@@ -1,4 +1,5 @@
-// Runs the recipes of docs/recipes.md in an application. Their code is read from the page, so it is tested as copied.
+// Runs the recipes of docs/guides/recipes.md in an application. Their code is read from the page, so it is tested as
+// copied.
 import { runInThisContext } from 'node:vm'
 import { transformSync } from 'esbuild'
 import { ClientError, op, when } from '../../../src/client/index.ts'
@@ -17,7 +18,7 @@ export const WINDOW_MS = 1_000
  * `names`. `select` removes what only demonstrates the recipe.
  */
 function recipe(anchor: string, names: string, select = (text: string): string => text, block = 0) {
-  const { text } = blocksOf(sectionOf('docs/recipes.md', `#${anchor}`))[block]!
+  const { text } = blocksOf(sectionOf('docs/guides/recipes.md', `#${anchor}`))[block]!
   const source = `(async ({ client, ClientError, op, when, console, instance }) => {\n${select(text)}\nreturn { ${names} } })`
   const run = runInThisContext(transformSync(source, { loader: 'ts' }).code)
   return ({ client, name }: Application) =>

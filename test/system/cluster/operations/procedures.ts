@@ -27,7 +27,7 @@ const anyBackup = async (operator: Operator, prng: Prng, name: string) =>
 
 const joinIn = (stdout: string): string => firstJson(stdout).command.at(firstJson(stdout).command.indexOf('--join') + 1)
 
-/** docs/scaling.md#create-and-use-a-store */
+/** docs/operations/stores.md#create-and-use-a-store */
 const create: Procedure = async (operator, prng) => {
   const { site, stores } = operator
   if (stores.size === STORE_NAMES.length) await operator.drop(anyStore(operator, prng))
@@ -37,7 +37,7 @@ const create: Procedure = async (operator, prng) => {
   await operator.create(name, flags)
 }
 
-/** docs/scaling.md#move-a-store */
+/** docs/operations/stores.md#move-a-store */
 const move: Procedure = async (operator, prng) => {
   const { site } = operator
   const name = anyStore(operator, prng)
@@ -46,7 +46,7 @@ const move: Procedure = async (operator, prng) => {
   await operator.move(name, pick(prng, hosts), without(site.names, ...hosts)[0])
 }
 
-/** docs/scaling.md#drop-a-store */
+/** docs/operations/stores.md#drop-a-store */
 const drop: Procedure = async (operator, prng) => {
   await operator.site.disturb(prng, operator.site.names)
   await operator.drop(anyStore(operator, prng))
@@ -65,7 +65,7 @@ const recreate: Procedure = async (operator, prng) => {
   await dropAndCreate(operator, prng, anyStore(operator, prng))
 }
 
-/** docs/backups.md#restore-a-store */
+/** docs/operations/backups.md#restore-a-store */
 const restoreStore: Procedure = async (operator, prng) => {
   const { site } = operator
   const name = anyStore(operator, prng)
@@ -105,7 +105,10 @@ const restoreOnStoppedMachine: Procedure = async (operator, prng) => {
     )
 }
 
-/** docs/backups.md#restore-main-beside-stores. The stores are left unregistered, so that `doctor` must name them. */
+/**
+ * docs/operations/backups.md#restore-main-beside-stores. The stores are left unregistered, so that `doctor` must name
+ * them.
+ */
 const restoreMain: Procedure = async (operator, prng) => {
   const { site } = operator
   const backup = await anyBackup(operator, prng, 'main')
@@ -126,7 +129,7 @@ const restoreMain: Procedure = async (operator, prng) => {
   if (action === 'restore') await operator.restore(name, pick(prng, operator.backups.get(name)), pick(prng, site.names))
 }
 
-/** docs/lost-machines.md#one-of-three-is-gone */
+/** docs/operations/disaster-recovery.md#one-of-three-is-gone */
 const replace: Procedure = async (operator, prng) => {
   const { site } = operator
   const lost = pick(prng, site.names)
@@ -148,7 +151,7 @@ const replace: Procedure = async (operator, prng) => {
   expect(remaining, 'the lost members that remain after replace --wait').toEqual([])
 }
 
-/** docs/members.md#the-number-of-nodes. A new machine then joins. */
+/** docs/operations/members.md#the-number-of-nodes. A new machine then joins. */
 const remove: Procedure = async (operator, prng) => {
   const { site } = operator
   const [leaving, next] = [
@@ -181,7 +184,7 @@ const remove: Procedure = async (operator, prng) => {
   expect(member, `the member ${next} after add --wait`).toBeDefined()
 }
 
-/** docs/members.md#move-a-node, for all machines or for some. */
+/** docs/operations/members.md#move-a-node, for all machines or for some. */
 const changeAddresses: Procedure = async ({ site }, prng) => {
   const moving = shuffled(prng, site.names).slice(0, pick(prng, [1, 2, 4, 4]))
   for (const name of moving) await site.stop(name, anyWay(prng))
@@ -194,7 +197,7 @@ const changeAddresses: Procedure = async ({ site }, prng) => {
   await Promise.all(site.undisturbed.map((name) => site.cluster.machine(name).ready()))
 }
 
-/** docs/operations.md. A machine that goes down at random needs no other restart. */
+/** docs/operations/deployment.md. A machine that goes down at random needs no other restart. */
 const rollingRestart: Procedure = async ({ site }, prng) => {
   await site.disturb(prng, site.names)
   for (const name of shuffled(prng, site.undisturbed)) {
