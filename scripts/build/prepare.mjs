@@ -15,6 +15,7 @@ const BUILD_INPUTS = [
   'scripts/build/declarations.mjs',
   'scripts/build/field-comments.mjs',
   'scripts/build/library.mjs',
+  'scripts/build/structural-classes.mjs',
   'scripts/build/ui.mjs',
   'scripts/build/program.mjs',
   'scripts/build/licences.mjs',
@@ -47,6 +48,7 @@ if (process.argv.includes('--force') || modified(BUILD_STAMP) < newest([...sourc
   run('Building the web UI', process.execPath, ['scripts/build/ui.mjs'])
   run('Building', process.execPath, [COMPILER, '-p', 'tsconfig.build.json'])
   run('Building the declarations', process.execPath, ['scripts/build/declarations.mjs'])
+  run("Building the client's declarations", process.execPath, ['scripts/build/structural-classes.mjs'])
   run('Building the CLI', process.execPath, ['scripts/build/program.mjs'])
   run('Building the library', process.execPath, ['scripts/build/library.mjs'])
   chmodSync('dist/cli/quorate.cjs', 0o755)

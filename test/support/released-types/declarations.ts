@@ -19,10 +19,11 @@ export interface Export {
 
 const HEAD = /^(?:export )?(?:declare )?(?:abstract )?(class|interface|type|function|const) ([\w$]+)/
 
-/** Splits a file into its statements, without comments. */
+/** Splits a file into its statements, without comments. Restores the `#private` that the build comments out. */
 export const statementsOf = (file: string): string[] =>
   readFileSync(file, 'utf8')
     .replaceAll(/^ *\/\*\*[^]*?\*\/\n/gm, '')
+    .replaceAll('// #private;', '#private;')
     .split(/^(?=[a-z])/m)
 
 export function declarationOf(file: string, text: string): Declaration | undefined {

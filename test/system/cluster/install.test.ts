@@ -232,6 +232,19 @@ describe('quorate-client', () => {
       expect((await run(process.execPath, [...args, url], { cwd: clientProject })).stdout).toBe('hello\n')
   })
 
+  test('has types that are interchangeable with those of quorate', async () => {
+    const code = `import type * as alone from '../client/node_modules/quorate-client/dist/client/index.js'
+      import type * as full from 'quorate/client'
+      import type { TestCluster } from 'quorate/testing'
+      export const create = (cluster: TestCluster): alone.Client => cluster.client()
+      export const isolate = (cluster: TestCluster, client: alone.Client) => cluster.isolate(client)
+      export const lock = (held: full.Lock): alone.Lock => held
+      export const error = (thrown: full.ClientError): alone.ClientError => thrown
+      export const settings = (live: full.Settings<{ a: 1 }>): alone.Settings<{ a: 1 }> => live`
+    await writeFile(at('both.ts'), code)
+    expect(await compile(folder, { noEmit: true, module: 'nodenext' }, ['both.ts'])).toBe('')
+  })
+
   test('works with the test cluster of quorate', async () => {
     const code = `import { testCluster } from 'quorate/testing'
       import { createRequire } from 'node:module'
