@@ -29,7 +29,7 @@ import type { Key } from './entries/keys.ts'
 import { grantLease, type Lease, type LeaseOptions } from './coordination/lease.ts'
 import { keepAlive } from './coordination/lease-renewal.ts'
 import { allLeases, leaseRequest, type LeaseInfo } from './coordination/lease-info.ts'
-import { countRequest, listEntries, pageRequest, type Page } from './keys/listing.ts'
+import { countRequest, listEntries, pageRequest, rangeArguments, type Page } from './keys/listing.ts'
 import { acquire, type LockOptions } from './coordination/lock-queue.ts'
 import { Lock, lockInfoRequest, runLocked, type LockInfo } from './coordination/lock.ts'
 import { Mirror, type MirrorOptions } from './watches/mirror.ts'
@@ -245,12 +245,7 @@ export class Client {
    */
   list(options?: ListOptions, overrides?: ListOptions): AsyncGenerator<Entry, void, undefined>
   list(range: Key | ListOptions = {}, others: ListOptions = {}): AsyncGenerator<Entry, void, undefined> {
-    const isPrefix = typeof range === 'string' || range instanceof Uint8Array
-    const options = isPrefix ? { prefix: range } : range
-    checkOptions(options, ALLOWED.list)
-    checkOptions(others, isPrefix ? ALLOWED.listPrefix : ALLOWED.list)
-    const overrides = Object.entries(others).filter(([, value]) => value !== undefined)
-    return listEntries(this.#core, overrides.length === 0 ? options : { ...options, ...Object.fromEntries(overrides) })
+    return listEntries(this.#core, rangeArguments('list', range, others))
   }
 
   /**
@@ -267,10 +262,10 @@ export class Client {
     return this.#core.run(pageRequest(options), options)
   }
 
-  /** Counts the keys in a range. */
-  async count(options: CountOptions = {}): Promise<number> {
-    checkOptions(options, ALLOWED.count)
-    return this.#core.run(countRequest(options), options)
+  /** Counts the keys in a range. As in `list`, a string or bytes select a prefix: `count('jobs/')`. */
+  async count(range: Key | CountOptions = {}, options: Omit<CountOptions, keyof RangeOptions> = {}): Promise<number> {
+    const merged = rangeArguments('count', range, options)
+    return this.#core.run(countRequest(merged), merged)
   }
 
   /** Atomically deletes a range of up to 50,000 keys. `{ prefix: '' }` deletes every key in the store. */

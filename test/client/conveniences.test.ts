@@ -1,6 +1,6 @@
-// Tests getJson, getMany, withLock, the prefix form of list, and text access to keys and election values.
+// Tests getJson, getMany, withLock, prefix arguments, lost fences, and text access to keys and election values.
 import { inspect } from 'node:util'
-import { describe, expect, test, vi } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { op } from '../../src/client/index.ts'
 import { testCluster } from '../../src/testing/index.ts'
 
@@ -65,6 +65,65 @@ describe('getJson', () => {
     }
     await expect(client.getJson('a', port as never)).rejects.toThrow('getJson(key, { schema })')
     await expect(client.getJson('a', { schema: {} } as never)).rejects.toThrow('Standard Schema')
+  })
+})
+
+describe('JSON in transactions', () => {
+  const doubled = {
+    '~standard': { validate: (value) => (value > 0 ? { value: 2 * value } : { issues: [{ message: 'too small' }] }) },
+  }
+
+  test('tx.getJson sees buffered writes, and its key is checked at the commit', async () => {
+    await using cluster = await start()
+    const client = cluster.client()
+    const result = await client.transaction(async (tx) => {
+      const before = await tx.getJson<number>('a')
+      if (before === undefined) await client.putJson('a', 80)
+      tx.putJson('b', { port: before ?? 0 })
+      return tx.getJson('b', { schema: port })
+    })
+    expect(result).toEqual({ host: 'localhost', port: 80 })
+  })
+
+  test('an invalid value in tx.getJson prevents the commit', async () => {
+    await using cluster = await start()
+    const client = cluster.client()
+    const running = client.transaction(async (tx) => {
+      tx.putJson('a', {})
+      await tx.getJson('a', { schema: port })
+    })
+    await expect(running).rejects.toMatchObject({ code: 'INVALID_VALUE', outcome: 'not-applied' })
+    expect(await client.get('a')).toBeUndefined()
+  })
+
+  test('op.getJson reads what op.putJson wrote', async () => {
+    await using cluster = await start()
+    const steps = [
+      op.putJson('a', 2),
+      op.get('a'),
+      op.getJson('a'),
+      op.getJson('a', { schema: doubled }),
+      op.getJson('b'),
+    ]
+    const { results } = await cluster
+      .client()
+      .txn()
+      .then(...steps)
+      .commit()
+    expect(results).toMatchObject([{ created: true }, { contentType: 'application/json' }, 2, 4, undefined])
+  })
+
+  test.each([
+    ['{', undefined, 'is not valid JSON'],
+    ['0', doubled, 'too small'],
+    ['null', port, 'synchronous schema'],
+  ])('op.getJson of %s fails, and says that the writes were applied', async (value, schema, problem) => {
+    await using cluster = await start()
+    const client = cluster.client()
+    const txn = client.txn().then(op.put('a', value), op.getJson('a', { schema }))
+    const message = expect.stringMatching(`was committed.*${problem}`)
+    await expect(txn.commit()).rejects.toMatchObject({ code: 'INVALID_VALUE', outcome: 'unknown', message })
+    expect((await client.get('a')).text()).toBe(value)
   })
 })
 
@@ -143,11 +202,69 @@ describe('range arguments', () => {
     expect(() => client.list({}, { limt: 1 } as never)).toThrow('unknown option limt')
   })
 
-  test.each(['count', 'scan', 'watch', 'deleteRange'] as const)('%s suggests { prefix } for a string', async (name) => {
+  test.each(['page', 'scan', 'watch', 'deleteRange'] as const)('%s suggests { prefix } for a string', async (name) => {
     await using cluster = await start()
     const client = cluster.client()
     await expect(async () => await client[name]('p/' as never)).rejects.toThrow('pass { prefix }')
   })
+
+  test('watch also suggests { key }', async () => {
+    await using cluster = await start()
+    expect(() => cluster.client().watch('p' as never)).toThrow('{ key }')
+  })
+
+  test('count takes a prefix', async () => {
+    await using cluster = await start()
+    const client = cluster.client()
+    const { revision } = await client.put('p/1', '')
+    for (const key of ['a', 'p/2']) await client.put(key, '')
+    for (const range of ['p/', Buffer.from('p/'), { prefix: 'p/' }]) {
+      expect(await client.count(range)).toBe(2)
+      expect(await client.count(range, { revision })).toBe(1)
+      expect((await client.txn().then(op.count(range)).commit()).results).toEqual([2])
+    }
+    await expect(client.count('p/', { prefix: 'a' } as never)).rejects.toThrow('unknown option prefix')
+  })
+
+  test.each([
+    ['history', (client, keys) => collect(client.history(keys))],
+    ['diff', (client, keys, since) => client.diff(keys, { since })],
+    ['revert', (client, keys, to) => client.revert(keys, { to })],
+  ])('%s warns if a string that ends in a slash matches nothing', async (name, call) => {
+    await using cluster = await start()
+    const client = cluster.client()
+    const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => warning.mockRestore())
+    const { revision } = await client.put('a', '')
+    for (const key of ['p/1', 'key/']) await client.put(key, '')
+    for (const keys of ['key/', 'missing', { key: 'p/' }, { prefix: 'q/' }]) await call(client, keys, revision)
+    expect(warning).not.toHaveBeenCalled()
+    await call(client, 'p/', revision)
+    expect(warning.mock.calls).toEqual([[expect.stringMatching(`^${name} .* prefix: "p/"`), 'QuorateWarning']])
+    expect(await client.count('p/')).toBe(1)
+  })
+})
+
+test.each([true, false])('a lost fence differs from a failed condition (sessions: %s)', async (sessions) => {
+  await using cluster = await start()
+  await cluster.createStore('other')
+  const client = cluster.client({ sessions })
+  const lock = await client.lock('job')
+  const failed = await client.put('a', '', { fence: lock, ifExists: true }).catch((error) => error)
+  expect(failed.details).toEqual({ currentRevision: 0 })
+  await lock.release()
+  const foreign = await (await client.store('other')).lock('job')
+  for (const fence of [lock, foreign]) {
+    const writes = [
+      () => client.put('a', '', { fence, ifExists: true }),
+      () => client.delete('a', { fence }),
+      () => client.add('a', 1, { fence }),
+      () => client.txn().then(op.put('a', '')).commit({ fence }),
+      () => client.transaction((tx) => tx.put('a', ''), { fence }),
+    ]
+    for (const write of writes)
+      await expect(write()).rejects.toMatchObject({ code: 'PRECONDITION_FAILED', details: { reason: 'fenced' } })
+  }
 })
 
 describe('withLock', () => {

@@ -13,6 +13,7 @@ import {
   type Moment,
   type PutResult,
   type StandardSchema,
+  type TxnStep,
 } from '../../src/client/index.ts'
 
 test('calls have the expected result types', () => {
@@ -101,6 +102,8 @@ const readJson = async (client: Client) => ({
   plain: await client.getJson('a'),
   asserted: await client.getJson<Limits>('a', { consistency: 'stale' }),
   validated: await client.getJson('a', { schema: days }),
+  inTransaction: await client.transaction((tx) => tx.getJson('a', { schema: days })),
+  steps: [op.getJson('a'), op.getJson<Limits>('a'), op.getJson('a', { schema: days })] as const,
   locked: await client.withLock('a', async ({ token }) => token),
 })
 
@@ -109,6 +112,8 @@ test('getJson and withLock infer their results', () => {
     plain: unknown
     asserted: Limits | undefined
     validated: Date | undefined
+    inTransaction: Date | undefined
+    steps: readonly [TxnStep<unknown>, TxnStep<Limits | undefined>, TxnStep<Date | undefined>]
     locked: number
   }>()
 })

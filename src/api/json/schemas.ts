@@ -49,6 +49,8 @@ const problem = object({
   purgedBelow: optional(count),
   /** With a failed condition: the `modRevision` of the key, or 0 if it does not exist. */
   currentRevision: optional(count),
+  /** With PRECONDITION_FAILED: `fenced` if the fence has been lost, or `Quorate-Store` names another store. */
+  reason: optional(text),
   /** With 429 and 503: when to retry. */
   retryAfterMs: optional(count),
   /** If the connection does not meet the TLS requirements of the node: what it lacks. */

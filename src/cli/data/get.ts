@@ -77,7 +77,7 @@ async function revisionOf(
   { revision, at, json }: GetCommandOptions,
 ): Promise<number | undefined> {
   if (at === undefined) return revision
-  const { from } = await client.diff(key, { since: at.moment, until: at.moment, signal })
+  const { from } = await client.diff({ key }, { since: at.moment, until: at.moment, signal })
   if (json !== true) await write(io.stderr, `as of ${resolvedText(at, from)}\n`)
   return from.revision
 }

@@ -7,6 +7,8 @@ import { argumentError } from '../errors/client-error.ts'
 /** A key. Strings are encoded as UTF-8; pass a Uint8Array for binary keys. */
 export type Key = string | Uint8Array
 
+export const isKey = (value: unknown): value is Key => typeof value === 'string' || value instanceof Uint8Array
+
 /**
  * Matches keys that proxies and URL parsers leave intact: no empty segments, no dot segments, and nothing that needs
  * escaping. All other keys are sent in base64url under /v1/kv64/.

@@ -1,6 +1,6 @@
 // Records which store issued a lock, a leadership or a lease.
 import type { StoreIdentity } from '../../api/store-identity.ts'
-import { argumentError, type ClientError } from './client-error.ts'
+import { ClientError } from './client-error.ts'
 
 /** Marks a lock, leadership or lease. The symbol is registered, so that other copies of the client know it too. */
 const ISSUER = Symbol.for('quorate.issuingStore')
@@ -14,9 +14,10 @@ export const issuerOf = (object: unknown): StoreIdentity | undefined =>
 
 /** The codes are those that the store would return. */
 export const wrongIssuerError = (what: 'fence' | 'lease', issuer: StoreIdentity, own: StoreIdentity): ClientError =>
-  argumentError(
+  new ClientError(
     what === 'fence' ? 'PRECONDITION_FAILED' : 'LEASE_NOT_FOUND',
     issuer.name === own.name
       ? `the ${what} belongs to another store named ${own.name}: of another cluster, or from before it was restored or created again`
       : `the ${what} belongs to the store ${issuer.name} and is not valid in the store ${own.name}`,
+    { outcome: 'not-applied', retryable: false, details: what === 'fence' ? { reason: 'fenced' } : {} },
   )

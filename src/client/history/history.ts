@@ -8,15 +8,19 @@ import { jsonRequest, readRequest, type ClientRequest } from '../connection/requ
 import type { TransportResponse } from '../connection/transport.ts'
 import type { ClientCore } from '../core.ts'
 import { ClientError, argumentError } from '../errors/client-error.ts'
+import { warn } from '../errors/warning.ts'
 import type { Entry } from '../entries/entry.ts'
 import { entryOfJson, isTime, keyOfJson, valueOfJson } from '../entries/json.ts'
-import { boundString, keyString, keyText, type Key } from '../entries/keys.ts'
+import { boundString, isKey, keyString, keyText, type Key } from '../entries/keys.ts'
 import { momentText, type Moment } from '../options/moment.ts'
 import { ALLOWED, checkOptions } from '../options/option-checks.ts'
 import type { DiffOptions, HistoryOptions, RangeOptions, RevertOptions } from '../options/options.ts'
 import { keyParameter, rangeQuery } from '../keys/listing.ts'
 
-/** A key, or a range: `{ prefix }`, or `{ from, to }`. */
+/**
+ * A key, or a range: `{ prefix }`, or `{ from, to }`. A string always selects one key. If it ends in `/` and the result
+ * is empty, the process emits a warning; `{ key }` never causes one.
+ */
 export type PastKeys = Key | RangeOptions | { readonly key: Key }
 
 /** One change of a key. */
@@ -97,18 +101,19 @@ export async function* listChanges(
 ): AsyncGenerator<Change, void, undefined> {
   const { limit = Infinity, pageSize = WIRE_LIMITS.pageEntriesDefault } = options
   const query = [...keysQuery(keys), ...momentsQuery(options), ...(options.values === true ? ['values'] : [])]
-  let left = limit
+  let count = 0
   let cursor: string | undefined
   do {
     const paging = cursor === undefined ? [] : [`cursor=${encodeURIComponent(cursor)}`]
     const page: ChangePage = await core.run(
-      pageRequest([...query, `limit=${Math.min(left, pageSize)}`, ...paging]),
+      pageRequest([...query, `limit=${Math.min(limit - count, pageSize)}`, ...paging]),
       options,
     )
     yield* page.changes
-    left -= page.changes.length
+    count += page.changes.length
     cursor = page.cursor
-  } while (cursor !== undefined && left > 0)
+  } while (cursor !== undefined && count < limit)
+  if (count === 0) warnIfLikePrefix('history', keys)
 }
 
 export async function diff(core: ClientCore, keys: PastKeys, options: DiffOptions): Promise<DiffResult> {
@@ -129,6 +134,7 @@ export async function diff(core: ClientCore, keys: PastKeys, options: DiffOption
     page = await read([limit, `cursor=${page.cursor}`])
     pages.push(page)
   }
+  if (pages.every((one) => one.keys.length + one.unknown.length === 0)) warnIfLikePrefix('diff', keys)
   const { from, to } = pages[0]!
   return { from, to, keys: pages.flatMap((one) => one.keys), unknown: pages.flatMap((one) => one.unknown) }
 }
@@ -163,7 +169,18 @@ export async function revert(core: ClientCore, keys: PastKeys, options: RevertOp
     onProgress?.(done)
     cursor = page.cursor
   } while (cursor !== undefined)
-  return merged(pages)
+  const result = merged(pages)
+  if (done + result.skippedCount + result.excludedCount === 0) warnIfLikePrefix('revert', keys)
+  return result
+}
+
+/** Explains an empty result to a caller that expected a string to select a prefix, as it does in `list`. */
+function warnIfLikePrefix(method: string, keys: PastKeys): void {
+  if (typeof keys !== 'string' || !keys.endsWith('/')) return
+  const name = JSON.stringify(keys)
+  warn(
+    `${method} found no changes to the key ${name}; pass { prefix: ${name} } for the keys under it, or { key: ${name} } if you mean that one key`,
+  )
 }
 
 function merged(pages: readonly RevertResult[]): RevertResult {
@@ -190,8 +207,6 @@ function incomplete(error: unknown, done: number, { revision }: FoundMoment): un
 }
 
 // Requests
-
-const isKey = (keys: PastKeys): keys is Key => typeof keys === 'string' || keys instanceof Uint8Array
 
 /** Returns the key if `keys` selects a single key, and undefined for a range. */
 function singleOf(keys: PastKeys): Key | undefined {

@@ -7,8 +7,9 @@ import { argumentError } from '../errors/client-error.ts'
 import type { ClientCore } from '../core.ts'
 import type { Entry } from '../entries/entry.ts'
 import { entryOfJson, isStringArray, keyOfJson } from '../entries/json.ts'
-import { boundString, type Key } from '../entries/keys.ts'
+import { boundString, isKey, type Key } from '../entries/keys.ts'
 import { freshness, readRequest, type ClientRequest } from '../connection/requests.ts'
+import { ALLOWED, checkOptions } from '../options/option-checks.ts'
 import type { CountOptions, ListOptions, PageOptions, RangeOptions } from '../options/options.ts'
 import { CursorStore } from '../connection/store-tracking.ts'
 import type { TransportResponse } from '../connection/transport.ts'
@@ -21,6 +22,15 @@ export interface Page {
   readonly revision: number
   /** Pass this to read the next page. Undefined on the last page. */
   readonly cursor: string | undefined
+}
+
+/** Validates and merges the two arguments of `list` or `count`. The first is a prefix or an object with options. */
+export function rangeArguments(method: 'list' | 'count', range: Key | ListOptions, others: ListOptions): ListOptions {
+  const options = isKey(range) ? { prefix: range } : range
+  checkOptions(options, ALLOWED[method])
+  checkOptions(others, isKey(range) ? ALLOWED[`${method}Prefix`] : ALLOWED[method])
+  const overrides = Object.entries(others).filter(([, value]) => value !== undefined)
+  return overrides.length === 0 ? options : { ...options, ...Object.fromEntries(overrides) }
 }
 
 export function pageRequest(options: PageOptions): ClientRequest<Page> {

@@ -6,7 +6,7 @@ import { GetResult } from '../entries/entry.ts'
 import { keyString, type Key } from '../entries/keys.ts'
 import { ALLOWED, checkOptions } from '../options/option-checks.ts'
 import type { GetJsonOptions, GetManyOptions, GetOptions } from '../options/options.ts'
-import { isSchema, issuesText } from '../options/schema.ts'
+import { checkJsonOptions, jsonOf } from './json-values.ts'
 
 export function get(core: ClientCore, key: Key, options: GetOptions): Promise<GetResult | undefined> {
   // The batch endpoint does not support historical reads.
@@ -15,31 +15,8 @@ export function get(core: ClientCore, key: Key, options: GetOptions): Promise<Ge
 }
 
 export async function getJson(core: ClientCore, key: Key, options: Partial<GetJsonOptions>): Promise<unknown> {
-  if (isSchema(options)) throw argumentError('BAD_PARAMETER', 'pass the schema as an option: getJson(key, { schema })')
-  checkOptions(options, ALLOWED.getJson)
-  const entry = await get(core, key, options)
-  if (entry === undefined) return undefined
-  let value: unknown
-  try {
-    value = entry.json()
-  } catch {
-    // The parser's error quotes the value, which may be a secret, so it is neither in the message nor the cause.
-    throw invalidValue(entry, 'is not valid JSON', [{ message: `cannot parse its ${entry.value.length} bytes` }])
-  }
-  if (options.schema === undefined) return value
-  const result = await options.schema['~standard'].validate(value)
-  if (result.issues !== undefined) throw invalidValue(entry, 'does not match the schema', result.issues)
-  return result.value
-}
-
-function invalidValue(
-  { keyText, revision }: GetResult,
-  problem: string,
-  issues: Parameters<typeof issuesText>[0],
-): ClientError {
-  const message = `getJson failed: the value of ${keyText} ${problem}: ${issuesText(issues)}`
-  const details = { revision, issues }
-  return new ClientError('INVALID_VALUE', message, { outcome: 'not-applied', retryable: false, details })
+  checkJsonOptions(options, ALLOWED.getJson)
+  return jsonOf(await get(core, key, options), options.schema)
 }
 
 export async function getMany(

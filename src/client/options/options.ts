@@ -170,7 +170,8 @@ export interface WriteConditions {
 
 /**
  * A lock or leadership that protects a write: the store rejects the write with PRECONDITION_FAILED unless this token
- * holds the lock or leads the election. Pass a `Lock`, a `Leadership`, or the name and token of one.
+ * holds the lock or leads the election. Pass a `Lock`, a `Leadership`, or the name and token of one. The error has
+ * `details.reason === 'fenced'`, which distinguishes it from a failed condition.
  */
 export interface FenceOption {
   readonly name: Key

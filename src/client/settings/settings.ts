@@ -59,9 +59,11 @@ export interface SettingsOptions extends CallOptions {
 
 /**
  * Each setting has its own default or schema. With one schema for all settings, a single invalid value would block the
- * others.
+ * others. For a Zod object, pass its `shape`.
  */
-export type Defaults<D> = D & { readonly '~standard'?: never }
+export type Defaults<D> = D & {
+  readonly '~standard'?: 'pass a schema for each setting, such as z.object({ ... }).shape'
+}
 
 interface State extends ParsedSetting {
   /**
@@ -102,7 +104,7 @@ export class Settings<D extends object> implements AsyncDisposable {
     if (typeof definitions !== 'object' || definitions === null || '~standard' in definitions)
       throw argumentError(
         'BAD_PARAMETER',
-        'settings() requires an object with a default or schema for each setting, such as { timeout: 30 }',
+        'settings() requires an object with a default or schema for each setting, such as { timeout: 30 } or z.object({ ... }).shape',
       )
     this.#core = core
     this.#prefix = prefix === '' || prefix.endsWith('/') ? prefix : `${prefix}/`

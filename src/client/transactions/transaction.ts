@@ -14,6 +14,8 @@ import { leaseIdOf, checkOptions, ALLOWED } from '../options/option-checks.ts'
 import { getRequest } from '../connection/requests.ts'
 import type { CallOptions, FenceOption, Lifetime, NotedOptions } from '../options/options.ts'
 import { writeAsIssued } from '../keys/issuing-store.ts'
+import { checkJsonOptions, jsonOf } from '../keys/json-values.ts'
+import type { SchemaOutput, StandardSchema } from '../options/schema.ts'
 import { pause } from '../connection/pause.ts'
 import { backoffMs } from '../connection/retry-policy.ts'
 import { CursorStore } from '../connection/store-tracking.ts'
@@ -76,6 +78,19 @@ export class Transaction {
     const { entry } = await reading
     this.#read.set(name, { revision: entry?.revision ?? 0, entry })
     return entry
+  }
+
+  /**
+   * Like `get`, but parses the value as JSON and validates it with `schema`. Rejects with INVALID_VALUE if the value is
+   * not JSON or does not match.
+   */
+  getJson<S extends StandardSchema>(key: Key, options: { readonly schema: S }): Promise<SchemaOutput<S> | undefined>
+  /** Like `get`, but parses the value as JSON. `T` is not checked at run time; pass `schema` for that. */
+  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters
+  getJson<T = unknown>(key: Key): Promise<T | undefined>
+  async getJson(key: Key, options: { readonly schema?: StandardSchema } = {}): Promise<unknown> {
+    checkJsonOptions(options, ALLOWED.schema)
+    return jsonOf(await this.get(key), options.schema)
   }
 
   #fetch(key: Key, revision: number | undefined): Promise<Reading> {

@@ -12,11 +12,21 @@ import type { TxnOperationResult } from '../../api/command-results.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
 import type { DeleteResult, PutResult } from '../connection/responses.ts'
 import { argumentError } from '../errors/client-error.ts'
-import { addCommand, deleteCommand, deleteRangeCommand, putCommand, rangeOf, valueBytes } from '../options/commands.ts'
+import {
+  addCommand,
+  deleteCommand,
+  deleteRangeCommand,
+  jsonText,
+  putCommand,
+  rangeOf,
+  valueBytes,
+} from '../options/commands.ts'
 import { unexpectedResultError } from '../errors/result-errors.ts'
 import { entryOfResult, type Entry } from '../entries/entry.ts'
-import { keyString, type Key } from '../entries/keys.ts'
-import { checkOptions, leaseIdOf } from '../options/option-checks.ts'
+import { isKey, keyString, type Key } from '../entries/keys.ts'
+import { checkJsonOptions, committedJsonOf } from '../keys/json-values.ts'
+import type { StandardSchema, WithOutput } from '../options/schema.ts'
+import { ALLOWED, checkOptions, leaseIdOf } from '../options/option-checks.ts'
 import type { Lifetime, PutOptions, RangeOptions } from '../options/options.ts'
 import {
   addResult,
@@ -51,6 +61,7 @@ export interface TxnRangeOptions extends RangeOptions {
 
 const TXN_ALLOWED = {
   put: new Set(['ttlMs', 'lease', 'contentType', 'prev']),
+  putJson: new Set(['ttlMs', 'lease', 'prev']),
   delete: new Set(['prev']),
   range: new Set(['prefix', 'from', 'to', 'limit', 'reverse', 'keysOnly']),
   bounds: new Set(['prefix', 'from', 'to']),
@@ -63,6 +74,12 @@ export const op = {
     checkOptions(options, TXN_ALLOWED.put)
     const leases = options.lease !== undefined && { leases: [options.lease] }
     return { operation: putCommand(key, value, options), read: (result) => putResult(result, key), ...leases }
+  },
+
+  /** Writes `JSON.stringify(value)` with the content type `application/json`. */
+  putJson(key: Key, value: unknown, options: Omit<TxnPutOptions, 'contentType'> = {}): TxnStep<PutResult> {
+    checkOptions(options, TXN_ALLOWED.putJson)
+    return op.put(key, jsonText(value), { ...options, contentType: 'application/json' })
   },
 
   /** Deletes a key. If it does not exist, `deleted` is false. */
@@ -100,6 +117,20 @@ export const op = {
     }
   },
 
+  /**
+   * Like `get`, but parses the value as JSON, and validates it if you pass a synchronous `schema`. This happens after
+   * the commit. An invalid value makes `commit` reject with INVALID_VALUE, but the writes remain applied. To validate
+   * before writing, use `client.transaction`.
+   */
+  getJson<T = unknown>(
+    key: Key,
+    options: { readonly schema?: StandardSchema & WithOutput<T> } = {},
+  ): TxnStep<T | undefined> {
+    checkJsonOptions(options, ALLOWED.schema)
+    const { operation, read } = op.get(key)
+    return { operation, read: (result) => committedJsonOf(read(result), options.schema) as T | undefined }
+  },
+
   /** Reads up to `limit` entries from a range. */
   range(options: TxnRangeOptions): TxnStep<RangeAnswer> {
     checkOptions(options, TXN_ALLOWED.range)
@@ -118,8 +149,9 @@ export const op = {
     }
   },
 
-  /** Counts the keys in a range. */
-  count(options: RangeOptions): TxnStep<number> {
+  /** Counts the keys in a range. A string or bytes select a prefix. */
+  count(keys: Key | RangeOptions): TxnStep<number> {
+    const options = isKey(keys) ? { prefix: keys } : keys
     checkOptions(options, TXN_ALLOWED.bounds)
     const range = rangeOf(options)
     return {
@@ -152,8 +184,7 @@ export interface Comparison {
 
 /** Starts a comparison on one key, or on every key in a range (`{ prefix }` or `{ from, to }`). */
 export function when(keys: Key | RangeOptions): Comparison {
-  const range: KeyRange =
-    typeof keys === 'string' || keys instanceof Uint8Array ? rangeOfKey(keyString(keys)) : rangeOf(keys)
+  const range: KeyRange = isKey(keys) ? rangeOfKey(keyString(keys)) : rangeOf(keys)
   return {
     version: (operator, operand) => ({ range, operator, target: 'version', operand: natural(operand) }),
     createRevision: (operator, operand) => ({ range, operator, target: 'createRevision', operand: natural(operand) }),

@@ -129,7 +129,9 @@ export class RequestGuard {
   #checkStore(expected: string): void {
     const { store: own = expected } = this.#responder.node.nodeInfo()
     if (!isOtherStore(parseStoreIdentity(expected), parseStoreIdentity(own))) return
-    throw new QuorateError('PRECONDITION_FAILED', `Quorate-Store names another store; this is ${own}.`)
+    throw new QuorateError('PRECONDITION_FAILED', `Quorate-Store names another store; this is ${own}.`, {
+      details: { reason: 'fenced' },
+    })
   }
 
   /** Responds to OPTIONS and unsupported methods. Throws for an unknown path or an invalid key. */

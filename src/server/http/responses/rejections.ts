@@ -6,6 +6,8 @@ import type { FlatHeaders, HttpReply } from '../exchange.ts'
 
 export function rejectionProblem(reason: RejectionReason, details?: Readonly<Record<string, number>>): Problem {
   const { code, detail } = REJECTIONS[reason]
+  // A lost fence shares its code with a failed condition.
+  if (reason === 'fenced') return problem(code, detail, { details: { reason } })
   return problem(code, detail, details === undefined ? {} : { details })
 }
 
