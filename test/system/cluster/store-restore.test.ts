@@ -71,7 +71,7 @@ it(
     await write(cluster, orders, 'not in any backup')
     await until(
       'n3 has the write',
-      async () => (await call('GET', `${cluster.url(orders, 'n3')}/v1/kv/a?consistency=stale`)).text !== 'saved',
+      async () => (await call('GET', `${cluster.url(orders, 'n3')}/v1/kv/a?consistency=stale`)).text === 'not in any backup',
     )
     await killAll(cluster)
     await Promise.all([n1, n2].map(removeStores))
@@ -84,8 +84,11 @@ it(
 
     const logged = [n1, n2].map(({ output }) => output.length)
     await cluster.startAll()
-    await until('the empty nodes have found the survivor', () =>
-      [n1, n2].every(({ output, name }, at) => output.slice(logged[at]).includes(`: orders.${name} (pid`)),
+    const logs = () => [n1, n2].map(({ output }, at) => output.slice(logged[at]))
+    // n3 joined just before it was killed. If it had not saved that its join was committed, the others keep waiting.
+    await until(
+      () => `the empty nodes have found the survivor; they logged ${logs().join('\n')}`,
+      () => logs().every((log) => /: orders\.n\d \(pid|it is not a member yet/.test(log)),
     )
     await expect(quorate('restore', file, on(n1), '--store', 'orders', '--dead', 'n1,n2,n3')).rejects.toThrow(
       /still running: n3 \(\S+\) can be reached/,
