@@ -88,7 +88,7 @@ function restoreAndWait(io: DataIo, source: string, options: RestoreOptions): Pr
     await waitForRestored(context, target, id!)
     return EXIT.ok
   }
-  const unknown = `do not repeat the restore: it continues whenever ${options.name} is running. Until it takes effect, writes go to the old store and are discarded; see quorate store list`
+  const unknown = `do not repeat the restore: it continues whenever ${options.name} is running. If it has not taken effect yet, writes go to the old store and will be discarded; see quorate store list`
   return runCommand(io, { ...options, store: MAIN_STORE }, run, { stopSignals: [], hints: { ...HINTS, unknown } })
 }
 

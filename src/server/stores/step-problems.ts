@@ -31,7 +31,9 @@ export class StepProblems {
     const [atMs, earlier] = [performance.now(), this.#retrying]
     const sinceMs = earlier !== undefined && atMs - earlier.atMs < PATIENCE_MS ? earlier.sinceMs : atMs
     this.#retrying = { sinceMs, atMs }
-    if (atMs - sinceMs >= PATIENCE_MS) this.#next ??= `a step is being retried automatically. Last error: ${message}`
+    // Any further sentence asks the caller to retry, which an operator need not do.
+    const cause = message.split(/\.(?: |$)/)[0]
+    if (atMs - sinceMs >= PATIENCE_MS) this.#next ??= `${cause}. The next step follows automatically.`
     return undefined
   }
 

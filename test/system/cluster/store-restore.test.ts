@@ -71,7 +71,8 @@ it(
     await write(cluster, orders, 'not in any backup')
     await until(
       'n3 has the write',
-      async () => (await call('GET', `${cluster.url(orders, 'n3')}/v1/kv/a?consistency=stale`)).text === 'not in any backup',
+      async () =>
+        (await call('GET', `${cluster.url(orders, 'n3')}/v1/kv/a?consistency=stale`)).text === 'not in any backup',
     )
     await killAll(cluster)
     await Promise.all([n1, n2].map(removeStores))

@@ -272,13 +272,13 @@ describe('a failing step', () => {
     const { child } = machine
     let lag = 0
     child.onRequest = ({ kind }) =>
-      kind === 'promote' && Promise.reject(new QuorateError('NOT_CAUGHT_UP', `${++lag} entries behind`))
+      kind === 'promote' && Promise.reject(new QuorateError('NOT_CAUGHT_UP', `${++lag} entries behind. Retry later.`))
     for (const warnings of [0, 1]) {
       child.report = leaderReport({ n3: { kind: 'learner' } }, { clusterVersion: 1 })
       await machine.pass(9_000)
       expect([await problemOf(machine), machine.warnings.length]).toEqual([null, warnings])
       await machine.pass(6_000)
-      expect(await problemOf(machine)).toContain(`Last error: ${lag} entries behind`)
+      expect(await problemOf(machine)).toContain(`${lag} entries behind. The next step follows automatically.`)
       child.report = leaderReport()
       await machine.pass(11_000)
     }
