@@ -5,6 +5,7 @@ import { packageFile } from './package-root.ts'
 /** Defined by the build, so that the number is also correct inside an application's bundle. */
 declare const QUORATE_BUILD_VERSION: string | undefined
 
+/** The release of this package, as a string. */
 export const VERSION: string =
   typeof QUORATE_BUILD_VERSION === 'string'
     ? QUORATE_BUILD_VERSION

@@ -113,7 +113,7 @@ export interface AppendCommand extends Retryable {
 
 export type CompareOperator = '=' | '!=' | '<' | '>'
 
-/** The comparison must hold for every key in the range. An empty range counts as one absent key. */
+/** The comparison must hold for every key in the range. An empty range counts as one absent key. @opaque */
 export type Compare = {
   readonly range: KeyRange
   readonly operator: CompareOperator

@@ -16,9 +16,13 @@ import { memoryPorts } from './connection/memory-endpoints.ts'
 
 /** Overrides for the network, clock, random number generator and process name, for tests and simulations. */
 export interface ClientPorts {
+  /** Sends the requests. Default: pooled HTTP connections. */
   readonly transport?: Transport
+  /** Measures timeouts and retry delays. Default: the system clock. */
   readonly clock?: ClientClock
+  /** The source of the client's random choices. */
   readonly prng?: Prng
+  /** The default `owner` of locks. */
   readonly processName?: string
 }
 

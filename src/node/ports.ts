@@ -32,6 +32,7 @@ export interface Clock extends Timers {
 
 type LogFields = Readonly<Record<string, unknown>>
 
+/** Has the methods `debug`, `info`, `warn` and `error`. Like pino's, they take `(fields, message)`. @opaque */
 export interface Logger {
   debug(fields: LogFields, message: string): void
   info(fields: LogFields, message: string): void

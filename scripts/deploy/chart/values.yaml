@@ -5,6 +5,7 @@ image:
   repository: quorate
   # Defaults to the chart's appVersion.
   tag: ''
+  # Use Always if you push new images under one tag.
   pullPolicy: IfNotPresent
   # Names of Secrets.
   pullSecrets: []
@@ -19,10 +20,12 @@ initialMembers: 3
 peerSecret:
   # A Secret with the key peer-secret.
   existingSecret: ''
+  # The secret itself, instead of a generated one.
   value: ''
 
 # Neither value can change after the installation.
 storage:
+  # The size of each pod's volume.
   size: 10Gi
   # Defaults to the cluster's default class.
   className: ''
@@ -38,6 +41,7 @@ resources:
 # The client ports of the stores, as shown by quorate store list.
 storePorts: [7800, 7900, 8000]
 
+# The Service that clients connect to.
 service:
   type: ClusterIP
   annotations: {}
@@ -86,6 +90,7 @@ networkPolicy:
 
 # Resources for the Prometheus Operator.
 prometheus:
+  # Creates a PodMonitor that scrapes every pod.
   podMonitor: false
   # The alerts cover every Quorate cluster that Prometheus scrapes, so enable them in one release only.
   rules: false
@@ -94,16 +99,22 @@ prometheus:
   # Required with accounts. A Secret whose key token has the metrics permission.
   tokenSecret: ''
 
+# Restricts the pods to Kubernetes nodes with these labels.
 nodeSelector: {}
+# The taints that the pods tolerate.
 tolerations: []
+# Affinity rules of the pods, in addition to spread.
 affinity: {}
+# A high priority protects the pods from preemption.
 priorityClassName: ''
 # The pods are spread over these topologies. DoNotSchedule makes that a requirement.
 spread:
   topologyKeys: [kubernetes.io/hostname, topology.kubernetes.io/zone]
   whenUnsatisfiable: ScheduleAnyway
 
+# Added to every pod.
 podAnnotations: {}
+# The default runs as the image's unprivileged user.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 1000
@@ -112,6 +123,9 @@ podSecurityContext:
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile:
     type: RuntimeDefault
+# Further environment variables of the container, each with name and value or valueFrom.
 extraEnv: []
+# Further volumes of each pod.
 extraVolumes: []
+# Where the container mounts extraVolumes.
 extraVolumeMounts: []

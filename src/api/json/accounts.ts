@@ -43,20 +43,31 @@ const grant = object({
   key: optional(text),
   /** The empty prefix matches every name. */
   prefix: optional(text),
+  /** `read` includes watching, and `lock` includes elections. */
   allow: list(extensible(oneOf(...RIGHTS))),
 })
 
 export interface Role extends Infer<typeof role> {}
-export const role = object({ grants: list<Grant>(grant), cluster: list(extensible(oneOf(...CLUSTER_RIGHTS))) })
+export const role = object({
+  /** Permissions on keys, locks and elections. */
+  grants: list<Grant>(grant),
+  /** Cluster-wide permissions. */
+  cluster: list(extensible(oneOf(...CLUSTER_RIGHTS))),
+})
 
 export interface Account extends Infer<typeof account> {}
-export const account = object({ roles: list(authName) })
+export const account = object({
+  /** The account has the permissions of all these roles. */
+  roles: list(authName),
+})
 
 export interface NewToken extends Infer<typeof TokenAnswer> {}
 export const TokenAnswer = object({
   /** The secret token. Save it, because it cannot be retrieved later. */
   token: text,
+  /** Identifies the token for revocation. It is not secret. */
   id: hexId,
+  /** The account that the token authenticates. */
   account: authName,
   /** Null if the token never expires. */
   expiresInMs: orNull(count),
@@ -64,8 +75,11 @@ export const TokenAnswer = object({
 
 export interface TokenInfo extends Infer<typeof tokenInfo> {}
 const tokenInfo = object({
+  /** Identifies the token for revocation. It is not secret. */
   id: hexId,
+  /** The account that the token authenticates. */
   account: authName,
+  /** The purpose given when the token was created. */
   note: text,
   /** Unix time. */
   createdAtMs: count,
@@ -77,6 +91,7 @@ export interface MissingRight extends Infer<typeof missingRight> {}
 const missingRight = object({
   /** Empty for requests without a valid token. */
   account: text,
+  /** What the requests lacked. */
   needs: extensible(oneOf<string>('token', ...RIGHTS, 'cluster')),
   /** The key prefix, lock prefix or cluster permission. Null if the token was missing. Absent in release 0.2.0. */
   on: addedLater(orNull(text)),
@@ -86,13 +101,18 @@ const missingRight = object({
   agoMs: addedLater(count),
 })
 
+/** A role or account with its `name`. @opaque */
 type Named<T> = T & { readonly name: string }
 
 export interface Permissions extends Infer<typeof AuthAnswer> {}
 export const AuthAnswer = object({
+  /** Whether permissions are enforced. */
   mode: authMode,
+  /** The roles, with their permissions. */
   roles: list<Named<Role>>(object({ name: authName, ...role.properties })),
+  /** The accounts, with their roles. */
   accounts: list<Named<Account>>(object({ name: authName, ...account.properties })),
+  /** The tokens, without their secrets. */
   tokens: list<TokenInfo>(tokenInfo),
   /** Requests that the responding node allowed in permissive mode but would reject in enforce mode. */
   missing: list<MissingRight>(missingRight),
@@ -100,9 +120,12 @@ export const AuthAnswer = object({
 
 export interface Self extends Infer<typeof AuthSelfAnswer> {}
 export const AuthSelfAnswer = object({
+  /** Whether permissions are enforced. */
   mode: authMode,
   /** Empty if the request had no valid token. */
   account: text,
+  /** Null if the request had no valid token. */
   tokenId: orNull(hexId),
+  /** The roles of the account. */
   roles: list(authName),
 })

@@ -5,6 +5,7 @@ import { count, leaseId, list, object, optional, orNull, refined, text, type Inf
 
 export interface LeaseSummary extends Infer<typeof leaseSummary> {}
 const leaseSummary = object({
+  /** 16 hexadecimal digits. */
   id: leaseId,
   /** The granted TTL in milliseconds. */
   ttlMs: count,

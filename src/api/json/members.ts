@@ -17,6 +17,7 @@ export type MemberRequest =
 
 export interface MembersAnswer extends Infer<typeof MembersAnswer> {}
 export const MembersAnswer = object({
+  /** The number of voters after the request. */
   voters: count,
   /** The number of additional voters that can fail without losing quorum. */
   tolerance: count,

@@ -1,18 +1,17 @@
 // The documents that report the progress of purges on each member.
 import { count, flag, list, Mismatch, object, oneOf, optional, orNull, parseShape, text, type Infer } from './shape.ts'
 
-/**
- * - `erased`: no file on the member contains a purged value.
- * - `erasing`: the member is rewriting its files, or has not applied the purge yet.
- * - `failing`: the last attempt failed and will be retried.
- * - `unreachable`: the member did not respond, so its progress is unknown.
- */
-const purgeState = oneOf('erased', 'erasing', 'failing', 'unreachable')
-
 export interface MemberPurgeStatus extends Infer<typeof memberStatus> {}
 const memberStatus = object({
+  /** The name of the member. */
   name: text,
-  state: purgeState,
+  /**
+   * - `erased`: no file on the member contains a purged value.
+   * - `erasing`: the member is rewriting its files, or has not applied the purge yet.
+   * - `failing`: the last attempt failed and will be retried.
+   * - `unreachable`: the member did not respond, so its progress is unknown.
+   */
+  state: oneOf('erased', 'erasing', 'failing', 'unreachable'),
   /** The reason, when the state is `failing`. */
   error: optional(text),
 })
@@ -22,6 +21,7 @@ export interface PreviousCopy extends Infer<typeof previousCopy> {}
 const previousCopy = object({
   /** Null if the copy is too damaged to tell. */
   store: orNull(text),
+  /** The name of the machine that has the copy. */
   machine: text,
   /** The directory on that machine. */
   path: text,
@@ -31,10 +31,11 @@ export interface PurgeStatus extends Infer<typeof PurgeStatusAnswer> {}
 export const PurgeStatusAnswer = object({
   /** True when every member has erased the values of all purges so far. */
   complete: flag,
+  /** The progress of each member. */
   members: list<MemberPurgeStatus>(memberStatus),
   /**
    * The copies on the machines of the members that responded, or absent if there are none. A store reports its own
-   * copies, and `main` those of all stores. They do not affect `complete`.
+   * copies, and `main` those of all stores. They do not affect `complete`. Each machine lists up to 100.
    */
   previousCopies: optional(list<PreviousCopy>(previousCopy)),
 })

@@ -22,6 +22,7 @@ export interface StoreLocation extends Infer<typeof storeLocation> {}
 export const storeLocation = object({
   /** The name of a shard ends with its index, as in `events.3`. */
   name: text,
+  /** Changes when the store is restored or created again. */
   id: text,
   /** The store accepts clients only when it is `running`. */
   phase: extensible(oneOf('bootstrapping', 'running')),
@@ -33,6 +34,7 @@ export const storeLocation = object({
 
 export interface ShardsLocation extends Infer<typeof shardsLocation> {}
 const shardsLocation = object({
+  /** The name of the store, without a shard index. */
   name: text,
   /** Ordered by index. */
   shards: refined(list<StoreLocation>(storeLocation), { minItems: 1 }),
@@ -79,7 +81,9 @@ const storeHealth = extensible(oneOf('healthy', 'starting', 'moving', 'degraded'
 
 interface StoreNode extends Infer<typeof storeNode> {}
 const storeNode = object({
+  /** The machine that runs the process. */
   machine: text,
+  /** The process id on that machine. */
   pid: count,
   /** How much of its current or latest snapshot the node has received, if that is known. */
   snapshotBytes: optional<number | undefined>(count),
@@ -93,6 +97,7 @@ const storeStatus = object({
   ...storeLocation.properties,
   /** The total number of shards if this store is a shard, otherwise 0. */
   shards: count,
+  /** A summary of the store's condition. `problems` has the details. */
   health: storeHealth,
   /** The machines that should vote. */
   machines: list(text),
@@ -102,10 +107,13 @@ const storeStatus = object({
   leader: orNull(text),
   /** The number of additional voters that can fail without losing quorum. */
   tolerance: orNull(count),
+  /** The revision on the store's leader. */
   revision: orNull(count),
   /** The size of the leader's state on disk. */
   dbBytes: orNull(count),
+  /** The store's own cluster version, which follows that of `main`. */
   clusterVersion: orNull(count),
+  /** Whether the store enforces permissions. */
   authMode: orNull(authMode),
   /** Null unless one of its nodes writes scheduled backups. */
   backup: orNull<BackupStatus>(backupStatus),
@@ -119,6 +127,7 @@ const storeStatus = object({
 
 export interface MachineStatus extends Infer<typeof machineStatus> {}
 const machineStatus = object({
+  /** Its name as a member of `main`. */
   name: text,
   /** False if the machine did not respond, or if it is an embedded node, which hosts no stores. */
   available: flag,
@@ -130,6 +139,7 @@ export const StoresAnswer = object({
   self: object({ name: text, offset: count }),
   /** False if `main` has no majority. The list then comes from the local catalog, which may be outdated. */
   current: flag,
+  /** The members of `main`. */
   machines: list<MachineStatus>(machineStatus),
   /** Ordered by name and shard index. `main` is not included. */
   stores: list<StoreStatus>(storeStatus),

@@ -23,7 +23,7 @@ Examples:
 
 Exit codes: 0 stopped by a signal, 1 failure, 2 invalid usage, 7 permanent failure (do not restart; see the log).`
 
-const HEADINGS = {
+export const HEADINGS = {
   common: 'Common options:',
   tls: 'HTTPS for clients:',
   backup: 'Scheduled backups:',
@@ -58,15 +58,15 @@ export function registerServe(program: Command, onStarted: () => void): void {
  * override the environment.
  */
 function optionFor(name: string, setting: Setting): Option {
-  const shown = setting.shownDefault ?? (setting.default === undefined ? undefined : quantity(setting, setting.default))
+  const shown = shownDefaultOf(setting)
   const description = shown === undefined ? setting.description : `${setting.description} (default: ${shown})`
   const { group, placeholder, preset } = setting
   const value = preset === undefined ? `<${placeholder}>` : `[${placeholder}]`
   return new Option(`--${name} ${value}`, description).preset(preset).helpGroup(HEADINGS[group])
 }
 
-const quantity = (setting: Setting, value: string | number): string =>
-  typeof value === 'number' ? showQuantity(setting.kind, value) : value
+export const shownDefaultOf = ({ kind, shownDefault, default: value }: Setting): string | undefined =>
+  shownDefault ?? (typeof value === 'number' ? showQuantity(kind, value) : value)
 
 /** Returns the explicit flags by their original names (commander stores `--data-dir` as `dataDir`). */
 function flagsOf(command: Command): Record<string, string> {

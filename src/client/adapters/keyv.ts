@@ -18,7 +18,7 @@ const SHARED =
   'This KeyvQuorate is shared by several namespaces, and Keyv does not say which one clear() or iterator() is for. ' +
   'Give each Keyv its own KeyvQuorate; they can share the client.'
 
-/** A Keyv store: `new Keyv({ store: new KeyvQuorate(client) })`. The caller is responsible for closing the client. */
+/** A Keyv store: `new Keyv({ store: new KeyvQuorate(client) })`. The caller must close the client. @opaque */
 export class KeyvQuorate {
   /** Also matches instances created by another copy of the client. */
   static [Symbol.hasInstance](value: unknown): boolean {

@@ -20,6 +20,7 @@ interface CommonOptions {
 }
 
 export interface StorageDriverOptions extends CommonOptions {
+  /** An existing client, which the driver does not close. */
   readonly client: Client
 }
 
@@ -31,6 +32,7 @@ export interface SetItemOptions {
   readonly ttl?: number
 }
 
+/** Implements the driver interface of unstorage, including raw values and `watch`. @opaque */
 export interface StorageDriver {
   readonly name: string
   hasItem(key: string): Promise<boolean>

@@ -18,14 +18,18 @@ export type { Account, AuthMode, ClusterRight, Grant, Role }
 
 /** An atomic change to permissions. Set a role or account to `null` to remove it. */
 export interface PermissionChange {
+  /** The new enforcement mode. */
   readonly mode?: AuthMode
+  /** Roles by name. Each replaces all permissions of an existing role. */
   readonly roles?: Readonly<Record<string, Partial<Role> | null>>
+  /** Accounts by name. Removing an account revokes its tokens. */
   readonly accounts?: Readonly<Record<string, Account | null>>
   /** IDs of the tokens to revoke. */
   readonly revoke?: readonly string[]
 }
 
 export interface NewTokenOptions extends CallOptions {
+  /** The purpose of the token, shown in listings. */
   readonly note?: string
   /** Lifetime in milliseconds. By default, the token is valid until it is revoked. */
   readonly ttlMs?: number
@@ -47,6 +51,7 @@ export class ClientAuth {
     return this.#core.run(jsonRequest('auth.init', '/v1/auth/init', document, parserOf(TokenAnswer)), options)
   }
 
+  /** Creates another token for an account. Its existing tokens stay valid. */
   async createToken(account: string, options: NewTokenOptions = {}): Promise<NewToken> {
     checkOptions(options, ALLOWED.newToken)
     const document = { account, ...tokenDocument(options) }
@@ -71,6 +76,7 @@ export class ClientAuth {
     )
   }
 
+  /** Reads the account and roles of this client's token. */
   async self(options: CallOptions = {}): Promise<Self> {
     checkOptions(options, ALLOWED.call)
     return this.#core.run(readRequest('auth.self', '/v1/auth/self', parserOf(AuthSelfAnswer), WITHOUT_TIMEOUT), options)

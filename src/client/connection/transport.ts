@@ -22,10 +22,12 @@ export class Cancellation {
   /** `cancel` calls this listener. A listener that is set after the cancellation is never called. */
   onCancel: (() => void) | undefined
 
+  /** Whether `cancel` has been called. */
   get isCancelled(): boolean {
     return this.#isCancelled
   }
 
+  /** Cancels the request. Further calls have no effect. */
   cancel(): void {
     if (this.#isCancelled) return
     this.#isCancelled = true
@@ -37,10 +39,13 @@ export class Cancellation {
 export interface TransportRequest {
   /** Origin of the endpoint, such as http://127.0.0.1:7700. */
   readonly endpoint: string
+  /** The HTTP method. */
   readonly method: 'GET' | 'PUT' | 'DELETE' | 'POST'
   /** The path and query. Must be sent byte for byte, without normalization. */
   readonly path: string
+  /** The request headers, by name. */
   readonly headers: Readonly<Record<string, string>>
+  /** Undefined for a request without a body. */
   readonly body: Uint8Array | undefined
   /** Cancels the attempt. `send` must then reject immediately, whatever the state of the connection. */
   readonly cancellation: Cancellation
@@ -62,15 +67,19 @@ export interface TransportRequest {
 
 /** A complete HTTP response. */
 export interface TransportResponse {
+  /** The HTTP status, which may be that of an error. */
   readonly status: number
   /** Keyed by lowercase name. A repeated header is an array. */
   readonly headers: Readonly<Record<string, string | readonly string[] | undefined>>
+  /** The complete body. */
   readonly body: Uint8Array
 }
 
 /** An HTTP response with a streaming body, such as a watch. */
 export interface TransportStream {
+  /** The HTTP status, which may be that of an error. */
   readonly status: number
+  /** The response headers, by lowercase name. */
   readonly headers: TransportResponse['headers']
   /**
    * The body chunks, readable once. Buffering ahead of the reader must be bounded. Throws a {@link TransportError} if
@@ -103,6 +112,7 @@ export class TransportError extends Error {
   }
 
   override readonly name = 'TransportError'
+  /** Tells the client whether the request may have reached the node. */
   readonly kind: TransportFailure
 
   constructor(kind: TransportFailure, message: string, cause?: unknown) {

@@ -22,6 +22,7 @@ export interface ObserveOptions extends RecoveryOptions {
 
 /** An election, identified by its name. */
 export class Election {
+  /** The name that all candidates and observers share. */
   readonly name: Key
   readonly #core: ClientCore
 

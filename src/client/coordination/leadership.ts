@@ -16,6 +16,7 @@ import type { HeldLock } from './lock-queue.ts'
  * the leader may make.
  */
 export class Leadership {
+  /** The name of the election. */
   readonly name: Key
   /** The fencing token. Each leader has a higher token than the previous one. */
   readonly token: number

@@ -9,6 +9,7 @@ import type { CallOptions } from '../options/options.ts'
 import type { TransportResponse } from '../connection/transport.ts'
 
 export interface LeaseInfo extends LeaseSummary {
+  /** The keys that are attached to the lease. */
   readonly keys: readonly Key[]
 }
 

@@ -28,6 +28,7 @@ const NOT_RENEWED = 'the lease could not be renewed in time'
  * the client is closed first, the lease expires after its TTL.
  */
 export class Lease {
+  /** 16 hexadecimal digits, by which other clients can refer to the lease. */
   readonly id: string
   /** TTL in milliseconds. */
   readonly ttlMs: number

@@ -19,6 +19,7 @@ import { warn } from '../errors/warning.ts'
  * A held lock. The client keeps it alive until `release` is called. Pass it as `fence` to the writes that it protects.
  */
 export class Lock {
+  /** The name under which the lock was acquired. */
   readonly name: Key
   /** The fencing token. Each holder has a higher token than the previous one. */
   readonly token: number

@@ -4,6 +4,7 @@ import { acquireHold, type Hold, type LineOptions } from './wait-queue.ts'
 
 /** A lock that admits many readers or one writer, in FIFO order. Its keys are stored under `<name>/`. */
 export class ReadWriteLock {
+  /** The keys of holders and waiters are stored under `<name>/`. */
   readonly name: string
   readonly #core: ClientCore
 

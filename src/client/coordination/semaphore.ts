@@ -5,6 +5,7 @@ import { acquireHold, type Hold, type LineOptions } from './wait-queue.ts'
 
 /** A semaphore with a fixed number of permits, granted in FIFO order. Its keys are stored under `<name>/`. */
 export class Semaphore {
+  /** The keys of holders and waiters are stored under `<name>/`. */
   readonly name: string
   /** Maximum number of holders. All clients must use the same value. */
   readonly permits: number

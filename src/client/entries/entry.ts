@@ -3,6 +3,7 @@ import type { KeyEntry } from '../../api/command-results.ts'
 import { keyOfString, keyText, type Key } from './keys.ts'
 import { isBranded } from '../../lib/brand.ts'
 
+/** The properties of a new `Entry`, without `keyText`. @opaque */
 export interface EntryFacts {
   readonly key: Key
   readonly value: Uint8Array
@@ -34,6 +35,7 @@ export class Entry implements EntryFacts {
   readonly key: Key
   /** The key as a string. Invalid UTF-8 appears as U+FFFD, so use `key` instead in further calls. */
   readonly keyText: string
+  /** The raw bytes. Decode them with `text()` or `json()`. */
   readonly value: Uint8Array
   /** The media type set by the write. Default: `application/octet-stream`. */
   readonly contentType: string

@@ -18,8 +18,10 @@ const CLIENT_CODES = {
   CLOSED: false,
 } as const satisfies Record<string, boolean>
 
+/** A code of the server or of the client, as listed in docs/reference/errors.md. @opaque */
 export type ClientErrorCode = ErrorCode | keyof typeof CLIENT_CODES
 
+/** The properties of a new `ClientError`, of which `outcome` and `retryable` are required. @opaque */
 export interface ClientErrorFacts {
   readonly outcome: Outcome
   readonly retryable: boolean
@@ -47,6 +49,7 @@ export class ClientError extends Error {
   }
 
   override readonly name = 'ClientError'
+  /** Identifies the error. Unlike the message, it does not change between releases. */
   readonly code: ClientErrorCode
   /** `unknown` if any attempt may have been applied. Always `not-applied` for reads. */
   readonly outcome: Outcome
@@ -54,7 +57,7 @@ export class ClientError extends Error {
   readonly retryable: boolean
   /** HTTP status of the last response, if any. */
   readonly status: number | undefined
-  /** Additional fields, such as `currentRevision` for PRECONDITION_FAILED. */
+  /** Additional fields, such as `currentRevision` or `reason` for a rejected write, and `issues` for INVALID_VALUE. */
   readonly details: Readonly<Record<string, unknown>>
   /** Number of requests sent. 0 if the call failed before the first one. */
   readonly attempts: number

@@ -25,9 +25,11 @@ export type PastKeys = Key | RangeOptions | { readonly key: Key }
 
 /** One change of a key. */
 export interface Change {
+  /** The key that was written or deleted. */
   readonly key: Key
   /** The key as a string. Invalid UTF-8 appears as U+FFFD, so use `key` instead in further calls. */
   readonly keyText: string
+  /** The expiry of a key is a `delete`. */
   readonly type: 'put' | 'delete'
   /** Store revision of the change. */
   readonly revision: number
@@ -39,6 +41,7 @@ export interface Change {
   readonly erased?: true
   /** Present only with `values: true`. */
   readonly value: Uint8Array | undefined
+  /** The media type that was stored with the value, if any. */
   readonly contentType: string | undefined
   /** The key's lease or, for a deletion, the lease whose expiry or revocation caused it. */
   readonly lease: string | undefined
@@ -54,20 +57,25 @@ export interface Change {
 
 /** The revision that was current at a point in time. */
 export interface FoundMoment {
+  /** The store revision. */
   readonly revision: number
   /** When the revision was written, if known. */
   readonly at: Date | undefined
 }
 
 export interface Difference {
+  /** The key that was created, changed or deleted. */
   readonly key: Key
-  /** Undefined if the key did not exist. */
+  /** The entry at `since`, or undefined if the key did not exist. */
   readonly before: Entry | undefined
+  /** The entry at `until`, or undefined if the key did not exist. */
   readonly after: Entry | undefined
 }
 
 export interface DiffResult {
+  /** The revision that `since` resolved to. */
   readonly from: FoundMoment
+  /** The revision that `until` resolved to. */
   readonly to: FoundMoment
   /** The keys whose values differ, in key order. */
   readonly keys: readonly Difference[]
@@ -86,8 +94,9 @@ export interface RevertResult {
   readonly skipped: readonly Key[]
   /** Changed keys that `except` excluded. */
   readonly excluded: readonly Key[]
-  /** The total numbers of skipped and excluded keys. Each response lists at most 1,000 of each. */
+  /** The total number of skipped keys. Each response lists at most 1,000. */
   readonly skippedCount: number
+  /** The total number of excluded keys. Each response lists at most 1,000. */
   readonly excludedCount: number
   /** The number of transactions used, or that would be used with `dryRun`. */
   readonly transactions: number

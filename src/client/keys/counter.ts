@@ -9,6 +9,7 @@ import { addResult } from './results.ts'
 
 /** An atomic 64-bit counter stored in one key. */
 export class Counter {
+  /** The key that stores the number. */
   readonly key: Key
   readonly #core: ClientCore
 

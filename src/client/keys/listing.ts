@@ -15,6 +15,7 @@ import { CursorStore } from '../connection/store-tracking.ts'
 import type { TransportResponse } from '../connection/transport.ts'
 
 export interface Page {
+  /** The entries on this page, ordered by key. */
   readonly entries: readonly Entry[]
   /** With `separator`, the distinct common prefixes, each up to and including the separator. */
   readonly prefixes: readonly Key[]

@@ -21,6 +21,7 @@ export interface AddResult {
 
 /** The result of `op.range`. */
 export interface RangeAnswer {
+  /** Up to `limit` entries, ordered by key. */
   readonly entries: readonly Entry[]
   /** Number of `entries`. */
   readonly count: number

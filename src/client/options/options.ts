@@ -17,7 +17,8 @@ export interface CallOptions {
 export interface RecoveryOptions extends CallOptions {
   /**
    * Called when the object has been unable to recover for eight seconds, when it keeps retrying an error that needs
-   * intervention, and when a listener throws. The original error is the `cause`. Default: emit a process warning.
+   * intervention, and when a listener throws. A waiter also reports repeated failures to renew its lease in time. The
+   * original error is the `cause`. Default: emit a process warning.
    */
   readonly onProblem?: ((problem: Error) => unknown) | undefined
 }
@@ -174,7 +175,9 @@ export interface WriteConditions {
  * `details.reason === 'fenced'`, which distinguishes it from a failed condition.
  */
 export interface FenceOption {
+  /** The name of the lock or election. */
   readonly name: Key
+  /** The fencing token that its holder received. */
   readonly token: number
 }
 
@@ -222,7 +225,7 @@ export interface ReplaceMemberOptions extends CallOptions {
 export interface ClientOptions {
   /**
    * Base URLs of the nodes, such as `http://127.0.0.1:7700`, as an array or a comma-separated string. A URL may include
-   * a gateway path: `http://gateway/store`.
+   * a gateway path: `http://gateway/store`. The scheme defaults to `http://`.
    */
   readonly endpoints: string | readonly string[]
   /**
@@ -248,7 +251,7 @@ export interface ClientOptions {
    * applied exactly once. If false, a write whose response is lost fails with the outcome `unknown`.
    */
   readonly sessions?: boolean | undefined
-  /** Maximum number of calls in flight. Default 10,000. */
+  /** Maximum number of calls in flight. Default 10,000. `getMany` counts once per key. */
   readonly inflightMax?: number | undefined
   /**
    * Maximum number of calls queued once `inflightMax` is reached. Time in the queue counts toward `timeoutMs`. Further

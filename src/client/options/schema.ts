@@ -2,7 +2,7 @@
 
 /**
  * The subset of Standard Schema (https://standardschema.dev) that the client uses. Zod, Valibot, ArkType and others
- * implement it.
+ * implement it. @opaque
  */
 export interface StandardSchema {
   readonly '~standard': {
@@ -19,6 +19,7 @@ export interface SchemaIssue {
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined
 }
 
+/** A Standard Schema that produces a `T`. @opaque */
 export interface WithOutput<T> {
   readonly '~standard': { readonly types?: { readonly output: T } | undefined }
 }
@@ -27,7 +28,7 @@ export interface WithInput<T> {
   readonly '~standard': { readonly types?: { readonly input: T } | undefined }
 }
 
-/** The type that a schema produces, or `unknown` if it declares none. */
+/** The type that a schema produces, or `unknown` if it declares none. @opaque */
 export type SchemaOutput<S> = S extends WithOutput<infer T> ? T : unknown
 
 export const isSchema = (value: unknown): value is StandardSchema =>

@@ -8,7 +8,7 @@ import { isSchema, issuesText, type StandardSchema, type WithInput, type WithOut
 
 /**
  * Infers the value types from setting definitions. Literal types are widened, because the store may contain any value
- * of that type.
+ * of that type. @opaque
  */
 export type SettingValues<D> =
   D extends WithOutput<infer T>
@@ -23,7 +23,7 @@ export type SettingValues<D> =
             ? readonly SettingValues<M>[]
             : { readonly [K in keyof D]: SettingValues<D[K]> }
 
-/** The argument of `set`: any subset of the settings. */
+/** The argument of `set`: any subset of the settings. @opaque */
 export type SettingChanges<D> =
   D extends WithInput<infer T>
     ? T

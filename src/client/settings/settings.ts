@@ -52,14 +52,15 @@ export interface SettingsOptions extends CallOptions {
   readonly ignoreUnknownKeys?: boolean | undefined
   /**
    * If true and the store is unavailable at startup, `settings` resolves with the defaults within `timeoutMs` instead
-   * of rejecting. The stored values are then loaded in the background. Every setting needs a default.
+   * of rejecting. The stored values are then loaded in the background. Every setting needs a default. A permission
+   * error still rejects.
    */
   readonly fallbackToDefaults?: boolean | undefined
 }
 
 /**
  * Each setting has its own default or schema. With one schema for all settings, a single invalid value would block the
- * others. For a Zod object, pass its `shape`.
+ * others. For a Zod object, pass its `shape`. @opaque
  */
 export type Defaults<D> = D & {
   readonly '~standard'?: 'pass a schema for each setting, such as z.object({ ... }).shape'
@@ -73,7 +74,7 @@ interface State extends ParsedSetting {
   readonly source: string | undefined
 }
 
-type Listener<D> = (values: SettingValues<D>, previous: SettingValues<D>) => unknown
+type SettingsListener<D> = (values: SettingValues<D>, previous: SettingValues<D>) => unknown
 
 /** Live application settings. They do not keep the process alive. */
 export class Settings<D extends object> implements AsyncDisposable {
@@ -85,7 +86,7 @@ export class Settings<D extends object> implements AsyncDisposable {
   readonly #keys: ReadonlySet<string>
   readonly #unknown: UnknownSettings | undefined
   readonly #supervisor: Supervisor
-  readonly #listeners = new Set<Listener<D>>()
+  readonly #listeners = new Set<SettingsListener<D>>()
   /** Calls to `set` that are waiting for `values` to reach a revision. */
   readonly #waiting = new Map<AbortController, number>()
   #states: ReadonlyMap<SettingDefinition, State> = new Map()
@@ -145,6 +146,7 @@ export class Settings<D extends object> implements AsyncDisposable {
     return this.state === 'live'
   }
 
+  /** Whether the values are current or recovering from a failure. */
   get state(): RecoveryState {
     return this.#supervisor.state
   }
@@ -170,7 +172,7 @@ export class Settings<D extends object> implements AsyncDisposable {
    * Calls `listener` after each change with the new and the previous values. Returns a function that removes the
    * listener.
    */
-  onChange(listener: Listener<D>): () => void {
+  onChange(listener: SettingsListener<D>): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
   }

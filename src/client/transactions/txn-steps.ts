@@ -39,7 +39,7 @@ import {
   type RangeAnswer,
 } from '../keys/results.ts'
 
-/** An operation in a transaction, created with `op`. */
+/** An operation in a transaction, created with `op`. @opaque */
 export interface TxnStep<R> {
   readonly operation: TxnOperation
   /** Converts the result of this operation. */
@@ -99,6 +99,7 @@ export const op = {
     return { operation: addCommand(key, by), read: addResult }
   },
 
+  /** Appends to a value. A missing key counts as empty. */
   append(key: Key, value: string | Uint8Array): TxnStep<PutResult> {
     const operation = { op: 'append', key: keyString(key), value: valueBytes(value), condition: NO_CONDITION } as const
     return { operation, read: (result) => putResult(result, key) }

@@ -24,6 +24,7 @@ export interface MirrorOptions extends RecoveryOptions {
 }
 
 export interface MirrorChange {
+  /** The full key, including the prefix. */
   readonly key: Key
   /** The key as a string. Invalid UTF-8 appears as U+FFFD, so use `key` instead in further calls. */
   readonly keyText: string
@@ -33,7 +34,7 @@ export interface MirrorChange {
   readonly previous: Entry | undefined
 }
 
-type Listener = (change: MirrorChange) => unknown
+type MirrorListener = (change: MirrorChange) => unknown
 
 /** A store that was created again may have the same revision with another value. */
 const isSameEntry = (a: Entry | undefined, b: Entry | undefined): boolean =>
@@ -47,7 +48,7 @@ const isSameEntry = (a: Entry | undefined, b: Entry | undefined): boolean =>
 export class Mirror implements Iterable<readonly [Key, Entry]> {
   readonly #supervisor: Supervisor
   readonly #entries = new Map<KeyString, Entry>()
-  readonly #listeners = new Set<Listener>()
+  readonly #listeners = new Set<MirrorListener>()
   readonly #ended: Promise<void>
   #revision = 0
 
@@ -83,6 +84,7 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
     return this.state === 'live'
   }
 
+  /** Whether the copy is loading, current or recovering from a failure. */
   get state(): RecoveryState {
     return this.#supervisor.state
   }
@@ -97,10 +99,12 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
     return this.#entries.size
   }
 
+  /** Returns the local copy of an entry, by its full key including the prefix. */
   get(key: Key): Entry | undefined {
     return this.#entries.get(keyString(key))
   }
 
+  /** Whether the local copy contains this full key. */
   has(key: Key): boolean {
     return this.#entries.has(keyString(key))
   }
@@ -118,7 +122,7 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
    * Calls `listener` after each change, including once for each entry in the initial listing. If it throws or
    * rejects, the error goes to `onProblem`. Returns a function that removes the listener.
    */
-  onChange(listener: Listener): () => void {
+  onChange(listener: MirrorListener): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
   }

@@ -83,6 +83,7 @@ export class Watcher implements AsyncIterableIterator<WatchEvent> {
     return { [Symbol.asyncIterator]: () => this }
   }
 
+  /** Waits for the next event. */
   next(): Promise<IteratorResult<WatchEvent, void>> {
     const first = this.#first
     this.#first = undefined
@@ -92,6 +93,7 @@ export class Watcher implements AsyncIterableIterator<WatchEvent> {
     })
   }
 
+  /** Closes the watch. Leaving a `for await` loop calls it. */
   async return(): Promise<IteratorResult<WatchEvent, void>> {
     this.close()
     return this.#events.return()

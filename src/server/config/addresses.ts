@@ -5,11 +5,13 @@ import { MEMBER_NAME } from '../../lib/identifiers.ts'
 export interface Address {
   /** The host without brackets. */
   readonly host: string
+  /** With 0, the system assigns a port to listen on. */
   readonly port: number
 }
 
 /** A member listed in `--initial-cluster`. */
 export interface InitialMember {
+  /** The member's `--name`. */
   readonly name: string
   /** Normalized peer address, as host:port. */
   readonly peer: string
@@ -103,7 +105,9 @@ function parseOrigin(text: string): string {
 
 /** A range of IP addresses. */
 export interface Subnet {
+  /** An IPv4 or IPv6 address. */
   readonly address: string
+  /** The length of the network prefix. */
   readonly bits: number
 }
 

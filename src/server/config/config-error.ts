@@ -3,6 +3,7 @@
 /** Lists every problem found. The CLI prints one per line and exits with the usage error code. */
 export class ConfigError extends Error {
   override readonly name = 'ConfigError'
+  /** One message for each problem. */
   readonly problems: readonly string[]
 
   constructor(problems: readonly string[]) {

@@ -22,9 +22,13 @@ import { readSettings, type MergedSettings } from './sources.ts'
 
 /** The complete configuration of a node. */
 export interface NodeConfig {
+  /** The node's name in its cluster. */
   readonly name: string
+  /** The directory for the log and state. */
   readonly dataDir: string
+  /** The address to listen on for clients. */
   readonly listen: Address
+  /** The address to listen on for other nodes. */
   readonly peerListen: Address
   /**
    * The initial members, sorted by name. The list includes this node unless it joins a running cluster, in which case
@@ -43,6 +47,7 @@ export interface NodeConfig {
   readonly allowedOrigins?: readonly string[] | undefined
   /** This node's peer address (host:port), as listed in `initialCluster`. */
   readonly peerAdvertise: string
+  /** Distinguishes clusters with the same names and addresses. May be empty. */
   readonly clusterToken: string
   /** The secret shared by all nodes. It is never logged or transmitted. */
   readonly peerSecret: string | undefined
@@ -70,6 +75,7 @@ export interface NodeConfig {
   readonly historyBytes: number
   /** Undefined if this node writes no scheduled backups. */
   readonly backup: BackupConfig | undefined
+  /** The path of the audit trail, if one is written. */
   readonly auditFile?: string | undefined
   /** The proxies whose X-Forwarded-For header is accepted. */
   readonly trustedProxies?: readonly Subnet[] | undefined
@@ -81,23 +87,32 @@ export interface NodeConfig {
 
 /** Paths of the PEM files, and whether plain HTTP is also accepted. */
 export interface TlsConfig {
+  /** The node's certificate, followed by any intermediates. */
   readonly certFile: string
+  /** The private key, without a passphrase. */
   readonly keyFile: string
   /** Undefined if clients need no certificate. */
   readonly clientCaFile: string | undefined
   /** With `common-name`, a request without a token authenticates as the account named by its certificate. */
   readonly clientAccount?: 'common-name'
+  /** `accept` also serves plain HTTP. */
   readonly mode: 'accept' | 'require'
 }
 
 export interface BackupConfig {
   /** A directory, or s3://BUCKET/PREFIX. */
   readonly to: string
+  /** The region of the bucket. */
   readonly region: string | undefined
+  /** The URL of an S3-compatible service. */
   readonly endpoint: string | undefined
+  /** The path of the encryption key. Undefined if backups are not encrypted. */
   readonly keyFile: string | undefined
+  /** The interval between base backups. */
   readonly everyMs: number
+  /** The interval between log backups. */
   readonly logEveryMs: number
+  /** How far back a restore can go. */
   readonly keepMs: number
   /** Bootstrap an empty cluster even if there are backups of an earlier cluster with the same id. */
   readonly foundsEmpty: boolean
@@ -156,7 +171,7 @@ export function loadConfig(input: ConfigInput): LoadedConfig {
 }
 
 /** Configuration fields that take the value of a setting unchanged. */
-const PASS_THROUGH = {
+export const PASS_THROUGH = {
   whenLost: 'when-lost',
   heartbeatMs: 'heartbeat-ms',
   electionTimeoutMs: 'election-timeout-ms',

@@ -36,7 +36,7 @@ type OriginalField = (typeof ORIGINAL_FIELDS)[number]
 type RequiredField = keyof { [K in keyof NodeConfig as object extends Pick<NodeConfig, K> ? never : K]: K }
 type AddedField = Exclude<RequiredField, OriginalField>
 
-/** A node configuration in which fields added after release 0.1.0 are optional. */
+/** A `NodeConfig` in which fields added after release 0.1.0 are optional. @opaque */
 export type PartialNodeConfig = Pick<NodeConfig, OriginalField> & Partial<NodeConfig>
 
 /** A type that has no values, but that the compiler treats as containing `void`. See `Omittable`. */
@@ -55,8 +55,9 @@ type Omittable<T, Optional = Partial<T>> = { readonly [K in keyof Optional]: T[K
  */
 export interface PublicConfig extends Omit<NodeConfig, AddedField>, Omittable<Pick<NodeConfig, AddedField>> {}
 
-/** The type exported as `LoadedConfig`. */
+/** The result of `loadConfig`, exported as `LoadedConfig`. */
 export interface PublicLoadedConfig extends Omit<LoadedConfig, 'config'> {
+  /** The configuration to pass to `startNode`. */
   readonly config: PublicConfig
 }
 

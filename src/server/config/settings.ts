@@ -490,12 +490,11 @@ export const SETTINGS_SCHEMA = {
   },
 } as const
 
-/**
- * The input of `loadConfig`. Flags are keyed by name without leading dashes, such as `data-dir`; `config` names the
- * config file.
- */
+/** The input of `loadConfig`. */
 export interface ConfigInput {
+  /** Flags by name without the leading dashes, such as `data-dir`. `config` names the config file. */
   readonly flags: Readonly<Record<string, string | undefined>>
+  /** Usually `process.env`. Pass `{}` to ignore the environment. */
   readonly env: Readonly<Record<string, string | undefined>>
 }
 

@@ -13,7 +13,7 @@ export interface EmbedOptions {
    * `join`, the node forms a single-node cluster.
    */
   readonly cluster?: Readonly<Record<string, string>>
-  /** Peer addresses (host:port) of members of a running cluster that this node joins. */
+  /** Peer addresses (host:port) of a running cluster to join. Set this node's with the setting `peer-listen`. */
   readonly join?: readonly string[]
   /** The address (host:port) for clients in other processes and for the web UI. By default, no HTTP port is opened. */
   readonly listen?: string | false
@@ -25,7 +25,10 @@ export interface EmbedOptions {
   readonly reuse?: boolean
   /** `worker` runs the node in a worker thread, so that a blocked event loop does not delay it. Default: main. */
   readonly thread?: 'main' | 'worker'
-  /** Any other setting of `quorate serve`, keyed by its flag name. */
+  /**
+   * Any other setting of `quorate serve`, keyed by its flag name. `log-segment-size` and `ballast-size` default to
+   * 4MiB.
+   */
   readonly settings?: Readonly<Record<string, string>>
 }
 

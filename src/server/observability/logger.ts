@@ -6,6 +6,7 @@ import { LineQueue } from './line-queue.ts'
 import { standardError } from './log-sink.ts'
 
 export interface LoggerSettings {
+  /** The minimum level, as for `--log-level`. */
   readonly level: string
   /** Write human-readable lines instead of JSON. */
   readonly pretty: boolean
@@ -18,6 +19,7 @@ export interface LoggerSettings {
 }
 
 export interface NodeLog {
+  /** The pino logger to pass to `startNode`. */
   readonly log: Logger
   /** Writes buffered lines, waiting briefly for a slow reader. Call it before the process exits. */
   flush(): void
@@ -41,6 +43,7 @@ const REDACTED = [
   'request.headers.authorization',
 ]
 
+/** Creates the logger that `quorate serve` uses, which redacts secrets and never blocks the node. */
 export function createLogger(settings: LoggerSettings): NodeLog {
   // pino is loaded here because a static import would crash an application's ES module bundle at load time, with an
   // error that does not say how to fix it.

@@ -62,7 +62,7 @@ it('the manual mentions only existing metrics and alerts', () => {
   const metrics = new Set([...page.matchAll(/^# TYPE (\w+) /gm)].map(([, name]) => name))
   expect(manual.match(/\b(?:quorate|process)_\w+[a-z](?=`)/g).filter((name) => !metrics.has(name))).toEqual([])
   const alerts = [...read(ALERTS).matchAll(/alert: (\w+)/g)].map(([, name]) => name)
-  expect(new Set(manual.match(/\bQuorate[A-Z]\w+/g))).toEqual(new Set(alerts))
+  expect(alerts).toEqual(expect.arrayContaining(manual.match(/\bQuorate[A-Z]\w+/g) ?? []))
 })
 
 it('the alert for failed writes covers all server failure codes', () => {

@@ -6,6 +6,7 @@
 //   <!-- not run: REASON -->     only its command, flag and file names are checked
 import { readFileSync } from 'node:fs'
 import { posix } from 'node:path'
+import { anchorOf } from '../../../scripts/docs/markdown.ts'
 
 export type BlockKind = 'command' | 'terminal' | 'program' | 'output' | 'file' | 'unrun'
 
@@ -35,13 +36,6 @@ const KIND_OF_LANGUAGE: Readonly<Record<string, BlockKind>> = {
 }
 
 export const readPage = (path: string): string => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8')
-
-/** Returns the anchor that GitHub generates for a heading. */
-const anchorOf = (heading: string): string =>
-  heading
-    .toLowerCase()
-    .replaceAll(/[^\w\s-]/g, '')
-    .replaceAll(' ', '-')
 
 /**
  * Returns the target of a link: a section with its subsections, or a whole page. Empty if the section does not exist.

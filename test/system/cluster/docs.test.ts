@@ -2,6 +2,7 @@
 // test/support/docs/page.ts lists the markers for blocks that run differently.
 import { globSync } from 'tinyglobby'
 import { expect, onTestFinished, test } from 'vitest'
+import { handWrittenPart } from '../../../scripts/docs/markdown.ts'
 import { Clone } from '../../support/docs/clone.ts'
 import { blocksOf, readPage, sectionOf } from '../../support/docs/page.ts'
 import { Reader } from '../../support/docs/reader.ts'
@@ -34,7 +35,8 @@ async function problemsOf(page: string, clone: Clone): Promise<string> {
 }
 
 test.each(PAGES)('%s runs as documented', async (path) => {
-  const page = readPage(path)
+  // Generated code blocks are signatures and fragments.
+  const page = handWrittenPart(readPage(path))
   const runsCode = blocksOf(page).some(({ kind }) => ['command', 'terminal', 'program'].includes(kind))
   // Each store needs another hundred ports.
   const clone = await openClone(runsCode && !page.includes(OWN_NODES), page.includes('quorate store create'))

@@ -1,22 +1,11 @@
-// The manual's tables of errors and limits match the code.
+// The manual's tables of limits match the code.
 import { expect, test } from 'vitest'
-import { ERRORS } from '../../src/api/errors.ts'
 import { WIRE_LIMITS } from '../../src/api/limits.ts'
 import { BUDGET_LIMITS } from '../../src/server/budget/limits.ts'
 import { HTTP_LIMITS } from '../../src/server/http/limits.ts'
 import { KV_LIMITS } from '../../src/kv/limits.ts'
 import { LIMITS } from '../../src/node/limits.ts'
 import { readPage } from '../support/docs/page.ts'
-
-test('errors.md lists every error code with its properties', () => {
-  const page = readPage('docs/reference/errors.md')
-  const rows = [...page.matchAll(/^\| (\d{3}) \| `([A-Z_]+)` \| (.+) \| (yes|no) \| `([a-z-]+)` \|$/gm)]
-  const documented = rows.map(([, status, code, title, retryable, outcome]) => [
-    code!,
-    { status: Number(status), outcome, isRetryable: retryable === 'yes', title },
-  ])
-  expect(Object.fromEntries(documented)).toEqual(ERRORS)
-})
 
 const UNITS = [1, 1024, 1024 ** 2, 1_000, 60_000, 86_400_000, 31_536_000_000]
 
