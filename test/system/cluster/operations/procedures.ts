@@ -65,7 +65,7 @@ const recreate: Procedure = async (operator, prng) => {
   await dropAndCreate(operator, prng, anyStore(operator, prng))
 }
 
-/** docs/operations/backups.md#restore-a-store */
+/** docs/operations/store-recovery.md#restore-a-store */
 const restoreStore: Procedure = async (operator, prng) => {
   const { site } = operator
   const name = anyStore(operator, prng)
@@ -106,8 +106,8 @@ const restoreOnStoppedMachine: Procedure = async (operator, prng) => {
 }
 
 /**
- * docs/operations/backups.md#restore-main-beside-stores. The stores are left unregistered, so that `doctor` must name
- * them.
+ * docs/operations/store-recovery.md#restore-main-beside-stores. The stores are left unregistered, so that `doctor` must
+ * name them.
  */
 const restoreMain: Procedure = async (operator, prng) => {
   const { site } = operator
@@ -151,7 +151,7 @@ const replace: Procedure = async (operator, prng) => {
   expect(remaining, 'the lost members that remain after replace --wait').toEqual([])
 }
 
-/** docs/operations/members.md#the-number-of-nodes. A new machine then joins. */
+/** docs/operations/members.md#remove-nodes. A new machine then joins. */
 const remove: Procedure = async (operator, prng) => {
   const { site } = operator
   const [leaving, next] = [
