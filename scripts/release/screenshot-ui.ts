@@ -69,7 +69,7 @@ const VIEWS = {
   keys: ['#/keys/config/', '.side .row'],
   yaml: ['#/keys/config/?key=config/gateway.yaml', '.cm-line span'],
   'key-history': ['#/keys/config/?key=config/gateway.yaml&history', '.cm-changedLine'],
-  'folder-history': [HISTORY, '.differences li'],
+  'folder-history': [HISTORY, '.timeline .row'],
   live: ['#/live/', '.live [role=status]:text-is("Live")'],
   cluster: ['#/cluster/', 'text=All health checks pass.'],
   locks: ['#/locks/', 'tbody tr'],

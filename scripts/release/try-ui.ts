@@ -5,6 +5,7 @@ import { Client } from '../../src/client/index.ts'
 import { openGateway } from '../../test/support/gateway.ts'
 import { RealCluster } from '../../test/support/real-cluster.ts'
 import { parseCommandLine } from '../command-line.ts'
+import { ACCOUNTS } from './try-ui/accounts.ts'
 import { fill, load } from './try-ui/content.ts'
 import { EDITING } from './try-ui/editing.ts'
 import { FINDING } from './try-ui/finding.ts'
@@ -65,6 +66,7 @@ try {
   } finally {
     await end()
   }
+  await take(ACCOUNTS, session, faults)
   await page.close()
   await tryStores(browser)
 } finally {

@@ -2,7 +2,7 @@
 // callbacks instead of promises.
 import type { ClientCommand, KeyRange, KeyWrite, LeaseId, LockCommand, LockKind, TxnCommand } from '../api/commands.ts'
 import type { CommandResult, KeyEntry } from '../api/command-results.ts'
-import type { Account, AuthMode, ClusterRight, Role } from '../api/auth.ts'
+import type { Account, AuthMode, ClusterRight, Grant, Role } from '../api/auth.ts'
 import type { QuorateError } from '../api/errors.ts'
 import type { RequiredPermission } from '../api/required-permissions.ts'
 import type { MemberRequest, MembersAnswer } from '../api/json/members.ts'
@@ -382,6 +382,7 @@ export interface SelfReport {
   readonly account: string
   readonly tokenId: string | null
   readonly roles: readonly string[]
+  readonly grants?: readonly Grant[]
 }
 
 /** Adds the methods that return stored values. Request handlers reach them only through the memory budget. */

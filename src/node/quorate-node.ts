@@ -361,7 +361,7 @@ export class QuorateNode implements facade.NodeWithValues {
   }
 
   async self(): Promise<facade.SelfReport> {
-    return { mode: 'off', account: '', tokenId: null, roles: [] }
+    return { mode: 'off', account: '', tokenId: null, roles: [], grants: [] }
   }
 
   async admit(): Promise<void> {}

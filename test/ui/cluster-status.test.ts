@@ -92,7 +92,8 @@ describe('the cluster summary', () => {
     [{ kind: 'learner', standby: true, waitsFor: 'it is a standby' }, 'good', 'it is a standby'],
     [{ reachable: null }, 'warning', 'Status unknown'],
   ])('a member %j', (facts, health, text) => {
-    expect(stateOf(member('n1', facts))).toEqual({ health, text })
+    expect(stateOf(member('n1', facts), true)).toEqual({ health, text })
+    expect(stateOf(member('n1', facts), false).health).not.toBe('good')
   })
 })
 

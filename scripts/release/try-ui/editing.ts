@@ -42,9 +42,15 @@ export const EDITING: Steps = {
     await session.open('#/keys/folder/')
     await session.button('Folder history').click()
     const changes = page.getByRole('listbox', { name: 'folder history' })
+    await changes.getByRole('option', { name: 'color bad' }).waitFor()
+    assert.equal(await changes.getByRole('option', { selected: true }).count(), 0)
     await changes.getByRole('option', { name: 'color bad' }).click()
     await page.getByRole('checkbox', { name: 'Restore count' }).uncheck()
     await session.button('Restore 2 keys, delete 1 key').click()
+    await session.button('Cancel').click()
+    assert.equal(await session.value('folder/new'), 'bad')
+    await session.button('Restore 2 keys, delete 1 key').click()
+    await page.getByRole('dialog').getByRole('button', { name: 'Restore' }).click()
     await session.hasValue('folder/color', 'good')
     assert.deepEqual(
       [await session.value('folder/size'), await session.value('folder/count'), await session.value('folder/new')],

@@ -128,4 +128,6 @@ export const AuthSelfAnswer = object({
   tokenId: orNull(hexId),
   /** The roles of the account. */
   roles: list(authName),
+  /** The grants of those roles. An administrator has one grant for all names. Absent before release 0.5.0. */
+  grants: addedLater(list<Grant>(grant)),
 })

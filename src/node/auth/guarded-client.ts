@@ -1,5 +1,6 @@
 // Resolves a client's credentials to an account and checks its permissions. Nothing is cached, so a permission change
 // takes effect as soon as this node has applied it.
+import { RIGHTS } from '../../api/json/accounts.ts'
 import type { ClientCommand } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { requiredPermissions, type RequiredPermission } from '../../api/required-permissions.ts'
@@ -76,10 +77,14 @@ export class GuardedClient implements WriteAuthor {
   }
 
   report(): SelfReport {
-    const { mode, accounts } = this.#context.auth
+    const { mode, accounts, roles } = this.#context.auth
     const { account } = this
     const tokenId = account === '' ? null : (this.#tokenId ?? null)
-    return { mode, account, tokenId, roles: accounts.get(account)?.roles ?? [] }
+    const names = accounts.get(account)?.roles ?? []
+    const grants = this.isAdmin
+      ? [{ prefix: '', allow: RIGHTS }]
+      : names.flatMap((name) => roles.get(name)?.grants ?? [])
+    return { mode, account, tokenId, roles: names, grants }
   }
 
   get isAdmin(): boolean {

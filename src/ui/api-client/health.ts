@@ -28,7 +28,7 @@ export const staleness = new Observable<{ readonly at: ClockReading; readonly ag
 const TIMEOUT_MS = 4_000
 
 /** Resolves with undefined if the request fails with 403. */
-const unlessForbidden = <T>(reading: Promise<T>): Promise<T | undefined> =>
+export const unlessForbidden = <T>(reading: Promise<T>): Promise<T | undefined> =>
   reading.catch((error: unknown) => {
     if (error instanceof RequestError && error.status === 403) return undefined
     throw error

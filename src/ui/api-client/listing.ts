@@ -1,8 +1,10 @@
 // API calls for paginated key listings: the contents of a folder, and search results.
 import { fromBase64url, keyOfDocument, keyOfText, toBase64url, type UiKey } from '../model/key-names.ts'
 import { previewOf, attributionOf, type Attribution, type AttributionJson, type ValueJson } from '../model/history.ts'
+import type { KeyScope } from '../model/grants.ts'
+import { readScopes } from './account.ts'
 import { readJson } from './health.ts'
-import { json } from './request.ts'
+import { json, RequestError } from './request.ts'
 
 /** A key or a folder. A folder's name ends with a slash and stands for all keys with that prefix. */
 export interface KeyListRow {
@@ -60,15 +62,40 @@ interface PageOptions {
   readonly limit?: number
 }
 
-/** Reads one page of the keys and folders that start with the prefix, in byte order. */
-export async function listPage(
-  prefix: UiKey,
+/**
+ * Reads one page of the keys and folders that start with the prefix, in byte order. If the account may read only parts
+ * of the prefix, the page lists those parts.
+ */
+export async function listPage(prefix: UiKey, signal: AbortSignal, options: PageOptions): Promise<KeyListPage> {
+  try {
+    return await readPage({ name: prefix, isKey: false }, signal, options)
+  } catch (error) {
+    const rows: KeyListRow[] = []
+    for (const scope of await readableParts(error, prefix, signal)) {
+      if (scope.isKey) rows.push(...(await readPage(scope, signal)).rows)
+      else rows.push({ name: scope.name, entry: undefined })
+    }
+    return { rows, cursor: undefined }
+  }
+}
+
+/** Rethrows the error of a listing, unless a permission was missing and parts of the prefix are readable. */
+async function readableParts(error: unknown, prefix: UiKey, signal: AbortSignal): Promise<KeyScope[]> {
+  const scopes = error instanceof RequestError && error.status === 403 ? await readScopes(prefix, signal) : []
+  if (scopes.length === 0) throw error
+  return scopes
+}
+
+async function readPage(
+  { name, isKey }: KeyScope,
   signal: AbortSignal,
   { cursor, words, limit = 1_000 }: PageOptions = {},
 ): Promise<KeyListPage> {
   const next = cursor === undefined ? '' : `&cursor=${encodeURIComponent(cursor)}`
-  const which = words === undefined ? 'separator=/' : `contains=${encodeURIComponent(words)}`
-  const path = `/v1/kv?prefix64=${toBase64url(prefix)}&${which}&valueBytes=${LINE_BYTES}&limit=${limit}${next}`
+  const range = isKey ? `from64=${toBase64url(name)}&to64=${toBase64url(`${name}\0`)}` : `prefix64=${toBase64url(name)}`
+  const grouping = isKey ? '' : '&separator=/'
+  const which = words === undefined ? grouping : `&contains=${encodeURIComponent(words)}`
+  const path = `/v1/kv?${range}${which}&valueBytes=${LINE_BYTES}&limit=${limit}${next}`
   // The cursor pins the revision of the first page, so later pages can use stale reads and need no leader.
   const page = await (cursor === undefined
     ? readJson<PageDocument>(path, { signal })
@@ -88,17 +115,24 @@ export function hasWords(text: string, words: string): boolean {
     .every((word) => lower.includes(word))
 }
 
-/** Lazily yields pages of the keys under the prefix that contain every word. Some pages may be empty. */
+/** Lazily yields pages of the readable keys under the prefix that contain every word. Some pages may be empty. */
 export async function* findKeys(
   prefix: UiKey,
   words: string,
   limit: number,
   signal: AbortSignal,
 ): AsyncGenerator<readonly KeyListRow[], void> {
-  let cursor: string | undefined
-  do {
-    const page = await listPage(prefix, signal, { cursor, words, limit })
-    yield page.rows
-    cursor = page.cursor
-  } while (cursor !== undefined)
+  async function* search(scope: KeyScope): AsyncGenerator<readonly KeyListRow[], void> {
+    let cursor: string | undefined
+    do {
+      const page = await readPage(scope, signal, { cursor, words, limit })
+      yield page.rows
+      cursor = page.cursor
+    } while (cursor !== undefined)
+  }
+  try {
+    yield* search({ name: prefix, isKey: false })
+  } catch (error) {
+    for (const scope of await readableParts(error, prefix, signal)) yield* search(scope)
+  }
 }

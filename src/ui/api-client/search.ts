@@ -2,7 +2,7 @@
 import { hashOf } from '../model/route.ts'
 import { keyOfDocument, keyOfText, labelOf, parentOf, spellingsOf, type UiKey } from '../model/key-names.ts'
 import { holderOf } from '../model/format.ts'
-import { health, readJson } from './health.ts'
+import { health, readJson, unlessForbidden } from './health.ts'
 import { findKeys, hasWords, listPage, type KeyListRow } from './listing.ts'
 
 export interface JumpTarget {
@@ -78,7 +78,8 @@ export async function* findTargets(typed: string, signal: AbortSignal): AsyncGen
     for (const target of targets) if (!found.has(target.address)) found.set(target.address, target)
   }
   const state = (isComplete: boolean): JumpTargets => ({ found: [...found.values()], isComplete })
-  if (name !== '') add((await listPage(name, signal, { limit: PER_KIND_MAX })).rows.map(rowTarget))
+  const prefixed = name === '' ? undefined : await unlessForbidden(listPage(name, signal, { limit: PER_KIND_MAX }))
+  add(prefixed?.rows.map(rowTarget) ?? [])
   add(nodesWith(typed))
   yield state(false)
   // An account may have permission to read keys but not to list locks.

@@ -100,8 +100,12 @@ export function roleOf({ kind, role, standby, reachable }: MemberStatus): 'Leade
 }
 
 /** Describes a member's replication state, or what it is waiting for. */
-export function stateOf({ kind, role, reachable, lagEntries, standby, waitsFor }: MemberStatus): Summary {
+export function stateOf(
+  { kind, role, reachable, lagEntries, standby, waitsFor }: MemberStatus,
+  hasLeader: boolean,
+): Summary {
   if (reachable === false) return { health: 'bad', text: 'Unreachable' }
+  if (!hasLeader) return { health: 'warning', text: reachable === null ? 'Status unknown' : 'Waiting for a leader' }
   if (role === 'leader') return { health: 'good', text: 'Leads the cluster' }
   if (kind === 'learner' && waitsFor !== null) return { health: standby === true ? 'good' : 'warning', text: waitsFor }
   if (reachable === null) return { health: 'warning', text: 'Status unknown' }

@@ -112,7 +112,7 @@ const lagOf = ({ lagEntries, role }: MemberStatus): string => {
 
 function Member({ member, cluster, own }: MemberProps) {
   const { name, url, version, peer } = member
-  const { health: state, text } = stateOf(member)
+  const { health: state, text } = stateOf(member, cluster.tolerance !== null)
   const role = roleOf(member)
   // The catalog decides the members of a store, and would revert changes made here.
   const isMain = useIsMain()

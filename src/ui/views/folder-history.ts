@@ -4,7 +4,7 @@ import { messageOf } from '../../lib/errors.ts'
 import { html } from '../components/html.ts'
 import { IconButton } from '../components/icons.ts'
 import { List } from '../components/list.ts'
-import { notify } from '../components/notifications.ts'
+import { confirmAction, notify } from '../components/notifications.ts'
 import { hashOf } from '../model/route.ts'
 import { decodeText } from '../model/bytes.ts'
 import { folderOf, labelOf, parentOf, type UiKey } from '../model/key-names.ts'
@@ -35,7 +35,7 @@ export function FolderHistory({ prefix, onClose }: Props) {
   const { changes, isLoading, failure, loadMore } = useHistory({ name: prefix, isKey: false }, version)
   const steps = useMemo(() => stepsOf(changes), [changes])
   const [id, choose] = useState<string>()
-  const chosen = steps.find((step) => idOf(step) === id) ?? steps[0]
+  const chosen = steps.find((step) => idOf(step) === id)
   const title = prefix === '' ? 'All keys' : labelOf(prefix)
   return html`
     <div class="panel">
@@ -120,7 +120,12 @@ function RevertPreview({ prefix, step, version, onChanged }: RevertPreviewProps)
   if (found.keys.length === 0) return html`<p class="empty">All keys already match their state before this change.</p>`
   const wanted = found.keys.filter(({ key, hasLease }) => !hasLease && !excluded.has(key))
   const batches = isTooLarge || found.isPartial || wanted.length > ATOMIC_KEYS
+  const action = found.isPartial ? 'Revert all changed keys' : actionOf(wanted)
+  const isDangerous = found.isPartial || wanted.some(({ earlier }) => earlier === undefined)
   const restore = async (note: string): Promise<void> => {
+    const effect = `The selected keys return to their state at revision ${at}.`
+    const text = isDangerous ? `${effect} Those that did not exist then are deleted.` : effect
+    if (!(await confirmAction({ title: `${action}?`, text, action, isDangerous }))) return
     const fits = await tryRevert({ prefix, to: at, seen: found.revision, except: [...excluded], note, batches })
     // Reload even after a failure: another client may have changed the keys, or the response may have been lost.
     if (fits) onChanged()
@@ -135,11 +140,7 @@ function RevertPreview({ prefix, step, version, onChanged }: RevertPreviewProps)
     <div class="comparison">
       <div class="strip">
         <span>${summaryOf(found, batches)}</span>
-        <${Restore}
-          text=${found.isPartial ? 'Revert all changed keys' : actionOf(wanted)}
-          isDisabled=${wanted.length === 0}
-          onRestore=${restore}
-        />
+        <${Restore} text=${action} isDangerous=${isDangerous} isDisabled=${wanted.length === 0} onRestore=${restore} />
       </div>
       <ul class="differences">
         ${found.keys.map((difference) => {

@@ -21,6 +21,7 @@ import { nodeNow } from '../api-client/request.ts'
 import { useListing, type KeyListing } from './key-listing.ts'
 import { FolderHistory } from './folder-history.ts'
 import { KeyPanel } from './key-panel.ts'
+import { useInitialFolder } from './login.ts'
 import { Welcome } from './welcome.ts'
 
 /** Opens the key with the typed name. Resolves with false if there is no such key. */
@@ -66,6 +67,7 @@ export function Keys() {
   const [created, create] = useState<UiKey>()
   const listing = useListing(prefix, text)
   useLinks()
+  useInitialFolder()
   useEffect(() => setText(''), [prefix])
   const folder = folderOf(prefix)
   const show = (next: UiKey | undefined): void => {

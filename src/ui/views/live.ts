@@ -9,6 +9,7 @@ import { useObservable } from '../components/store.ts'
 import { labelOf, parentOf, type UiKey } from '../model/key-names.ts'
 import { count, plural } from '../model/format.ts'
 import { watch, type LiveChange } from '../api-client/watch.ts'
+import { useInitialFolder } from './login.ts'
 
 /** Maximum number of changes kept in the list. */
 const CHANGES_MAX = 5_000
@@ -17,6 +18,7 @@ export function Live() {
   const { prefix } = useObservable(route)
   const [isPaused, setPaused] = useState(false)
   const { changes, seen, isLive, failure, clear } = useChanges(prefix, isPaused)
+  useInitialFolder()
   return html`
     <section class="page live">
       <div class="tools">

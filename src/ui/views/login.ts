@@ -1,12 +1,14 @@
-// The login form, for clusters that require a token, and the account button in the header.
+// The parts of the UI for clusters that require a token: the login form, the initial folder and the account button.
 import { useEffect, useState } from 'preact/hooks'
 import { messageOf } from '../../lib/errors.ts'
 import { html } from '../components/html.ts'
 import { useObservable } from '../components/store.ts'
-import { isLoginNeeded, json, token } from '../api-client/request.ts'
+import { navigate, route } from '../components/router.ts'
+import { readScopes, readSelf } from '../api-client/account.ts'
+import { isLoginNeeded, token } from '../api-client/request.ts'
 
 /** Returns the account that the token belongs to, or an empty string if the token is invalid. */
-const readAccount = async (): Promise<string> => (await json<{ account: string }>('/v1/auth/self')).account
+const readAccount = async (): Promise<string> => (await readSelf()).account
 
 export function Login() {
   const [typed, setTyped] = useState('')
@@ -39,6 +41,27 @@ export function Login() {
       <button class="primary" type="submit" disabled=${typed.trim() === ''}>Log in</button>
     </form>
   `
+}
+
+/**
+ * Moves a view that opens at the root to the prefix that the account may read. If there are several, Keys lists them at
+ * the root, and Live watches the first.
+ */
+export function useInitialFolder(): void {
+  useEffect(() => {
+    const opened = route.value
+    if (opened.prefix !== '' || opened.key !== undefined) return undefined
+    const controller = new AbortController()
+    const move = async (): Promise<void> => {
+      const scopes = await readScopes('', controller.signal)
+      const prefix = scopes.find(({ isKey }) => !isKey)?.name ?? ''
+      if (prefix === '' || route.value !== opened) return
+      if (scopes.length === 1 || opened.view === 'live') navigate({ ...opened, prefix }, { isStep: false })
+    }
+    // The view stays at the root, where its own requests report the failure.
+    move().catch(() => {})
+    return () => controller.abort()
+  }, [])
 }
 
 function logOut(): void {

@@ -110,12 +110,14 @@ export function NoteInput({ note, onNote }: NoteProps) {
 interface RestoreProps {
   readonly text: string
   readonly isDisabled?: boolean
+  /** True if the restore may delete keys. */
+  readonly isDangerous?: boolean
   /** Resolves when the restore has succeeded or failed. */
   readonly onRestore: (note: string) => Promise<void>
 }
 
 /** The restore button, with an input for the note. */
-export function Restore({ text, isDisabled = false, onRestore }: RestoreProps) {
+export function Restore({ text, isDisabled = false, isDangerous = false, onRestore }: RestoreProps) {
   const [note, setNote] = useState('')
   const [isBusy, setBusy] = useState(false)
   const restore = async (event: Event): Promise<void> => {
@@ -127,6 +129,8 @@ export function Restore({ text, isDisabled = false, onRestore }: RestoreProps) {
   }
   return html`<form class="restore" onSubmit=${restore}>
     <${NoteInput} note=${note} onNote=${setNote} />
-    <button class="primary" type="submit" aria-disabled=${isBusy || isDisabled}>${text}</button>
+    <button class=${isDangerous ? 'danger' : 'primary'} type="submit" aria-disabled=${isBusy || isDisabled}>
+      ${text}
+    </button>
   </form>`
 }

@@ -70,6 +70,15 @@ it('the changes in one request are validated by their combined result', async ()
   expect(JSON.parse((await ask('GET', '/v1/auth/self', { token })).text)).toMatchObject({ account: '' })
 })
 
+it('an account can read its own grants, and no others', async () => {
+  const web = allowing('read', 'a/', 'b/')
+  await change({ roles: { web, other: allowing('read', 'c/') }, mode: 'enforce' })
+  const grantsOf = async (options) => JSON.parse((await ask('GET', '/v1/auth/self', options)).text).grants
+  expect(await grantsOf({ token: await fixture.tokenOf('shop') })).toEqual(web.grants)
+  expect(await grantsOf({ token: '' })).toEqual([])
+  expect(await grantsOf({})).toEqual([{ prefix: '', allow: ['read', 'write', 'lock'] }])
+})
+
 it('a token can be registered again only for its own account', async () => {
   const token = await fixture.tokenOf('shop')
   await change({ mode: 'enforce' })
