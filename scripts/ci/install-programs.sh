@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Installs the missing programs that test the deployment files: with apt-get, and from conda-forge into DIRECTORY/bin.
+# Installs the missing programs that test the deployment files and the examples: with apt-get, and
+# from conda-forge into DIRECTORY/bin.
 #
 #   scripts/ci/install-programs.sh DIRECTORY
 set -euo pipefail
@@ -14,7 +15,7 @@ if [[ -n $conda ]]; then
   xargs micromamba "$verb" -q -y -p "$1" --override-channels -c conda-forge <<<"$conda"
 fi
 
-debian=$(missing nginx=nginx haproxy=haproxy logrotate=logrotate systemd-analyze=systemd)
+debian=$(missing nginx=nginx haproxy=haproxy logrotate=logrotate systemd-analyze=systemd python3=python3)
 if [[ -n $debian ]]; then
   apt=(env DEBIAN_FRONTEND=noninteractive apt-get -qq -o DPkg::Lock::Timeout=120)
   ((EUID == 0)) || apt=(sudo "${apt[@]}")

@@ -3,13 +3,14 @@
 // latest dependencies and other Node.js versions.
 import { execFile, spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { copyFile, cp, mkdir, mkdtemp, readFile, readdir, rm, stat, writeFile } from 'node:fs/promises'
+import { cp, mkdir, mkdtemp, readFile, readdir, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { build } from 'esbuild'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { npmInstall, pack } from '../../support/packages.ts'
 import { until } from '../../support/real-cluster.ts'
 import { checkLinks } from '../../conventions/rules/links.ts'
 import { describeViolation } from '../../conventions/rules/source.ts'
@@ -37,10 +38,7 @@ async function install(name: string, specifier: string): Promise<string> {
   const project = join(workspace, name)
   await mkdir(project)
   await writeFile(join(project, 'package.json'), '{ "type": "module" }')
-  // npm uses the versions in an existing lock file, and removes the packages that are not needed.
-  await copyFile(join(ROOT, 'package-lock.json'), join(project, 'package-lock.json'))
-  const env = { ...process.env, NODE_ENV: '', npm_config_prefer_offline: 'true', npm_config_allow_git: 'root' }
-  await run('npm', ['install', '--engine-strict', '--no-audit', '--no-fund', specifier], { cwd: project, env })
+  await npmInstall(project, specifier)
   return project
 }
 
@@ -96,9 +94,8 @@ async function compile(project: string, compilerOptions: object, files: string[]
 
 beforeAll(async () => {
   workspace = await mkdtemp(join(tmpdir(), 'quorate-install-'))
-  const { stdout } = await run(process.execPath, ['scripts/build/packages.mjs', workspace], { cwd: ROOT })
-  const [server, client] = stdout.trim().split('\n')
-  ;[folder, clientProject] = await Promise.all([install('server', server!), install('client', client!)])
+  const { server, client } = await pack(workspace)
+  ;[folder, clientProject] = await Promise.all([install('server', server), install('client', client)])
 }, 600_000)
 afterAll(() => rm(workspace, { recursive: true, force: true }))
 

@@ -1,0 +1,25 @@
+// Runs one instance until it receives SIGTERM or SIGINT.
+import { once } from 'node:events'
+import { hostname } from 'node:os'
+import { Client } from 'quorate-client'
+import { startService } from './service.ts'
+
+const {
+  QUORATE_ENDPOINTS: endpoints = 'http://127.0.0.1:7700,http://127.0.0.1:7710,http://127.0.0.1:7720',
+  INSTANCE_NAME: name = `${hostname()}-${process.pid}`,
+  HOST: host = '127.0.0.1',
+  PORT: port = '3000',
+} = process.env
+
+// Listen first, so that a signal during startup also leads to a graceful shutdown.
+const stopRequested = Promise.race([once(process, 'SIGTERM'), once(process, 'SIGINT')])
+
+// The timeout limits how long an outage delays a request, the startup or a step of the shutdown.
+const client = new Client({ endpoints, name, timeoutMs: 3_000 })
+try {
+  const service = await startService(client, { name, host, port: Number(port), logger: true })
+  await stopRequested
+  await service.stop()
+} finally {
+  await client.close()
+}

@@ -1,0 +1,97 @@
+// Runs docs/examples as the package ships them. The service is installed from the packed tarballs.
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { blocksOf, readPage } from '../../support/docs/page.ts'
+import { npmInstall, pack } from '../../support/packages.ts'
+import { programFor } from '../../support/programs.ts'
+import { RealCluster, until } from '../../support/real-cluster.ts'
+import { run } from '../../support/releases.ts'
+
+let workspace: string
+const example = (name: string): string => join(workspace, 'docs', 'examples', name)
+
+/** Runs a script of the service. The compiler and the test runner report their failures on stdout. */
+const runScript = (name: string): Promise<string> =>
+  run('npm', ['run', name], { cwd: example('service') }).then(
+    ({ stdout }) => stdout,
+    (error) => Promise.reject(new Error(`${error.message}\n${error.stdout}`)),
+  )
+
+beforeAll(async () => {
+  workspace = await mkdtemp(join(tmpdir(), 'quorate-examples-'))
+  const { server } = await pack(workspace)
+  await run('tar', ['xzf', server, '--strip-components=1', 'package/docs/examples'], { cwd: workspace })
+  await npmInstall(example('service'))
+  await runScript('build')
+}, 600_000)
+afterAll(() => rm(workspace, { recursive: true, force: true }))
+
+async function startCluster() {
+  const cluster = await RealCluster.start()
+  onTestFinished(() => cluster.close())
+  return { cluster, env: { PATH: process.env['PATH'], QUORATE_ENDPOINTS: cluster.urls.join(',') } }
+}
+
+async function startInstance(name: string, env: object) {
+  const options = { cwd: example('service'), env: { ...env, INSTANCE_NAME: name, PORT: '0' } }
+  const child = spawn(process.execPath, ['dist/src/main.js'], options)
+  const exited = once(child, 'exit')
+  let log = ''
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (text) => (log += text))
+  const stop = async (signal: NodeJS.Signals) => {
+    child.kill(signal)
+    return (await exited)[0]
+  }
+  onTestFinished(() => stop('SIGKILL'))
+  const url = await until(
+    () => `${name} logs its URL: ${log}`,
+    () => /listening at (http:[^"]+)"/.exec(log)?.[1],
+  )
+  const poll = (path: string) => expect.poll(async () => (await fetch(url + path)).json(), { timeout: 60_000 })
+  return { url, stop, poll }
+}
+
+test('the service passes its own tests', async () => {
+  expect(await runScript('test')).toMatch(/ pass [1-9]/)
+})
+
+test('two instances share settings, hand over the job, and survive an outage', async () => {
+  const { cluster, env } = await startCluster()
+  const a = await startInstance('a', env)
+  await a.poll('/report').toMatchObject({ by: 'a' })
+  const b = await startInstance('b', env)
+  const greeting = `${cluster.urls[0]}/v1/kv/greeter/settings/greeting`
+  await until('the setting is written', async () => (await fetch(greeting, { method: 'PUT', body: 'Hi' })).ok)
+  for (const instance of [a, b]) {
+    await instance.poll('/greet/Ada').toEqual({ message: 'Hi, Ada!' })
+    await instance.poll('/instances').toMatchObject({ urls: [a.url, b.url] })
+    await instance.poll('/health').toEqual({ status: 'ok' })
+  }
+
+  expect(await a.stop('SIGTERM')).toBe(0)
+  await b.poll('/instances').toMatchObject({ urls: [b.url] })
+  await b.poll('/report').toMatchObject({ by: 'b' })
+
+  await Promise.all(cluster.nodes.map((node) => node.stop()))
+  await b.poll('/health').toEqual({ status: 'degraded' })
+  await b.poll('/greet/Ada').toEqual({ message: 'Hi, Ada!' })
+  expect((await fetch(`${b.url}/report`)).status).toBe(503)
+  const [exitCode, late] = await Promise.all([b.stop('SIGTERM'), startInstance('late', env)])
+  expect(exitCode).toBe(0)
+  await late.poll('/greet/Ada').toEqual({ message: 'Hello, Ada!' })
+  expect(await late.stop('SIGINT')).toBe(0)
+})
+
+test('the Python example prints what its README shows, although its first endpoint is down', async (context) => {
+  const python = programFor(context, 'python3')
+  const { cluster, env } = await startCluster()
+  await cluster.node('n1').stop()
+  await cluster.leader(cluster.nodes.slice(1))
+  const { stdout } = await run(python, ['stock.py'], { cwd: example('python'), env })
+  const [shown] = blocksOf(readPage('docs/examples/python/README.md'))
+  expect(stdout.trim()).toBe(shown.text.trim())
+})
