@@ -25,6 +25,12 @@ it('a diff continues after empty and short pages', async () => {
   expect(calls.map(([url]) => new URL(url).searchParams.get('cursor'))).toEqual([null, 'one', 'two'])
 })
 
+it('a diff sends only its own timeout, because nodes reject a repeated parameter', async () => {
+  const calls = respondWith({ keys: [] })
+  await read()
+  expect(new URL(calls[0][0]).searchParams.getAll('timeout')).toEqual(['30s'])
+})
+
 it('a diff stops at 1,000 keys', async () => {
   const calls = respondWith({ keys: Array.from({ length: 1_000 }, (_, nth) => added(`k${nth}`)), cursor: 'one' })
   expect((await read()).isPartial).toBe(true)

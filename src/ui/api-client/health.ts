@@ -69,7 +69,8 @@ export async function read(path: string, options: ApiRequestOptions = {}): Promi
   const separator = path.includes('?') ? '&' : '?'
   if (health.value.status?.leader !== null) {
     try {
-      const response = await request(`${path}${separator}timeout=3s`, options)
+      const hasTimeout = /[?&]timeout=/.test(path)
+      const response = await request(hasTimeout ? path : `${path}${separator}timeout=3s`, options)
       staleness.set(undefined)
       return response
     } catch (error) {

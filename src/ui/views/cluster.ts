@@ -187,7 +187,7 @@ function ThisNode({ status }: { status: NodeStatus }) {
             ? 'Health checks are unavailable.'
             : failed.length === 0
               ? 'All health checks pass.'
-              : failed.map(([name, state]) => html`<span><i class="dot bad"></i>${name}: ${state}. </span>`)
+              : failed.map(([name, state]) => html`<span><i class="dot bad"></i> ${name}: ${state}. </span>`)
         }
       </p>
       <dl>
