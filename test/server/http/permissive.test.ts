@@ -8,6 +8,7 @@ let lines
 const ask = (...request) => fixture.ask(...request)
 const change = async (body) => expect(await ask('POST', '/v1/auth', { body })).toMatchObject({ status: 200 })
 const missing = async () => JSON.parse((await ask('GET', '/v1/auth')).text).missing
+const grantsOf = async (options) => JSON.parse((await ask('GET', '/v1/auth/self', options)).text).grants
 const allowing = (allow, ...prefixes) => ({ grants: prefixes.map((prefix) => ({ prefix, allow: [allow] })) })
 
 beforeEach(async () => {
@@ -73,7 +74,6 @@ it('the changes in one request are validated by their combined result', async ()
 it('an account can read its own grants, and no others', async () => {
   const web = allowing('read', 'a/', 'b/')
   await change({ roles: { web, other: allowing('read', 'c/') }, mode: 'enforce' })
-  const grantsOf = async (options) => JSON.parse((await ask('GET', '/v1/auth/self', options)).text).grants
   expect(await grantsOf({ token: await fixture.tokenOf('shop') })).toEqual(web.grants)
   expect(await grantsOf({ token: '' })).toEqual([])
   expect(await grantsOf({})).toEqual([{ prefix: '', allow: ['read', 'write', 'lock'] }])

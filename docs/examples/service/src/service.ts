@@ -23,12 +23,19 @@ export async function startService(client: Client, { name, host, port, logger }:
   const instances = watchInstances(client, onProblem)
   addRoutes(app, client, settings, instances)
 
+  // Without this, a connection that is busy at shutdown stays open until its keep-alive timeout, and delays the exit.
+  let isStopping = false
+  app.addHook('onSend', async (_request, reply) => {
+    if (isStopping) reply.header('connection', 'close')
+  })
+
   // Register only when the instance can serve requests.
   const url = await app.listen({ host, port })
   const registration = register(client, name, url, onProblem)
   const job = startReportJob(client, name, onProblem)
 
   async function stop() {
+    isStopping = true
     // Leave the registry and hand over the job first. Then finish the requests in progress.
     await Promise.all([registration.close(), job.close()])
     await app.close()

@@ -1,5 +1,6 @@
 // Tests the service in normal operation, at shutdown and during faults.
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { test } from 'node:test'
 import { setUp } from './setup.ts'
 
@@ -26,6 +27,19 @@ await test('an instance that stops leaves the registry and hands over the job im
   await cluster.settled()
   assert.deepEqual((await b.get('/instances')).urls, [b.url])
   assert.equal((await b.get('/report')).by, 'b')
+})
+
+await test('an instance that stops responds to a request in progress, and closes its connection', async (t) => {
+  const { cluster, start, finish } = await setUp(t)
+  const a = await start('a')
+  await cluster.isolate(a.client)
+  const pending = fetch(`${a.url}/report`)
+  await once(a.app.server, 'request')
+
+  await finish(a.stop())
+  const response = await pending
+  assert.equal(response.status, 503)
+  assert.equal(response.headers.get('connection'), 'close')
 })
 
 await test('a partitioned instance loses the job, and registers again when it reconnects', async (t) => {
