@@ -171,7 +171,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
   /** Runs in the browser and uses only the HTTP API. */
   ui: {
     inside: ['lib/lines.ts', 'lib/errors.ts'],
-    types: ['api/json/status.ts', 'api/json/stores.ts'],
+    types: ['api/json/accounts.ts', 'api/json/status.ts', 'api/json/stores.ts'],
     outside: ['preact', 'htm', 'uplot', '@codemirror/*', '@lezer/highlight', 'style-mod'],
   },
   /**
