@@ -27,9 +27,11 @@ export function Dialog({ title, onCancel, kind, children }: Props) {
   }
   /** Cancels the dialog on a click on the backdrop. */
   const onClick = ({ target, clientX, clientY }: MouseEvent): void => {
+    // A click on a button may already have unmounted the dialog.
+    if (target !== dialog.current) return
     const { left, right, top, bottom } = dialog.current!.getBoundingClientRect()
     const isInside = clientX >= left && clientX <= right && clientY >= top && clientY <= bottom
-    if (target === dialog.current && !isInside) onCancel()
+    if (!isInside) onCancel()
   }
   return html`
     <dialog class=${kind} ref=${dialog} onClick=${onClick} onClose=${onClose} aria-labelledby="dialog-title">
