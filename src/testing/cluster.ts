@@ -156,7 +156,10 @@ export class TestCluster implements AsyncDisposable {
     return new Client({ ...options, endpoints: this.endpoints })
   }
 
-  /** Starts an additional store for `client.store(name)`. It shares this cluster's clock, but has its own faults. */
+  /**
+   * Starts an additional store for `client.store(name)`. It shares this cluster's clock, but has its own faults. It
+   * runs on the first three nodes, or on n1 if there are fewer.
+   */
   async createStore(name: string): Promise<CreatedTestStore> {
     return (await this.#createStores(name, undefined))[0]!
   }
@@ -289,7 +292,7 @@ export class TestCluster implements AsyncDisposable {
     return member.name
   }
 
-  /** Continues a frozen node, like SIGCONT. It then processes the requests and peer messages that it has received. */
+  /** Continues a frozen node, like SIGCONT. It processes what it has received, even if the client has given up. */
   async thaw(name: string): Promise<void> {
     const member = this.#find(name as Who)
     if (member.frozen === undefined) throw new Error(`${member.name} is not frozen`)

@@ -36,10 +36,14 @@ export { Entry }
 const problem = object({
   /** `urn:quorate:problem:` and the code in lower case with hyphens. */
   type: text,
+  /** A fixed summary of the code. */
   title: text,
   status: count,
+  /** Says what failed and what to do. */
   detail: text,
+  /** Identifies the error. Unlike the texts, it does not change between releases. */
   code: oneOf(...Object.keys(ERRORS)),
+  /** `not-applied`: the write had no effect and never will. `unknown`: it may have been applied, or may still be. */
   outcome: oneOf('not-applied', 'unknown'),
   /** The same request may succeed later, perhaps on another node. */
   retryable: flag,

@@ -11,6 +11,10 @@ const BACKUP_HELP = `
 The backup contains every write that was acknowledged before the command started. The cluster keeps serving clients in
 the meantime. The file is read back and verified at the end.
 
+Without --all-stores, a warning and the JSON field omittedStores name the other stores. With it, a store that fails does
+not stop the others, and the exit code is that of the first failure. Shards can share the token file of their store, and
+a store without a file gets the usual token.
+
 Examples:
   quorate backup /backups/                         name the file after the node, time and revision
   quorate backup /backups/ --all-stores            one file for main, and one for each other store
@@ -29,6 +33,10 @@ of a stopped node (see quorate recover).
 With --store, the result replaces that store, and --data-dir and --name are those of one of the cluster's machines,
 which may be running. The store's other machines join automatically. Until the restore takes effect, writes go to the
 old store and are discarded, so use --wait in scripts. It connects to main, and needs a token of main.
+It exits with 6 after a minute without progress, and with 1 if the restore is rejected or superseded. With --json, the
+result is printed before the wait.
+
+The writes of one log entry are restored together, so the revision reached can be slightly below --revision.
 
 Examples:
   quorate restore today.backup --data-dir /var/lib/quorate --name n1 --peer-advertise 10.0.0.1:7701 --dead n1,n2,n3
@@ -52,7 +60,12 @@ export function registerBackupCommands(program: Command, io: DataIo = processIo(
     .command('create', { isDefault: true, hidden: true })
     .argument('<TARGET>', 'a file, a directory, s3://BUCKET/PREFIX, or - for standard output')
     .option('--key-file <FILE>', 'encrypt the backup with the key in this file')
-    .addOption(new Option('--all-stores', 'back up every store; TARGET is a directory or bucket').conflicts('store'))
+    .addOption(
+      new Option(
+        '--all-stores',
+        'back up every store; TARGET is a directory or bucket; conflicts with --store',
+      ).conflicts('store'),
+    )
     .option(
       '--store-tokens <DIR>',
       'with --all-stores: a directory with a file STORE.token for each store with accounts',
@@ -66,9 +79,11 @@ export function registerBackupCommands(program: Command, io: DataIo = processIo(
   command.addHelpText('after', BACKUP_HELP)
   withBucketOptions(command.command('list'))
     .summary('list scheduled backups')
-    .description('Lists the scheduled backups in a directory or bucket, and the latest point that can be restored.')
+    .description(
+      'Lists the scheduled backups in a directory or bucket, and the latest point that can be restored. It needs no key.',
+    )
     .argument('<PLACE>', 'the directory or bucket given to quorate serve --backup-to')
-    .option('--store <NAME>', 'list the backups of this store (default: main)', storeName)
+    .option('--store <NAME>', 'list the backups of this store, with all its shards (default: main)', storeName)
     .option('--json', 'print one JSON object')
     .action(async (location: string, options: ArchiveCommandOptions) => {
       const { listBackups } = await import('./backup.ts')
@@ -79,8 +94,8 @@ export function registerBackupCommands(program: Command, io: DataIo = processIo(
     .description(
       'Verifies the checksums of a backup file, or of all scheduled backups in a directory or bucket, and restores the latest state into a temporary directory.',
     )
-    .argument('<SOURCE>', 'a backup file, or a directory or bucket of scheduled backups')
-    .option('--store <NAME>', 'verify the backups of this store (default: main)', storeName)
+    .argument('<SOURCE>', 'a backup file, which may be gzipped, or a directory or bucket of scheduled backups')
+    .option('--store <NAME>', 'verify the backups of this store, with all its shards (default: main)', storeName)
     .option('--cluster <ID>', 'verify only the scheduled backups of this cluster')
     .option('--key-file <FILE>', 'the key of an encrypted backup')
     .option('--quick', 'verify only the checksums, without a test restore')
@@ -149,7 +164,7 @@ function registerRestore(program: Command, io: DataIo): void {
       'scheduled backups only: restore the state at this time, such as 2026-03-01T09:30:00Z (default zone: UTC)',
     )
     .option('--revision <NUMBER>', 'scheduled backups only: restore the latest state up to this revision')
-    .option('--cluster <ID>', 'scheduled backups only: the cluster to restore, if there are several')
+    .option('--cluster <ID>', 'scheduled backups only: a prefix of the cluster id, if there are several')
     .option(
       '--dead <NAMES>',
       'confirm that these members of the old cluster are permanently lost; any that return are stopped',

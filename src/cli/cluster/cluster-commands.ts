@@ -13,7 +13,8 @@ import type { FinishOptions } from './upgrade.ts'
 
 const STATUS_HELP = `
 Queries each endpoint for its own status. Unreachable endpoints are listed too. --check covers the node and the stores
-that its machine hosts; with --store, it covers only that store.
+that its machine hosts; with --store, it covers only that store. It needs no token, and ignores bootstrapping stores.
+If a failed check restarts the machine, use --check --store main, so that one store cannot restart the others.
 
 Examples:
   quorate status

@@ -35,6 +35,8 @@ Exit codes: 0 success, 5 cluster unavailable.`
 
 const ADD_HELP = `
 The cluster does not change until the new member has started and the leader can reach it.
+With --wait, the exit code is 6 if the member has not joined after ten minutes, or then makes no progress for a minute.
+The change continues regardless.
 
 Examples:
   quorate member add n4 --host 10.0.0.4
@@ -44,7 +46,7 @@ Exit codes: 0 success, 1 the name is in use or an upgrade is unfinished, 2 inval
 
 const REPLACE_HELP = `
 The lost member remains a voter until its replacement has caught up, so the number of voters never drops. Its stores
-move to the replacement too, and --wait waits for them.
+move to the replacement too, and --wait waits for them. It has the same time limits as in quorate member add.
 
 Examples:
   quorate member replace n3                        the new member has the same name
@@ -155,7 +157,7 @@ function registerReplace(member: Command, io: DataIo): void {
     .summary('replace a lost member')
     .description('Replaces a lost member, and prints the command that starts its replacement.')
     .argument('<NAME>', 'the lost member', memberName)
-    .option('--by <NAME>', 'name of the replacement (default: the same name)', memberName)
+    .option('--by <NAME>', 'name of the new member or of an existing standby (default: the same name)', memberName)
   withNewMemberOptions(command)
     .addHelpText('after', REPLACE_HELP)
     .action(async (name: string, options: ReplaceOptions) => {

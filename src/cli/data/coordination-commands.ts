@@ -30,7 +30,10 @@ QUORATE_FENCE.
 
 If the lock is lost, all processes of COMMAND receive SIGTERM, and SIGKILL after a twentieth of --ttl, before another
 client can acquire the lock. If quorate receives SIGTERM, SIGHUP or SIGQUIT, it terminates COMMAND within 8 seconds and
-then releases the lock.
+then releases the lock. If every node refuses connections at the start, quorate exits instead of waiting.
+
+The fence is valid only in the store that QUORATE_FENCE_STORE identifies. If nested locks in two stores have the same
+name and token, clear that variable to use the outer fence.
 
 Examples:
   quorate lock backup -- ./backup.sh
@@ -42,6 +45,7 @@ const ELECT_HELP = `
 Waits to be elected, then remains the leader while COMMAND runs, or until Ctrl-C. COMMAND receives the fencing token in
 QUORATE_LEADER_TOKEN and a value for --fence in QUORATE_FENCE. If leadership is lost, COMMAND is terminated as with
 quorate lock. --observe prints the current leader and every change of leader.
+Inside quorate lock, QUORATE_FENCE still refers to the lock.
 
 Examples:
   quorate elect scheduler --value "$(hostname)" -- ./scheduler
@@ -63,7 +67,7 @@ const withLockOptions = (command: Command): Command =>
           milliseconds,
         ),
       )
-      .option('--owner <NAME>', 'owner name shown to other clients'),
+      .option('--owner <NAME>', 'owner name shown to other clients (default: host name and process id)'),
     'time limit for the first response, including retries; does not apply to waiting in the queue',
   )
 

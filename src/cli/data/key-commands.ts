@@ -29,14 +29,14 @@ unknown (check the key before you retry).`
 
 const PUT_HELP = `
 The VALUE - reads standard input (to store a literal "-", use --value64 LQ). Put -- before a VALUE that starts with -:
-quorate put temperature -- -5
+  quorate put temperature -- -5
 
 Examples:
   quorate put greeting hello
   quorate put config/app - --content-type application/json < app.json
-  quorate put lock me --if-absent                  only if the key does not exist
-  quorate put config/app "$(new)" --if-revision 17 only if it has not changed since revision 17
-  quorate put services/web 10.0.0.7 --ttl 30s      expires after 30 seconds
+  quorate put lock me --if-absent                   only if the key does not exist
+  quorate put config/app "$(new)" --if-revision 17  only if it has not changed since revision 17
+  quorate put services/web 10.0.0.7 --ttl 30s       expires after 30 seconds
 ${WRITE_EXIT_CODES}`
 
 const GET_HELP = `
@@ -67,7 +67,7 @@ ${WRITE_EXIT_CODES}`
 
 const ADD_HELP = `
 The value is a decimal 64-bit integer; a key that does not exist counts as 0. Put -- before a negative number:
-quorate add stock -- -3
+  quorate add stock -- -3
 
 Examples:
   quorate add visits                               add 1

@@ -8,6 +8,7 @@ import type { DevCommandOptions } from './run-dev.ts'
 const HELP = `
 Node n1 listens on the base port (HTTP) and the next one (peers), n2 ten ports higher, and so on, all on 127.0.0.1.
 Each store (quorate store create) uses these ports plus a multiple of 100.
+To save disk space, the nodes default to --log-segment-size 4MiB and --ballast-size 0.
 A node that dies is restarted after two seconds. Kill one to see what happens.
 If you change the number of nodes between runs, the cluster grows or shrinks and keeps its data.
 

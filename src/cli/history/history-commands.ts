@@ -12,7 +12,7 @@ A MOMENT is a local time (10:30, yesterday, 'friday 17:00', '2 hours ago', 2026-
 
 const LOG_HELP = `
 A KEY that ends with a slash is a prefix; repeated changes to a key by one author within an hour are then shown on one
-line. Without KEY, the changes of all keys are listed.
+line. Without KEY, the changes of all keys are listed. Retained versions are shown for ranges of up to 100,000 keys.
 ${POINT_IN_TIME_HELP}
 
 Examples:
@@ -34,6 +34,7 @@ Exit codes: 0 success, 1 the history does not go back that far, 2 invalid usage,
 const REVERT_HELP = `
 Shows the diff and asks for confirmation. Up to 128 keys are restored atomically, and more in batches; if that is
 interrupted, run the same revert again to resume. Keys with a lease are not changed.
+--except takes full names. One outside the range causes a warning (exceptOutsideRange with --json).
 A KEY that ends with a slash is a prefix.
 ${POINT_IN_TIME_HELP}
 

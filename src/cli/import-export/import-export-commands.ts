@@ -18,6 +18,9 @@ const EXPORT_HELP = `
 Without a range, all keys are exported. Each line is one JSON entry, and the last line is the trailer
 {"end":true,"count":N,"revision":R}. An export without the trailer is incomplete, and quorate import rejects it.
 
+A new --output file is readable only by you. A replaced one keeps its mode and, if you may assign them, its owner and
+group. Without a range or --store, a warning and the JSON field omittedStores name the other stores.
+
 Examples:
   quorate export > all.jsonl
   quorate export --prefix config/ --output config.jsonl

@@ -139,7 +139,7 @@ export const withConnectionOptions = (
   command
     .addOption(
       withVariable(
-        new Option('--endpoints <URLS>', 'comma-separated node URLs; any node can serve any request'),
+        new Option('--endpoints <URLS>', 'comma-separated node URLs or HOST:PORT; any node can serve any request'),
         'QUORATE_ENDPOINTS',
       )
         .default(parseEndpoints(DEFAULT_ENDPOINTS), DEFAULT_ENDPOINTS)

@@ -13,6 +13,9 @@ const HELP = `
 A store is an independent Raft group with its own keys, accounts and port. Every cluster has the store main, which is
 enough for most applications. Other commands select a store with --store.
 
+Commands that change a store need the admin permission in main. They exit with 6 after a minute without progress, and
+with 1 if another command supersedes the change. With --json, create and drop print their result before they wait.
+
 Examples:
   quorate store create orders
   quorate put --store orders a 1
@@ -21,6 +24,7 @@ ${EXIT_CODES}`
 
 const CREATE_HELP = `
 If main enforces accounts, so does the new store, and its admin token is shown only once.
+The name of the store and that of each of its machines can have 63 characters together.
 
 Examples:
   quorate store create orders                      on the three machines with the fewest stores
@@ -30,6 +34,7 @@ ${EXIT_CODES}`
 
 const LIST_HELP = `
 Problems are described on stderr. Use quorate doctor for an exit code that reflects them.
+The port is the one at the first endpoint. The size omits recent writes.
 
 Example:
   quorate store list
@@ -81,10 +86,14 @@ export function registerStore(program: Command, io: DataIo): void {
     store.command(name).summary(summary).description(description).addHelpText('after', help)
 
   define('create', 'create a store', 'Creates a store, and waits until it is healthy.', CREATE_HELP)
-    .argument('<NAME>', 'the new store', wholeStore)
+    .argument('<NAME>', 'up to 32 lowercase letters, digits and dashes, starting with a letter', wholeStore)
     .option('--on <MACHINES>', 'one, three or five comma-separated members of the cluster')
     .option('--shards <COUNT>', 'create this many shards; the number cannot be changed later', wholeNumber)
-    .option('--port <PORT>', 'client port (default: the lowest that no store has had)', wholeNumber)
+    .option(
+      '--port <PORT>',
+      'client port, or that of the first shard (default: the lowest free one that no store has had)',
+      wholeNumber,
+    )
     .option('--output <FILE>', 'write the admin token to this new file, readable only by you (default: stdout)')
     .action(async (name: string, options: CreateStoreCommandOptions) => {
       const { create } = await import('./create.ts')

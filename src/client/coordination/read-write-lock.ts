@@ -2,7 +2,10 @@
 import type { ClientCore } from '../core.ts'
 import { acquireHold, type Hold, type LineOptions } from './wait-queue.ts'
 
-/** A lock that admits many readers or one writer, in FIFO order. Its keys are stored under `<name>/`. */
+/**
+ * A lock that admits many readers or one writer, in FIFO order. Its keys are stored under `<name>/`. Waiting fails in
+ * the same cases as for a `Semaphore`.
+ */
 export class ReadWriteLock {
   /** The keys of holders and waiters are stored under `<name>/`. */
   readonly name: string

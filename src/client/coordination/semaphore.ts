@@ -19,7 +19,10 @@ export class Semaphore {
     this.permits = permits
   }
 
-  /** Waits for a free permit and acquires it. Pass a `signal` to limit the wait. */
+  /**
+   * Waits for a free permit and acquires it. Pass a `signal` to limit the wait. Rejects with LEASE_NOT_FOUND if another
+   * client deletes the waiter's key.
+   */
   acquire(options: LineOptions = {}): Promise<Hold> {
     const mayProceed = (before: readonly string[]): boolean => before.length < this.permits
     return acquireHold(this.#core, { prefix: `${this.name}/`, kind: 'permit', mayProceed }, options)

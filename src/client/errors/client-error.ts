@@ -37,6 +37,8 @@ const BRAND = 'quorate.ClientError'
  * The error that a failed call rejects with. After a failed write, check `outcome` first:
  * - `not-applied`: the write had no effect and never will.
  * - `unknown`: the write may have been applied, or may be applied later. Read the key before retrying.
+ *
+ * `instanceof` works across `require` and `import`, and across both packages.
  */
 export class ClientError extends Error {
   /** Also matches errors created by another copy of the client. */

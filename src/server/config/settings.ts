@@ -48,6 +48,7 @@ export const SETTINGS_SCHEMA = {
       group: 'common',
       placeholder: 'NAME',
       description: "this node's name; must be listed in --initial-cluster unless the node joins a running cluster",
+      shownDefault: 'none; required',
       hint: '1 to 64 letters, digits, dots, underscores or dashes',
     },
     'data-dir': {
@@ -57,6 +58,7 @@ export const SETTINGS_SCHEMA = {
       group: 'common',
       placeholder: 'DIR',
       description: "directory for this node's log and state; created if missing",
+      shownDefault: 'none; required',
     },
     listen: {
       type: 'string',
@@ -79,7 +81,7 @@ export const SETTINGS_SCHEMA = {
       kind: 'text',
       group: 'common',
       placeholder: 'NAME=HOST:PORT,...',
-      description: 'the initial members and their peer addresses, identical on every node',
+      description: 'the initial members and their peer addresses, identical on every node; required without --join',
     },
     join: {
       type: 'string',
@@ -105,7 +107,7 @@ export const SETTINGS_SCHEMA = {
       group: 'common',
       placeholder: 'URL',
       description: 'base URL at which clients reach this node',
-      shownDefault: 'http:// plus --listen, unless that is a wildcard',
+      shownDefault: '--listen as a URL (HTTPS with --tls require), unless it has a wildcard or port 0',
     },
     'admin-token-file': {
       type: 'string',
@@ -305,7 +307,7 @@ export const SETTINGS_SCHEMA = {
       group: 'backup',
       placeholder: 'NAME',
       description: 'region of the bucket',
-      shownDefault: 'AWS_REGION, otherwise us-east-1',
+      shownDefault: 'AWS_REGION or AWS_DEFAULT_REGION, otherwise us-east-1',
     },
     'backup-endpoint': {
       type: 'string',
@@ -343,7 +345,8 @@ export const SETTINGS_SCHEMA = {
       kind: 'milliseconds',
       group: 'advanced',
       placeholder: 'MS',
-      description: 'time without a heartbeat after which a new leader is elected; at least 4 heartbeats',
+      description:
+        'time without a heartbeat after which a new leader is elected; at least 4 heartbeats. Raise both on slow networks',
       default: 300,
     },
     'cache-size': {
@@ -394,7 +397,7 @@ export const SETTINGS_SCHEMA = {
       kind: 'size',
       group: 'advanced',
       placeholder: 'SIZE',
-      description: 'free disk space below which writes that add data are rejected',
+      description: 'free disk space below which a node gives up leadership, and writes that add data are rejected',
       default: 256 * MiB,
     },
     'ballast-size': {
@@ -464,7 +467,7 @@ export const SETTINGS_SCHEMA = {
       kind: 'duration',
       group: 'advanced',
       placeholder: 'TIME',
-      description: 'maximum age of revisions in the history',
+      description: 'maximum age of revisions in the history. Of its three limits, the one reached first applies',
       default: 90 * 24 * HOUR_MS,
     },
     'history-revisions': {
@@ -484,7 +487,7 @@ export const SETTINGS_SCHEMA = {
       kind: 'size',
       group: 'advanced',
       placeholder: 'SIZE',
-      description: 'maximum disk space for the history',
+      description: 'maximum size of the history. The disk may hold a quarter more, plus the retained versions',
       default: 512 * MiB,
     },
   },

@@ -246,7 +246,7 @@ const droppedBy = (transport: Readonly<Record<string, number>>): Record<string, 
 export const HISTOGRAMS: readonly MetricDefinition<Histogram>[] = [
   {
     name: 'quorate_http_request_duration_seconds',
-    help: 'Time from receiving a complete request to responding. Excludes requests that wait by design, such as watches.',
+    help: 'Time from receiving a complete request to responding. Excludes requests that wait by design, such as watches and locks.',
     labels: ['route', 'method', 'access'],
     read: ({ requests }: MetricsInput) =>
       requests.map(({ route, method, isRead, durations }): LabelledValue<Histogram> => [

@@ -35,7 +35,10 @@ const TOKEN_FIELDS: field.RequestFields<TokenOptions> = {
   note: field.text(AUTH_LIMITS.noteLengthMax),
   ttl: field.duration(1_000, WIRE_LIMITS.ttlMsMax, 'A duration such as "720h". By default the token never expires'),
   token: field.checked(
-    field.text(TOKEN_LENGTH_MAX, { description: 'A token of another shard, to register instead of a new one' }),
+    field.text(TOKEN_LENGTH_MAX, {
+      description:
+        'A token of another shard, to register instead of a new one. Registering it again replaces its note and expiry. The token of another account is a CONFLICT, but of concurrent registrations the last one wins',
+    }),
     (token) => TOKEN_FORMAT.test(token),
     'must be qt_ followed by 43 base64url characters, like a generated token',
   ),

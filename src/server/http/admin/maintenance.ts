@@ -27,6 +27,7 @@ export const maintenanceEndpoints = [
     method: 'POST',
     path: '/v1/cluster/version',
     summary: 'Finish an upgrade by raising the cluster version; members cannot be downgraded afterwards',
+    description: 'Fails with CONFLICT if a member does not support the version.',
     permission: { byNode: 'admin' },
     changes: 'other',
     body: jsonBody('RaiseVersionRequest', {
@@ -43,7 +44,7 @@ export const maintenanceEndpoints = [
   endpoint({
     method: 'POST',
     path: '/v1/compact',
-    summary: 'Compact the history below a revision',
+    summary: 'Compact the history below a revision, including retained versions',
     permission: { byNode: 'admin' },
     changes: 'other',
     parameters: param.WRITE,

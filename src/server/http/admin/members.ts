@@ -24,6 +24,8 @@ export const memberEndpoints = [
     method: 'DELETE',
     path: '/v1/members/{names}',
     summary: 'Remove members in one change',
+    description:
+      'Unknown names are ignored. Fails with CONFLICT if a member hosts a store. Like every membership change, it is safe to retry, and fails with WOULD_LOSE_QUORUM if too few voters respond or the leader withdraws it. No route adds a member, because a node joins when it starts.',
     handle: (call) => change(call, { action: 'remove', names: memberNamesIn(call.subject) }),
   }),
   endpoint({
@@ -42,6 +44,7 @@ export const memberEndpoints = [
     method: 'POST',
     path: '/v1/members/{names}/promote',
     summary: 'Promote members to voters in one change',
+    description: 'Fails with NOT_CAUGHT_UP if a member is lagging or does not respond.',
     handle: (call) => change(call, { action: 'promote', names: memberNamesIn(call.subject) }),
   }),
   endpoint({
@@ -56,6 +59,7 @@ export const memberEndpoints = [
     method: 'POST',
     path: '/v1/members/{name}/replace',
     summary: 'Replace a lost member with a new one as soon as the new one has caught up',
+    description: 'Fails with CONFLICT if the member is still running.',
     body: jsonBody('ReplaceMemberRequest', {
       by: field.memberName('The new member; by default the name of the lost one', 'must be the name of the new member'),
     }),
@@ -73,6 +77,7 @@ export const memberEndpoints = [
     method: 'DELETE',
     path: '/v1/cluster/change',
     summary: 'Cancel a membership change that has not taken effect yet',
+    description: 'Fails with CONFLICT if the change is already committed.',
     handle: (call) => change(call, { action: 'cancel', names: [] }),
   }),
 ]

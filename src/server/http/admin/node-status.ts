@@ -96,7 +96,7 @@ export const statusEndpoints = [
   endpoint({
     method: 'GET',
     path: '/version',
-    summary: 'Read the versions of Quorate, Node.js and this API',
+    summary: 'Read the versions of Quorate, Node.js and this API; does not require a quorum',
     permission: 'none',
     responses: { 200: 'VersionAnswer' },
     handle({ context, responder, reply }) {

@@ -49,6 +49,7 @@ export const storeEndpoints = [
     method: 'PUT',
     path: '/v1/stores/{store}',
     summary: 'Create a store',
+    description: 'Needs cluster version 6. Fails with CONFLICT if the name or port is taken, or machines are missing.',
     body: jsonBody('CreateStoreRequest', {
       on: field.memberNames(
         'One, three or five machines; by default the three with the fewest stores',
@@ -70,6 +71,7 @@ export const storeEndpoints = [
     method: 'DELETE',
     path: '/v1/stores/{store}',
     summary: 'Drop a store and delete all of its data',
+    description: 'Responds once its nodes have stopped, or when most of the timeout has passed.',
     body: NO_FIELDS,
     responses: { 200: { description: 'The machines are deleting the data', json: 'DroppedStoreAnswer' } },
     handle: (call) =>

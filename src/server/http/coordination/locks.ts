@@ -78,6 +78,7 @@ export const lockEndpoints = [
     method: 'POST',
     path: '/v1/locks/{name}',
     summary: 'Acquire a lock, waiting in its queue',
+    description: 'A waiter that disconnects leaves the queue. If it acquires the lock first, it holds it for one TTL.',
     permission: { byNode: 'lock' },
     changes: 'locks',
     parameters: param.WRITE,

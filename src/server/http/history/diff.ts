@@ -44,7 +44,9 @@ export const diffEndpoint = endpoint({
     since: param.pointInTime('The earlier point in time'),
     until: param.text('The later point in time; defaults to now'),
     valueBytes: param.valueBytes,
-    limit: param.integer('Maximum number of keys per page; if omitted, the diff must fit in one response'),
+    limit: param.integer(
+      'Maximum number of keys per page; if omitted, the diff must fit in one response. A page also ends after half of the timeout, so it can be short or empty',
+    ),
     cursor: param.cursor,
   },
   responses: { 200: 'DiffAnswer' },

@@ -32,7 +32,9 @@ import type { HttpReply, HttpRequest, RequestHeaders } from '../exchange.ts'
 const FORM = /^application\/x-www-form-urlencoded[ \t]*(?:;|$)/i
 
 const CONDITIONS = {
-  'If-Match': param.header('Entity tags, one of which must match; or *, the key must exist'),
+  'If-Match': param.header(
+    'Entity tags, one of which must match; or *, the key must exist. With several tags, a mismatch is 400. Tags that a proxy has rewritten, such as W/"5" or "5-gzip", also match',
+  ),
   'If-None-Match': param.header('*: the key must not exist'),
   cas: param.integer('The modRevision that the key must have; 0: the key must not exist'),
 }
@@ -63,6 +65,7 @@ export const keyEndpoints = [
     method: 'GET',
     path: KEY_ROUTE,
     summary: 'Read the value of a key',
+    description: 'A missing key is 404, regardless of conditions.',
     permission: { byNode: 'read' },
     parameters: {
       ...param.READ,
@@ -96,7 +99,9 @@ export const keyEndpoints = [
       ...CONDITIONS,
       prev,
       ...param.TIMEOUT,
-      ttl: param.duration('Delete the key after this time'),
+      ttl: param.duration(
+        'Delete the key after this time. It gets its own lease, whose id may stay the same on a later write',
+      ),
       lease: param.text('Attach the key to this lease. keep retains its current lease and requires If-Match or cas'),
       ...WRITE,
     },
@@ -155,6 +160,7 @@ export const keyEndpoints = [
     method: 'POST',
     path: KEY_ROUTE,
     summary: 'Append the body to the value',
+    description: 'The key keeps its content type and lease. A missing key counts as empty.',
     permission: { byNode: 'write' },
     changes: 'keys',
     when: 'append',

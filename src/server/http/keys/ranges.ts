@@ -40,7 +40,10 @@ export const rangeEndpoints = [
       separator: param.text('Group keys into common prefixes that end at the first separator after the prefix', {
         minLength: 1,
       }),
-      contains: param.text('Only keys whose names contain all of these words, ignoring case', { minLength: 1 }),
+      contains: param.text(
+        'Only keys whose names contain all of these words, ignoring case. A page can be short or empty while more is true',
+        { minLength: 1 },
+      ),
       revision: param.revision,
       Accept: param.header(`${NDJSON} streams the whole range, one entry per line`),
     },

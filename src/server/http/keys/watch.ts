@@ -20,9 +20,13 @@ export const watchEndpoint = endpoint({
   isStream: true,
   parameters: {
     ...param.KEY_OR_RANGE,
-    revision: param.integer('Start with the events of this revision; by default, with the next change'),
+    revision: param.integer(
+      'Start with the events of this revision, which may be in the future; by default, with the next change',
+    ),
     initial: param.flag('Start with the existing entries, followed by a sync event'),
-    prev: param.flag('Add the previous entry to each event'),
+    prev: param.flag(
+      'Add the previous entry to each event, unless it is compacted or the previous values of the revision exceed 16 MiB',
+    ),
     only: param.oneOf(['put', 'delete'], 'Only events of this kind'),
     ...param.TIMEOUT,
     ...param.REQUIRE_LEADER,
