@@ -130,11 +130,13 @@ function section(item: Item, items: Items): string {
       ['Property', 'Type', 'Description'],
       properties.map((member) => propertyRow(member, item, items)),
     ),
-    methodIndex(item),
-    ...methodsOf(item).map((member) => {
-      const variants = member.variants.map((one) => ({ ...one, comment: one.comment || missing(member) }))
-      return blocks(`#### ${methodHeading(item, member)}`, signatures(variants, item, items))
-    }),
+    methodIndex(item, items),
+    ...methodsOf(item)
+      .filter((member) => ownerOf(member, items) === item)
+      .map((member) => {
+        const variants = member.variants.map((one) => ({ ...one, comment: one.comment || missing(member) }))
+        return blocks(`#### ${methodHeading(item, member)}`, signatures(variants, item, items))
+      }),
   )
 }
 
@@ -147,20 +149,24 @@ function usersOf(item: Item, items: Items): string[] {
     if (other === item) continue
     if (isUser(other)) links.add(link(item, other))
     for (const one of other.members.filter(isUser))
-      links.add(link(item, other, methodsOf(other).includes(one) ? one : undefined))
+      links.add(methodsOf(other).includes(one) ? link(item, ownerOf(one, items), one) : link(item, other))
   }
   return [...links]
 }
 
-function methodIndex(item: Item): string {
+/** A method that several types share is described only under the first. */
+const ownerOf = ({ location }: ApiMember, items: Items): Item =>
+  [...items.values()].find(({ members }) => members.some((member) => member.location === location))!
+
+function methodIndex(item: Item, items: Items): string {
   const methods = methodsOf(item)
-  if (methods.length < 4) return ''
+  if (methods.length < 4 && methods.every((member) => ownerOf(member, items) === item)) return ''
   const sectionOf = (member: ApiMember): string =>
     item.members.slice(0, item.members.indexOf(member) + 1).findLast((one) => one.section)?.section ?? 'Methods'
   const lines = groupBy(methods, sectionOf).map(([title, group]) =>
     labelled(
       title,
-      group.map((member) => linkTo(methodHeading(item, member), code(member.name))),
+      group.map((member) => linkTo(methodHeading(ownerOf(member, items), member), code(member.name))),
     ),
   )
   return lines.length === 1 ? lines[0]! : lines.map((line) => `- ${line}`).join('\n')

@@ -144,7 +144,7 @@ export class TypeReader {
       if (node === undefined || /^(?:private|protected|override readonly name) /.test(node.getText())) return []
       const name = node.name.getText()
       if (name.startsWith('#') || commentOf(node).includes('@internal')) return []
-      const isMethod = (symbol.flags & ts.SymbolFlags.Method) !== 0
+      const isMethod = nodes.some((one) => ast.isMethodDeclaration(one) || ast.isMethodSignatureDeclaration(one))
       const { line } = node.getSourceFile().getLineAndCharacterOfPosition(node.getStart())
       return {
         name,

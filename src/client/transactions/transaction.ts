@@ -125,7 +125,7 @@ export class Transaction {
     this.#writes.set(operation.key, { operation, entry: undefined })
   }
 
-  /** Called by the client after the function returns. Resolves with false if a key that was read has changed. */
+  /** @internal Called after the function returns. Resolves with false if a key that was read has changed. */
   async commit(fence: FenceOption | undefined, note?: string): Promise<boolean> {
     // All reads share one revision, so a read-only transaction needs no validation.
     if (this.#writes.size === 0) return true

@@ -49,7 +49,7 @@ export const storeEndpoints = [
     method: 'PUT',
     path: '/v1/stores/{store}',
     summary: 'Create a store',
-    description: 'Needs cluster version 6. Fails with CONFLICT if the name or port is taken, or machines are missing.',
+    description: 'Needs cluster version 6. Fails with CONFLICT if the name or port is taken, or with too few machines.',
     body: jsonBody('CreateStoreRequest', {
       on: field.memberNames(
         'One, three or five machines; by default the three with the fewest stores',
