@@ -9,14 +9,20 @@ import { checkCommentWidth, checkFirstComment } from './rules/file-shape.ts'
 import { checkDeadFiles } from './rules/dead-files.ts'
 import { checkImports } from './rules/imports.ts'
 import { checkLinks, checkPathsInCode } from './rules/links.ts'
-import { checkModuleIndexes, checkManual } from './rules/indexes.ts'
+import { checkModuleIndexes } from './rules/indexes.ts'
+import { checkIndex, checkReferences, countHandWrittenWords } from './rules/manual.ts'
 import { checkLayers } from './rules/layers.ts'
 import { describeViolation, findFiles, readSources, type Violation } from './rules/source.ts'
 import { checkBannedWords, checkSkippedTests, checkUnfinishedMarkers } from './rules/words.ts'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const sources = readSources(root)
-const pages = findFiles(root, /\.md$/).map((path) => ({ path, text: readFileSync(join(root, path), 'utf8') }))
+const read = (path) => ({ path, text: readFileSync(join(root, path), 'utf8') })
+const pages = findFiles(root, /\.md$/).map(read)
+
+const TEXT_FILES = /\.(?:md|[cm]?[jt]s|sh|py|ya?ml|html)$|^scripts\/|^(?:Dockerfile|package\.json)$/
+/** A file of an earlier release, and the examples of violations. */
+const WITH_OTHER_PATHS = /kubernetes-0\.4\.0\.yaml$|^test\/conventions\/rules\.test\.ts$/
 
 const isBelow = (path, entry) => path === entry || path.startsWith(`${entry}/`)
 
@@ -67,8 +73,20 @@ describe('the project', () => {
   })
   test('names only existing paths in code spans', () =>
     expectNone(checkPathsInCode(pages, findFiles(root, /./)), 'Correct the path'))
-  test('lists every page of the manual once in the README', () =>
-    expectNone(checkManual(pages), 'Link to the page once in the table of README.md'))
+  test('lists every page of the manual once in its index', () =>
+    expectNone(checkIndex(pages), 'Link to the page once in docs/README.md; its label, title and file name must agree'))
+  test('keeps the hand-written manual short', () => {
+    expect(countHandWrittenWords(pages), 'Delete repetition, or move mechanisms to docs/internals').toBeLessThanOrEqual(
+      28_000,
+    )
+  })
+  test('refers only to pages and headings that exist', () => {
+    const files = findFiles(root, /./).filter((path) => TEXT_FILES.test(path) && !WITH_OTHER_PATHS.test(path))
+    expectNone(
+      checkReferences(files.map(read), (path) => existsSync(join(root, path))),
+      'Correct the path or the anchor',
+    )
+  })
   test('lists every module in the architecture page, and every subdirectory in the README of its module', () =>
     expectNone(checkModuleIndexes(sources, pages), 'Add a row that states the purpose of the directory'))
 })

@@ -1,12 +1,14 @@
 // Tests the rules themselves: each detects violations and ignores similar but valid code.
 import { describe, expect, test } from 'vitest'
+import { MARKER } from '../../scripts/docs/markdown.ts'
 import { checkCycles } from './rules/cycles.ts'
 import { checkTypeNames } from './rules/names.ts'
 import { checkCommentWidth, checkFirstComment } from './rules/file-shape.ts'
 import { checkDeadFiles } from './rules/dead-files.ts'
 import { checkImports, importsOf } from './rules/imports.ts'
 import { checkLinks, checkPathsInCode } from './rules/links.ts'
-import { checkModuleIndexes, checkManual } from './rules/indexes.ts'
+import { checkModuleIndexes } from './rules/indexes.ts'
+import { checkIndex, checkReferences, countHandWrittenWords } from './rules/manual.ts'
 import { checkLayers, LAYERS } from './rules/layers.ts'
 import { blankComments, describeViolation, sourceFile, type SourceFile, type Violation } from './rules/source.ts'
 import { checkBannedWords, checkSkippedTests, checkUnfinishedMarkers } from './rules/words.ts'
@@ -231,16 +233,46 @@ describe('links', () => {
   })
 })
 
-describe('indexes', () => {
-  test('list each manual page once', () => {
-    const table = '[c](docs/c.md)\n| page | |\n| [a](docs/a.md), [b](docs/b.md) | as [a](docs/a.md) |'
-    const pages = ['a', 'b', 'c', 'decisions/d'].map((name) => ({ path: `docs/${name}.md`, text: '' }))
-    expect(checkManual([{ path: 'README.md', text: table }, ...pages]).map(({ detail }) => detail)).toEqual([
-      'docs/a.md is 2 times in the table',
-      'docs/c.md is 0 times in the table',
+const filesOf = (texts: Record<string, string>) => Object.entries(texts).map(([path, text]) => ({ path, text }))
+
+describe('the manual', () => {
+  test('lists each page once, under its title', () => {
+    const pages = filesOf({
+      'docs/README.md': '[A](a.md) [A](a.md) [B](b.md) [Other](d.md) [Other](e.md)',
+      'docs/a.md': '# A',
+      'docs/b.md': '# B: a subtitle',
+      'docs/c.md': '# C',
+      'docs/d.md': '# D',
+      'docs/e.md': '# Other',
+      'docs/internals/decisions/f.md': '# F',
+    })
+    expect(checkIndex(pages).map(describeViolation)).toEqual([
+      'docs/a.md:1: index: is listed 2 times',
+      'docs/c.md:1: index: is listed 0 times',
+      'docs/d.md:1: index: is labelled "Other", but titled "D"',
+      'docs/e.md:1: index: is not named after its title, "Other"',
     ])
   })
 
+  test('is counted without internals and generated text', () => {
+    const pages = filesOf({ 'README.md': 'one', 'docs/a.md': `two three\n${MARKER} no`, 'docs/internals/b.md': 'no' })
+    expect(countHandWrittenWords(pages)).toBe(3)
+  })
+
+  test('must have the pages and headings that other files mention', () => {
+    const files = filesOf({
+      'docs/a.md': '# A `b`\n```sh\n# comment\n```\n[ok](#a-b) [wrong](a.md#comment)',
+      'src/a.ts': 'See docs/a.md#a-b or https://example.org/docs/b.md.\nSee docs/b.md or docs/a.md#c.',
+    })
+    expect(checkReferences(files, (path) => path === 'docs/a.md').map(describeViolation)).toEqual([
+      'src/a.ts:2: missing target: docs/b.md',
+      'src/a.ts:2: missing target: docs/a.md#c',
+      'docs/a.md:5: missing target: docs/a.md#comment',
+    ])
+  })
+})
+
+describe('indexes', () => {
   test('list each module and each subdirectory', () => {
     const listed = LAYERS['client'].flat().filter((name) => !['keys', 'adapters'].includes(name))
     const pages = [

@@ -1,11 +1,10 @@
-// Checks that the tables of contents list every manual page, module and subdirectory.
+// Checks that the tables of contents list every module and subdirectory.
 import { moduleOf } from './imports.ts'
 import { LAYERS } from './layers.ts'
 import type { Page } from './links.ts'
 import type { SourceFile, Violation } from './source.ts'
 
-/** Not part of the package; CONTRIBUTING.md links to it. */
-const FOR_DEVELOPERS = 'docs/internals/architecture.md'
+const ARCHITECTURE = 'docs/internals/architecture.md'
 
 const tablesOf = (pages: readonly Page[], path: string): string =>
   (pages.find((page) => page.path === path)?.text.match(/^\|.*$/gm) ?? []).join('\n')
@@ -13,24 +12,13 @@ const tablesOf = (pages: readonly Page[], path: string): string =>
 const missing = (path: string, names: Iterable<string>): Violation[] =>
   [...names].map((name) => ({ path, line: 1, rule: 'index', detail: `no table has ${name}` }))
 
-/** Requires each page of docs/ to appear once in the README's table. */
-export function checkManual(pages: readonly Page[]): Violation[] {
-  const path = 'README.md'
-  const linked = [...tablesOf(pages, path).matchAll(/\]\((docs\/[^()#]+)\)/g)].map(([, page]) => page)
-  return pages.flatMap((page) => {
-    if (!/^docs\/[^/]+$/.test(page.path) || page.path === FOR_DEVELOPERS) return []
-    const times = linked.filter((found) => found === page.path).length
-    return times === 1 ? [] : [{ path, line: 1, rule: 'index', detail: `${page.path} is ${times} times in the table` }]
-  })
-}
-
 /** Requires each module in the architecture page, and each subdirectory of a layered module in that module's README. */
 export function checkModuleIndexes(files: readonly SourceFile[], pages: readonly Page[]): Violation[] {
   const folders = new Set(files.flatMap(({ path }) => (path.startsWith('src/') && moduleOf(path)) || []))
-  const layers = tablesOf(pages, FOR_DEVELOPERS)
+  const layers = tablesOf(pages, ARCHITECTURE)
   const unnamed = [...folders].filter((folder) => !new RegExp(String.raw`[\[\`]${folder}[\]\`]`).test(layers))
   return [
-    ...missing(FOR_DEVELOPERS, unnamed),
+    ...missing(ARCHITECTURE, unnamed),
     ...Object.entries(LAYERS).flatMap(([folder, layers]) => {
       const path = `src/${folder}/README.md`
       const names = layers.flat().filter((name) => !name.includes('.'))

@@ -22,7 +22,7 @@ export function checkLinks(pages: readonly Page[], exists: (path: string) => boo
 }
 
 /** Blanks code blocks and spans, whose links are only examples. */
-function withoutCode(text: string): string {
+export function withoutCode(text: string): string {
   return text.replaceAll(/^```[\s\S]*?^```|`[^`\n]*`/gm, (code) => code.replaceAll(/[^\n]/g, ' '))
 }
 

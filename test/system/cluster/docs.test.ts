@@ -4,7 +4,7 @@ import { globSync } from 'tinyglobby'
 import { expect, onTestFinished, test } from 'vitest'
 import { handWrittenPart } from '../../../scripts/docs/markdown.ts'
 import { Clone } from '../../support/docs/clone.ts'
-import { blocksOf, readPage, sectionOf } from '../../support/docs/page.ts'
+import { blocksOf, readPage } from '../../support/docs/page.ts'
 import { Reader } from '../../support/docs/reader.ts'
 import { checkCommand } from '../../support/docs/static-checks.ts'
 import { claimBlock } from '../../support/real-cluster.ts'
@@ -52,15 +52,6 @@ test('commands in the text use existing names and flags', () => {
         .match(/`(?:quorate|npm) [^`]+`/g) ?? []
     return spans.flatMap((span) => checkCommand(span.slice(1, -1)).map((problem) => `${path}: ${problem}`))
   })
-  expect(wrong).toEqual([])
-})
-
-test('links to headings resolve', () => {
-  const wrong = [...PAGES, 'CHANGELOG.md'].flatMap((path) =>
-    [...readPage(path).matchAll(/\]\(([^():\s]*#[^)]+)\)/g)].flatMap(([, link]) =>
-      sectionOf(path, link!) === '' ? [`${path}: ${link}`] : [],
-    ),
-  )
   expect(wrong).toEqual([])
 })
 

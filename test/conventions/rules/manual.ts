@@ -1,0 +1,54 @@
+// Checks the manual's index and length, and every reference to one of its pages or headings.
+import { posix } from 'node:path'
+import { anchorOf, handWrittenPart } from '../../../scripts/docs/markdown.ts'
+import { withoutCode, type Page } from './links.ts'
+import { lineAt, type Violation } from './source.ts'
+
+const INDEX = 'docs/README.md'
+/** Not part of the package; CONTRIBUTING.md links to them. */
+const FOR_DEVELOPERS = /^docs\/internals\/(?:architecture\.md|decisions\/)/
+
+const headingsOf = (text: string): string[] => text.replaceAll(/^```[\s\S]*?^```/gm, '').match(/(?<=^#+ ).+/gm) ?? []
+
+/** Requires one link to each page, labelled with its title. A title may have a subtitle after a colon. */
+export function checkIndex(pages: readonly Page[]): Violation[] {
+  const links = [...pages.find(({ path }) => path === INDEX)!.text.matchAll(/\[(.+?)\]\((.+?)\)/g)]
+  return pages.flatMap(({ path, text }) => {
+    if (!path.startsWith('docs/') || path === INDEX || FOR_DEVELOPERS.test(path)) return []
+    const violation = (detail: string): Violation[] => [{ path, line: 1, rule: 'index', detail }]
+    const title = headingsOf(text)[0]?.split(':')[0] ?? ''
+    const labels = links.filter(([, , target]) => `docs/${target}` === path).map(([, label]) => label)
+    if (labels.length !== 1) return violation(`is listed ${labels.length} times`)
+    if (labels[0] !== title) return violation(`is labelled "${labels[0]}", but titled "${title}"`)
+    const isNamedAfterTitle = ['README', anchorOf(title)].includes(posix.basename(path, '.md'))
+    return isNamedAfterTitle ? [] : violation(`is not named after its title, "${title}"`)
+  })
+}
+
+/** Counts like `wc -w`: the README and the manual, without internals and generated text. */
+export const countHandWrittenWords = (pages: readonly Page[]): number =>
+  pages
+    .filter(({ path }) => /^(?:README\.md|docs\/(?!internals\/))/.test(path))
+    .reduce((sum, { text }) => sum + (handWrittenPart(text).match(/\S+/g)?.length ?? 0), 0)
+
+/** A path from the project root, as in a message or a comment. */
+const MENTION = /(?<![\w/.-])(?:\$\w+\/|(?:\.\.\/)+)?(docs\/[\w/-]+\.\w+)(?:#([\w-]+))?/g
+const LINK_TO_HEADING = /\]\(([\w./-]+\.md)?#([^()\s]+)\)/g
+
+/** Checks paths of the manual in files of any kind, and links to headings in Markdown files. */
+export function checkReferences(files: readonly Page[], exists: (path: string) => boolean): Violation[] {
+  const pages = files.filter(({ path }) => path.endsWith('.md'))
+  const anchors = new Map(pages.map(({ path, text }) => [path, headingsOf(text).map(anchorOf)]))
+  const violations: Violation[] = []
+  const check = ({ path, text }: Page, offset: number, target: string, anchor: string | undefined): void => {
+    if (anchor === undefined ? exists(target) : anchors.get(target)?.includes(anchor)) return
+    const detail = anchor === undefined ? target : `${target}#${anchor}`
+    violations.push({ path, line: lineAt(text, offset), rule: 'missing target', detail })
+  }
+  for (const file of files)
+    for (const match of file.text.matchAll(MENTION)) check(file, match.index, match[1]!, match[2])
+  for (const page of pages)
+    for (const { index, 1: link, 2: anchor } of withoutCode(page.text).matchAll(LINK_TO_HEADING))
+      check(page, index, link === undefined ? page.path : posix.join(posix.dirname(page.path), link), anchor)
+  return violations
+}
