@@ -46,6 +46,7 @@ export async function httpPage(): Promise<string> {
 /** The descriptions of fields are doc comments, which only the build turns into data. */
 async function loadSchemas(): Promise<Record<string, DocumentSchema>> {
   const { outputFiles } = await build({
+    absWorkingDir: process.cwd(),
     entryPoints: ['src/api/json/schemas.ts'],
     plugins: [fieldComments(true)],
     bundle: true,
