@@ -1,12 +1,12 @@
 // The replicated state machine is a deterministic function from the log to the state, with etcd's data model. It uses
 // no clock, random numbers or I/O: time comes from the entries, and everything it reads is prefetched.
-import type { EntryBatch, GroupTag } from '../api/log-entries.ts'
+import type { EntryBatch } from '../api/log-entries.ts'
 import { assert } from '../lib/assert.ts'
 import { ZERO_DIGEST } from './digest.ts'
 import { EntryExecution } from './execution/entry-execution.ts'
 import { CoordinationTables } from './tables/coordination-tables.ts'
 import { marksWithoutVersions } from './history/retention-marks.ts'
-import type { AppliedId, Execution, KvMeta, KvState, LoadedRow, CoordinationState } from './types.ts'
+import type { AppliedId, AwaitedBytes, Execution, KvMeta, KvState, LoadedRow, CoordinationState } from './types.ts'
 
 /** The metadata before the first entry. It is the same on all initial members. */
 export function initialMeta(): KvMeta {
@@ -50,15 +50,14 @@ export class KvStateMachine {
 
   /**
    * Starts applying a `normal` entry. A rejected command produces a result, not an exception. An exception means that
-   * an invariant is broken, and the node must stop. The results of a group that is not awaited omit their key-value
-   * entries.
+   * an invariant is broken, and the node must stop.
    */
-  begin(batch: EntryBatch, id: AppliedId, state: KvState, isAwaited?: (tag: GroupTag) => boolean): Execution {
+  begin(batch: EntryBatch, id: AppliedId, state: KvState, awaitedBytes: AwaitedBytes = () => Infinity): Execution {
     const before = this.#metaAt(id, batch.clusterTimeMs)
     const onFinish = (meta: KvMeta): void => {
       this.#meta = meta
     }
-    return new EntryExecution({ batch, before, state, tables: this.#tables, onFinish, isAwaited })
+    return new EntryExecution({ batch, before, state, tables: this.#tables, onFinish, awaitedBytes })
   }
 
   /** Applies a no-op or configuration entry, which only advances the index and the term. */

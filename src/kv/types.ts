@@ -4,6 +4,7 @@ import type { Account, AuthMode, Role, TokenRecord } from '../api/auth.ts'
 import type { Command, ExpireCommand, KeyRange, LeaseId, LockKind, SessionId } from '../api/commands.ts'
 import type { CommandResult } from '../api/command-results.ts'
 import type { ChangeMetadata } from '../api/change-metadata.ts'
+import type { GroupTag } from '../api/log-entries.ts'
 import type { PermissionSet } from '../api/permission-set.ts'
 import type { StoreCatalog } from '../api/stores.ts'
 import type { KeyString } from '../lib/bytes.ts'
@@ -189,13 +190,12 @@ export type LoadedRow = readonly [
   stored?: { readonly share: Hash64; readonly sizeBytes: number },
 ]
 
-/** A range to prefetch: the pointers of its existing keys and, with `wantsRecords`, their records. */
+/** A range to prefetch: the pointers of its existing keys. */
 export interface RangeRead {
   readonly range: KeyRange
   readonly reverse: boolean
   /** Maximum number of keys, from the low end or, with `reverse`, from the high end. */
   readonly keysMax: number
-  readonly wantsRecords: boolean
 }
 
 /** The synchronous view of the state store that apply uses. It returns only data that has been prefetched. */
@@ -205,8 +205,8 @@ export interface KvState {
   /** The record of the key's latest change. Throws if it was not prefetched. */
   latestRecord(key: KeyString): KeyRecord | undefined
   /**
-   * Up to `keysMax` keys that existed when `read` was prefetched, in read order. Their pointers, and with
-   * `wantsRecords` their records, are available too. Throws if this exact `read` object was not prefetched.
+   * Up to `keysMax` keys that existed when `read` was prefetched, in read order. Their pointers are available too.
+   * Throws if this exact `read` object was not prefetched.
    */
   keysOf(read: RangeRead): readonly KeyString[]
   /** The row as it was before this entry. Undefined unless the latest prefetch of rows included it. */
@@ -250,6 +250,13 @@ export interface LockChange {
   readonly kind: LockKind
   readonly name: KeyString
 }
+
+/**
+ * The size of the key names that this node can return in a result of the group. It is 0 if no client of this node can
+ * be waiting for the group, whose results then omit their key-value entries. A result that exceeds it has the
+ * field `isIncomplete`. It never affects the state.
+ */
+export type AwaitedBytes = (tag: GroupTag) => number
 
 /** The effects of an entry. */
 export interface EntryEffects {

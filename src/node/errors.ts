@@ -58,3 +58,10 @@ export const tokenUnconfirmed = (): QuorateError =>
     'TOO_STALE',
     'This node has not heard from a leader for 10 s, so it cannot verify that the token is still valid. Retry on another node.',
   )
+
+export const resultDropped = (revision: number): QuorateError =>
+  new QuorateError(
+    'RANGE_TOO_LARGE',
+    `The transaction was applied at revision ${revision}, but the keys in its result do not fit into the memory of this node. Read them with a listing, or raise the memory limit.`,
+    { outcome: 'unknown' },
+  )

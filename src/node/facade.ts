@@ -176,6 +176,11 @@ export interface NodeWatchRequest {
   readonly previousBytesMax?: number
   readonly only: 'put' | 'delete' | undefined
   /**
+   * Deliver a large revision in parts. Otherwise, a revision that does not fit into this node's memory ends the watch
+   * as if it had been compacted.
+   */
+  readonly acceptsParts?: boolean
+  /**
    * End the watch as compacted if `fromRevision` is below the floor, even if `advance-revision` sets the floor later.
    */
   readonly honorsFloor?: boolean
@@ -193,8 +198,11 @@ export interface WatchSink {
   onInitial(items: readonly KeyEntry[]): boolean
   /** Marks the end of the initial entries. Events follow from `revision` + 1. */
   onSync(revision: number): boolean
-  /** Delivers all matching events of one revision. Watchers without a filter share the array. */
-  onEvents(revision: number, events: readonly NodeWatchEvent[]): boolean
+  /**
+   * Delivers the matching events of one revision. `isPartial` means that more of them follow (see `acceptsParts`).
+   * Watchers without a filter share the array.
+   */
+  onEvents(revision: number, events: readonly NodeWatchEvent[], isPartial?: boolean): boolean
   /**
    * Reports that everything up to this revision has been delivered. Called when the watch starts, and periodically
    * while it is idle.

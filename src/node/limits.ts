@@ -62,6 +62,8 @@ export const LIMITS = {
   watchPageRecordsMax: 1_000,
   watchPageBytesMax: 1 * MiB,
   watchPagesMax: 16,
+  /** A past revision whose events exceed this size is delivered in parts, if the watch accepts them. */
+  watchPartBytes: 4 * MiB,
   /**
    * Total size of the previous values in one revision's events. Without this limit, the events of a range deletion
    * could be arbitrarily large.

@@ -91,6 +91,7 @@ export class QuorateNode implements facade.NodeWithValues {
         raft: raftConfig(options, ports),
         init: recovery.init,
         logRetention: options.logRetention,
+        responseBytesMax: options.responseBytesMax ?? Infinity,
         mayShareState: () => !this.#cluster.integrity.isStateDisputed,
       },
       {

@@ -91,7 +91,7 @@ export class NodeServices implements DriverListener {
     this.reads = new Reads(clock, view)
     this.listings = new Listings(clock, view, this.reads)
     this.copies = new StateCopies(this.reads, states)
-    this.watches = new WatchHub(clock, view, this.reads, options.watching)
+    this.watches = new WatchHub(clock, view, this.reads, options.watching, options.responseBytesMax)
     this.locks = new Locks(clock, view, this.writes)
     this.#expiry = new Expiry(view, this.proposer)
     this.#checkpoints = new TimeCheckpoints(ports, driver, view.clusterClock)

@@ -67,8 +67,8 @@ export interface StateStore extends KvState {
    */
   openView(): StateView
   /**
-   * Reads the changes from revision `from` up to the last committed entry, as whole revisions in order. Returns
-   * undefined if `from` is below the compact revision. Recent changes are served from memory.
+   * Reads the changes from revision `from` up to the last committed entry, in order. Returns undefined if `from` is
+   * below the compact revision. Recent changes are served from memory.
    */
   changesFrom(from: Revision, bounds: HistoryBounds): Promise<HistoryPage | undefined>
   /**
@@ -114,14 +114,16 @@ export interface DigestCheckpoint {
 export interface HistoryBounds {
   readonly recordsMax: number
   readonly bytesMax: number
-  /** A larger first revision is incomplete. Only for estimates and timestamps. */
-  readonly revisionBytesMax?: number
+  /** Skips the earlier changes of the first revision. */
+  readonly fromSub?: number | undefined
 }
 
 export interface HistoryPage {
   readonly records: readonly KeyRecord[]
   /** `records` contains all changes from the requested revision up to this one. */
   readonly through: Revision
+  /** Set if `records` is only a part of the large revision after `through`. It is the `fromSub` of the next page. */
+  readonly nextSub?: number
 }
 
 /** An item of a listing. A `prefix` item represents all keys that start with that prefix. */

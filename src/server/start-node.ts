@@ -40,7 +40,7 @@ import { openRaftLog } from '../storage/wal/open-raft-log.ts'
 import { Certificates } from './tls/certificates.ts'
 import { NoPeers } from '../transport/no-peers.ts'
 import { TcpTransport } from '../transport/tcp-transport.ts'
-import { tableMemoryBytes } from './table-memory.ts'
+import { responseBytesMax, tableMemoryBytes } from './table-memory.ts'
 import { VERSION } from '../version.ts'
 
 export type { ListeningAddress, RunningNode } from './running-node.ts'
@@ -362,6 +362,7 @@ function nodeOptions(config: NodeConfig, identity: Identity, initialVersion: num
     historyRetention: { ageMs: config.historyAgeMs, revisions: config.historyRevisions, bytes: config.historyBytes },
     spaceReserveBytes: config.spaceReserveBytes,
     tableMemoryBytes: tableMemoryBytes(),
+    responseBytesMax: responseBytesMax(),
     seedAddresses: [...config.join, ...config.initialCluster.map(({ peer }) => peer)].filter(
       (address) => address !== config.peerAdvertise,
     ),

@@ -20,6 +20,9 @@ export function tableMemoryBytes(
   return Math.max(BYTES_MIN, LIVE_SHARE * Math.min(containerBytes - OTHER_BYTES, heapBytes))
 }
 
+/** The limit for a response that cannot be sent in parts. Encoding it takes several times as much memory. */
+export const responseBytesMax = (): number => Math.max(BYTES_MIN, tableMemoryBytes() / 4)
+
 /** Node.js reports the absence of a limit as undefined, 0 or a huge number, depending on its version. */
 export function containerLimit(): number {
   const bytes = process.constrainedMemory()

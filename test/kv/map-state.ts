@@ -1,6 +1,5 @@
 // A KvState built on Maps that enforces its contract strictly: only prefetched data can be read. Tests control when it
 // removes compacted history.
-import { isInRange } from '../../src/api/ranges.ts'
 import { present } from '../../src/lib/assert.ts'
 import type { KeyString } from '../../src/lib/bytes.ts'
 import type {
@@ -15,6 +14,7 @@ import type {
   RowKey,
   StateRow,
 } from '../../src/kv/types.ts'
+import { lowerBound } from '../../src/storage/state-db/table/overlay.ts'
 
 export class MapState implements KvState {
   readonly #pointers = new Map<KeyString, KeyPointer>()
@@ -31,16 +31,15 @@ export class MapState implements KvState {
   /** The state asks for a flush after this many written keys. */
   unflushedMax = Infinity
   #removedBelow: Revision = 0
+  /** The sorted keys, which may include removed ones. Undefined after a key was added. */
+  #sorted: KeyString[] | undefined
 
   /** Makes these reads available until they are released. */
   fetch(wanted: ReadSet): void {
     for (const read of wanted.ranges) {
       const keys = this.#keysOf(read)
       this.#fetchedRanges.set(read, keys)
-      for (const key of keys) {
-        this.#fetchedPointers.add(key)
-        if (read.wantsRecords) this.#fetchedRecords.add(key)
-      }
+      for (const key of keys) this.#fetchedPointers.add(key)
     }
     for (const key of wanted.pointers) this.#fetchedPointers.add(key)
     for (const key of wanted.records) this.#fetchedRecords.add(key)
@@ -93,6 +92,7 @@ export class MapState implements KvState {
   }
 
   put({ pointer, record }: KeyChange): void {
+    if (!this.#pointers.has(record.key)) this.#sorted = undefined
     this.#pointers.set(record.key, pointer)
     this.#unflushed.add(record.key)
     this.#records.set(at(record.at), record)
@@ -155,8 +155,17 @@ export class MapState implements KvState {
   }
 
   #keysOf({ range, reverse, keysMax }: RangeRead): KeyString[] {
-    const living = this.keys().filter((key) => isInRange(range, key) && !this.#pointers.get(key)!.isTombstone)
-    return (reverse ? living.reverse() : living).slice(0, keysMax)
+    const sorted = (this.#sorted ??= this.keys())
+    const keys = sorted.slice(
+      lowerBound(sorted, range.from),
+      range.to === undefined ? undefined : lowerBound(sorted, range.to),
+    )
+    const living: KeyString[] = []
+    for (const key of reverse ? keys.reverse() : keys) {
+      if (living.length === keysMax) break
+      if (this.#pointers.get(key)?.isTombstone === false) living.push(key)
+    }
+    return living
   }
 }
 

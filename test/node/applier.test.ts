@@ -63,7 +63,7 @@ class Bench {
 
   constructor() {
     this.applier = new Applier(this.clock, this.store as unknown as StateStore, {
-      isAwaited: () => true,
+      awaitedBytes: () => Infinity,
       onApplied: ({ id }) => this.applied.push(id.index),
       onProgress: () => {},
       fail: (error) => this.failures.push(error),

@@ -1,13 +1,15 @@
 // Whole nodes with entries that write more than they can hold, and with tables that are full.
 import { expect, it } from 'vitest'
 import { NO_CONDITION } from '../../src/api/commands.ts'
-import { rangeOfKey } from '../../src/api/ranges.ts'
+import { rangeOfKey, rangeOfPrefix } from '../../src/api/ranges.ts'
 import { encodeCommand } from '../../src/api/codec/command-codec.ts'
+import { appendsIn } from '../../src/api/operations/table.ts'
 import { ByteWriter } from '../../src/lib/bytes.ts'
 import { put } from '../kv/replica.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 
 const withTtl = (key) => put(key, '', { ttlMs: 60_000 })
+const txn = (success) => ({ op: 'txn', compares: [], success, failure: [] })
 
 it('a watch receives the values that its entry could not hold', async () => {
   const cluster = await MemoryCluster.started(1, { isNew: true })
@@ -25,6 +27,46 @@ it('a watch receives the values that its entry could not hold', async () => {
   expect(reader.arrays.flat().map(({ entry }) => Buffer.from(entry.value).toString())).toEqual(['the value'])
   expect(cluster.failures).toEqual(new Map())
   await cluster.close()
+})
+
+it('a large revision is delivered in parts, whole, or not at all, as the watch and the memory allow', async () => {
+  const cluster = await MemoryCluster.started(1, { isNew: true, settingsOf: () => ({ responseBytesMax: 5e6 }) })
+  const nameOf = (nth) => `${nth < 1_600 ? 'a' : 'b'}${1_000 + nth}`.padEnd(4_096)
+  const keys = Array.from({ length: 2_200 }, (_, nth) => nameOf(nth))
+  for (let at = 0; at < keys.length; at += 100)
+    await cluster.must('n1', txn(keys.slice(at, at + 100).map((key) => put(key, ''))))
+  const { revision } = await cluster.must('n1', txn([{ op: 'delete-range', range: rangeOfPrefix('') }]))
+  await cluster.mustPut('n1', 'a', '')
+  const memory = { tryHold: () => true, release: () => {} }
+  const [parts, whole, none] = [['a', true], ['b'], ['a']].map(([prefix, acceptsParts]) => {
+    const reader = cluster.watch('n1', { range: rangeOfPrefix(prefix), fromRevision: revision, acceptsParts, memory })
+    reader.onEvents = (at, events, isPartial) => {
+      reader.arrays.push(events.map(({ entry }) => entry.key))
+      reader.heard.push(isPartial ? 'part' : at)
+      return true
+    }
+    return reader
+  })
+  await cluster.until(() => parts.heard.length > 3 && whole.heard.length > 1 && none.heard.length > 1)
+  expect(parts.heard.slice(1)).toEqual(['part', revision, revision + 1])
+  expect(parts.arrays.flat()).toEqual([...keys.slice(0, 1_600), 'a'])
+  expect(whole.arrays).toEqual([keys.slice(1_600)])
+  expect(none.heard[1]).toBe(`compacted ${revision + 1}`)
+  await cluster.close()
+})
+
+it('a transaction takes effect although its node cannot hold the result', async () => {
+  const cluster = await MemoryCluster.started(1, { isNew: true, settingsOf: () => ({ responseBytesMax: 2 }) })
+  const get = { op: 'get', range: rangeOfPrefix('k'), limit: 1, reverse: false, keysOnly: false, countOnly: false }
+  const outcome = await cluster.answer(cluster.write('n1', txn([put('key', 'value'), get, get])))
+  expect(outcome).toMatchObject({ code: 'RANGE_TOO_LARGE', outcome: 'unknown' })
+  expect(await cluster.mustGet('n1', 'key')).toBe('value')
+  await cluster.close()
+})
+
+it('a revise counts as an append if it rewrites the stored value', () => {
+  const revise = { op: 'revise', key: 'key', wantsPrevious: false }
+  expect([revise, { ...revise, newValue: Buffer.of(1) }].map((step) => appendsIn(txn([step])))).toEqual([1, 0])
 })
 
 it('a node rejects new leases when its tables are full, and still accepts other writes', async () => {

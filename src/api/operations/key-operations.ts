@@ -159,6 +159,7 @@ export const KEY_OPERATIONS = {
     ),
     touches: ({ key, newValue, wantsPrevious }, touches) =>
       touches.key(key, wantsPrevious ? SETS_AND_RETURNS : newValue === undefined ? APPENDS : SETS),
+    countsAsAppend: true,
   },
 } as const satisfies { readonly [O in TxnOperation['op']]: Operation<Extract<TxnOperation, { op: O }>> }
 

@@ -65,8 +65,9 @@ export function largestValueOf(command: Command | TxnOperation): number {
   return Math.max(0, ...operands, ...command.success.map(largestValueOf), ...command.failure.map(largestValueOf))
 }
 
-/** The number of appends that a command may execute. */
+/** The number of appends that a command may execute. A `revise` counts if it rewrites the stored value. */
 export function appendsIn(command: Command | TxnOperation): number {
+  if (command.op === 'revise' && command.newValue !== undefined) return 0
   if (command.op !== 'txn') return operationOf(command).countsAsAppend ? 1 : 0
   const count = (branch: readonly TxnOperation[]): number => branch.reduce((sum, inner) => sum + appendsIn(inner), 0)
   return Math.max(count(command.success), count(command.failure))

@@ -2,23 +2,12 @@
 // counts as one missing key, whose version and revisions are 0 and for which every value comparison fails.
 import type { Compare, CompareOperator } from '../../api/commands.ts'
 import { unreachable } from '../../lib/assert.ts'
-import type { KeyString } from '../../lib/bytes.ts'
 import type { KeyCommands } from './key-commands.ts'
-import { KEYS_PER_SLICE, type Steps } from './slices.ts'
-import type { KeyPointer, RangeRead } from '../types.ts'
+import type { FoundKey } from './key-writer.ts'
+import type { TxnReads } from './txn-reads.ts'
+import type { KeyPointer } from '../types.ts'
 
-/** `read` is the prefetched range, or undefined for a single key. */
-export function* compareHolds(compare: Compare, commands: KeyCommands, read: RangeRead | undefined): Steps<boolean> {
-  const keys = commands.keysIn(compare.range, read)
-  if (keys.length === 0) return holdsForMissing(compare)
-  for (const [nth, key] of keys.entries()) {
-    if (nth > 0 && nth % KEYS_PER_SLICE === 0) yield 'pause'
-    if (!holdsFor(compare, commands, key)) return false
-  }
-  return true
-}
-
-function holdsForMissing(compare: Compare): boolean {
+export function holdsForMissing(compare: Compare): boolean {
   switch (compare.target) {
     case 'value':
       return false
@@ -32,13 +21,12 @@ function holdsForMissing(compare: Compare): boolean {
   }
 }
 
-function holdsFor(compare: Compare, commands: KeyCommands, key: KeyString): boolean {
-  const current = commands.keys.current(key)
-  if (current === undefined) return holdsForMissing(compare)
+export function holdsFor(compare: Compare, found: FoundKey, commands: KeyCommands, reads: TxnReads): boolean {
+  const { key, current } = found
   const { operator } = compare
   switch (compare.target) {
     case 'value':
-      return isOrdered(Buffer.compare(commands.keys.record(key, current).value, compare.operand), operator)
+      return isOrdered(Buffer.compare(reads.contentOf(found).value, compare.operand), operator)
     case 'lease':
       return isOrdered(order(commands.leaseOf(key), compare.operand), operator)
     case 'createRevision':

@@ -34,7 +34,7 @@ export function* executeDeleteRange(range: KeyRange, commands: KeyCommands, stat
 
 function* readSlice(range: KeyRange, state: KvState): Steps<readonly KeyString[]> {
   state.release()
-  const read = { range, reverse: false, keysMax: KEYS_PER_SLICE, wantsRecords: false }
+  const read = { range, reverse: false, keysMax: KEYS_PER_SLICE }
   yield { pointers: singleKeyOf(range) === undefined ? [] : [range.from], records: [], ranges: [read] }
   return state.keysOf(read)
 }

@@ -6,7 +6,7 @@
 // when the state store asks for a flush.
 import type { AuthCommand, Command, CompactCommand, Fence, DedupId } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
-import type { EntryBatch, GroupTag } from '../../api/log-entries.ts'
+import type { EntryBatch } from '../../api/log-entries.ts'
 import {
   CLUSTER_VERSION_MAX,
   ELECTION_FENCE_VERSION,
@@ -35,9 +35,9 @@ import { RowWriter } from '../tables/rows.ts'
 import { CoordinationCommands } from './coordination-commands.ts'
 import type { CoordinationTables } from '../tables/coordination-tables.ts'
 import { runToCompletion, KEYS_PER_SLICE, type Steps } from './slices.ts'
-import { executeTxn } from './txn.ts'
+import { TxnExecution } from './txn.ts'
 import { TxnPlan } from './txn-plan.ts'
-import type { EntryEffects, Execution, KvMeta, KvState, ReadSet, RowKey, StepRequest } from '../types.ts'
+import type { AwaitedBytes, EntryEffects, Execution, KvMeta, KvState, ReadSet, RowKey, StepRequest } from '../types.ts'
 
 /** Commands whose keys are known in advance. Consecutive ones share a step and a single prefetch. */
 type SharedCommand = Exclude<Command, ExclusiveCommand>
@@ -73,7 +73,7 @@ export class EntryExecution implements Execution {
   #hasSizes = false
   /** True from the first flush until the flush after the last command. */
   #isFlushDue = false
-  readonly #isAwaited: ((tag: GroupTag) => boolean) | undefined
+  readonly #awaitedBytes: AwaitedBytes
   #isStepOpen = false
   #isFinished = false
 
@@ -83,14 +83,14 @@ export class EntryExecution implements Execution {
     state: KvState
     tables: CoordinationTables
     onFinish: (meta: KvMeta) => void
-    isAwaited: ((tag: GroupTag) => boolean) | undefined
+    awaitedBytes: AwaitedBytes
   }) {
     const { batch, before, state, tables } = parts
     this.#before = before
     this.#state = state
     this.#tables = tables
     this.#onFinish = parts.onFinish
-    this.#isAwaited = parts.isAwaited
+    this.#awaitedBytes = parts.awaitedBytes
     const { index, clusterTimeMs, clusterVersion } = before
     const context: ApplyContext = { index, clusterTimeMs, clusterVersion }
     this.#clusterVersion = clusterVersion
@@ -217,8 +217,12 @@ export class EntryExecution implements Execution {
 
   // --------------------------------------------------------------------------------------------------------- executing
 
+  get #awaitedResultBytes(): number {
+    return this.#awaitedBytes(this.#groups[this.#group]!.tag)
+  }
+
   #addResult(result: CommandResult): void {
-    const isKept = !hasEntries(result) || this.#isAwaited?.(this.#groups[this.#group]!.tag) !== false
+    const isKept = !hasEntries(result) || this.#awaitedResultBytes > 0
     this.#results[this.#group]!.push(isKept ? result : withoutEntries(result))
     this.#at += 1
   }
@@ -324,8 +328,8 @@ export class EntryExecution implements Execution {
     return this.#commands.rejected(result.kind === 'refused' ? result.reason : 'result-too-large')
   }
 
-  *#commit(result: CommandResult): Steps<CommandResult> {
-    yield* this.#keys.commit()
+  *#commit(result: CommandResult, isReleased = false): Steps<CommandResult> {
+    yield* this.#keys.commit(isReleased)
     this.#tables.undo.commit()
     return result
   }
@@ -333,11 +337,14 @@ export class EntryExecution implements Execution {
   *#performExclusive(command: ExclusiveCommand, bytesMax: number): Steps<CommandResult> {
     switch (command.op) {
       case 'txn': {
-        const plan = new TxnPlan(command, this.#commands, this.#state)
-        yield* plan.steps()
+        const plan = new TxnPlan(this.#commands, this.#state)
+        const rejection = yield* plan.steps(command)
+        if (rejection !== undefined) return this.#commands.rejected(rejection)
         this.#begin()
-        const result = yield* executeTxn(command, plan, this.#commands)
-        return this.#rollBackIfRejected(result, bytesMax) ?? (yield* this.#commit(result))
+        // The local limit must not decide whether a result is small enough to be stored.
+        const nameBytesMax = bytesMax < Infinity ? bytesMax : this.#awaitedResultBytes
+        const result = yield* new TxnExecution(plan, this.#commands, nameBytesMax).execute(command)
+        return this.#rollBackIfRejected(result, bytesMax) ?? (yield* this.#commit(result, plan.reads.isLarge))
       }
       case 'delete-range':
         return yield* executeDeleteRange(command.range, this.#commands, this.#state)

@@ -5,7 +5,6 @@ import type {
   AppendCommand,
   Condition,
   DeleteCommand,
-  KeyRange,
   LeaseId,
   PutCommand,
   ReviseOperation,
@@ -15,7 +14,6 @@ import type {
 import { LIMITS_VERSION, RENEWED_TTL_VERSION } from '../../api/cluster-version.ts'
 import type { AddedResult, CommandResult, DeletedResult, KeyResult, KeyPutResult } from '../../api/command-results.ts'
 import type { RejectionReason } from '../../api/rejections.ts'
-import { singleKeyOf } from '../../api/ranges.ts'
 import { assert, unreachable } from '../../lib/assert.ts'
 import { EMPTY_BYTES, type KeyString } from '../../lib/bytes.ts'
 import { Hasher64, hashToHex } from '../../lib/hash.ts'
@@ -24,8 +22,7 @@ import type { CommandAuthorizer } from './command-authorizer.ts'
 import { KeyWriter, unlessTombstone } from './key-writer.ts'
 import type { LeaseRecord, LeaseTable } from '../tables/lease-table.ts'
 import { KV_LIMITS } from '../limits.ts'
-import { KEYS_PER_SLICE, type Steps } from './slices.ts'
-import type { KeyPointer, RangeRead } from '../types.ts'
+import type { KeyPointer } from '../types.ts'
 
 export type RejectedResult = CommandResult & { kind: 'refused' }
 export type PreconditionFailed = CommandResult & { kind: 'precondition-failed' }
@@ -110,20 +107,6 @@ export class KeyCommands {
     return { kind: 'deleted', revision: this.keys.revision, count: current === undefined ? 0 : 1, previous }
   }
 
-  /**
-   * Deletes a range within a transaction. `read` is the prefetched range, or undefined for a single key. If the
-   * operation is rejected, no key has been deleted.
-   */
-  *deleteRange(range: KeyRange, read: RangeRead | undefined): Steps<DeletedResult | RejectedResult> {
-    const found = this.keysIn(range, read)
-    if (found.length > KV_LIMITS.commandKeysMax) return this.rejected('range-too-large')
-    for (const [nth, key] of found.entries()) {
-      if (nth > 0 && nth % KEYS_PER_SLICE === 0) yield 'pause'
-      this.deleteKey(key, this.existing(key))
-    }
-    return { kind: 'deleted', revision: this.keys.revision, count: found.length, previous: undefined }
-  }
-
   #add(command: AddCommand): AddedResult | PreconditionFailed | RejectedResult {
     const { key, by } = command
     const last = this.keys.last(key)
@@ -169,14 +152,6 @@ export class KeyCommands {
 
   rejected(reason: RejectionReason): RejectedResult {
     return { kind: 'refused', revision: this.keys.revision, reason }
-  }
-
-  /** The existing keys in a range. `read` is the prefetched range, or undefined for a single key. */
-  keysIn(range: KeyRange, read: RangeRead | undefined): readonly KeyString[] {
-    if (read !== undefined) return this.keys.keysOf(read)
-    const key = singleKeyOf(range)
-    assert(key !== undefined, 'a range of many keys was not fetched')
-    return this.keys.current(key) === undefined ? [] : [key]
   }
 
   leaseOf(key: KeyString): LeaseId {

@@ -1,6 +1,7 @@
 // Reads and writes keys while an entry is applied. Changes either go directly to the state or are buffered. A
 // transaction buffers its changes, and its later operations see them. `commit` then writes them all in one revision, or
 // `rollback` discards them.
+import type { KeyRange } from '../../api/commands.ts'
 import type { KeyEntry } from '../../api/command-results.ts'
 import type { ChangeMetadata } from '../../api/change-metadata.ts'
 import { isInRange } from '../../api/ranges.ts'
@@ -48,17 +49,30 @@ export interface ChangeContent {
   readonly contentType: string
 }
 
+/** An existing key with its pointer. */
+export interface FoundKey {
+  readonly key: KeyString
+  readonly current: KeyPointer
+}
+
+/** Identifies a change, and thereby its key, without the key's name. */
+export const changeIdOf = ({ at }: KeyPointer | KeyRecord): string => `${at.revision}/${at.sub}`
+
 /** A buffered change. */
 interface Pending {
   readonly change: KeyChange
   readonly share: Hash64
   readonly last: KeyPointer | undefined
+  /** Set on the first of several deletions whose names were dropped. At that point of the commit, it returns them. */
+  readonly names?: RangeRead | undefined
 }
 
 interface ChangeBuffer {
   readonly pending: Pending[]
   /** The latest buffered change of each key. */
   readonly latest: Map<KeyString, KeyChange>
+  /** The tombstones that `dropNames` has removed from `latest`, by the id of the change that they replace. */
+  unnamed: Map<string, KeyPointer> | undefined
   /** Keys with a buffered put, even if they were deleted afterwards. */
   readonly put: Set<KeyString>
   /** Total weight of the buffered deletions that will be retained. */
@@ -178,7 +192,7 @@ export class KeyWriter {
   last(key: KeyString): KeyPointer | undefined {
     const pointer = this.#buffer?.latest.get(key)?.pointer ?? this.#state.pointer(key)
     if (pointer === undefined) return undefined
-    if (!pointer.isTombstone) return pointer
+    if (!pointer.isTombstone) return this.#buffer?.unnamed?.get(changeIdOf(pointer)) ?? pointer
     const keptFrom = pointer.retained === undefined ? this.#compactRevision : this.#marks.forgottenBelow
     return pointer.at.revision < keptFrom ? undefined : pointer
   }
@@ -203,24 +217,27 @@ export class KeyWriter {
     return { key, value, contentType, createRevision, modRevision: at.revision, version, lease }
   }
 
-  /**
-   * Returns the existing keys of a prefetched range in read order, including buffered changes. If the prefetch stopped
-   * at `keysMax`, the list is incomplete, even if buffered deletions have made it shorter than `keysMax`.
-   */
-  keysOf(read: RangeRead): readonly KeyString[] {
-    const fetched = this.#state.keysOf(read)
+  /** The key as a range, which is empty if the key does not exist. */
+  found(key: KeyString): FoundKey[] {
+    const current = this.current(key)
+    return current === undefined ? [] : [{ key, current }]
+  }
+
+  /** Whether the key has a buffered put. */
+  isBuffered(key: KeyString): boolean {
+    return this.#buffer?.put.has(key) === true
+  }
+
+  /** Whether a stored key has no buffered change. */
+  isUnchanged({ key, current }: FoundKey): boolean {
     const buffer = this.#buffer
-    if (buffer === undefined || buffer.pending.length === 0) return fetched
-    const keys = new Set(fetched.filter((key) => buffer.latest.get(key)?.pointer.isTombstone !== true))
-    // If the prefetch stopped at `keysMax`, nothing is known about keys after the last one fetched.
-    const end = fetched.length >= read.keysMax ? fetched.at(-1) : undefined
-    for (const key of buffer.put) {
-      const isKnown = end === undefined || (read.reverse ? key >= end : key <= end)
-      const isLiving = buffer.latest.get(key)?.pointer.isTombstone === false
-      if (isLiving && isKnown && isInRange(read.range, key)) keys.add(key)
-    }
-    const inOrder = [...keys].sort()
-    return read.reverse ? inOrder.reverse() : inOrder
+    if (buffer === undefined || buffer.pending.length === 0) return true
+    return buffer.unnamed?.has(changeIdOf(current)) !== true && !buffer.latest.has(key)
+  }
+
+  /** The existing keys of a range that have a buffered put. */
+  writtenIn(range: KeyRange): FoundKey[] {
+    return [...(this.#buffer?.put ?? [])].filter((key) => isInRange(range, key)).flatMap((key) => this.found(key))
   }
 
   // ----------------------------------------------------------------------------------------------------------- writing
@@ -366,18 +383,43 @@ export class KeyWriter {
   /** Buffers changes until `commit` or `rollback`. */
   begin(): void {
     assert(this.#buffer === undefined && this.#sharedRevisionCount === undefined, 'changes are already being buffered')
-    this.#buffer = { pending: [], latest: new Map(), put: new Set(), deletionsWeight: 0 }
+    this.#buffer = { pending: [], latest: new Map(), unnamed: undefined, put: new Set(), deletionsWeight: 0 }
   }
 
-  /** Writes the buffered changes, in slices. */
-  *commit(): Steps<void> {
+  /** Drops the names from the last buffered changes, which must have deleted these consecutive keys. */
+  dropNames(deleted: readonly FoundKey[]): void {
+    const buffer = present(this.#buffer, 'the changes buffered since begin()')
+    const range = { from: deleted[0]!.key, to: `${deleted.at(-1)!.key}\0` }
+    const names = { range, reverse: false, keysMax: deleted.length }
+    buffer.unnamed ??= new Map()
+    for (const [nth, { change, share, last }] of buffer.pending.splice(-deleted.length).entries()) {
+      const { key, current } = deleted[nth]!
+      buffer.pending.push({ change: renamed(change, ''), share, last, names: nth === 0 ? names : undefined })
+      if (buffer.put.has(key)) continue
+      buffer.latest.delete(key)
+      buffer.unnamed.set(changeIdOf(current), change.pointer)
+    }
+  }
+
+  /** Writes the buffered changes, in slices. `isReleased` means that their keys may no longer be prefetched. */
+  *commit(isReleased: boolean): Steps<void> {
     const { pending } = present(this.#buffer, 'the changes buffered since begin()')
     this.#buffer = undefined
     if (pending.length > 0) this.#revision += 1
-    for (const [nth, { change, share, last }] of pending.entries()) {
+    /** The names of the next changes, in reverse order. */
+    let dropped: KeyString[] = []
+    for (const [nth, { change, share, last, names }] of pending.entries()) {
       if (nth > 0 && nth % KEYS_PER_SLICE === 0) yield 'pause'
       if (this.mustFlush) yield 'flush'
-      this.#write(change, share, last)
+      if (names !== undefined) {
+        this.#state.release()
+        yield { pointers: [], records: [], ranges: [names] }
+        dropped = this.#state.keysOf(names).toReversed()
+        assert(dropped.length === names.keysMax, 'the keys that a transaction deletes have changed')
+      }
+      const key = dropped.pop()
+      if (key === undefined && isReleased) yield { pointers: [change.record.key], records: [], ranges: [] }
+      this.#write(key === undefined ? change : renamed(change, key), share, last)
     }
   }
 
@@ -411,6 +453,8 @@ export class KeyWriter {
     }
   }
 }
+
+const renamed = ({ pointer, record }: KeyChange, key: KeyString): KeyChange => ({ pointer, record: { ...record, key } })
 
 /** The pointer, or undefined if it is a tombstone. */
 export function unlessTombstone(pointer: KeyPointer | undefined): KeyPointer | undefined {

@@ -8,6 +8,8 @@ export type Steps<T> = Generator<StepRequest, T, void>
 
 /** A slice takes 10 to 20 ms, which is less than any sensible heartbeat interval. */
 export const KEYS_PER_SLICE = 1_000
+/** A transaction keeps this many bytes of the names in its ranges. Like the size of a slice, it affects no result. */
+export const KEPT_NAME_BYTES_MAX = 4 * 1_048_576
 
 /** Runs all steps without pausing. Use it only for small commands whose reads have been prefetched. */
 export function runToCompletion<T>(steps: Generator<unknown, T, void>): T {

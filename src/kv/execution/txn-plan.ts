@@ -1,220 +1,144 @@
-// Plans a transaction before it changes anything: evaluates the comparisons, chooses the branches and prefetches
-// everything that they read. It works in steps to bound memory use:
+// Plans a transaction before it changes anything, and checks its reads against the limits. It works in rounds:
 // 1. Evaluate the transaction's comparisons, then those of transactions nested in the chosen branch, and so on. As in
 //    etcd, all comparisons see the state before the whole transaction.
-// 2. Prefetch the reads of the chosen branches: first the keys, one range at a time, then their records, a few at a
-//    time.
+// 2. Read the keys and records of the chosen branches.
+//
+// The keys and records that a round reads determine whether the transaction is rejected, so they are part of the
+// cluster version. Within a round, too many keys take precedence over too many bytes.
 import type { Compare, FindOperation, KeyRange, TxnCommand, TxnGet, TxnOperation } from '../../api/commands.ts'
 import { visitKeys } from '../../api/operations/table.ts'
 import { isInRange, rangeOfKey, rangesOverlap, singleKeyOf } from '../../api/ranges.ts'
 import { assert, present } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
-import { compareHolds } from './compare.ts'
-import { keysInOrder } from './find.ts'
+import { holdsFor, holdsForMissing } from './compare.ts'
+import { firstMatches } from './find.ts'
 import type { KeyCommands } from './key-commands.ts'
+import type { FoundKey } from './key-writer.ts'
 import { KV_LIMITS } from '../limits.ts'
-import { recordBytesOf } from './read-plan.ts'
-import { KEYS_PER_SLICE, type Steps } from './slices.ts'
-import type { KvState, RangeRead, ReadSet } from '../types.ts'
+import type { Steps } from './slices.ts'
+import { TxnReads, type RangeSlice } from './txn-reads.ts'
+import type { KvState } from '../types.ts'
 
-const RECORDS_PER_FETCH_MAX = 1_000
+export type RangeOperation = TxnGet | FindOperation | (TxnOperation & { op: 'delete-range' })
+type Reader = Compare | RangeOperation
+type Rejection = 'range-too-large' | 'result-too-large' | undefined
 
-type Reader = Compare | TxnGet | FindOperation | (TxnOperation & { op: 'delete-range' })
-
-/** A range to read. `keysMax` includes a margin for keys that the transaction may delete before this read. */
 interface RangeScan {
   readonly reader: Reader
-  readonly reverse: boolean
-  readonly keysMax: number
-  /** The number of keys whose records are needed. */
-  readonly recordsWanted: number
+  /** The number of keys that the reader needs, and the number whose records it needs. */
+  readonly keys: number
+  readonly records: number
   /** Ranges that the transaction deletes before this read. */
   readonly gone: readonly KeyRange[]
 }
 
+/** The reads of one round. */
+interface Round {
+  readonly pointers: KeyString[]
+  readonly records: KeyString[]
+  /** The readers of a single key. */
+  readonly singles: Reader[]
+  readonly scans: RangeScan[]
+}
+
+const newRound = (): Round => ({ pointers: [], records: [], singles: [], scans: [] })
+
 export class TxnPlan {
-  /** The prefetched range of each comparison or operation that covers more than one key. */
-  readonly reads = new Map<Reader, RangeRead>()
-  readonly #command: TxnCommand
+  readonly reads: TxnReads
   readonly #commands: KeyCommands
-  readonly #state: KvState
-  #phase: 'compares' | 'branches' | 'ready' = 'compares'
-  /** The transactions at the current depth whose comparisons have not been evaluated yet. */
-  #undecided: readonly TxnCommand[]
-  readonly #succeeded = new Map<TxnCommand, boolean>()
-  #rejection: 'range-too-large' | 'result-too-large' | undefined
-  #pointers: KeyString[] = []
-  #scans: RangeScan[] = []
-  /** Ranges whose keys have been fetched, but whose records have not been requested yet. */
-  #scanned: RangeScan[] = []
-  #records: KeyString[] = []
-  /** The number of records being fetched, counted from the start of `#records`. */
-  #fetching = 0
+  readonly #slices = new Map<RangeOperation, readonly RangeSlice[]>()
+  readonly #failed = new Set<Compare>()
+  #round = newRound()
   #keysLeft: number = KV_LIMITS.txnKeysMax
-  #bytesLeft: number = KV_LIMITS.txnReadBytesMax
-  readonly #recordsKnown = new Set<KeyString>()
   /** The number of operations in the chosen branches, up to and including the one being planned. */
   #operations = 0
 
-  constructor(command: TxnCommand, commands: KeyCommands, state: KvState) {
-    this.#command = command
+  constructor(commands: KeyCommands, state: KvState) {
     this.#commands = commands
-    this.#state = state
-    this.#undecided = [command]
-    for (const compare of command.compares) this.#planCompare(compare)
+    this.reads = new TxnReads(state, commands.keys)
   }
 
   /** The chosen branch of the transaction, or of one nested in a chosen branch. */
   chosen(txn: TxnCommand): { readonly succeeded: boolean; readonly operations: readonly TxnOperation[] } {
-    const succeeded = present(this.#succeeded.get(txn), 'the chosen branch of a transaction')
+    const succeeded = !txn.compares.some((compare) => this.#failed.has(compare))
     return { succeeded, operations: succeeded ? txn.success : txn.failure }
   }
 
-  /** Set if the transaction reads too much. It must then be rejected, without effect. */
-  get rejection(): 'range-too-large' | 'result-too-large' | undefined {
-    return this.#rejection
+  /** The keys of the operation's range before the transaction. There is at least one slice. */
+  slicesOf(operation: RangeOperation): readonly RangeSlice[] {
+    return present(this.#slices.get(operation), 'the range of an operation')
   }
 
-  /** Runs the whole plan. */
-  *steps(): Steps<void> {
-    do {
-      const scan = this.#scans[0]
-      yield this.#next(scan)
-      this.#fetched(scan)
-      yield* this.#choose()
-    } while (!this.#isOver())
-  }
-
-  /** Returns the next prefetch: the keys of `scan` if it is given, and otherwise the next batch of records. */
-  #next(scan: RangeScan | undefined): ReadSet {
-    const pointers = this.#pointers
-    if (scan !== undefined) {
-      const { range } = scan.reader
-      const keysMax = Math.min(scan.keysMax, this.#keysLeft + 1)
-      const read = { range, reverse: scan.reverse, keysMax, wantsRecords: false }
-      this.reads.set(scan.reader, read)
-      return { pointers, records: [], ranges: [read] }
+  /** Runs the whole plan. Returns a reason if the transaction reads too much. */
+  *steps(command: TxnCommand): Steps<Rejection> {
+    const keys = KV_LIMITS.commandKeysMax + 1
+    for (let undecided = [command]; undecided.length > 0;) {
+      for (const { compares } of undecided)
+        for (const reader of compares)
+          this.#want({ reader, keys, records: reader.target === 'value' ? keys : 0, gone: [] })
+      const rejection = yield* this.#readRound()
+      if (rejection !== undefined) return rejection
+      const nested: TxnCommand[] = []
+      for (const txn of undecided)
+        for (const operation of this.chosen(txn).operations) if (operation.op === 'txn') nested.push(operation)
+      undecided = nested
     }
-    // Record sizes are stored in the pointers, so fetch those first unless the records are certain to fit.
-    const needsSizes = pointers.length > 0
-    const mayFit = this.#records.length * KV_LIMITS.valueBytesMax <= this.#bytesLeft
-    this.#fetching = mayFit ? this.#records.length : needsSizes ? 0 : this.#recordsPerFetch()
-    const records = this.#records.slice(0, this.#fetching)
-    return { pointers: needsSizes ? [...pointers, ...records] : records, records, ranges: [] }
+    this.#planBranch(command, [])
+    return yield* this.#readRound()
   }
 
-  #fetched(scan: RangeScan | undefined): void {
-    this.#pointers = []
-    if (scan === undefined) return this.#countRecords()
-    this.#scans.shift()
-    this.#countKeys(scan)
-  }
+  // ----------------------------------------------------------------------------------------------------------- reading
 
-  /** Evaluates the fetched data until another prefetch is needed. */
-  *#choose(): Steps<void> {
-    while (this.#rejection === undefined && this.#scans.length === 0 && this.#phase !== 'ready') {
-      for (const scanned of this.#scanned) yield* this.#chooseRecords(scanned)
-      this.#scanned = []
-      if (this.#records.length > 0) return
-      if (this.#phase === 'compares') yield* this.#chooseBranches()
-      else this.#phase = 'ready'
-      if (this.#pointers.length > 0) return
+  *#readRound(): Steps<Rejection> {
+    const { pointers, records, singles, scans } = this.#round
+    this.#round = newRound()
+    if (pointers.length > 0) yield* this.reads.fetch(pointers, records)
+    for (const reader of singles) {
+      const found = this.#commands.keys.found(reader.range.from)
+      if ('op' in reader) this.#slices.set(reader, [found])
+      else this.#compare(reader, found, found.length)
     }
-  }
-
-  #isOver(): boolean {
-    return this.#rejection !== undefined || this.#phase === 'ready'
-  }
-
-  // ---------------------------------------------------------------------------------------------------------- counting
-
-  #countKeys(scan: RangeScan): void {
-    const read = this.reads.get(scan.reader)
-    assert(read !== undefined, 'a range was not fetched')
-    const count = this.#state.keysOf(read).length
-    this.#keysLeft -= count
-    const isTooLarge = this.#phase === 'compares' && count > KV_LIMITS.commandKeysMax
-    if (isTooLarge || this.#keysLeft < 0) this.#rejection = 'range-too-large'
-    else this.#scanned.push(scan)
-  }
-
-  #countRecords(): void {
-    for (const key of this.#records.splice(0, this.#fetching)) {
-      this.#bytesLeft -= this.#state.latestRecord(key)?.value?.length ?? 0
+    for (const scan of scans) {
+      const count = yield* this.#scan(scan)
+      this.#keysLeft -= count
+      if (this.#keysLeft < 0 || ('target' in scan.reader && count > KV_LIMITS.commandKeysMax)) return 'range-too-large'
     }
-    this.#fetching = 0
-    if (this.#bytesLeft < 0) this.#rejection = 'result-too-large'
+    return this.reads.isOverLimit ? 'result-too-large' : undefined
   }
 
-  /**
-   * The number of records in the next fetch: those that fit into the remaining byte budget, plus one. This number
-   * affects only memory use and speed, never the result.
-   */
-  #recordsPerFetch(): number {
-    const countMax = Math.min(this.#records.length, RECORDS_PER_FETCH_MAX)
-    let count = 0
-    for (let bytes = 0; count < countMax && bytes <= this.#bytesLeft; count++)
-      bytes += recordBytesOf(this.#state.pointer(this.#records[count]!))
+  /** Reads a range, and the records of keys that the transaction does not delete first. Returns the number of keys. */
+  *#scan({ reader, keys, records, gone }: RangeScan): Steps<number> {
+    const { reads } = this
+    const { range } = reader
+    const keysMax = Math.min(keys + padding(range, gone), this.#keysLeft + 1)
+    const find = 'order' in reader && reader.order !== 'value' ? reader : undefined
+    let matches: readonly FoundKey[] = []
+    let [count, recordsLeft] = [0, records]
+    const compare = this.#compare.bind(this)
+    const slices = yield* reads.scan({ range, reverse: isReverse(reader), keysMax }, function* (found) {
+      count += found.length
+      const left = recordsLeft === 0 ? [] : found.filter(({ key }) => !gone.some((deleted) => isInRange(deleted, key)))
+      if (find !== undefined) matches = firstMatches(find, [...matches, ...left], records, reads)
+      else {
+        yield* reads.load(left.slice(0, recordsLeft))
+        recordsLeft = Math.max(0, recordsLeft - left.length)
+      }
+      if ('target' in reader) compare(reader, found, count)
+    })
+    yield* reads.load(matches)
+    if ('op' in reader) this.#slices.set(reader, slices)
     return count
   }
 
-  // ---------------------------------------------------------------------------------------------------------- choosing
-
-  /**
-   * Chooses the branches of all transactions at one depth. Transactions nested in those branches form the next depth.
-   */
-  *#chooseBranches(): Steps<void> {
-    const nested: TxnCommand[] = []
-    for (const txn of this.#undecided) {
-      const holds = yield* this.#allHold(txn.compares)
-      this.#succeeded.set(txn, holds)
-      for (const operation of this.chosen(txn).operations) if (operation.op === 'txn') nested.push(operation)
-    }
-    this.#undecided = nested
-    for (const txn of nested) for (const compare of txn.compares) this.#planCompare(compare)
-    if (nested.length > 0) return
-    this.#phase = 'branches'
-    this.#planBranch(this.#command, [])
+  /** Evaluates a comparison for one slice. `count` includes the keys of earlier slices. */
+  #compare(compare: Compare, found: readonly FoundKey[], count: number): void {
+    if (this.reads.isOverLimit) return
+    const holds =
+      count === 0 ? holdsForMissing(compare) : found.every((one) => holdsFor(compare, one, this.#commands, this.reads))
+    if (!holds) this.#failed.add(compare)
   }
 
-  *#allHold(compares: readonly Compare[]): Steps<boolean> {
-    for (const compare of compares) {
-      if (!(yield* compareHolds(compare, this.#commands, this.reads.get(compare)))) return false
-    }
-    return true
-  }
-
-  /** Requests the records of a range, skipping keys that the transaction deletes before the read. */
-  *#chooseRecords({ reader, recordsWanted, gone }: RangeScan): Steps<void> {
-    const read = this.reads.get(reader)
-    if (recordsWanted === 0 || read === undefined) return
-    let wanted = recordsWanted
-    for (const [nth, key] of (yield* this.#keysFor(reader, read)).entries()) {
-      if (wanted === 0) return
-      if (nth > 0 && nth % KEYS_PER_SLICE === 0) yield 'pause'
-      if (gone.some((range) => isInRange(range, key))) continue
-      this.#wantRecord(key)
-      wanted -= 1
-    }
-  }
-
-  /** The keys of the range, in the order in which their records are needed. */
-  *#keysFor(reader: Reader, read: RangeRead): Steps<readonly KeyString[]> {
-    const keys = this.#state.keysOf(read)
-    if (!('op' in reader && reader.op === 'find') || reader.order === 'value') return keys
-    return (yield* keysInOrder(reader, keys, this.#commands.keys)).map(({ key }) => key)
-  }
-
-  #wantRecord(key: KeyString): void {
-    if (this.#recordsKnown.has(key)) return
-    this.#recordsKnown.add(key)
-    this.#records.push(key)
-  }
-
-  #wantKey(key: KeyString, wantsRecord: boolean): void {
-    this.#pointers.push(key)
-    if (wantsRecord) this.#wantRecord(key)
-  }
+  // ---------------------------------------------------------------------------------------------------------- planning
 
   /**
    * Plans the reads of a chosen branch. `gone` lists the ranges that earlier operations delete, and is extended in
@@ -227,7 +151,7 @@ export class TxnPlan {
       else if (operation.op === 'find') this.#planFind(operation, [...gone])
       else if (operation.op === 'txn') this.#planBranch(operation, gone)
       else if (operation.op === 'delete-range') {
-        this.#planScan(operation, { need: KV_LIMITS.commandKeysMax + 1, records: 0, gone: [...gone] })
+        this.#want({ reader: operation, keys: KV_LIMITS.commandKeysMax + 1, records: 0, gone: [...gone] })
         gone.push(operation.range)
       } else {
         visitKeys(operation, {
@@ -242,29 +166,30 @@ export class TxnPlan {
   }
 
   #planGet(get: TxnGet, gone: readonly KeyRange[]): void {
-    if (get.countOnly) this.#planScan(get, { need: KV_LIMITS.commandKeysMax + 1, records: 0, gone })
-    else this.#planScan(get, { need: get.limit + 1, records: get.limit, gone })
+    if (get.countOnly) this.#want({ reader: get, keys: KV_LIMITS.commandKeysMax + 1, records: 0, gone })
+    else this.#want({ reader: get, keys: get.limit + 1, records: get.limit, gone })
   }
 
   /** Fetches extra records, because each earlier operation may move a key out of the result and another one into it. */
   #planFind(find: FindOperation, gone: readonly KeyRange[]): void {
-    const need = KV_LIMITS.commandKeysMax + 1
-    this.#planScan(find, { need, records: find.order === 'value' ? need : find.limit + this.#operations, gone })
+    const keys = KV_LIMITS.commandKeysMax + 1
+    this.#want({ reader: find, keys, records: find.order === 'value' ? keys : find.limit + this.#operations, gone })
   }
 
-  #planCompare(compare: Compare): void {
-    const need = KV_LIMITS.commandKeysMax + 1
-    this.#planScan(compare, { need, records: compare.target === 'value' ? need : 0, gone: [] })
+  #want(scan: RangeScan): void {
+    const key = singleKeyOf(scan.reader.range)
+    if (key === undefined) return void this.#round.scans.push(scan)
+    this.#round.singles.push(scan.reader)
+    this.#wantKey(key, scan.records > 0)
   }
 
-  #planScan(reader: Reader, wanted: { need: number; records: number; gone: readonly KeyRange[] }): void {
-    const key = singleKeyOf(reader.range)
-    if (key !== undefined) return this.#wantKey(key, wanted.records > 0)
-    const reverse = 'reverse' in reader && reader.reverse
-    const keysMax = wanted.need + padding(reader.range, wanted.gone)
-    this.#scans.push({ reader, reverse, keysMax, recordsWanted: wanted.records, gone: wanted.gone })
+  #wantKey(key: KeyString, wantsRecord: boolean): void {
+    this.#round.pointers.push(key)
+    if (wantsRecord) this.#round.records.push(key)
   }
 }
+
+export const isReverse = (reader: Reader): boolean => 'reverse' in reader && reader.reverse
 
 /**
  * An upper bound on the keys in the range that the transaction deletes before the read. A read with a limit must fetch

@@ -91,8 +91,8 @@ class FaultIsolatedSink implements WatchSink {
     return this.#run(() => this.#sink.onSync(revision)) ?? false
   }
 
-  onEvents(revision: number, events: readonly NodeWatchEvent[]): boolean {
-    return this.#run(() => this.#sink.onEvents(revision, events)) ?? false
+  onEvents(revision: number, events: readonly NodeWatchEvent[], isPartial?: boolean): boolean {
+    return this.#run(() => this.#sink.onEvents(revision, events, isPartial)) ?? false
   }
 
   onProgress(revision: number): boolean {

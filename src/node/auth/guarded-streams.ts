@@ -32,7 +32,7 @@ export const checkedCopy = (copy: StateCopy, checkPermission: PermissionCheck): 
 export const sinkWithCleanup = (leave: (error?: QuorateError) => void, sink: WatchSink): WatchSink => ({
   onInitial: (items) => sink.onInitial(items),
   onSync: (revision) => sink.onSync(revision),
-  onEvents: (revision, events) => sink.onEvents(revision, events),
+  onEvents: (revision, events, isPartial) => sink.onEvents(revision, events, isPartial),
   onProgress: (revision) => sink.onProgress(revision),
   onCompacted: (revision) => {
     leave()

@@ -2,7 +2,7 @@
 // executes the commands and commits the result to the state. It runs synchronously while everything is in memory.
 // Otherwise it waits for the state store and resumes the same entry.
 import type { CommandResult } from '../../api/command-results.ts'
-import type { EntryBatch, GroupTag } from '../../api/log-entries.ts'
+import type { EntryBatch } from '../../api/log-entries.ts'
 import { decodeEntry } from '../../api/codec/command-codec.ts'
 import { assert } from '../../lib/assert.ts'
 import { type Deferred, deferred } from '../../lib/deferred.ts'
@@ -15,7 +15,7 @@ import {
   type CoordinationState,
 } from '../../kv/index.ts'
 import type { KeyString } from '../../lib/bytes.ts'
-import type { KeyChange, KvMeta, StepRequest } from '../../kv/types.ts'
+import type { AwaitedBytes, KeyChange, KvMeta, StepRequest } from '../../kv/types.ts'
 import type { LogEntry, EntryId, LogIndex } from '../../raft/index.ts'
 import { decodeConfiguration } from '../configuration-codec.ts'
 import type { Clock, ClusterConfiguration, StateStore } from '../ports.ts'
@@ -39,8 +39,7 @@ export interface AppliedEntry {
 }
 
 export interface ApplierPort {
-  /** Whether a client of this node may be waiting for a group. Other results omit their key-value entries. */
-  readonly isAwaited: (tag: GroupTag) => boolean
+  readonly awaitedBytes: AwaitedBytes
   onApplied(applied: AppliedEntry): void
   /**
    * Reports that the applied index may have changed. Called when the queue is empty and whenever the applier yields.
@@ -216,7 +215,7 @@ export class Applier {
       })
       return undefined
     }
-    const execution = this.#machine.begin(batch, entry, this.#store, this.#port.isAwaited)
+    const execution = this.#machine.begin(batch, entry, this.#store, this.#port.awaitedBytes)
     const fetching = this.#execute(execution)
     if (fetching !== undefined) return this.#finishAfter(fetching, execution, entry, batch)
     this.#end(entry, { batch, ...execution.finish() })

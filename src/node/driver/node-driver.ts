@@ -52,6 +52,7 @@ export interface DriverDeps {
   readonly raft: RaftConfig
   readonly init: RaftInit
   readonly logRetention: RetentionOptions
+  readonly responseBytesMax: number
   /** Whether this node may send snapshots of its state to other members. */
   readonly mayShareState: () => boolean
 }
@@ -133,7 +134,8 @@ export class NodeDriver {
     )
     this.#ticker = new Ticker(deps.clock, this.measures.tickDelay, (count) => this.#tick(count))
     this.applier = new Applier(deps.clock, deps.states.current, {
-      isAwaited: ({ member, boot }) => member === deps.raft.id && boot === deps.raft.boot,
+      awaitedBytes: ({ member, boot }) =>
+        member === deps.raft.id && boot === deps.raft.boot ? deps.responseBytesMax : 0,
       onApplied: (applied) => {
         this.raft.applied(applied.id.index)
         if (applied.configuration !== undefined) this.#owner.onConfiguration(applied.configuration)

@@ -41,7 +41,7 @@ export async function historyPage(view: StateView, store: StateStore, request: H
     rest: isMore ? records.at(-1)!.at : undefined,
   })
   if (below.revision <= view.compactRevision) {
-    const retained = await view.changes(query)
+    const retained = (await view.changes({ ...query, keysMax: FEW_KEYS })) ?? (await view.changes(query))
     return retained === undefined ? { changes: [], rest: undefined } : partOf(retained)
   }
   if (range.from === '' && range.to === undefined) return byRevision(store, request, below)
@@ -58,8 +58,8 @@ async function probe(store: StateStore, request: HistoryRequest, below: Revision
   const budget = { records: PROBED_MAX }
   try {
     const part = await byRevision(store, request, below, budget)
-    // A revision is always read in full. Give up if one exceeds the budget, because every page of it would read the
-    // whole revision again.
+    // A revision is always read from its start. Give up if one exceeds the budget, because every page of it
+    // would read it again.
     const isComplete = part.rest === undefined || part.changes.length === request.limit
     return isComplete && budget.records >= 0 ? part : undefined
   } catch (error) {
@@ -86,14 +86,15 @@ async function byRevision(
     size = Math.min(WINDOW.max, size * WINDOW.growth)
     const latest = new LatestChanges(request.limit - changes.length, bytesLeft, changes.length === 0)
     const last = Math.min(end.revision, store.meta.revision)
-    for (let next = from; next <= last;) {
-      const page = await store.changesFrom(next, { recordsMax: last - next + 1, bytesMax: LIMITS.pageBytesMax })
-      if (page === undefined) throw compacted(next, store.meta.compactRevision)
+    for (let next = { revision: from, sub: 0 }; next.revision <= last && compareIds(next, end) < 0;) {
+      const bounds = { recordsMax: last - next.revision + 1, bytesMax: LIMITS.pageBytesMax, fromSub: next.sub }
+      const page = await store.changesFrom(next.revision, bounds)
+      if (page === undefined) throw compacted(next.revision, store.meta.compactRevision)
       for (const record of page.records)
         if (compareIds(record.at, end) < 0 && isInRange(request.range, record.key))
           latest.add(changeOf(record, request, store))
       budget.records -= page.records.length
-      next = page.through + 1
+      next = { revision: page.through + 1, sub: page.nextSub ?? 0 }
     }
     changes.push(...latest.changes.reverse())
     if (latest.isCut) return { changes, rest: changes.at(-1)!.at }
@@ -147,9 +148,6 @@ function changeOf(record: KeyRecord, { wantsValues }: HistoryRequest, { purges }
 
 // ------------------------------------------------------------------------------------------------------ lookup by time
 
-/** Bounds that read a single record. */
-const ONE = { recordsMax: 1, bytesMax: 1, revisionBytesMax: 0 }
-
 /**
  * Finds the last revision written at or before `atMs` (Unix milliseconds). Throws if the history does not reach back
  * that far.
@@ -157,9 +155,9 @@ const ONE = { recordsMax: 1, bytesMax: 1, revisionBytesMax: 0 }
 export async function revisionAt(store: StateStore, atMs: number): Promise<RevisionAtTime> {
   const { revision, compactRevision, retained, advance } = store.meta
   const recordAt = async (from: Revision): Promise<KeyRecord | undefined> => {
-    const page = await store.changesFrom(from, ONE)
-    if (page === undefined) throw compacted(from, store.meta.compactRevision)
-    return page.records[0]
+    const record = await store.recordFrom(from)
+    if (from < store.meta.compactRevision) throw compacted(from, store.meta.compactRevision)
+    return record
   }
   const high = await firstAfter(atMs, { low: compactRevision, high: revision + 1 }, recordAt)
   const low = Math.max(compactRevision, writtenAtOrBefore(advance, high - 1))

@@ -8,7 +8,7 @@ import type { StateStore } from '../ports.ts'
 /** The number of samples read at startup. Sampling delays a compaction by at most 1/SAMPLES of the history. */
 const SAMPLES = 256
 /** Bounds that read a single revision, or the start of a very large one. */
-const BOUNDS = { recordsMax: 1, bytesMax: 1, revisionBytesMax: 4 * 1_048_576 }
+const BOUNDS = { recordsMax: 1, bytesMax: 1 }
 
 export class HistoryLimits {
   readonly #limits: RetentionLimits

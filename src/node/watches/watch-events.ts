@@ -29,6 +29,8 @@ export class RevisionEvents {
   readonly revision: Revision
   readonly events: readonly NodeWatchEvent[]
   readonly sizeBytes: number
+  /** If these events are only a part of the revision, the sub-revision at which the next part starts. */
+  readonly nextSub: number | undefined
   readonly #records: readonly KeyRecord[]
   /**
    * Pending reads of previous values, shared by concurrent watchers. Results are not cached, because values may be
@@ -36,7 +38,8 @@ export class RevisionEvents {
    */
   readonly #previous = new Map<KeyRecord, Promise<KeyEntry | undefined>>()
 
-  constructor(revision: Revision, records: readonly KeyRecord[]) {
+  constructor(revision: Revision, records: readonly KeyRecord[], nextSub?: number) {
+    this.nextSub = nextSub
     this.revision = revision
     this.#records = records
     this.events = records.map(toEvent)
@@ -129,7 +132,8 @@ export function byRevision(records: readonly KeyRecord[]): RevisionEvents[] {
   return revisions
 }
 
-export const entrySize = ({ key, value }: KeyEntry): number => EVENT_OVERHEAD_BYTES + key.length + value.length
+export const entrySize = ({ key, value }: KeyEntry | KeyRecord): number =>
+  EVENT_OVERHEAD_BYTES + key.length + (value?.length ?? 0)
 
 /** Approximate size of these events. */
 export function sizeOf(events: readonly NodeWatchEvent[]): number {

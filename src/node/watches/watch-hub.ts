@@ -1,4 +1,4 @@
-// Serves all watches on this node from its applied state. Each revision is delivered whole, in order and exactly once.
+// Serves all watches on this node from its applied state. Each revision is delivered in order and exactly once.
 import type { QuorateError } from '../../api/errors.ts'
 import { singleKeyOf } from '../../api/ranges.ts'
 import { ConcurrencyLimiter } from '../../lib/concurrency-limiter.ts'
@@ -39,6 +39,7 @@ export class WatchHub {
   readonly #window: WatchWindow
   readonly #deletions: RecentDeletions
   readonly #lagBytesMax: number
+  readonly #responseBytesMax: number
   readonly #pageReads = new ConcurrencyLimiter(LIMITS.watchPagesMax)
   readonly #source: WatchSource
   #revision: Revision
@@ -48,7 +49,14 @@ export class WatchHub {
   #idleCheckedAtMs: number
   #isClosed = false
 
-  constructor(clock: Clock, port: WatchPort, reads: Pick<Reads, 'confirm'>, limits: Partial<WatchLimits> = {}) {
+  constructor(
+    clock: Clock,
+    port: WatchPort,
+    reads: Pick<Reads, 'confirm'>,
+    limits: Partial<WatchLimits> = {},
+    responseBytesMax = Infinity,
+  ) {
+    this.#responseBytesMax = responseBytesMax
     this.#clock = clock
     this.#port = port
     this.#reads = reads
@@ -178,6 +186,7 @@ export class WatchHub {
       window: this.#window,
       deletions: this.#deletions,
       lagBytesMax: this.#lagBytesMax,
+      responseBytesMax: this.#responseBytesMax,
       pageReads: this.#pageReads,
       previousReads: new ConcurrencyLimiter(PREVIOUS_READS_MAX),
       reads: this.#reads,

@@ -6,7 +6,7 @@ import { isInRange } from '../../api/ranges.ts'
 import { assert } from '../../lib/assert.ts'
 import { type Deferred, deferred } from '../../lib/deferred.ts'
 import type { ConcurrencyLimiter } from '../../lib/concurrency-limiter.ts'
-import type { Revision } from '../../kv/types.ts'
+import type { KeyRecord, Revision } from '../../kv/types.ts'
 import type { NodeWatchEvent, WatchHandle, NodeWatchRequest, WatchSink } from '../facade.ts'
 import { LIMITS } from '../limits.ts'
 import { RangePager } from '../reads/listings.ts'
@@ -14,7 +14,7 @@ import { RevisionPin } from '../reads/revision-pin.ts'
 import type { HistoryPage, ListItem } from '../ports.ts'
 import { type Reads, toEntry } from '../reads/reads.ts'
 import { notReady, stateUnreadable } from '../errors.ts'
-import { byRevision, entrySize, sizeOf, type RevisionEvents } from './watch-events.ts'
+import { byRevision, entrySize, RevisionEvents, sizeOf } from './watch-events.ts'
 import type { GroupMember, WatchGroup } from './watch-index.ts'
 import { resumeAfterCompaction, type HistorySource } from './compacted-history.ts'
 import type { WatchWindow } from './watch-window.ts'
@@ -29,6 +29,8 @@ export interface WatchSource extends HistorySource {
   readonly window: WatchWindow
   /** Limits the undelivered events of a paused watch. */
   readonly lagBytesMax: number
+  /** Limits a revision that must be delivered whole. */
+  readonly responseBytesMax: number
   /** Limits concurrent reads of history pages. */
   readonly pageReads: ConcurrencyLimiter
   readonly previousReads: ConcurrencyLimiter
@@ -61,6 +63,8 @@ export class NodeWatcher implements WatchHandle, GroupMember {
    * with no missed events. `#reached` returns the exact position.
    */
   #position: Revision = 0
+  /** If a part of the next revision has been delivered, the sub-revision at which the rest starts. Otherwise 0. */
+  #sub = 0
   /** True if there are undelivered events while the watch is paused. */
   #isBehind = false
   #waitingBytes = 0
@@ -128,10 +132,11 @@ export class NodeWatcher implements WatchHandle, GroupMember {
     this.#end('failed', () => this.#sink.onFailure(error))
   }
 
-  onApplied({ revision }: RevisionEvents, events: readonly NodeWatchEvent[], sizeBytes: number): void {
+  onApplied(applied: RevisionEvents, events: readonly NodeWatchEvent[], sizeBytes: number): void {
+    const { revision } = applied
     if (revision <= this.#position) return
     if (this.#stage === 'live') {
-      if (!this.group.wantsPrevious && this.#tryHold(sizeBytes)) return this.#deliver(revision, events)
+      if (!this.group.wantsPrevious && this.#tryHold(sizeBytes)) return this.#deliver(applied, events)
       this.#position = Math.max(this.#position, revision - 1)
       this.#stage = 'catching-up'
       void this.#catchUp()
@@ -139,7 +144,7 @@ export class NodeWatcher implements WatchHandle, GroupMember {
       if (!this.#isBehind) this.#position = Math.max(this.#position, revision - 1)
       this.#isBehind = true
       this.#waitingBytes += sizeBytes
-      if (this.#waitingBytes > this.#source.lagBytesMax)
+      if (this.#waitingBytes > this.#source.lagBytesMax && this.#sub === 0)
         this.#end('lagging', () => this.#sink.onLagging(this.#position + 1))
     }
   }
@@ -299,9 +304,15 @@ export class NodeWatcher implements WatchHandle, GroupMember {
   #sendNext(): Promise<void> | undefined {
     const next = this.#source.window.after(this.#position)
     if (next === undefined) return this.#source.pageReads.run(() => this.#readPage())
-    if (this.#endsAtPurge(next)) return undefined
-    if (this.group.wantsPrevious) return this.#sendWithPrevious(next)
-    this.#send(next.revision, this.group.pick(next))
+    return this.#sendPast(next)
+  }
+
+  /** Returns a promise if previous values have to be read. */
+  #sendPast(revision: RevisionEvents): Promise<void> | undefined {
+    if (this.#endsAtPurge(revision)) return undefined
+    if (this.group.wantsPrevious) return this.#sendWithPrevious(revision)
+    const events = this.group.pick(revision)
+    if (this.#tryHold(sizeOf(events))) this.#deliver(revision, events)
     return undefined
   }
 
@@ -319,15 +330,14 @@ export class NodeWatcher implements WatchHandle, GroupMember {
   async #readPage(): Promise<void> {
     if (this.#stage !== 'catching-up') return
     const { store } = this.#source
-    const page = await this.#reading(store, () => this.#nextChanges(store))
-    if (page === 'replaced' || this.#stage !== 'catching-up') return
-    if (page === undefined) return this.#skipCompacted()
+    const page = await this.#changesFrom(store, this.#position + 1, this.#sub)
+    if (page === undefined) return
+    if (page.nextSub !== undefined) return this.#readLarge(store, page)
     assert(page.through > this.#position, `history after revision ${this.#position} ends at ${page.through}`)
     for (const events of byRevision(page.records)) {
       if (events.revision <= this.#position) continue
-      if (this.#endsAtPurge(events)) return
-      if (this.group.wantsPrevious) await this.#sendWithPrevious(events)
-      else this.#send(events.revision, this.group.pick(events))
+      const sending = this.#sendPast(events)
+      if (sending !== undefined) await sending
       // Nothing was sent if memory ran out, or if the state was replaced while previous values were being read.
       if (this.#stage !== 'catching-up' || this.#position < events.revision) return
     }
@@ -335,11 +345,48 @@ export class NodeWatcher implements WatchHandle, GroupMember {
     this.#pageRecords = Math.min(2 * this.#pageRecords, LIMITS.watchPageRecordsMax)
   }
 
-  /** Drops the changes of other keys immediately, because no reservation covers them. */
-  async #nextChanges(store: WatchSource['store']): Promise<HistoryPage | undefined> {
-    const bounds = { recordsMax: this.#pageRecords, bytesMax: LIMITS.watchPageBytesMax }
-    const page = await store.changesFrom(this.#position + 1, bounds)
-    return page && { ...page, records: page.records.filter(({ key }) => isInRange(this.#request.range, key)) }
+  /** Collects and delivers the revision that starts with this partial page, or its next part. */
+  async #readLarge(store: WatchSource['store'], first: HistoryPage): Promise<void> {
+    const { acceptsParts = false, memory } = this.#request
+    const bytesMax = acceptsParts || memory === undefined ? Infinity : this.#source.responseBytesMax
+    this.#position = first.through
+    const revision = first.through + 1
+    const records: KeyRecord[] = []
+    let bytes = 0
+    let nextSub: number | undefined
+    for (let page: HistoryPage | undefined = first; ;) {
+      for (const record of page.records.filter(({ at }) => at.revision === revision)) {
+        records.push(record)
+        bytes += entrySize(record)
+      }
+      if (bytes > bytesMax) return this.#endCompacted(revision + 1)
+      // The total is unknown. Doubling limits how often the revision is read again.
+      if (!this.#tryHold(bytes)) return void (this.#neededBytes = Math.min(2 * bytes, bytesMax))
+      if (page.nextSub === undefined) break
+      if (acceptsParts && bytes > LIMITS.watchPartBytes) {
+        // Leave one event for the next part, because only an event can mark the end of the revision.
+        nextSub = records.pop()!.at.sub
+        break
+      }
+      page = await this.#changesFrom(store, revision, page.nextSub)
+      if (page === undefined) return
+    }
+    await this.#sendPast(new RevisionEvents(revision, records, nextSub))
+  }
+
+  /**
+   * Drops the changes that do not match immediately, because no reservation covers them. Returns undefined if the
+   * caller must start again from the position, because of a compaction or a new state, or if the watch has ended.
+   */
+  async #changesFrom(store: WatchSource['store'], from: Revision, fromSub: number): Promise<HistoryPage | undefined> {
+    const bounds = { recordsMax: this.#pageRecords, bytesMax: LIMITS.watchPageBytesMax, fromSub }
+    const page = await this.#reading(store, () => store.changesFrom(from, bounds))
+    if (page === 'replaced' || this.#stage !== 'catching-up') return undefined
+    if (page === undefined) await this.#skipCompacted()
+    const { range, only } = this.#request
+    const matches = ({ key, value }: KeyRecord): boolean =>
+      isInRange(range, key) && only !== (value === undefined ? 'put' : 'delete')
+    return page && { ...page, records: page.records.filter(matches) }
   }
 
   /** Ends the watch if this past revision would deliver a purged value. Skipping the event would leave a gap. */
@@ -363,7 +410,7 @@ export class NodeWatcher implements WatchHandle, GroupMember {
     const source = { store, bytesMax, reads: this.#source.previousReads, tryHold: this.#tryHold.bind(this) }
     const events = await this.#reading(store, () => revision.withPrevious(wants, source))
     if (typeof events === 'number') this.#neededBytes = events
-    else if (events !== 'replaced' && this.#stage === 'catching-up') this.#deliver(revision.revision, events)
+    else if (events !== 'replaced' && this.#stage === 'catching-up') this.#deliver(revision, events)
   }
 
   /** Returns `replaced` if the read failed because the state was replaced, or closed after the watch had ended. */
@@ -376,15 +423,12 @@ export class NodeWatcher implements WatchHandle, GroupMember {
     }
   }
 
-  #send(revision: Revision, events: readonly NodeWatchEvent[]): void {
-    if (this.#tryHold(sizeOf(events))) this.#deliver(revision, events)
-  }
-
-  #deliver(revision: Revision, events: readonly NodeWatchEvent[]): void {
-    this.#position = revision
+  #deliver({ revision, nextSub }: RevisionEvents, events: readonly NodeWatchEvent[]): void {
+    if (nextSub === undefined) this.#position = revision
+    this.#sub = nextSub ?? 0
     if (events.length === 0) return
     this.#sentAtMs = this.#source.nowMs
-    if (!this.#sink.onEvents(revision, events)) this.#pause()
+    if (!this.#sink.onEvents(revision, events, nextSub !== undefined)) this.#pause()
     this.#request.memory?.release()
   }
 

@@ -34,7 +34,7 @@ import {
   type WriteAuthor,
   type WriteCallback,
 } from './pending-write.ts'
-import { leadershipLost, noLeader, overloaded, shuttingDown, unauthenticated } from '../errors.ts'
+import { leadershipLost, noLeader, overloaded, resultDropped, shuttingDown, unauthenticated } from '../errors.ts'
 import type { RequestTiming } from '../request-timing.ts'
 import type { Clock, ForwardResponse } from '../ports.ts'
 import type { EntryTimes } from '../driver/driver-metrics.ts'
@@ -446,6 +446,8 @@ export class Writes {
     for (let at = 0; at < results.length; at++) {
       const result = results[at]!
       if (result.kind === 'refused' && result.reason === 'unchecked') isUnchecked = true
+      else if (result.kind === 'txn' && 'isIncomplete' in result)
+        this.#resolve(submission.writes[at]!, resultDropped(result.revision), timing)
       else this.#resolve(submission.writes[at]!, result, timing)
     }
     if (!isUnchecked) return

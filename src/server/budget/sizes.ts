@@ -44,7 +44,7 @@ export function resultBytes(result: Result): number {
   let bytes = 0
   forEachEntry(result, (entry) => {
     seen ??= new Set()
-    bytes += seen.has(entry.value) ? ENTRY_BYTES : entryBytes(entry)
+    bytes += seen.has(entry.value) ? ENTRY_BYTES + entry.key.length : entryBytes(entry)
     seen.add(entry.value)
   })
   return bytes

@@ -12,6 +12,8 @@ import { pageBytes, readBytes } from './sizes.ts'
 
 /** The state machine rejects a command that reads more value bytes than this. */
 const VALUE_BYTES_MAX = 4 * 1_048_576
+/** Names do not count towards that limit. A result with this many bytes of them has most of the budget to itself. */
+const NAME_BYTES_MAX = 32 * 1_048_576
 
 /** The node without permission checks. The sizes that it reports never reach the client. */
 type SizeSource = Pick<NodeWithValues, 'read' | 'list'>
@@ -63,7 +65,8 @@ function largestResult(ranges: readonly KeyRange[]): number {
   let entries = 0
   for (const range of ranges) entries += singleKeyOf(range) === undefined ? WIRE_LIMITS.pageEntriesMax : 1
   const valueBytes = entries * (WIRE_LIMITS.valueBytesMax + WIRE_LIMITS.keyBytesMax)
-  return Math.min(valueBytes, VALUE_BYTES_MAX) + entries * ENTRY_BYTES
+  const nameBytes = Math.min(entries * WIRE_LIMITS.keyBytesMax, NAME_BYTES_MAX)
+  return Math.max(Math.min(valueBytes, VALUE_BYTES_MAX), nameBytes) + entries * ENTRY_BYTES
 }
 
 /**

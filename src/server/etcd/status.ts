@@ -112,7 +112,7 @@ const BY_CODE: Partial<Record<ErrorCode, () => GrpcError>> = {
   NO_SPACE: ETCD.noSpace,
 }
 
-/** Status codes of errors that keep their own message. Unlisted errors become INVALID_ARGUMENT. */
+/** Status codes of errors that keep their own message. Unlisted errors without effect become INVALID_ARGUMENT. */
 const CODES_WITH_OWN_MESSAGE: Partial<Record<ErrorCode, number>> = {
   // Clients would retry RESOURCE_EXHAUSTED, but the same request would fail again.
   LEASE_FULL: CODE.failedPrecondition,
@@ -147,6 +147,7 @@ export function knownStatus(error: unknown): GrpcError | undefined {
   return error instanceof QuorateError ? statusOf(error) : undefined
 }
 
-function statusOf({ code, message }: QuorateError): GrpcError {
-  return BY_CODE[code]?.() ?? new GrpcError(CODES_WITH_OWN_MESSAGE[code] ?? CODE.invalidArgument, message)
+function statusOf({ code, message, outcome }: QuorateError): GrpcError {
+  const fallback = outcome === 'unknown' ? CODE.unknown : CODE.invalidArgument
+  return BY_CODE[code]?.() ?? new GrpcError(CODES_WITH_OWN_MESSAGE[code] ?? fallback, message)
 }

@@ -16,7 +16,7 @@ export class Replay {
   constructor(store: StateStore, clock: Clock) {
     this.#store = store
     this.#applier = new Applier(clock, store, {
-      isAwaited: () => false,
+      awaitedBytes: () => 0,
       onApplied: () => {},
       onProgress: () => {
         if (this.#waiting !== undefined && store.meta.index >= this.#waiting.index) this.#waiting.reached.resolve()

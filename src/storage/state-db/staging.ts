@@ -71,8 +71,6 @@ export class Staging implements EntryChanges {
    */
   #known = new Map<KeyString, KnownKey>()
   #ranges = new Map<RangeRead, readonly KeyString[]>()
-  /** One copy of each name in `#ranges`, because the ranges of a transaction may all cover the same keys. */
-  readonly #names = new Map<KeyString, KeyString>()
   /** The rows of the latest prefetch that had any. */
   #fetchedRows: Map<RowKey, Uint8Array> | undefined
 
@@ -191,9 +189,7 @@ export class Staging implements EntryChanges {
   }
 
   #releaseRanges(): void {
-    if (this.#ranges.size === 0) return
-    this.#ranges = new Map()
-    this.#names.clear()
+    if (this.#ranges.size > 0) this.#ranges = new Map()
   }
 
   #clearWrites(rows: RowChange[]): void {
@@ -255,7 +251,7 @@ export class Staging implements EntryChanges {
   #resolveSingle(read: RangeRead): boolean {
     const key = singleKeyOf(read.range)
     if (key === undefined) return false
-    const known = read.wantsRecords ? this.#loadedInMemory(key) : this.#inMemory(key)
+    const known = this.#inMemory(key)
     if (known === undefined) return false
     this.#hold(key, known)
     const isListed = read.keysMax > 0 && isLive(known)
@@ -267,10 +263,8 @@ export class Staging implements EntryChanges {
   async #fetchRange(read: RangeRead): Promise<void> {
     const state = this.#options.pin(this.#changedIn(read.range))
     const found = await this.#walk(state, read)
-    if (read.wantsRecords) await this.#attachRecords(state, found)
     for (const [key, known] of found) {
       this.#known.set(key, known)
-      this.#names.set(key, key)
       this.#readBytes += SCANNED_KEY_BYTES + key.length
     }
     this.#ranges.set(read, [...found.keys()])
@@ -283,7 +277,7 @@ export class Staging implements EntryChanges {
       const keys = await scan.next(Math.min(KEYS_PER_TURN, keysMax))
       if (keys.length === 0) break
       for (const { key, known } of keys)
-        if (found.size < keysMax && isLive(known)) found.set(this.#names.get(key) ?? key, this.#known.get(key) ?? known)
+        if (found.size < keysMax && isLive(known)) found.set(key, this.#known.get(key) ?? known)
     }
     return found
   }

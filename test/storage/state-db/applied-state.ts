@@ -23,7 +23,7 @@ export class AppliedState {
   constructor(states) {
     this.store = states.current
     this.applier = new Applier(realClock, this.store, {
-      isAwaited: () => this.isAwaited,
+      awaitedBytes: () => (this.isAwaited ? Infinity : 0),
       onApplied: ({ results }) => this.#done.resolve(results[0]),
       onProgress: () => {},
       fail: (error) => this.#done.reject(error),

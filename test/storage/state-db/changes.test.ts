@@ -127,24 +127,16 @@ describe('a revision with many more changes than the page limit', () => {
     await store.close()
   })
 
-  it('is read for one caller at a time if it needs megabytes', async () => {
-    let reads = 0
-    const fixture = await memoryFixture(async (kind, work) => {
-      if (kind === 'read') reads++
-      await Promise.resolve()
-      return work()
-    })
-    const { current: store } = await fixture.open()
-    await new Writer(store).txn(Array.from({ length: 2_560 }, (_, n) => [`k${n}`, Buffer.alloc(2_000)]))
-    await store.drain()
-    const read = async () => {
-      const page = await store.changesFrom(2, { recordsMax: 10, bytesMax: 1_000 })
-      expect([page.records.length, page.through]).toEqual([2_560, 2])
-      return reads
-    }
-    const [first, second] = await Promise.all([read(), read()])
-    // The revision takes ten reads of 256 rows.
-    expect(second - first).toBeGreaterThanOrEqual(10)
+  it.each(['the table', 'disk'])('is read in parts from %s if it needs megabytes', async (source) => {
+    const { current: store } = await (await memoryFixture()).open({ batchBytes: 1e9, batchDelayMs: 1e6 })
+    const keys = Array.from({ length: 1_200 }, (_, n) => `k${n}`)
+    await new Writer(store).txn(keys.map((key) => [key, Buffer.alloc(2_000)]))
+    if (source === 'disk') await store.drain()
+    const bounds = { recordsMax: 10, bytesMax: 1_000 }
+    const first = await store.changesFrom(2, bounds)
+    const second = await store.changesFrom(2, { ...bounds, fromSub: first.nextSub })
+    expect([first.through, second.through, second.nextSub]).toEqual([1, 2, undefined])
+    expect([...first.records, ...second.records].map(({ key }) => key)).toEqual(keys)
     await store.close()
   })
 })

@@ -21,7 +21,7 @@ async function fresh(makeFixture: () => Promise<StateFixture>): Promise<StateFix
 
 const bytes = (text: string): Buffer => Buffer.from(text)
 
-const all: RangeRead = { range: ALL_KEYS, reverse: false, keysMax: 1_000, wantsRecords: false }
+const all: RangeRead = { range: ALL_KEYS, reverse: false, keysMax: 1_000 }
 
 const wanted = (...ranges: RangeRead[]) => ({ pointers: [], records: [], ranges })
 
@@ -43,15 +43,15 @@ describe.each(FIXTURES)('a range read during apply over %s', (_name, makeFixture
             : { from: keyOf(), to: prng.chance(1, 3) ? undefined : keyOf() },
           reverse: prng.chance(1, 2),
           keysMax: prng.pick([0, 1, 5, 1_000]),
-          wantsRecords: prng.chance(1, 2),
         }
         await store.prefetch(wanted(read))
         const sorted = [...state.keys()].filter((key) => isInRange(read.range, key)).sort((a, b) => (a < b ? -1 : 1))
         const expected = (read.reverse ? sorted.toReversed() : sorted).slice(0, read.keysMax)
         expect(store.keysOf(read)).toEqual(expected)
+        await store.prefetch({ pointers: [], records: expected, ranges: [] })
         for (const key of expected) {
           expect(store.pointer(key)?.isTombstone).toBe(false)
-          if (read.wantsRecords) expect(textOf(store.latestRecord(key))).toBe(state.get(key))
+          expect(textOf(store.latestRecord(key))).toBe(state.get(key))
         }
       }
       const writes: Write[] = []
@@ -74,7 +74,7 @@ describe.each(FIXTURES)('a range read during apply over %s', (_name, makeFixture
     const fixture = await fresh(makeFixture)
     const { current: store } = await fixture.open()
     await new Writer(store).entry([['a', bytes('1')]])
-    const one: RangeRead = { ...all, range: rangeOfKey('a'), wantsRecords: true }
+    const one: RangeRead = { ...all, range: rangeOfKey('a') }
     expect(store.prefetch(wanted(one))).toBeUndefined()
     expect(store.keysOf(one)).toEqual(['a'])
     expect(() => store.keysOf({ ...one })).toThrow(/not fetched/)
@@ -92,8 +92,9 @@ describe.each(FIXTURES)('a range read during apply over %s', (_name, makeFixture
     const writer = new Writer(store)
     await writer.entry(Array.from({ length: 2_000 }, (_, n) => [`key-${n}`, bytes(`value-${n}`)]))
     await store.drain()
-    const read: RangeRead = { ...all, keysMax: 50_000, wantsRecords: true }
+    const read: RangeRead = { ...all, keysMax: 50_000 }
     await store.prefetch(wanted(read))
+    await store.prefetch({ pointers: [], records: store.keysOf(read), ranges: [] })
     await store.prefetch({ pointers: ['other'], records: ['key-1'], ranges: [] })
     expect(store.keysOf(read)).toHaveLength(2_000)
     for (const key of store.keysOf(read)) expect(textOf(store.latestRecord(key))).toBe(key.replace('key', 'value'))

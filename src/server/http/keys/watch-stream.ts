@@ -46,7 +46,7 @@ export class WatchStream implements WatchSink {
     })
     this.#leave = () => registration.leave()
     allowIdle(this.#reply)
-    this.#handle = this.#context.responder.valuesFor(this.#reply).watch(watch, this)
+    this.#handle = this.#context.responder.valuesFor(this.#reply).watch({ ...watch, acceptsParts: true }, this)
     if (this.#isOver) this.#handle.cancel()
   }
 
@@ -60,8 +60,9 @@ export class WatchStream implements WatchSink {
     return this.#write(this.#text.mark('sync', revision))
   }
 
-  onEvents(revision: number, events: readonly NodeWatchEvent[]): boolean {
+  onEvents(revision: number, events: readonly NodeWatchEvent[], isPartial = false): boolean {
     if (events.length === 0) return true
+    if (isPartial) return this.#write(this.#text.part(events))
     this.#through = revision
     return this.#write(this.#text.revision(revision, events))
   }

@@ -15,6 +15,8 @@ type Kind = 'put' | 'delete' | 'sync' | 'progress' | 'compacted' | 'lagging' | '
 
 /** If the values of a group of events exceed this many bytes, the events are encoded while they are sent. */
 const EAGER_VALUE_BYTES_MAX = 256 * 1_024
+/** The same for their names. It is higher, so that watchers share the text of most range deletions. */
+const EAGER_NAME_BYTES_MAX = 1_048_576
 
 /** Events that are not encoded yet. */
 export class LazyEvents {
@@ -66,9 +68,13 @@ export class EventEncoder {
 
   /** Encodes entries that existed when the watch started. */
   initial(entries: readonly KeyEntry[]): EncodedEvents {
-    const events = entries.map((entry): NodeWatchEvent => ({ kind: 'put', entry, previous: undefined }))
+    return this.part(entries.map((entry) => ({ kind: 'put', entry, previous: undefined })))
+  }
+
+  /** Encodes events from which a client cannot resume. */
+  part(events: readonly NodeWatchEvent[]): EncodedEvents {
     if (isLarge(events)) return this.#lazy(events, undefined)
-    return Buffer.from(events.map((event) => this.event('put', dataOf(event))).join(''))
+    return Buffer.from(events.map((event) => this.event(event.kind, dataOf(event))).join(''))
   }
 
   /** Encodes all events of one revision. Only the last event carries the revision as its id. */
@@ -116,8 +122,12 @@ export class EventEncoder {
 
 function isLarge(events: readonly NodeWatchEvent[]): boolean {
   let bytes = 0
-  for (const { entry, previous } of events) bytes += entry.value.length + (previous?.value.length ?? 0)
-  return bytes > EAGER_VALUE_BYTES_MAX
+  let nameBytes = 0
+  for (const { entry, previous } of events) {
+    bytes += entry.value.length + (previous?.value.length ?? 0)
+    nameBytes += entry.key.length
+  }
+  return bytes > EAGER_VALUE_BYTES_MAX || nameBytes > EAGER_NAME_BYTES_MAX
 }
 
 /** Concatenates tokens into pieces of at least half a slice. */

@@ -21,9 +21,9 @@ export function decodeStored<T>(
 export const corruptionAt = (where: string, key: Buffer, what: string, cause?: unknown): StateCorruptionError =>
   new StateCorruptionError(where, `${describeKey(key)}: ${what}`, cause)
 
-/** Checks that a record referenced by a key's history exists and belongs to that key. */
+/** Checks that a record referenced by a key's history exists and belongs to that key, if its name is given. */
 export function checkRecord(where: string, key: KeyString, at: RevisionId, record: KeyRecord | undefined): KeyRecord {
   if (record === undefined) throw corruptionAt(where, recordKey(at), 'a record in the history of a key is missing')
-  if (record.key !== key) throw corruptionAt(where, recordKey(at), 'the record belongs to another key')
+  if (key !== '' && record.key !== key) throw corruptionAt(where, recordKey(at), 'the record belongs to another key')
   return record
 }

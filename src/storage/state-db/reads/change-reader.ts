@@ -1,7 +1,6 @@
 // Reads past changes in revision order, for watches. Recent changes come from the write-behind table, all others from
 // disk.
 import { assert } from '../../../lib/assert.ts'
-import { ConcurrencyLimiter } from '../../../lib/concurrency-limiter.ts'
 import type { KeyRecord, KvMeta, Revision, RevisionId } from '../../../kv/types.ts'
 import type { HistoryBounds, HistoryPage } from '../../../node/ports.ts'
 import { corruptionAt, decodeStored } from '../format/decode-stored.ts'
@@ -14,7 +13,7 @@ import { decodeRecord } from '../format/record-codec.ts'
 import type { WriteBehindTable } from '../table/table.ts'
 
 const ROWS_PER_CALL = 256
-/** A revision that needs more memory than this is large. One value alone never does. */
+/** A revision that needs more memory than this may be split. One value alone never does. */
 const LARGE_REVISION_BYTES = 2 * 1_048_576
 /** Memory of a decoded record, excluding its key and value. */
 const RECORD_BYTES = 400
@@ -31,31 +30,24 @@ export interface ChangeReaderOptions {
 
 export class ChangeReader {
   readonly #options: ChangeReaderOptions
-  readonly #largeReads = new ConcurrencyLimiter(1)
 
   constructor(options: ChangeReaderOptions) {
     this.#options = options
   }
 
-  /** The first revision is returned whole even if it exceeds the bounds, so large ones are read one at a time. */
   async changesFrom(from: Revision, bounds: HistoryBounds): Promise<HistoryPage | undefined> {
-    const builder = new PageBuilder(bounds, LARGE_REVISION_BYTES)
-    const page = await this.#fill(builder, from)
-    if (!builder.isAbandoned) return page
-    return await this.#largeReads.run(() => this.#fill(new PageBuilder(bounds, Infinity), from))
-  }
-
-  async #fill(page: PageBuilder, from: Revision): Promise<HistoryPage | undefined> {
     const { table, meta } = this.#options
     const { revision, compactRevision } = meta()
     if (from < compactRevision) return undefined
+    const start = { revision: from, sub: bounds.fromSub ?? 0 }
+    const page = new PageBuilder(bounds)
     // Capture the recent changes before the disk read, because they may leave the table while it runs.
-    const recent = table.recordsFrom(from)
+    const recent = table.recordsFrom(from, start.sub)
     const recentFrom = firstOf(recent)?.revision ?? revision + 1
-    if (from < recentFrom) await this.#fromDisk(from, recentFrom, page)
+    if (from < recentFrom) await this.#fromDisk(start, recentFrom, page)
     for (const record of recordsOf(recent)) if (!page.add(record)) break
     // If these revisions were compacted during the read, the oldest changes may be missing.
-    return page.isAbandoned || from < meta().compactRevision ? undefined : page.finish(revision)
+    return from < meta().compactRevision ? undefined : page.finish(revision)
   }
 
   async recordAt(at: RevisionId): Promise<KeyRecord | undefined> {
@@ -83,10 +75,10 @@ export class ChangeReader {
   }
 
   /** Reads the revisions in [from, to), all of which are on disk. */
-  async #fromDisk(from: Revision, to: Revision, page: PageBuilder): Promise<void> {
+  async #fromDisk(from: RevisionId, to: Revision, page: PageBuilder): Promise<void> {
     const { engine, limiter, where } = this.#options
     const lt = recordKey({ revision: to, sub: 0 })
-    for (let gte = recordKey({ revision: from, sub: 0 }); ;) {
+    for (let gte = recordKey(from); ;) {
       const rows = await limiter.run(() => engine.rows({ gte, lt }, Math.min(ROWS_PER_CALL, page.room)))
       const last = rows.at(-1)
       if (last === undefined) return
@@ -101,21 +93,18 @@ function firstOf(parts: readonly ChangesPart[]): RevisionId | undefined {
   return part?.changes.at(part.from)
 }
 
-/** Collects complete revisions up to the bounds, but always at least one. */
+/** Collects complete revisions up to the bounds. The first revision may exceed them, and is split if it is large. */
 class PageBuilder {
-  /** True if the first revision exceeded both the bounds and `memoryBytesMax`. Its records have been dropped. */
-  isAbandoned = false
   readonly #bounds: HistoryBounds
-  readonly #memoryBytesMax: number
   readonly #records: KeyRecord[] = []
   #bytes = 0
   /** Position of the first record of the current revision. */
   #revisionStart = 0
   #isFull = false
+  #nextSub: number | undefined
 
-  constructor(bounds: HistoryBounds, memoryBytesMax: number) {
+  constructor(bounds: HistoryBounds) {
     this.#bounds = bounds
-    this.#memoryBytesMax = memoryBytesMax
   }
 
   /**
@@ -131,23 +120,25 @@ class PageBuilder {
   add(record: KeyRecord): boolean {
     if (this.#isFull) return false
     if (this.#records.at(-1)?.at.revision !== record.at.revision) this.#revisionStart = this.#records.length
-    const { recordsMax, bytesMax, revisionBytesMax = Infinity } = this.#bounds
+    const { recordsMax, bytesMax } = this.#bounds
     this.#bytes += record.key.length + (record.value?.length ?? 0)
     const isOver = this.#records.length >= recordsMax || this.#bytes > bytesMax
-    const isLarge = this.#bytes + RECORD_BYTES * this.#records.length > this.#memoryBytesMax
+    const isLarge = this.#bytes + RECORD_BYTES * this.#records.length > LARGE_REVISION_BYTES
     if (isOver && (this.#revisionStart > 0 || isLarge)) {
-      this.isAbandoned = this.#revisionStart === 0
-      this.#records.length = this.#revisionStart
+      if (this.#revisionStart === 0) this.#nextSub = record.at.sub
+      else this.#records.length = this.#revisionStart
       this.#isFull = true
       return false
     }
     this.#records.push(record)
-    this.#isFull = this.#bytes > revisionBytesMax
     return true
   }
 
   /** Returns the page. If the page is not full, it covers all revisions up to and including `latest`. */
   finish(latest: Revision): HistoryPage {
-    return { records: this.#records, through: this.#isFull ? this.#records.at(-1)!.at.revision : latest }
+    const [records, nextSub] = [this.#records, this.#nextSub]
+    if (!this.#isFull) return { records, through: latest }
+    const { revision } = records.at(-1)!.at
+    return nextSub === undefined ? { records, through: revision } : { records, through: revision - 1, nextSub }
   }
 }

@@ -25,6 +25,8 @@ import type { FrozenTable } from '../table/table.ts'
  */
 const CALL_BYTES = 256 * 1024
 const UNSIZED_FIRST = 2
+/** Small records may be followed by records of the maximum size, so this is what bounds the memory of a call. */
+const UNSIZED_MAX = 16
 const RECORDS_MAX = 128
 
 export interface PinnedSource {
@@ -40,6 +42,7 @@ export interface PinnedSource {
 
 /** The location of a record, with the record itself if it is in memory. */
 export interface RecordLocation {
+  /** Empty if the name is unknown. */
   readonly key: KeyString
   readonly at: RevisionId
   readonly record: KeyRecord | undefined
@@ -219,7 +222,7 @@ export class PinnedState {
         return decodeStored(where, keys[nth]!, value, decodeRecord)
       })
       const fitting = Math.floor((CALL_BYTES * keys.length) / Math.max(1, bytes))
-      this.#unsizedPerCall = Math.min(Math.max(fitting, 1), RECORDS_MAX, this.#unsizedPerCall * 4)
+      this.#unsizedPerCall = Math.min(Math.max(fitting, 1), UNSIZED_MAX, this.#unsizedPerCall * 4)
       return records
     })
   }

@@ -3,10 +3,9 @@
 // versions listed in the pointer. The cost therefore depends on the keys in the range, not on unrelated writes. Only
 // the first page scans the range; later pages continue from a saved cursor (history-cursors.ts).
 import { compareIds } from '../../../kv/history/skip-list.ts'
-import type { KeyString } from '../../../lib/bytes.ts'
 import type { KeyRecord, RetainedVersions, RevisionId } from '../../../kv/types.ts'
 import type { ChangesPage, ChangesQuery } from '../../../node/ports.ts'
-import type { HistoryCursors, KeyPosition } from './history-cursors.ts'
+import { CURSOR_BYTES_MAX, type HistoryCursors, type KeyPosition } from './history-cursors.ts'
 import { isRetainedTombstone, valueBefore, type RetentionBounds } from './retained-versions.ts'
 import type { ScannedKey } from './key-scan.ts'
 import type { ThrottledScan } from './scan-throttle.ts'
@@ -18,9 +17,7 @@ const KEYS_PER_TURN = 256
 const RECORDS_PER_TURN = 32
 
 /** The newest unread change of a key. */
-interface Head {
-  readonly key: KeyString
-  readonly at: RevisionId
+interface Head extends KeyPosition {
   readonly retained: RetainedVersions | undefined
 }
 
@@ -32,7 +29,12 @@ export interface RangeHistorySource {
 }
 
 /** Returns undefined if the range has too many keys. */
-export async function rangeHistory(source: RangeHistorySource, query: ChangesQuery): Promise<ChangesPage | undefined> {
+export function rangeHistory(source: RangeHistorySource, query: ChangesQuery): Promise<ChangesPage | undefined> {
+  const read = (): Promise<ChangesPage | undefined> => nextPage(source, query)
+  return query.keysMax === undefined ? source.cursors.largeScans.run(read) : read()
+}
+
+async function nextPage(source: RangeHistorySource, query: ChangesQuery): Promise<ChangesPage | undefined> {
   const { cursors } = source
   const saved = cursors.take(query)
   const heads = saved === undefined ? await scanHeads(source, query) : []
@@ -73,7 +75,7 @@ async function readPage(
     heads.pop()
     known.delete(head)
     const at = before(record, head.retained, reach)
-    if (at !== undefined && at.revision >= since) insert(heads, { key: record.key, at, retained: head.retained })
+    if (at !== undefined && at.revision >= since) insert(heads, { key: head.key, at, retained: head.retained })
   }
 }
 
@@ -127,13 +129,16 @@ async function scanHeads(source: RangeHistorySource, query: ChangesQuery): Promi
   if (cursors.isTooLarge(query)) return undefined
   const heads: Head[] = []
   const scan = state.scan(range, false)
-  for (let count = 0; ;) {
+  for (let count = 0, nameBytes = 0; ;) {
     const keys = await throttledScan.turn(() => scan.next(KEYS_PER_TURN))
     if (keys.length === 0) return heads.sort((a, b) => compareIds(a.at, b.at))
     count += keys.length
     if (count > KEYS_MAX) cursors.markTooLarge(query)
     if (count > keysMax) return undefined
-    heads.push(...(await headsOf(source, query, keys)))
+    for (const head of await headsOf(source, query, keys)) {
+      nameBytes += head.key.length
+      heads.push(nameBytes > CURSOR_BYTES_MAX ? { ...head, key: '' } : head)
+    }
   }
 }
 

@@ -55,7 +55,7 @@ export class PinnedView implements StateView {
   readonly #views: OpenViews
   readonly #throttledScan: ThrottledScan
   /** The scan of the previous page, which the next page can resume. */
-  #last: { readonly rest: KeyRange; readonly reverse: boolean; readonly scan: KeyScan } | undefined
+  #last: { readonly rest: KeyRange; readonly query: ListQuery; readonly scan: KeyScan } | undefined
   readonly #calls = new Set<Promise<unknown>>()
   #closing: Promise<void> | undefined
 
@@ -95,19 +95,23 @@ export class PinnedView implements StateView {
     assert(query.itemsMax >= 1, `a page of ${query.itemsMax} items`)
     assert(query.separator?.text !== '', 'an empty separator')
     return this.#call(query.revision, async () => {
-      const { range, reverse, matches, separator } = query
+      const { range, reverse, revision, matches, separator } = query
       if (matches !== undefined)
         return await this.#pageOf(query, await this.#matching(query, matches, this.#state.scan(range, reverse)))
       const last = this.#last
       this.#last = undefined
-      const isNext = last?.rest === range && last.reverse === reverse && separator === undefined
+      const isNext =
+        last?.rest === range &&
+        last.query.reverse === reverse &&
+        last.query.revision === revision &&
+        separator === undefined
       const scan = isNext ? last.scan : this.#state.scan(range, reverse)
       const seen: ScannedKey[] = []
       const page = await this.#pageOf(query, await this.#slots(query, scan, seen))
       const { rest } = page
       if (rest !== undefined && separator === undefined) {
         scan.unread(seen.filter(({ key }) => isInRange(rest, key)))
-        this.#last = { rest, reverse, scan }
+        this.#last = { rest, query, scan }
       }
       return page
     })
@@ -153,8 +157,8 @@ export class PinnedView implements StateView {
   }
 
   /**
-   * Returns the page's items in order, plus the first item of the next page, if any. Appends all scanned keys to
-   * `seen`.
+   * Returns the page's items in order, plus the first item of the next page, if any. Without a separator, appends
+   * the scanned keys that exist at the revision to `seen`.
    */
   async #slots(query: ListQuery, scan: KeyScan, seen: ScannedKey[]): Promise<readonly PageSlot[]> {
     const { itemsMax, revision, reverse, keysOnly, separator } = query
@@ -164,8 +168,9 @@ export class PinnedView implements StateView {
       const keysWanted = Math.min(KEYS_PER_TURN, itemsMax + KEYS_SPARE - slots.length)
       const keys = await this.#throttledScan.turn(() => scan.next(keysWanted))
       if (keys.length === 0) break
-      seen.push(...keys)
-      for (const slot of await this.#locationsAt(keys, revision, keysOnly)) {
+      const locations = await this.#locationsAt(keys, revision, keysOnly)
+      if (separator === undefined) seen.push(...keys.filter((_key, nth) => locations[nth] !== undefined))
+      for (const slot of locations) {
         if (slot === undefined || (rolledUp !== undefined && slot.key.startsWith(rolledUp))) continue
         const prefix = separator && prefixOf(slot.key, separator)
         // The fields are listed explicitly, because a spread is slow.

@@ -264,8 +264,8 @@ export class WriteBehindTable {
   }
 
   /** Returns the changes from revision `from` onwards that are not known to be on disk, in order. */
-  recordsFrom(from: Revision): readonly ChangesPart[] {
-    const start = { revision: from, sub: 0 }
+  recordsFrom(from: Revision, sub = 0): readonly ChangesPart[] {
+    const start = { revision: from, sub }
     const parts = this.#newestFirst().reverse()
     for (const part of parts) part.isShared = true
     return parts.map(({ changes }) => ({ changes, from: changes.lowerBound(start), to: changes.count }))

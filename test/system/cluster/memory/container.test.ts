@@ -17,6 +17,7 @@ import { createCgroup } from '../../../support/cgroup.ts'
 import { BIN, RealCluster, until } from '../../../support/real-cluster.ts'
 import { IS_FULL } from '../../../support/scale.ts'
 import { BIG_KEYS, DELETION, ETCD_LOADS, LEASE, MIDDLE, OPERATION_LOADS, ROUTE_LOADS } from './loads.ts'
+import { LONG_NAME_STEPS } from './long-names.ts'
 
 const LIMIT_BYTES = 512 * 1_048_576
 const CLIENTS = 200
@@ -202,6 +203,17 @@ describe('a node in 512 MiB', () => {
       if (sampler !== undefined) process.stdout.write(`${peakMiB} MiB: ${name}\n`)
     }
   })
+
+  it.each(IS_FULL ? Object.entries(LONG_NAME_STEPS) : [])(
+    'with long names, %s',
+    { timeout: 600_000 },
+    async (name, step) => {
+      peakMiB = 0
+      await step({ node, must, run })
+      await expectToServe(name)
+      if (sampler !== undefined) process.stdout.write(`${peakMiB} MiB: ${name}\n`)
+    },
+  )
 
   it('restarts after a crash', async () => {
     await kill()

@@ -43,7 +43,7 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
   {
     id: 'A5b',
     what: 'a scan in a transaction returns its own puts in Set order',
-    patches: [src('kv/execution/key-writer.ts', 'const inOrder = [...keys].sort()', 'const inOrder = [...keys]')],
+    patches: [src('kv/execution/txn.ts', 'due.length)].sort(order)', 'due.length)]')],
     suites: ['test/kv/state-machine-model.test.ts', 'test/kv/txn.test.ts'],
   },
   {

@@ -1,0 +1,112 @@
+// Requests that cover 100,000 names of 4 KiB, or past versions of unknown size. The steps run in this order.
+import { createInterface } from 'node:readline'
+import { once } from 'node:events'
+import { get } from 'node:http'
+import { expect } from 'vitest'
+import { bytes } from '../../../server/etcd/harness.ts'
+
+const HALF = 50_000
+const LEASED = 10_000
+const LEASE = '00000000000f0000'
+/** LevelDB keeps a name in memory unless it can shorten it, which needs a gap between the bytes of neighbours. */
+const spaced = (nth) =>
+  String(nth)
+    .padStart(5, '0')
+    .replaceAll(/\d/g, (digit) => 'acegikmoqs'[digit])
+const nameOf = (prefix, nth) => `${prefix}${spaced(nth)}`.padEnd(4_096, '-')
+const times = (length, make) => Array.from({ length }, (_, nth) => make(nth))
+const base64 = (text) => bytes(text).toString('base64')
+const etcdRange = (half) => ({ key: base64(`long/${half}/`), range_end: base64(`long/${half}0`) })
+const bodyOf = (steps) => `{"then":${JSON.stringify(steps)}}`
+const txn = async (must, steps) => JSON.parse(await must('POST', '/v1/txn', bodyOf(steps)))
+const read = async (must, target) => JSON.parse(await must('GET', target))
+
+async function fill(must, prefix, count, more = {}) {
+  const puts = (from) => times(125, (nth) => ({ put: { key: nameOf(prefix, from + nth), value: 'v', ...more } }))
+  for (let from = 0; from < count; from += 125) await txn(must, puts(from))
+}
+
+/** The revision that deleted the keys under `long/a/`. */
+let deletion
+
+export const LONG_NAME_STEPS = {
+  'stores the keys': async ({ must }) => {
+    await Promise.all([fill(must, 'long/a/', HALF), fill(must, 'long/b/', HALF)])
+  },
+
+  'compares ranges': async ({ must }) => {
+    const compares = [
+      { prefix: 'long/a/', version: 1 },
+      { prefix: 'long/b/', value: 'v' },
+    ]
+    const body = `{"if":${JSON.stringify(compares)},"then":[{"put":{"key":"compared","value":""}}]}`
+    expect(JSON.parse(await must('POST', '/v1/txn', body)).succeeded).toBe(true)
+  },
+
+  'drops a result that has all names': async ({ node }) => {
+    const prefixOf = (nth) => nameOf(nth % 2 === 0 ? 'long/a/' : 'long/b/', 1_000 * (nth >> 1)).slice(0, 9)
+    const pages = times(100, (nth) => ({ get: { prefix: prefixOf(nth), limit: 1_000 } }))
+    const { text } = await node.http('POST', '/v1/txn?timeout=60s', bodyOf(pages))
+    expect(JSON.parse(text)).toMatchObject({ code: 'RANGE_TOO_LARGE', outcome: 'unknown' })
+  },
+
+  'deletes a range in a transaction': async ({ must }) => {
+    deletion = (await txn(must, [{ delete: { prefix: 'long/a/' } }])).revision
+  },
+
+  'deletes a range': async ({ must }) => {
+    expect(JSON.parse(await must('DELETE', '/v1/kv?prefix=long/b/')).deleted).toBe(HALF)
+  },
+
+  'lists the deleted keys': async ({ must }) => {
+    expect((await read(must, '/v1/kv?prefix=long/')).entries).toEqual([])
+  },
+
+  'delivers the deletion to a watch': async ({ node, run }) => {
+    const target = `/v1/watch?prefix=long/a/&revision=${deletion}`
+    const [input] = await once(get(node.url + target, { headers: { accept: 'application/x-ndjson' } }), 'response')
+    let count = 0
+    for await (const line of createInterface({ input })) {
+      const { event, key, id } = JSON.parse(line)
+      if (event !== 'delete') continue
+      expect(key).toBe(nameOf('long/a/', count++))
+      if (id === deletion) break
+    }
+    input.destroy()
+    expect(count).toBe(HALF)
+    await run('watches', () => ({ method: 'GET', target: `${target}&prev`, isStream: true }))
+  },
+
+  'cancels an etcd watch of the deletion': async ({ node }) => {
+    const body = JSON.stringify({ create_request: { ...etcdRange('a'), start_revision: deletion } })
+    expect((await node.http('POST', '/v3/watch', body)).text).toContain(`"compact_revision":"${deletion + 1}"`)
+  },
+
+  'reads the history': async ({ must }) => {
+    const { changes } = await read(must, '/v1/history?prefix=long/&limit=2')
+    expect(changes.map(({ key }) => key)).toEqual([nameOf('long/b/', HALF - 1), nameOf('long/b/', HALF - 2)])
+  },
+
+  'reverts a batch': async ({ must }) => {
+    await must('POST', '/v1/revert', JSON.stringify({ prefix: 'long/', to: `r${deletion - 1}`, batches: true }))
+  },
+
+  'revokes a lease': async ({ node, must }) => {
+    await node.http('POST', '/v3/lease/grant', JSON.stringify({ ID: parseInt(LEASE, 16), TTL: 3_600 }))
+    await fill(must, 'held/', LEASED, { lease: LEASE })
+    await must('DELETE', `/v1/leases/${LEASE}`)
+  },
+
+  'lists large past versions that follow small ones': async ({ must, run }) => {
+    await txn(
+      must,
+      times(42, (nth) => ({ put: { key: `past/a${nth}`, value: '' } })),
+    )
+    for (let nth = 0; nth < 128; nth++) await must('PUT', `/v1/kv/past/b${nth}`, Buffer.alloc(1_500_000))
+    const { revision } = JSON.parse(await must('DELETE', '/v1/kv?prefix=past/'))
+    await run('past', () => ({
+      method: 'GET',
+      target: `/v1/kv?prefix=past/&limit=1000&revision=${revision - 1}&timeout=60s`,
+    }))
+  },
+}
