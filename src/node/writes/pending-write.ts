@@ -33,6 +33,8 @@ export interface QueuedWrite extends SlotHolder {
   isProposed: boolean
   /** The leader rejected its group because of other writes. It is not grouped with new ones, or that could recur. */
   wasHeldUp: boolean
+  /** Sending it, or sending it again, could overtake an earlier write of its session (retry-order.ts). */
+  mustNotBeSent: boolean
   isDone: boolean
   readonly done: WriteCallback
 }

@@ -40,6 +40,7 @@ import type { Clock, ForwardResponse } from '../ports.ts'
 import type { EntryTimes } from '../driver/driver-metrics.ts'
 import { rejectedWrites, takeBatch, authStampFor, withoutClient, withoutPositions } from './write-groups.ts'
 import type { Proposer } from './proposer.ts'
+import { FAILOVER_CODES, RetryOrder, wouldOvertake } from './retry-order.ts'
 import { WriteTiming, WritePhaseHistograms } from './write-timing.ts'
 
 /** The write path's dependencies on the rest of the node. */
@@ -95,6 +96,7 @@ export class Writes {
     () => this.#port.coordination,
     () => this.#outstanding.values(),
   )
+  readonly #retryOrder = new RetryOrder()
   readonly #submissions = new TransientMap<Submission>()
   /** Submissions by the log index of their entry. */
   readonly #byIndex = new TransientMap<Submission[]>()
@@ -134,6 +136,7 @@ export class Writes {
       heldUntilMs: now + holdMs(timeoutMs),
       isProposed: false,
       wasHeldUp: false,
+      mustNotBeSent: false,
       isDone: false,
       slot: -1,
       done,
@@ -247,6 +250,7 @@ export class Writes {
     }
     this.#queue = this.#queue.filter((write) => !write.isDone)
     this.#appends.refresh()
+    this.#markDependents()
     this.retry()
   }
 
@@ -284,6 +288,10 @@ export class Writes {
     return !isCoordination(command) || excess >= LIMITS.reservedCommands || excessBytes >= LIMITS.reservedCommandBytes
   }
 
+  #markDependents(): void {
+    if (this.#retryOrder.markDependents(this.#outstanding)) this.#isAdmissionDue = true
+  }
+
   #requestFlush(): void {
     this.#isFlushDue = true
     this.#port.requestTurn()
@@ -297,6 +305,7 @@ export class Writes {
     if ((!this.#port.isLeader && leader === undefined) || this.#port.isBootstrapping) return
     if (this.#wasRejected) this.#nextNumber++
     this.#wasRejected = false
+    this.#markDependents()
     if (this.#isAdmissionDue) this.#admitAgain()
     if (this.#checkedChanges !== this.#port.auth.changes) this.#checkAgain()
     const queue = this.#queue
@@ -332,6 +341,7 @@ export class Writes {
    */
   #admitAgain(): void {
     for (const write of this.#queue) {
+      if (write.mustNotBeSent) this.#resolve(write, wouldOvertake())
       const rejection = write.isDone ? undefined : this.#outcomeWithoutProposal(write.command)
       if (rejection !== undefined) this.#resolve(write, rejection)
     }
@@ -398,6 +408,7 @@ export class Writes {
         return this.#requeue(submission)
       case 'lost':
         submission.giveUpAtMs = this.#clock.now() + graceMs(submission)
+        for (const write of submission.writes) this.#retryOrder.noteDoubtful(write, this.#arrivals)
     }
   }
 
@@ -485,6 +496,8 @@ export class Writes {
     write.isDone = true
     this.#outstanding.delete(write)
     this.#outstandingBytes -= write.sizeBytes
+    if (outcome instanceof QuorateError && FAILOVER_CODES.has(outcome.code))
+      this.#retryOrder.noteDoubtful(write, this.#arrivals)
     if (this.#appends.end(write, this.#resume)) this.#requestFlush()
     write.done(outcome, timing)
   }

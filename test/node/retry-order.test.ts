@@ -1,0 +1,43 @@
+// A follower splits one request into several groups, and loses the first together with its connection to the leader.
+import { expect, it } from 'vitest'
+import { NO_CONDITION } from '../../src/api/commands.ts'
+import { LIMITS } from '../../src/node/limits.ts'
+import { put } from '../kv/replica.ts'
+import { MemoryCluster } from '../support/memory-cluster.ts'
+
+const session = '00000000000000a1'
+
+it('writes that would overtake a lost one fail, and a retry applies all in order', async () => {
+  const cluster = await MemoryCluster.started(3, { isNew: true })
+  const [follower] = cluster.followers
+  await cluster.must(follower, { op: 'session-open', session, ttlMs: 600_000 })
+  const texts = Array.from({ length: LIMITS.activeAppendsMax + 2 }, (_, nth) => `${nth},`)
+  const appends = texts.map((text) => ({ op: 'append', key: 'log', value: Buffer.from(text), condition: NO_CONDITION }))
+  const commands = [...appends, put('other', '')].map((command, nth) => ({
+    ...command,
+    dedup: { kind: 'session', session, sequence: nth + 1, acknowledgedBelow: 1 },
+  }))
+  const attempt = async () => {
+    const codes = []
+    for (const heard of commands.map((command) => cluster.write(follower, command)))
+      codes.push((await cluster.answer(heard)).code)
+    return codes
+  }
+  const port = cluster.node(follower).$services.writes.$port
+  const { forward } = port
+  let groups = 0
+  port.forward = (_to, _number, _body, respond) => {
+    const kind = groups++ === 0 ? 'lost' : 'unsent'
+    queueMicrotask(() => {
+      port.forward = forward
+      respond({ kind })
+    })
+  }
+
+  const codes = await attempt()
+  expect(await cluster.mustGet(follower, 'log')).toBeUndefined()
+  expect([codes[0], ...codes.slice(-2)]).toEqual(['LEADERSHIP_LOST', 'NO_LEADER', undefined])
+  await attempt()
+  expect(await cluster.mustGet(follower, 'log')).toBe(texts.join(''))
+  await cluster.close()
+})
