@@ -164,7 +164,7 @@ class LevelDbEngine implements Engine {
       const rows = (await iterator.nextv(rowsMax)) as [Key, Buffer][]
       // A closed iterator keeps a native copy of its last rows until it is collected, and V8 does not count that
       // memory. An empty read frees the copy.
-      if ((rows.at(-1)?.[1].length ?? 0) >= RANGE_BYTES / 4) {
+      if (rows.reduce((bytes, [key, value]) => bytes + key.length + value.length, 0) >= RANGE_BYTES / 4) {
         iterator.seek(lt)
         await iterator.nextv(1)
       }
