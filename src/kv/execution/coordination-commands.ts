@@ -237,9 +237,11 @@ export class CoordinationCommands {
     for (let from = 0; from < found.length; from += KEYS_PER_SLICE) {
       const some = found.slice(from, from + KEYS_PER_SLICE)
       if (from > 0) yield 'pause'
-      if (keys.mustFlush) yield 'flush'
       yield { pointers: some, records: [], ranges: [] }
-      for (const key of some) this.#commands.writeTombstone(key, this.#commands.existing(key), lease.id)
+      for (const key of some) {
+        if (keys.mustFlush) yield 'flush'
+        this.#commands.writeTombstone(key, this.#commands.existing(key), lease.id)
+      }
       leaseTable.writeDetached(lease, some, this.#writer)
     }
     keys.endSharedRevision()

@@ -32,6 +32,8 @@ const ENTRY_SHARE_MAX = 1 / 8
  * the fixed cost of a disk read matters little at this size. The limit admits a value of 256 KiB with its metadata.
  */
 const RECORD_BYTES_MAX = (256 + 8) * 1_024
+/** Longer keys are not cached, for the same reason. Each would also displace dozens of short ones. */
+const NAME_BYTES_MAX = 1_024
 /** Entry sizes are rounded up to this, so that an entry that grows by a byte can usually be updated in place. */
 const ALIGNMENT_BYTES = ENTRY_ALIGNMENT
 /**
@@ -147,6 +149,7 @@ export class Cache implements IndexedEntries {
     const before = this.#index.find(key, hash)
     const isNewKey = before === undefined || this.#pointerEnd(before) === this.#pointerAt(before)
     if (found !== NO_KEY_BYTES && isNewKey) this.#filter.add(hash)
+    if (key.length > NAME_BYTES_MAX) return
     const wantsRecord = !this.#isFull || (before !== undefined && this.#has(before, HAS_RECORD))
     this.#store(key, hash, before, found, wantsRecord)
   }

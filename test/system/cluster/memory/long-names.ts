@@ -1,7 +1,7 @@
 // Requests that cover 100,000 names of 4 KiB, or past versions of unknown size. The steps run in this order.
 import { createInterface } from 'node:readline'
 import { once } from 'node:events'
-import { get } from 'node:http'
+import { get, request } from 'node:http'
 import { expect } from 'vitest'
 import { bytes } from '../../../server/etcd/harness.ts'
 
@@ -79,7 +79,10 @@ export const LONG_NAME_STEPS = {
 
   'cancels an etcd watch of the deletion': async ({ node }) => {
     const body = JSON.stringify({ create_request: { ...etcdRange('a'), start_revision: deletion } })
-    expect((await node.http('POST', '/v3/watch', body)).text).toContain(`"compact_revision":"${deletion + 1}"`)
+    const [input] = await once(request(`${node.url}/v3/watch`, { method: 'POST' }).end(body), 'response')
+    let text = ''
+    for await (const chunk of input) if ((text += chunk).includes('cancel_reason')) break
+    expect(text).toContain(`"compact_revision":"${deletion + 1}"`)
   },
 
   'reads the history': async ({ must }) => {
