@@ -9,6 +9,7 @@ import { put } from '../kv/replica.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 
 const withTtl = (key) => put(key, '', { ttlMs: 60_000 })
+const nameOf = (nth) => `${nth < 1_600 ? 'a' : 'b'}${1_000 + nth}`.padEnd(4_096)
 const txn = (success) => ({ op: 'txn', compares: [], success, failure: [] })
 
 it('a watch receives the values that its entry could not hold', async () => {
@@ -31,7 +32,6 @@ it('a watch receives the values that its entry could not hold', async () => {
 
 it('a large revision is delivered in parts, whole, or not at all, as the watch and the memory allow', async () => {
   const cluster = await MemoryCluster.started(1, { isNew: true, settingsOf: () => ({ responseBytesMax: 5e6 }) })
-  const nameOf = (nth) => `${nth < 1_600 ? 'a' : 'b'}${1_000 + nth}`.padEnd(4_096)
   const keys = Array.from({ length: 2_200 }, (_, nth) => nameOf(nth))
   for (let at = 0; at < keys.length; at += 100)
     await cluster.must('n1', txn(keys.slice(at, at + 100).map((key) => put(key, ''))))

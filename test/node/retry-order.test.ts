@@ -13,10 +13,9 @@ it('writes that would overtake a lost one fail, and a retry applies all in order
   await cluster.must(follower, { op: 'session-open', session, ttlMs: 600_000 })
   const texts = Array.from({ length: LIMITS.activeAppendsMax + 2 }, (_, nth) => `${nth},`)
   const appends = texts.map((text) => ({ op: 'append', key: 'log', value: Buffer.from(text), condition: NO_CONDITION }))
-  const commands = [...appends, put('other', '')].map((command, nth) => ({
-    ...command,
-    dedup: { kind: 'session', session, sequence: nth + 1, acknowledgedBelow: 1 },
-  }))
+  const commands = [...appends, put('other', '')]
+  for (const [nth, command] of commands.entries())
+    command.dedup = { kind: 'session', session, sequence: nth + 1, acknowledgedBelow: 1 }
   const attempt = async () => {
     const codes = []
     for (const heard of commands.map((command) => cluster.write(follower, command)))

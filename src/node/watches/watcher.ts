@@ -303,7 +303,7 @@ export class NodeWatcher implements WatchHandle, GroupMember {
   /** Returns a promise if the next revision has to be read. */
   #sendNext(): Promise<void> | undefined {
     const next = this.#source.window.after(this.#position)
-    if (next === undefined) return this.#source.pageReads.run(() => this.#readPage())
+    if (next === undefined || this.#sub > 0) return this.#source.pageReads.run(() => this.#readPage())
     return this.#sendPast(next)
   }
 

@@ -28,7 +28,7 @@ function* logOf(prng, version, entries) {
   const text = () => prng.pick(['', '1', '22', '333'])
   const some = (max, make) => Array.from({ length: prng.below(max + 1) }, make)
   const range = () => {
-    const [from, to] = [key(), key()].sort()
+    const [from, to] = [key(), key()].sort((a, b) => (a < b ? -1 : 1))
     return prng.pick([rangeOfKey(from), { from, to }, { from, to }, { from, to: undefined }])
   }
   const write = () => put(key(), text(), prng.pick([{}, {}, { lease: LEASE }, { ttlMs: 1e9 }, { wantsPrevious: true }]))

@@ -14,6 +14,7 @@ const spaced = (nth) =>
     .padStart(5, '0')
     .replaceAll(/\d/g, (digit) => 'acegikmoqs'[digit])
 const nameOf = (prefix, nth) => `${prefix}${spaced(nth)}`.padEnd(4_096, '-')
+const prefixOf = (nth) => nameOf(nth % 2 === 0 ? 'long/a/' : 'long/b/', 1_000 * (nth >> 1)).slice(0, 9)
 const times = (length, make) => Array.from({ length }, (_, nth) => make(nth))
 const base64 = (text) => bytes(text).toString('base64')
 const etcdRange = (half) => ({ key: base64(`long/${half}/`), range_end: base64(`long/${half}0`) })
@@ -44,7 +45,6 @@ export const LONG_NAME_STEPS = {
   },
 
   'drops a result that has all names': async ({ node }) => {
-    const prefixOf = (nth) => nameOf(nth % 2 === 0 ? 'long/a/' : 'long/b/', 1_000 * (nth >> 1)).slice(0, 9)
     const pages = times(100, (nth) => ({ get: { prefix: prefixOf(nth), limit: 1_000 } }))
     const { text } = await node.http('POST', '/v1/txn?timeout=60s', bodyOf(pages))
     expect(JSON.parse(text)).toMatchObject({ code: 'RANGE_TOO_LARGE', outcome: 'unknown' })
