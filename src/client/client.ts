@@ -263,8 +263,12 @@ export class Client {
   }
 
   /** Counts the keys in a range. As in `list`, a string or bytes select a prefix: `count('jobs/')`. */
-  async count(range: Key | CountOptions = {}, options: Omit<CountOptions, keyof RangeOptions> = {}): Promise<number> {
-    const merged = rangeArguments('count', range, options)
+  count(range?: Key | CountOptions, options?: Omit<CountOptions, keyof RangeOptions>): Promise<number>
+  /** Without a range, it counts all keys. */
+  count(options?: CountOptions): Promise<number>
+  async count(range: Key | CountOptions = {}, options: CountOptions | number = {}): Promise<number> {
+    // As a callback of `Array.map`, the method receives an index.
+    const merged = rangeArguments('count', range, typeof options === 'number' ? {} : options)
     return this.#core.run(countRequest(merged), merged)
   }
 

@@ -242,6 +242,7 @@ describe('range arguments', () => {
     await call(client, 'p/', revision)
     expect(warning.mock.calls).toEqual([[expect.stringMatching(`^${name} .* prefix: "p/"`), 'QuorateWarning']])
     expect(await client.count('p/')).toBe(1)
+    expect(await Promise.all([{ prefix: 'p/' }].map(client.count.bind(client)))).toEqual([1])
   })
 })
 
