@@ -24,7 +24,7 @@ import type { HistoryRemoval, WriteBehindTable } from '../table/table.ts'
 /** The number of purge lists read per slice. Each list covers up to 128 changes, usually from one batch. */
 const LISTS_PER_SLICE = 4
 /** The sizes of records are unknown, so a slice copies more of them only while they turn out to be small. */
-const RECORDS_PER_SLICE = { min: 4, max: 128 }
+const RECORDS_PER_SLICE = { min: 4, max: 32 }
 /**
  * Removals are passed to the write-behind table whenever this many records or copied bytes have accumulated, and at the
  * end of the walk.
