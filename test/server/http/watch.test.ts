@@ -236,6 +236,20 @@ describe('a watch', () => {
     await fixture.app.server.close()
   })
 
+  it('sends no id after a part of a revision when the server drains', async () => {
+    const { fixture, connection, sink } = await scripted()
+    sink.onProgress(4)
+    sink.onEvents(5, [put('a', 5)], true)
+    await fixture.app.drain()
+    await connection.head()
+    expect((await connection.streamEnd()).match(/^(event|id): .*/gm)).toEqual([
+      'event: progress',
+      'id: 4',
+      'event: put',
+    ])
+    await fixture.app.server.close()
+  })
+
   it('pauses while the client is not reading, and resumes afterwards', async () => {
     const { connection, sink, state } = await scripted()
     connection.socket.pause()

@@ -26,7 +26,10 @@ export class WatchStream implements WatchSink {
   #isOver = false
   /** True while the initial entries are being sent. If the stream ends now, the client must start over. */
   #isSyncing = false
-  /** All events up to this revision have been written. Undefined if unknown. */
+  /**
+   * All events up to this revision have been written. Undefined if unknown, and between the parts of a revision,
+   * where a client could mistake an id for the end of that revision.
+   */
   #through: number | undefined
   #leave = (): void => {}
 
@@ -62,9 +65,8 @@ export class WatchStream implements WatchSink {
 
   onEvents(revision: number, events: readonly NodeWatchEvent[], isPartial = false): boolean {
     if (events.length === 0) return true
-    if (isPartial) return this.#write(this.#text.part(events))
-    this.#through = revision
-    return this.#write(this.#text.revision(revision, events))
+    this.#through = isPartial ? undefined : revision
+    return this.#write(isPartial ? this.#text.part(events) : this.#text.revision(revision, events))
   }
 
   onProgress(revision: number): boolean {
