@@ -78,7 +78,8 @@ export const lockEndpoints = [
     method: 'POST',
     path: '/v1/locks/{name}',
     summary: 'Acquire a lock, waiting in its queue',
-    description: 'A waiter that disconnects leaves the queue. If it acquires the lock first, it holds it for one TTL.',
+    description:
+      'A waiter that disconnects leaves the queue. If it acquires the lock first, it holds it for one TTL. With an Idempotency-Key, it stays in the queue after a disconnection or an unknown outcome, so that a retry keeps its position. Retry until the outcome is known.',
     permission: { byNode: 'lock' },
     changes: 'locks',
     parameters: param.WRITE,

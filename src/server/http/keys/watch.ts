@@ -34,7 +34,10 @@ export const watchEndpoint = endpoint({
     Accept: param.header(`${EVENT_STREAM} (default) or ${NDJSON}`),
   },
   responses: {
-    200: { description: 'Events: put, delete, sync, progress, compacted, lagging', types: [EVENT_STREAM, NDJSON] },
+    200: {
+      description: 'Events: put, delete, sync, progress, compacted, lagging, problem',
+      types: [EVENT_STREAM, NDJSON],
+    },
   },
   errors: [410],
   handle({ context, request, reply, query: parameters }) {
