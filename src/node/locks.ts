@@ -34,6 +34,7 @@ interface Waiter {
   readonly timeoutMs: number
   readonly done: (outcome: Outcome) => void
   stage: 'asking' | 'waiting' | 'leaving' | 'done'
+  /** 0 until the command that joins the queue has returned its result. */
   token: number
   /** The result to return once the lock is held. */
   result: CommandResult | undefined
@@ -65,7 +66,8 @@ export class Locks {
   readonly #waiters = new Set<Waiter>()
   /** The number of waiters for each lock that has any. */
   readonly #waiterCounts = new Map<string, number>()
-  readonly #retryTimers = new Set<Timer>()
+  /** Former waiters whose queue entries are still being removed. They count towards the limit on waiters. */
+  readonly #orphans = new Set<Waiter>()
   #observerCount = 0
   #isClosed = false
 
@@ -168,7 +170,7 @@ export class Locks {
   /** Cancels all waits, and releases their queue entries while writes are still possible. */
   close(): void {
     this.#isClosed = true
-    for (const timer of this.#retryTimers) timer.cancel()
+    for (const { timer } of this.#orphans) timer?.cancel()
     for (const waiter of this.#waiters) if (waiter.stage === 'waiting') this.#leave(waiter, shuttingDown())
   }
 
@@ -178,7 +180,7 @@ export class Locks {
    */
   #isFull({ kind, name }: LockCommand): boolean {
     const reserve = this.#waiterCounts.has(idOf(kind, name)) ? 0 : LIMITS.reservedWaitingLocks
-    return this.#waiters.size >= LIMITS.waitingLocksMax + reserve
+    return this.#waiters.size + this.#orphans.size >= LIMITS.waitingLocksMax + reserve
   }
 
   #countWaiter({ kind, name }: LockCommand, change: 1 | -1): void {
@@ -227,25 +229,19 @@ export class Locks {
    * this request on any node may already have been told so. Apply decides which happened first.
    */
   #release(waiter: Waiter, error: QuorateError | undefined): void {
-    const { kind, name, dedup } = waiter.command
+    const { kind, name } = waiter.command
     const limits = error === undefined ? { onlyWaiting: true } : {}
     const unlock = { op: 'unlock', kind, name, token: waiter.token, ...limits } as const
     const done = (outcome: Outcome): void => {
       if (!(outcome instanceof QuorateError)) {
-        if (outcome.kind === 'refused' && outcome.reason === 'held') {
-          // The caller disconnected during the release and cannot retry the request, so release the acquired lock as
-          // well.
-          if (waiter.isAbandoned && dedup === undefined) return this.#release(waiter, shuttingDown())
-          return this.#resolveHeld(waiter)
-        }
+        if (outcome.kind === 'refused' && outcome.reason === 'held') return this.#resolveHeld(waiter)
         const { revision } = outcome
         return this.#resolve(waiter, error ?? { kind: 'refused', revision, reason: 'locked' })
       }
-      if (dedup === undefined) this.#retryRelease(waiter)
       const unknown = new QuorateError((error ?? outcome).code, MAYBE_QUEUED, { outcome: 'unknown' })
       const isKept = outcome.outcome === 'not-applied'
       if (!isKept || error !== undefined) return this.#resolve(waiter, unknown)
-      // The release was not applied. The entry may have acquired the lock meanwhile, and nothing else would release it.
+      // The release was not applied. The entry may have acquired the lock meanwhile.
       this.#port.betweenEntries((isComplete) => {
         if (isComplete && this.#isHolder(waiter)) this.#resolveHeld(waiter)
         else this.#resolve(waiter, unknown)
@@ -254,19 +250,22 @@ export class Locks {
     this.#writes.submit(unlock, waiter.timeoutMs, done, releaserOf(waiter))
   }
 
-  /** Retries a failed release until the entry has left the queue. Otherwise it would acquire the lock for nobody. */
-  #retryRelease(waiter: Waiter): void {
+  /**
+   * Removes an entry that would otherwise hold the lock for nobody, and retries until the cluster responds. If the
+   * token is unknown, the lock command may still be in transit. The revocation of its lease then follows it.
+   */
+  #removeOrphan(waiter: Waiter): void {
     if (this.#isClosed) return
-    const timer = this.#clock.after(RELEASE_RETRY_MS, () => {
-      this.#retryTimers.delete(timer)
-      const { kind, name } = waiter.command
-      const unlock = { op: 'unlock', kind, name, token: waiter.token, onlyWaiting: true } as const
-      const done = (outcome: Outcome): void => {
-        if (outcome instanceof QuorateError && this.#isQueued(waiter)) this.#retryRelease(waiter)
-      }
-      this.#writes.submit(unlock, Math.max(waiter.timeoutMs, RELEASE_RETRY_MS), done, releaserOf(waiter))
-    })
-    this.#retryTimers.add(timer)
+    const { token } = waiter
+    const { kind, name, lease } = waiter.command
+    const command: ClientCommand = token === 0 ? { op: 'lease-revoke', lease } : { op: 'unlock', kind, name, token }
+    const done = (outcome: Outcome): void => {
+      if (outcome instanceof QuorateError && !this.#isClosed)
+        waiter.timer = this.#clock.after(RELEASE_RETRY_MS, () => this.#removeOrphan(waiter))
+      else this.#orphans.delete(waiter)
+    }
+    this.#orphans.add(waiter)
+    this.#writes.submit(command, RELEASE_TIMEOUT_MS, done, releaserOf(waiter))
   }
 
   #abandon(waiter: Waiter): void {
@@ -310,6 +309,7 @@ export class Locks {
     this.#removeWaiter(waiter)
     this.#waiters.delete(waiter)
     this.#countWaiter(waiter.command, -1)
+    if (isOrphaned(waiter, outcome)) this.#removeOrphan(waiter)
     if (!waiter.isAbandoned) waiter.done(outcome)
   }
 
@@ -336,6 +336,13 @@ export class Locks {
 }
 
 const RELEASE_RETRY_MS = 500
+const RELEASE_TIMEOUT_MS = 5_000
+
+/** Whether a queue entry may remain whose token no caller can learn. A deduplicated command can be retried for it. */
+function isOrphaned({ command, isAbandoned }: Waiter, outcome: Outcome): boolean {
+  if (command.dedup !== undefined) return false
+  return outcome instanceof QuorateError ? outcome.outcome === 'unknown' : isAbandoned && outcome.kind === 'lock'
+}
 
 /** Skips authorization. Even if the account has lost the lock permission, its queue entry must be released. */
 const releaserOf = ({ author }: Waiter): WriteAuthor => ({ account: author?.account ?? '', rejection: () => undefined })

@@ -101,6 +101,31 @@ describe('a lock on a cluster', () => {
     expect(heard.answers).toEqual([])
   })
 
+  describe.each(['leader', 'follower'])('that is requested from the %s around an outage', (role) => {
+    const cases = ['free', 'held', 'held and queued'].flatMap((state) =>
+      ['times out', 'disconnects'].map((ending) => [state, ending]),
+    )
+    it.each(cases)('ends up free if it was %s, and the caller %s', async (state, ending) => {
+      cluster = await MemoryCluster.started(3)
+      const name = role === 'leader' ? cluster.leader! : cluster.followers[0]!
+      const ttlMs = 600_000
+      if (state !== 'free') await cluster.answer(acquire(name, lock('a', { ttlMs })).heard)
+      const caller = acquire(name, lock('b', { ttlMs, waitMs: 2_000 }))
+      if (state === 'held and queued') await cluster.until(() => ownersOf(name).length === 2)
+      cluster.isHeld = () => true
+      cluster.write(cluster.leader!, { op: 'lease-revoke', lease: lock('a').lease })
+      await cluster.advance(1_500)
+      if (ending === 'disconnects') caller.abandon()
+      await cluster.advance(15_000)
+      if (ending === 'times out') expect(caller.heard.answers).toMatchObject([{ outcome: 'unknown' }])
+      cluster.release()
+      await cluster.until(() => cluster.leader !== undefined)
+      await cluster.must(name, { op: 'lease-revoke', lease: lock('a').lease })
+      expect(await cluster.answer(acquire(name, lock('c')).heard)).toMatchObject({ isHeld: true })
+      expect(ownersOf(name)).toEqual(['c'])
+    })
+  })
+
   it('is kept for a retry on another node when the first caller disconnects', async () => {
     cluster = await MemoryCluster.started(3)
     const { token } = (await cluster.answer(acquire('n1', lock('a', { ttlMs: 60_000 })).heard)) as { token: number }
