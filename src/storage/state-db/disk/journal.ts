@@ -1,6 +1,6 @@
 // The journal makes an entry atomic when it is too large for one batch. Such an entry is written in parts. The records
 // of a part go straight to their database, where nothing refers to them yet. Its writes to the main database are stored
-// as one journal row, and have no effect for now.
+// as one journal row, and take effect only when that row is replayed.
 //
 // The last part commits the journal. After that, the parts are replayed in order, one batch each, and the last batch
 // advances the applied index. After a crash, the replay of a committed journal continues. Any other journal is
