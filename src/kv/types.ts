@@ -356,7 +356,8 @@ export interface CoordinationState {
    */
   due(clusterTimeMs: number): ExpireCommand | undefined
   /** If the tables take more than `bytesMax` of memory and the command would enlarge them, names what fills them. */
-  excessOf(command: Command, bytesMax: number, clusterTimeMs: number): string | undefined
+  excessOf(command: Command, bytesMax: number): string | undefined
+  hasStoredResult(command: Command, clusterTimeMs: number): boolean
   /**
    * The stored result of a retry that must not enter the log again, because it may contain a purged value. This may be
    * called in the middle of an entry.

@@ -44,6 +44,12 @@ export const tablesFull = (what: string): QuorateError =>
     `The store has too many ${what} for the memory of its nodes. Retry later, or give the nodes more memory.`,
   )
 
+export const noMemoryForKey = (bytesMax: number): QuorateError =>
+  new QuorateError(
+    'OVERLOADED',
+    `A node is close to its memory limit, and cannot store keys longer than ${bytesMax} bytes. Retry later, or give the nodes more memory.`,
+  )
+
 export const stateUnreadable = (cause?: unknown): QuorateError =>
   new QuorateError('INTERNAL', 'Failed to read the state; this node is stopping. Retry on another node.', {
     outcome: 'not-applied',

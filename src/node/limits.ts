@@ -23,6 +23,11 @@ export const LIMITS = {
   /** Coordination commands may exceed the two limits above by these amounts, so that other writes cannot block them. */
   reservedCommands: 1_000,
   reservedCommandBytes: 4 * MiB,
+  /**
+   * Longer keys are not written while memory is short. LevelDB's index holds up to one name in memory for each block
+   * of 4 KiB, so its size grows with the square of their length.
+   */
+  shortKeyBytesMax: 512,
   /** Requests that are queued while there is no leader. */
   heldRequestsMax: 10_000,
   /** Reads that are waiting for a read index or a revision. */

@@ -91,6 +91,8 @@ export interface NodeOptions {
   readonly tableMemoryBytes?: number | undefined
   /** Limits what cannot be sent in parts: the names in a result, and a revision of some watches. Default: no limit. */
   readonly responseBytesMax?: number | undefined
+  /** Whether the process is close to its memory limit. */
+  readonly isMemoryShort?: (() => boolean) | undefined
   /** With `manual`, a member with a corrupt state is only reported, and an operator must request the repair. */
   readonly repair?: 'auto' | 'manual'
   /** Time between scrubs of the whole state. 0 or undefined disables scrubbing. */

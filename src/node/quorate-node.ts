@@ -8,6 +8,7 @@ import { MAIN_STORE, type StoreCatalog } from '../api/stores.ts'
 import type { ClientCommand, LeaseId, LockCommand, LockKind } from '../api/commands.ts'
 import type { CommandResult } from '../api/command-results.ts'
 import { QuorateError } from '../api/errors.ts'
+import { longestWrittenKeyOf } from '../api/operations/table.ts'
 import type { MemberRequest, MembersAnswer } from '../api/json/members.ts'
 import type { PurgeStatus } from '../api/json/purge.ts'
 import type { ClusterStatus, HealthReport, NodeStatus } from '../api/json/status.ts'
@@ -28,7 +29,7 @@ import { raftConfig, type NodeOptions, type NodePorts } from './node-options.ts'
 import { Roster } from './members/roster.ts'
 import type { MemberInfo, Timer } from './ports.ts'
 import { recover, type Recovery } from './driver/recovery.ts'
-import { statesDiffer, tablesFull } from './errors.ts'
+import { noMemoryForKey, statesDiffer, tablesFull } from './errors.ts'
 import { NodeServices } from './services.ts'
 import { remainingOf } from './time/coordination-view.ts'
 import { recoverTimeMs } from './time/time-checkpoints.ts'
@@ -469,10 +470,15 @@ export class QuorateNode implements facade.NodeWithValues {
   }
 
   #memoryRejection(command: ClientCommand): QuorateError | undefined {
-    const { tableMemoryBytes = Infinity } = this.#options
-    const { clusterTimeMs } = this.#ports.states.current.meta
-    const excess = this.#driver.applier.coordination.excessOf(command, tableMemoryBytes, clusterTimeMs)
-    return excess === undefined ? undefined : tablesFull(excess)
+    const { tableMemoryBytes = Infinity, isMemoryShort } = this.#options
+    if (tableMemoryBytes === Infinity) return undefined
+    const { coordination } = this.#driver.applier
+    const excess = coordination.excessOf(command, tableMemoryBytes)
+    const isKeyTooLong = longestWrittenKeyOf(command) > LIMITS.shortKeyBytesMax && isMemoryShort?.() === true
+    if (excess === undefined && !isKeyTooLong) return undefined
+    // The retry of an applied command adds nothing, and its client needs the stored result.
+    if (coordination.hasStoredResult(command, this.#ports.states.current.meta.clusterTimeMs)) return undefined
+    return excess === undefined ? noMemoryForKey(LIMITS.shortKeyBytesMax) : tablesFull(excess)
   }
 
   #spaceRejection(command: ClientCommand): QuorateError | undefined {

@@ -40,6 +40,7 @@ import { openRaftLog } from '../storage/wal/open-raft-log.ts'
 import { Certificates } from './tls/certificates.ts'
 import { NoPeers } from '../transport/no-peers.ts'
 import { TcpTransport } from '../transport/tcp-transport.ts'
+import { processGuard } from './memory-guard.ts'
 import { responseBytesMax, tableMemoryBytes } from './table-memory.ts'
 import { VERSION } from '../version.ts'
 
@@ -363,6 +364,7 @@ function nodeOptions(config: NodeConfig, identity: Identity, initialVersion: num
     spaceReserveBytes: config.spaceReserveBytes,
     tableMemoryBytes: tableMemoryBytes(),
     responseBytesMax: responseBytesMax(),
+    isMemoryShort: () => processGuard()(0),
     seedAddresses: [...config.join, ...config.initialCluster.map(({ peer }) => peer)].filter(
       (address) => address !== config.peerAdvertise,
     ),

@@ -32,7 +32,7 @@ beforeEach(() => {
   ])
 })
 
-const excessOf = (command) => replica.coordination.excessOf(command, BYTES_MAX, 0)
+const excessOf = (command) => replica.coordination.excessOf(command, BYTES_MAX)
 
 it.each([
   ['keys with a TTL', (nth) => put(`k${nth}`, '', { ttlMs: 1 }), /leases/],
@@ -56,7 +56,7 @@ it.each([
   }
   for (let due = replica.coordination.due(1e7); due !== undefined; due = replica.coordination.due(1e7))
     replica.entry([due], 1e7)
-  expect(replica.coordination.excessOf(lock(next), 1, 0)).toBeUndefined()
+  expect(replica.coordination.excessOf(lock(next), 1)).toBeUndefined()
 })
 
 it('a key can get a new TTL when the tables are full, also in a transaction', () => {
@@ -64,8 +64,9 @@ it('a key can get a new TTL when the tables are full, also in a transaction', ()
   expect([excessOf(txn('k1')), excessOf(txn('new'))]).toEqual([undefined, expect.any(String)])
 })
 
-it('the retry of an applied write is admitted when the tables are full', () => {
+it('the retry of an applied write is recognized when the tables are full', () => {
   let next = 1
   while (excessOf(put('k', '', inSession(next))) === undefined) replica.do(put('k', '', inSession(next++)))
-  expect(excessOf(put('k', '', inSession(next - 1)))).toBeUndefined()
+  const isRetry = (nth) => replica.coordination.hasStoredResult(put('k', '', inSession(nth)), 0)
+  expect([next - 1, next].map(isRetry)).toEqual([true, false])
 })

@@ -64,6 +64,27 @@ it('a transaction takes effect although its node cannot hold the result', async 
   await cluster.close()
 })
 
+it('a leader that is short of memory rejects only the writes that store a long key', async () => {
+  let short
+  const settingsOf = (name) => ({ tableMemoryBytes: 1e9, isMemoryShort: () => name === short })
+  const cluster = await MemoryCluster.started(3, { isNew: true, settingsOf })
+  const [follower] = cluster.followers
+  const long = 'k'.repeat(513)
+  const retried = put(long, '', { dedup: { kind: 'key', key: 'k', fingerprint: '0'.repeat(16) } })
+  await cluster.must(follower, retried)
+  short = cluster.leader
+  const remove = { op: 'delete', key: long, condition: NO_CONDITION, wantsPrevious: false }
+  const commands = [put(long, ''), txn([txn([put(long, '')])]), put(long.slice(1), ''), remove]
+  const outcomes = []
+  for (const write of commands.map((command) => cluster.write(follower, command)))
+    outcomes.push(await cluster.answer(write))
+  expect(outcomes.map(({ code, kind }) => code ?? kind)).toEqual(['OVERLOADED', 'OVERLOADED', 'put', 'deleted'])
+  expect(await cluster.must(follower, retried)).toMatchObject({ kind: 'replayed' })
+  short = undefined
+  await cluster.mustPut(follower, long, '')
+  await cluster.close()
+})
+
 it('a revise counts as an append if it rewrites the stored value', () => {
   const revise = { op: 'revise', key: 'key', wantsPrevious: false }
   expect([revise, { ...revise, newValue: Buffer.of(1) }].map((step) => appendsIn(txn([step])))).toEqual([1, 0])

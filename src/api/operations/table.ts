@@ -86,12 +86,13 @@ const TXN_VALUES_MAX = 4
 class Tally implements KeyVisitor {
   values = 0
   scans = 0
-  writesValue = false
+  /** 0 if no value is written, because keys are never empty. */
+  longestWrittenKey = 0
   revealsEntries = false
 
-  key(_key: KeyString, { writes, needsValues, reveals }: KeyAccess): void {
+  key(key: KeyString, { writes, needsValues, reveals }: KeyAccess): void {
     if (needsValues) this.values += 1
-    if (writes === 'value') this.writesValue = true
+    if (writes === 'value') this.longestWrittenKey = Math.max(this.longestWrittenKey, key.length)
     if (reveals === 'entries') this.revealsEntries = true
   }
 
@@ -107,7 +108,7 @@ const tally = new Tally()
 function tallyOf(command: Command | TxnOperation): Readonly<Tally> {
   tally.values = 0
   tally.scans = 0
-  tally.writesValue = false
+  tally.longestWrittenKey = 0
   tally.revealsEntries = false
   visitKeys(command, tally)
   return tally
@@ -130,8 +131,11 @@ export function applyCostOf(command: Command): number {
 export function growthOf(command: Command | TxnOperation): Growth {
   const { growth } = operationOf(command)
   if (growth !== 'by-keys') return growth
-  return tallyOf(command).writesValue ? 'adds' : 'removes'
+  return tallyOf(command).longestWrittenKey > 0 ? 'adds' : 'removes'
 }
+
+/** The length of the longest key to which a command may write a value. */
+export const longestWrittenKeyOf = (command: Command): number => tallyOf(command).longestWrittenKey
 
 /** Whether the result contains entries, which can be large. */
 export const returnsEntries = (command: Command): boolean => tallyOf(command).revealsEntries

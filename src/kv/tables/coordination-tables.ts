@@ -144,10 +144,12 @@ export class CoordinationTables implements CoordinationState {
     return leases.length + sessions.length === 0 ? undefined : { op: 'expire', leases, sessions }
   }
 
-  excessOf(command: Command, bytesMax: number, clusterTimeMs: number): string | undefined {
-    const excess = excessOf(this, command, bytesMax)
-    // The retry of an applied command adds nothing, and its client needs the stored result.
-    return excess !== undefined && storedResultOf(this, command, clusterTimeMs) === undefined ? excess : undefined
+  excessOf(command: Command, bytesMax: number): string | undefined {
+    return excessOf(this, command, bytesMax)
+  }
+
+  hasStoredResult(command: Command, clusterTimeMs: number): boolean {
+    return storedResultOf(this, command, clusterTimeMs) !== undefined
   }
 
   resultOfPurgedRetry(command: Command, clusterTimeMs: number): CommandResult | undefined {

@@ -118,7 +118,8 @@ function forwardHandler({ driver, proposer, rejection, isPurgedRetry }: PeerHand
       const error = rejection(command)
       if (error?.code === 'OVERLOADED') {
         // This depends on the leader's memory, so the sender cannot tell which commands are affected.
-        const positions = commands.flatMap((one, at) => (rejection(one)?.message === error.message ? [at] : []))
+        const isAffected = (one: ClientCommand): boolean => one === command || rejection(one)?.message === error.message
+        const positions = commands.flatMap((one, at) => (isAffected(one) ? [at] : []))
         return respond(notProposed(error.code, withPositions(error.message, positions)))
       }
       if (error !== undefined) return respond(notProposed(error.code, error.message))
