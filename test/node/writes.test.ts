@@ -441,3 +441,14 @@ describe('the write path', () => {
     expect(errorOf(held)).toEqual({ code: 'SHUTTING_DOWN', outcome: 'not-applied' })
   })
 })
+
+it('a waiting append must pass admission again when it replaces appends that lost their permission', () => {
+  fixture = new WriteFixture()
+  const revoked = { account: 'a', rejection: () => new QuorateError('PERMISSION_DENIED', 'revoked') }
+  for (let nth = 0; nth < LIMITS.activeAppendsMax; nth++) fixture.writes.submit(appendTo('a'), 5_000, () => {}, revoked)
+  const heard = []
+  fixture.writes.submit(appendTo('b'), 5_000, (outcome) => heard.push(outcome))
+  fixture.rejection = ({ key }) => (key === 'b' ? new QuorateError('OVERLOADED', 'full') : undefined)
+  fixture.clock.settle()
+  expect([heard, fixture.sent]).toMatchObject([[{ code: 'OVERLOADED' }], []])
+})

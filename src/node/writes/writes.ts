@@ -306,8 +306,11 @@ export class Writes {
     if (this.#wasRejected) this.#nextNumber++
     this.#wasRejected = false
     this.#markDependents()
-    if (this.#isAdmissionDue) this.#admitAgain()
-    if (this.#checkedChanges !== this.#port.auth.changes) this.#checkAgain()
+    // A rejected append lets a waiting write into the queue, which must then pass both checks.
+    do {
+      if (this.#isAdmissionDue) this.#admitAgain()
+      if (this.#checkedChanges !== this.#port.auth.changes) this.#checkAgain()
+    } while (this.#isAdmissionDue)
     const queue = this.#queue
     this.#queue = []
     for (let from = 0; from < queue.length;) {
