@@ -12,6 +12,8 @@ import { discoverAsUnregistered, type UnregisteredNode } from '../transport/disc
 
 /** Timeout for probing one address. It is short, because it delays the bootstrap of a new cluster. */
 const PROBE_TIMEOUT_MS = 1_000
+/** Timeout for the last probe before the node exits. A busy machine can miss the short one. */
+const LAST_PROBE_TIMEOUT_MS = 10_000
 const PROBE_EVERY_MS = 500
 const WARN_EVERY_MS = 10_000
 /** A member that an operator removed must not rejoin automatically while its machine is being shut down. */
@@ -118,15 +120,9 @@ class ClusterSearch {
     addresses.delete(peerAdvertise)
     let warnAtMs = this.#clock.now() + PROBE_EVERY_MS
     for (;;) {
-      const responses = await Promise.all([...addresses].map((address) => this.#probe(address)))
-      const formed = responses.filter(
-        (response) => response?.isFormed === true && !this.#isForeign(response, responses),
-      )
-      // Prefer a definite response: a member that joined later does not know which initial members have already
-      // started.
-      const best = formed.find((response) => response?.place !== 'expected') ?? formed[0]
+      const best = await this.#findCluster(addresses, PROBE_TIMEOUT_MS)
       if (best !== undefined) return this.#decide(best)
-      if (this.#founderId !== undefined) return this.#bootstrap()
+      if (this.#founderId !== undefined) return this.#bootstrapOrJoin(addresses)
       if (this.#clock.now() >= warnAtMs) {
         const reasons = [...addresses].map((address) => this.#reasons.get(address) ?? `${address}: no response yet`)
         this.#logger.warn({}, `waiting for a member of a running cluster: ${reasons.join('; ')}`)
@@ -134,6 +130,13 @@ class ClusterSearch {
       }
       await sleep(this.#clock, PROBE_EVERY_MS)
     }
+  }
+
+  async #findCluster(addresses: ReadonlySet<string>, timeoutMs: number): Promise<DiscoveryResponse | undefined> {
+    const responses = await Promise.all([...addresses].map((address) => this.#probe(address, timeoutMs)))
+    const formed = responses.filter((response) => response?.isFormed === true && !this.#isForeign(response, responses))
+    // Prefer a definite response: a member that joined later does not know which initial members have already started.
+    return formed.find((response) => response?.place !== 'expected') ?? formed[0]
   }
 
   /** Whether the responding cluster has a different token. Members that joined without a token do not report one. */
@@ -145,7 +148,22 @@ class ClusterSearch {
     return this.#tokenMark !== undefined && marks.length > 0 && !marks.includes(this.#tokenMark)
   }
 
-  async #bootstrap(): Promise<undefined> {
+  /**
+   * A node that starts to bootstrap still finds a cluster that the probe missed, because it keeps dialling its peers. A
+   * node that must not bootstrap exits instead, so it first probes again.
+   */
+  async #bootstrapOrJoin(addresses: ReadonlySet<string>): Promise<JoinTarget | undefined> {
+    try {
+      await this.#checkBackups()
+      return undefined
+    } catch (error) {
+      const found = await this.#findCluster(addresses, LAST_PROBE_TIMEOUT_MS)
+      if (found === undefined) throw error
+      return this.#decide(found)
+    }
+  }
+
+  async #checkBackups(): Promise<void> {
     const { backup, clusterToken, initialCluster } = this.#config
     if (backup === undefined) return
     const id = clusterId(clusterToken, initialCluster)
@@ -159,7 +177,7 @@ class ClusterSearch {
     )
   }
 
-  async #probe(address: string): Promise<DiscoveryResponse | undefined> {
+  async #probe(address: string, timeoutMs: number): Promise<DiscoveryResponse | undefined> {
     const { name } = this.#config
     const request = {
       name,
@@ -167,9 +185,7 @@ class ClusterSearch {
       ...(this.#incarnation === undefined ? {} : { incarnation: this.#incarnation }),
     }
     try {
-      const response = parseDiscoveryResponse(
-        await discoverAsUnregistered(this.#caller, address, request, PROBE_TIMEOUT_MS),
-      )
+      const response = parseDiscoveryResponse(await discoverAsUnregistered(this.#caller, address, request, timeoutMs))
       const isForeign = response?.isFormed === true && this.#isForeign(response, [response])
       this.#reasons.set(
         address,

@@ -4,11 +4,14 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pino from 'pino'
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { afterAll, beforeAll, expect, it, vi } from 'vitest'
+import { checkNoEarlierBackups } from '../../src/backup/schedule/bootstrap-guard.ts'
 import { findJoinTarget } from '../../src/server/bootstrap.ts'
 import { loadConfig, tokenMark } from '../../src/server/config/index.ts'
 import { refusedEndpoint } from '../support/scripted-node.ts'
 import { CLUSTER, realClock, TestCluster } from '../transport/support/network.ts'
+
+vi.mock('../../src/backup/schedule/bootstrap-guard.ts')
 
 let folder
 let cluster
@@ -77,4 +80,26 @@ it('reports for each address why there is no cluster to join yet', async () => {
   await findJoinTarget(config, logger, { clock: realClock, random: randomBytes, version: '0.1.0' })
   expect(said).toEqual([expect.stringContaining(`${members[0].peer}: it is not a member yet`)])
   expect(said[0]).toMatch(new RegExp(`${nobody}: .*refused`, 'i'))
+})
+
+it.each([
+  ['joins a cluster that missed the first probe', true, { clusterId: CLUSTER }],
+  ['fails if the second probe finds no cluster either', false, { code: 'EARLIER_BACKUP' }],
+])('an initial member with earlier backups %s', async (_, isFormed, expected) => {
+  const { members } = cluster
+  const introduction = { clusterId: CLUSTER, id: member.id, name: 'n1', isPresent: false, members, place: 'free' }
+  member.handlers.onControl = () => new Promise(() => {})
+  vi.mocked(checkNoEarlierBackups).mockImplementationOnce(async () => {
+    member.handlers.onControl = async () => ({ ...introduction, isFormed })
+    throw Object.assign(new Error('there are earlier backups'), { code: 'EARLIER_BACKUP' })
+  })
+  const flags = {
+    name: 'n2',
+    'data-dir': join(folder, 'restored'),
+    'initial-cluster': `n1=${members[0].peer},n2=${new URL(await refusedEndpoint()).host}`,
+    'backup-to': join(folder, 'backups'),
+  }
+  const network = { clock: realClock, random: randomBytes, version: '0.1.0' }
+  const search = findJoinTarget(loadConfig({ flags, env: {} }).config, pino({ level: 'silent' }), network)
+  expect(await search.catch((error) => error)).toMatchObject(expected)
 })

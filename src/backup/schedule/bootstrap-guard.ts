@@ -32,6 +32,7 @@ export async function checkNoEarlierBackups(
   const error = new Error(
     `${config.to} has backups of an earlier cluster with the same settings; the latest base backup is from ${new Date(newestMs).toISOString()}. ` +
       `To recover that cluster, run "quorate restore ${config.to}" for one node (see quorate restore --help) and let the others join it. ` +
+      'If you have already restored a node, start it first, and give its peer address to this node in --join. ' +
       'To bootstrap an empty cluster instead, start the nodes once with --found-empty',
   )
   throw Object.assign(error, { code: 'EARLIER_BACKUP' })
