@@ -1,21 +1,22 @@
 // `quorate doctor`: queries every node and reports each problem with its impact and its remedy.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { STORES_VERSION } from '../../api/cluster-version.ts'
+import type { ServerIdentity } from '../../client/connection/discovery.ts'
 import { ClientError, type Client } from '../../client/index.ts'
 import { probeReadiness } from '../cluster/status-check.ts'
 import { write, type DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
 import { EXIT, printable, writeJson } from '../shared/output.ts'
-import { isMain, runCommand, type CommandContext } from '../shared/run-command.ts'
+import { isMain, openClient, runCommand, type CommandContext } from '../shared/run-command.ts'
 import { storesOf } from '../stores/store-health.ts'
 import { diagnose, isAnyReachable } from './findings.ts'
 import { isSameEndpoint, type CatalogReport, type Finding, type NodeReport, type MissingSection } from './check.ts'
 import { MetricSamples } from './samples.ts'
+import { verifyAdvertised } from './verify-advertised.ts'
 
 export const doctor = (io: DataIo, options: CommonOptions): Promise<void> =>
   runCommand(io, options, async (context) => {
-    const { client, endpoints, signal } = context
-    const [, reports] = await gatherTwice(client, endpoints, signal, SAMPLE_INTERVAL_MS)
+    const [, reports] = await gatherTwice(context, options, SAMPLE_INTERVAL_MS)
     const catalog = await gatherCatalog(context, reports)
     const findings = diagnose(reports, Date.now(), catalog)
     if (options.json === true) await writeJson(io, findings)
@@ -59,17 +60,16 @@ export const hasAnyStatus = (reports: readonly NodeReport[]): boolean =>
  * lifetime averages may reflect problems that ended long ago.
  */
 export async function gatherTwice(
-  client: Client,
-  endpoints: readonly string[],
-  signal: AbortSignal,
+  context: CommandContext,
+  options: CommonOptions,
   intervalMs: number,
 ): Promise<readonly [readonly NodeReport[], readonly NodeReport[]]> {
-  const before = await gather(client, endpoints, signal)
+  const before = await gather(context, options)
   if (!hasAnyStatus(before)) return [before, before]
   // After an abort, the next request rejects.
-  await sleep(intervalMs, undefined, { signal }).catch(() => {})
+  await sleep(intervalMs, undefined, { signal: context.signal }).catch(() => {})
   const samples = new Map(before.map((node) => [node.endpoint, node.samples]))
-  const reports = await gather(client, endpoints, signal)
+  const reports = await gather(context, options)
   return [before, reports.map((node) => measuredSince(samples.get(node.endpoint), node))]
 }
 
@@ -77,27 +77,51 @@ const measuredSince = (before: MetricSamples | undefined, node: NodeReport): Nod
   node.metrics === undefined ? node : { ...node, samples: new MetricSamples(node.metrics, before) }
 
 /** Queries the given endpoints, and then any other members that they report. */
-export async function gather(
-  client: Client,
-  endpoints: readonly string[],
-  signal: AbortSignal,
-): Promise<readonly NodeReport[]> {
-  const first = await Promise.all(endpoints.map((endpoint) => queryNode(client, endpoint, signal)))
+export async function gather(context: CommandContext, options: CommonOptions): Promise<readonly NodeReport[]> {
+  const { client, endpoints } = context
+  const first = await Promise.all(endpoints.map((endpoint) => queryNode(context, client, endpoint)))
   const names = new Set(first.flatMap(({ status }) => status?.name ?? []))
   const others = first
-    .flatMap(({ cluster }) => cluster?.members ?? [])
+    .flatMap(
+      ({ cluster }) => cluster?.members.map(({ name, url }) => ({ name, url, clusterId: cluster.clusterId })) ?? [],
+    )
     .filter(
       ({ name, url }) =>
         url !== null && url !== '' && !names.has(name) && !endpoints.some((endpoint) => isSameEndpoint(url, endpoint)),
     )
   const urls = [...new Set(others.map(({ url }) => url!))]
-  const found = await Promise.all(urls.map((url) => queryNode(client, url, signal)))
+  const membersAt = (url: string): ServerIdentity[] => others.filter((member) => member.url === url)
+  const found = await Promise.all(urls.map((url) => queryAdvertised(context, options, url, membersAt(url))))
   return [...first, ...found.map((node) => Object.assign(node, { isAdvertised: true as const }))]
 }
 
-async function queryNode(client: Client, endpoint: string, signal: AbortSignal): Promise<NodeReport> {
+/** Uses a separate client, because the command's client may not have discovered this URL. */
+async function queryAdvertised(
+  context: CommandContext,
+  options: CommonOptions,
+  url: string,
+  members: readonly ServerIdentity[],
+): Promise<NodeReport> {
   try {
-    const status = await client.status(endpoint, { signal })
+    await verifyAdvertised(url, members, options, context.signal)
+  } catch (error) {
+    return { endpoint: url, failure: asClientError(error).message }
+  }
+  const nodeClient = openClient(options, { endpoints: [url], expected: context.expected, sessions: false })
+  try {
+    return await queryNode(context, nodeClient, url)
+  } finally {
+    await nodeClient.close()
+  }
+}
+
+async function queryNode(
+  { client, signal }: CommandContext,
+  nodeClient: Client,
+  endpoint: string,
+): Promise<NodeReport> {
+  try {
+    const status = await nodeClient.status(endpoint, { signal })
     const unseen: MissingSection[] = []
     const optional = <T>(what: MissingSection['what'], response: Promise<T>): Promise<T | undefined> =>
       response.catch((error: unknown) => {
@@ -107,7 +131,7 @@ async function queryNode(client: Client, endpoint: string, signal: AbortSignal):
       })
     const [cluster, metrics, readiness] = await Promise.all([
       optional('members', client.cluster({ signal })),
-      optional('metrics', client.metrics(endpoint, { signal })),
+      optional('metrics', nodeClient.metrics(endpoint, { signal })),
       probeReadiness(endpoint, READINESS_MS),
     ])
     return {

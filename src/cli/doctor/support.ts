@@ -20,7 +20,6 @@ const SAMPLE_INTERVAL_MS = 5_000
 
 export const bundle = (io: DataIo, file: string, options: CommonOptions): Promise<void> =>
   runCommand(io, options, async (context) => {
-    const { client, endpoints, signal } = context
     if (options.json !== true)
       await write(io.stderr, `sampling the nodes twice, ${SAMPLE_INTERVAL_MS / 1_000} seconds apart...\n`)
     const lines: object[] = [
@@ -34,7 +33,7 @@ export const bundle = (io: DataIo, file: string, options: CommonOptions): Promis
       },
       { kind: 'size', processors: cpus().length, memoryBytes: totalmem() },
     ]
-    const rounds = await gatherTwice(client, endpoints, signal, SAMPLE_INTERVAL_MS)
+    const rounds = await gatherTwice(context, options, SAMPLE_INTERVAL_MS)
     for (const [at, reports] of rounds.entries())
       for (const { samples: _, ...node } of reports) lines.push({ kind: 'node', round: at + 1, ...node })
     const [, reports] = rounds

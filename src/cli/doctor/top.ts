@@ -17,11 +17,12 @@ export const top = (io: DataIo, options: CommonOptions): Promise<void> =>
   runCommand(
     io,
     options,
-    async ({ client, endpoints, signal }) => {
+    async (context) => {
+      const { signal } = context
       let before = new Map<string, Counts>()
       while (!signal.aborted) {
         const nowMs = performance.now()
-        const reports = await gather(client, endpoints, signal).catch(() => [])
+        const reports = await gather(context, options).catch(() => [])
         // Check only the first round; later failures may be node restarts.
         if (before.size === 0 && reports.length > 0) await explain(io, reports)
         const now = new Map(reports.map((node) => [node.endpoint, countsOf(node, nowMs)]))

@@ -222,16 +222,16 @@ export class Discovery {
 const NONE: ReadonlySet<Endpoint> = new Set()
 
 /** Asks a server to identify itself. The request has no headers, because the server is not trusted yet. */
-const identityRequest = (): ClientRequest<Identity> =>
+export const identityRequest = (): ClientRequest<ServerIdentity> =>
   readRequest('identity', '/version', identityIn, { takesTimeout: false })
 
 /** Both fields are undefined if the server is not a Quorate node, or runs release 0.1.0. */
-interface Identity {
+export interface ServerIdentity {
   readonly name: string | undefined
   readonly clusterId: string | undefined
 }
 
-function identityIn({ status, body }: TransportResponse): Identity {
+function identityIn({ status, body }: TransportResponse): ServerIdentity {
   const document = status === 200 ? parseJson(body) : undefined
   const { name, clusterId } = isObject(document) ? document : {}
   const isNode = typeof name === 'string' && typeof clusterId === 'string'
