@@ -15,7 +15,7 @@ const UNITS = [
 ] as const
 const UNIT_MS = new Map<string, number>(UNITS.flatMap(({ ms, names }) => names.map((name) => [name, ms] as const)))
 
-/** Starts with an amount and ends with a unit. The parser checks what is between them. */
+/** A duration with units, such as `'30s'` or `'1h30m'`. @opaque */
 export type DurationText = `${number | `${number | 'a' | 'an'}${string}`}${(typeof UNITS)[number]['names'][number]}`
 
 /** The pattern of an amount, its unit and any separator. */

@@ -344,3 +344,17 @@ test('the value of a leader can be read as text and as JSON', async () => {
   expect(value && value.json()).toEqual({ city: 'Köln' })
   await observer.return()
 })
+
+test('a transaction that writes can read 128 keys', async () => {
+  await using cluster = await start()
+  const run = (reads) =>
+    cluster.client().transaction(async (tx) => {
+      for (let at = 0; at < reads; at++) await tx.get(`key/${at}`)
+      tx.put('total', '0')
+    })
+  await run(128)
+  await expect(run(129)).rejects.toMatchObject({
+    code: 'BAD_REQUEST',
+    message: expect.stringContaining('can read at most 128 keys'),
+  })
+})

@@ -101,16 +101,14 @@ function cellsOf({ newest, oldest, count }: Line, hasKey: boolean): readonly str
         ? 'deleted'
         : 'deleted with its lease'
   const others = count === 1 ? '' : `${count} changes since ${timeOf(oldest)}`
-  const end = [others, printable(note ?? ''), value === undefined ? '' : shortValue(value)].filter(
-    (text) => text !== '',
-  )
+  const notes = [others, printable(note ?? '')].filter((text) => text !== '').join('  ')
   return [
     modifiedAt === undefined ? '-' : localTime(modifiedAt),
     printable(account ?? client ?? '-'),
     `r${revision}`,
     ...(hasKey ? [displayBytes(key)] : []),
     size,
-    end.join('  '),
+    ...(value === undefined ? [notes, ''] : [notes || '-', shortValue(value)]),
   ]
 }
 

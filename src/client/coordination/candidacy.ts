@@ -6,7 +6,12 @@ import { Leadership } from './leadership.ts'
 import { discardLease } from './lease-renewal.ts'
 import { acquire, type HeldLock, type LockOptions } from './lock-queue.ts'
 
-export type LeadOptions = Omit<LockOptions, 'waitMs'>
+export interface LeadOptions extends Omit<LockOptions, 'waitMs'> {
+  /** Timeout for each request, in milliseconds (1 to 60,000). Default: the client's `timeoutMs`. */
+  readonly timeoutMs?: number | undefined
+  /** Closes the candidacy. */
+  readonly signal?: AbortSignal | undefined
+}
 
 type Work = (leadership: Leadership) => unknown
 

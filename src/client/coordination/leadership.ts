@@ -49,7 +49,7 @@ export class Leadership {
     })
   }
 
-  /** Gives up leadership. Succeeds even if it was already lost. */
+  /** Gives up leadership. Succeeds if it was already lost, but can reject during an outage. */
   async resign(options: CallOptions = {}): Promise<void> {
     checkOptions(options, ALLOWED.call)
     await leaveQueue(this.#core, { kind: 'election', name: this.name, held: this }, this.#held.lease, options)

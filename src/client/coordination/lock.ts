@@ -42,7 +42,7 @@ export class Lock {
     return this.#lease.signal
   }
 
-  /** Releases the lock. Succeeds even if it was already lost. */
+  /** Releases the lock. Succeeds if it was already lost, but can reject during an outage. */
   async release(options: CallOptions = {}): Promise<void> {
     await leaveQueue(this.#core, { kind: 'lock', name: this.name, held: this }, this.#lease, options)
   }

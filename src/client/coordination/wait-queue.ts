@@ -40,7 +40,7 @@ export class Hold {
     return this.#lease.signal
   }
 
-  /** Releases the permit or lock. Succeeds even if it was already lost. */
+  /** Releases the permit or lock. Succeeds if it was already lost, but can reject during an outage. */
   async release(options: CallOptions = {}): Promise<void> {
     await this.#lease.revoke(options)
   }

@@ -36,7 +36,7 @@ const BRAND = 'quorate.ClientError'
 /**
  * The error that a failed call rejects with. After a failed write, check `outcome` first:
  * - `not-applied`: the write had no effect and never will.
- * - `unknown`: the write may have been applied, or may be applied later. Read the key before retrying.
+ * - `unknown`: the write may have been applied, or may be applied later. Retry only with `ifRevision` or `ifAbsent`.
  *
  * `instanceof` works across `require` and `import`, and across both packages.
  */

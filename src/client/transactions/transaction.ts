@@ -1,10 +1,11 @@
 // Optimistic transactions. Each attempt reads at one store revision and buffers its writes. The commit is a single
 // atomic command that succeeds only if every key read is unchanged; otherwise the function is called again.
 import type { Compare, TxnOperation } from '../../api/commands.ts'
+import { WIRE_LIMITS } from '../../api/limits.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { requiredNumber } from '../connection/responses.ts'
-import { ClientError } from '../errors/client-error.ts'
+import { argumentError, ClientError } from '../errors/client-error.ts'
 import { deleteCommand, fenceOf, jsonText, putCommand } from '../options/commands.ts'
 import { unexpectedResultError } from '../errors/result-errors.ts'
 import type { ClientCore } from '../core.ts'
@@ -24,9 +25,11 @@ import type { TransportResponse } from '../connection/transport.ts'
 
 export interface TransactionOptions extends NotedOptions {
   /**
-   * Maximum number of attempts before rejecting with CONFLICT. Default: 16. `timeoutMs` applies to each read and commit
-   * separately.
+   * Timeout for each read and each commit, in milliseconds (1 to 60,000). Default: the client's `timeoutMs`. To limit
+   * the whole transaction, use `signal`.
    */
+  readonly timeoutMs?: number | undefined
+  /** Maximum number of attempts before rejecting with CONFLICT. Default: 16. */
   readonly attempts?: number | undefined
   /** Commits only while this lock is held. */
   readonly fence?: FenceOption | undefined
@@ -129,6 +132,9 @@ export class Transaction {
   async commit(fence: FenceOption | undefined, note?: string): Promise<boolean> {
     // All reads share one revision, so a read-only transaction needs no validation.
     if (this.#writes.size === 0) return true
+    const readsMax = WIRE_LIMITS.txnOperationsMax
+    if (this.#read.size > readsMax)
+      throw argumentError('BAD_REQUEST', `a transaction that writes can read at most ${readsMax} keys`)
     const compares: Compare[] = []
     for (const [key, { revision }] of this.#read)
       compares.push({ range: rangeOfKey(key), operator: '=', target: 'modRevision', operand: revision })

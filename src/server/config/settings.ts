@@ -107,7 +107,7 @@ export const SETTINGS_SCHEMA = {
       group: 'common',
       placeholder: 'URL',
       description: 'base URL at which clients reach this node',
-      shownDefault: '--listen as a URL (HTTPS with --tls require), unless it has a wildcard or port 0',
+      shownDefault: '--listen as a URL (HTTPS if --tls is "require"), unless it has a wildcard or port 0',
     },
     'admin-token-file': {
       type: 'string',

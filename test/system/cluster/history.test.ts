@@ -165,7 +165,7 @@ describe('the command line', () => {
       expect.stringMatching(/shop\/timeout +3 bytes$/),
     ])
     expect((await printed('log', 'shop/visits')).trim().split('\n')).toHaveLength(8)
-    expect(await printed('log', 'shop/timeout', '--values')).toMatch(/ticket 4711 {2}30\n.*30s\n$/)
+    expect(await printed('log', 'shop/timeout', '--values')).toMatch(/ticket 4711 {2}30\n.* - {12}30s\n$/)
     const short = await quorate(['log', 'shop/visits', '--limit', '2'])
     expect(short.stdout.toString().trim().split('\n')).toHaveLength(2)
     expect(short.stderr).toBe('there are older changes; to see more, use --limit 4\n')
