@@ -27,6 +27,9 @@ export interface SendOptions {
   readonly signal?: AbortSignal
 }
 
+/** The node's timeout is shorter than the attempt's, so that its response, which states the reason, arrives first. */
+export const timeoutParameter = ({ attemptMs }: Supervisor): string => `timeout=${Math.ceil(attemptMs * 0.9)}ms`
+
 /** Sends a request once. */
 export async function sendOnce<T>(
   supervisor: Supervisor,
@@ -36,8 +39,7 @@ export async function sendOnce<T>(
   const { context, attemptMs } = supervisor
   const endpoint = supervisor.selectEndpoint({ wantsLeader: true })
   const { method, headers } = request
-  // The node's timeout is shorter, so that its response, which states the reason, arrives first.
-  const query = [...request.query, `timeout=${Math.ceil(attemptMs * 0.9)}ms`]
+  const query = [...request.query, timeoutParameter(supervisor)]
   const path = `${endpoint.basePath}${request.path}?${query.join('&')}`
   const attempt = new Attempt(supervisor, signal, noResponse)
   try {

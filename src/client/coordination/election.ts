@@ -9,7 +9,7 @@ import { leaderOf, leaderRequest, type Leader } from './lock.ts'
 import { acquire, pathOf, type LockOptions } from './lock-queue.ts'
 import { ALLOWED, checkOptions } from '../options/option-checks.ts'
 import type { CallOptions, RecoveryOptions } from '../options/options.ts'
-import { readDocuments, streamEnded } from '../connection/attempts.ts'
+import { readDocuments, streamEnded, timeoutParameter } from '../connection/attempts.ts'
 import { CursorStore, type ResponseHeaders } from '../connection/store-tracking.ts'
 import { retryTransient, retryUntilTimeout, Supervisor } from '../connection/supervisor.ts'
 
@@ -79,8 +79,9 @@ export class Election {
     const onHead = (head: ResponseHeaders): void => {
       if (store.advance(head)) [highest, isReplaced] = [0, true]
     }
-    const request = { path: pathOf({ kind: 'election', name: this.name }), query: ['watch'], onHead }
+    const path = pathOf({ kind: 'election', name: this.name })
     async function* attempt(): AsyncGenerator<Leader | undefined, never> {
+      const request = { path, query: ['watch', timeoutParameter(supervisor)], onHead }
       for await (const { event, leader } of readDocuments(supervisor, request)) {
         if (event !== 'leader') continue
         supervisor.markLive()

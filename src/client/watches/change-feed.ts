@@ -5,7 +5,7 @@ import { rangeOfKey } from '../../api/ranges.ts'
 import { keyToBytes } from '../../lib/bytes.ts'
 import { isObject, isCount, type JsonObject } from '../../lib/objects.ts'
 import type { ClientCore } from '../core.ts'
-import { readDocuments, streamEnded } from '../connection/attempts.ts'
+import { readDocuments, streamEnded, timeoutParameter } from '../connection/attempts.ts'
 import type { ClientRequest } from '../connection/requests.ts'
 import { ResponseError } from '../connection/responses.ts'
 import { CursorStore, storeReplaced, type ResponseHeaders } from '../connection/store-tracking.ts'
@@ -88,6 +88,7 @@ export class ChangeFeed {
     const query = key === undefined ? rangeQuery(this.#options) : [keyParameter('key', key)]
     if (this.#next !== undefined) query.push(`revision=${this.#next}`)
     if (prev === true) query.push('prev')
+    query.push(timeoutParameter(this.#supervisor))
     const onHead = (head: ResponseHeaders): void => this.#onResponse(head)
     /** The revision of this connection's last event, and the number of events received for that revision. */
     let at = { revision: -1, count: 0 }
