@@ -13,7 +13,7 @@ Exit codes: 0 success, 1 rejected, 2 invalid usage, 5 cluster unavailable (nothi
 const HELP = `
 Without accounts, anyone who can reach a node has full access. To enable authentication on a live cluster:
   quorate auth init --output admin.token           create the first admin; nothing is rejected yet
-  export QUORATE_TOKEN_FILE=admin.token
+  export QUORATE_TOKEN_FILE="$PWD/admin.token"
   quorate auth role web --read config/ --write services/web/ --lock jobs/
   quorate auth account shop web                    give the account shop the role web
   quorate auth token shop --output shop.token      create a token for the application
