@@ -3,11 +3,20 @@
 import { callNode } from '../../api/call-node.ts'
 import { NO_CONDITION, type TxnOperation } from '../../api/commands.ts'
 import type { KeyEntry } from '../../api/command-results.ts'
+import { ERRORS, QuorateError } from '../../api/errors.ts'
 import { afterPrefix, rangeOfKey } from '../../api/ranges.ts'
 import { present } from '../../lib/assert.ts'
 import { EMPTY_BYTES, keyFromBytes, keyToBytes, type KeyString } from '../../lib/bytes.ts'
 import type { Freshness } from '../../node/facade.ts'
-import { keyValue, linearizable, write, type RpcContext, type StreamHandler, type StreamWriter } from './context.ts'
+import {
+  keyValue,
+  linearizable,
+  timeLeft,
+  write,
+  type RpcContext,
+  type StreamHandler,
+  type StreamWriter,
+} from './context.ts'
 import { grant } from './leases.ts'
 import type { QueueSubscription } from './lock-queues.ts'
 import {
@@ -32,6 +41,7 @@ import { putCommand } from './writes.ts'
 
 /** TTL in seconds of the lease that is granted if the request has none. */
 const TTL = 60
+const RETRY_MS = 500
 
 const prefixOf = (name: Uint8Array): KeyString => `${keyFromBytes(name)}/`
 
@@ -39,6 +49,7 @@ interface QueueKey {
   readonly key: KeyString
   readonly lease: string
   readonly createRevision: number
+  readonly modRevision: number
 }
 
 type Request = Pick<CampaignRequest, 'name' | 'lease'> & Partial<Pick<CampaignRequest, 'value'>>
@@ -65,28 +76,26 @@ class LockCall<A> implements StreamHandler<Request> {
     // The name is copied, so that the request and its value are not retained during the wait.
     const name = Buffer.from(request.name)
     this.#enqueue(context, request)
-      .then((revision) => this.#wait(subscription, name, revision))
+      .then(() => this.#wait(subscription, name))
       .catch((error: unknown) => this.#fail(error))
   }
 
-  /** Writes the caller's key, and returns the revision of that write. */
-  async #enqueue(context: RpcContext, { name, lease: given, value = EMPTY_BYTES }: Request): Promise<number> {
+  async #enqueue(context: RpcContext, { name, lease: given, value = EMPTY_BYTES }: Request): Promise<void> {
     const lease = given === ZERO_ID ? (await grant(context, { TTL, ID: ZERO_ID })).ID : given
     const key = `${prefixOf(name)}${BigInt(`0x${lease}`).toString(16)}`
     const command = putCommand({ ...PutRequest.empty, key: keyToBytes(key), value, lease, prev_kv: true })
     const { previous, revision } = await write(context, command, 'put')
-    this.#queueKey = { key, lease, createRevision: previous?.createRevision ?? revision }
-    return revision
+    this.#queueKey = { key, lease, createRevision: previous?.createRevision ?? revision, modRevision: revision }
   }
 
-  #wait(subscription: QueueSubscription, name: Uint8Array, minRevision: number): void {
+  #wait(subscription: QueueSubscription, name: Uint8Array): void {
     if (this.#isOver) return this.#giveUp()
     const queueKey = present(this.#queueKey, 'the key of a waiter')
     const { node, store } = this.#writer.context()
     subscription.start(node, {
       key: queueKey.key,
       createRevision: queueKey.createRevision,
-      minRevision,
+      minRevision: queueKey.modRevision,
       onAcquired: (revision) => {
         // Mark the wait as over first, because sending may close the call, and closing a waiting call deletes its key.
         this.#end()
@@ -107,12 +116,19 @@ class LockCall<A> implements StreamHandler<Request> {
     this.#writer.end(error)
   }
 
-  /** Deletes the caller's key. If that fails, the key is deleted when its lease expires. */
+  /**
+   * Deletes the caller's key, and retries through an outage. The key stays if a later call with the same lease has
+   * written it again, because that call may hold the lock.
+   */
   #giveUp(): void {
     if (this.#queueKey === undefined) return
-    const { key } = this.#queueKey
-    const command = { op: 'delete', key, condition: NO_CONDITION, wantsPrevious: false } as const
-    write(this.#writer.context(), command, 'deleted').catch(() => {})
+    const { key, modRevision: revision } = this.#queueKey
+    const command = { op: 'delete', key, condition: { kind: 'revision', revision }, wantsPrevious: false } as const
+    const context = this.#writer.context()
+    context.values.write(command, timeLeft(context), (outcome) => {
+      if (outcome instanceof QuorateError && ERRORS[outcome.code].isRetryable && outcome.code !== 'SHUTTING_DOWN')
+        context.store.clock.after(RETRY_MS, () => this.#giveUp())
+    })
   }
 
   ended(): void {}

@@ -1,6 +1,8 @@
 // The Lock and Election services: queue order, handover, and interoperation with the client-side recipes of etcd's
 // libraries.
-import { beforeAll, expect, it } from 'vitest'
+import { beforeAll, expect, it, onTestFinished, vi } from 'vitest'
+import { noLeader } from '../../../src/node/errors.ts'
+import { Writes } from '../../../src/node/writes/writes.ts'
 import { bytes, openNode, under } from './harness.ts'
 
 let node
@@ -12,6 +14,7 @@ beforeAll(async () => {
 
 const grant = async (ttl = 60) => (await etcd.call('Lease/LeaseGrant', { TTL: ttl })).ID
 const keys = async (prefix) => (await etcd.call('KV/Range', under(prefix))).kvs.map(({ key }) => String(key))
+const versions = async (prefix) => (await etcd.call('KV/Range', under(prefix))).kvs.map(({ version }) => version)
 
 /** Starts a call that may block. */
 function begin(name, request) {
@@ -57,6 +60,33 @@ it('removes a waiter that disconnects, and rejects one whose lease has expired',
   expect(await ending.result).toEqual({ code: 5, message: 'etcdserver: requested lease not found' })
   expect(await lock('gone', lease).result).toMatchObject({ code: 5 })
   await unlock(key)
+})
+
+it('removes a waiter although the first attempt finds no leader', async () => {
+  await lock('outage').response
+  const leaving = lock('outage')
+  await queued('outage/', 2)
+  const submit = vi.spyOn(Writes.prototype, 'submit').mockImplementationOnce((_command, _ms, done) => done(noLeader()))
+  onTestFinished(() => submit.mockRestore())
+  leaving.stream.close()
+  await queued('outage/', 1)
+  expect(submit.mock.calls.map(([{ op }]) => op)).toEqual(['delete', 'delete'])
+})
+
+it('keeps the key of a retry when the first call with that lease ends', async () => {
+  const { key } = await lock('retry').response
+  const lease = await grant()
+  const first = lock('retry', lease)
+  await queued('retry/', 2)
+  const second = lock('retry', lease)
+  await expect.poll(() => versions('retry/'), { timeout: 20_000 }).toContain(2)
+  const submit = vi.spyOn(Writes.prototype, 'submit')
+  onTestFinished(() => submit.mockRestore())
+  first.stream.close()
+  await expect.poll(() => submit, { timeout: 20_000 }).toHaveBeenCalled()
+  await unlock(key)
+  expect(await second.result).toMatchObject({ code: 0 })
+  expect(await keys('retry/')).toHaveLength(1)
 })
 
 it('waits behind clients that write their own lock key', async () => {
