@@ -49,6 +49,26 @@ describe.each([true, false])('a connection (fast path: %s)', (usesFastPath) => {
     },
   )
 
+  it('drops a slow request whose client has gone, but not one whose client has only half-closed', async () => {
+    const { connection: gone, node, peer, connect } = await open()
+    const waiting = await connect()
+    node.isHolding = true
+    for (const connection of [gone, waiting]) connection.socket.end(text('DELETE /v1/kv?prefix=a'))
+    await eventually(() => node.held).toBe(2)
+    gone.socket.destroy()
+    await eventually(() => [peer.destroyed, waiting.socket.bytesRead > 0]).toEqual([true, true])
+    node.release()
+    expect(statusesIn(await waiting.closed())).toEqual([100, 200])
+  })
+
+  it('ends a lock request without a wait at a half-close', async () => {
+    const { connection, node } = await open()
+    node.isHolding = true
+    connection.socket.end(text('POST /v1/locks/a', '{"ttl":"5m"}'))
+    expect(String(await connection.closed())).toBe('')
+    node.release()
+  })
+
   it('runs consecutive reads concurrently, but no write during a read', async () => {
     const { connection, node } = await open()
     node.isHolding = true

@@ -146,7 +146,9 @@ function acquire(call: EndpointCall, kind: LockKind, body: QueueRequest): void {
   if (connection.destroyed) return
   const abandon = (): void => waiting?.abandon()
   connection.on('close', abandon)
-  if (command.waitMs > 0) allowIdle(reply, command.waitMs)
+  // Even without a wait, a half-close must end the request, because a client that has timed out looks the same.
+  allowIdle(reply, waitMs)
+  request.record.isWaiting = waitMs > 0
   let waiting: { abandon(): void } | undefined
   waiting = responder.nodeFor(request).acquire(command, timeoutMs(query), (outcome) => {
     connection.removeListener('close', abandon)

@@ -10,6 +10,7 @@ import type { BodySink, BodyStream, FlatHeaders, HttpReply, HttpRequest } from '
 import { HTTP_LIMITS } from '../limits.ts'
 import type { ProtocolErrors } from '../responses/protocol-errors.ts'
 import type { Dispatcher } from './dispatcher.ts'
+import { monitorHalfClose } from './half-close.ts'
 import type { RouteHandler } from './invoke.ts'
 import { Pipeline } from './pipeline.ts'
 
@@ -39,6 +40,7 @@ export function serveWithFastify(server: FastifyInstance, options: FastifyAdapte
     containEvents(message, onFault)
     containEvents(response, onFault)
     connections.used(socket)
+    monitorHalfClose(socket)
     protocolErrors.track(response)
     const body = new NodeBody(message, awaitingContinue.has(message) ? response : undefined)
     const request = dispatcher.receive({ method, target, route, headers, connection: socket, body })

@@ -1,0 +1,36 @@
+// Finds out whether a client that has stopped sending is still there. A closed connection looks like a half-closed one
+// until the server writes to it, and a large request could run for minutes before that. The server therefore sends
+// `100 Continue`, which a waiting client skips. If the client has gone, its host resets the connection.
+import type { ServerResponse } from 'node:http'
+import type { Socket } from 'node:net'
+import { responseOf } from '../connections/connections.ts'
+
+const CHECK_MS = 500
+/** A response that starts within this many checks needs no interim response. */
+const QUIET_CHECKS = 4
+
+const monitored = new WeakSet<Socket>()
+
+/** May be called for every request of a connection. */
+export function monitorHalfClose(socket: Socket): void {
+  if (monitored.has(socket)) return
+  monitored.add(socket)
+  if (socket.readableEnded) probe(socket)
+  else socket.once('end', () => probe(socket))
+}
+
+function probe(socket: Socket): void {
+  let pending: ServerResponse | undefined
+  let checks = 0
+  const check = (): void => {
+    const response = responseOf(socket)
+    if (response === undefined || !socket.writable) return clearInterval(timer)
+    checks = response === pending ? checks + 1 : 1
+    pending = response
+    if (checks === QUIET_CHECKS && !response.headersSent && response.req.httpVersionMinor > 0) response.writeContinue()
+    // The socket no longer reads, so only a write reports the reset.
+    else if (socket.writableLength === 0) socket.write('')
+  }
+  const timer = setInterval(check, CHECK_MS).unref()
+  socket.once('close', () => clearInterval(timer))
+}
