@@ -465,7 +465,8 @@ export class StateDb implements StateStore {
   #pin(run: <T>(call: () => Promise<T>) => Promise<T>, staged?: Overlay): PinnedState {
     const { engine, where, clock } = this.#options
     const pause = (): Promise<void> => new Promise((resolve) => clock.soon(resolve))
-    const source = { engine, where, run, pause, shadowed: this.#views.shadowed, cache: this.#cache }
+    const { shadowed, unsizedReads } = this.#views
+    const source = { engine, where, run, pause, shadowed, unsizedReads, cache: this.#cache }
     return new PinnedState(source, this.#table.freeze(), staged)
   }
 

@@ -1,6 +1,7 @@
 // Tracks the open views of one state. Views hold no LevelDB snapshot, so the data they may read must be preserved:
 // history is removed only up to the oldest view, and histories that compaction would hide are kept
 // (shadowed-histories.ts). Views also share range counts (key-counts.ts) and history cursors.
+import { ConcurrencyLimiter } from '../../../lib/concurrency-limiter.ts'
 import type { KeyPointer, Revision, RevisionId } from '../../../kv/types.ts'
 import { ShadowedHistories } from './shadowed-histories.ts'
 import { HistoryCursors } from './history-cursors.ts'
@@ -16,6 +17,7 @@ export interface OpenView {
 export class OpenViews {
   readonly shadowed = new ShadowedHistories()
   readonly counts = new KeyCounts()
+  readonly unsizedReads = new ConcurrencyLimiter(1)
   readonly cursors = new HistoryCursors()
   readonly #views = new Set<OpenView>()
   readonly #onClosed: () => void

@@ -5,6 +5,7 @@
 import type { KeyRange } from '../../../api/commands.ts'
 import { assert } from '../../../lib/assert.ts'
 import { EMPTY_BYTES, type KeyString } from '../../../lib/bytes.ts'
+import type { ConcurrencyLimiter } from '../../../lib/concurrency-limiter.ts'
 import { UNIT_BYTES } from '../../../kv/history/retained-versions.ts'
 import { seekFromPointer, seekFromRecord, type SeekStep } from '../../../kv/history/skip-list.ts'
 import type { KeyPointer, KeyRecord, Revision, RevisionId } from '../../../kv/types.ts'
@@ -36,6 +37,8 @@ export interface PinnedSource {
   readonly run: <T>(call: () => Promise<T>) => Promise<T>
   /** Yields to the event loop. */
   readonly pause: () => Promise<void>
+  /** Shared by all readers. It limits the calls for many records of unknown size. */
+  readonly unsizedReads: ConcurrencyLimiter
   readonly shadowed: ShadowedHistories
   readonly cache: Pick<Cache, 'recordOf'>
 }
@@ -192,7 +195,9 @@ export class PinnedState {
       else bytes += location.weight * UNIT_BYTES
     }
     if (missing.length === 0) await this.#source.pause()
-    const fetched = missing.length === 0 ? [] : await this.#fetch(missing)
+    const fetch = async (): Promise<readonly (KeyRecord | undefined)[]> =>
+      missing.length === 0 ? [] : await this.#fetch(missing)
+    const fetched = await (unsized > UNSIZED_FIRST ? this.#source.unsizedReads.run(fetch) : fetch())
     let next = 0
     return found.map((record, nth) => {
       const { key, at: location } = locations[from + nth]!

@@ -65,8 +65,14 @@ function samplePeak() {
   peakMiB = Math.max(peakMiB, Math.round(statistic('status', 'RssAnon') / 1_024))
 }
 
+/** Retries while the node is overloaded, as a client would. */
 async function must(method, target, body?) {
-  const { status, text } = await node.http(method, `${target}${target.includes('?') ? '&' : '?'}timeout=60s`, body)
+  let response
+  await until(`${method} ${target} is admitted`, async () => {
+    response = await node.http(method, `${target}${target.includes('?') ? '&' : '?'}timeout=60s`, body)
+    return response.status !== 429
+  })
+  const { status, text } = response
   expect(status, text).toBeLessThan(300)
   return text
 }
