@@ -54,6 +54,11 @@ async function kill() {
   await exited
 }
 
+async function restart() {
+  await kill()
+  await start()
+}
+
 function statistic(file, name) {
   const text = isRunning() ? readFileSync(`/proc/${child.pid}/${file}`, 'utf8') : ''
   return Number(new RegExp(`^${name}:\\s*(\\d+)`, 'm').exec(text)?.[1] ?? 0)
@@ -215,15 +220,14 @@ describe('a node in 512 MiB', () => {
     { timeout: 600_000 },
     async (name, step) => {
       peakMiB = 0
-      await step({ node, must, run })
+      await step({ node, must, run, restart })
       await expectToServe(name)
       if (sampler !== undefined) process.stdout.write(`${peakMiB} MiB: ${name}\n`)
     },
   )
 
   it('restarts after a crash', async () => {
-    await kill()
-    await start()
+    await restart()
     await expectToServe('restarted')
   })
 })

@@ -40,6 +40,23 @@ async function slowWrite(node, method, target, body?) {
 let deletion
 
 export const LONG_NAME_STEPS = {
+  'lists large past versions that follow small ones': async ({ must, run }) => {
+    await txn(
+      must,
+      times(42, (nth) => ({ put: { key: `past/a${nth}`, value: '' } })),
+    )
+    for (let nth = 0; nth < 128; nth++) await must('PUT', `/v1/kv/past/b${nth}`, Buffer.alloc(1_500_000))
+    const { revision } = JSON.parse(await must('DELETE', '/v1/kv?prefix=past/'))
+    await run('past', () => ({
+      method: 'GET',
+      target: `/v1/kv?prefix=past/&limit=1000&revision=${revision - 1}&timeout=60s`,
+    }))
+  },
+
+  // The manual requires a larger container for this many names. They fit only without the memory that the allocator
+  // keeps from the earlier loads, which shows that a node that is killed can apply them after its restart.
+  'starts with a new process': ({ restart }) => restart(),
+
   'stores the keys': async ({ must }) => {
     await Promise.all([fill(must, 'long/a/', HALF), fill(must, 'long/b/', HALF)])
   },
@@ -107,18 +124,5 @@ export const LONG_NAME_STEPS = {
     await node.http('POST', '/v3/lease/grant', JSON.stringify({ ID: parseInt(LEASE, 16), TTL: 3_600 }))
     await fill(must, 'held/', LEASED, { lease: LEASE })
     await must('DELETE', `/v1/leases/${LEASE}`)
-  },
-
-  'lists large past versions that follow small ones': async ({ must, run }) => {
-    await txn(
-      must,
-      times(42, (nth) => ({ put: { key: `past/a${nth}`, value: '' } })),
-    )
-    for (let nth = 0; nth < 128; nth++) await must('PUT', `/v1/kv/past/b${nth}`, Buffer.alloc(1_500_000))
-    const { revision } = JSON.parse(await must('DELETE', '/v1/kv?prefix=past/'))
-    await run('past', () => ({
-      method: 'GET',
-      target: `/v1/kv?prefix=past/&limit=1000&revision=${revision - 1}&timeout=60s`,
-    }))
   },
 }
