@@ -4,6 +4,7 @@ import { ELECTION_FENCE_VERSION } from '../api/cluster-version.ts'
 import type { ClientCommand, LockCommand, LockKind } from '../api/commands.ts'
 import type { CommandResult } from '../api/command-results.ts'
 import { QuorateError } from '../api/errors.ts'
+import { WIRE_LIMITS } from '../api/limits.ts'
 import { equalBytes, type KeyString } from '../lib/bytes.ts'
 import type { LockChange, CoordinationState } from '../kv/index.ts'
 import type { LockQueueEntry } from './facade.ts'
@@ -251,7 +252,7 @@ export class Locks {
   }
 
   /**
-   * Removes an entry that would otherwise hold the lock for nobody, and retries until the cluster responds. If the
+   * Removes a queue entry that no client will release, and retries until the cluster responds. If the
    * token is unknown, the lock command may still be in transit. The revocation of its lease then follows it.
    */
   #removeOrphan(waiter: Waiter): void {
@@ -265,7 +266,7 @@ export class Locks {
       else this.#orphans.delete(waiter)
     }
     this.#orphans.add(waiter)
-    this.#writes.submit(command, RELEASE_TIMEOUT_MS, done, releaserOf(waiter))
+    this.#writes.submit(command, WIRE_LIMITS.timeoutMsDefault, done, releaserOf(waiter))
   }
 
   #abandon(waiter: Waiter): void {
@@ -336,9 +337,8 @@ export class Locks {
 }
 
 const RELEASE_RETRY_MS = 500
-const RELEASE_TIMEOUT_MS = 5_000
 
-/** Whether a queue entry may remain whose token no caller can learn. A deduplicated command can be retried for it. */
+/** Whether the wait may have left a queue entry without an owner. A retry can reclaim a deduplicated entry. */
 function isOrphaned({ command, isAbandoned }: Waiter, outcome: Outcome): boolean {
   if (command.dedup !== undefined) return false
   return outcome instanceof QuorateError ? outcome.outcome === 'unknown' : isAbandoned && outcome.kind === 'lock'

@@ -118,6 +118,7 @@ function forwardHandler({ driver, proposer, rejection, isPurgedRetry }: PeerHand
       const error = rejection(command)
       if (error?.code === 'OVERLOADED') {
         // This depends on the leader's memory, so the sender cannot tell which commands are affected.
+        // Memory use can change between two checks, so the rejected command is not checked again.
         const isAffected = (one: ClientCommand): boolean => one === command || rejection(one)?.message === error.message
         const positions = commands.flatMap((one, at) => (isAffected(one) ? [at] : []))
         return respond(notProposed(error.code, withPositions(error.message, positions)))

@@ -1,6 +1,8 @@
 // Finds out whether a client that has stopped sending is still there. A closed connection looks like a half-closed one
 // until the server writes to it, and a large request could run for minutes before that. The server therefore sends
 // `100 Continue`, which a waiting client skips. If the client has gone, its host resets the connection.
+//
+// The probe does not detect a closed connection over TLS or HTTP/1.0, or with pipelined requests.
 import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { responseOf } from '../connections/connections.ts'
