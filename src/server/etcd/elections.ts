@@ -1,10 +1,10 @@
 // The Lock and Election services. They use the same keys as the client-side recipes of etcd's libraries, so both kinds
 // of client wait in the same queue.
 import { callNode } from '../../api/call-node.ts'
-import { NO_CONDITION, type TxnOperation } from '../../api/commands.ts'
+import { NO_CONDITION, type ClientCommand, type TxnOperation } from '../../api/commands.ts'
 import type { KeyEntry } from '../../api/command-results.ts'
 import { ERRORS, QuorateError } from '../../api/errors.ts'
-import { afterPrefix, rangeOfKey } from '../../api/ranges.ts'
+import { afterPrefix, rangeOfKey, rangeOfPrefix } from '../../api/ranges.ts'
 import { present } from '../../lib/assert.ts'
 import { EMPTY_BYTES, keyFromBytes, keyToBytes, type KeyString } from '../../lib/bytes.ts'
 import type { Freshness } from '../../node/facade.ts'
@@ -50,6 +50,23 @@ interface QueueKey {
   readonly lease: string
   readonly createRevision: number
   readonly modRevision: number
+}
+
+/**
+ * Returns the command that removes the key of a call that has ended. Calls with the same lease share a key, and a
+ * cancelled call can arrive after its retry. The key therefore stays if another call may have acquired the lock:
+ *
+ * - Another call has written it since.
+ * - Another call has created it, and it is the oldest of the queue.
+ */
+function removalOf({ key, createRevision, modRevision }: QueueKey): ClientCommand {
+  const remove = { op: 'delete', key, condition: NO_CONDITION, wantsPrevious: false } as const
+  if (createRevision === modRevision) return { ...remove, condition: { kind: 'revision', revision: modRevision } }
+  const queue = rangeOfPrefix(key.slice(0, key.lastIndexOf('/') + 1))
+  const isOldest = { range: queue, target: 'createRevision', operator: '>', operand: createRevision - 1 } as const
+  const isUnchanged = { range: rangeOfKey(key), target: 'modRevision', operator: '=', operand: modRevision } as const
+  const unlessOldest = { op: 'txn', compares: [isOldest], success: [], failure: [remove] } as const
+  return { op: 'txn', compares: [isUnchanged], success: [unlessOldest], failure: [] }
 }
 
 type Request = Pick<CampaignRequest, 'name' | 'lease'> & Partial<Pick<CampaignRequest, 'value'>>
@@ -116,16 +133,11 @@ class LockCall<A> implements StreamHandler<Request> {
     this.#writer.end(error)
   }
 
-  /**
-   * Deletes the caller's key, and retries through an outage. The key stays if a later call with the same lease has
-   * written it again, because that call may hold the lock.
-   */
+  /** Leaves the queue, and retries through an outage. */
   #giveUp(): void {
     if (this.#queueKey === undefined) return
-    const { key, modRevision: revision } = this.#queueKey
-    const command = { op: 'delete', key, condition: { kind: 'revision', revision }, wantsPrevious: false } as const
     const context = this.#writer.context()
-    context.values.write(command, timeLeft(context), (outcome) => {
+    context.values.write(removalOf(this.#queueKey), timeLeft(context), (outcome) => {
       if (outcome instanceof QuorateError && ERRORS[outcome.code].isRetryable && outcome.code !== 'SHUTTING_DOWN')
         context.store.clock.after(RETRY_MS, () => this.#giveUp())
     })

@@ -89,6 +89,27 @@ it('keeps the key of a retry when the first call with that lease ends', async ()
   expect(await keys('retry/')).toHaveLength(1)
 })
 
+it.each([
+  ['keeps', 'holds the lock', false],
+  ['removes', 'is still waiting', true],
+])('%s an existing key that %s when a delayed call with its lease is cancelled', async (name, _state, isWaiting) => {
+  const lease = await grant()
+  const holder = await lock(name, isWaiting ? await grant() : lease).response
+  if (isWaiting) await etcd.call('KV/Put', { key: bytes(`${name}/${BigInt(`0x${lease}`).toString(16)}`), lease })
+  const submit = vi.spyOn(Writes.prototype, 'submit').mockImplementationOnce(() => {})
+  onTestFinished(() => submit.mockRestore())
+  const delayed = lock(name, lease)
+  await expect.poll(() => submit, { timeout: 20_000 }).toHaveBeenCalledOnce()
+  await new Promise((resolve) => delayed.stream.once('close', resolve).close(8))
+  // A later call on the connection shows that the node has received the cancellation.
+  await keys(name)
+  submit.mock.contexts[0].submit(...submit.mock.calls[0])
+  await expect.poll(() => submit, { timeout: 20_000 }).toHaveBeenCalledTimes(3)
+  // This write is applied after the removal.
+  await grant()
+  expect(await keys(`${name}/`)).toEqual([String(holder.key)])
+})
+
 it('waits behind clients that write their own lock key', async () => {
   await etcd.call('KV/Put', { key: bytes('shared/1234') })
   const waiting = lock('shared')
