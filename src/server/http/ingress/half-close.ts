@@ -2,7 +2,7 @@
 // until the server writes to it, and a large request could run for minutes before that. The server therefore sends
 // `100 Continue`, which a waiting client skips. If the client has gone, its host resets the connection.
 //
-// The probe does not detect a closed connection over TLS or HTTP/1.0, or with pipelined requests.
+// HTTP/1.0 has no interim responses, and none can follow the headers. Such a request runs until its next output.
 import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { responseOf } from '../connections/connections.ts'
@@ -29,9 +29,10 @@ function probe(socket: Socket): void {
     if (response === undefined || !socket.writable) return clearInterval(timer)
     checks = response === pending ? checks + 1 : 1
     pending = response
-    if (checks === QUIET_CHECKS && !response.headersSent && response.req.httpVersionMinor > 0) response.writeContinue()
-    // The socket no longer reads, so only a write reports the reset.
-    else if (socket.writableLength === 0) socket.write('')
+    if (socket.writableLength > 0) return
+    // The socket no longer reads, so only a further write reports the reset. Over TLS, an empty write does not.
+    if (checks >= QUIET_CHECKS && !response.headersSent && response.req.httpVersionMinor > 0) response.writeContinue()
+    else socket.write('')
   }
   const timer = setInterval(check, CHECK_MS).unref()
   socket.once('close', () => clearInterval(timer))

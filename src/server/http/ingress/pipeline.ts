@@ -8,6 +8,9 @@ import { HTTP_LIMITS } from '../limits.ts'
 
 const isSafe = ({ req: { method } }: ServerResponse): boolean => method === 'GET' || method === 'HEAD'
 
+/** Reading continues while at most this many requests wait, because a paused socket does not notice a disconnect. */
+const READ_AHEAD = 8
+
 const pipelines = new WeakMap<Socket, Pipeline>()
 
 export class Pipeline {
@@ -22,7 +25,7 @@ export class Pipeline {
     return pipelines.get(socket) ?? new Pipeline(socket)
   }
 
-  /** True if the server has stopped reading from the socket until earlier requests are complete. */
+  /** True if the server may have stopped reading from the socket until earlier requests are complete. */
   static isHolding(socket: Socket): boolean {
     const pipeline = pipelines.get(socket)
     return pipeline !== undefined && pipeline.#waiting.length > 0
@@ -75,17 +78,17 @@ export class Pipeline {
   }
 
   readonly #update = (): void => {
-    if (this.#waiting.length === 0 || this.#longPollStart !== undefined) this.#socket.resume()
+    if (this.#waiting.length <= READ_AHEAD || this.#longPollStart !== undefined) this.#socket.resume()
     this.#regulate()
   }
 
-  /** Stops reading while requests are waiting. A long poll keeps reading, in order to notice a disconnect. */
+  /** Stops reading while many requests are waiting. A long poll keeps reading, in order to notice a disconnect. */
   readonly #regulate = (): void => {
     const socket = this.#socket
     const start = this.#longPollStart
     if (start === undefined) {
       // Node's parser reads from the handle and stops only on the event, which `pause` omits if it was called before.
-      if (this.#waiting.length > 0) socket.pause().emit('pause')
+      if (this.#waiting.length > READ_AHEAD) socket.pause().emit('pause')
     } else if (socket.readableEnded || socket.bytesRead - start > HTTP_LIMITS.pipelinedBytesMax) socket.destroy()
   }
 }

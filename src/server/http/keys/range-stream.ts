@@ -65,14 +65,14 @@ async function send(
   const sendPage = async (): Promise<boolean> => {
     // Read the first page before sending the headers, so that an error can be sent as a problem document.
     const lines = await stream.next(isStarted ? Infinity : timeoutMs, encode, (page) => page.length)
+    // A search can return empty pages.
+    if (lines?.length === 0 && !memory.isClosed) return true
     if (!isStarted) request.record.responded()
     if (memory.isClosed) return false
     // Do not flush the headers early: headers followed by a closed connection would look like an empty listing.
     if (!isStarted) reply.writeHead(200, headersOf(responder, stream))
     isStarted = true
     if (lines === undefined) return false
-    // A search can return empty pages.
-    if (lines.length === 0) return true
     const isWritten = await writePieces(memory, reply, [held, lines.subarray(0, -LINE_END.length)])
     held = LINE_END
     memory.release(lines.length)
