@@ -32,6 +32,9 @@ ready() { curl -sf -m 2 -o "$work/ready" "$(url "$1")/readyz"; }
 voters() { curl -sS -m 5 "$(url 1)/v1/cluster" | grep -o '"kind":"voter"' | wc -l; }
 vote() { (($(voters) == $1)); }
 
+# A trial that was killed leaves its containers and volumes behind.
+compose down --volumes >"$work/down" 2>&1 || { cat "$work/down" >&2; fail "the previous trial could not be removed"; }
+
 echo "building"
 compose build >"$work/build" 2>&1 || { cat "$work/build" >&2; fail "the image could not be built"; }
 
