@@ -12,6 +12,7 @@ compose() { "${engine[@]}" -p quorate-trial --profile five "$@"; }
 
 work=$(mktemp -d)
 cleanup() {
+  for job in $(jobs -pr); do kill "$job" || true; done
   compose down --volumes >"$work/down" 2>&1 || cat "$work/down" >&2
   rm -rf "$work"
 }
