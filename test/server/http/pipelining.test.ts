@@ -49,6 +49,20 @@ describe.each([true, false])('a connection (fast path: %s)', (usesFastPath) => {
     },
   )
 
+  it.each([
+    ['a truncated head', 'PUT /v1/kv/b HT', 'end'],
+    ['a truncated body', text('PUT /v1/kv/b', 'value').slice(0, -2), 'end'],
+    ['a malformed request', 'junk\r\n\r\n', 'write'],
+  ])('responds to the complete requests before it rejects %s', async (_name, last, send) => {
+    const { connection, node, ask } = await open()
+    node.isHolding = true
+    await new Promise((resolve) => connection.socket[send](text('PUT /v1/kv/a', 'x').repeat(3) + last, resolve))
+    await ask('GET /livez')
+    node.release()
+    expect(statusesIn(await connection.closed())).toEqual([201, 200, 200, 400])
+    expect(node.writes).toHaveLength(3)
+  })
+
   it('drops a slow request whose client has gone, but not one whose client has only half-closed', async () => {
     const { connection: gone, node, peer, connect } = await open()
     const waiting = await connect()

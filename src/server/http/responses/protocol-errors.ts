@@ -36,9 +36,7 @@ const TIMEOUT_DETAIL = 'Timed out waiting for the client to send a complete requ
 /** Listeners for the server events that Fastify does not handle. */
 export class ProtocolErrors {
   readonly #responder: Responder
-  /**
-   * Sockets that have already been sent an error. Their remaining bytes cause further parser errors, which are ignored.
-   */
+  /** Sockets whose error has been sent or is waiting to be sent. Further parser errors on them are ignored. */
   readonly #rejected = new WeakSet<Socket>()
   readonly #latestResponses = new WeakMap<Socket, ServerResponse>()
 
@@ -60,16 +58,15 @@ export class ProtocolErrors {
   /** Implements Fastify's `clientErrorHandler`. */
   onClientError(error: ParserError, socket: Socket): void {
     if (this.#rejected.has(socket)) return
-    if (
-      error.code === 'ECONNRESET' ||
-      !socket.writable ||
-      hasPendingResponse(socket) ||
-      this.#hasRespondedEarly(socket)
-    ) {
-      socket.destroy()
-      return
+    this.#rejected.add(socket)
+    const respond = (): void => {
+      const pending = pendingResponseOf(socket)
+      if (error.code === 'ECONNRESET' || !socket.writable) socket.destroy()
+      else if (pending !== undefined && error.code?.startsWith('HPE_') === true) pending.once('finish', respond)
+      else if (pending !== undefined || this.#hasRespondedEarly(socket)) socket.destroy()
+      else this.#reject(socket, problemForParserError(error), [])
     }
-    this.#reject(socket, problemForParserError(error), [])
+    respond()
   }
 
   /** Rejects a connection that sent no complete request before the timeout. */
@@ -128,11 +125,10 @@ export class ProtocolErrors {
 }
 
 /**
- * True if an earlier request on this connection is still awaiting its response. An error for a later, malformed request
- * must not be sent then: the client would take it for that response and wrongly conclude that its write was not
- * applied.
+ * Returns the response that an earlier request is still awaiting. An error for a later, malformed request must not
+ * precede it: the client would take the error for that response and wrongly conclude that its write was not applied.
  */
-function hasPendingResponse(socket: Socket): boolean {
+function pendingResponseOf(socket: Socket): ServerResponse | undefined {
   const response = responseOf(socket)
-  return response !== undefined && (response.headersSent || response.req.complete)
+  return response !== undefined && (response.headersSent || response.req.complete) ? response : undefined
 }
