@@ -120,6 +120,37 @@ describe.each([true, false])('a connection (fast path: %s)', (usesFastPath) => {
     expect(statusesIn(await connection.closed())).toEqual([201, ...Array(249).fill(200)])
   })
 
+  it('does not time out a half-read request while many responses are queued', async () => {
+    const { app, connection, node, peer, ask, connect } = await open()
+    const probe = text('GET /livez')
+    node.isHolding = true
+    connection.send(text('GET /v1/kv?prefix=') + text('GET /v1/kv/a') + probe.repeat(250) + probe.slice(0, 10))
+    await eventually(() => node.held).toBe(1)
+    await ask('GET /livez')
+    Object.assign(app.server.server, { headersTimeout: 200, requestTimeout: 300 })
+    const slow = await connect()
+    slow.send('GET /livez HTTP/1.1\r\n')
+    expect([(await slow.answer()).status, peer.destroyed]).toEqual([408, false])
+    Object.assign(app.server.server, { headersTimeout: 60_000, requestTimeout: 60_000 })
+    node.release()
+    for (let count = 0; count < 252; count++) await connection.answer()
+    connection.send(probe.slice(10))
+    expect((await connection.answer()).status).toBe(200)
+  })
+
+  it('closes immediately if the parser has discarded input', async () => {
+    const { app, connection, node } = await open()
+    node.isHolding = true
+    connection.send(text('DELETE /v1/kv?prefix=a'))
+    const [{ socket }] = await once(app.server.server, 'request')
+    await eventually(() => node.held).toBe(1)
+    socket.parser.pause()
+    connection.send(text('PUT /v1/kv/a', 'x'))
+    const [{ code }] = await once(app.server.server, 'clientError')
+    expect([code, socket.destroyed]).toEqual(['HPE_PAUSED', true])
+    node.release()
+  })
+
   it.each(['GET /v1/watch', 'GET /v1/kv/b?wait=1h'])(
     'ends %s at a half-close, after the earlier responses',
     async (line) => {

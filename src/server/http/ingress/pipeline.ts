@@ -8,6 +8,9 @@ import { HTTP_LIMITS } from '../limits.ts'
 
 const isSafe = ({ req: { method } }: ServerResponse): boolean => method === 'GET' || method === 'HEAD'
 
+/** Node's server stops reading while too many responses are queued. */
+const isPausedByNode = (socket: Socket): boolean => (socket as { _paused?: boolean })._paused === true
+
 /** Reading continues while at most this many requests wait, because a paused socket does not notice a disconnect. */
 const READ_AHEAD = 8
 
@@ -28,7 +31,7 @@ export class Pipeline {
   /** True if the server may have stopped reading from the socket until earlier requests are complete. */
   static isHolding(socket: Socket): boolean {
     const pipeline = pipelines.get(socket)
-    return pipeline !== undefined && pipeline.#waiting.length > 0
+    return isPausedByNode(socket) || (pipeline !== undefined && pipeline.#waiting.length > 0)
   }
 
   private constructor(socket: Socket) {
@@ -37,10 +40,10 @@ export class Pipeline {
     // Node resumes the socket after each request that it has parsed.
     socket.on('resume', this.#regulate).on('end', this.#regulate)
     // A paused socket cannot notice that the client of a long poll has gone. After a pause for an unread body, it is
-    // resumed, and `#regulate` limits the input. With too many queued responses (`_paused`), it cannot be resumed.
+    // resumed, and `#regulate` limits the input. With too many queued responses, it cannot be resumed.
     socket.on('pause', () => {
       if (this.#longPollStart === undefined) return
-      if ((socket as { _paused?: boolean })._paused === true) socket.destroy()
+      if (isPausedByNode(socket)) socket.destroy()
       else socket.resume()
     })
   }

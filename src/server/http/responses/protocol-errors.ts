@@ -14,6 +14,9 @@ interface ParserError extends Error {
   readonly reason?: string
 }
 
+/** A paused parser discards the input that caused its error. It would later resume in the middle of a request. */
+const stopsParser = ({ code = '' }: ParserError): boolean => code.startsWith('HPE_') && code !== 'HPE_PAUSED'
+
 function problemForParserError(error: ParserError): Problem {
   if (error.code === 'HPE_HEADER_OVERFLOW') {
     const detail = `The request line and headers are too large; the limit is ${HTTP_LIMITS.headerBytesMax} bytes.`
@@ -62,7 +65,7 @@ export class ProtocolErrors {
     const respond = (): void => {
       const pending = pendingResponseOf(socket)
       if (error.code === 'ECONNRESET' || !socket.writable) socket.destroy()
-      else if (pending !== undefined && error.code?.startsWith('HPE_') === true) pending.once('finish', respond)
+      else if (pending !== undefined && stopsParser(error)) pending.once('finish', respond)
       else if (pending !== undefined || this.#hasRespondedEarly(socket)) socket.destroy()
       else this.#reject(socket, problemForParserError(error), [])
     }
