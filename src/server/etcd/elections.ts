@@ -71,7 +71,7 @@ function removalOf({ key, createRevision, modRevision }: QueueKey): ClientComman
 
 type Request = Pick<CampaignRequest, 'name' | 'lease'> & Partial<Pick<CampaignRequest, 'value'>>
 
-/** Waits until the caller's key is the oldest of its queue. The key is deleted if the call ends before that. */
+/** Waits until the caller's key is the oldest of its queue. See `removalOf` for a call that ends before that. */
 class LockCall<A> implements StreamHandler<Request> {
   readonly #writer: StreamWriter<A>
   readonly #responseFor: (queueKey: QueueKey, name: Uint8Array) => Encodable<A>

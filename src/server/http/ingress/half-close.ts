@@ -2,7 +2,7 @@
 // until the server writes to it, and a large request could run for minutes before that. The server therefore sends
 // `100 Continue`, which a waiting client skips. If the client has gone, its host resets the connection.
 //
-// HTTP/1.0 has no interim responses, and none can follow the headers. Such a request runs until its next output.
+// The probe is not possible over HTTP/1.0 or after the headers are sent. The request then runs until its next output.
 import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { responseOf } from '../connections/connections.ts'

@@ -14,7 +14,10 @@ interface ParserError extends Error {
   readonly reason?: string
 }
 
-/** A paused parser discards the input that caused its error. It would later resume in the middle of a request. */
+/**
+ * True if the parser accepts no further requests, so that the connection can stay open for pending responses. After
+ * `HPE_PAUSED`, it has discarded input and would resume in the middle of a request.
+ */
 const stopsParser = ({ code = '' }: ParserError): boolean => code.startsWith('HPE_') && code !== 'HPE_PAUSED'
 
 function problemForParserError(error: ParserError): Problem {
