@@ -1,5 +1,6 @@
 // The Lock and Election services: queue order, handover, and interoperation with the client-side recipes of etcd's
 // libraries.
+import { constants } from 'node:http2'
 import { beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { noLeader } from '../../../src/node/errors.ts'
 import { Writes } from '../../../src/node/writes/writes.ts'
@@ -100,7 +101,7 @@ it.each([
   onTestFinished(() => submit.mockRestore())
   const delayed = lock(name, lease)
   await expect.poll(() => submit, { timeout: 20_000 }).toHaveBeenCalledOnce()
-  await new Promise((resolve) => delayed.stream.once('close', resolve).close(8))
+  await new Promise((resolve) => delayed.stream.once('close', resolve).close(constants.NGHTTP2_CANCEL))
   // A later call on the connection shows that the node has received the cancellation.
   await keys(name)
   submit.mock.contexts[0].submit(...submit.mock.calls[0])

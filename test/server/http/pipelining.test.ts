@@ -72,7 +72,7 @@ describe.each([true, false])('a connection (fast path: %s)', (usesFastPath) => {
     gone.socket.destroy()
     await eventually(() => [peer.destroyed, waiting.socket.bytesRead > 0]).toEqual([true, true])
     node.release()
-    expect([...new Set(statusesIn(await waiting.closed()))]).toEqual([100, 200])
+    expect(statusesIn(await waiting.closed()).join(' ')).toMatch(/^(100 )+200$/)
   })
 
   it('drops pipelined requests whose client has gone', async () => {
