@@ -40,6 +40,8 @@ const KEY_COPIES = 3
 const CHANGE_BYTES = 96
 /** Memory of a scanned key, excluding its name. */
 const SCANNED_KEY_BYTES = 256
+/** Later parts of a flushed entry are smaller than the first, because many copies of a part exist at a time. */
+const PART_SHARE = 1 / 4
 
 export interface StagingOptions {
   readonly table: WriteBehindTable
@@ -99,7 +101,7 @@ export class Staging implements EntryChanges {
   }
 
   get isFull(): boolean {
-    return this.#writtenBytes > this.#options.bytesMax
+    return this.#writtenBytes > this.#options.bytesMax * (this.flushed === undefined ? 1 : PART_SHARE)
   }
 
   release(): void {

@@ -10,6 +10,7 @@ import { StateCorruptionError, StateDirectoryError } from '../format/errors.ts'
 import { copyDatabase } from './leveldb-copy.ts'
 import { withCorruptFile } from './leveldb-corruption.ts'
 import { FIRST_PARTITION, PartitionedEngine, type PartitionStore } from './partitioned-engine.ts'
+import { ReopeningEngine } from './reopening-engine.ts'
 
 const KiB = 1024
 const MiB = 1024 * KiB
@@ -72,6 +73,10 @@ export const openFileShare = (filesMax: number): Pick<LevelDbOptions, 'maxOpenFi
 
 /** The open file limit used when LevelDB maps its files. It is the minimum that LevelDB accepts. */
 export const MAPPED_FILES_MAX = 64
+
+/** An empty directory with this name marks a main database that uses large blocks (reopening-engine.ts). */
+const LARGE_BLOCKS_MARKER = 'large-blocks'
+const LARGE_BLOCK_BYTES = 128 * KiB
 
 /** Memory limit for one call of `rows`. */
 const RANGE_BYTES = 256 * KiB
@@ -324,9 +329,8 @@ export class LevelDbStore implements EngineStore {
       await this.#fileSystem.makeDirectory(this.#directory)
       await this.#fileSystem.makeDirectory(where)
     }
-    // The main database consists mostly of keys with common prefixes and suffixes, which compress well.
-    const options = { ...this.#options, writeBufferSize: this.#options.mainBufferSize, compression: true }
-    return await PartitionedEngine.open(this.#partitionsOf(number), mode, () => openDatabase(where, mode, options))
+    const openMain = (): Promise<Engine> => openMainDatabase(where, mode, this.#options, this.#fileSystem)
+    return await PartitionedEngine.open(this.#partitionsOf(number), mode, openMain)
   }
 
   async copy(from: number, to: number): Promise<void> {
@@ -334,6 +338,8 @@ export class LevelDbStore implements EngineStore {
     await this.#fileSystem.makeDirectory(where)
     await this.#partitionsOf(from).copy(where)
     await copyDatabase(this.describe(from), where)
+    if ((await this.#fileSystem.stat(`${this.describe(from)}/${LARGE_BLOCKS_MARKER}`)) !== undefined)
+      await this.#fileSystem.makeDirectory(`${where}/${LARGE_BLOCKS_MARKER}`)
   }
 
   async sync(number: number): Promise<void> {
@@ -372,6 +378,23 @@ export class LevelDbStore implements EngineStore {
   #partitionsOf(number: number): LevelDbPartitions {
     return new LevelDbPartitions(this.describe(number), this.#fileSystem, this.#options)
   }
+}
+
+async function openMainDatabase(
+  where: string,
+  mode: 'existing' | 'new',
+  given: LevelDbOptions,
+  fileSystem: FileSystem,
+): Promise<Engine> {
+  // The main database consists mostly of keys with common prefixes and suffixes, which compress well.
+  const options = { ...given, writeBufferSize: given.mainBufferSize, compression: true }
+  const large = { ...options, blockSize: LARGE_BLOCK_BYTES }
+  const marker = `${where}/${LARGE_BLOCKS_MARKER}`
+  if ((await fileSystem.stat(marker)) !== undefined) return await openDatabase(where, mode, large)
+  return new ReopeningEngine(await openDatabase(where, mode, options), async () => {
+    await fileSystem.makeDirectory(marker)
+    return await openDatabase(where, 'existing', large)
+  })
 }
 
 export async function openDatabase(where: string, mode: 'existing' | 'new', options: DatabaseOptions): Promise<Engine> {
