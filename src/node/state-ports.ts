@@ -95,6 +95,8 @@ export interface StateStore extends KvState {
   scrub(): Promise<void>
   /** Resolves when everything committed so far is durable. */
   drain(): Promise<void>
+  /** Empties the cache to free its memory. Returns false, without effect, if the cache holds little. */
+  releaseCache(): boolean
   stats(): {
     readonly dbBytes: number
     readonly tableBytes: number

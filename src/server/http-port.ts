@@ -69,7 +69,7 @@ export function appOf(
     return commonName === undefined ? undefined : { commonName }
   }
   const proxies = config.trustedProxies && new TrustedProxies(config.trustedProxies)
-  const budget = new MemoryBudget(undefined, BUDGET_LIMITS, processGuard())
+  const budget = new MemoryBudget(undefined, BUDGET_LIMITS, processGuard(logger))
   const app = buildApp({
     budget,
     node,

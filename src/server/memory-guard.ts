@@ -1,58 +1,96 @@
 // The last line of defence in a container. The budget counts live requests, but not garbage or anything else in the
-// process, so this guard compares the real memory use with the container's limit. It needs no timer, because it is
-// consulted for every large reservation and after every garbage collection.
+// process, so this guard compares the real memory use with the container's limit. It is consulted for every large
+// reservation, and polls for a while after every garbage collection. An idle process does not poll.
 import { readFileSync } from 'node:fs'
 import { PerformanceObserver } from 'node:perf_hooks'
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
+import type { Logger } from '../node/ports.ts'
+import { loadMallocTrim } from './malloc-trim.ts'
 import { containerLimit } from './table-memory.ts'
 
 /** Above this share of the limit, garbage is collected whenever the process has used `GROWTH_SHARE` of the rest. */
 const COLLECT_SHARE = 0.5
 const GROWTH_SHARE = 1 / 5
+/** Above this share, freed memory is also returned to the system. Using it again costs page faults. */
+const TRIM_SHARE = 0.625
 const SHORT_SHARE = 0.75
 const STEP_BYTES = 4 * 1_048_576
 /** Memory is measured after this time, or after reservations of `STEP_BYTES`. */
-const MEASURE_MS = 100
+const MEASURE_MS = 20
+const POLL_MS = 25
+/** Polling ends before `RECOLLECT_MS`, so that the guard's own collections do not prolong it. */
+const POLLS = 40
 /** While memory is short, garbage is also collected at this interval, because requests may have finished. */
 const RECOLLECT_MS = 2_000
 
-const PROCESS = { usedBytes, collectGarbage, now: () => performance.now() }
+interface GuardedProcess {
+  usedBytes(): number
+  collectGarbage(): void
+  /** Returns freed memory to the system. */
+  trim(): void
+  /** Returns whether any cache became garbage. */
+  releaseCaches(): boolean
+  now(): number
+}
 
 let shared: ((bytes: number) => boolean) | undefined
 
+/** The caches to release when memory stays short. Each function returns whether it released anything. */
+export const releasableCaches = new Set<() => boolean>()
+const releaseCaches = (): boolean => [...releasableCaches].filter((release) => release()).length > 0
+
 /** The guard of this process, which all of its servers share. */
-export function processGuard(): (bytes: number) => boolean {
+export function processGuard(logger: Logger): (bytes: number) => boolean {
   if (shared !== undefined) return shared
   const limitBytes = containerLimit()
-  const guard = (shared = memoryGuard(limitBytes))
-  // Small requests and apply reserve nothing, but their garbage causes minor collections.
-  if (limitBytes < Infinity) new PerformanceObserver(() => void guard(0)).observe({ type: 'gc' })
+  if (limitBytes === Infinity) return (shared = () => false)
+  const trim = loadMallocTrim(logger)
+  const system: GuardedProcess = { usedBytes, collectGarbage, trim, releaseCaches, now: () => performance.now() }
+  const guard = (shared = memoryGuard(limitBytes, system))
+  // Small requests and apply reserve nothing, but their garbage causes minor collections. Those alone are too rare: a
+  // written LevelDB batch keeps its memory until it is collected, and V8 does not count that memory.
+  let pollsLeft = 0
+  const timer = setTimeout(poll, POLL_MS).unref()
+  function poll(): void {
+    guard(0)
+    if (pollsLeft-- > 0) timer.refresh()
+  }
+  new PerformanceObserver(() => {
+    pollsLeft = POLLS
+    poll()
+  }).observe({ type: 'gc' })
   return guard
 }
 
 /** Returns a function that tells whether memory is short. Its argument is the size of the requested reservation. */
-export function memoryGuard(limitBytes: number, system = PROCESS): (bytes: number) => boolean {
-  if (limitBytes === Infinity) return () => false
+export function memoryGuard(limitBytes: number, system: GuardedProcess): (bytes: number) => boolean {
   let isShort = false
   let requestedBytes = 0
   let measuredAtMs = -Infinity
   let collectedAtMs = -Infinity
   /** The lowest use since the last collection. The allocator keeps freed memory, so a high use alone proves nothing. */
   let lowestBytes = 0
+  /** Buffers are freed shortly after a collection, so the next measurement trims again. */
+  let mustTrim = false
   return (bytes) => {
     requestedBytes += bytes
     if (requestedBytes < STEP_BYTES && system.now() - measuredAtMs < MEASURE_MS) return isShort
     requestedBytes = 0
     measuredAtMs = system.now()
+    if (mustTrim) system.trim()
     let used = system.usedBytes()
+    const hasReleased = mustTrim && used > SHORT_SHARE * limitBytes && system.releaseCaches()
+    mustTrim = false
     lowestBytes = Math.min(lowestBytes, used)
     const hasGrown = used - lowestBytes >= Math.max(STEP_BYTES, GROWTH_SHARE * (limitBytes - lowestBytes))
     const becomesShort = !isShort && used > SHORT_SHARE * limitBytes
-    const isDue = hasGrown || becomesShort || (isShort && measuredAtMs - collectedAtMs >= RECOLLECT_MS)
+    const isDue = hasReleased || hasGrown || becomesShort || (isShort && measuredAtMs - collectedAtMs >= RECOLLECT_MS)
     if (isDue && used > COLLECT_SHARE * limitBytes) {
       system.collectGarbage()
-      collectedAtMs = system.now()
+      mustTrim = used > TRIM_SHARE * limitBytes
+      if (mustTrim) system.trim()
+      measuredAtMs = collectedAtMs = system.now()
       used = lowestBytes = system.usedBytes()
     }
     isShort = used > SHORT_SHARE * limitBytes

@@ -40,7 +40,7 @@ import { openRaftLog } from '../storage/wal/open-raft-log.ts'
 import { Certificates } from './tls/certificates.ts'
 import { NoPeers } from '../transport/no-peers.ts'
 import { TcpTransport } from '../transport/tcp-transport.ts'
-import { processGuard } from './memory-guard.ts'
+import { processGuard, releasableCaches } from './memory-guard.ts'
 import { responseBytesMax, tableMemoryBytes } from './table-memory.ts'
 import { VERSION } from '../version.ts'
 
@@ -122,6 +122,8 @@ async function start(
 ): Promise<StartedNode> {
   const warning = lowFileLimitWarning(openFilesLimit())
   if (warning !== undefined) logger.warn(warning)
+  // The guard starts first, because recovery needs as much memory as the writes did.
+  const guard = processGuard(logger)
   const certificates = config.tls === undefined ? undefined : await Certificates.open(config.tls, { logger })
   closers.push(async () => certificates?.close())
   const target = await findJoinTarget(config, logger, NETWORK)
@@ -129,6 +131,9 @@ async function start(
   closers.push(() => directory.close())
   const identity = { ...identityOf(config, directory), store: store?.name, storeId: store && config.clusterToken }
   const { states, log, amnesia, timeStore } = await openStorage(config, directory, logger, closers)
+  const releaseCache = (): boolean => states.current.releaseCache()
+  releasableCaches.add(releaseCache)
+  closers.push(() => Promise.resolve(void releasableCaches.delete(releaseCache)))
   const { incarnations: registry, starts, diskSpace } = directory
   const hello = peerHelloOf(identity.self, identity.boot, identity.url, directory)
   const transport = hasPeers ? peerPort(config, hello, directory, logger) : new NoPeers()
@@ -147,7 +152,10 @@ async function start(
     diskSpace,
   }
   const reports = new RequestReporter(config.slowMs, logger)
-  const options = nodeOptions(config, hasPeers ? identity : { ...identity, ...SINGLE_NODE }, initialVersion)
+  const options = {
+    ...nodeOptions(config, hasPeers ? identity : { ...identity, ...SINGLE_NODE }, initialVersion),
+    isMemoryShort: () => guard(0),
+  }
   const node = await QuorateNode.open(options, {
     clock: systemClock,
     wallMs: Date.now,
@@ -364,7 +372,6 @@ function nodeOptions(config: NodeConfig, identity: Identity, initialVersion: num
     spaceReserveBytes: config.spaceReserveBytes,
     tableMemoryBytes: tableMemoryBytes(),
     responseBytesMax: responseBytesMax(),
-    isMemoryShort: () => processGuard()(0),
     seedAddresses: [...config.join, ...config.initialCluster.map(({ peer }) => peer)].filter(
       (address) => address !== config.peerAdvertise,
     ),

@@ -400,6 +400,10 @@ export class StateDb implements StateStore {
     this.#snapshots.restartScrub()
   }
 
+  releaseCache(): boolean {
+    return this.#cache.release()
+  }
+
   stats(): ReturnType<StateStore['stats']> {
     return {
       dbBytes: this.#size.dbBytes,

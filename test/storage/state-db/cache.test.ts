@@ -68,6 +68,7 @@ describe('the cache', () => {
           const revision = step + 2
           const value = Buffer.alloc(length, step)
           const known = latest.get(key)
+          if (length % 97 === 96 && cache.release()) expect(cache.release()).toBe(false)
           if (kind === 'put') {
             put(cache, key, revision, value)
             latest.set(key, { revision, value })

@@ -25,6 +25,7 @@ export const KEY_BYTES = 62
  */
 const BYTES_PER_SLOT = 40
 const SLOTS_MIN = 4
+const RELEASED_SHARE_MIN = 1 / 8
 /** Maximum size of an entry as a fraction of the ring, so that one entry cannot evict all others. */
 const ENTRY_SHARE_MAX = 1 / 8
 /**
@@ -78,10 +79,10 @@ export class Cache implements IndexedEntries {
    * The ring is allocated at its full size, because growing it would block the event loop during the copy. Untouched
    * pages use no physical memory.
    */
-  readonly #ring: Buffer
+  #ring: Buffer
   /** Typed views of the ring: aligned words for headers, unaligned words for hashing keys. */
-  readonly #words: Int32Array
-  readonly #view: DataView
+  #words: Int32Array
+  #view: DataView
   /** Entries lie between tail and head. Once the ring has wrapped, they lie in [tail, wrapAt) and [0, head). */
   #tail = 0
   #head = 0
@@ -176,6 +177,19 @@ export class Cache implements IndexedEntries {
   /** Evicts all keys. Their space is reused when the tail reaches it. */
   clear(): void {
     this.#index.clear()
+  }
+
+  /** Evicts all keys and replaces the ring, unless that would free little memory. Returns whether it did. */
+  release(): boolean {
+    if (!this.#isFull && this.#head <= this.#ring.length * RELEASED_SHARE_MIN) return false
+    this.clear()
+    this.#ring = Buffer.allocUnsafeSlow(this.#ring.length)
+    this.#words = new Int32Array(this.#ring.buffer)
+    this.#view = new DataView(this.#ring.buffer)
+    this.#tail = this.#head = 0
+    this.#wrapAt = undefined
+    this.#isFull = false
+    return true
   }
 
   #store(key: KeyString, hash: number, before: number | undefined, found: KeyBytes, wantsRecord: boolean): void {

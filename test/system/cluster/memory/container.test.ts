@@ -88,6 +88,8 @@ async function fill(prefix, count, filler) {
 
 async function prepare() {
   await until('the current cluster version', async () => (await metric('cluster_version')) === CLUSTER_VERSION_MAX)
+  // A node that has run for a while has a full cache.
+  for (let nth = 0; nth < 700; nth++) await must('PUT', `/v1/kv/zone/${nth}`, Buffer.alloc(200_000))
   await fill('big/', BIG_KEYS, 'a')
   await must('POST', '/v1/revision', JSON.stringify({ revision: MIDDLE }))
   await Promise.all([fill('big/', BIG_KEYS, 'b'), fill('gone/', BIG_KEYS, 'c'), fill('spare/', 4, 'd')])

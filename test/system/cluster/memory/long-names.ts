@@ -8,12 +8,8 @@ import { bytes } from '../../../server/etcd/harness.ts'
 const HALF = 50_000
 const LEASED = 10_000
 const LEASE = '00000000000f0000'
-/** LevelDB keeps a name in memory unless it can shorten it, which needs a gap between the bytes of neighbours. */
-const spaced = (nth) =>
-  String(nth)
-    .padStart(5, '0')
-    .replaceAll(/\d/g, (digit) => 'acegikmoqs'[digit])
-const nameOf = (prefix, nth) => `${prefix}${spaced(nth)}`.padEnd(4_096, '-')
+/** LevelDB cannot shorten consecutive numbers, so its index holds these names in full. */
+const nameOf = (prefix, nth) => `${prefix}${String(nth).padStart(5, '0')}`.padEnd(4_096, '-')
 const prefixOf = (nth) => nameOf(nth % 2 === 0 ? 'long/a/' : 'long/b/', 1_000 * (nth >> 1)).slice(0, 9)
 const times = (length, make) => Array.from({ length }, (_, nth) => make(nth))
 const base64 = (text) => bytes(text).toString('base64')
@@ -53,10 +49,6 @@ export const LONG_NAME_STEPS = {
     }))
   },
 
-  // The manual requires a larger container for this many names. They fit only without the memory that the allocator
-  // keeps from the earlier loads, which shows that a node that is killed can apply them after its restart.
-  'starts with a new process': ({ restart }) => restart(),
-
   'stores the keys': async ({ must }) => {
     await Promise.all([fill(must, 'long/a/', HALF), fill(must, 'long/b/', HALF)])
   },
@@ -83,6 +75,9 @@ export const LONG_NAME_STEPS = {
   'deletes a range': async ({ node }) => {
     expect((await slowWrite(node, 'DELETE', '/v1/kv?prefix=long/b/')).revision).toBeGreaterThan(deletion)
   },
+
+  // The response precedes the replay of the journal, which the next start has to finish.
+  'recovers from a crash after the deletion': ({ restart }) => restart(),
 
   'lists the deleted keys': async ({ must }) => {
     expect((await read(must, '/v1/kv?prefix=long/')).entries).toEqual([])

@@ -1,0 +1,22 @@
+// glibc keeps freed memory for later allocations, where the V8 heap cannot use it and the container still counts it.
+// Only `malloc_trim` returns that memory, and Node.js does not expose it (docs/internals/decisions/huge-pages.md).
+import type { Logger } from '../node/ports.ts'
+import { requireDependency } from '../package-root.ts'
+
+interface Koffi {
+  load(library: string): { func(signature: string): (padding: number) => number }
+}
+
+/** Returns a function that returns freed memory to the system. Without glibc or `koffi`, it does nothing. */
+export function loadMallocTrim(logger: Logger): () => void {
+  try {
+    const trim = (requireDependency('koffi') as Koffi).load('libc.so.6').func('int malloc_trim(size_t)')
+    return () => void trim(0)
+  } catch (error) {
+    logger.warn(
+      { error: String(error) },
+      'malloc_trim is unavailable; on a glibc system, install the optional package koffi or allow 256 MiB more memory',
+    )
+    return () => {}
+  }
+}
