@@ -57,6 +57,17 @@ const operation = fc.record({
 })
 
 describe('the cache', () => {
+  it('releases a full ring, and then caches records again', () => {
+    const cache = cacheOf(20_000)
+    for (let nth = 0; nth < 100; nth++) put(cache, `key${nth}`, 2, Buffer.alloc(500))
+    expect(cache.release()).toBe(true)
+    expect(cache.sizeBytes).toBeLessThan(5_000)
+    expect(cache.get('key99', false)).toBeUndefined()
+    put(cache, 'a', 3, Buffer.from('new'))
+    expect(cache.release()).toBe(false)
+    expect(text(cache.get('a', true))).toBe('new')
+  })
+
   it('returns only the latest data, and stays within its limit', () => {
     fc.assert(
       fc.property(fc.integer({ min: 0, max: 20_000 }), fc.array(operation, { maxLength: 300 }), (bytesMax, steps) => {
