@@ -7,7 +7,7 @@ interface Koffi {
   load(library: string): { func(signature: string): (padding: number) => number }
 }
 
-/** Returns a function that returns freed memory to the system. Without glibc or `koffi`, it does nothing. */
+/** Binds `malloc_trim`. Without glibc or `koffi`, logs a warning and returns a no-op. */
 export function loadMallocTrim(logger: Logger): () => void {
   try {
     const trim = (requireDependency('koffi') as Koffi).load('libc.so.6').func('int malloc_trim(size_t)')

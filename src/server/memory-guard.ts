@@ -29,7 +29,7 @@ interface GuardedProcess {
   collectGarbage(): void
   /** Returns freed memory to the system. */
   trim(): void
-  /** Returns whether any cache became garbage. */
+  /** Returns whether any cache was released. The next collection frees its memory. */
   releaseCaches(): boolean
   now(): number
 }

@@ -25,6 +25,7 @@ export const KEY_BYTES = 62
  */
 const BYTES_PER_SLOT = 40
 const SLOTS_MIN = 4
+/** `release` has no effect until more than this fraction of the ring is in use. */
 const RELEASED_SHARE_MIN = 1 / 8
 /** Maximum size of an entry as a fraction of the ring, so that one entry cannot evict all others. */
 const ENTRY_SHARE_MAX = 1 / 8
