@@ -53,6 +53,7 @@ describe.each([true, false])('a connection (fast path: %s)', (usesFastPath) => {
     ['a truncated head', 'PUT /v1/kv/b HT', 'end'],
     ['a truncated body', text('PUT /v1/kv/b', 'value').slice(0, -2), 'end'],
     ['a malformed request', 'junk\r\n\r\n', 'write'],
+    ['a malformed request before a half-close', 'junk\r\n\r\n', 'end'],
   ])('responds to the complete requests before it rejects %s', async (_name, last, send) => {
     const { connection, node, ask } = await open()
     node.isHolding = true

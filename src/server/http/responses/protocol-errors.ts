@@ -65,6 +65,8 @@ export class ProtocolErrors {
   onClientError(error: ParserError, socket: Socket): void {
     if (this.#rejected.has(socket)) return
     this.#rejected.add(socket)
+    const latest = this.#latestResponses.get(socket)
+    if (latest !== undefined) stayOpenAfter(latest, socket)
     const respond = (): void => {
       const pending = pendingResponseOf(socket)
       if (error.code === 'ECONNRESET' || !socket.writable) socket.destroy()
@@ -128,6 +130,13 @@ export class ProtocolErrors {
     socket.on('end', () => socket.destroy())
     socket.on('close', () => clearTimeout(cut))
   }
+}
+
+/** At a half-close, Node marks the latest response as the last one. This reverts that, so that an error can follow. */
+function stayOpenAfter(response: ServerResponse, socket: Socket): void {
+  let wasLast: unknown
+  socket.prependOnceListener('end', () => (wasLast = Reflect.get(response, '_last')))
+  socket.once('end', () => Reflect.set(response, '_last', wasLast))
 }
 
 /**
