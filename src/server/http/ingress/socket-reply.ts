@@ -15,8 +15,23 @@ export interface ReplyOwner {
   onResponseSent(isLast: boolean): void
 }
 
-const CLOSE = 'Connection: close\r\n'
-const KEEP_ALIVE = `Connection: keep-alive\r\nKeep-Alive: timeout=${HTTP_LIMITS.keepAliveTimeoutMs / 1_000}\r\n`
+// A concatenated string is a tree of its pieces, and a write visits each of them. To keep that tree small, every header
+// starts with the preceding line break, and reused text is built with `join`, which returns a single piece.
+const STATUS_LINES = new Map(
+  Object.entries(STATUS_CODES).map(([code, reason]) => [Number(code), ['HTTP/1.1', code, reason].join(' ')]),
+)
+const CLOSE = '\r\nConnection: close\r\n'
+const KEEP_ALIVE_S = HTTP_LIMITS.keepAliveTimeoutMs / 1_000
+const KEEP_ALIVE = ['\r\nConnection: keep-alive\r\nKeep-Alive: timeout=', KEEP_ALIVE_S, '\r\n'].join('')
+
+/** Header names are constants in the handlers, so this map stays small. */
+const labels = new Map<string, string>()
+
+function labelOf(name: string): string {
+  let label = labels.get(name)
+  if (label === undefined) labels.set(name, (label = ['\r\n', name, ': '].join('')))
+  return label
+}
 
 let dateLine = ''
 let dateSecond = 0
@@ -25,7 +40,7 @@ function currentDateLine(): string {
   const second = Math.floor(Date.now() / 1_000)
   if (second !== dateSecond) {
     dateSecond = second
-    dateLine = `Date: ${new Date(second * 1_000).toUTCString()}\r\n`
+    dateLine = [labelOf('Date'), new Date(second * 1_000).toUTCString()].join('')
   }
   return dateLine
 }
@@ -130,14 +145,14 @@ export class SocketReply implements HttpReply {
   #headLines(status: number, own: FlatHeaders): string {
     this.headersSent = true
     const headers = this.#presetHeaders === undefined ? own : [...this.#presetHeaders, ...own]
-    let text = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\n`
+    let text = STATUS_LINES.get(status) ?? `HTTP/1.1 ${status} `
     for (let at = 0; at < headers.length; at += 2) {
       // The only value that handlers give this header is `close`.
       if (headers[at] === 'Connection') this.#isLast = true
-      text += `${headers[at]}: ${headers[at + 1]}\r\n`
+      text += labelOf(headers[at]!) + headers[at + 1]!
     }
     text += currentDateLine()
-    if (this.#isLast) return text
+    if (this.#isLast) return `${text}\r\n`
     this.#isLast = this.#owner.isClosing
     return text + (this.#isLast ? CLOSE : KEEP_ALIVE)
   }
