@@ -1,7 +1,7 @@
 // The last line of defence in a container. The budget counts live requests, but not garbage or anything else in the
 // process, so this guard compares the real memory use with the container's limit. It is consulted for every large
 // reservation, and polls for a while after every garbage collection. An idle process does not poll.
-import { readFileSync } from 'node:fs'
+import { openSync, readSync } from 'node:fs'
 import { PerformanceObserver } from 'node:perf_hooks'
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
@@ -98,10 +98,16 @@ export function memoryGuard(limitBytes: number, system: GuardedProcess): (bytes:
   }
 }
 
+/** The file stays open, because opening it costs more than reading it. */
+let statusFile: number | undefined
+const status = Buffer.allocUnsafeSlow(16_384)
+
 /** Excludes mapped files, because the kernel reclaims them before it kills a process. */
 function usedBytes(): number {
   try {
-    return 1_024 * Number(/^RssAnon:\s*(\d+)/m.exec(readFileSync('/proc/self/status', 'latin1'))![1])
+    statusFile ??= openSync('/proc/self/status', 'r')
+    const text = status.toString('latin1', 0, readSync(statusFile, status, 0, status.length, 0))
+    return 1_024 * Number(/^RssAnon:\s*(\d+)/m.exec(text)![1])
   } catch {
     // The system has no such figure, or no file descriptor is free. V8 knows most of the total.
     const heap = getHeapStatistics()
