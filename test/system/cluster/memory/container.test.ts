@@ -146,9 +146,11 @@ async function saturation(clients) {
   while (!(await Promise.race([started, delay(100, false)]))) if ((await metric('memory_budget_waiters')) > 0) return
 }
 
+/** Small requests must succeed without a retry. */
 async function expectToServe(value) {
-  await must('PUT', '/v1/kv/small', value)
-  expect(await must('GET', '/v1/kv/small')).toBe(value)
+  const { status, text } = await node.http('PUT', '/v1/kv/small?timeout=60s', value)
+  expect(status, text).toBeLessThan(300)
+  expect((await node.http('GET', '/v1/kv/small?timeout=60s')).text).toBe(value)
 }
 
 async function run(name, load) {
