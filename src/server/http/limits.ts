@@ -44,7 +44,7 @@ export const HTTP_LIMITS = {
   waitGraceMs: 30_000,
   /** Only one stream is allowed, because HTTP/1.1 sends responses in order and a second one would never start. */
   streamsPerConnectionMax: 1,
-  /** A connection is closed if it sends more than this while its long poll is waiting. */
+  /** The server stops reading from a connection that sends more than this while its long poll is waiting. */
   pipelinedBytesMax: 65_536,
   /** Interval between progress events on an otherwise idle stream. */
   streamIdleMs: 5_000,

@@ -266,16 +266,6 @@ describe('a fast-path connection', () => {
     await eventually(() => node.watches.map(({ isCancelled }) => isCancelled)).toEqual([true])
   })
 
-  it('closes if too many bytes are pipelined behind a long poll', async () => {
-    const { connect, node } = await fastPathApp()
-    const connection = await connect()
-    connection.send(get('a?wait=1h'))
-    await eventually(() => node.watches.length).toBe(1)
-    connection.send(get('b').repeat(2_000))
-    expect((await connection.closed()).length).toBe(0)
-    await eventually(() => node.watches[0].isCancelled).toBe(true)
-  })
-
   it.each([true, false])('sends no second response to a rejected upload (fast path: %s)', async (usesFastPath) => {
     const { connect } = await fastPathApp({ usesFastPath })
     const connection = await connect()

@@ -181,14 +181,33 @@ describe.each([true, false])('a connection (fast path: %s)', (usesFastPath) => {
   })
 
   it.each([
-    ['many requests', text('DELETE /v1/kv/a').repeat(3_000)],
-    ['a large body', text('PUT /v1/kv/a', 'x'.repeat(300_000))],
-  ])('closes if it has to buffer %s behind a long poll', async (_what, requests) => {
+    ['many writes', text('PUT /v1/kv/b', 'x'.repeat(1_000)), 300],
+    ['many reads', text(`GET /v1/kv/${'b'.repeat(4_000)}`), 30],
+    ['a large body', text('PUT /v1/kv/b', 'x'.repeat(300_000)), 1],
+  ])('serves %s after a long poll, although they exceed its buffer', async (_what, request, count) => {
     const { connection, node } = await open()
-    connection.send(text('GET /v1/kv/a?wait=1h'))
+    connection.send(text('GET /v1/kv/a?wait=300ms'))
     await eventually(() => node.watches.length).toBe(1)
-    connection.send(requests)
-    expect(String(await connection.closed())).toBe('')
-    expect(node.writes).toEqual([])
+    connection.send(request.repeat(count))
+    expect((await connection.answer()).status).toBe(204)
+    for (let nth = 0; nth < count; nth++) expect([200, 201, 404]).toContain((await connection.answer()).status)
+    expect(node.writes).toHaveLength(request.startsWith('PUT') ? count : 0)
+  })
+
+  it('reads a bounded amount ahead of a series of long polls', async () => {
+    const { connection, peer } = await open()
+    connection.send((text('GET /v1/kv/a?wait=1ms') + text('PUT /v1/kv/b', 'x'.repeat(1_000))).repeat(5_000))
+    for (let nth = 0; nth < 100; nth++) await connection.answer()
+    expect(peer.bytesRead).toBeLessThan(1_000_000)
+  })
+
+  it('discards the input after its last response instead of resetting the connection', async () => {
+    const { connection, node, peer } = await open()
+    const last = text('PUT /v1/kv/b', 'x'.repeat(1_700_000)).replace('Host:', 'Connection: close\r\nHost:')
+    const input = text('PUT /v1/kv/a', 'x') + last + text('DELETE /v1/kv/a')
+    connection.send(input)
+    expect(statusesIn(await connection.closed())).toEqual([201, 413])
+    await eventually(() => peer.bytesRead).toBeGreaterThanOrEqual(input.length)
+    expect(node.writes).toHaveLength(1)
   })
 })

@@ -6,6 +6,7 @@ import type { FastifyBaseLogger } from 'fastify'
 import { containEvents } from '../../../lib/contain.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import { containServer, type AbortConnection } from './faults.ts'
+import { closeLingering } from './lingering-close.ts'
 import { peekBytes, isHttp2Preface } from './protocol-detection.ts'
 
 /** The state of a connection, as reported by the fast path, Node's server or the protocol handler. */
@@ -150,6 +151,8 @@ export class ClientConnections {
   serveByNode(socket: Socket): TrackedConnection {
     const states = new NodeHttpConnection(socket, this.nextUse())
     if (this.#states.has(socket)) this.#states.set(socket, states)
+    // Node's server calls this after a response with `Connection: close`.
+    socket.destroySoon = () => closeLingering(socket)
     this.#toNode(socket)
     if (this.#isClosing) socket.setTimeout(HTTP_LIMITS.closingIdleMs)
     return states

@@ -7,6 +7,7 @@ import type { Socket } from 'node:net'
 import { EMPTY_BYTES } from '../../../lib/bytes.ts'
 import { contained } from '../../../lib/contain.ts'
 import type { ClientConnections, TrackedConnection } from '../connections/connections.ts'
+import { closeLingering } from '../connections/lingering-close.ts'
 import type { BodyStream } from '../exchange.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import type { ProtocolErrors } from '../responses/protocol-errors.ts'
@@ -38,7 +39,7 @@ class FastPathConnection implements TrackedConnection, ReplyOwner {
   /** The body that is still arriving, possibly after an error response. */
   #body: SocketBody | undefined
   #bodyTimer: NodeJS.Timeout | undefined
-  /** Bytes that have been read but not yet processed. They stay here only during a long poll. */
+  /** Unprocessed bytes. They stay here only during a long poll, which keeps reading to notice a disconnect. */
   #pipelined: Buffer | undefined
   #isLongPoll = false
   #isHalfClosed = false
@@ -80,13 +81,11 @@ class FastPathConnection implements TrackedConnection, ReplyOwner {
     if (this.#reply === undefined) {
       this.#pipelined = undefined
       if (!this.#isEnding) this.#begin(bytes)
-    } else if (!this.#isLongPoll) {
+    } else if (!this.#isLongPoll || bytes.length > HTTP_LIMITS.pipelinedBytesMax) {
       // The socket keeps the bytes, so that it reports a half-close only after they have been processed.
       this.#pipelined = undefined
       this.socket.pause().unshift(bytes)
     }
-    // A long poll keeps reading, because a paused socket cannot notice that the client has disconnected.
-    else if (bytes.length > HTTP_LIMITS.pipelinedBytesMax) this.socket.destroy()
   }
 
   #begin(bytes: Buffer): void {
@@ -162,15 +161,12 @@ class FastPathConnection implements TrackedConnection, ReplyOwner {
     this.#reply = undefined
     this.#isLongPoll = false
     this.#isEnding ||= isLast
-    // Input is discarded for a while, because closing with unread data could make the client lose the response.
-    if (this.#isEnding) this.socket.end(() => this.#closeAfter(HTTP_LIMITS.lingerMs))
+    if (this.#isEnding) {
+      this.#forgetBody()?.truncate()
+      return closeLingering(this.socket)
+    }
     if (this.socket.isPaused()) this.socket.resume()
     this.#advance()
-  }
-
-  #closeAfter(delayMs: number): void {
-    const timer = setTimeout(() => this.socket.destroy(), delayMs).unref()
-    this.socket.once('close', () => clearTimeout(timer))
   }
 
   // ----------------------------------------------------------------------------------------------------- socket events

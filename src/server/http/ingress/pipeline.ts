@@ -31,7 +31,7 @@ export class Pipeline {
   /** True if the server may have stopped reading from the socket until earlier requests are complete. */
   static isHolding(socket: Socket): boolean {
     const pipeline = pipelines.get(socket)
-    return isPausedByNode(socket) || (pipeline !== undefined && pipeline.#waiting.length > 0)
+    return isPausedByNode(socket) || (pipeline !== undefined && (pipeline.#waiting.length > 0 || pipeline.#isFull))
   }
 
   private constructor(socket: Socket) {
@@ -44,7 +44,7 @@ export class Pipeline {
     socket.on('pause', () => {
       if (this.#longPollStart === undefined) return
       if (isPausedByNode(socket)) socket.destroy()
-      else socket.resume()
+      else if (!this.#isFull) socket.resume()
     })
   }
 
@@ -59,6 +59,7 @@ export class Pipeline {
   /** Declares that the response waits for an event. It is then abandoned if the client half-closes the connection. */
   onLongPoll(response: ServerResponse): void {
     this.#longPolls.set(response, this.#socket.bytesRead)
+    response.once('finish', this.#update)
     if (response.socket === null) response.once('socket', this.#update)
     else this.#update()
   }
@@ -67,6 +68,13 @@ export class Pipeline {
   get #longPollStart(): number | undefined {
     const oldest = responseOf(this.#socket)
     return oldest === undefined || oldest.writableEnded ? undefined : this.#longPolls.get(oldest)
+  }
+
+  /** True if reading must stop until earlier requests are complete. A closing connection discards its input instead. */
+  get #isFull(): boolean {
+    const { bytesRead, writableEnded } = this.#socket
+    const bytes = bytesRead - (this.#longPollStart ?? bytesRead)
+    return !writableEnded && (this.#waiting.length > READ_AHEAD || bytes > HTTP_LIMITS.pipelinedBytesMax)
   }
 
   /** Starts the first waiting request once it is the oldest, together with any safe requests that follow a safe one. */
@@ -81,17 +89,15 @@ export class Pipeline {
   }
 
   readonly #update = (): void => {
-    if (this.#waiting.length <= READ_AHEAD || this.#longPollStart !== undefined) this.#socket.resume()
+    if (!this.#isFull) this.#socket.resume()
     this.#regulate()
   }
 
-  /** Stops reading while many requests are waiting. A long poll keeps reading, in order to notice a disconnect. */
+  /** Ends a long poll at a half-close, and stops reading while the pipeline is full. */
   readonly #regulate = (): void => {
     const socket = this.#socket
-    const start = this.#longPollStart
-    if (start === undefined) {
-      // Node's parser reads from the handle and stops only on the event, which `pause` omits if it was called before.
-      if (this.#waiting.length > READ_AHEAD) socket.pause().emit('pause')
-    } else if (socket.readableEnded || socket.bytesRead - start > HTTP_LIMITS.pipelinedBytesMax) socket.destroy()
+    if (socket.readableEnded && this.#longPollStart !== undefined) socket.destroy()
+    // Node's parser reads from the handle and stops only on the event, which `pause` omits if it was called before.
+    else if (this.#isFull) socket.pause().emit('pause')
   }
 }

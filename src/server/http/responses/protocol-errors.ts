@@ -127,7 +127,6 @@ export class ProtocolErrors {
     socket.end(`${text}\r\n${rejection.body}`)
     socket.resume()
     const cut = setTimeout(() => socket.destroy(), HTTP_LIMITS.lingerMs).unref()
-    socket.on('end', () => socket.destroy())
     socket.on('close', () => clearTimeout(cut))
   }
 }

@@ -1,0 +1,16 @@
+// Closing a socket with unread input resets the connection, and the client loses the responses that it has not read
+// yet (RFC 9112, section 9.6). The server therefore half-closes first, and discards the input for a while.
+import type { Socket } from 'node:net'
+import { HTTP_LIMITS } from '../limits.ts'
+
+/** Closes a connection after its last response. No further request is parsed. */
+export function closeLingering(socket: Socket): void {
+  // A `data` listener also detaches Node's parser from the handle.
+  socket.removeAllListeners('data').on('data', () => {})
+  // The parser may have stopped the handle without telling the stream, so `resume` alone would not restart it.
+  if (socket.readable) socket.resume()._read(0)
+  socket.end(() => {
+    const timer = setTimeout(() => socket.destroy(), HTTP_LIMITS.lingerMs).unref()
+    socket.once('close', () => clearTimeout(timer))
+  })
+}
