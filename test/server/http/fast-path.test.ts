@@ -277,6 +277,7 @@ describe('a fast-path connection', () => {
 
   it('closes after its last response, even if the client keeps sending', async () => {
     const fixture = await fastPathApp()
+    fixture.app.server.server.requestTimeout = 500
     const connection = await fixture.connect()
     connection.socket.allowHalfOpen = true
     connection.send(get('a', `${HOST}Connection: close\r\n`))

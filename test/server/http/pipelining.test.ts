@@ -1,6 +1,7 @@
 // Pipelined requests and half-closed connections, on the fast path and on Node's server.
 import { once } from 'node:events'
 import { describe, expect, it } from 'vitest'
+import { HTTP_LIMITS } from '../../../src/server/http/limits.ts'
 import { eventually, listenApp } from './harness.ts'
 
 const text = (line, body = '') => `${line} HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${body.length}\r\n\r\n${body}`
@@ -192,6 +193,32 @@ describe.each([true, false])('a connection (fast path: %s)', (usesFastPath) => {
     expect((await connection.answer()).status).toBe(204)
     for (let nth = 0; nth < count; nth++) expect([200, 201, 404]).toContain((await connection.answer()).status)
     expect(node.writes).toHaveLength(request.startsWith('PUT') ? count : 0)
+  })
+
+  it('ends a long poll whose client has gone after the server stopped reading', async () => {
+    const { connection, node, peer } = await open()
+    connection.send(text('GET /v1/kv/a?wait=1h'))
+    await eventually(() => node.watches.length).toBe(1)
+    connection.send(text('PUT /v1/kv/b', 'x'.repeat(1_000_000)))
+    await eventually(() => peer.bytesRead).toBeGreaterThan(65_536)
+    connection.close()
+    await eventually(() => node.watches[0].isCancelled).toBe(true)
+    expect(node.writes).toEqual([])
+  })
+
+  it('keeps discarding input while it arrives after the last request', async () => {
+    const { connection, node, peer } = await open()
+    const put = text('PUT /v1/kv/a', 'x')
+    connection.socket.allowHalfOpen = true
+    connection.send(put.replace('Host:', 'Connection: close\r\nHost:') + put)
+    expect((await connection.answer()).status).toBe(201)
+    for (const until = performance.now() + 2 * HTTP_LIMITS.lingerMs; performance.now() < until;) {
+      const before = peer.bytesRead
+      connection.send(put)
+      await eventually(() => peer.bytesRead).toBeGreaterThan(before)
+    }
+    await eventually(() => peer.destroyed).toBe(true)
+    expect(node.writes).toHaveLength(1)
   })
 
   it('reads a bounded amount ahead of a series of long polls', async () => {

@@ -152,7 +152,7 @@ export class ClientConnections {
     const states = new NodeHttpConnection(socket, this.nextUse())
     if (this.#states.has(socket)) this.#states.set(socket, states)
     // Node's server calls this after a response with `Connection: close`.
-    socket.destroySoon = () => closeLingering(socket)
+    socket.destroySoon = () => closeLingering(socket, this.server.requestTimeout)
     this.#toNode(socket)
     if (this.#isClosing) socket.setTimeout(HTTP_LIMITS.closingIdleMs)
     return states

@@ -12,6 +12,7 @@ import type { BodyStream } from '../exchange.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import type { ProtocolErrors } from '../responses/protocol-errors.ts'
 import type { Dispatcher } from './dispatcher.ts'
+import { monitorPaused } from './half-close.ts'
 import { parseRequestHead, type RequestHead } from './request-head.ts'
 import { SocketBody } from './socket-body.ts'
 import { SocketReply, type ReplyOwner } from './socket-reply.ts'
@@ -85,6 +86,7 @@ class FastPathConnection implements TrackedConnection, ReplyOwner {
       // The socket keeps the bytes, so that it reports a half-close only after they have been processed.
       this.#pipelined = undefined
       this.socket.pause().unshift(bytes)
+      if (this.#isLongPoll) monitorPaused(this.socket, this.#reply)
     }
   }
 
@@ -163,7 +165,7 @@ class FastPathConnection implements TrackedConnection, ReplyOwner {
     this.#isEnding ||= isLast
     if (this.#isEnding) {
       this.#forgetBody()?.truncate()
-      return closeLingering(this.socket)
+      return closeLingering(this.socket, this.#options.connections.server.requestTimeout)
     }
     if (this.socket.isPaused()) this.socket.resume()
     this.#advance()

@@ -11,7 +11,7 @@ const CHECK_MS = 500
 /** A response that starts within this many checks needs no interim response. */
 const QUIET_CHECKS = 4
 
-const monitored = new WeakSet<Socket>()
+const monitored = new WeakSet<object>()
 
 /** May be called for every request of a connection. */
 export function monitorHalfClose(socket: Socket): void {
@@ -19,6 +19,16 @@ export function monitorHalfClose(socket: Socket): void {
   monitored.add(socket)
   if (socket.readableEnded) probe(socket)
   else socket.once('end', () => probe(socket))
+}
+
+/** A paused socket reports no disconnect either. This probes it until the current HTTP/1.1 response starts. */
+export function monitorPaused(socket: Socket, response: { readonly headersSent: boolean }): void {
+  if (monitored.has(response)) return
+  monitored.add(response)
+  const timer = setInterval(() => {
+    if (response.headersSent || !socket.writable) clearInterval(timer)
+    else if (socket.writableLength === 0) socket.write('HTTP/1.1 100 Continue\r\n\r\n')
+  }, QUIET_CHECKS * CHECK_MS).unref()
 }
 
 function probe(socket: Socket): void {

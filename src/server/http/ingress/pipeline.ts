@@ -5,6 +5,7 @@ import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { responseOf } from '../connections/connections.ts'
 import { HTTP_LIMITS } from '../limits.ts'
+import { monitorPaused } from './half-close.ts'
 
 const isSafe = ({ req: { method } }: ServerResponse): boolean => method === 'GET' || method === 'HEAD'
 
@@ -43,8 +44,10 @@ export class Pipeline {
     // resumed, and `#regulate` limits the input. With too many queued responses, it cannot be resumed.
     socket.on('pause', () => {
       if (this.#longPollStart === undefined) return
+      const poll = responseOf(socket)!
       if (isPausedByNode(socket)) socket.destroy()
       else if (!this.#isFull) socket.resume()
+      else if (poll.req.httpVersionMinor > 0) monitorPaused(socket, poll)
     })
   }
 

@@ -68,6 +68,8 @@ export class ProtocolErrors {
     const latest = this.#latestResponses.get(socket)
     if (latest !== undefined) stayOpenAfter(latest, socket)
     const respond = (): void => {
+      // The last response has been sent, and the connection is already discarding its input.
+      if (socket.writableEnded && stopsParser(error)) return
       const pending = pendingResponseOf(socket)
       if (error.code === 'ECONNRESET' || !socket.writable) socket.destroy()
       else if (pending !== undefined && stopsParser(error)) pending.once('finish', respond)
