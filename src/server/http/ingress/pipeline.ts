@@ -41,7 +41,7 @@ export class Pipeline {
     // Node resumes the socket after each request that it has parsed.
     socket.on('resume', this.#regulate).on('end', this.#regulate)
     // A paused socket cannot notice that the client of a long poll has gone. After a pause for an unread body, it is
-    // resumed, and `#regulate` limits the input. With too many queued responses, it cannot be resumed.
+    // resumed, or probed if the pipeline is full. With too many queued responses, it cannot be resumed.
     socket.on('pause', () => {
       if (this.#longPollStart === undefined) return
       const poll = responseOf(socket)!
