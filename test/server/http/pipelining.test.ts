@@ -195,9 +195,9 @@ describe.each([true, false])('a connection (fast path: %s)', (usesFastPath) => {
     expect(node.writes).toHaveLength(request.startsWith('PUT') ? count : 0)
   })
 
-  it('ends a long poll whose client has gone after the server stopped reading', async () => {
+  it.each(['1.1', '1.0'])('ends an HTTP/%s long poll whose client left a full pipeline behind', async (version) => {
     const { connection, node, peer } = await open()
-    connection.send(text('GET /v1/kv/a?wait=1h'))
+    connection.send(text('GET /v1/kv/a?wait=1h').replace('1.1', `${version}\r\nConnection: keep-alive`))
     await eventually(() => node.watches.length).toBe(1)
     connection.send(text('PUT /v1/kv/b', 'x'.repeat(1_000_000)))
     await eventually(() => peer.bytesRead).toBeGreaterThan(65_536)
@@ -210,14 +210,18 @@ describe.each([true, false])('a connection (fast path: %s)', (usesFastPath) => {
     const { connection, node, peer } = await open()
     const put = text('PUT /v1/kv/a', 'x')
     connection.socket.allowHalfOpen = true
+    let lastInputMs = performance.now()
     connection.send(put.replace('Host:', 'Connection: close\r\nHost:') + put)
     expect((await connection.answer()).status).toBe(201)
-    for (const until = performance.now() + 2 * HTTP_LIMITS.lingerMs; performance.now() < until;) {
-      const before = peer.bytesRead
+    // If the machine stalls, the connection is idle and may close early.
+    for (const until = lastInputMs + 2 * HTTP_LIMITS.lingerMs; lastInputMs < until && !peer.destroyed;) {
+      const [before, sentAtMs] = [peer.bytesRead, performance.now()]
       connection.send(put)
-      await eventually(() => peer.bytesRead).toBeGreaterThan(before)
+      await eventually(() => peer.bytesRead > before || peer.destroyed).toBe(true)
+      if (peer.bytesRead > before) lastInputMs = sentAtMs
     }
     await eventually(() => peer.destroyed).toBe(true)
+    expect(performance.now() - lastInputMs).toBeGreaterThan(HTTP_LIMITS.lingerMs / 2)
     expect(node.writes).toHaveLength(1)
   })
 

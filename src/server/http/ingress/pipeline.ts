@@ -41,13 +41,14 @@ export class Pipeline {
     // Node resumes the socket after each request that it has parsed.
     socket.on('resume', this.#regulate).on('end', this.#regulate)
     // A paused socket cannot notice that the client of a long poll has gone. After a pause for an unread body, it is
-    // resumed, or probed if the pipeline is full. With too many queued responses, it cannot be resumed.
+    // resumed, or probed if the pipeline is full. Too many queued responses prevent the former, HTTP/1.0 the latter.
     socket.on('pause', () => {
       if (this.#longPollStart === undefined) return
       const poll = responseOf(socket)!
       if (isPausedByNode(socket)) socket.destroy()
       else if (!this.#isFull) socket.resume()
       else if (poll.req.httpVersionMinor > 0) monitorPaused(socket, poll)
+      else socket.destroy()
     })
   }
 
