@@ -429,7 +429,7 @@ export class QuorateNode implements facade.NodeWithValues {
     if (this.#ports.states.isDistrusted) return 'the state is wrong: restarting to receive a snapshot'
     if (this.#driver.raft.standing === 'stateless') return 'no usable state; waiting for a snapshot from the leader'
     if (this.#services.reads.freshAtMs === undefined) return 'not yet caught up with the leader'
-    if (this.#cluster.upgrade.isBootstrapping) return 'the new cluster is still raising its cluster version'
+    if (this.#cluster.upgrade.isBootstrapping) return 'the new cluster is still choosing its version and id'
     return backlog > LIMITS.inflightCommandsMax ? `${backlog} entries behind` : 'ok'
   }
 

@@ -14,6 +14,7 @@ class Bench {
   readonly clock = new VirtualClock()
   readonly raft = { isLeader: true, leaderId: 'n1' as string | undefined, term: 3 }
   readonly meta = { clusterVersion: 1, term: 3 }
+  readonly configuration = {}
   readonly hellos = new Map<string, PeerHello>()
   readonly proposed: Command[] = []
   /** The response to each proposal. */
@@ -23,7 +24,7 @@ class Bench {
   upgrade(): Upgrade {
     const members = ['n1', 'n2', 'n3'].map((name) => ({ id: name, name, peer: '' }))
     return new Upgrade({
-      roster: { self: members[0]!, members },
+      roster: { self: members[0]!, members, configuration: this.configuration },
       options: this.options,
       raft: this.raft as UpgradeParts['raft'],
       states: { current: { meta: this.meta } } as UpgradeParts['states'],
@@ -271,10 +272,12 @@ describe('bootstrap', () => {
     for (const name of ['n2', 'n3']) fixture.runs(name, FRESH)
   })
 
-  it('lasts until the version is raised', () => {
+  it('lasts until the version is raised and the cluster has an instance id', () => {
     const upgrade = fixture.upgrade()
     expect(upgrade.isBootstrapping).toBe(true)
     fixture.meta.clusterVersion = CLUSTER_VERSION_MAX
+    expect(upgrade.isBootstrapping).toBe(true)
+    fixture.configuration.membership = { instanceId: '0'.repeat(16) }
     expect(upgrade.isBootstrapping).toBe(false)
   })
 

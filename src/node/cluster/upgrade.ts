@@ -22,7 +22,7 @@ const RAISE_TIMEOUT_MS = 5_000
 const BOOTSTRAP_WAIT_MS = 5_000
 
 export interface UpgradeParts {
-  readonly roster: Pick<Roster, 'self' | 'members'>
+  readonly roster: Pick<Roster, 'self' | 'members' | 'configuration'>
   /**
    * In `manual` mode, the leader raises the version automatically only in a new cluster: it is at version 1, and every
    * data directory was created by a release that supports the new version.
@@ -110,13 +110,13 @@ export class Upgrade {
   }
 
   /**
-   * Whether this is a new cluster that has not raised its version yet. During that time a write would be stored without
-   * its author and timestamp, so writes wait and the node is not ready. This is false in a cluster that an earlier
-   * release created.
+   * Whether this is a new cluster that has yet to raise its version and choose its instance id. A write would be stored
+   * without its author and timestamp, and its client could not tell the cluster from a restored one. Writes therefore
+   * wait, and the node is not ready. This is false in a cluster that an earlier release created.
    */
   get isBootstrapping(): boolean {
-    const { options, clock } = this.#parts
-    if (this.version > 1 || !this.#isNew(options?.foundedVersion)) return false
+    const { options, clock, roster } = this.#parts
+    if (roster.configuration.membership !== undefined || !this.#isNew(options?.foundedVersion)) return false
     if (clock.now() >= (this.#bootstrapDeadlineMs ?? Infinity)) return false
     return this.#others.every(({ hello }) => hello === undefined || this.#isNew(hello.foundedVersion))
   }

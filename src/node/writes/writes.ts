@@ -51,7 +51,7 @@ export interface WritePort {
   readonly auth: AuthState
   readonly coordination: LeasesAndLocks
   readonly clusterVersion: number
-  /** True while a new cluster has yet to raise its cluster version. */
+  /** True while a new cluster has yet to raise its cluster version and choose its instance id. */
   readonly isBootstrapping: boolean
   /** The current term, which is the leader's term if there is a leader. */
   readonly term: Term

@@ -73,6 +73,19 @@ it('a backup contains all acknowledged writes, and restores a whole cluster', as
   expect(again.revision).toBeGreaterThan(revision + 1_000)
 })
 
+const storeOfFirstWrite = (node) =>
+  until('a write succeeds', async () => {
+    const response = await fetch(`${node.url}/v1/kv/a`, { method: 'PUT', body: 'x' }).catch(() => undefined)
+    await response?.text()
+    return response?.ok && response.headers.get('quorate-store')
+  })
+
+it.each([1, 3])('a new cluster of %d has the id that a restore changes before its first write', async (nodes) => {
+  cluster = await RealCluster.create({ nodes })
+  const stores = await Promise.all(cluster.nodes.map((node) => storeOfFirstWrite(node.start())))
+  expect([...new Set(stores)]).toEqual([expect.stringMatching(/^main [\da-f]{16}$/)])
+})
+
 it('caches and locks notice that a cluster was restored', async () => {
   cluster = await RealCluster.start({ nodes: 1 })
   const [node] = cluster.nodes
