@@ -14,6 +14,9 @@ export const LIMITS = {
   batchValueReadsMax: 64,
   /** The number of appends that a node may have proposed but not yet applied (writes/append-limiter.ts). */
   activeAppendsMax: 128,
+  /** That limit falls to this number while appends take longer than `slowAppendMs`. */
+  activeAppendsMin: 8,
+  slowAppendMs: 1_000,
   /** Size of one encoded command. With its overhead, it must fit into `peerFrameBytesMax`. */
   commandBytesMax: 3 * MiB,
   /** Commands that this node has accepted but not yet completed. Further commands fail with OVERLOADED. */

@@ -66,6 +66,11 @@ export class NodeView {
     return this.#driver.applier.appliedIndex
   }
 
+  get backlogIndex(): LogIndex {
+    const { leaderId, commitIndex, lastIndex } = this.#driver.raft
+    return leaderId === undefined ? commitIndex : lastIndex
+  }
+
   get store(): StateStore {
     return this.#ports.states.current
   }

@@ -44,7 +44,12 @@ test.each<[string, ...number[]]>([
   ['requests that wait for locks', LIMITS.waitingLocksMax],
   ['requests and responses in memory', BUDGET_LIMITS.bytesMax],
   ['writes in flight', LIMITS.inflightCommandsMax, LIMITS.inflightBytesMax],
-  ['appends in flight, including those in transactions and etcd puts with `ignore_value`', LIMITS.activeAppendsMax],
+  [
+    'appends in flight, including those in transactions and etcd puts with `ignore_value`',
+    LIMITS.activeAppendsMax,
+    LIMITS.activeAppendsMin,
+    LIMITS.slowAppendMs,
+  ],
   ['reads in flight; listings', LIMITS.waitingReadsMax, LIMITS.openListingsMax],
   ['writes that wait for a leader', LIMITS.heldRequestsMax, LIMITS.leaderWaitMsMax],
 ])('limits.md states the limit for: %s', (what, ...limits) => {

@@ -25,7 +25,7 @@ it('an account is limited to half only for a while after it has crowded out anot
 })
 
 it('an append that times out while it waits is never resumed, and takes no slot', () => {
-  const limiter = new AppendLimiter(expect.unreachable, () => [])
+  const limiter = new AppendLimiter(new VirtualClock(), expect.unreachable, () => [])
   const appends = Array.from({ length: LIMITS.activeAppendsMax + 2 }, (_, at) => ({
     command: { op: 'append', key: `key${at}`, value: Buffer.from('x') },
   }))

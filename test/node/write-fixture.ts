@@ -26,6 +26,7 @@ export class WriteFixture implements WritePort {
   isLeader = false
   leaderId: NodeId | undefined = LEADER
   appliedIndex = 0
+  backlogIndex = 0
   clusterVersion = 4
   isBootstrapping = false
   term = 1

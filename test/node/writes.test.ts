@@ -42,7 +42,7 @@ describe('the write path', () => {
     fixture.advance(3_000)
     expect(sentKeys().slice(max)).toEqual(['put'])
     expect(outcomes).toMatchObject([{ code: 'TIMEOUT', outcome: 'not-applied' }])
-    fixture.apply({ index: 1, term: 1 }, fixture.sent[0])
+    fixture.sent.forEach((group, at) => fixture.apply({ index: at + 1, term: 1 }, group))
     fixture.clock.settle()
     expect(sentKeys().slice(max)).toEqual(['put', 'first', 'second'])
   })
@@ -451,4 +451,40 @@ it('a waiting append must pass admission again when it replaces appends that los
   fixture.rejection = ({ key }) => (key === 'b' ? new QuorateError('OVERLOADED', 'full') : undefined)
   fixture.clock.settle()
   expect([heard, fixture.sent]).toMatchObject([[{ code: 'OVERLOADED' }], []])
+})
+
+describe.each([
+  ['a timeout', 100, { kind: 'proposed', id: { index: 5, term: 1 } }],
+  ['a lost connection', 60_000, { kind: 'lost' }],
+])('appends that fail after %s keep their slots', (_cause, timeoutMs, response) => {
+  it.each([
+    ['applied', { appliedIndex: 5, backlogIndex: 9 }],
+    ['truncated', { appliedIndex: 3, backlogIndex: 3 }],
+  ])('until their entries are %s', (_how, progress) => {
+    fixture = Object.assign(new WriteFixture(), { backlogIndex: 5 })
+    const max = LIMITS.activeAppendsMax
+    const outcomes = []
+    for (let nth = 0; nth < max; nth++)
+      fixture.writes.submit(appendTo('a'), timeoutMs, ({ outcome }) => outcomes.push(outcome))
+    for (let nth = 0; nth <= max; nth++) fixture.writes.submit(appendTo('b'), 60_000, () => {})
+    fixture.clock.settle()
+    for (const group of fixture.sent) group.answer(response)
+    fixture.advance(30_000)
+    expect(outcomes).toEqual(Array(max).fill('unknown'))
+    expect(sentOps()).toHaveLength(max)
+    Object.assign(fixture, progress).advance(50)
+    expect(sentOps()).toHaveLength(max + LIMITS.activeAppendsMin)
+  })
+})
+
+it('fewer appends are in flight while they are slow, and more again when they are fast', () => {
+  fixture = new WriteFixture()
+  for (let nth = 0; nth < 1_000; nth++) fixture.writes.submit(appendTo('a'), 60_000, () => {})
+  const inFlight = [2_000, 2_000, 50, 50, 50, 50, 50, 50].map((applyMs) => {
+    fixture.advance(applyMs)
+    const count = sentOps().length
+    for (const group of fixture.sent.splice(0)) fixture.apply({ index: fixture.appliedIndex + 1, term: 1 }, group)
+    return count
+  })
+  expect(inFlight).toEqual([128, 8, 8, 16, 32, 64, 128, 128])
 })

@@ -48,6 +48,8 @@ export interface WritePort {
   readonly isLeader: boolean
   readonly leaderId: NodeId | undefined
   readonly appliedIndex: LogIndex
+  /** The last entry that this node expects to apply. It decreases if the log is truncated or the leader is lost. */
+  readonly backlogIndex: LogIndex
   readonly auth: AuthState
   readonly coordination: LeasesAndLocks
   readonly clusterVersion: number
@@ -92,10 +94,7 @@ export class Writes {
   #arrivals = 0
   readonly #outstanding = new TransientSet<QueuedWrite>()
   #outstandingBytes = 0
-  readonly #appends = new AppendLimiter(
-    () => this.#port.coordination,
-    () => this.#outstanding.values(),
-  )
+  readonly #appends: AppendLimiter
   readonly #retryOrder = new RetryOrder()
   readonly #submissions = new TransientMap<Submission>()
   /** Submissions by the log index of their entry. */
@@ -108,6 +107,11 @@ export class Writes {
     this.#self = self
     this.#port = port
     this.#proposer = proposer
+    this.#appends = new AppendLimiter(
+      clock,
+      () => port.coordination,
+      () => this.#outstanding.values(),
+    )
   }
 
   /** The number of writes that have been accepted but not completed. */
@@ -240,6 +244,7 @@ export class Writes {
   /** Fails overdue writes. Called periodically. */
   sweep(): void {
     const now = this.#clock.now()
+    this.#appends.reclaim(this.#port.appliedIndex, this.#port.backlogIndex, this.#resume)
     for (const write of this.#outstanding.values()) {
       if (now >= write.deadlineMs) this.#resolve(write, writeTimedOut(write), timingUntil(now, write))
       else if (!write.isProposed && now >= write.heldUntilMs) this.#resolve(write, noLeader(), timingUntil(now, write))
@@ -501,6 +506,8 @@ export class Writes {
     this.#outstandingBytes -= write.sizeBytes
     if (outcome instanceof QuorateError && FAILOVER_CODES.has(outcome.code))
       this.#retryOrder.noteDoubtful(write, this.#arrivals)
+    if (outcome instanceof QuorateError && outcome.outcome === 'unknown')
+      this.#appends.abandon(write, this.#port.backlogIndex)
     if (this.#appends.end(write, this.#resume)) this.#requestFlush()
     write.done(outcome, timing)
   }
