@@ -12,11 +12,14 @@ export const LIMITS = {
    * Range scans and lease removals count as several reads (see `applyCostOf`).
    */
   batchValueReadsMax: 64,
-  /** The number of appends that a node may have proposed but not yet applied (writes/append-limiter.ts). */
-  activeAppendsMax: 128,
-  /** That limit falls to this number while appends take longer than `slowAppendMs`. */
-  activeAppendsMin: 8,
-  slowAppendMs: 1_000,
+  /** The work that a node may have proposed but not yet applied (writes/cost-window.ts). */
+  activeWork: {
+    appends: { min: 8, initial: 128, max: 128 },
+    scans: { min: 1, initial: 8, max: 256 },
+    values: { min: 32, initial: 256, max: 4_096 },
+  },
+  /** A write that takes longer lowers those limits. */
+  slowWriteMs: 1_000,
   /** Size of one encoded command. With its overhead, it must fit into `peerFrameBytesMax`. */
   commandBytesMax: 3 * MiB,
   /** Commands that this node has accepted but not yet completed. Further commands fail with OVERLOADED. */

@@ -46,10 +46,11 @@ test.each<[string, ...number[]]>([
   ['writes in flight', LIMITS.inflightCommandsMax, LIMITS.inflightBytesMax],
   [
     'appends in flight, including those in transactions and etcd puts with `ignore_value`',
-    LIMITS.activeAppendsMax,
-    LIMITS.activeAppendsMin,
-    LIMITS.slowAppendMs,
+    LIMITS.activeWork.appends.max,
+    LIMITS.activeWork.appends.min,
   ],
+  ['range scans in flight, in writes', LIMITS.activeWork.scans.min, LIMITS.activeWork.scans.max],
+  ['value reads in flight, in other writes', LIMITS.activeWork.values.min, LIMITS.activeWork.values.max],
   ['reads in flight; listings', LIMITS.waitingReadsMax, LIMITS.openListingsMax],
   ['writes that wait for a leader', LIMITS.heldRequestsMax, LIMITS.leaderWaitMsMax],
 ])('limits.md states the limit for: %s', (what, ...limits) => {

@@ -3,7 +3,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { FairShare } from '../../src/node/auth/fair-share.ts'
 import { notReady, overloaded } from '../../src/node/errors.ts'
 import { LIMITS } from '../../src/node/limits.ts'
-import { AppendLimiter } from '../../src/node/writes/append-limiter.ts'
+import { CostLimiter } from '../../src/node/writes/cost-limiter.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 
@@ -25,8 +25,8 @@ it('an account is limited to half only for a while after it has crowded out anot
 })
 
 it('an append that times out while it waits is never resumed, and takes no slot', () => {
-  const limiter = new AppendLimiter(new VirtualClock(), expect.unreachable, () => [])
-  const appends = Array.from({ length: LIMITS.activeAppendsMax + 2 }, (_, at) => ({
+  const limiter = new CostLimiter(new VirtualClock(), expect.unreachable, () => [])
+  const appends = Array.from({ length: LIMITS.activeWork.appends.max + 2 }, (_, at) => ({
     command: { op: 'append', key: `key${at}`, value: Buffer.from('x') },
   }))
   const [expired, next] = appends.filter((write) => !limiter.admit(write))

@@ -11,7 +11,7 @@ it('writes that would overtake a lost one fail, and a retry applies all in order
   const cluster = await MemoryCluster.started(3, { isNew: true })
   const [follower] = cluster.followers
   await cluster.must(follower, { op: 'session-open', session, ttlMs: 600_000 })
-  const texts = Array.from({ length: LIMITS.activeAppendsMax + 2 }, (_, nth) => `${nth},`)
+  const texts = Array.from({ length: LIMITS.activeWork.appends.max + 2 }, (_, nth) => `${nth},`)
   const appends = texts.map((text) => ({ op: 'append', key: 'log', value: Buffer.from(text), condition: NO_CONDITION }))
   const commands = [...appends, put('other', '')]
   for (const [nth, command] of commands.entries())

@@ -3,6 +3,8 @@ import { beforeEach, describe, expect, it } from 'vitest'
 import { CLUSTER_VERSION_MAX } from '../../src/api/cluster-version.ts'
 import { type ClientCommand, NO_CONDITION } from '../../src/api/commands.ts'
 import { QuorateError } from '../../src/api/errors.ts'
+import { Prng } from '../../src/lib/prng.ts'
+import { casesOf } from '../support/seed.ts'
 import { LIMITS } from '../../src/node/limits.ts'
 import { WriteFixture, errorOf, LEADER, putResult, SELF, type Outcome, type Sent } from './write-fixture.ts'
 
@@ -24,7 +26,7 @@ describe('the write path', () => {
   })
 
   it('defers appends beyond a limit in arrival order, and lets other writes pass', () => {
-    const max = LIMITS.activeAppendsMax
+    const max = LIMITS.activeWork.appends.max
     const outcomes: unknown[] = []
     const append = (key: string, timeoutMs: number): void =>
       fixture.writes.submit(
@@ -74,7 +76,7 @@ describe('the write path', () => {
       ['an unlock that deletes its key', [unlock('with key')]],
       ['an unlock', [unlock('lock')]],
     ])('behind a waiting append: %s', (_what, later) => {
-      submit(txn(...Array.from({ length: LIMITS.activeAppendsMax }, (_, nth) => appendTo(`other${nth}`))))
+      submit(txn(...Array.from({ length: LIMITS.activeWork.appends.max }, (_, nth) => appendTo(`other${nth}`))))
       for (const command of [{ ...appendTo('a'), fence: { lock: 'lock', token: 1 } }, ...later]) submit(command)
       fixture.put('unrelated')
       expect(sentOps()).toEqual(['txn', 'put'])
@@ -83,14 +85,14 @@ describe('the write path', () => {
     })
 
     it('without delaying the release of other locks and leases', () => {
-      submit(txn(...Array.from({ length: LIMITS.activeAppendsMax }, (_, nth) => appendTo(`other${nth}`))))
+      submit(txn(...Array.from({ length: LIMITS.activeWork.appends.max }, (_, nth) => appendTo(`other${nth}`))))
       submit({ ...appendTo('a'), fence: { lock: 'lock', token: 1 } })
       for (const command of [unlock('other'), revoke(OTHER)]) submit(command)
       expect(sentOps()).toEqual(['txn', 'unlock', 'lease-revoke'])
     })
 
     it('when a write that is not applied yet attaches the key to the revoked lease', () => {
-      submit(txn(...Array.from({ length: LIMITS.activeAppendsMax }, (_, nth) => appendTo(`other${nth}`))))
+      submit(txn(...Array.from({ length: LIMITS.activeWork.appends.max }, (_, nth) => appendTo(`other${nth}`))))
       submit({ ...appendTo('a'), op: 'put', contentType: '', wantsPrevious: false, lease: OTHER })
       for (const command of [appendTo('a'), revoke(OTHER)]) submit(command)
       expect(sentOps()).toEqual(['txn', 'put'])
@@ -136,7 +138,7 @@ describe('the write path', () => {
     fixture.clock.settle()
     const sizes = fixture.sent.map(({ commands }) => commands.length)
     expect(Math.max(...sizes)).toBeLessThanOrEqual(4)
-    expect(sizes.reduce((sum, size) => sum + size, 0)).toBe(10)
+    expect(sizes.reduce((sum, size) => sum + size, 0)).toBe(LIMITS.activeWork.scans.initial)
   })
 
   it('sends the commands of one turn as one group, in their order', () => {
@@ -445,7 +447,8 @@ describe('the write path', () => {
 it('a waiting append must pass admission again when it replaces appends that lost their permission', () => {
   fixture = new WriteFixture()
   const revoked = { account: 'a', rejection: () => new QuorateError('PERMISSION_DENIED', 'revoked') }
-  for (let nth = 0; nth < LIMITS.activeAppendsMax; nth++) fixture.writes.submit(appendTo('a'), 5_000, () => {}, revoked)
+  for (let nth = 0; nth < LIMITS.activeWork.appends.max; nth++)
+    fixture.writes.submit(appendTo('a'), 5_000, () => {}, revoked)
   const heard = []
   fixture.writes.submit(appendTo('b'), 5_000, (outcome) => heard.push(outcome))
   fixture.rejection = ({ key }) => (key === 'b' ? new QuorateError('OVERLOADED', 'full') : undefined)
@@ -462,7 +465,7 @@ describe.each([
     ['truncated', { appliedIndex: 3, backlogIndex: 3 }],
   ])('until their entries are %s', (_how, progress) => {
     fixture = Object.assign(new WriteFixture(), { backlogIndex: 5 })
-    const max = LIMITS.activeAppendsMax
+    const max = LIMITS.activeWork.appends.max
     const outcomes = []
     for (let nth = 0; nth < max; nth++)
       fixture.writes.submit(appendTo('a'), timeoutMs, ({ outcome }) => outcomes.push(outcome))
@@ -473,7 +476,7 @@ describe.each([
     expect(outcomes).toEqual(Array(max).fill('unknown'))
     expect(sentOps()).toHaveLength(max)
     Object.assign(fixture, progress).advance(50)
-    expect(sentOps()).toHaveLength(max + LIMITS.activeAppendsMin)
+    expect(sentOps()).toHaveLength(max + LIMITS.activeWork.appends.min)
   })
 })
 
@@ -487,4 +490,76 @@ it('fewer appends are in flight while they are slow, and more again when they ar
     return count
   })
   expect(inFlight).toEqual([128, 8, 8, 16, 32, 64, 128, 128])
+})
+
+const scan = (key) => ({ op: 'delete-range', range: { from: `${key}/`, to: `${key}0` } })
+const COSTLY = { appends: appendTo, scans: scan, values: (key) => ({ ...remove(key), wantsPrevious: true }) }
+
+describe.each(Object.keys(COSTLY))('a burst of %s', (kind) => {
+  const { initial, max } = LIMITS.activeWork[kind]
+  const burst = (count) => {
+    for (let nth = 0; nth < count; nth++) submit(txn(COSTLY[kind]('a')))
+  }
+  beforeEach(() => {
+    fixture = new WriteFixture()
+  })
+
+  it('is limited, and lets other kinds of work pass', () => {
+    burst(initial + 10)
+    const others = Object.keys(COSTLY)
+      .filter((other) => other !== kind)
+      .map((other) => COSTLY[other]('b'))
+    for (const command of others) submit(command)
+    expect(sentOps()).toEqual([...Array(initial).fill('txn'), ...others.map(({ op }) => op)])
+  })
+
+  it('raises the limit while it is fast, but not for the next burst', () => {
+    burst(3 * max)
+    let peak = 0
+    while (sentOps().length > 0) {
+      peak = Math.max(peak, sentOps().length)
+      for (const group of fixture.sent.splice(0)) fixture.apply({ index: fixture.appliedIndex + 1, term: 1 }, group)
+      fixture.advance(100)
+    }
+    expect([peak, fixture.writes.outstandingCount]).toEqual([max, 0])
+    burst(max)
+    expect(sentOps()).toHaveLength(initial)
+  })
+})
+
+it('random costly writes keep their order per key, and leave no slot behind', () => {
+  fixture = new WriteFixture()
+  const prng = new Prng(casesOf('costly writes'))
+  const operations = [
+    (key) => appendTo(`${key}/a`),
+    scan,
+    (key) => COSTLY.values(`${key}/a`),
+    (key) => remove(`${key}/a`),
+  ]
+  const latest = new Map()
+  const applySent = () => {
+    for (const group of fixture.sent.splice(0)) {
+      for (const { success } of group.commands) {
+        const [nth, key] = success[0].key.split(' ')
+        expect(Number(nth)).toBeGreaterThan(latest.get(key) ?? -1)
+        latest.set(key, Number(nth))
+      }
+      fixture.apply({ index: fixture.appliedIndex + 1, term: 1 }, group)
+    }
+  }
+  for (let nth = 0; nth < 3_000; nth++) {
+    const key = String(prng.pick('abcdefgh'.split('')))
+    const command = txn(remove(`${nth} ${key}`), prng.pick(operations)(key), prng.pick(operations)(key))
+    fixture.writes.submit(command, prng.pick([50, 2_000, 60_000]), () => {})
+    fixture.backlogIndex = fixture.appliedIndex + fixture.sent.length
+    if (prng.chance(0.03)) fixture.advance(prng.pick([50, 1_500]))
+    if (prng.chance(0.05)) applySent()
+  }
+  do {
+    applySent()
+    fixture.advance(100)
+  } while (fixture.sent.length > 0)
+  expect([latest.size, fixture.writes.outstandingCount]).toEqual([8, 0])
+  for (const operation of operations) submit(operation('a'))
+  expect(sentOps()).toHaveLength(operations.length)
 })

@@ -128,6 +128,17 @@ export function applyCostOf(command: Command): number {
   return Math.min(values, TXN_VALUES_MAX) + (scans > 0 ? SCAN : 0) + work
 }
 
+/** The operations of a command whose cost depends on the stored data. */
+export type Work = Readonly<Record<'appends' | 'scans' | 'values', number>>
+
+/** Returns undefined if there are none. Value reads count only in commands without appends and scans. */
+export function workOf(command: Command): Work | undefined {
+  const { values, scans } = tallyOf(command)
+  const appends = appendsIn(command)
+  if (appends + scans > 0) return { appends, scans, values: 0 }
+  return values === 0 ? undefined : { appends, scans, values: Math.min(values, TXN_VALUES_MAX) }
+}
+
 export function growthOf(command: Command | TxnOperation): Growth {
   const { growth } = operationOf(command)
   if (growth !== 'by-keys') return growth

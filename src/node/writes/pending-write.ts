@@ -1,6 +1,7 @@
 // Types for a client's write and the group in which it is submitted. Each write is completed exactly once.
 import { QuorateError } from '../../api/errors.ts'
 import type { ClientCommand } from '../../api/commands.ts'
+import type { Work } from '../../api/operations/table.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import type { SlotHolder } from '../../lib/transient.ts'
 import type { EntryId, Term } from '../../raft/index.ts'
@@ -36,7 +37,14 @@ export interface QueuedWrite extends SlotHolder {
   /** Sending it, or sending it again, could overtake an earlier write of its session (retry-order.ts). */
   mustNotBeSent: boolean
   isDone: boolean
+  /** Set when a costly write passes the limiter (cost-limiter.ts). */
+  active: ActiveWork | undefined
   readonly done: WriteCallback
+}
+
+export interface ActiveWork {
+  readonly work: Work
+  readonly sinceMs: number
 }
 
 /** The writes of one turn, submitted as one command group. `number` identifies the group within this boot. */

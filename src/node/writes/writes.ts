@@ -22,7 +22,7 @@ import { ByteWriter, DecodeError } from '../../lib/bytes.ts'
 import { TransientMap, TransientSet } from '../../lib/transient.ts'
 import type { Boot, EntryId, LogIndex, NodeId, Term } from '../../raft/index.ts'
 import { LIMITS } from '../limits.ts'
-import { AppendLimiter, type LeasesAndLocks } from './append-limiter.ts'
+import { CostLimiter, type LeasesAndLocks } from './cost-limiter.ts'
 import {
   timingUntil,
   graceMs,
@@ -94,7 +94,7 @@ export class Writes {
   #arrivals = 0
   readonly #outstanding = new TransientSet<QueuedWrite>()
   #outstandingBytes = 0
-  readonly #appends: AppendLimiter
+  readonly #costs: CostLimiter
   readonly #retryOrder = new RetryOrder()
   readonly #submissions = new TransientMap<Submission>()
   /** Submissions by the log index of their entry. */
@@ -107,7 +107,7 @@ export class Writes {
     this.#self = self
     this.#port = port
     this.#proposer = proposer
-    this.#appends = new AppendLimiter(
+    this.#costs = new CostLimiter(
       clock,
       () => port.coordination,
       () => this.#outstanding.values(),
@@ -142,13 +142,14 @@ export class Writes {
       wasHeldUp: false,
       mustNotBeSent: false,
       isDone: false,
+      active: undefined,
       slot: -1,
       done,
     }
     this.#outstanding.add(write)
     this.#outstandingBytes += write.sizeBytes
-    if (!this.#appends.admit(write)) {
-      // The write waits for appends, not for a leader, so only its deadline applies.
+    if (!this.#costs.admit(write)) {
+      // The write waits for other writes, not for a leader, so only its deadline applies.
       write.heldUntilMs = Infinity
       return
     }
@@ -244,7 +245,7 @@ export class Writes {
   /** Fails overdue writes. Called periodically. */
   sweep(): void {
     const now = this.#clock.now()
-    this.#appends.reclaim(this.#port.appliedIndex, this.#port.backlogIndex, this.#resume)
+    this.#costs.sweep(this.#port.appliedIndex, this.#port.backlogIndex, this.#resume)
     for (const write of this.#outstanding.values()) {
       if (now >= write.deadlineMs) this.#resolve(write, writeTimedOut(write), timingUntil(now, write))
       else if (!write.isProposed && now >= write.heldUntilMs) this.#resolve(write, noLeader(), timingUntil(now, write))
@@ -254,7 +255,6 @@ export class Writes {
       else if (submission.writes.every((write) => write.isDone)) this.#forget(submission)
     }
     this.#queue = this.#queue.filter((write) => !write.isDone)
-    this.#appends.refresh()
     this.#markDependents()
     this.retry()
   }
@@ -311,7 +311,7 @@ export class Writes {
     if (this.#wasRejected) this.#nextNumber++
     this.#wasRejected = false
     this.#markDependents()
-    // A rejected append lets a waiting write into the queue, which must then pass both checks.
+    // A rejected write can let a waiting one into the queue, which must then pass both checks.
     do {
       if (this.#isAdmissionDue) this.#admitAgain()
       if (this.#checkedChanges !== this.#port.auth.changes) this.#checkAgain()
@@ -506,9 +506,8 @@ export class Writes {
     this.#outstandingBytes -= write.sizeBytes
     if (outcome instanceof QuorateError && FAILOVER_CODES.has(outcome.code))
       this.#retryOrder.noteDoubtful(write, this.#arrivals)
-    if (outcome instanceof QuorateError && outcome.outcome === 'unknown')
-      this.#appends.abandon(write, this.#port.backlogIndex)
-    if (this.#appends.end(write, this.#resume)) this.#requestFlush()
+    const mayBeInLog = outcome instanceof QuorateError && outcome.outcome === 'unknown'
+    if (this.#costs.end(write, this.#resume, mayBeInLog ? this.#port.backlogIndex : undefined)) this.#requestFlush()
     write.done(outcome, timing)
   }
 }
