@@ -12,11 +12,14 @@ export const LIMITS = {
    * Range scans and lease removals count as several reads (see `applyCostOf`).
    */
   batchValueReadsMax: 64,
-  /** The work that a node may have proposed but not yet applied (writes/cost-window.ts). */
+  /**
+   * The work that a node may have proposed but not yet applied (writes/cost-window.ts). Slow writes can fill a window
+   * that fast ones have opened, so `max` determines the longest backlog.
+   */
   activeWork: {
     appends: { min: 8, initial: 128, max: 128 },
-    scans: { min: 1, initial: 8, max: 256 },
-    values: { min: 32, initial: 256, max: 4_096 },
+    scans: { min: 1, initial: 8, max: 16 },
+    values: { min: 32, initial: 256, max: 1_024 },
   },
   /** A write that takes longer lowers those limits. */
   slowWriteMs: 1_000,
