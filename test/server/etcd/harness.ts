@@ -38,11 +38,9 @@ export async function openNode(flags = {}) {
     rmSync(folder, { recursive: true, force: true })
   })
   const { port } = node.httpAddress
-  // The leader of a new cluster raises the cluster version shortly after it starts.
-  await until('the cluster works as today', async () => {
-    const { clusterVersion } = await (await fetch(`http://127.0.0.1:${port}/v1/cluster`)).json()
-    return clusterVersion === CLUSTER_VERSION_MAX
-  })
+  const get = async (path) => (await fetch(`http://127.0.0.1:${port}${path}`)).json()
+  await until('the version is raised', async () => (await get('/v1/cluster')).clusterVersion === CLUSTER_VERSION_MAX)
+  await until('the node is ready', async () => (await get('/readyz')).ok)
   const open = (metadata, options) => {
     const client = new Client(`http://127.0.0.1:${port}`, metadata, options)
     clients.push(client)
