@@ -75,7 +75,7 @@ export class EtcdConnection {
   }
 
   close(): void {
-    this.#session?.then((session) => session.destroy()).catch(() => {})
+    this.#session?.then(destroySession).catch(() => {})
     this.#session = undefined
   }
 
@@ -140,6 +140,12 @@ export class EtcdConnection {
     return session
   }
 }
+
+/**
+ * Code that awaits a response resumes while nghttp2 is still processing its last frame. Destroying the session there
+ * can free the frame's stream, and Node.js then writes to freed memory. This waits until nghttp2 has returned.
+ */
+export const destroySession = (session: ClientHttp2Session): void => void setImmediate(() => session.destroy())
 
 const TRANSIENT_CODES: ReadonlySet<number> = new Set([CODE.unavailable, CODE.deadlineExceeded])
 

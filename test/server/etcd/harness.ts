@@ -7,6 +7,7 @@ import pino from 'pino'
 import { afterAll } from 'vitest'
 import { loadConfig } from '../../../src/server/config/index.ts'
 import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
+import { destroySession } from '../../../src/cli/from-etcd/connection.ts'
 import { FrameReader } from '../../../src/server/etcd/frames.ts'
 import { METHODS } from '../../../src/server/etcd/methods.ts'
 import { decode, encode } from '../../../src/server/etcd/protobuf.ts'
@@ -68,7 +69,7 @@ export class Client {
   }
 
   close() {
-    this.session.destroy()
+    destroySession(this.session)
   }
 
   #open(path, more = {}) {
