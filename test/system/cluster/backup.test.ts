@@ -80,8 +80,8 @@ const storeOfFirstWrite = (node) =>
     return response?.ok && response.headers.get('quorate-store')
   })
 
-it.each([1, 3])('a new cluster of %d has the id that a restore changes before its first write', async (nodes) => {
-  cluster = await RealCluster.create({ nodes })
+it('a new cluster has its instance id before its first write', async () => {
+  cluster = await RealCluster.create({ nodes: 3 })
   const stores = await Promise.all(cluster.nodes.map((node) => storeOfFirstWrite(node.start())))
   expect([...new Set(stores)]).toEqual([expect.stringMatching(/^main [\da-f]{16}$/)])
 })

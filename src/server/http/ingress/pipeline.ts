@@ -40,8 +40,8 @@ export class Pipeline {
     pipelines.set(socket, this)
     // Node resumes the socket after each request that it has parsed.
     socket.on('resume', this.#regulate).on('end', this.#regulate)
-    // A paused socket cannot notice that the client of a long poll has gone. After a pause for an unread body, it is
-    // resumed, or probed if the pipeline is full. Too many queued responses prevent the former, HTTP/1.0 the latter.
+    // A paused socket cannot notice that the client of a long poll has gone. The socket is resumed if there is room,
+    // and probed otherwise. It is closed if too many responses are queued, or if an HTTP/1.0 client needs a probe.
     socket.on('pause', () => {
       if (this.#longPollStart === undefined) return
       const poll = responseOf(socket)!
