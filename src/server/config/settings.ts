@@ -377,7 +377,8 @@ export const SETTINGS_SCHEMA = {
       kind: 'size',
       group: 'advanced',
       placeholder: 'SIZE',
-      description: 'Raft log retained for lagging nodes, beyond what crash recovery needs',
+      description:
+        'Raft log retained for lagging nodes, beyond what crash recovery needs. Below 16MiB, write bursts are rejected earlier',
       default: 64 * MiB,
     },
     'log-retain-entries': {
