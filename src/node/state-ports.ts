@@ -221,7 +221,8 @@ export interface StateView {
    */
   kept(key: KeyString, revision: Revision): Promise<KeyRecord | undefined>
   list(query: ListQuery): Promise<ListPage>
-  count(range: KeyRange, revision: Revision): Promise<number>
+  /** `beforeStep` can cancel a long count by throwing. */
+  count(range: KeyRange, revision: Revision, beforeStep?: () => void): Promise<number>
   /**
    * Returns changes newest first: those from the view's revision back to its compact revision, and then the retained
    * versions. Returns undefined if the range has too many keys.

@@ -38,8 +38,8 @@ interface Pending {
   readonly fail: (error: QuorateError) => void
 }
 
-/** Reads the result of a listing from the pinned state. */
-type ListingReader<T> = (state: RevisionPin, freshness: Freshness) => Promise<T>
+/** Reads the result of a listing from the pinned state. `checkWanted` throws after a timeout or a disconnection. */
+type ListingReader<T> = (state: RevisionPin, freshness: Freshness, checkWanted: () => void) => Promise<T>
 
 /**
  * The maximum number of concurrent page reads. The size of a page is unknown until it is read, so this limit assumes
@@ -92,9 +92,12 @@ export class Listings {
   }
 
   list(request: ListRequest, options: NodeReadOptions, done: Done<NodeListResult>): void {
-    const read: ListingReader<NodeListResult> = async (state, freshness) => {
+    const read: ListingReader<NodeListResult> = async (state, freshness, checkWanted) => {
       if (request.countOnly) {
-        const count = await state.use((view) => countIn(view, request.range, state.revision))
+        const { range } = request
+        const count = isEmptyRange(range)
+          ? 0
+          : await state.use((view) => view.count(range, state.revision, checkWanted))
         return { ...listedAt(state, freshness), items: [], count, rest: undefined }
       }
       const bounds = { itemsMax: Math.max(1, request.limit), bytesMax: LIMITS.pageBytesMax }
@@ -177,9 +180,13 @@ export class Listings {
       }
       const pending: Pending = { deadlineMs, timeoutMs: options.timeoutMs, fail: respond }
       this.#pending.add(pending)
-      // Skip the read if the listing timed out or was abandoned while it was queued.
-      const isWanted = (): boolean => this.#pending.has(pending) && options.isAbandoned?.() !== true
-      const read = () => (isWanted() ? callback(state, outcome) : Promise.reject(timedOut(options.timeoutMs)))
+      const checkWanted = (): void => {
+        if (!this.#pending.has(pending) || options.isAbandoned?.() === true) throw timedOut(options.timeoutMs)
+      }
+      const read = async (): Promise<T> => {
+        checkWanted()
+        return await callback(state, outcome, checkWanted)
+      }
       void this.#run(state, readsValues ? () => this.#pageReads.run(read) : read, respond)
     })
   }
@@ -323,9 +330,6 @@ async function pageOf(
   const page = await view.list({ range, revision, reverse, keysOnly, separator, matches, ...bounds })
   return withoutPurged(view.purges, page, keysOnly === true)
 }
-
-const countIn = (view: StateView, range: KeyRange, revision: Revision): Promise<number> =>
-  isEmptyRange(range) ? Promise.resolve(0) : view.count(range, revision)
 
 /**
  * Adds the listed revision to a response. The current revision is raised if a snapshot with a later revision was

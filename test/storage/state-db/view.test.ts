@@ -5,7 +5,17 @@ import { ALL_KEYS, isInRange, rangeOfPrefix } from '../../../src/api/ranges.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { ListItem, ListQuery, StateStorage, StateStore, StateView } from '../../../src/node/ports.ts'
 import { casesOf, SEED } from '../../support/seed.ts'
-import { FIXTURES, Writer, latestOf, memoryFixture, textOf, until, type StateFixture, type Write } from './support.ts'
+import {
+  FIXTURES,
+  Writer,
+  latestOf,
+  levelFixture,
+  memoryFixture,
+  textOf,
+  until,
+  type StateFixture,
+  type Write,
+} from './support.ts'
 
 const CASES = casesOf('20240607')
 const homes: StateFixture[] = []
@@ -351,7 +361,7 @@ describe('a listing', () => {
 
   it('yields to the event loop even if all keys are in the table', async () => {
     const { current: store } = await (
-      await memoryFixture()
+      await fresh(levelFixture)
     ).open({ batchDelayMs: 3_600_000, batchBytes: 1e9, tableBytesMax: 1e9 })
     const writer = new Writer(store)
     await writer.entry(Array.from({ length: 20_000 }, (_, n) => [`key-${n}`, bytes('v')]))

@@ -54,8 +54,6 @@ export class PinnedView implements StateView {
   readonly #state: PinnedState
   readonly #views: OpenViews
   readonly #throttledScan: ThrottledScan
-  /** The scan of the previous page, which the next page can resume. */
-  #last: { readonly rest: KeyRange; readonly query: ListQuery; readonly scan: KeyScan } | undefined
   readonly #calls = new Set<Promise<unknown>>()
   #closing: Promise<void> | undefined
 
@@ -98,8 +96,7 @@ export class PinnedView implements StateView {
       const { range, reverse, revision, matches, separator } = query
       if (matches !== undefined)
         return await this.#pageOf(query, await this.#matching(query, matches, this.#state.scan(range, reverse)))
-      const last = this.#last
-      this.#last = undefined
+      const last = this.#views.takeScan(this)
       const isNext =
         last?.rest === range &&
         last.query.reverse === reverse &&
@@ -111,24 +108,24 @@ export class PinnedView implements StateView {
       const { rest } = page
       if (rest !== undefined && separator === undefined) {
         scan.unread(seen.filter(({ key }) => isInRange(rest, key)))
-        this.#last = { rest, query, scan }
+        this.#views.keepScan(this, { rest, query, scan })
       }
       return page
     })
   }
 
-  count(range: KeyRange, revision: Revision): Promise<number> {
+  count(range: KeyRange, revision: Revision, beforeStep?: () => void): Promise<number> {
     return this.#call(revision, async () => {
       if (revision === this.revision && range.from === ALL_KEYS.from && range.to === undefined) return this.#liveKeys
       const { counts } = this.#views
       // Cached counts are valid only for the current revision.
       if (revision !== this.revision || counts.version !== this.#countsVersion)
-        return await this.#scanned(range, revision)
+        return await this.#scanned(range, revision, beforeStep)
       const { known, gaps } = counts.of(range)
       const countScan = counts.countScan()
       try {
         let count = known
-        for (const gap of gaps) count += await this.#scanned(gap, revision, countScan)
+        for (const gap of gaps) count += await this.#scanned(gap, revision, beforeStep, countScan)
         return count
       } finally {
         countScan.end()
@@ -238,19 +235,24 @@ export class PinnedView implements StateView {
   }
 
   /** Counts the keys of a range by scanning them, and reports its progress to `countScan`. */
-  async #scanned(range: KeyRange, revision: Revision, countScan?: CountScan): Promise<number> {
-    const scan = this.#state.scan(range, false)
+  async #scanned(range: KeyRange, revision: Revision, beforeStep?: () => void, countScan?: CountScan): Promise<number> {
+    let { from } = range
+    // Each step has its own scan, so that a waiting count holds no names.
+    const step = async (): Promise<{ found: number; last: KeyString | undefined }> => {
+      beforeStep?.()
+      const keys = await this.#state.scan({ from, to: range.to }, false).next(KEYS_PER_COUNT)
+      return { found: await this.#countAt(keys, revision), last: keys.at(-1)?.key }
+    }
     countScan?.begin(range.from)
     for (let count = 0; ;) {
-      const keys = await scan.next(KEYS_PER_COUNT)
-      const found = await this.#countAt(keys, revision)
+      const { found, last } = await this.#views.countSteps.run(step)
       if (this.missesRecreatedKeys) countScan?.end()
-      const last = keys.at(-1)
       if (last === undefined) {
         countScan?.finish(range.to)
         return count
       }
-      countScan?.pass(last.key, found)
+      countScan?.pass(last, found)
+      from = `${last}\0`
       count += found
     }
   }
