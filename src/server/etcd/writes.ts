@@ -1,8 +1,10 @@
 // KV.Put and KV.Compact.
 import { callNode } from '../../api/call-node.ts'
 import { HISTORY_VERSION } from '../../api/cluster-version.ts'
-import { NO_CONDITION, type PutCommand, type ReviseOperation } from '../../api/commands.ts'
+import { NO_CONDITION, type PutCommand, type ReviseOperation, type TxnCommand } from '../../api/commands.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
+import { OPERATIONS } from '../../api/operations/table.ts'
+import { assert } from '../../lib/assert.ts'
 import { readBytes } from '../budget/sizes.ts'
 import { keyFromBytes } from '../../lib/bytes.ts'
 import type { NodeReadResult } from '../../node/facade.ts'
@@ -51,11 +53,23 @@ export async function put(context: RpcContext, request: PutRequest): Promise<Enc
   return { header: context.store.header(revision), prev_kv: previous && keyValue(previous) }
 }
 
-/**
- * Executes a put with `ignore_value` or `ignore_lease` as a read followed by a compare-and-swap, and retries on a
- * conflict.
- */
+const knowsLease = ({ node }: RpcContext, { lease }: PutRequest): boolean =>
+  lease === ZERO_ID || node.leaseTtlMs(lease) !== undefined
+
+/** Executes a put with `ignore_value` or `ignore_lease`, without copying the stored value into the log. */
 async function revise(context: RpcContext, request: PutRequest): Promise<Encodable<PutResponse>> {
+  // If both the lease and the key are missing, etcd reports the lease, but the `revise` operation reports the key.
+  if (context.node.nodeInfo().clusterVersion < OPERATIONS.revise.since || !knowsLease(context, request))
+    return readAndSwap(context, request)
+  const command: TxnCommand = { op: 'txn', compares: [], success: [keepingPut(request)], failure: [] }
+  const { revision, results } = await write(context, command, 'txn')
+  const [result] = results
+  assert(result?.kind === 'put', 'expected a put result')
+  return { header: context.store.header(revision), prev_kv: result.previous && keyValue(result.previous) }
+}
+
+/** Like `revise`, as a read followed by a compare-and-swap. It retries on a conflict. */
+async function readAndSwap(context: RpcContext, request: PutRequest): Promise<Encodable<PutResponse>> {
   const { ignore_value: keepsValue, ignore_lease: keepsLease } = request
   const command = putCommand(request)
   checkKept(request)
@@ -63,8 +77,7 @@ async function revise(context: RpcContext, request: PutRequest): Promise<Encodab
     const { entry } = await callNode<NodeReadResult>((done) =>
       context.values.read(command.key, linearizable(context), done),
     )
-    const hasLease = request.lease === ZERO_ID || context.node.leaseTtlMs(request.lease) !== undefined
-    if (entry === undefined) throw hasLease ? ETCD.keyNotFound() : ETCD.leaseNotFound()
+    if (entry === undefined) throw knowsLease(context, request) ? ETCD.keyNotFound() : ETCD.leaseNotFound()
     const { lease, ...rest } = command
     const wanted = keepsLease ? entry.lease : (lease ?? '')
     const revised: PutCommand = {

@@ -2,6 +2,7 @@
 import { beforeAll, expect, it } from 'vitest'
 import { bytes, openNode, texts, under } from './harness.ts'
 
+let node
 let etcd
 const put = (key, value, more = {}) => etcd.call('KV/Put', { key: bytes(key), value: bytes(value), ...more })
 const get = (key, more = {}) => etcd.call('KV/Range', { key: bytes(key), ...more })
@@ -9,7 +10,8 @@ const remove = (request) => etcd.call('KV/DeleteRange', request)
 const find = (prefix, more = {}) => etcd.call('KV/Range', { ...under(prefix), ...more })
 
 beforeAll(async () => {
-  etcd = (await openNode()).open()
+  node = await openNode()
+  etcd = node.open()
   await etcd.call('KV/Put', { key: bytes('first'), value: bytes('') })
 })
 
@@ -144,4 +146,14 @@ it('rejects a missing key, an unknown lease and an oversized value', async () =>
   const largest = 'x'.repeat(1_572_864)
   await put('large', largest)
   expect(String((await get('large')).kvs[0].value)).toBe(largest)
+})
+
+const metrics = async () => (await fetch(`http://127.0.0.1:${node.port}/metrics`)).text()
+const logBytes = async () => Number(/^quorate_log_bytes (\d+)/m.exec(await metrics())[1])
+
+it('does not copy the stored value into the log for ignore_value', async () => {
+  await put('kept', 'x'.repeat(1_000_000))
+  const before = await logBytes()
+  for (let count = 0; count < 40; count++) await put('kept', '', { ignore_value: true })
+  expect((await logBytes()) - before).toBeLessThan(20_000_000)
 })
