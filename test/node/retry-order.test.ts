@@ -1,4 +1,4 @@
-// A follower splits one request into several groups, and loses the first together with its connection to the leader.
+// A follower splits one request into several groups, and the first is lost or rejected.
 import { expect, it } from 'vitest'
 import { NO_CONDITION } from '../../src/api/commands.ts'
 import { LIMITS } from '../../src/node/limits.ts'
@@ -7,7 +7,10 @@ import { MemoryCluster } from '../support/memory-cluster.ts'
 
 const session = '00000000000000a1'
 
-it('writes that would overtake a lost one fail, and a retry applies all in order', async () => {
+it.each([
+  ['LEADERSHIP_LOST', { kind: 'lost' }],
+  ['OVERLOADED', { kind: 'not-proposed', code: 'OVERLOADED', detail: 'Full.' }],
+])('after %s, writes that would overtake fail, and a retry applies all in order', async (code, failure) => {
   const cluster = await MemoryCluster.started(3, { isNew: true })
   const [follower] = cluster.followers
   await cluster.must(follower, { op: 'session-open', session, ttlMs: 600_000 })
@@ -26,16 +29,16 @@ it('writes that would overtake a lost one fail, and a retry applies all in order
   const { forward } = port
   let groups = 0
   port.forward = (_to, _number, _body, respond) => {
-    const kind = groups++ === 0 ? 'lost' : 'unsent'
+    const response = groups++ === 0 ? failure : { kind: 'unsent' }
     queueMicrotask(() => {
       port.forward = forward
-      respond({ kind })
+      respond(response)
     })
   }
 
   const codes = await attempt()
   expect(await cluster.mustGet(follower, 'log')).toBeUndefined()
-  expect([codes[0], ...codes.slice(-2)]).toEqual(['LEADERSHIP_LOST', 'NO_LEADER', undefined])
+  expect([codes[0], ...codes.slice(-2)]).toEqual([code, 'NO_LEADER', undefined])
   await attempt()
   expect(await cluster.mustGet(follower, 'log')).toBe(texts.join(''))
   await cluster.close()

@@ -6,7 +6,7 @@ import { type ErrorCode, QuorateError } from '../../api/errors.ts'
 import { AccessedKeys } from '../../api/operations/accessed-keys.ts'
 import type { QueuedWrite } from './pending-write.ts'
 
-export const FAILOVER_CODES: ReadonlySet<ErrorCode> = new Set(['NO_LEADER', 'LEADERSHIP_LOST', 'TIMEOUT'])
+export const RETRIED_CODES: ReadonlySet<ErrorCode> = new Set(['NO_LEADER', 'LEADERSHIP_LOST', 'TIMEOUT', 'OVERLOADED'])
 
 export const wouldOvertake = (): QuorateError =>
   new QuorateError(

@@ -40,7 +40,7 @@ import type { Clock, ForwardResponse } from '../ports.ts'
 import type { EntryTimes } from '../driver/driver-metrics.ts'
 import { rejectedWrites, takeBatch, authStampFor, withoutClient, withoutPositions } from './write-groups.ts'
 import type { Proposer } from './proposer.ts'
-import { FAILOVER_CODES, RetryOrder, wouldOvertake } from './retry-order.ts'
+import { RETRIED_CODES, RetryOrder, wouldOvertake } from './retry-order.ts'
 import { WriteTiming, WritePhaseHistograms } from './write-timing.ts'
 
 /** The write path's dependencies on the rest of the node. */
@@ -504,7 +504,7 @@ export class Writes {
     write.isDone = true
     this.#outstanding.delete(write)
     this.#outstandingBytes -= write.sizeBytes
-    if (outcome instanceof QuorateError && FAILOVER_CODES.has(outcome.code))
+    if (outcome instanceof QuorateError && RETRIED_CODES.has(outcome.code))
       this.#retryOrder.noteDoubtful(write, this.#arrivals)
     const mayBeInLog = outcome instanceof QuorateError && outcome.outcome === 'unknown'
     if (this.#costs.end(write, this.#resume, mayBeInLog ? this.#port.backlogIndex : undefined)) this.#requestFlush()
