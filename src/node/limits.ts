@@ -18,7 +18,7 @@ export const LIMITS = {
    */
   activeWork: {
     appends: { min: 8, initial: 128, max: 128 },
-    scans: { min: 1, initial: 8, max: 16 },
+    scans: { min: 1, initial: 1, max: 16 },
     values: { min: 32, initial: 256, max: 1_024 },
   },
   /** A write that takes longer lowers those limits. */

@@ -5,6 +5,7 @@ import { type ClientCommand, NO_CONDITION } from '../../src/api/commands.ts'
 import { QuorateError } from '../../src/api/errors.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import { casesOf } from '../support/seed.ts'
+import { takeBatch } from '../../src/node/writes/write-groups.ts'
 import { LIMITS } from '../../src/node/limits.ts'
 import { WriteFixture, errorOf, LEADER, putResult, SELF, type Outcome, type Sent } from './write-fixture.ts'
 
@@ -130,15 +131,15 @@ describe('the write path', () => {
     expect(rejections).toMatchObject([{ code: 'OVERLOADED' }])
   })
 
-  it('limits the scans in an entry', () => {
+  it('starts with a small window of scans, and limits the scans in an entry', () => {
     fixture.isLeader = true
     const count = { op: 'get', range: { from: '', to: undefined }, limit: 0, reverse: false, keysOnly: false } as const
     const txn = { op: 'txn', compares: [], success: [{ ...count, countOnly: true }], failure: [] } as const
     for (let at = 0; at < 10; at++) fixture.writes.submit(txn, 5_000, () => {})
     fixture.clock.settle()
-    const sizes = fixture.sent.map(({ commands }) => commands.length)
-    expect(Math.max(...sizes)).toBeLessThanOrEqual(4)
-    expect(sizes.reduce((sum, size) => sum + size, 0)).toBe(LIMITS.activeWork.scans.initial)
+    expect(fixture.sent.flatMap(({ commands }) => commands)).toHaveLength(LIMITS.activeWork.scans.initial)
+    const queue = Array.from({ length: 10 }, () => ({ command: txn, sizeBytes: 1 }))
+    expect(takeBatch(queue, 0).writes.length).toBeLessThanOrEqual(4)
   })
 
   it('sends the commands of one turn as one group, in their order', () => {
