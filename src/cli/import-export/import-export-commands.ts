@@ -44,7 +44,8 @@ With --from-etcd, applications can keep using etcd during the import. To cut ove
 "0 behind", press Ctrl-C, and restart them against this store.
 
 Exit codes: 0 all keys imported, 1 keys were skipped or the file is incomplete, 2 invalid usage or a malformed file,
-5 cluster unavailable, 6 not finished (run the command again).`
+5 cluster unavailable, 6 not finished (run the command again). With --from-etcd: 1 also if the final check fails,
+130 or 143 if interrupted.`
 
 export function registerImport(program: Command, io: DataIo): void {
   const command = program
