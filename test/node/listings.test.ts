@@ -10,6 +10,7 @@ import type {
   NodeReadResult,
   NodeReadOptions,
 } from '../../src/node/facade.ts'
+import { deferred } from '../../src/lib/deferred.ts'
 import { LIMITS } from '../../src/node/limits.ts'
 import type { StateStore } from '../../src/node/ports.ts'
 import { Listings } from '../../src/node/reads/listings.ts'
@@ -246,4 +247,28 @@ describe('a stream of entries', () => {
     expect(fixture.state.openViews).toBe(0)
     expect(await fixture.list()).toMatchObject({ code: 'SHUTTING_DOWN' })
   })
+})
+
+it.each(['abandoned', 'overdue'])('releases %s listings without waiting for their turn', async (reason) => {
+  const bench = new Bench()
+  const { store } = bench
+  const gate = deferred()
+  const open = store.openView.bind(store)
+  store.openView = () => {
+    const view = open()
+    return { ...view, list: (query) => gate.promise.then(() => view.list(query)) }
+  }
+  let isAbandoned = false
+  const options = reason === 'overdue' ? { ...OPTIONS, timeoutMs: 0 } : { ...OPTIONS, isAbandoned: () => isAbandoned }
+  const codes = []
+  for (let count = 0; count < 100; count++) bench.listings.list(EVERYTHING, options, ({ code }) => codes.push(code))
+  isAbandoned = true
+  bench.listings.sweep()
+  await bench.clock.drain()
+  expect(codes).toEqual(Array(100).fill('TIMEOUT'))
+  // Only the reads that had started remain.
+  expect(bench.state.openViews).toBe(8)
+  gate.resolve()
+  expect(await bench.list()).toMatchObject({ items: [] })
+  expect(bench.state.openViews).toBe(0)
 })

@@ -34,8 +34,10 @@ import { type Reads, toEntry } from './reads.ts'
 /** A listing that is reading the state. */
 interface Pending {
   readonly deadlineMs: number
-  readonly timeoutMs: number
+  readonly options: NodeReadOptions
   readonly fail: (error: QuorateError) => void
+  /** Removes the listing from the queue of page reads. */
+  cancel?: (error: Error) => void
 }
 
 /** Reads the result of a listing from the pinned state. `checkWanted` throws after a timeout or a disconnection. */
@@ -148,11 +150,14 @@ export class Listings {
     })
   }
 
-  /** Fails overdue listings. */
+  /** Fails overdue and abandoned listings. They leave the queue, because their memory is no longer reserved. */
   sweep(): void {
     const now = this.#clock.now()
-    for (const pending of this.#pending) {
-      if (now >= pending.deadlineMs) pending.fail(timedOut(pending.timeoutMs))
+    for (const { deadlineMs, options, fail, cancel } of this.#pending) {
+      if (now < deadlineMs && options.isAbandoned?.() !== true) continue
+      const error = timedOut(options.timeoutMs)
+      fail(error)
+      cancel?.(error)
     }
   }
 
@@ -178,7 +183,7 @@ export class Listings {
       const respond = (result: T | QuorateError): void => {
         if (this.#pending.delete(pending)) done(result)
       }
-      const pending: Pending = { deadlineMs, timeoutMs: options.timeoutMs, fail: respond }
+      const pending: Pending = { deadlineMs, options, fail: respond }
       this.#pending.add(pending)
       const checkWanted = (): void => {
         if (!this.#pending.has(pending) || options.isAbandoned?.() === true) throw timedOut(options.timeoutMs)
@@ -187,7 +192,8 @@ export class Listings {
         checkWanted()
         return await callback(state, outcome, checkWanted)
       }
-      void this.#run(state, readsValues ? () => this.#pageReads.run(read) : read, respond)
+      const queue = (): Promise<T> => this.#pageReads.run(read, (cancel) => (pending.cancel = cancel))
+      void this.#run(state, readsValues ? queue : read, respond)
     })
   }
 

@@ -101,7 +101,7 @@ export class ValueAccess {
 
   changedKeys(query: facade.ChangedKeysQuery, options: Options, done: Done<facade.ChangedKeysResult>): void {
     const waitMs = this.#waitFor(options)
-    this.#reserved((found) => this.#node.changedKeys(query, options, found), documentBytes, waitMs, done)
+    this.#reserved((found) => this.#node.changedKeys(query, this.#queued(options), found), documentBytes, waitMs, done)
   }
 
   /** For inspections whose result can be large, such as the keys of a lease. `look` may be called again. */

@@ -51,29 +51,34 @@ export async function compare(
 ): Promise<KeyString | undefined> {
   const { range, from, to, rest: start = range, filter, onSkipped, isDue } = request
   const [names, earlier, later] = [node.fork(), new Versions(node.fork(), from), new Versions(node.fork(), to)]
-  // A variable of the loop would keep released values alive while the next page waits for memory.
+  // These are functions, because a loop's variables would keep released data alive while the next page waits.
   const visitNext = (key: KeyString, mayHaveChildren: boolean) =>
     visit({ key, mayHaveChildren, before: earlier.take(), after: later.take() })
-  try {
-    for (let rest: KeyRange | undefined = start; rest !== undefined;) {
-      if (rest !== start && isDue?.() === true) return rest.from
-      names.release()
-      const page = await changedKeys(names, request, rest)
-      const wanted: KeyString[] = []
-      for (const { key } of page.keys) if (filter === undefined || (await filter(key))) wanted.push(key)
-      for (const [nth, { key, mayHaveChildren }] of page.keys.entries()) {
-        if (nth > 0 && isDue?.() === true) return key
-        if (key !== wanted[0]) {
-          onSkipped?.(key)
-          continue
-        }
-        if (earlier.isEmpty || later.isEmpty) await Promise.all([earlier.load(wanted), later.load(wanted)])
-        wanted.shift()
-        if (!(await visitNext(key, mayHaveChildren))) return key
+  /** Returns the rest of the range, or the key at which the comparison has ended. */
+  const visitPage = async (rest: KeyRange): Promise<KeyRange | KeyString | undefined> => {
+    const page = await changedKeys(names, request, rest)
+    const wanted: KeyString[] = []
+    for (const { key } of page.keys) if (filter === undefined || (await filter(key))) wanted.push(key)
+    for (const [nth, { key, mayHaveChildren }] of page.keys.entries()) {
+      if (nth > 0 && isDue?.() === true) return key
+      if (key !== wanted[0]) {
+        onSkipped?.(key)
+        continue
       }
-      rest = page.rest
+      if (earlier.isEmpty || later.isEmpty) await Promise.all([earlier.load(wanted), later.load(wanted)])
+      wanted.shift()
+      if (!(await visitNext(key, mayHaveChildren))) return key
     }
-    return undefined
+    return page.rest
+  }
+  try {
+    let next = await visitPage(start)
+    while (typeof next === 'object') {
+      if (isDue?.() === true) return next.from
+      names.release()
+      next = await visitPage(next)
+    }
+    return next
   } finally {
     for (const reader of [names, earlier.reader, later.reader]) reader.release()
   }
