@@ -90,7 +90,7 @@ export class Overlaps {
     }
     const version = await versionAt(this.#node, key, this.#from)
     const object = isEntry(version) ? parseObject(version.value) : undefined
-    this.#objects.set(key, object)
+    this.#objects.set(this.#node.keep(key), object)
     this.#cachedBytes += ENTRY_BYTES + key.length + (isEntry(version) ? version.value.length : 0)
     return object
   }

@@ -48,8 +48,8 @@ export class KeySample {
   readonly keys: KeyString[] = []
   count = 0
 
-  add(key: KeyString): void {
-    if (this.count++ < NAMES_MAX) this.keys.push(key)
+  add(key: KeyString, node: HistoryReader): void {
+    if (this.count++ < NAMES_MAX) this.keys.push(node.keep(key))
   }
 }
 
@@ -83,14 +83,14 @@ export class RevertPlanner {
     const [leased, excluded, unknown] = [new KeySample(), new KeySample(), new KeySample()]
     const groups = new Map<KeyString, Group>()
     let bytes = 0
-    const onSkipped = (key: KeyString): void => excluded.add(key)
+    const onSkipped = (key: KeyString): void => excluded.add(key, this.#node)
     const request = { ...this.#scope, rest, filter: this.#isWanted, onSkipped, isDue: () => isDue(writes) }
     const next = await compare(this.#node, request, async (comparison) => {
       const { key, before, after } = comparison
       if (writes.length >= PAGE.writes || bytes >= PAGE.bytes) return false
-      if (before === 'unknown' || after === 'unknown') unknown.add(key)
+      if (before === 'unknown' || after === 'unknown') unknown.add(key, this.#node)
       else if (isLeased(before) || isLeased(after)) {
-        if (!isSameValue(before, after) || before?.lease !== after?.lease) leased.add(key)
+        if (!isSameValue(before, after) || before?.lease !== after?.lease) leased.add(key, this.#node)
       } else if (before?.modRevision !== after?.modRevision)
         for (const write of await this.#writesFor(comparison, groups)) {
           writes.push(this.#node.keep(write))
@@ -142,10 +142,11 @@ export class RevertPlanner {
   async #groupOf(root: KeyString): Promise<Group> {
     const { from, to } = this.#scope
     const members = new Map<OverlapMember, PlannedWrite>()
+    const held = this.#node.fork()
     const add = (comparison: KeyComparison): void => {
       const { key, before, after } = comparison
       if (!isEntry(before) || after === 'unknown' || isLeased(before) || isLeased(after) || !this.#isWanted(key)) return
-      const write = writeOf(comparison, 0)
+      const write = held.keep(writeOf(comparison, 0))
       members.set({ key, target: before.modRevision, now: write.expected, hasSameValue: write.isPrecedenceOnly }, write)
     }
     await this.#node.briefly(async (node) => {
@@ -157,6 +158,7 @@ export class RevertPlanner {
     const passes = passesOf(await this.#overlaps.parentsAmong(all))
     const writes: PlannedWrite[] = []
     for (const [member, pass] of passes) if (pass > 0) writes.push({ ...members.get(member)!, pass })
+    held.release()
     return { first: all.find((member) => member.target !== member.now)?.key, writes }
   }
 }

@@ -32,6 +32,16 @@ async function slowWrite(node, method, target, body?) {
   }
 }
 
+/** Sends more concurrent requests than the node has open listings, so that some fail halfway. */
+async function crowd(node, method, target, body?) {
+  const send = async () => {
+    const [response] = await once(request(node.url + target, { method, agent: false }).end(body), 'response')
+    response.destroy()
+    expect([200, 429, 504]).toContain(response.statusCode)
+  }
+  await Promise.all(times(1_500, send))
+}
+
 /** The revision that deleted the keys under `long/a/`. */
 let deletion
 
@@ -52,6 +62,13 @@ export const LONG_NAME_STEPS = {
   'stores the keys': async ({ must }) => {
     await Promise.all([fill(must, 'long/a/', HALF), fill(must, 'long/b/', HALF)])
   },
+
+  'serves many counts': ({ node }) => crowd(node, 'GET', '/v1/kv?prefix=long/a/00&countOnly'),
+
+  'serves many diffs': ({ node }) => crowd(node, 'GET', '/v1/diff?prefix=long/a/00&since=r1&limit=1'),
+
+  'serves many reverts that exclude all keys': ({ node }) =>
+    crowd(node, 'POST', '/v1/revert', JSON.stringify({ prefix: 'long/a/00', to: 'r1', except: ['long/'] })),
 
   'compares ranges': async ({ node, must }) => {
     const compares = [
