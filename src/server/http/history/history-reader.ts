@@ -61,8 +61,7 @@ export class HistoryReader {
   }
 
   /** Accounts for data that outlives the result from which it was taken. */
-  keep<T>(data: T): T {
-    const bytes = documentBytes(data)
+  keep<T>(data: T, bytes = documentBytes(data)): T {
     this.#heldBytes += bytes
     this.#values.memory.charge(bytes)
     return data

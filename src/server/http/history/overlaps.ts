@@ -7,6 +7,7 @@ import type { KeyRange } from '../../../api/commands.ts'
 import type { KeyEntry } from '../../../api/command-results.ts'
 import { isInRange, rangeOfPrefix } from '../../../api/ranges.ts'
 import { asBuffer, keyToBytes, type KeyString } from '../../../lib/bytes.ts'
+import { parsedBytes } from '../../budget/sizes.ts'
 import type { HistoryReader } from './history-reader.ts'
 import { compare, versionAt, type KeyComparison, type KeyVersionAt } from './compare.ts'
 
@@ -90,6 +91,7 @@ export class Overlaps {
     }
     const version = await versionAt(this.#node, key, this.#from)
     const object = isEntry(version) ? parseObject(version.value) : undefined
+    if (object !== undefined && isEntry(version)) this.#node.keep(object, parsedBytes(version.value))
     this.#objects.set(this.#node.keep(key), object)
     this.#cachedBytes += ENTRY_BYTES + key.length + (isEntry(version) ? version.value.length : 0)
     return object

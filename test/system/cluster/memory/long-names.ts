@@ -44,6 +44,8 @@ async function crowd(node, method, target, body?) {
 
 /** The revision that deleted the keys under `long/a/`. */
 let deletion
+/** The point in time before the keys were stored. */
+let empty
 
 export const LONG_NAME_STEPS = {
   'lists large past versions that follow small ones': async ({ must, run }) => {
@@ -59,16 +61,24 @@ export const LONG_NAME_STEPS = {
     }))
   },
 
+  'serves many reverts below a large JSON object': async ({ node, must }) => {
+    const value = JSON.stringify(Object.fromEntries(times(40_000, (nth) => [`k${nth}`, { a: {} }])))
+    const { revision } = await txn(must, [{ put: { key: 'json/p', value } }, { put: { key: 'json/p/k1', value: '1' } }])
+    await must('PUT', '/v1/kv/json/p/k1', '2')
+    await crowd(node, 'POST', '/v1/revert', JSON.stringify({ prefix: 'json/', to: `r${revision}`, dryRun: true }))
+  },
+
   'stores the keys': async ({ must }) => {
+    empty = `r${(await txn(must, [{ put: { key: 'marker', value: '' } }])).revision}`
     await Promise.all([fill(must, 'long/a/', HALF), fill(must, 'long/b/', HALF)])
   },
 
   'serves many counts': ({ node }) => crowd(node, 'GET', '/v1/kv?prefix=long/a/00&countOnly'),
 
-  'serves many diffs': ({ node }) => crowd(node, 'GET', '/v1/diff?prefix=long/a/00&since=r1&limit=1'),
+  'serves many diffs': ({ node }) => crowd(node, 'GET', `/v1/diff?prefix=long/a/00&since=${empty}&limit=1`),
 
   'serves many reverts that exclude all keys': ({ node }) =>
-    crowd(node, 'POST', '/v1/revert', JSON.stringify({ prefix: 'long/a/00', to: 'r1', except: ['long/'] })),
+    crowd(node, 'POST', '/v1/revert', JSON.stringify({ prefix: 'long/a/00', to: empty, except: ['long/'] })),
 
   'compares ranges': async ({ node, must }) => {
     const compares = [
