@@ -197,6 +197,6 @@ function unknownVersions({ keys, count }: KeySample, revision: number): QuorateE
   const others = count > NAMES_IN_ERROR ? ` and ${count - NAMES_IN_ERROR} other keys` : ''
   return new QuorateError(
     'COMPACTED',
-    `The value at revision ${revision} is no longer known for ${names}${others}. Nothing was written: exclude these keys with except, or choose a later point in time.`,
+    `The value at revision ${revision} is no longer known for ${names}${others}. This request wrote nothing: exclude these keys with except, or choose a later point in time.`,
   )
 }

@@ -12,6 +12,7 @@ import { WIRE_LIMITS } from '../../../api/limits.ts'
 import type { ChangeAnnotation } from '../../../api/change-metadata.ts'
 import { rangeOfKey, rangeOfPrefix } from '../../../api/ranges.ts'
 import { keyFromBytes, type KeyString } from '../../../lib/bytes.ts'
+import { documentBytes } from '../../budget/sizes.ts'
 import { endpoint } from '../endpoint.ts'
 import type { JsonObjectReader } from '../parsing/json-object.ts'
 import * as param from '../parsing/parameters.ts'
@@ -58,9 +59,13 @@ export const revertEndpoint = endpoint({
   handle({ context: { wallMs }, responder, request, reply, query }, body) {
     const options = readOptions(query)
     const pace = new RequestPace(request, options.timeoutMs, wallMs)
-    revert(new HistoryReader(responder, reply, options, pace), body, pace, wallMs())
-      .then((result) => responder.json(reply, 200, result, result.revision))
-      .catch((error: unknown) => responder.fail(request, reply, error))
+    // A parsed list takes many times the size of its text. It cannot wait for memory, because it is already allocated.
+    responder.memory.of(reply).reserve(documentBytes(body.except), 0, (rejection) => {
+      if (rejection !== undefined) return responder.fail(request, reply, rejection)
+      revert(new HistoryReader(responder, reply, options, pace), body, pace, wallMs())
+        .then((result) => responder.json(reply, 200, result, result.revision))
+        .catch((error: unknown) => responder.fail(request, reply, error))
+    })
   },
 })
 

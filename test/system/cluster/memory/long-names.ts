@@ -80,6 +80,11 @@ export const LONG_NAME_STEPS = {
   'serves many reverts that exclude all keys': ({ node }) =>
     crowd(node, 'POST', '/v1/revert', JSON.stringify({ prefix: 'long/a/00', to: empty, except: ['long/'] })),
 
+  'serves many reverts with long lists of exceptions': ({ node }) => {
+    const except = ['long/', ...times(10_000, (nth) => nth.toString(36))]
+    return crowd(node, 'POST', '/v1/revert', JSON.stringify({ prefix: 'long/a/00', to: empty, except }))
+  },
+
   'compares ranges': async ({ node, must }) => {
     const compares = [
       { prefix: 'long/a/', version: 1 },
