@@ -29,16 +29,6 @@ export function documentBytes(data: unknown): number {
   return bytes
 }
 
-const PARSED_MEMBER_BYTES = 96
-const [OPEN_OBJECT, OPEN_ARRAY, COMMA] = Buffer.from('{[,')
-
-/** The approximate size of a JSON text after parsing. Many small members take over twenty times their text. */
-export function parsedBytes(json: Uint8Array): number {
-  let members = 0
-  for (const byte of json) if (byte === OPEN_OBJECT || byte === OPEN_ARRAY || byte === COMMA) members++
-  return json.length + members * PARSED_MEMBER_BYTES
-}
-
 type Result = CommandResult | TxnOperationResult
 
 function forEachEntry(result: Result, visit: (entry: KeyEntry) => void): void {

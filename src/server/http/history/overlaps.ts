@@ -2,12 +2,11 @@
 // and in the JSON object of a parent key, `shop/mail`. The key with the higher revision takes precedence; if the
 // revisions are equal, the child does. A revert therefore has to restore the order of such keys as well as their
 // values.
-import { isObject, type JsonObject } from '../../../lib/objects.ts'
 import type { KeyRange } from '../../../api/commands.ts'
 import type { KeyEntry } from '../../../api/command-results.ts'
 import { isInRange, rangeOfPrefix } from '../../../api/ranges.ts'
-import { asBuffer, keyToBytes, type KeyString } from '../../../lib/bytes.ts'
-import { parsedBytes } from '../../budget/sizes.ts'
+import { keyToBytes, type KeyString } from '../../../lib/bytes.ts'
+import { JsonOutline, parentsOf } from './json-outline.ts'
 import type { HistoryReader } from './history-reader.ts'
 import { compare, versionAt, type KeyComparison, type KeyVersionAt } from './compare.ts'
 
@@ -32,7 +31,7 @@ export class Overlaps {
   readonly #range: KeyRange
   readonly #from: number
   readonly #to: number
-  readonly #objects = new Map<KeyString, JsonObject | undefined>()
+  readonly #objects = new Map<KeyString, JsonOutline | undefined>()
   #cachedBytes = 0
 
   /** Only keys in `range` are considered. `from` is the revert target and `to` is the current revision. */
@@ -79,10 +78,10 @@ export class Overlaps {
 
   async #overlap(parent: KeyString, child: KeyString): Promise<boolean> {
     const object = await this.#objectOf(parent)
-    return object !== undefined && hasPath(object, keyToBytes(child.slice(parent.length + 1)).toString())
+    return object !== undefined && object.hasPath(keyToBytes(child.slice(parent.length + 1)).toString())
   }
 
-  async #objectOf(key: KeyString): Promise<JsonObject | undefined> {
+  async #objectOf(key: KeyString): Promise<JsonOutline | undefined> {
     if (this.#objects.has(key)) return this.#objects.get(key)
     if (this.#cachedBytes > CACHE_BYTES) {
       this.#objects.clear()
@@ -90,8 +89,8 @@ export class Overlaps {
       this.#node.release()
     }
     const version = await versionAt(this.#node, key, this.#from)
-    const object = isEntry(version) ? parseObject(version.value) : undefined
-    if (object !== undefined && isEntry(version)) this.#node.keep(object, parsedBytes(version.value))
+    const object = isEntry(version) ? JsonOutline.parse(version.value) : undefined
+    if (object !== undefined) this.#node.keep(object, object.bytes)
     this.#objects.set(this.#node.keep(key), object)
     this.#cachedBytes += ENTRY_BYTES + key.length + (isEntry(version) ? version.value.length : 0)
     return object
@@ -126,31 +125,3 @@ export function passesOf(parents: ReadonlyMap<OverlapMember, readonly OverlapMem
 }
 
 export const isEntry = (version: KeyVersionAt): version is KeyEntry => version !== undefined && version !== 'unknown'
-
-/** Yields the ancestors of a key, outermost first. */
-function* parentsOf(key: KeyString): Generator<KeyString> {
-  for (let at = key.indexOf('/', 1); at !== -1; at = key.indexOf('/', at + 1)) yield key.slice(0, at)
-}
-
-function parseObject(bytes: Uint8Array): JsonObject | undefined {
-  // trim() also removes a byte-order mark, which settings ignore.
-  const text = asBuffer(bytes).toString().trim()
-  if (!text.startsWith('{')) return undefined
-  try {
-    return JSON.parse(text) as JsonObject
-  } catch {
-    // A value that is not JSON has no nested settings.
-    return undefined
-  }
-}
-
-/** True if the object determines the value at `path`. A property name may itself contain slashes. */
-function hasPath(object: JsonObject, path: string): boolean {
-  if (Object.hasOwn(object, path)) return true
-  for (const name of parentsOf(path)) {
-    if (!Object.hasOwn(object, name)) continue
-    const inner = object[name]
-    if (!isObject(inner) || hasPath(inner, path.slice(name.length + 1))) return true
-  }
-  return false
-}
