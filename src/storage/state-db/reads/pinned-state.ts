@@ -27,7 +27,7 @@ import type { FrozenTable } from '../table/table.ts'
 const CALL_BYTES = 256 * 1024
 const UNSIZED_FIRST = 2
 /** Small records may be followed by records of the maximum size, so this is what bounds the memory of a call. */
-const UNSIZED_MAX = 16
+const UNSIZED_MAX = 8
 const RECORDS_MAX = 128
 
 export interface PinnedSource {
