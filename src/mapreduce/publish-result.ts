@@ -19,7 +19,8 @@ export async function publishResult(
   const complete = join(from, 'result')
   const destination = resolve(folder, out)
   // Assemble the result in a subdirectory, because stragglers may still write to the work directory.
-  await mkdir(complete, { recursive: true })
+  // Another master can move or recreate that directory during any of these steps.
+  await ignoringMissing(mkdir(complete, { recursive: true }))
   for (const [number, output] of outputs.entries())
     await ignoringMissing(rename(join(from, output), join(complete, partName(number))))
   // If files are missing, a previous master has moved them, and may have published the result or be about to.
@@ -27,9 +28,10 @@ export async function publishResult(
     try {
       return await rename(complete, destination)
     } catch (error) {
-      if (['ENOTEMPTY', 'EEXIST', 'ENOTDIR'].includes(codeOf(error)))
+      const isTaken = ['ENOTEMPTY', 'EEXIST', 'ENOTDIR'].includes(codeOf(error))
+      if (isTaken && (await partsIn(complete)) === outputs.length)
         throw new JobError(`${out} was created while the job was running. The result is in ${join(work, 'result')}`)
-      if (codeOf(error) !== 'ENOENT') throw error
+      if (!isTaken && codeOf(error) !== 'ENOENT') throw error
     }
   }
   if ((await partsIn(destination)) < outputs.length) throw new Error(`files are missing from ${work}`)

@@ -1,5 +1,6 @@
 // Tests that the result is published atomically, even if masters die in the process.
 import { mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs'
+import { stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { publishResult, removeWork } from '../../src/mapreduce/publish-result.ts'
@@ -36,6 +37,18 @@ test('a replaced master and its successor running concurrently publish one resul
     const folder = directoryWith(workFiles(names))
     await Promise.all([publishResult(folder, JOB, names), publishResult(folder, JOB, names)])
     expect(readdirSync(join(folder, 'result'))).toHaveLength(20)
+  }
+})
+
+test('a master can start at any step of its predecessor', async () => {
+  for (let round = 0; round < 50; round++) {
+    const folder = directoryWith(workFiles(OUTPUTS))
+    const publishAfter = async (steps) => {
+      for (let step = 0; step < steps; step++) await stat(folder)
+      await publishResult(folder, JOB, OUTPUTS)
+    }
+    await Promise.all([0, 1, 2, 3, 4, 5].map(publishAfter))
+    expect(readdirSync(join(folder, 'result'))).toEqual(['part-00001', 'part-00002'])
   }
 })
 
