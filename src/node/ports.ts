@@ -220,6 +220,11 @@ export interface PeerHandlers {
   onRejected(peer: NodeId, rejection: PeerRejection, detail: string): void
   onMessage(message: Message): void
   /**
+   * Called while a large append, forward or snapshot is arriving from the peer. Other messages may be delayed behind
+   * it, but its bytes prove that the peer is alive.
+   */
+  onTraffic?(peer: NodeId): void
+  /**
    * Handles a forwarded command group, whose encoded body is `commands` (api/FORMAT.md). Call `respond` exactly once.
    * If `term` is given, the group may be proposed only in that term. Older releases do not send it.
    */
@@ -278,6 +283,13 @@ export interface PeerTransport {
   sendSnapshot(to: NodeId, term: Term, snapshot: StateSnapshot): Promise<void>
   /** The peer's latest hello, or undefined while it is disconnected. */
   hello(peer: NodeId): PeerHello | undefined
+  /**
+   * The recent round-trip time of small messages to the peer, including the queues of the link. A single pause of
+   * either process does not raise it. Undefined while the peer is disconnected or has not been measured.
+   */
+  roundTripMs?(peer: NodeId): number | undefined
+  /** Explains why there is no connection to the peer, for example a slow DNS lookup. Undefined while connected. */
+  connectionProblem?(peer: NodeId): string | undefined
   /** Counters by name, for metrics and logs. */
   stats(): Readonly<Record<string, number>>
   close(): Promise<void>
