@@ -21,6 +21,7 @@ import { AccessControl } from './auth/access-control.ts'
 import { describeRole } from './cluster/cluster-view.ts'
 import { ClusterServices } from './cluster/cluster-services.ts'
 import type * as facade from './facade.ts'
+import { HealthMonitor } from './health/health-monitor.ts'
 import { collectStats, type NodeStats } from './metrics.ts'
 import { LIMITS } from './limits.ts'
 import { NodeDriver, SWEEP_MS } from './driver/node-driver.ts'
@@ -49,6 +50,7 @@ export class QuorateNode implements facade.NodeWithValues {
   readonly #roster: Roster
   readonly #cluster: ClusterServices
   readonly #space: SpaceGuard
+  readonly #health: HealthMonitor
   readonly #lowSpaceTransfer: LowSpaceTransfer
   readonly #accessControl: AccessControl
   readonly #failed: Deferred<Error> = deferred()
@@ -120,6 +122,8 @@ export class QuorateNode implements facade.NodeWithValues {
     this.#accessControl = new AccessControl(this, this.#services, () => this.#cluster.awaitPropagation())
     this.#services.onAuthChange = () => this.#accessControl.review()
     this.#services.onCatalogChange = () => clock.soon(() => this.onCatalogChange())
+    const { reads } = this.#services
+    this.#health = new HealthMonitor({ clock, driver: this.#driver, states: ports.states, reads }, logger)
     this.#space = new SpaceGuard(ports.diskSpace, clock, options.spaceReserveBytes, logger)
     this.#lowSpaceTransfer = new LowSpaceTransfer(clock, {
       raft: this.#driver.raft,
@@ -170,7 +174,7 @@ export class QuorateNode implements facade.NodeWithValues {
     const { revision, clusterVersion } = this.#ports.states.current.meta
     const { name } = this.#options.self
     const { term, leaderId } = this.#driver.raft
-    const lacksLeader = leaderId === undefined || this.#services.reads.isUnconfirmed
+    const lacksLeader = leaderId === undefined || this.#services.reads.isStale
     const { store: storeName = MAIN_STORE, storeId = this.#roster.configuration.membership?.instanceId } = this.#options
     const store = storeId === undefined ? storeName : `${storeName} ${storeId}`
     return { name, revision, clusterVersion, term, leaderName: this.#leaderName, lacksLeader, store }
@@ -375,14 +379,15 @@ export class QuorateNode implements facade.NodeWithValues {
   }
 
   readiness(): HealthReport {
-    const { raft, applier } = this.#driver
+    const { raft } = this.#driver
     const checks: Record<string, string> = {
       registered: this.#cluster.isRegistered
         ? 'ok'
         : 'waiting until a majority of the other members has registered this node',
       member: this.#cluster.memberCheck,
       leader: raft.leaderId === undefined ? 'no leader is known' : 'ok',
-      state: this.#stateCheck(raft.commitIndex - applier.appliedIndex),
+      state: this.#stateCheck(),
+      progress: this.#health.stall?.reason ?? 'ok',
       disk: this.#space.level === 'enough' ? 'ok' : 'free space is below the reserve',
       accounts: this.#services.awaitsAdministrator ? 'the first administrator is being created' : 'ok',
       shutdown: this.#closing !== undefined ? 'this node is shutting down' : 'ok',
@@ -425,12 +430,12 @@ export class QuorateNode implements facade.NodeWithValues {
     if (failures.length > 0) throw failures[0]
   }
 
-  #stateCheck(backlog: number): string {
+  #stateCheck(): string {
     if (this.#ports.states.isDistrusted) return 'the state is wrong: restarting to receive a snapshot'
     if (this.#driver.raft.standing === 'stateless') return 'no usable state; waiting for a snapshot from the leader'
     if (this.#services.reads.freshAtMs === undefined) return 'not yet caught up with the leader'
     if (this.#cluster.upgrade.isBootstrapping) return 'the new cluster is still choosing its version and id'
-    return backlog > LIMITS.inflightCommandsMax ? `${backlog} entries behind` : 'ok'
+    return 'ok'
   }
 
   #onRoleChange({ role, term, leaderId }: RoleChange): void {
@@ -442,6 +447,7 @@ export class QuorateNode implements facade.NodeWithValues {
 
   #sweep(): void {
     this.#services.sweep()
+    if (this.#driver.isActive) this.#health.sweep()
     if (this.#driver.isActive) this.#lowSpaceTransfer.check()
     this.#cluster.sweep()
     this.#accessControl.sweep()

@@ -79,6 +79,8 @@ export interface StateStore extends KvState {
   recordAt(at: RevisionId): Promise<KeyRecord | undefined>
   /** The most recent digest checkpoints, oldest first. The consistency check compares them. */
   readonly checkpoints: readonly DigestCheckpoint[]
+  /** Identifies the oldest call to the database that has not returned yet. Undefined if there is none. */
+  readonly oldestDiskCall: number | undefined
   /** The last durable entry. */
   readonly persisted: EntryId
   /** Registers a callback that runs after each batch has been persisted. */

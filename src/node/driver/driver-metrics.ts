@@ -1,5 +1,5 @@
 // Collects timings for metrics and slow-request reports: disk and peer latency, event loop delay, and when each entry
-// reached each phase. It only observes and never affects behavior.
+// reached each phase. It only observes; the health monitor draws conclusions.
 import { Histogram, STEP_BOUNDS_MS } from '../../lib/histogram.ts'
 import type { LogIndex, Message, NodeId, RoleChange } from '../../raft/index.ts'
 
@@ -36,6 +36,10 @@ interface LogWriteMark extends Mark {
 export class DriverMetrics {
   /** Durations of the log writes that contain entries. */
   readonly logSync = new Histogram(STEP_BOUNDS_MS)
+  /** When the log write in progress started. */
+  logWriteStartedAtMs: number | undefined
+  /** The durations of the last two log writes that contained entries. */
+  recentSyncsMs: readonly [number, number] = [0, 0]
   /** How late the Raft ticks fired, which shows how long other work blocked the event loop. */
   readonly tickDelay = new Histogram(STEP_BOUNDS_MS)
   /** The time from this leader's heartbeat to each peer's response. */
@@ -84,6 +88,7 @@ export class DriverMetrics {
 
   onLogged(index: LogIndex, startedAtMs: number, nowMs: number): void {
     this.logSync.observe(nowMs - startedAtMs)
+    this.recentSyncsMs = [this.recentSyncsMs[1], nowMs - startedAtMs]
     this.#logWrites.push({ index, startedAtMs, atMs: nowMs })
   }
 

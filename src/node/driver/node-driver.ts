@@ -366,7 +366,9 @@ export class NodeDriver {
       if (!this.raft.isLeader && write.entries.length > 0) this.#events.onReceived(write.entries)
       if (write.snapshot !== undefined) await this.#snapshots.swap(write.snapshot, this.applier)
       const startedAtMs = this.#deps.clock.now()
+      this.measures.logWriteStartedAtMs = startedAtMs
       await this.#deps.log.append(write)
+      this.measures.logWriteStartedAtMs = undefined
       const last = write.entries.at(-1)
       if (last !== undefined) this.measures.onLogged(last.index, startedAtMs, this.#deps.clock.now())
       if (write.snapshot !== undefined) await this.#finishInstall()

@@ -119,7 +119,9 @@ export class Reads {
   readonly #waiting = new TransientSet<PendingRead>()
   /** When the latest confirmed and applied round was requested. */
   #freshAtMs: number | undefined
+  #confirmedAtMs: number | undefined
   #probesSinceFresh = 0
+  #probesSinceConfirmed = 0
   /** The number of value reads in progress. */
   #findsRunning = 0
   /** The size of the largest recently read value. It decays with each read. */
@@ -144,8 +146,18 @@ export class Reads {
     return this.#freshAtMs
   }
 
-  /** Whether the recent probes have all failed. This also detects a link to the leader that works in one direction. */
+  /** When a leader last confirmed a round, whether or not this node has applied its index. */
+  get confirmedAtMs(): number | undefined {
+    return this.#confirmedAtMs
+  }
+
+  /** Whether no recent probe was confirmed. This also detects a link to the leader that works in one direction. */
   get isUnconfirmed(): boolean {
+    return this.#probesSinceConfirmed > FAILED_PROBES_MAX
+  }
+
+  /** Whether no recent probe was both confirmed and applied. */
+  get isStale(): boolean {
     return this.#probesSinceFresh > FAILED_PROBES_MAX
   }
 
@@ -194,6 +206,7 @@ export class Reads {
   /** Starts a ReadIndex round even if no read is waiting, to measure how stale the local state is. */
   probe(): void {
     this.#probesSinceFresh++
+    this.#probesSinceConfirmed++
     this.#isProbeDue = true
     this.#requestRound()
   }
@@ -203,6 +216,8 @@ export class Reads {
     for (const { id, index } of confirmed) {
       const round = this.#rounds.delete(id)
       if (round === undefined) continue
+      this.#confirmedAtMs = now
+      this.#probesSinceConfirmed = 0
       this.roundDurations.observe(now - round.askedAtMs)
       this.#confirmed.push({
         index,

@@ -196,6 +196,10 @@ export class StateDb implements StateStore {
     return { term: this.#persistedMeta.term, index: this.#persistedMeta.index }
   }
 
+  get oldestDiskCall(): number | undefined {
+    return this.#options.limiter.oldestCall
+  }
+
   get checkpoints(): readonly DigestCheckpoint[] {
     return this.#checkpoints
   }

@@ -57,7 +57,7 @@ export const LAYERS: Readonly<Record<string, readonly Layer[]>> = {
     ['node-options.ts'],
     ['writes', 'status.ts'],
     ['reads', 'time', 'members', 'auth'],
-    ['integrity', 'purge'],
+    ['integrity', 'purge', 'health'],
     ['watches', 'cluster', 'locks.ts'],
     ['node-view.ts'],
     ['services.ts'],

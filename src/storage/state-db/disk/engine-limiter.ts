@@ -8,7 +8,28 @@ export const ENGINE_CALLS_MAX = 3
 export type EngineCallRunner = Pick<EngineLimiter, 'run'>
 
 export class EngineLimiter extends ConcurrencyLimiter {
+  #started = 0
+  /** The numbers of the running calls, oldest first. */
+  readonly #running: number[] = []
+
   constructor() {
     super(ENGINE_CALLS_MAX)
+  }
+
+  /** The number of the oldest running call. It stays the same while that call hangs. */
+  get oldestCall(): number | undefined {
+    return this.#running[0]
+  }
+
+  override run<T>(work: () => Promise<T>): Promise<T> {
+    return super.run(async () => {
+      const number = this.#started++
+      this.#running.push(number)
+      try {
+        return await work()
+      } finally {
+        this.#running.splice(this.#running.indexOf(number), 1)
+      }
+    })
   }
 }

@@ -1,0 +1,80 @@
+// Measures how long each part of a node has made no progress, by sampling it on every sweep.
+import type { NodeDriver } from '../driver/node-driver.ts'
+import type { Clock, StateStorage } from '../ports.ts'
+import type { Reads } from '../reads/reads.ts'
+import type { ProgressFacts } from './stall.ts'
+
+export interface ProgressSources {
+  readonly clock: Clock
+  readonly driver: NodeDriver
+  readonly states: StateStorage
+  readonly reads: Pick<Reads, 'freshAtMs' | 'confirmedAtMs'>
+}
+
+/** The most time that one sample adds. A suspended process must first see the results that arrived meanwhile. */
+const SAMPLE_MS_MAX = 1_000
+
+/** The wait for the current step of a sequence. */
+class StepWait {
+  #step: number | undefined
+  #currentMs = 0
+  #previousMs = 0
+
+  /** `step` identifies the step in progress, and is undefined while there is no work. */
+  sample(step: number | undefined, elapsedMs: number): void {
+    if (step !== undefined && step === this.#step) this.#currentMs += elapsedMs
+    else {
+      this.#previousMs = step === undefined ? 0 : this.#currentMs
+      this.#currentMs = 0
+    }
+    this.#step = step
+  }
+
+  /** A step is expected to take as long as the one before it. Otherwise a series of long steps would flap. */
+  get ms(): number {
+    return Math.max(this.#currentMs, this.#previousMs)
+  }
+}
+
+export class ProgressMeter {
+  readonly #sources: ProgressSources
+  readonly #log = new StepWait()
+  readonly #state = new StepWait()
+  readonly #apply = new StepWait()
+  readonly #commit = new StepWait()
+  #unconfirmedMs = 0
+  #behindMs = 0
+  #sampledAtMs: number
+
+  constructor(sources: ProgressSources) {
+    this.#sources = sources
+    this.#sampledAtMs = sources.clock.now()
+  }
+
+  sample(): ProgressFacts {
+    const { clock, driver, states, reads } = this.#sources
+    const { raft, applier, measures } = driver
+    const nowMs = clock.now()
+    const elapsedMs = Math.min(nowMs - this.#sampledAtMs, SAMPLE_MS_MAX)
+    this.#sampledAtMs = nowMs
+    this.#log.sample(measures.logWriteStartedAtMs, elapsedMs)
+    this.#state.sample(states.current.oldestDiskCall, elapsedMs)
+    this.#apply.sample(applier.backlog > 0 ? applier.appliedIndex : undefined, elapsedMs)
+    this.#commit.sample(raft.lastIndex > raft.commitIndex ? raft.commitIndex : undefined, elapsedMs)
+    // Until the state has been current once, the readiness check for the state fails instead.
+    this.#unconfirmedMs = Math.min(this.#unconfirmedMs + elapsedMs, nowMs - (reads.confirmedAtMs ?? nowMs))
+    this.#behindMs = Math.min(this.#behindMs + elapsedMs, nowMs - (reads.freshAtMs ?? nowMs))
+    return {
+      role: raft.isLeader ? 'leader' : raft.leaderId === undefined ? 'leaderless' : 'follower',
+      hasApplyBacklog: applier.backlog > 0,
+      waitedMs: {
+        log: this.#log.ms,
+        state: this.#state.ms,
+        apply: this.#apply.ms,
+        unconfirmed: this.#unconfirmedMs,
+        behind: this.#behindMs,
+        commit: this.#commit.ms,
+      },
+    }
+  }
+}
