@@ -240,7 +240,10 @@ export interface PeerHandlers {
    * Receives a snapshot from the leader of `term`. Resolves when it is installed or not needed, and rejects otherwise.
    */
   onSnapshot(from: PeerHello, term: Term, chunks: AsyncIterable<Uint8Array>): Promise<void>
-  /** Called when the connection for Raft messages opens or closes. */
+  /**
+   * Called when the connection for Raft messages opens or closes. It is called with `true` again if appends may have
+   * been lost while that connection stays open.
+   */
   onConnection(peer: NodeId, isUp: boolean): void
   /**
    * Called when the peer's process has probably exited: its connection closed and its host refuses new ones. It is
@@ -265,8 +268,8 @@ export interface PeerTransport {
   /** Fences a member of a lost cluster: makes it connect to this node, which then rejects it permanently. */
   fence(clusterId: string, member: MemberInfo, timeoutMs: number): void
   /**
-   * Sends Raft messages on a best-effort basis. Messages to one peer are delivered in order for as long as the
-   * connection lasts.
+   * Sends Raft messages on a best-effort basis. Appends to one peer are delivered in order for as long as their
+   * connection lasts, and so are all other messages, but one kind may overtake the other.
    */
   send(messages: readonly Message[]): void
   /** Forwards a command group to the leader. See `onForward` for `term`, which older releases reject. */

@@ -7,10 +7,11 @@ import { DecodeError } from '../lib/bytes.ts'
 import { containEvents } from '../lib/contain.ts'
 import type { Clock, Timer } from '../node/ports.ts'
 import type { Counters } from './counters.ts'
-import { encodeFrame, FRAME, PeerFrameReader, MAGIC, type Frame, type OutgoingFrame } from './frame.ts'
+import { encodeFrame, FRAME, PeerFrameReader, MAGIC, type Frame, type FrameType, type OutgoingFrame } from './frame.ts'
 import type { Handshake, HandshakeOutcome, HandshakeProgress } from './handshake.ts'
 import type { TransportLimits } from './limits.ts'
 import { OutgoingQueue } from './outgoing-queue.ts'
+import type { PingSchedule } from './pings.ts'
 
 export type AcceptedHandshake = Extract<HandshakeOutcome, { kind: 'accepted' }>
 export type RejectedHandshake = Extract<HandshakeOutcome, { kind: 'refused' }>
@@ -26,6 +27,7 @@ export interface PeerConnectionOptions {
   readonly limits: TransportLimits
   readonly clock: Clock
   readonly counters: Counters
+  readonly pings: PingSchedule
   makeHandshake(send: (frame: OutgoingFrame) => void): Handshake
   onAccepted(accepted: AcceptedHandshake): FrameHandler
   /** Called instead of `onAccepted` if the handshake is rejected. The connection then closes. */
@@ -34,9 +36,12 @@ export interface PeerConnectionOptions {
   onFailed(reason: string): void
   /** Called when invalid data is received, before `onFailed` or the handler's `onClose`. */
   onCorrupt(reason: string): void
+  /** Called while a large append, forward or snapshot chunk is arriving, at most once per `trafficMs`. */
+  onTraffic?(): void
 }
 
 const ALIVE = encodeFrame(FRAME.alive, Buffer.alloc(0))
+const BULK_FRAMES = new Set<FrameType | undefined>([FRAME.appendEntries, FRAME.forward, FRAME.snapshotChunk])
 
 export class PeerConnection {
   readonly #socket: Socket
@@ -55,6 +60,9 @@ export class PeerConnection {
   /** True while the handshake waits for this node to record the peer on disk (see `PeerHandlers.admit`). */
   #isAdmitting = false
   #receivedAtMs: number
+  #trafficAtMs = -Infinity
+  #handshakeSentAtMs = -Infinity
+  #handshakeRoundTripMs = Infinity
   #error: string | undefined
   #timer: Timer | undefined
   #aliveTimer: Timer | undefined
@@ -88,7 +96,10 @@ export class PeerConnection {
       })
     })
     this.#queue.push({ chunks: [MAGIC], bytes: MAGIC.length, isStarted: false })
-    this.#handshake = options.makeHandshake((frame) => this.#queue.push(frame))
+    this.#handshake = options.makeHandshake((frame) => {
+      this.#handshakeSentAtMs = clock.now()
+      this.#queue.push(frame)
+    })
   }
 
   get isOpen(): boolean {
@@ -103,11 +114,17 @@ export class PeerConnection {
     return this.#queue.bytes
   }
 
+  /** The fastest exchange of the handshake. There are two, so a single pause or disk write does not raise it. */
+  get handshakeRoundTripMs(): number {
+    return this.#handshakeRoundTripMs
+  }
+
   /** The caller must bound the queue, using `queuedBytes` or `room`. */
   send(frame: OutgoingFrame): void {
     assert(frame.bytes <= this.#options.limits.frameBytesMax, `a frame of ${frame.bytes} bytes is too large to send`)
     if (!this.isOpen) return
     this.#options.counters.add('sent_bytes', frame.bytes)
+    this.#options.pings.noteBytes(frame.bytes)
     this.#queue.push(frame)
   }
 
@@ -160,6 +177,7 @@ export class PeerConnection {
     this.#noteReceived()
     if (!this.isOpen) return
     this.#options.counters.add('received_bytes', chunk.length)
+    this.#options.pings.noteBytes(chunk.length)
     try {
       this.#reader.push(chunk, (frame) => {
         this.#dispatch(frame)
@@ -171,6 +189,13 @@ export class PeerConnection {
       this.#options.onCorrupt(error.message)
       this.close(error.message)
     }
+    if (BULK_FRAMES.has(this.#reader.partialType)) this.#noteTraffic()
+  }
+
+  #noteTraffic(): void {
+    if (!this.isOpen || this.#receivedAtMs - this.#trafficAtMs < this.#options.limits.trafficMs) return
+    this.#trafficAtMs = this.#receivedAtMs
+    this.#options.onTraffic?.()
   }
 
   #dispatch(frame: Frame): void {
@@ -185,6 +210,7 @@ export class PeerConnection {
 
   #continueHandshake(handshake: Handshake, frame: Frame): void {
     if (this.#isAdmitting) throw new DecodeError('a handshake frame arrived while the previous one was being processed')
+    this.#handshakeRoundTripMs = Math.min(this.#handshakeRoundTripMs, this.#receivedAtMs - this.#handshakeSentAtMs)
     const progress = handshake.receive(frame)
     if (!(progress instanceof Promise)) {
       if (progress !== undefined) this.#conclude(progress)

@@ -9,8 +9,16 @@ import { isFatalRejection, isPeerRejection, type Channel } from './handshake-cod
 import { CallerHandshake, SAME_SECRET_ADVICE } from './handshake.ts'
 import { initialDialOptions, optionsAfterRejection, plaintextFallback, type DialOptions } from './dial-options.ts'
 
+/** An established outgoing connection. */
+export interface LiveLink {
+  readonly connection: PeerConnection
+  readonly peer: PeerHello
+  /** The negotiated protocol version. */
+  readonly version: number
+}
+
 export interface DialEvents {
-  onAccepted(connection: PeerConnection, peer: PeerHello): FrameHandler
+  onAccepted(live: LiveLink): FrameHandler
   onRejected(rejected: RejectedHandshake): void
   /** `isGone` is true if the peer's process has probably exited. */
   onFailed(reason: string, isGone: boolean): void
@@ -44,11 +52,11 @@ export function dial(
     attempt = openConnection(
       { environment, member, channel, dialOptions },
       {
-        onAccepted: (connection, peer) => {
+        onAccepted: (live) => {
           counters.add('connections_opened')
           if (dialOptions.encryption === 'none') encrypting.delete(member.peer)
           else encrypting.add(member.peer)
-          return events.onAccepted(connection, peer)
+          return events.onAccepted(live)
         },
         onRejected: (rejected) => {
           if (tryNext(optionsAfterRejection(dialOptions, rejected.code))) return
@@ -144,14 +152,15 @@ function startHandshake(
   self: () => PeerConnection,
   events: OpeningEvents,
 ): PeerConnection {
-  const { limits, clock, counters, log } = environment
+  const { limits, clock, counters, pings, log } = environment
   const handshake = { ...environment.handshake, secrets: dialOptions.secrets }
   return new PeerConnection(socket, {
     limits,
     clock,
     counters,
+    pings,
     makeHandshake: (send) => new CallerHandshake(handshake, member, channel, send),
-    onAccepted: ({ peer }) => events.onAccepted(self(), peer),
+    onAccepted: ({ peer, version }) => events.onAccepted({ connection: self(), peer, version }),
     onRejected: (rejected) => events.onRejected(rejected),
     // The TCP connection was accepted, so the process is running.
     onFailed: (reason) => events.onFailed(reason, false),

@@ -9,6 +9,7 @@ import { FRAME, type Frame } from './frame.ts'
 import { DATA_PROBE, PROTOCOL_VERSIONS } from './handshake.ts'
 import { TRANSPORT_LIMITS } from './limits.ts'
 import { decodeControlResponse, encodeControl, encodeJson, rejectFrame } from './link-codec.ts'
+import { PingSchedule } from './pings.ts'
 import { RateLimitedLog } from './rate-limited-log.ts'
 
 const REQUEST = 1
@@ -39,7 +40,7 @@ export async function introduce(
     else reject(String(result))
   }
   const attempt = dial(environment, member, 'introduction', {
-    onAccepted: (connection) => {
+    onAccepted: ({ connection }) => {
       connection.send(encodeControl(REQUEST, 'introduce', encodeJson(body)))
       return { onFrame, onClose: fail }
     },
@@ -130,6 +131,7 @@ function environmentOf(node: UnregisteredNode): TransportEnvironment {
     // the relevant ones.
     log: new RateLimitedLog(SILENT, clock, TRANSPORT_LIMITS.logMs),
     counters: new Counters(),
+    pings: new PingSchedule(clock, TRANSPORT_LIMITS),
     handlers: NO_HANDLERS,
     connections: new Set(),
     encryptedAddresses: new Set(),

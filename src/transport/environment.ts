@@ -4,6 +4,7 @@ import type { PeerConnection } from './connection.ts'
 import type { Counters } from './counters.ts'
 import type { HandshakeContext } from './handshake.ts'
 import type { TransportLimits } from './limits.ts'
+import type { PingSchedule } from './pings.ts'
 import type { RateLimitedLog } from './rate-limited-log.ts'
 
 export interface TransportEnvironment {
@@ -13,6 +14,7 @@ export interface TransportEnvironment {
   /** A rate-limited logger for messages that may recur. */
   readonly log: RateLimitedLog
   readonly counters: Counters
+  readonly pings: PingSchedule
   readonly handlers: PeerHandlers
   readonly handshake: HandshakeContext
   /** All connections whose sockets are still open. */

@@ -16,6 +16,8 @@ export const FRAME = {
   ready: 0x05,
   rejection: 0x06,
   alive: 0x07,
+  ping: 0x08,
+  pong: 0x09,
 
   appendEntries: 0x10,
   appendEntriesResponse: 0x11,
@@ -111,6 +113,11 @@ export class PeerFrameReader {
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax
+  }
+
+  /** The type of the frame that has partly arrived, if there is one. */
+  get partialType(): FrameType | undefined {
+    return this.#partial?.[4]
   }
 
   /** Sets the maximum frame size, starting with the next frame. */

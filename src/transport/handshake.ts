@@ -38,7 +38,10 @@ import {
 /** Callers that support this cluster version understand the rejection code `declared-lost`. */
 const DECLARED_LOST_SINCE = 5
 
-export const PROTOCOL_VERSIONS: VersionRange = { min: 1, max: 1 }
+export const PROTOCOL_VERSIONS: VersionRange = { min: 1, max: 2 }
+
+/** The protocol version that added the `append` channel and pings. */
+export const APPENDS_AND_PINGS_SINCE = 2
 
 /** A caller that asks for this callee id wants to know only whether the node has data. See FORMAT.md. */
 export const DATA_PROBE = { calleeId: 'f'.repeat(16), noData: 'no-data' } as const

@@ -9,7 +9,7 @@ export const TRANSPORT_LIMITS = {
   /** Maximum size of a frame during the handshake, when the sender is not yet authenticated. */
   handshakeBytesMax: 8 * KiB,
   /**
-   * Maximum size of the send queue to one peer. Further Raft messages are dropped and counted, and Raft resends them.
+   * Maximum size of a connection's send queue. Further Raft messages are dropped and counted, and Raft resends them.
    */
   queueBytesMax: LIMITS.peerQueueBytesMax,
   /** Maximum size of one socket write. Frames still in the queue are guaranteed not to have been sent. */
@@ -40,6 +40,12 @@ export const TRANSPORT_LIMITS = {
   handshakesMax: 64,
   /** Interval between keepalive frames on an idle connection. */
   aliveMs: 1_000,
+  /** Interval between pings while bulk data flows. Otherwise it is `aliveMs`. */
+  busyPingMs: 100,
+  /** This many bytes between two pings count as bulk data. */
+  bulkBytes: 64 * KiB,
+  /** Minimum interval between two `onTraffic` calls for one connection. */
+  trafficMs: 10,
   /** A connection that receives nothing for this long is closed, because a dead host sends no reset. */
   silenceMsMax: 5_000,
   /** Time allowed for sending the last frame before closing. */

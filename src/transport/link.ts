@@ -1,19 +1,16 @@
 // Maintains one outgoing connection to a peer. It reconnects immediately after a loss, then with jittered exponential
 // backoff.
-import type { MemberInfo, PeerHello, Timer } from '../node/ports.ts'
-import type { PeerConnection, FrameHandler } from './connection.ts'
-import { dial, type DialAttempt } from './dial.ts'
+import type { MemberInfo, Timer } from '../node/ports.ts'
+import type { FrameHandler } from './connection.ts'
+import { dial, type DialAttempt, type LiveLink } from './dial.ts'
 import type { TransportEnvironment } from './environment.ts'
 import type { Channel } from './handshake-codec.ts'
-
-export interface LiveLink {
-  readonly connection: PeerConnection
-  readonly peer: PeerHello
-}
 
 export interface LinkEvents {
   /** Returns the handler of a new connection. */
   onUp(live: LiveLink): FrameHandler
+  /** Called when an attempt has failed or was rejected. */
+  onFailed?(): void
   /** Called when the peer's process has probably exited, at most once per lost connection. */
   onGone?(): void
 }
@@ -33,6 +30,7 @@ export class Link {
   #soonestDialMs: number
   /** True if a connection was lost and has been neither replaced nor reported through `onGone`. */
   #isLossUnreported = false
+  #lastFailure = 'the first attempt has not finished'
   #isRejected = false
   #isClosed = false
 
@@ -49,6 +47,11 @@ export class Link {
   /** The open connection, if there is one. */
   get live(): LiveLink | undefined {
     return this.#live
+  }
+
+  /** Explains why there is no connection. Undefined while there is one. */
+  get problem(): string | undefined {
+    return this.#live === undefined ? this.#lastFailure : undefined
   }
 
   start(): void {
@@ -89,15 +92,20 @@ export class Link {
   #dial(): void {
     if (this.#isClosed) return
     this.#attempt = dial(this.#environment, this.#member, this.#channel, {
-      onAccepted: (connection, peer) => this.#up({ connection, peer }),
-      onRejected: () => {
+      onAccepted: (live) => this.#up(live),
+      onRejected: ({ detail }) => {
         this.#isRejected = true
+        this.#lastFailure = `the handshake was rejected: ${detail}`
         this.#retry()
+        this.#events.onFailed?.()
       },
       onFailed: (reason, isGone) => {
         this.#isRejected = false
+        if (this.#isClosed) return
+        this.#lastFailure = reason
         this.#reportFailure(reason)
         this.#retry()
+        this.#events.onFailed?.()
         if (isGone) this.#reportGone()
       },
     })
@@ -115,6 +123,7 @@ export class Link {
       onFrame: (frame) => handler.onFrame(frame),
       onClose: (reason) => {
         this.#live = undefined
+        this.#lastFailure = `the connection was lost: ${reason}`
         this.#isLossUnreported = true
         this.#downAtMs = this.#environment.clock.now()
         const { name } = this.#member

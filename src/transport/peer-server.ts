@@ -122,12 +122,13 @@ export class PeerServer {
   }
 
   #open(socket: Socket, remote: string, isEncrypted: boolean): void {
-    const { limits, clock, counters, log, handshake } = this.#environment
+    const { limits, clock, counters, pings, log, handshake, handlers } = this.#environment
     let known: InboundConnection | undefined
     const connection = new PeerConnection(socket, {
       limits,
       clock,
       counters,
+      pings,
       makeHandshake: (send) => new CalleeHandshake({ ...handshake, isEncrypted }, send),
       onAccepted: ({ peer, channel }) => {
         this.#handshakes--
@@ -137,6 +138,10 @@ export class PeerServer {
       },
       onRejected: (rejected) => this.#rejected(rejected, remote),
       onFailed: (reason) => this.#failed(reason, remote),
+      onTraffic: () => {
+        // The caller on a discovery connection has not been admitted.
+        if (known !== undefined && known.channel !== 'introduction') handlers.onTraffic?.(known.peer.id)
+      },
       onCorrupt: (reason) => {
         const from = known === undefined ? 'an unknown node' : known.peer.name
         log.warn(

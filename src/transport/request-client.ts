@@ -4,9 +4,10 @@ import { deferred, type Deferred } from '../lib/deferred.ts'
 import { TransientMap } from '../lib/transient.ts'
 import type { ControlKind, ForwardResponse, MemberInfo, PeerHello, Timer } from '../node/ports.ts'
 import type { Term } from '../raft/types.ts'
+import type { LiveLink } from './dial.ts'
 import type { TransportEnvironment } from './environment.ts'
 import { FRAME, type Frame, type OutgoingFrame } from './frame.ts'
-import { Link, type LiveLink } from './link.ts'
+import { Link } from './link.ts'
 import {
   decodeControlResponse,
   decodeForwardResponse,

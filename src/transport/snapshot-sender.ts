@@ -61,7 +61,7 @@ export class SnapshotSender {
     const up = deferred<PeerConnection>()
     const name = this.#member.name
     this.#attempt = dial(this.#environment, this.#member, 'snapshot', {
-      onAccepted: (connection) => {
+      onAccepted: ({ connection }) => {
         up.resolve(connection)
         return this.#handler(outcome)
       },

@@ -1,6 +1,6 @@
-// Implements PeerTransport over TCP. It keeps two outgoing connections to each member: one for Raft messages, and one
-// for forwarded commands and control requests. A snapshot uses a third. Requests from a member arrive on the
-// connections that the member opened.
+// Implements PeerTransport over TCP. It keeps three outgoing connections to each member: one for appends, one for other
+// Raft messages, and one for forwarded commands and control requests. A snapshot uses a fourth. Requests from a member
+// arrive on the connections that the member opened.
 import { assert, unreachable } from '../lib/assert.ts'
 import { isHexId } from '../lib/identifiers.ts'
 import type {
@@ -16,18 +16,20 @@ import type {
 } from '../node/ports.ts'
 import type { Message, NodeId, Term } from '../raft/index.ts'
 import { RequestServer } from './request-server.ts'
-import type { PeerConnection, FrameHandler } from './connection.ts'
+import type { FrameHandler } from './connection.ts'
 import { Counters } from './counters.ts'
-import { parseAddress } from './dial.ts'
+import { parseAddress, type LiveLink } from './dial.ts'
 import type { TransportEnvironment } from './environment.ts'
+import { FRAME } from './frame.ts'
 import { checkIdentity, type VersionRange } from './handshake-codec.ts'
 import { PROTOCOL_VERSIONS } from './handshake.ts'
 import { TRANSPORT_LIMITS, type TransportLimits } from './limits.ts'
 import { rejectFrame } from './link-codec.ts'
 import { introduce, fence } from './discovery.ts'
-import { Link, type LiveLink } from './link.ts'
-import { decodeMessage, encodeMessage } from './message-codec.ts'
+import { decodeMessage } from './message-codec.ts'
 import { PeerServer, type InboundConnection, type ListenAddress } from './peer-server.ts'
+import { PingSchedule, pongFor } from './pings.ts'
+import { RaftSender } from './raft-sender.ts'
 import { RateLimitedLog } from './rate-limited-log.ts'
 import { RequestClient } from './request-client.ts'
 import { SnapshotReceiver } from './snapshot-receiver.ts'
@@ -58,7 +60,7 @@ export interface TcpTransportOptions {
 interface Peer {
   /** The member is mutable, so that each new connection uses its latest address. */
   readonly member: { -readonly [Name in keyof MemberInfo]: MemberInfo[Name] }
-  readonly raft: Link
+  readonly raft: RaftSender
   readonly requests: RequestClient
   readonly snapshots: SnapshotSender
 }
@@ -134,7 +136,7 @@ export class TcpTransport implements PeerTransport {
   review(): void {
     if (this.#started === undefined || this.#isClosed) return
     const { environment, server, peers } = this.#started
-    const callees = [...peers.values()].flatMap(({ raft }) => (raft.live === undefined ? [] : [raft.live.peer]))
+    const callees = [...peers.values()].flatMap(({ raft }) => raft.link.live?.peer ?? [])
     for (const peer of [...server.callers, ...callees]) {
       // A promise means that the peer is admitted and its admission is being recorded.
       const rejection = environment.handlers.admit(peer)
@@ -142,7 +144,7 @@ export class TcpTransport implements PeerTransport {
       const reason = `${peer.name} is no longer admitted: ${rejection}`
       server.closeAll(peer.id, reason)
       const known = peers.get(peer.id)
-      for (const link of [known?.raft, known?.requests.link]) link?.live?.connection.close(reason)
+      for (const link of [known?.raft.link, known?.requests.link]) link?.live?.connection.close(reason)
     }
   }
 
@@ -186,7 +188,15 @@ export class TcpTransport implements PeerTransport {
   }
 
   hello(peer: NodeId): PeerHello | undefined {
-    return this.#peer(peer)?.raft.live?.peer
+    return this.#peer(peer)?.raft.link.live?.peer
+  }
+
+  roundTripMs(peer: NodeId): number | undefined {
+    return this.#peer(peer)?.raft.roundTripMs
+  }
+
+  connectionProblem(peer: NodeId): string | undefined {
+    return this.#peer(peer)?.raft.link.problem
   }
 
   stats(): Readonly<Record<string, number>> {
@@ -194,10 +204,10 @@ export class TcpTransport implements PeerTransport {
     let live = 0
     let encrypted = 0
     for (const { raft } of this.#started?.peers.values() ?? []) {
-      if (raft.live === undefined) continue
+      if (raft.link.live === undefined) continue
       live++
-      if (raft.live.connection.isEncrypted) encrypted++
-      queued += raft.live.connection.queuedBytes
+      if (raft.link.live.connection.isEncrypted) encrypted++
+      queued += raft.queuedBytes
     }
     return { ...this.#counters.snapshot(), connected_peers: live, encrypted_peers: encrypted, queued_bytes: queued }
   }
@@ -232,6 +242,7 @@ export class TcpTransport implements PeerTransport {
       log: new RateLimitedLog(logger, clock, limits.logMs),
       logger,
       counters: this.#counters,
+      pings: new PingSchedule(clock, limits),
       handlers,
       connections: new Set(),
       encryptedAddresses: new Set(),
@@ -253,75 +264,54 @@ export class TcpTransport implements PeerTransport {
     const member = { id, name, peer: address }
     const peer: Peer = {
       member,
-      raft: new Link(environment, member, 'raft', {
+      raft: new RaftSender(environment, member, {
         onUp: (live) => this.#raftUp(live),
+        onDown: () => {
+          if (!this.#isClosed) environment.handlers.onConnection(id, false)
+        },
+        onAppendsMoved: () => environment.handlers.onConnection(id, true),
         onGone: () => this.#portRefused(member.id),
       }),
       requests: new RequestClient(environment, member, (peer) => this.#noteBoot(peer)),
       snapshots: new SnapshotSender(environment, member),
     }
-    peer.raft.start()
+    peer.raft.link.start()
     peer.requests.link.start()
     return peer
   }
 
   #sendOne(message: Message): void {
-    const connection = this.#peer(message.to)?.raft.live?.connection
+    const peer = this.#peer(message.to)
     if (!this.#members.has(message.to)) this.#counters.add('dropped_unknown_peer')
-    else if (connection === undefined) this.#counters.add('dropped_not_connected')
+    else if (peer === undefined) this.#counters.add('dropped_not_connected')
     else if (message.type === 'install-snapshot') this.#counters.add('dropped_not_for_the_wire')
-    else this.#sendOn(connection, message)
-  }
-
-  #sendOn(connection: PeerConnection, message: Exclude<Message, { type: 'install-snapshot' }>): void {
-    const { limits, log } = this.#started!.environment
-    // Check before encoding, to avoid that cost when the queue is full.
-    if (connection.queuedBytes >= limits.queueBytesMax) return this.#counters.add('dropped_queue_full')
-    const frame = encodeMessage(message)
-    if (frame.bytes > limits.frameBytesMax) {
-      this.#counters.add('dropped_too_large')
-      log.warn(
-        'too large',
-        { type: message.type, bytes: frame.bytes },
-        `dropped a Raft message: it has ${frame.bytes} bytes, the limit is ${limits.frameBytesMax}`,
-      )
-    } else if (connection.queuedBytes + frame.bytes > limits.queueBytesMax) {
-      this.#counters.add('dropped_queue_full')
-    } else {
-      this.#counters.add('sent_messages')
-      connection.send(frame)
-    }
+    else peer.raft.send(message)
   }
 
   /**
-   * Called when the peer refuses connections. Its process is reported as exited only once its own connection to this
-   * node has closed too. Until then, either the process is alive or its last messages have not been read.
+   * Called when the peer refuses connections. Its process is reported as exited only once its own connections to this
+   * node have closed too. Until then, either the process is alive or its last messages have not been read.
    */
   #portRefused(id: NodeId): void {
     const { environment, server } = this.#started!
     this.#refusingPeers.add(id)
-    if (server.isCalledBy(id, 'raft')) return
+    if (server.isCalledBy(id, 'raft') || server.isCalledBy(id, 'append')) return
     this.#refusingPeers.delete(id)
     this.#counters.add('peers_gone')
     environment.handlers.onGone(id)
   }
 
-  #raftUp({ peer, connection }: LiveLink): FrameHandler {
+  #raftUp({ peer, connection }: LiveLink): void {
     const { environment } = this.#started!
     this.#refusingPeers.delete(peer.id)
     this.#noteBoot(peer)
     const { name, url, version } = peer
     environment.logger.info({ peer: name, url, version, encrypted: connection.isEncrypted }, `connected to ${name}`)
     environment.handlers.onConnection(peer.id, true)
-    return {
-      onFrame: (frame) => rejectFrame(frame, 'raft'),
-      onClose: () => {
-        if (!this.#isClosed) environment.handlers.onConnection(peer.id, false)
-      },
-    }
   }
 
-  #accepted({ connection, peer, channel }: InboundConnection): FrameHandler {
+  #accepted(inbound: InboundConnection): FrameHandler {
+    const { connection, peer, channel } = inbound
     const { environment, peers } = this.#started!
     if (channel === 'introduction') return new RequestServer(environment, connection, peer, true)
     this.#noteBoot(peer)
@@ -329,7 +319,8 @@ export class TcpTransport implements PeerTransport {
     if (known !== undefined) retryNow(known)
     switch (channel) {
       case 'raft':
-        return this.#receiveMessages(peer)
+      case 'append':
+        return this.#receiveMessages(inbound)
       case 'forward':
         return new RequestServer(environment, connection, peer)
       case 'snapshot':
@@ -339,11 +330,17 @@ export class TcpTransport implements PeerTransport {
     }
   }
 
-  #receiveMessages(peer: PeerHello): FrameHandler {
-    const { handlers } = this.#started!.environment
+  #receiveMessages({ connection, peer, channel }: InboundConnection): FrameHandler {
+    const { handlers, limits } = this.#started!.environment
     const self = this.#options.self.id
     return {
       onFrame: (frame) => {
+        if (channel === 'append' && frame.type !== FRAME.appendEntries) rejectFrame(frame, channel)
+        if (frame.type === FRAME.ping) {
+          if (connection.queuedBytes < limits.queueBytesMax) connection.send(pongFor(frame))
+          else connection.close('the peer does not read its responses')
+          return
+        }
         const message = decodeMessage(frame)
         this.#counters.add('received_messages')
         if (message.from !== peer.id) this.#counters.add('dropped_wrong_sender')
@@ -361,7 +358,7 @@ export class TcpTransport implements PeerTransport {
     const { server, peers } = this.#started!
     server.closeOtherBoots(peer)
     const known = peers.get(peer.id)
-    for (const link of [known?.raft, known?.requests.link]) {
+    for (const link of [known?.raft.link, known?.requests.link]) {
       const live = link?.live
       if (live !== undefined && live.peer.boot !== peer.boot) live.connection.close(`${peer.name} has restarted`)
     }
@@ -369,13 +366,13 @@ export class TcpTransport implements PeerTransport {
 }
 
 function closePeer({ raft, requests, snapshots }: Peer, reason: string): void {
-  raft.close(reason)
+  raft.link.close(reason)
   requests.link.close(reason)
   snapshots.close(reason)
 }
 
 /** Skips the reconnect backoff, because the peer is probably reachable now. */
 function retryNow({ raft, requests }: Peer): void {
-  raft.retryNow()
+  raft.link.retryNow()
   requests.link.retryNow()
 }

@@ -11,8 +11,8 @@ afterEach(() => cluster?.close())
 it('a discovery connection is closed after a response or a rejection', async () => {
   cluster = await TestCluster.open(2)
   const [one, two] = [await cluster.start(1), await cluster.start(2)]
-  await until('both are connected', () => one.handlers.up.size + two.handlers.up.size === 2)
-  const lasting = two.proxy.pairs.size
+  const lasting = ['raft', 'append', 'forward'].length
+  await until('both are connected', () => two.transport.stats()['connections_accepted'] === lasting)
   const { peer } = cluster.members[1]!
   await one.transport.introduce(peer, 'who?', 5_000)
   two.handlers.onControl = () => Promise.reject(new Error('not now'))

@@ -143,6 +143,9 @@ describe('between nodes', () => {
 
     two = await restart(two, 2, { self: { boot: 2 } })
     await connected([one, two])
+    await until('the append connections are up', () =>
+      [one, two].every(({ transport }, at) => transport.stats()['connections_accepted'] === [2 + 3, 3][at]),
+    )
     expect(new Set(open(1, 2))).toEqual(new Set([TLS]))
 
     two = await restart(two, 2, { make, self: { boot: 3 } })

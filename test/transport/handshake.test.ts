@@ -53,7 +53,7 @@ describe('rejections between two nodes', () => {
     ['a secret where the other has none', { secrets: ['one'] }, {}, 'secret', /has one|has none/],
     [
       'no common protocol version',
-      { versions: { min: 2, max: 3 } },
+      { versions: { min: 3, max: 4 } },
       {},
       'protocol-version',
       /versions? .* of the peer protocol/,

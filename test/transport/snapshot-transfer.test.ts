@@ -164,7 +164,9 @@ describe('a failed transfer', () => {
 
   test('fails both sides if the connection breaks, and a retry starts from the beginning', async () => {
     const told = deferred<string>()
+    const begun = deferred<void>()
     two.handlers.onSnapshot = async (_from, _term, chunks) => {
+      begun.resolve()
       await total(chunks).catch((error: Error) => {
         told.resolve(error.message)
         throw error
@@ -173,7 +175,7 @@ describe('a failed transfer', () => {
     const source = snapshotOf(
       (async function* () {
         yield Buffer.alloc(10)
-        await until('it streams', () => two.transport.stats()['connections_accepted']! >= 3)
+        await begun.promise
         two.proxy.cutAll()
         yield* numbered(1_000, 100_000)
       })(),
@@ -204,13 +206,15 @@ describe('a failed transfer', () => {
 
   test('fails both sides if the sender closes', async () => {
     const told = deferred<string>()
+    const begun = deferred<void>()
     two.handlers.onSnapshot = async (_from, _term, chunks) => {
+      begun.resolve()
       await total(chunks).catch((error: Error) => told.resolve(error.message))
     }
     const source = snapshotOf(
       (async function* () {
         yield Buffer.alloc(10)
-        await until('it streams', () => two.transport.stats()['connections_accepted']! >= 3)
+        await begun.promise
         void one.transport.close()
         yield* numbered(1_000, 100_000)
       })(),

@@ -1,0 +1,104 @@
+// Measures the round-trip times of Raft connections with pings. An idle node pings as rarely as it sends keepalives.
+// While bulk data flows, it pings every peer more often, because their connections may share one queue.
+import { DecodeError } from '../lib/bytes.ts'
+import type { Clock, Timer } from '../node/ports.ts'
+import { encodeFrame, FRAME, type Frame, type OutgoingFrame } from './frame.ts'
+import type { TransportLimits } from './limits.ts'
+import { RoundTrips } from './round-trips.ts'
+
+const PING = encodeFrame(FRAME.ping, Buffer.alloc(0))
+const PONG = encodeFrame(FRAME.pong, Buffer.alloc(0))
+/** Bounds the pings to a peer that does not respond. */
+const PENDING_PINGS_MAX = 64
+/** Frequent pings continue for this many rounds after bulk data, because it may still be in the kernel's buffers. */
+const BUSY_ROUNDS = 20
+
+/** Validates a ping and returns its response. */
+export function pongFor(ping: Frame): OutgoingFrame {
+  expectEmpty(ping)
+  return { ...PONG }
+}
+
+/** The caller's side of the pings on one connection. */
+export class PingedConnection {
+  readonly roundTrips = new RoundTrips()
+  readonly #clock: Clock
+  readonly #send: (frame: OutgoingFrame) => void
+  /** When each pending ping was sent. Pongs arrive in the same order. */
+  readonly #sentAtMs: number[] = []
+
+  constructor(clock: Clock, send: (frame: OutgoingFrame) => void) {
+    this.#clock = clock
+    this.#send = send
+  }
+
+  ping(): void {
+    if (this.#sentAtMs.length >= PENDING_PINGS_MAX) return
+    this.#sentAtMs.push(this.#clock.now())
+    this.#send({ ...PING })
+  }
+
+  onPong(frame: Frame): void {
+    expectEmpty(frame)
+    const sentAtMs = this.#sentAtMs.shift()
+    if (sentAtMs === undefined) throw new DecodeError('a pong arrived without a ping')
+    const now = this.#clock.now()
+    this.roundTrips.record(now - sentAtMs, now)
+  }
+}
+
+/** Decides when to ping. All connections share one timer, which runs only while there are any. */
+export class PingSchedule {
+  readonly #clock: Clock
+  readonly #limits: TransportLimits
+  readonly #connections = new Set<PingedConnection>()
+  #timer: Timer | undefined
+  /** The bytes sent and received on all channels since the last round. */
+  #bytes = 0
+  #busyRounds = 0
+
+  constructor(clock: Clock, limits: TransportLimits) {
+    this.#clock = clock
+    this.#limits = limits
+  }
+
+  add(connection: PingedConnection): void {
+    this.#connections.add(connection)
+    connection.ping()
+    if (this.#timer === undefined) this.#schedule()
+  }
+
+  remove(connection: PingedConnection): void {
+    this.#connections.delete(connection)
+    if (this.#connections.size > 0) return
+    this.#timer?.cancel()
+    this.#timer = undefined
+  }
+
+  noteBytes(bytes: number): void {
+    this.#bytes += bytes
+    if (this.#bytes >= this.#limits.bulkBytes) this.hurry()
+  }
+
+  /** Switches to frequent pings. */
+  hurry(): void {
+    const wasIdle = this.#busyRounds === 0
+    this.#busyRounds = BUSY_ROUNDS
+    if (wasIdle && this.#timer !== undefined) this.#schedule()
+  }
+
+  #schedule(): void {
+    const { aliveMs, busyPingMs } = this.#limits
+    this.#timer?.cancel()
+    this.#timer = this.#clock.after(this.#busyRounds > 0 ? busyPingMs : aliveMs, () => {
+      this.#bytes = 0
+      if (this.#busyRounds > 0) this.#busyRounds--
+      this.#schedule()
+      for (const connection of this.#connections) connection.ping()
+    })
+  }
+}
+
+function expectEmpty(frame: Frame): void {
+  if (frame.header.length + frame.body.length > 0) throw new DecodeError('a ping or pong must be empty')
+}
