@@ -28,7 +28,7 @@ spec:
       type: RuntimeDefault
   containers:
     - name: restore
-      image: quorate:0.5.0
+      image: quorate:0.6.0
       command: [sleep, infinity]
       securityContext:
         allowPrivilegeEscalation: false

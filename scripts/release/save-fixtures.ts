@@ -43,12 +43,12 @@ async function keepPackage(): Promise<void> {
   await run('tar', ['-xzf', join(scratch, `quorate-${version}.tgz`), '-C', scratch])
   const select = async (...patterns: string[]): Promise<string[]> =>
     (await glob(patterns, { cwd: join(scratch, 'package') })).sort().map((file) => `package/${file}`)
-  // Of the library, the server needs only the relay for stores and the files that it imports.
-  const relay = new Set(await select('dist/bundle/relay.js'))
-  for (const file of relay)
+  // Of the library, the server needs only the relay and the preload script for stores, and the files that they import.
+  const library = new Set(await select('dist/bundle/{relay,preload}.js'))
+  for (const file of library)
     for (const [, path] of (await readFile(join(scratch, file), 'utf8')).matchAll(/(?:import|from) "(\..+)"/g))
-      relay.add(join(dirname(file), path!))
-  await pack('package', scratch, ...(await select('package.json', 'LICENSE', 'dist/cli/**', '!**/*.map')), ...relay)
+      library.add(join(dirname(file), path!))
+  await pack('package', scratch, ...(await select('package.json', 'LICENSE', 'dist/cli/**', '!**/*.map')), ...library)
   await pack('types', scratch, ...(await select('package.json', 'dist/**/*.d.ts')))
 }
 

@@ -40,6 +40,7 @@ const RELEASED_OPERATIONS = {
     '28 advance-revision alone: dedup/16 revision',
     '29 catalog alone: catalog',
   ],
+  '7': [],
 }
 const RELEASED_LIMITS = {
   commandKeysMax: 50_000,

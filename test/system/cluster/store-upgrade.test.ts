@@ -1,27 +1,19 @@
-// Tests the upgrade of a cluster with stores from the last release, and the stores in the directories of releases.
+// Tests the upgrade of a cluster with stores from each release that has them, and the stores in its directories.
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest'
 import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
 import { BIN } from '../../support/real-cluster.ts'
-import {
-  LAST_RELEASE,
-  RELEASES,
-  contentOf,
-  run,
-  savedContent,
-  unpackData,
-  unpackRelease,
-} from '../../support/releases.ts'
+import { RELEASES, contentOf, run, savedContent, unpackData, unpackRelease } from '../../support/releases.ts'
 import { callWhenAvailable, StoreCluster } from '../../support/store-cluster.ts'
 
+const RELEASES_WITH_STORES = RELEASES.slice(RELEASES.indexOf('0.4.0'))
+
 let folder: string
-let oldBin: string
 let cluster: StoreCluster
 beforeAll(async () => {
   folder = await mkdtemp(join(tmpdir(), 'quorate-store-upgrade-'))
-  oldBin = await unpackRelease(LAST_RELEASE, folder)
 })
 afterEach(() => cluster.close())
 afterAll(() => rm(folder, { recursive: true, force: true }))
@@ -39,7 +31,8 @@ async function replace(names: readonly string[], bin: string): Promise<void> {
 const versionOf = async (store): Promise<number> =>
   (await callWhenAvailable('GET', `${cluster.url(store, 'n1')}/v1/cluster`)).json.clusterVersion
 
-it('stores keep their version and can roll back until the upgrade is finished, and then follow main', async () => {
+it.each(RELEASES_WITH_STORES)('stores of %s keep their version, can roll back, and follow main', async (release) => {
+  const oldBin = await unpackRelease(release, await mkdtemp(join(folder, 'package-')))
   cluster = await StoreCluster.start({ bin: oldBin })
   const orders = await cluster.createStore('orders')
   const single = await cluster.createStore('single', { on: ['n1'] })
@@ -71,12 +64,9 @@ it('stores keep their version and can roll back until the upgrade is finished, a
   }
 })
 
-it.each(RELEASES.slice(RELEASES.indexOf('0.4.0')))(
-  'a store of release %s opens intact after kill -9',
-  async (release) => {
-    cluster = await StoreCluster.create(await unpackData(release, 'store-killed', join(folder, release)))
-    await cluster.startAll()
-    const url = cluster.url(await cluster.ready('orders'), 'n1')
-    expect(await contentOf({ url })).toEqual(await savedContent(release, 'store-killed'))
-  },
-)
+it.each(RELEASES_WITH_STORES)('a store of release %s opens intact after kill -9', async (release) => {
+  cluster = await StoreCluster.create(await unpackData(release, 'store-killed', join(folder, release)))
+  await cluster.startAll()
+  const url = cluster.url(await cluster.ready('orders'), 'n1')
+  expect(await contentOf({ url })).toEqual(await savedContent(release, 'store-killed'))
+})

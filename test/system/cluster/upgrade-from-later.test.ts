@@ -37,11 +37,13 @@ describe.each(RELEASES.slice(RELEASES.indexOf('0.3.0')))('release %s', (release)
   })
   afterAll(() => rm(folder, { recursive: true, force: true }))
 
-  it('serves together with this release under either leader, and can return until the upgrade is finished', async () => {
+  it('serves together with this release under either leader, and can return until the version is raised', async () => {
     cluster = await RealCluster.start({ bin: oldBin })
     const [n1, n2, n3] = cluster.nodes
     await until('the new cluster has raised its version', async () => (await versionOf(n1)) > 1)
     const oldVersion = await versionOf(n1)
+    // If the release has the latest cluster version, finishing changes nothing, and a rollback remains possible.
+    const hasLatestVersion = oldVersion === CLUSTER_VERSION_MAX
     const load = new WriteLoad(cluster.urls, 2, 10)
 
     await replace(n1, BIN)
@@ -50,10 +52,11 @@ describe.each(RELEASES.slice(RELEASES.indexOf('0.3.0')))('release %s', (release)
       const before = load.acknowledgedCount
       await until(`writes succeed under ${leader.name}`, () => load.acknowledgedCount > before + 20)
     }
-    expect((await finish(n1)).json).toMatchObject({
-      code: 'CONFLICT',
-      detail: expect.stringContaining(`n2 runs release ${release}`),
-    })
+    expect((await finish(n1)).json).toMatchObject(
+      hasLatestVersion
+        ? { clusterVersion: oldVersion }
+        : { code: 'CONFLICT', detail: expect.stringContaining(`n2 runs release ${release}`) },
+    )
 
     for (const node of [n2, n3]) await replace(node, BIN)
     await replace(n1, oldBin)
@@ -67,10 +70,16 @@ describe.each(RELEASES.slice(RELEASES.indexOf('0.3.0')))('release %s', (release)
     for (const node of cluster.nodes) expect(await load.contradictions([node.url])).toEqual([])
     expect([load.refusedCount, load.unknownCount]).toEqual([0, 0])
 
-    await n3.stop('SIGTERM')
-    n3.bin = oldBin
-    expect(await n3.start().exit()).toBe(1)
-    expect(n3.output).toMatch(/was written by a newer release/)
+    if (hasLatestVersion) {
+      for (const node of cluster.nodes) await replace(node, oldBin)
+      await cluster.converged()
+      for (const node of cluster.nodes) expect(await load.contradictions([node.url])).toEqual([])
+    } else {
+      await n3.stop('SIGTERM')
+      n3.bin = oldBin
+      expect(await n3.start().exit()).toBe(1)
+      expect(n3.output).toMatch(/was written by a newer release/)
+    }
   })
 
   it.each(['one-killed', 'three-stopped'])(
