@@ -233,8 +233,12 @@ it(
   { timeout: 60_000 },
   async () => {
     const client = node.open({}, { maxSessionMemory: 100 })
-    await client.call('KV/Put', { key: bytes('works') })
-    const streams = Array.from({ length: 5_001 }, () => client.stream('Watch/Watch'))
+    const streams = []
+    while (streams.length < 5_001) {
+      // The client of Node.js 24 fails its own session once it has queued 5,000 frames, so let it send them.
+      if (streams.length % 500 === 0) await client.call('KV/Put', { key: bytes('works') })
+      streams.push(client.stream('Watch/Watch'))
+    }
     expect(await streams.at(-1).result).toMatchObject({ code: 8, message: expect.stringContaining('too many streams') })
     const { ID } = await client.call('Lease/LeaseGrant', { TTL: 600 })
     const renewals = client.stream('Lease/LeaseKeepAlive')

@@ -7,13 +7,22 @@ async function open() {
   const { app, node, connect } = await listenApp()
   const [[socket], connection] = await Promise.all([once(app.server.server, 'connection'), connect()])
   const get = (path) => connection.send(`GET ${path} HTTP/1.1\r\nHost: localhost\r\n\r\n`)
-  /** The socket reports a full buffer until the returned function is called. */
+  /**
+   * Fills the socket's buffer until the returned function is called. The next write reaches the client but does not
+   * complete, and one pending byte counts as full.
+   */
   const block = () => {
-    const write = socket.write.bind(socket)
-    const blocked = vi.spyOn(socket, 'write').mockImplementation((...args) => write(...args) && false)
+    const state = socket._writableState
+    const { highWaterMark } = state
+    state.highWaterMark = 1
+    let complete
+    const write = socket._writeGeneric.bind(socket)
+    socket._writeGeneric = (isVector, data, encoding, done) =>
+      write(isVector, data, encoding, (error) => (complete = () => done(error)))
     return () => {
-      blocked.mockRestore()
-      socket.emit('drain')
+      state.highWaterMark = highWaterMark
+      delete socket._writeGeneric
+      complete()
     }
   }
   return { node, connection, get, block }
@@ -60,6 +69,7 @@ it('an observer that has stalled receives only the latest leader, and then each 
   await resign()
   await resign()
   unblock()
+  await connection.streamed('"owner":"c"')
   await resign()
   expect((await connection.streamed('"owner":"d"')).match(/(?<="owner":")\w/g)).toEqual(['a', 'c', 'd'])
 })
