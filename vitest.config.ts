@@ -19,6 +19,7 @@ const TIMEOUTS = { testTimeout: 240_000, hookTimeout: 120_000, expect: { poll: {
 const find = (patterns: string[], ignore: string[] = []): string[] =>
   globSync(patterns, { cwd: import.meta.dirname, ignore })
 const RESULTS = given['QUORATE_RESULTS']
+const RESULTS_LABEL = given['QUORATE_RESULTS_LABEL']
 
 /**
  * Unit test files that get their own process, because they start processes or replace globals. The others share
@@ -166,7 +167,7 @@ export default defineConfig(({ mode }) => {
       ]
   return {
     test: {
-      reporters: RESULTS === undefined ? ['default'] : ['default', new Results(RESULTS)],
+      reporters: RESULTS === undefined ? ['default'] : ['default', new Results(RESULTS, RESULTS_LABEL)],
       sequence: { sequencer: LongFirst },
       projects: [units, exploration, isolated, ...(isQuick ? [] : [mutations]), ...clusters].filter(
         (project) => project.test.include.length > 0,

@@ -7,9 +7,12 @@ const REASON_MAX = 600
 
 export class Results implements Reporter {
   readonly #path: string
+  readonly #suffix: string
 
-  constructor(path: string) {
+  /** A label is added to each file name, so that a repeated run of the same tests counts separately. */
+  constructor(path: string, label?: string) {
     this.#path = path
+    this.#suffix = label === undefined ? '' : ` (${label})`
   }
 
   onTestModuleEnd(module: TestModule): void {
@@ -20,8 +23,8 @@ export class Results implements Reporter {
     for (const { message } of errors) this.#note({ file: message, failed: ['an error'] })
   }
 
-  #note(line: object): void {
-    appendFileSync(this.#path, `${JSON.stringify(line)}\n`)
+  #note(line: { readonly file: string; readonly failed: readonly string[] }): void {
+    appendFileSync(this.#path, `${JSON.stringify({ ...line, file: line.file + this.#suffix })}\n`)
   }
 }
 
