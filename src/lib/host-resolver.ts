@@ -1,0 +1,115 @@
+// Resolves host names with a lookup function that may be slow.
+//
+// A lookup cannot be cancelled, and it occupies a thread of libuv's pool, which gives at most half of its threads to
+// lookups. So each name has at most one lookup in progress, and its result is kept however late it arrives. A name that
+// has been resolved before never waits long: if DNS is slow or unavailable, its last known addresses are used.
+import type { Timers } from './timers.ts'
+
+/** How long a known name waits for its lookup. A healthy resolver is faster, so a moved host is found immediately. */
+const PATIENCE_MS = 30
+/** A lookup that has run for this long is mentioned in error messages. */
+const SLOW_MS = 500
+/** Bounds the memory for names. The name that was added first is forgotten first. */
+const NAMES_MAX = 1_024
+
+export interface ResolvedAddress {
+  readonly address: string
+  readonly family: number
+}
+
+/** A list of addresses is never empty. A failure is the error of the lookup. */
+export type Resolution = readonly ResolvedAddress[] | Error
+
+/** Like `dns.lookup` with `all`. It must not call back before it has returned. */
+export type SystemLookup = (
+  host: string,
+  done: (error: LookupError | null, addresses: ResolvedAddress[]) => void,
+) => void
+
+type LookupError = Error & { readonly code?: string | undefined }
+
+type ResolverClock = Timers & { now(): number }
+
+interface Lookup {
+  readonly startedAtMs: number
+  readonly waiters: Set<(resolution: Resolution) => void>
+}
+
+interface KnownName {
+  readonly addresses: readonly ResolvedAddress[]
+  /** A result is reused for as long as its lookup took, so that slow lookups do not run continuously. */
+  readonly freshUntilMs: number
+}
+
+export class HostResolver {
+  readonly #clock: ResolverClock
+  readonly #systemLookup: SystemLookup
+  readonly #lookups = new Map<string, Lookup>()
+  readonly #known = new Map<string, KnownName>()
+
+  constructor(clock: ResolverClock, systemLookup: SystemLookup) {
+    this.#clock = clock
+    this.#systemLookup = systemLookup
+  }
+
+  /** Calls `done` once, possibly before returning. Returns a function that cancels the call, but not the lookup. */
+  resolve(host: string, done: (resolution: Resolution) => void): () => void {
+    const known = this.#known.get(host)
+    const now = this.#clock.now()
+    if (known !== undefined && now < known.freshUntilMs) {
+      done(known.addresses)
+      return () => {}
+    }
+    const { startedAtMs, waiters } = this.#lookups.get(host) ?? this.#start(host)
+    const cancel = (): void => {
+      waiters.delete(finish)
+      timer?.cancel()
+    }
+    const finish = (resolution: Resolution): void => {
+      cancel()
+      done(resolution)
+    }
+    const timer =
+      known && this.#clock.after(Math.max(0, startedAtMs + PATIENCE_MS - now), () => finish(known.addresses))
+    waiters.add(finish)
+    return cancel
+  }
+
+  /** Resolves when the name has addresses, or its lookup has failed. */
+  prepare(host: string): Promise<void> {
+    return new Promise((resolve) => {
+      this.resolve(host, () => resolve())
+    })
+  }
+
+  /** Describes the name's lookup if it is in progress and slow. */
+  slowLookup(host: string): string | undefined {
+    const runningMs = this.#clock.now() - (this.#lookups.get(host)?.startedAtMs ?? Infinity)
+    if (runningMs < SLOW_MS) return undefined
+    return `the DNS lookup of ${host} has been running for ${Math.round(runningMs / 1_000)} s`
+  }
+
+  #start(host: string): Lookup {
+    const lookup: Lookup = { startedAtMs: this.#clock.now(), waiters: new Set() }
+    this.#lookups.set(host, lookup)
+    this.#systemLookup(host, (error, addresses) => {
+      this.#lookups.delete(host)
+      const resolution = error === null ? this.#remember(host, addresses, lookup) : this.#afterFailure(host, error)
+      for (const waiter of lookup.waiters) waiter(resolution)
+    })
+    return lookup
+  }
+
+  #remember(host: string, addresses: readonly ResolvedAddress[], { startedAtMs }: Lookup): Resolution {
+    const now = this.#clock.now()
+    this.#known.set(host, { addresses, freshUntilMs: now + (now - startedAtMs) })
+    if (this.#known.size > NAMES_MAX) this.#known.delete(this.#known.keys().next().value!)
+    return addresses
+  }
+
+  /** ENOTFOUND means that the name no longer exists. Any other error says nothing about its addresses. */
+  #afterFailure(host: string, error: LookupError): Resolution {
+    if (error.code === 'ENOTFOUND') this.#known.delete(host)
+    return this.#known.get(host)?.addresses ?? error
+  }
+}

@@ -1,0 +1,35 @@
+// Tests that slow lookups are shared, and that their results are kept.
+import { describe, expect, test } from 'vitest'
+import { addresses, scriptedResolver } from '../support/scripted-resolver.ts'
+import { VirtualClock } from '../support/virtual-clock.ts'
+
+const failure = (code: string): Error => Object.assign(new Error(code), { code })
+
+describe('the resolver', () => {
+  test('runs one lookup per name, and keeps a result that nobody waits for', () => {
+    const clock = new VirtualClock()
+    const { lookups, results, resolve } = scriptedResolver(clock)
+    for (const host of ['a', 'a', 'b', 'a']) resolve(host)()
+    clock.advance(10_000)
+    lookups[0].finish(addresses('127.0.0.1'))
+    expect(results).toEqual([])
+    resolve('a')
+    expect([results, lookups.map(({ host }) => host)]).toEqual([[addresses('127.0.0.1')], ['a', 'b']])
+  })
+
+  test.each([
+    ['a new address', addresses('127.0.0.2'), addresses('127.0.0.2')],
+    ['no result yet', undefined, addresses('127.0.0.1')],
+    ['an unavailable server', failure('EAI_AGAIN'), addresses('127.0.0.1')],
+    ['a deleted name', failure('ENOTFOUND'), failure('ENOTFOUND')],
+  ])('resolves a known name promptly after %s', (_what, result, expected) => {
+    const clock = new VirtualClock()
+    const { lookups, results, resolve } = scriptedResolver(clock)
+    resolve('a')
+    lookups[0].finish(addresses('127.0.0.1'))
+    resolve('a')
+    if (result !== undefined) lookups[1].finish(result)
+    clock.advance(30)
+    expect([results.slice(1), clock.timerCount]).toEqual([[expected], 0])
+  })
+})
