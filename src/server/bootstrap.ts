@@ -8,9 +8,9 @@ import { clusterId, memberId, peerSecrets, tokenMark, type NodeConfig } from './
 import { parseDiscoveryResponse, type DiscoveryResponse } from '../node/members/discovery.ts'
 import type { Clock, LostCluster, MemberInfo } from '../node/ports.ts'
 import { inspectDirectory, retireDirectory } from '../storage/directory-state.ts'
-import { discoverAsUnregistered, type UnregisteredNode } from '../transport/discovery.ts'
+import { awaitLookup, discoverAsUnregistered, type UnregisteredNode } from '../transport/discovery.ts'
 
-/** Timeout for probing one address. It is short, because it delays the bootstrap of a new cluster. */
+/** Timeout for each step of a probe. It is short, because it delays the bootstrap of a new cluster. */
 const PROBE_TIMEOUT_MS = 1_000
 /** Timeout for the last probe before the node exits. A busy machine can miss the short one. */
 const LAST_PROBE_TIMEOUT_MS = 10_000
@@ -69,6 +69,7 @@ export async function retireUnusableDirectory(
   const isAlone = join.length === 0 && initialCluster.length <= 1
   if (whenLost === 'stop' || isAlone || !UNUSABLE.has((error as { code?: unknown }).code)) return false
   logger.error({}, messageOf(error))
+  await Promise.all([...addressesToProbe(config)].map(awaitLookup))
   if ((await new ClusterSearch(config, logger, network).run()) === undefined) return false
   await retire(config, logger, 'the data directory of this node is damaged')
   return true
@@ -77,6 +78,12 @@ export async function retireUnusableDirectory(
 async function retire({ dataDir }: NodeConfig, logger: PinoLogger, reason: string): Promise<void> {
   const folder = await retireDirectory(dataDir)
   logger.info({ folder }, `${reason}: joining as a new member. The previous data was moved to ${folder}`)
+}
+
+function addressesToProbe({ join, initialCluster, peerAdvertise }: NodeConfig): ReadonlySet<string> {
+  const addresses = new Set([...join, ...initialCluster.map(({ peer }) => peer)])
+  addresses.delete(peerAdvertise)
+  return addresses
 }
 
 class ClusterSearch {
@@ -115,9 +122,7 @@ class ClusterSearch {
   }
 
   async run(): Promise<JoinTarget | undefined> {
-    const { join, initialCluster, peerAdvertise } = this.#config
-    const addresses = new Set([...join, ...initialCluster.map(({ peer }) => peer)])
-    addresses.delete(peerAdvertise)
+    const addresses = addressesToProbe(this.#config)
     let warnAtMs = this.#clock.now() + PROBE_EVERY_MS
     for (;;) {
       const best = await this.#findCluster(addresses, PROBE_TIMEOUT_MS)
@@ -157,6 +162,7 @@ class ClusterSearch {
       await this.#checkBackups()
       return undefined
     } catch (error) {
+      await Promise.all([...addresses].map(awaitLookup))
       const found = await this.#findCluster(addresses, LAST_PROBE_TIMEOUT_MS)
       if (found === undefined) throw error
       return this.#decide(found)

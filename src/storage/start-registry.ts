@@ -50,6 +50,8 @@ class FileStarts implements StartRegistry {
   /** The durable content. */
   #content: Content
   readonly #changes = new ConcurrencyLimiter(1)
+  /** The admissions that wait for the disk. A peer retries its handshake for as long as that takes. */
+  readonly #recording = new Map<string, Promise<boolean>>()
 
   constructor(fileSystem: FileSystem, path: string, content: Content) {
     this.#fileSystem = fileSystem
@@ -64,7 +66,11 @@ class FileStarts implements StartRegistry {
   admit(member: NodeId, start: ProcessStart): boolean | Promise<boolean> {
     const known = this.#content.members[member]
     if (!isAllowed(known, start)) return false
-    return !isNewer(known, start) || this.#record(member, start)
+    if (!isNewer(known, start)) return true
+    const key = `${member}/${start.number}/${start.token}`
+    const recording = this.#recording.get(key) ?? this.#record(member, start).finally(() => this.#recording.delete(key))
+    this.#recording.set(key, recording)
+    return recording
   }
 
   markAdmitted(): Promise<void> {

@@ -36,6 +36,8 @@ export interface PeerConnectionOptions {
   onFailed(reason: string): void
   /** Called when invalid data is received, before `onFailed` or the handler's `onClose`. */
   onCorrupt(reason: string): void
+  /** Called for each frame of the handshake, before it is processed. */
+  onHandshakeFrame?(): void
   /** Called while a large append, forward or snapshot chunk is arriving, at most once per `trafficMs`. */
   onTraffic?(): void
 }
@@ -90,14 +92,11 @@ export class PeerConnection {
         resolve()
       })
     })
-    this.#timer = clock.after(limits.handshakeMsMax, () => {
-      clock.soon(() => {
-        if (this.#handshake !== undefined) this.close(`no handshake within ${limits.handshakeMsMax} ms`)
-      })
-    })
+    this.#watchHandshake()
     this.#queue.push({ chunks: [MAGIC], bytes: MAGIC.length, isStarted: false })
     this.#handshake = options.makeHandshake((frame) => {
       this.#handshakeSentAtMs = clock.now()
+      this.#watchHandshake()
       this.#queue.push(frame)
     })
   }
@@ -208,9 +207,30 @@ export class PeerConnection {
     }
   }
 
+  /**
+   * Restarts the timeout for the next step. An admission that outlasts it is still recorded, so a later attempt does
+   * not wait for the disk again.
+   */
+  #watchHandshake(): void {
+    const { clock, limits } = this.#options
+    // An admission may finish after the connection has closed.
+    if (!this.#isOpen) return
+    this.#timer?.cancel()
+    const timer = clock.after(limits.handshakeMsMax, () => {
+      // Defer the check, so that any unread data in the socket is processed first.
+      clock.soon(() => {
+        if (this.#timer !== timer || this.#handshake === undefined) return
+        const cause = this.#isAdmitting ? ", because the disk of this node has not recorded the peer's start yet" : ''
+        this.close(`no handshake within ${limits.handshakeMsMax} ms${cause}`)
+      })
+    })
+    this.#timer = timer
+  }
+
   #continueHandshake(handshake: Handshake, frame: Frame): void {
     if (this.#isAdmitting) throw new DecodeError('a handshake frame arrived while the previous one was being processed')
     this.#handshakeRoundTripMs = Math.min(this.#handshakeRoundTripMs, this.#receivedAtMs - this.#handshakeSentAtMs)
+    this.#options.onHandshakeFrame?.()
     const progress = handshake.receive(frame)
     if (!(progress instanceof Promise)) {
       if (progress !== undefined) this.#conclude(progress)

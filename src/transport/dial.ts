@@ -1,13 +1,14 @@
 // One attempt to reach a peer: TCP connection, encryption and handshake. An attempt reports exactly one outcome:
 // accepted, rejected or failed. It may open several connections to find options that the peer accepts.
-import { connect, type Socket } from 'node:net'
-import type { MemberInfo, PeerHello } from '../node/ports.ts'
+import type { Socket } from 'node:net'
+import type { MemberInfo, PeerHello, Timer } from '../node/ports.ts'
 import { PeerConnection, type FrameHandler, type RejectedHandshake } from './connection.ts'
-import { encryptOutbound } from './encryption.ts'
+import { encryptOutbound, watchTlsHandshake } from './encryption.ts'
 import { track, type TransportEnvironment } from './environment.ts'
 import { isFatalRejection, isPeerRejection, type Channel } from './handshake-codec.ts'
 import { CallerHandshake, SAME_SECRET_ADVICE } from './handshake.ts'
 import { initialDialOptions, optionsAfterRejection, plaintextFallback, type DialOptions } from './dial-options.ts'
+import { TcpConnect } from './tcp-connect.ts'
 
 /** An established outgoing connection. */
 export interface LiveLink {
@@ -22,6 +23,10 @@ export interface DialEvents {
   onRejected(rejected: RejectedHandshake): void
   /** `isGone` is true if the peer's process has probably exited. */
   onFailed(reason: string, isGone: boolean): void
+  /** Called periodically while there is no TCP connection yet. The attempt continues. */
+  onSlow?(reason: string): void
+  /** Called whenever the peer responds to a step of the attempt. */
+  onProgress?(): void
 }
 
 /** Closes the attempt or the resulting connection. */
@@ -64,6 +69,8 @@ export function dial(
           events.onRejected(rejected)
         },
         onFailed: fail,
+        onSlow: (reason) => events.onSlow?.(reason),
+        onProgress: () => events.onProgress?.(),
         onNotEncrypted: (reason) => {
           if (tryNext(plaintextFallback(dialOptions))) return
           fail(`no encrypted connection (${reason}); release 0.1.0 cannot encrypt`, false)
@@ -96,42 +103,42 @@ interface OpeningEvents extends DialEvents {
 function openConnection(destination: Destination, events: OpeningEvents): DialAttempt {
   const { environment, member, dialOptions } = destination
   const { limits, clock } = environment
-  const socket = connect({ ...parseAddress(member.peer), noDelay: true })
+  let socket: Socket | undefined
+  let timer: Timer | undefined
   let connection: PeerConnection | undefined
-  let isConnected = false
   let isFinished = false
   const end = (report: () => void): void => {
     if (isFinished || connection !== undefined) return
     isFinished = true
-    timer.cancel()
-    socket.destroy()
+    tcp.cancel()
+    timer?.cancel()
+    socket?.destroy()
     report()
   }
   const fail = (reason: string, isGone = false): void => end(() => events.onFailed(reason, isGone))
   const up = (stream: Socket): void => {
     if (isFinished) return
-    timer.cancel()
+    timer?.cancel()
+    events.onProgress?.()
     connection = startHandshake(destination, stream, () => connection!, events)
     track(environment, connection)
   }
-  const startedAt = clock.now()
-  let timer = clock.after(limits.connectMsMax, () => fail(`no connection within ${limits.connectMsMax} ms`))
-  // ECONNREFUSED comes from the peer's host, so it indicates that the process has exited, even if it arrives after
-  // `goneMsMax`. An error after the connection was accepted does not, because the process was running.
-  socket.on('error', (error: NodeJS.ErrnoException) => {
-    if (!isConnected) fail(error.message, error.code === 'ECONNREFUSED' || clock.now() - startedAt <= limits.goneMsMax)
-  })
-  socket.once('connect', () => {
-    if (isFinished) return
-    isConnected = true
-    if (dialOptions.encryption === 'none') return up(socket)
-    timer.cancel()
-    timer = clock.after(limits.handshakeMsMax, () => fail(`no encryption within ${limits.handshakeMsMax} ms`))
-    encryptOutbound(socket, dialOptions.secrets[0]!, {
-      onSecure: up,
-      onFailed: ({ reason, isOtherSecret }) =>
-        end(() => (isOtherSecret ? events.onRejected(OTHER_SECRET) : events.onNotEncrypted(reason))),
-    })
+  const tcp = new TcpConnect(environment, member.peer, {
+    onFailed: fail,
+    onSlow: (reason) => events.onSlow?.(reason),
+    onConnected: (connected) => {
+      socket = connected
+      if (dialOptions.encryption === 'none') return up(socket)
+      events.onProgress?.()
+      timer = watchTlsHandshake(socket, clock, limits.handshakeMsMax, () =>
+        fail(`no encryption within ${limits.handshakeMsMax} ms`),
+      )
+      encryptOutbound(socket, dialOptions.secrets[0]!, {
+        onSecure: up,
+        onFailed: ({ reason, isOtherSecret }) =>
+          end(() => (isOtherSecret ? events.onRejected(OTHER_SECRET) : events.onNotEncrypted(reason))),
+      })
+    },
   })
   return {
     close: (reason) => (connection === undefined ? fail(reason) : connection.close(reason)),
@@ -162,6 +169,7 @@ function startHandshake(
     makeHandshake: (send) => new CallerHandshake(handshake, member, channel, send),
     onAccepted: ({ peer, version }) => events.onAccepted({ connection: self(), peer, version }),
     onRejected: (rejected) => events.onRejected(rejected),
+    onHandshakeFrame: () => events.onProgress?.(),
     // The TCP connection was accepted, so the process is running.
     onFailed: (reason) => events.onFailed(reason, false),
     onCorrupt: (reason) =>
@@ -188,14 +196,4 @@ function reportRejection(environment: TransportEnvironment, member: MemberInfo, 
   if (!isPeerRejection(code)) return
   // A fatal rejection stops this node, so it is honoured only if the peer has proved that it knows the secret.
   if (isFatalRejection(code) ? isAuthenticated : wasLogged) handlers.onRejected(member.id, code, detail)
-}
-
-/** Parses `host:port`. An IPv6 address must be in brackets. */
-export function parseAddress(address: string): { host: string; port: number } {
-  const match = /^(?:\[([^\]]+)\]|([^:]+)):(\d{1,5})$/.exec(address)
-  const host = match?.[1] ?? match?.[2]
-  const port = Number(match?.[3])
-  if (host === undefined || !(port >= 1 && port <= 65_535))
-    throw new RangeError(`"${address}" is not a peer address: use host:port, such as 127.0.0.1:7701`)
-  return { host, port }
 }

@@ -1,7 +1,7 @@
 // Discovery: asks a node known only by its address for its identity and its members. Each request uses its own
-// connection.
+// connection. That takes up to six round trips, so the timeout of a request applies to each step instead of their sum.
 import { deferred } from '../lib/deferred.ts'
-import type { Clock, Logger, MemberInfo, PeerHandlers, PeerHello } from '../node/ports.ts'
+import type { Clock, Logger, MemberInfo, PeerHandlers, PeerHello, Timer } from '../node/ports.ts'
 import { Counters } from './counters.ts'
 import { dial } from './dial.ts'
 import type { TransportEnvironment } from './environment.ts'
@@ -11,6 +11,8 @@ import { TRANSPORT_LIMITS } from './limits.ts'
 import { decodeControlResponse, encodeControl, encodeJson, rejectFrame } from './link-codec.ts'
 import { PingSchedule } from './pings.ts'
 import { RateLimitedLog } from './rate-limited-log.ts'
+import { systemResolver } from './system-resolver.ts'
+import { parseAddress, withSlowLookup } from './tcp-connect.ts'
 
 const REQUEST = 1
 /** A placeholder for the id and name that the caller does not know. */
@@ -20,6 +22,24 @@ const UNKNOWN_MEMBER = { id: '0'.repeat(16), name: '-' }
 export class NoResponseError extends Error {
   override readonly name = 'Unanswered'
 }
+
+/** Calls `onSilence` once `restart` has not been called for `timeoutMs`. */
+function watchSilence(clock: Clock, timeoutMs: number, onSilence: () => void): Timer & { restart(): void } {
+  let timer = clock.after(timeoutMs, onSilence)
+  return {
+    cancel: () => timer.cancel(),
+    restart: () => {
+      timer.cancel()
+      timer = clock.after(timeoutMs, onSilence)
+    },
+  }
+}
+
+/**
+ * Waits for the DNS lookup of an address. A request times out during a slow lookup, and only its retry benefits from
+ * the result. A caller that does not retry must call this first.
+ */
+export const awaitLookup = (address: string): Promise<void> => systemResolver.prepare(parseAddress(address).host)
 
 /** Sends the control request `introduce` and resolves with the response. */
 export async function introduce(
@@ -46,8 +66,11 @@ export async function introduce(
     },
     onRejected: ({ detail }) => reject(detail),
     onFailed: fail,
+    onProgress: () => timer.restart(),
   })
-  const timer = clock.after(timeoutMs, () => fail(`no response within ${timeoutMs} ms`))
+  const timer = watchSilence(clock, timeoutMs, () =>
+    fail(withSlowLookup(environment, address, `no response within ${timeoutMs} ms`)),
+  )
   try {
     return await response.promise
   } finally {
@@ -72,8 +95,9 @@ export function fence(
     onAccepted: () => ({ onFrame: noop, onClose: noop }),
     onRejected: noop,
     onFailed: noop,
+    onProgress: () => timer.restart(),
   })
-  environment.clock.after(timeoutMs, () => attempt.close('the fencing attempt has ended'))
+  const timer = watchSilence(environment.clock, timeoutMs, () => attempt.close('the fencing attempt has ended'))
 }
 
 export interface UnregisteredNode {
@@ -108,8 +132,9 @@ export async function isWaitingToJoin(node: UnregisteredNode, address: string, t
     },
     onRejected: ({ code }) => result.resolve(code === DATA_PROBE.noData),
     onFailed: unknown,
+    onProgress: () => timer.restart(),
   })
-  const timer = node.clock.after(timeoutMs, unknown)
+  const timer = watchSilence(node.clock, timeoutMs, unknown)
   try {
     return await result.promise
   } finally {
@@ -131,6 +156,7 @@ function environmentOf(node: UnregisteredNode): TransportEnvironment {
     // the relevant ones.
     log: new RateLimitedLog(SILENT, clock, TRANSPORT_LIMITS.logMs),
     counters: new Counters(),
+    resolver: systemResolver,
     pings: new PingSchedule(clock, TRANSPORT_LIMITS),
     handlers: NO_HANDLERS,
     connections: new Set(),

@@ -12,7 +12,7 @@ import {
 } from 'node:tls'
 import { AssertionError } from '../lib/assert.ts'
 import { containEvents } from '../lib/contain.ts'
-import type { Clock } from '../node/ports.ts'
+import type { Clock, Timer } from '../node/ports.ts'
 
 const PROTOCOL: SecureContextOptions = {
   /**
@@ -29,6 +29,8 @@ const PROTOCOL: SecureContextOptions = {
 
 /** The first byte of a TLS connection. A plaintext connection starts with the protocol magic instead. */
 const TLS_HANDSHAKE = 0x16
+/** A TLS handshake has two round trips. This bounds the time that an unauthenticated peer can take for them. */
+const TLS_TIMEOUTS_MAX = 3
 const KEY_BYTES = 32
 const IDENTITY_BYTES = 8
 
@@ -68,6 +70,17 @@ export const callerOptions = (secret: string): ConnectionOptions => ({
   // There is no certificate to check.
   checkServerIdentity: () => undefined,
 })
+
+/** Calls `onTimeout` after a period of `timeoutMs` in which nothing arrived, or after `TLS_TIMEOUTS_MAX` periods. */
+export function watchTlsHandshake(socket: Socket, clock: Clock, timeoutMs: number, onTimeout: () => void): Timer {
+  const watch = (period: number, bytesRead: number): Timer =>
+    clock.after(timeoutMs, () => {
+      if (period === TLS_TIMEOUTS_MAX || socket.bytesRead === bytesRead) onTimeout()
+      else timer = watch(period + 1, socket.bytesRead)
+    })
+  let timer = watch(1, socket.bytesRead)
+  return { cancel: () => timer.cancel() }
+}
 
 /** Starts TLS as the caller. Calls back once, unless the socket is destroyed first. */
 export function encryptOutbound(
@@ -110,7 +123,7 @@ export function acceptSocket(socket: Socket, options: AcceptOptions): void {
       socket.destroy()
       options.onFailed(failure)
     })
-  const timer = clock.after(timeoutMs, () =>
+  const timer = watchTlsHandshake(socket, clock, timeoutMs, () =>
     fail({ reason: `no handshake within ${timeoutMs} ms`, isOtherSecret: false }),
   )
   const onFault = (error: unknown): void => {
@@ -142,7 +155,7 @@ function calleeOptions({ secrets, timeoutMs }: AcceptOptions): TlsOptions {
   const keys = new Map(secrets.map(keyOf).map(({ identity, psk }) => [identity, psk]))
   return {
     ...PROTOCOL,
-    handshakeTimeout: timeoutMs,
+    handshakeTimeout: TLS_TIMEOUTS_MAX * timeoutMs,
     secureOptions: constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION,
     pskCallback: (_socket, identity) => keys.get(identity) ?? null,
   }

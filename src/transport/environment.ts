@@ -1,4 +1,5 @@
 // The objects shared by all parts of one transport: limits, clock, counters, logging and the driver's handlers.
+import type { HostResolver } from '../lib/host-resolver.ts'
 import type { Clock, Logger, PeerHandlers } from '../node/ports.ts'
 import type { PeerConnection } from './connection.ts'
 import type { Counters } from './counters.ts'
@@ -14,6 +15,7 @@ export interface TransportEnvironment {
   /** A rate-limited logger for messages that may recur. */
   readonly log: RateLimitedLog
   readonly counters: Counters
+  readonly resolver: HostResolver
   readonly pings: PingSchedule
   readonly handlers: PeerHandlers
   readonly handshake: HandshakeContext

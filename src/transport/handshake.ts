@@ -40,8 +40,8 @@ const DECLARED_LOST_SINCE = 5
 
 export const PROTOCOL_VERSIONS: VersionRange = { min: 1, max: 2 }
 
-/** The protocol version that added the `append` channel and pings. */
-export const APPENDS_AND_PINGS_SINCE = 2
+/** The protocol version that added the `append` channel, and pings and control requests on the `raft` channel. */
+export const BULK_SEPARATION_VERSION = 2
 
 /** A caller that asks for this callee id wants to know only whether the node has data. See FORMAT.md. */
 export const DATA_PROBE = { calleeId: 'f'.repeat(16), noData: 'no-data' } as const

@@ -32,9 +32,11 @@ export const TRANSPORT_LIMITS = {
   /** A snapshot transfer is aborted after this long without progress. */
   snapshotIdleMsMax: 60_000,
 
-  /** Timeout of a TCP connection attempt. */
-  connectMsMax: 2_000,
-  /** Timeout of a handshake. */
+  /** While a TCP connection is not established, a further socket is opened at this interval. */
+  connectMs: 2_000,
+  /** A connection attempt fails after this many intervals. The time for resolving the host name does not count. */
+  connectRoundsMax: 5,
+  /** A handshake fails if the peer's next message takes this long. It has a fixed number of messages. */
   handshakeMsMax: 5_000,
   /** Maximum number of incoming connections in the handshake. Further ones are closed immediately. */
   handshakesMax: 64,

@@ -5,12 +5,13 @@ import type { FrameHandler } from './connection.ts'
 import { dial, type DialAttempt, type LiveLink } from './dial.ts'
 import type { TransportEnvironment } from './environment.ts'
 import type { Channel } from './handshake-codec.ts'
+import { withSlowLookup } from './tcp-connect.ts'
 
 export interface LinkEvents {
   /** Returns the handler of a new connection. */
   onUp(live: LiveLink): FrameHandler
-  /** Called when an attempt has failed or was rejected. */
-  onFailed?(): void
+  /** Called when an attempt has failed, was rejected or is slow to connect. */
+  onUnavailable?(): void
   /** Called when the peer's process has probably exited, at most once per lost connection. */
   onGone?(): void
 }
@@ -51,7 +52,9 @@ export class Link {
 
   /** Explains why there is no connection. Undefined while there is one. */
   get problem(): string | undefined {
-    return this.#live === undefined ? this.#lastFailure : undefined
+    return this.#live === undefined
+      ? withSlowLookup(this.#environment, this.#member.peer, this.#lastFailure)
+      : undefined
   }
 
   start(): void {
@@ -97,15 +100,14 @@ export class Link {
         this.#isRejected = true
         this.#lastFailure = `the handshake was rejected: ${detail}`
         this.#retry()
-        this.#events.onFailed?.()
+        this.#events.onUnavailable?.()
       },
+      onSlow: (reason) => this.#reportFailure(reason),
       onFailed: (reason, isGone) => {
         this.#isRejected = false
         if (this.#isClosed) return
-        this.#lastFailure = reason
-        this.#reportFailure(reason)
         this.#retry()
-        this.#events.onFailed?.()
+        this.#reportFailure(reason)
         if (isGone) this.#reportGone()
       },
     })
@@ -168,9 +170,12 @@ export class Link {
   }
 
   /** Warns only after `quietMs`, because members that start or stop together are briefly unreachable. */
-  #reportFailure(reason: string): void {
+  #reportFailure(failure: string): void {
+    this.#lastFailure = failure
+    this.#events.onUnavailable?.()
     const { clock, limits, log, logger } = this.#environment
     const { name, peer } = this.#member
+    const reason = withSlowLookup(this.#environment, peer, failure)
     const downMs = clock.now() - this.#downAtMs
     if (downMs < limits.quietMs) {
       logger.debug(this.#fields, `cannot reach ${name} at ${peer}, retrying: ${reason}`)

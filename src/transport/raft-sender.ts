@@ -4,12 +4,12 @@
 // socket buffer. That connection belongs to the Raft connection: it is opened once the handshake has shown the peer's
 // version, and closed with it. While it cannot be opened, appends use the Raft connection, so they can reach every peer
 // that heartbeats reach.
-import type { MemberInfo, PeerHello } from '../node/ports.ts'
+import type { MemberInfo } from '../node/ports.ts'
 import type { FrameHandler, PeerConnection } from './connection.ts'
 import type { LiveLink } from './dial.ts'
 import type { TransportEnvironment } from './environment.ts'
-import { FRAME, type OutgoingFrame } from './frame.ts'
-import { APPENDS_AND_PINGS_SINCE } from './handshake.ts'
+import { FRAME, type Frame, type OutgoingFrame } from './frame.ts'
+import { BULK_SEPARATION_VERSION } from './handshake.ts'
 import { rejectFrame } from './link-codec.ts'
 import { Link } from './link.ts'
 import { encodeMessage, type WireMessage } from './message-codec.ts'
@@ -18,10 +18,11 @@ import { PingedConnection } from './pings.ts'
 export interface RaftSenderEvents {
   /** Called when the Raft connection opens. */
   onUp(live: LiveLink): void
-  onDown(peer: PeerHello): void
+  onDown(live: LiveLink): void
   /** Called when appends change connection while the Raft connection stays open. Some may be lost or reordered. */
-  onAppendsMoved(peer: PeerHello): void
+  onAppendsMoved(): void
   onGone(): void
+  onControlResponse(frame: Frame): void
 }
 
 type SendQueue = Pick<PeerConnection, 'queuedBytes' | 'send'>
@@ -94,18 +95,19 @@ export class RaftSender {
 
   #up(live: LiveLink): FrameHandler {
     const { clock, pings } = this.#environment
-    const { connection, peer } = live
+    const { connection } = live
     const pinged = new PingedConnection(clock, (frame) => connection.send(frame))
     pinged.roundTrips.record(connection.handshakeRoundTripMs, clock.now())
     const session: Session = { live, pinged, appendLink: undefined, appends: connection }
     this.#session = session
-    if (live.version >= APPENDS_AND_PINGS_SINCE) {
+    if (live.version >= BULK_SEPARATION_VERSION) {
       pings.add(pinged)
       this.#openAppendLink(session)
     }
     this.#events.onUp(live)
     return {
       onFrame: (frame) => {
+        if (frame.type === FRAME.controlResponse) return this.#events.onControlResponse(frame)
         if (frame.type !== FRAME.pong) rejectFrame(frame, 'raft')
         pinged.onPong(frame)
         if (pinged.roundTrips.isRising) pings.hurry()
@@ -114,7 +116,7 @@ export class RaftSender {
         this.#session = undefined
         pings.remove(pinged)
         session.appendLink?.close(reason)
-        this.#events.onDown(peer)
+        this.#events.onDown(live)
       },
     }
   }
@@ -129,7 +131,7 @@ export class RaftSender {
           onClose: () => this.#moveAppends(session, new HeldFrames()),
         }
       },
-      onFailed: () => this.#moveAppends(session, session.live.connection),
+      onUnavailable: () => this.#moveAppends(session, session.live.connection),
     })
     session.appendLink.start()
   }
@@ -139,6 +141,6 @@ export class RaftSender {
     if (session !== this.#session || to === from) return
     session.appends = to
     if (from instanceof HeldFrames) for (const frame of from.frames) to.send(frame)
-    else this.#events.onAppendsMoved(session.live.peer)
+    else this.#events.onAppendsMoved()
   }
 }

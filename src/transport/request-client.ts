@@ -4,9 +4,11 @@ import { deferred, type Deferred } from '../lib/deferred.ts'
 import { TransientMap } from '../lib/transient.ts'
 import type { ControlKind, ForwardResponse, MemberInfo, PeerHello, Timer } from '../node/ports.ts'
 import type { Term } from '../raft/types.ts'
+import type { PeerConnection } from './connection.ts'
 import type { LiveLink } from './dial.ts'
 import type { TransportEnvironment } from './environment.ts'
 import { FRAME, type Frame, type OutgoingFrame } from './frame.ts'
+import { BULK_SEPARATION_VERSION } from './handshake.ts'
 import { Link } from './link.ts'
 import {
   decodeControlResponse,
@@ -23,6 +25,8 @@ interface PendingForward {
 }
 
 interface PendingControl {
+  readonly request: number
+  readonly connection: PeerConnection
   readonly response: Deferred<unknown>
   readonly timer: Timer
 }
@@ -42,9 +46,9 @@ export class RequestClient {
     this.#environment = environment
     this.#member = member
     this.#link = new Link(environment, member, 'forward', {
-      onUp: ({ peer }) => {
+      onUp: ({ connection, peer }) => {
         onUp(peer)
-        return { onFrame: (frame) => this.#received(frame), onClose: () => this.#lost() }
+        return { onFrame: (frame) => this.#received(frame), onClose: () => this.#lost(connection) }
       },
     })
   }
@@ -74,10 +78,12 @@ export class RequestClient {
     live.connection.send(frame)
   }
 
-  control(kind: ControlKind, body: unknown, timeoutMs: number): Promise<unknown> {
+  /** The request uses `raft`, the Raft connection, if it would otherwise wait behind large forwards. */
+  control(kind: ControlKind, body: unknown, timeoutMs: number, raft: LiveLink | undefined): Promise<unknown> {
     const { limits, clock, counters } = this.#environment
     const name = this.#member.name
-    const live = this.#link.live
+    const canOvertake = raft !== undefined && raft.version >= BULK_SEPARATION_VERSION
+    const live = canOvertake && this.#forwardBytes >= limits.bulkBytes ? raft : this.#link.live
     if (live === undefined) return Promise.reject(new Error(`there is no connection to ${name}`))
     if (this.#controls.size >= limits.controlsMax)
       return Promise.reject(new Error(`${limits.controlsMax} control requests to ${name} are pending`))
@@ -92,7 +98,7 @@ export class RequestClient {
       this.#controls.delete(request)
       response.reject(new Error(`${name} did not respond within ${timeoutMs} ms`))
     })
-    this.#controls.set(request, { response, timer })
+    this.#controls.set(request, { request, connection: live.connection, response, timer })
     counters.add('controls_sent')
     live.connection.send(encodeControl(request, kind, json))
     return response.promise
@@ -122,7 +128,7 @@ export class RequestClient {
 
   #received(frame: Frame): void {
     if (frame.type === FRAME.forwardResponse) this.#onForwardResponse(frame)
-    else if (frame.type === FRAME.controlResponse) this.#onControlResponse(frame)
+    else if (frame.type === FRAME.controlResponse) this.onControlResponse(frame)
     else rejectFrame(frame, 'forward')
   }
 
@@ -134,7 +140,7 @@ export class RequestClient {
     pending.done(response)
   }
 
-  #onControlResponse(frame: Frame): void {
+  onControlResponse(frame: Frame): void {
     const { limits, counters } = this.#environment
     const { request, isOk, body } = decodeControlResponse(frame, limits.controlBytesMax)
     const pending = this.#controls.delete(request)
@@ -144,17 +150,22 @@ export class RequestClient {
     else pending.response.reject(new Error(typeof body === 'string' ? body : `${this.#member.name} gave no reason`))
   }
 
-  #lost(): void {
-    const { counters } = this.#environment
-    const forwards = this.#forwards.values()
-    const controls = this.#controls.values()
-    this.#forwards.clear()
-    this.#controls.clear()
-    this.#forwardBytes = 0
-    for (const { response, timer } of controls) {
+  /** Rejects the control requests that were sent on a connection that has closed. */
+  failControls(closed: PeerConnection): void {
+    for (const { request, connection, response, timer } of this.#controls.values()) {
+      if (connection !== closed) continue
+      this.#controls.delete(request)
       timer.cancel()
       response.reject(new Error(`the connection to ${this.#member.name} was lost before it responded`))
     }
+  }
+
+  #lost(connection: PeerConnection): void {
+    const { counters } = this.#environment
+    const forwards = this.#forwards.values()
+    this.#forwards.clear()
+    this.#forwardBytes = 0
+    this.failControls(connection)
     for (const { frame, done } of forwards) {
       counters.add(frame.isStarted ? 'forwards_lost' : 'forwards_unsent')
       done({ kind: frame.isStarted ? 'lost' : 'unsent' })

@@ -1,5 +1,5 @@
-// The server side of forward and discovery connections. It passes forwarded commands and control requests to the
-// driver, and sends back the responses.
+// Passes the forwarded commands and control requests that arrive on one connection to the driver, and sends back the
+// responses.
 import { messageOf } from '../lib/errors.ts'
 import { assert, AssertionError } from '../lib/assert.ts'
 import type { ForwardResponse, PeerHello } from '../node/ports.ts'

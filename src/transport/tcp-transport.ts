@@ -14,11 +14,12 @@ import type {
   PeerTransport,
   StateSnapshot,
 } from '../node/ports.ts'
+import type { HostResolver } from '../lib/host-resolver.ts'
 import type { Message, NodeId, Term } from '../raft/index.ts'
 import { RequestServer } from './request-server.ts'
 import type { FrameHandler } from './connection.ts'
 import { Counters } from './counters.ts'
-import { parseAddress, type LiveLink } from './dial.ts'
+import type { LiveLink } from './dial.ts'
 import type { TransportEnvironment } from './environment.ts'
 import { FRAME } from './frame.ts'
 import { checkIdentity, type VersionRange } from './handshake-codec.ts'
@@ -34,6 +35,8 @@ import { RateLimitedLog } from './rate-limited-log.ts'
 import { RequestClient } from './request-client.ts'
 import { SnapshotReceiver } from './snapshot-receiver.ts'
 import { SnapshotSender } from './snapshot-sender.ts'
+import { systemResolver } from './system-resolver.ts'
+import { parseAddress } from './tcp-connect.ts'
 
 export interface TcpTransportOptions {
   /** 16 hex digits. */
@@ -53,6 +56,7 @@ export interface TcpTransportOptions {
   readonly clock: Clock
   /** Source of cryptographically secure random bytes, for nonces. */
   random(bytes: number): Uint8Array
+  readonly resolver?: HostResolver
   readonly limits?: Partial<TransportLimits>
   readonly versions?: VersionRange
 }
@@ -106,7 +110,10 @@ export class TcpTransport implements PeerTransport {
     const environment = this.#makeEnvironment(handlers)
     const server = new PeerServer(environment, (accepted) => this.#accepted(accepted))
     this.#started = { environment, server, peers: new Map() }
-    await server.listen(this.#options.listen)
+    const listening = server.listen(this.#options.listen)
+    // If the listening address is a host name too, the lookups run concurrently.
+    for (const { peer } of this.#members.values()) void environment.resolver.prepare(parseAddress(peer).host)
+    await listening
     // `close` was called while `listen` was resolving the host name, so it could not close the server.
     if (this.#isClosed) return server.close()
     this.setMembers([...this.#members.values()])
@@ -177,7 +184,7 @@ export class TcpTransport implements PeerTransport {
     const peer = this.#peer(to)
     return peer === undefined
       ? Promise.reject(new Error(`${to} is not a known member, or the transport is closed`))
-      : peer.requests.control(kind, body, timeoutMs)
+      : peer.requests.control(kind, body, timeoutMs, peer.raft.link.live)
   }
 
   sendSnapshot(to: NodeId, term: Term, snapshot: StateSnapshot): Promise<void> {
@@ -242,6 +249,7 @@ export class TcpTransport implements PeerTransport {
       log: new RateLimitedLog(logger, clock, limits.logMs),
       logger,
       counters: this.#counters,
+      resolver: this.#options.resolver ?? systemResolver,
       pings: new PingSchedule(clock, limits),
       handlers,
       connections: new Set(),
@@ -266,7 +274,9 @@ export class TcpTransport implements PeerTransport {
       member,
       raft: new RaftSender(environment, member, {
         onUp: (live) => this.#raftUp(live),
-        onDown: () => {
+        onControlResponse: (frame) => peer.requests.onControlResponse(frame),
+        onDown: ({ connection }) => {
+          peer.requests.failControls(connection)
           if (!this.#isClosed) environment.handlers.onConnection(id, false)
         },
         onAppendsMoved: () => environment.handlers.onConnection(id, true),
@@ -331,11 +341,14 @@ export class TcpTransport implements PeerTransport {
   }
 
   #receiveMessages({ connection, peer, channel }: InboundConnection): FrameHandler {
-    const { handlers, limits } = this.#started!.environment
+    const { environment } = this.#started!
+    const { handlers, limits } = environment
+    const requests = new RequestServer(environment, connection, peer)
     const self = this.#options.self.id
     return {
       onFrame: (frame) => {
         if (channel === 'append' && frame.type !== FRAME.appendEntries) rejectFrame(frame, channel)
+        if (frame.type === FRAME.control) return requests.onFrame(frame)
         if (frame.type === FRAME.ping) {
           if (connection.queuedBytes < limits.queueBytesMax) connection.send(pongFor(frame))
           else connection.close('the peer does not read its responses')

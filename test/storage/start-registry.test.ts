@@ -39,6 +39,14 @@ describe('the local start', () => {
 })
 
 describe('the starts of peers', () => {
+  test('a retry waits for the admission that is in progress', async () => {
+    const starts = await open()
+    const first = starts.admit(NODE_A, run(5, 'a'))
+    expect(starts.admit(NODE_A, run(5, 'a'))).toBe(first)
+    expect(await starts.admit(NODE_A, run(5, 'b'))).toBe(false)
+    expect(await first).toBe(true)
+  })
+
   test('accepts a later start, and rejects an older one or an equal one from another process', async () => {
     const starts = await open()
     expect(await starts.admit(NODE_A, run(5, 'a'))).toBe(true)

@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs'
 import { systemClock } from '../../system-clock.ts'
 import { messageOf } from '../../lib/errors.ts'
 import { credentialsOf, newToken } from '../../server/http/parsing/credentials.ts'
-import { discoverAsUnregistered, NoResponseError } from '../../transport/discovery.ts'
+import { awaitLookup, discoverAsUnregistered, NoResponseError } from '../../transport/discovery.ts'
 import { VERSION } from '../../version.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import type { CommonOptions } from '../shared/data-options.ts'
@@ -78,6 +78,7 @@ async function registerAdminToken(
 ): Promise<void> {
   const request = { name: 'rescue', ...fields, createdAtMs: String(Date.now()) }
   try {
+    await awaitLookup(peers[0]!)
     const response = await discoverAsUnregistered(handshakeOptions(secret), peers[0]!, request, TIMEOUT_MS)
     const rejection = (response as { readonly detail?: unknown }).detail
     if (typeof rejection === 'string') throw new Error(rejection)

@@ -6,6 +6,7 @@ import { systemClock } from '../../system-clock.ts'
 import { machineOfMember, MAIN_STORE } from '../../api/stores.ts'
 import type { LostCluster } from '../../node/ports.ts'
 import { isWaitingToJoin, SILENT } from '../../transport/discovery.ts'
+import { sharedLookup, systemResolver } from '../../transport/system-resolver.ts'
 import { VERSION } from '../../version.ts'
 
 const PROBE_TIMEOUT_MS = 2_000
@@ -84,11 +85,18 @@ export async function checkMembersUnreachable(members: readonly FormerMember[], 
 const namesOf = (members: readonly FormerMember[]): string =>
   members.map(({ name, peer }) => `${name} (${peer})`).join(', ')
 
-function isListening(address: string): Promise<boolean> {
+async function isListening(address: string): Promise<boolean> {
   const colon = address.lastIndexOf(':')
   const host = address.slice(0, colon).replace(/^\[|\]$/g, '')
+  // A slow lookup must not make a running member appear dead.
+  await systemResolver.prepare(host)
   return new Promise((resolve) => {
-    const socket = connect({ host, port: Number(address.slice(colon + 1)), timeout: PROBE_TIMEOUT_MS })
+    const socket = connect({
+      host,
+      port: Number(address.slice(colon + 1)),
+      lookup: sharedLookup,
+      timeout: PROBE_TIMEOUT_MS,
+    })
     const end = (isUp: boolean): void => {
       socket.destroy()
       resolve(isUp)

@@ -3,11 +3,14 @@
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parentPort, workerData } from 'node:worker_threads'
+import { sharedLookup, systemResolver } from '../../transport/system-resolver.ts'
 import type { Address } from '../config/addresses.ts'
 import { respondTo, type CallRequest } from './calls.ts'
 import { requireTls } from './relay-tls.ts'
 
 const CONNECT_TIMEOUT_MS = 1_000
+/** The last target gets more time, because all targets may only be slow. */
+const LAST_CONNECT_TIMEOUT_MS = 10_000
 /** An address that timed out is tried last for this long, so that a dead machine does not delay every connection. */
 const AVOID_MS = 10_000
 /** After a node has closed a connection, an idle client has this long to close its side. */
@@ -61,11 +64,14 @@ function accept(listener: Listener, client: Socket): void {
 function forward(client: Socket, [target, ...others]: readonly Address[], request?: Buffer): void {
   if (client.destroyed) return
   if (target === undefined) return void client.resetAndDestroy()
-  const node = connect({ ...target, ...SOCKET })
-  const timer = setTimeout(() => {
-    timedOutAtMs.set(target.host, performance.now())
-    node.destroy(new Error('the connection timed out'))
-  }, CONNECT_TIMEOUT_MS)
+  const node = connect({ ...target, ...SOCKET, lookup: sharedLookup })
+  const timer = setTimeout(
+    () => {
+      timedOutAtMs.set(target.host, performance.now())
+      node.destroy(new Error('the connection timed out'))
+    },
+    others.length > 0 ? CONNECT_TIMEOUT_MS : LAST_CONNECT_TIMEOUT_MS,
+  )
   const tryNext = (): void => {
     clearTimeout(timer)
     forward(client, others, request)
@@ -117,6 +123,7 @@ async function drain(): Promise<void> {
 async function handle(request: RelayRequest): Promise<void> {
   if (request === 'drain') return drain()
   const { id, route } = request
+  for (const { host } of route?.targets ?? []) void systemResolver.prepare(host)
   const known = listeners.get(id)
   if (route === undefined) {
     known?.server.close()

@@ -70,9 +70,9 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
     outside: ['level', 'classic-level', 'node:crypto', 'node:fs', 'node:fs/promises', 'node:path'],
   },
   transport: {
-    inside: ['lib', 'api/cluster-version.ts', 'node/ports.ts', 'node/limits.ts', ...RAFT_DATA],
+    inside: ['lib', 'api/cluster-version.ts', 'node/ports.ts', 'node/limits.ts', 'system-clock.ts', ...RAFT_DATA],
     types: ['raft/index.ts'],
-    outside: ['msgpackr', 'node:net', 'node:tls', 'node:crypto'],
+    outside: ['msgpackr', 'node:dns', 'node:net', 'node:tls', 'node:crypto'],
   },
   subprocess: {
     inside: ['lib', 'package-root.ts'],
