@@ -25,6 +25,12 @@ export const awaitingAdministrator = (): QuorateError =>
 export const notReady = (): QuorateError =>
   new QuorateError('NOT_READY', 'This node has no usable state yet; retry on another node.')
 
+export const awaitingEarlierWrites = (): QuorateError =>
+  new QuorateError(
+    'NOT_READY',
+    'This node is behind: it does not know the outcome of its earlier writes yet. Retry on another node.',
+  )
+
 export const statesDiffer = (): QuorateError =>
   new QuorateError(
     'STATES_DIFFER',
@@ -62,7 +68,7 @@ export const TOKEN_STALE_MAX_MS = 10_000
 export const tokenUnconfirmed = (): QuorateError =>
   new QuorateError(
     'TOO_STALE',
-    'This node has not heard from a leader for 10 s, so it cannot verify that the token is still valid. Retry on another node.',
+    'This node is more than 10 s behind, or has lost contact with the leader, so it cannot verify that the token is still valid. Retry on another node.',
   )
 
 export const resultDropped = (revision: number): QuorateError =>

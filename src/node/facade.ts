@@ -283,8 +283,10 @@ export interface NodeInfo {
   readonly clusterVersion: number
   readonly term: number
   readonly leaderName: string | undefined
-  /** No leader is known, or none has confirmed for a few seconds that this node's state is current. */
+  /** No leader is known, or none has confirmed a read for a few seconds. */
   readonly lacksLeader: boolean
+  /** For a few seconds, this node has not applied the log up to any index that a leader has confirmed. */
+  readonly isBehind?: boolean
   /**
    * The name of the store, and after a space its id, which changes when the store is restored or created again. The id
    * of `main` is its `life`, and is omitted while that is null.

@@ -338,6 +338,7 @@ export class QuorateNode implements facade.NodeWithValues {
       leader: this.#cluster.control.leader(),
       uptimeMs: Math.floor(this.#ports.clock.now() - this.#startedMs),
       ...changeInProgress(this.#driver.raft, (id) => this.#roster.nameOf(id)),
+      ...this.#health.status(),
     })
   }
 

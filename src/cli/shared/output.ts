@@ -73,7 +73,7 @@ const HINTS: Hints = {
   UNAVAILABLE: NO_NODE,
   CONNECTION_LOST: NO_NODE,
   NO_LEADER: NO_MAJORITY,
-  NOT_READY: NO_MAJORITY,
+  NOT_READY: 'the node is starting or behind; quorate doctor shows why',
   TIMEOUT: LATER,
   OVERLOADED: LATER,
   UNEXPECTED_ANSWER: '--endpoints must be the HTTP ports of Quorate nodes, not their peer ports or other services',

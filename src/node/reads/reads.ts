@@ -197,7 +197,7 @@ export class Reads {
     } else if (options.minRevision !== undefined && options.minRevision > this.#port.revision) {
       this.#waiting.add(read)
       this.#awaitingRevision.push(read)
-      this.probe() // Fetches the latest commit index.
+      this.#requestProbe() // Fetches the latest commit index.
     } else {
       this.#serve(read)
     }
@@ -207,6 +207,11 @@ export class Reads {
   probe(): void {
     this.#probesSinceFresh++
     this.#probesSinceConfirmed++
+    this.#requestProbe()
+  }
+
+  /** Does not count as a probe, or a burst of reads would look like seconds without a leader. */
+  #requestProbe(): void {
     this.#isProbeDue = true
     this.#requestRound()
   }
@@ -269,6 +274,8 @@ export class Reads {
   /** Fails overdue reads and retries unanswered read index requests. Called periodically. */
   sweep(): void {
     const now = this.#clock.now()
+    for (const { reads } of this.#confirmed)
+      for (const read of reads) if (!read.isDone && now >= read.deadlineMs) this.#resolve(read, notCaughtUp(read))
     for (const read of this.#waiting.values()) {
       if (now >= read.deadlineMs) this.#resolve(read, timedOut(read))
     }
@@ -441,6 +448,11 @@ function timedOut(read: PendingRead): QuorateError {
   const what =
     minRevision === undefined ? 'The read was not confirmed' : `This node did not reach revision ${minRevision}`
   return new QuorateError('TIMEOUT', `${what} within ${timeoutMs} ms.`, { outcome: 'not-applied' })
+}
+
+function notCaughtUp({ options }: PendingRead): QuorateError {
+  const message = `This node is behind the leader, and did not catch up within ${options.timeoutMs} ms. Retry on another node.`
+  return new QuorateError('TIMEOUT', message, { outcome: 'not-applied' })
 }
 
 function tooStale(stalenessMs: number | undefined, maxStaleMs: number): QuorateError {

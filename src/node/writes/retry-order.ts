@@ -6,7 +6,13 @@ import { type ErrorCode, QuorateError } from '../../api/errors.ts'
 import { AccessedKeys } from '../../api/operations/accessed-keys.ts'
 import type { QueuedWrite } from './pending-write.ts'
 
-export const RETRIED_CODES: ReadonlySet<ErrorCode> = new Set(['NO_LEADER', 'LEADERSHIP_LOST', 'TIMEOUT', 'OVERLOADED'])
+export const RETRIED_CODES: ReadonlySet<ErrorCode> = new Set([
+  'NO_LEADER',
+  'NOT_READY',
+  'LEADERSHIP_LOST',
+  'TIMEOUT',
+  'OVERLOADED',
+])
 
 export const wouldOvertake = (): QuorateError =>
   new QuorateError(

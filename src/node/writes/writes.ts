@@ -34,7 +34,15 @@ import {
   type WriteAuthor,
   type WriteCallback,
 } from './pending-write.ts'
-import { leadershipLost, noLeader, overloaded, resultDropped, shuttingDown, unauthenticated } from '../errors.ts'
+import {
+  awaitingEarlierWrites,
+  leadershipLost,
+  noLeader,
+  overloaded,
+  resultDropped,
+  shuttingDown,
+  unauthenticated,
+} from '../errors.ts'
 import type { RequestTiming } from '../request-timing.ts'
 import type { Clock, ForwardResponse } from '../ports.ts'
 import type { EntryTimes } from '../driver/driver-metrics.ts'
@@ -248,7 +256,8 @@ export class Writes {
     this.#costs.sweep(this.#port.appliedIndex, this.#port.backlogIndex, this.#resume)
     for (const write of this.#outstanding.values()) {
       if (now >= write.deadlineMs) this.#resolve(write, writeTimedOut(write), timingUntil(now, write))
-      else if (!write.isProposed && now >= write.heldUntilMs) this.#resolve(write, noLeader(), timingUntil(now, write))
+      else if (!write.isProposed && now >= write.heldUntilMs)
+        this.#resolve(write, this.#heldError(), timingUntil(now, write))
     }
     for (const submission of this.#submissions.values()) {
       if (now >= submission.giveUpAtMs) this.#fail(submission, leadershipLost())
@@ -257,6 +266,10 @@ export class Writes {
     this.#queue = this.#queue.filter((write) => !write.isDone)
     this.#markDependents()
     this.retry()
+  }
+
+  #heldError(): QuorateError {
+    return this.#port.leaderId !== undefined && this.#mayOvertake ? awaitingEarlierWrites() : noLeader()
   }
 
   /** Fails all writes when the node stops. Proposed writes have an unknown outcome, and all others have no effect. */

@@ -103,8 +103,9 @@ const BY_CODE: Partial<Record<ErrorCode, () => GrpcError>> = {
   // The revision is the only parameter of these reads that can be invalid.
   BAD_PARAMETER: ETCD.futureRevision,
   NO_LEADER: ETCD.noLeader,
-  NOT_READY: ETCD.noLeader,
-  TOO_STALE: ETCD.noLeader,
+  // An etcd member that is behind lets requests time out.
+  NOT_READY: ETCD.timedOut,
+  TOO_STALE: ETCD.timedOut,
   TIMEOUT: ETCD.timedOut,
   LEADERSHIP_LOST: ETCD.leaderFailed,
   SHUTTING_DOWN: ETCD.stopped,

@@ -42,6 +42,20 @@ describe('a watch on a node without a leader', () => {
   })
 })
 
+it('a node that is behind sends no progress, and fails with TOO_STALE instead of NO_LEADER', async () => {
+  const fixture = await listenApp()
+  const { node } = fixture
+  await enqueue(node, 'lock', 'a')
+  const { lease } = await enqueue(node, 'lock', 'a')
+  const watch = await open(fixture, '/v1/watch?key=a', REQUIRE)
+  const observer = await open(fixture, '/v1/elections/a?watch', REQUIRE)
+  node.nodeInfo = () => ({ ...node.real.nodeInfo(), isBehind: true })
+  node.watches[0].sink.onProgress(777)
+  expectInjectedProblem(await fixture.app.server.inject(`/v1/locks/a?lease=${lease}&wait=10ms`), 503, 'TOO_STALE')
+  for (const { connection } of [watch, observer])
+    expect(await connection.streamEnd()).toMatch(/"event":"problem".*"code":"TOO_STALE"/)
+})
+
 it('an observer on a node without a leader gets no progress, or NO_LEADER if it requires one', async () => {
   const fixture = await listenApp()
   const plain = await open(fixture, '/v1/elections/a?watch')

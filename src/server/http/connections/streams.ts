@@ -2,6 +2,7 @@
 // connection, and ends them at shutdown.
 import { QuorateError } from '../../../api/errors.ts'
 import { REQUIRE_LEADER_HEADER } from '../../../api/headers.ts'
+import type { NodeInfo } from '../../../node/facade.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import { microtask } from '../../../lib/microtask.ts'
 import type { HttpConnection, HttpReply, HttpRequest } from '../exchange.ts'
@@ -73,10 +74,18 @@ export function allowIdle(reply: HttpReply, waitMs = 0): void {
   reply.allowIdle(Math.max(HTTP_LIMITS.idleTimeoutMs, waitMs + HTTP_LIMITS.waitGraceMs))
 }
 
-/** Whether the client wants NO_LEADER instead of a stream that has fallen silent. */
+/** Whether the client wants an error instead of a stream that has fallen silent. */
 export const requiresLeader = ({ headers }: HttpRequest): boolean => headers[REQUIRE_LEADER] === 'true'
 
 const REQUIRE_LEADER = REQUIRE_LEADER_HEADER.toLowerCase()
 
-export const lostLeader = (): QuorateError =>
-  new QuorateError('NO_LEADER', 'This node has no contact with a leader, so its state may be stale. Try another node.')
+/** Returns an error if the node cannot know that nothing has changed. */
+export function staleStateError({ lacksLeader, isBehind }: NodeInfo): QuorateError | undefined {
+  if (lacksLeader)
+    return new QuorateError(
+      'NO_LEADER',
+      'This node has no contact with a leader, so its state may be stale. Try another node.',
+    )
+  if (isBehind !== true) return undefined
+  return new QuorateError('TOO_STALE', 'This node is behind the leader, so its state is stale. Try another node.')
+}

@@ -1,7 +1,7 @@
 // Streams election events: every new leader and every proclaimed value. Events are not queued; a slow observer receives
 // only the latest one.
 import type { QuorateError } from '../../../api/errors.ts'
-import { allowIdle, lostLeader, requiresLeader } from '../connections/streams.ts'
+import { allowIdle, requiresLeader, staleStateError } from '../connections/streams.ts'
 import type { LockQueueEntry, NodeFacade, NodeReadOptions } from '../../../node/facade.ts'
 import { EVENT_STREAM, NDJSON, preferredType } from '../parsing/accept.ts'
 import type { HttpContext } from '../context.ts'
@@ -98,9 +98,11 @@ class ElectionStream {
 
   #sendProgress(): void {
     if (!this.#reply.headersSent) return
-    const { revision, lacksLeader } = this.#context.responder.node.nodeInfo()
-    if (!lacksLeader) this.#latest ??= () => this.#text.event('progress', JSON.stringify({ revision }))
-    else if (requiresLeader(this.#request)) return this.#fail(lostLeader())
+    const info = this.#context.responder.node.nodeInfo()
+    const error = staleStateError(info)
+    if (error === undefined)
+      this.#latest ??= () => this.#text.event('progress', JSON.stringify({ revision: info.revision }))
+    else if (requiresLeader(this.#request)) return this.#fail(error)
     this.#flush()
   }
 

@@ -5,7 +5,7 @@ import { QuorateError } from '../../../api/errors.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
 import { LEASE_ID_FORM, isLeaseId } from '../../../lib/identifiers.ts'
 import type { CoordinationView, LockQueueEntry, NodeReadOptions } from '../../../node/facade.ts'
-import { allowIdle, lostLeader } from '../connections/streams.ts'
+import { allowIdle, staleStateError } from '../connections/streams.ts'
 import type { HttpContext } from '../context.ts'
 import { endpoint, type HttpEndpoint } from '../endpoint.ts'
 import type { HttpReply, HttpRequest } from '../exchange.ts'
@@ -94,9 +94,10 @@ function awaitTurn(context: HttpContext, request: HttpRequest, reply: HttpReply,
       throw error
     })
   const onEnd = (): void => {
-    const { lacksLeader, revision } = responder.node.nodeInfo()
-    if (lacksLeader) fail(lostLeader())
-    else finish(() => sendWaiting(context, reply, revision))
+    const info = responder.node.nodeInfo()
+    const error = staleStateError(info)
+    if (error !== undefined) fail(error)
+    else finish(() => sendWaiting(context, reply, info.revision))
   }
   const onHolder = (holder: LockQueueEntry | undefined): void => {
     // This node has just applied the change, so it needs no further confirmation from the leader.

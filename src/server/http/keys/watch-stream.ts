@@ -6,7 +6,7 @@ import { SLICE_BYTES } from '../../budget/limits.ts'
 import type { Reservation } from '../../budget/memory-budget.ts'
 import { drained, writePieces } from '../../budget/output.ts'
 import type { NodeWatchEvent, WatchHandle, NodeWatchRequest, WatchSink } from '../../../node/facade.ts'
-import { allowIdle, lostLeader, requiresLeader } from '../connections/streams.ts'
+import { allowIdle, requiresLeader, staleStateError } from '../connections/streams.ts'
 import type { HttpContext } from '../context.ts'
 import { type EncodedEvents, type EventEncoder, LazyEvents } from '../responses/event-encoder.ts'
 import { problemOf } from '../responses/problems.ts'
@@ -72,9 +72,10 @@ export class WatchStream implements WatchSink {
   onProgress(revision: number): boolean {
     if (this.#isSyncing) return this.#write('')
     this.#through = revision
-    if (!this.#context.responder.node.nodeInfo().lacksLeader) return this.#write(this.#text.mark('progress', revision))
-    // Without a leader, this node cannot know that nothing has changed. Silence makes other clients move elsewhere.
-    if (requiresLeader(this.#request)) this.onFailure(lostLeader())
+    const error = staleStateError(this.#context.responder.node.nodeInfo())
+    if (error === undefined) return this.#write(this.#text.mark('progress', revision))
+    // Silence makes the other clients move to another node.
+    if (requiresLeader(this.#request)) this.onFailure(error)
     return this.#write('')
   }
 

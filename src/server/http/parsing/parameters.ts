@@ -98,7 +98,9 @@ export const CHANGE_METADATA: ParameterTable = {
 }
 
 export const REQUIRE_LEADER: ParameterTable = {
-  [REQUIRE_LEADER_HEADER]: header('With true, a node without a leader rejects or ends the stream with NO_LEADER'),
+  [REQUIRE_LEADER_HEADER]: header(
+    'With true, a node rejects or ends the stream with NO_LEADER if it has no leader, and with TOO_STALE if it is behind',
+  ),
 }
 
 export const cursor = text('The cursor from the previous page; the other parameters must be unchanged')
