@@ -23,6 +23,22 @@ tests:
               action: Start the nodes that "quorate status" shows as down.
       - { <<: *down, eval_time: 10h }
 
+  - name: a node stays stalled while the cause changes
+    interval: 1m
+    input_series:
+      - { series: 'quorate_stalled{job="a",instance="n1",cause="log"}', values: '0 1 1 0 0 0' }
+      - { series: 'quorate_stalled{job="a",instance="n1",cause="behind"}', values: '0 0 0 1 1 0' }
+    alert_rule_test:
+      - { eval_time: 2m, alertname: QuorateNodeStalled }
+      - eval_time: 4m
+        alertname: QuorateNodeStalled
+        exp_alerts:
+          - exp_labels: { severity: page, job: a, instance: n1 }
+            exp_annotations:
+              summary: n1 is running, but makes no progress.
+              action: Run "quorate doctor", which names the slow part.
+      - { eval_time: 5m, alertname: QuorateNodeStalled }
+
   - name: Prometheus cannot reach the leader, the only node that exports the number of voters
     interval: 1m
     input_series:

@@ -23,6 +23,14 @@ groups:
           summary: One more failure will cost the cluster its quorum.
           action: Start or replace the member that "quorate member list" shows as unavailable.
 
+      - alert: QuorateNodeStalled
+        expr: max without (cause) (quorate_stalled) == 1
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: '{{ $labels.instance }} is running, but makes no progress.'
+          action: Run "quorate doctor", which names the slow part.
+
       - alert: QuorateWritesFail
         expr: >-
           sum by (job, store) (rate(quorate_http_requests_total{method!~"GET|HEAD",access!="read",code=~"INTERNAL|NO_LEADER|NOT_READY|STATES_DIFFER|LEADERSHIP_LOST|TIMEOUT|NO_SPACE"}[5m]))

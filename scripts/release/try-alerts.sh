@@ -3,7 +3,7 @@
 # prometheus (or $PROMETHEUS), strace and openssl.
 #
 #   scripts/release/try-alerts.sh           injects the cause of each alert and expects it to fire. Durations in the rules are
-#                                           divided by ten, so this takes eight minutes
+#                                           divided by ten, so this takes nine minutes
 #   scripts/release/try-alerts.sh rules     runs the unit tests in alerts-test.yaml. Needs only promtool (or $PROMTOOL)
 #   scripts/release/try-alerts.sh life 60   runs under load for an hour with a rolling restart every ten minutes; no alert may fire
 set -euo pipefail
@@ -148,6 +148,8 @@ sleep 90
 say "disks are slow"
 for pid in $first $second; do timeout 130 strace -qq -f -e trace=pwrite64 -e inject=pwrite64:delay_exit=700000 -o /dev/null -p "$pid" & done
 sleep 135
+say "a disk hangs"
+timeout 50 strace -qq -f -e trace=pwrite64 -e inject=pwrite64:delay_exit=45000000 -o /dev/null -p $second || true
 say "the majority is gone"
 end $second
 sleep 75

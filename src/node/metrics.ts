@@ -4,6 +4,7 @@ import type { ClusterStatus } from '../api/json/status.ts'
 import type { Histogram } from '../lib/histogram.ts'
 import type { ClusterServices } from './cluster/cluster-services.ts'
 import type { NodeDriver } from './driver/node-driver.ts'
+import { STALL_CAUSES, type Stall } from './health/stall.ts'
 import type { Verdict } from './integrity/verdict.ts'
 import type { Roster } from './members/roster.ts'
 import type { NodeOptions, NodePorts } from './node-options.ts'
@@ -21,6 +22,8 @@ export interface NodeStats {
   readonly isLeader: boolean
   readonly hasLeader: boolean
   readonly leaderChanges: number
+  /** 1 for the cause of the current stall, and 0 for the other causes. */
+  readonly stalls: Readonly<Record<string, number>>
   /** Set only on the leader, because other nodes do not know the failure tolerance. */
   readonly cluster: ClusterStatus | undefined
   readonly commitIndex: number
@@ -60,10 +63,11 @@ export interface NodeStatsSources {
   readonly cluster: ClusterServices
   readonly roster: Roster
   readonly space: SpaceGuard
+  readonly stall: Stall | undefined
 }
 
 export async function collectStats(parts: NodeStatsSources): Promise<NodeStats> {
-  const { options, ports, driver, services, cluster, roster, space } = parts
+  const { options, ports, driver, services, cluster, roster, space, stall } = parts
   const { raft, applier, measures } = driver
   const { meta } = ports.states.current
   const { dbBytes, cacheBytes, cacheWantedBytes } = ports.states.current.stats()
@@ -77,6 +81,7 @@ export async function collectStats(parts: NodeStatsSources): Promise<NodeStats> 
     isLeader: raft.isLeader,
     hasLeader: raft.leaderId !== undefined,
     leaderChanges,
+    stalls: Object.fromEntries(STALL_CAUSES.map((cause) => [cause, Number(cause === stall?.cause)])),
     cluster: raft.isLeader ? await cluster.control.cluster() : undefined,
     commitIndex: raft.commitIndex,
     appliedIndex: applier.appliedIndex,

@@ -123,7 +123,7 @@ export class QuorateNode implements facade.NodeWithValues {
     this.#services.onAuthChange = () => this.#accessControl.review()
     this.#services.onCatalogChange = () => clock.soon(() => this.onCatalogChange())
     const { reads } = this.#services
-    this.#health = new HealthMonitor({ clock, driver: this.#driver, states: ports.states, reads }, logger)
+    this.#health = new HealthMonitor({ ...ports, driver: this.#driver, roster: this.#roster, reads })
     this.#space = new SpaceGuard(ports.diskSpace, clock, options.spaceReserveBytes, logger)
     this.#lowSpaceTransfer = new LowSpaceTransfer(clock, {
       raft: this.#driver.raft,
@@ -167,6 +167,7 @@ export class QuorateNode implements facade.NodeWithValues {
       cluster: this.#cluster,
       roster: this.#roster,
       space: this.#space,
+      stall: this.#health.stall,
     })
   }
 
@@ -174,10 +175,11 @@ export class QuorateNode implements facade.NodeWithValues {
     const { revision, clusterVersion } = this.#ports.states.current.meta
     const { name } = this.#options.self
     const { term, leaderId } = this.#driver.raft
-    const lacksLeader = leaderId === undefined || this.#services.reads.isStale
+    const { isUnconfirmed, isStale: isBehind } = this.#services.reads
+    const lacksLeader = leaderId === undefined || isUnconfirmed
     const { store: storeName = MAIN_STORE, storeId = this.#roster.configuration.membership?.instanceId } = this.#options
     const store = storeId === undefined ? storeName : `${storeName} ${storeId}`
-    return { name, revision, clusterVersion, term, leaderName: this.#leaderName, lacksLeader, store }
+    return { name, revision, clusterVersion, term, leaderName: this.#leaderName, lacksLeader, isBehind, store }
   }
 
   /** Returns a view of the node that enforces this client's permissions. Call it once per request. */
@@ -448,7 +450,7 @@ export class QuorateNode implements facade.NodeWithValues {
 
   #sweep(): void {
     this.#services.sweep()
-    if (this.#driver.isActive) this.#health.sweep()
+    this.#health.sweep()
     if (this.#driver.isActive) this.#lowSpaceTransfer.check()
     this.#cluster.sweep()
     this.#accessControl.sweep()

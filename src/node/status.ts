@@ -7,7 +7,7 @@ export function statusOf(
   { self, clusterId, pid, version }: NodeOptions,
   { log, states }: NodePorts,
   { raft, applier }: NodeDriver,
-  others: Pick<NodeStatus, 'leader' | 'uptimeMs' | 'change'>,
+  others: Pick<NodeStatus, 'leader' | 'uptimeMs' | 'change' | 'stall' | 'slow'>,
 ): NodeStatus {
   return {
     name: self.name,

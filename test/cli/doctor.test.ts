@@ -73,6 +73,38 @@ const leaderless = (name) => ({ status: { name, leader: null }, cluster: undefin
 
 const unseen = (code) => ({ what: 'metrics', code, reason: 'it says so' })
 
+const seeing = (name, ...slow) => ({ status: { name, leader: { name: 'n1', url: '' }, slow } })
+const slow = (part, member, detail = 'it says so') => ({ part, member, detail })
+
+it.each([
+  [
+    'a slow disk once, although the leader and the metrics also show it',
+    {
+      node: { n1: seeing('n1', slow('replication', 'n2')), n2: seeing('n2', slow('disk')) },
+      metrics: { n2: { quorate_log_sync_seconds_sum: 9_000 } },
+    },
+    ['problem: the disk of n2 is slow'],
+  ],
+  [
+    'a member of an earlier release that stores nothing',
+    { node: { n1: seeing('n1', slow('replication', 'n2')) } },
+    ['problem: n2 does not keep up with n1'],
+  ],
+  ['slow apply', { node: { n3: seeing('n3', slow('apply')) } }, ['problem: n3 applies writes slowly']],
+  [
+    'a slow link once',
+    { node: { n1: seeing('n1', slow('link', 'n3')), n3: seeing('n3', slow('link', 'n1')) } },
+    ['note: the link between n1 and n3 is slow'],
+  ],
+  [
+    'failed connections, except to members that are down',
+    { node: { n1: seeing('n1', slow('connection', 'n2'), slow('connection', 'n4'), slow('connection', 'n5', 'DNS')) } },
+    ['problem: n1 cannot connect to n2', 'problem: n1 cannot connect to n5'],
+  ],
+])('names %s', (_, situation, findings) => {
+  expect(of(situation)).toEqual(findings)
+})
+
 describe('identifies the cause', () => {
   const away = [member('n1'), member('n2'), member('n3', { reachable: false })]
   const gone = { status: undefined, failure: 'connect ECONNREFUSED' }

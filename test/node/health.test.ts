@@ -1,7 +1,10 @@
 // Readiness follows progress: a node that cannot serve is not ready and names the cause, and a slow node stays ready.
-import { afterEach, describe, expect, it } from 'vitest'
+import { afterEach, describe, expect, it, vi } from 'vitest'
+import { deferred } from '../../src/lib/deferred.ts'
+import { Prng } from '../../src/lib/prng.ts'
 import { STALL_MS } from '../../src/node/health/stall.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
+import { seedsOr } from '../support/seed.ts'
 
 let cluster: MemoryCluster
 
@@ -47,6 +50,34 @@ async function changesUnderLoad(writer, ms) {
   return changes
 }
 
+/** Each fault returns a function that ends it. */
+const FAULTS = {
+  log(name) {
+    cluster.disk(name).appends.shut()
+    return () => cluster.disk(name).appends.open()
+  },
+  state(name) {
+    cluster.disk(name).stateWork.shut()
+    return () => cluster.disk(name).stateWork.open()
+  },
+  apply(name) {
+    const gate = deferred()
+    const room = vi.spyOn(cluster.states.get(name).current, 'room').mockReturnValue(gate.promise)
+    return () => {
+      room.mockRestore()
+      gate.resolve()
+    }
+  },
+  appends(name) {
+    const driver = cluster.node(name).$driver
+    const receive = driver.onMessage.bind(driver)
+    const spy = vi.spyOn(driver, 'onMessage').mockImplementation((message) => {
+      if (message.type !== 'append-entries') receive(message)
+    })
+    return () => spy.mockRestore()
+  },
+}
+
 const NO_CHANGES = { n1: [], n2: [], n3: [] }
 
 describe('a node is not ready until the cause ends', () => {
@@ -72,6 +103,22 @@ describe('a node is not ready until the cause ends', () => {
     expect(await stalled(follower)).toMatch(/state database has been waiting for the disk/)
     cluster.disk(follower).stateWork.open()
     await expectRecovery()
+  })
+
+  it.each([
+    ['apply is stuck', 'apply', /applying one entry has taken/],
+    ['it receives heartbeats but no entries', 'appends', /behind the cluster, because entries reach its log/],
+  ])('if %s, and reports that it is behind instead of leaderless', async (_, fault, reason) => {
+    const { leader, follower } = await start()
+    const end = FAULTS[fault](follower)
+    await cluster.mustPut(leader, 'k', 'second')
+    const read = cluster.read(follower, 'k')
+    expect(await stalled(follower)).toMatch(reason)
+    expect(read.answer).toMatchObject({ code: 'TIMEOUT', message: expect.stringContaining('behind the leader') })
+    expect(cluster.node(follower).nodeInfo()).toMatchObject({ lacksLeader: false, isBehind: true })
+    end()
+    await expectRecovery()
+    expect(cluster.node(follower).nodeInfo().isBehind).toBe(false)
   })
 
   it('if the disks of a majority hang', async () => {
@@ -114,6 +161,23 @@ describe('every node stays ready', () => {
     expect(await changesUnderLoad(follower, 20_000)).toEqual(NO_CHANGES)
   })
 
+  it('while apply falls several seconds behind on all nodes', async () => {
+    const { leader } = await start()
+    for (const name of names()) {
+      const store = cluster.states.get(name).current
+      let paidIndex = 0
+      vi.spyOn(store, 'room').mockImplementation(() => {
+        if (paidIndex === store.meta.index) return undefined
+        paidIndex = store.meta.index
+        return new Promise((resolve) => cluster.clock.after(300, resolve))
+      })
+    }
+    expect(await changesUnderLoad(leader, 15_000)).toEqual(NO_CHANGES)
+    expect(cluster.node(leader).status().slow).toMatchObject([{ part: 'apply' }])
+    // Under lasting overload, the leader stays in service.
+    expect(await changesUnderLoad(leader, 15_000)).toEqual({ n1: [false], n2: [false], n3: [false], [leader]: [] })
+  })
+
   it('after all processes were suspended during a write', async () => {
     const { leader } = await start()
     for (const name of names()) cluster.disk(name).appends.shut()
@@ -123,4 +187,64 @@ describe('every node stays ready', () => {
     await cluster.advance(200)
     expect(names().map((name) => readiness(name).checks.progress)).toEqual(['ok', 'ok', 'ok'])
   })
+})
+
+it('a write that waits for earlier ones on a node that is behind does not fail with NO_LEADER', async () => {
+  const { leader, follower, other } = await start(3, { isNew: true })
+  const end = FAULTS.apply(follower)
+  cluster.put(follower, 'k', 'second')
+  await cluster.advance(100)
+  await cluster.settled(cluster.node(leader).transferLeadership(other))
+  await cluster.until(() => cluster.leader === other)
+  expect(await cluster.answer(cluster.put(follower, 'k', 'third'))).toMatchObject({
+    code: 'NOT_READY',
+    outcome: 'not-applied',
+  })
+  end()
+})
+
+it('a burst of reads that wait for a revision does not look like the loss of the leader', async () => {
+  const { follower } = await start()
+  for (let at = 0; at < 100; at++) cluster.read(follower, 'k', { consistency: 'stale', minRevision: 1_000 })
+  expect(cluster.node(follower).nodeInfo()).toMatchObject({ lacksLeader: false, isBehind: false })
+})
+
+it('the log names a hung disk once while the sync is pending, and reports its recovery', async () => {
+  const lines = []
+  const note = (_, message) => void (/slow|stalled/.test(message) && lines.push(message))
+  const { leader, follower } = await start(3, { logger: { debug() {}, info: note, warn: note, error: note } })
+  const end = FAULTS.log(follower)
+  cluster.put(leader, 'k', 'second')
+  await cluster.advance(15_000)
+  expect(lines.splice(0)).toEqual([
+    'the disk of this node is slow: a write to the log has been waiting for the disk for 2 s',
+    `replication to ${follower} is slow: it responds, but has stored no entry for 4 s, probably because of its disk`,
+    'this node is stalled: a write to the log has been waiting for the disk for 8 s',
+  ])
+  end()
+  await cluster.advance(11_000)
+  expect(lines.sort((a, b) => a.localeCompare(b))).toEqual([
+    `replication to ${follower} is no longer slow`,
+    'the disk of this node is no longer slow',
+    'this node is no longer stalled',
+  ])
+  expect(names().map((name) => cluster.node(name).status().slow)).toEqual([undefined, undefined, undefined])
+})
+
+it.each(seedsOr(5))('after random faults, every ready node serves, and all recover (SEED=%i)', async (seed) => {
+  const prng = new Prng(`health ${seed}`)
+  await start(3, { seed, isNew: true })
+  const kinds = Object.keys(FAULTS)
+  const ends = names().flatMap((name) => (prng.chance(0.5) ? [FAULTS[prng.pick(kinds)](name)] : []))
+  for (let at = 0; at < 3 * STALL_MS; at += 1_000) {
+    for (const name of names()) cluster.put(name, `k${at}`, 'x')
+    await cluster.advance(1_000)
+  }
+  for (const name of names().filter((one) => readiness(one).ok)) {
+    await cluster.mustPut(name, 'k', name)
+    expect(await cluster.mustGet(name, 'k')).toBe(name)
+  }
+  for (const end of ends) end()
+  await cluster.until(allReady, 15_000)
+  await expectRecovery()
 })

@@ -182,5 +182,5 @@ export const VersionAnswer = object({
   etcdcluster: optional(text),
 })
 
-export const EtcdHealthAnswer = object({ health: oneOf('true', 'false') })
+export const EtcdHealthAnswer = object({ health: oneOf('true', 'false'), reason: optional(text) })
 export const RootAnswer = object({ name: text, version: text, links: record(text) })

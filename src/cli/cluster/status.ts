@@ -35,9 +35,7 @@ export const status = (io: DataIo, options: CommonOptions): Promise<void> =>
       result instanceof ClientError ? [`${endpoint}: ${printable(withTokenAdvice(result.message, options))}\n`] : [],
     )
     const notes = statuses.flatMap(({ endpoint, result }) =>
-      result instanceof ClientError || result.change === undefined
-        ? []
-        : [`${endpoint}: ${printable(result.change)}\n`],
+      result instanceof ClientError ? [] : notesOf(result).map((note) => `${endpoint}: ${printable(note)}\n`),
     )
     if (options.json === true) await writeJson(io, statuses.map(statusJson))
     else {
@@ -47,6 +45,11 @@ export const status = (io: DataIo, options: CommonOptions): Promise<void> =>
     }
     return exitCodeOfAll(statuses)
   })
+
+const notesOf = ({ change, stall }: NodeStatus): string[] => [
+  ...(change === undefined ? [] : [change]),
+  ...(stall === undefined ? [] : [`not ready: ${stall}`]),
+]
 
 async function mentionStores(context: CommandContext): Promise<void> {
   const stores = await storesOrError(context)

@@ -14,6 +14,7 @@ import { members } from './checks/members.ts'
 import { readiness } from './checks/readiness.ts'
 import { reachability } from './checks/reachability.ts'
 import { divergence } from './checks/divergence.ts'
+import { slowness } from './checks/slowness.ts'
 import { stores } from './checks/stores.ts'
 import { versions } from './checks/versions.ts'
 
@@ -27,6 +28,7 @@ const CHECKS: readonly DoctorCheck[] = [
   members,
   versions,
   divergence,
+  slowness,
   readiness,
   disks,
   certificates,

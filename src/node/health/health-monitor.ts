@@ -1,28 +1,62 @@
-// Keeps the current verdict on a node's progress, and logs when it changes.
-import type { Logger } from '../ports.ts'
+// Keeps the current verdict on a node's progress and the list of slow parts, and logs their changes.
+import type { NodeStatus } from '../../api/json/status.ts'
+import type { Roster } from '../members/roster.ts'
+import type { Logger, PeerTransport } from '../ports.ts'
 import { ProgressMeter, type ProgressSources } from './progress-meter.ts'
+import { SlowPartLog } from './slow-part-log.ts'
+import { slowParts, type PeerFacts, type SlowPart } from './slow-parts.ts'
 import { decideStall, type Stall } from './stall.ts'
 
-export class HealthMonitor {
-  readonly #meter: ProgressMeter
-  readonly #logger: Logger
-  #stall: Stall | undefined
+export interface HealthSources extends ProgressSources {
+  readonly transport: Pick<PeerTransport, 'roundTripMs' | 'connectionProblem'>
+  readonly roster: Pick<Roster, 'others'>
+  readonly logger: Logger
+}
 
-  constructor(sources: ProgressSources, logger: Logger) {
+export class HealthMonitor {
+  readonly #sources: HealthSources
+  readonly #meter: ProgressMeter
+  readonly #slowLog: SlowPartLog
+  #stall: Stall | undefined
+  #slow: readonly SlowPart[] = []
+
+  constructor(sources: HealthSources) {
+    this.#sources = sources
     this.#meter = new ProgressMeter(sources)
-    this.#logger = logger
+    this.#slowLog = new SlowPartLog(sources.logger)
   }
 
   get stall(): Stall | undefined {
     return this.#stall
   }
 
+  /** The fields of the node's status. A healthy node has none. */
+  status(): Pick<NodeStatus, 'stall' | 'slow'> {
+    return { ...(this.#stall && { stall: this.#stall.reason }), ...(this.#slow.length > 0 && { slow: this.#slow }) }
+  }
+
+  /** Also call it before the node is active, because a connection problem may be what delays its start. */
   sweep(): void {
-    const before = this.#stall
-    const stall = decideStall(this.#meter.sample(), before !== undefined)
+    const { clock, driver, logger } = this.#sources
+    const facts = this.#meter.sample()
+    // One long sync may be a pause of this process.
+    this.#slow = slowParts(facts, Math.min(...driver.measures.recentSyncsMs), this.#peers())
+    this.#slowLog.note(this.#slow, clock.now())
+    const wasStalled = this.#stall !== undefined
+    const stall = decideStall(facts, wasStalled)
     this.#stall = stall
-    if (before === undefined && stall !== undefined)
-      this.#logger.warn({ cause: stall.cause }, `this node is not ready: ${stall.reason}`)
-    else if (before !== undefined && stall === undefined) this.#logger.info({}, 'this node is no longer stalled')
+    if (!wasStalled && stall !== undefined) logger.warn({ cause: stall.cause }, `this node is stalled: ${stall.reason}`)
+    else if (wasStalled && stall === undefined)
+      logger.info({}, `this node is no longer stalled${facts.role === 'leaderless' ? ', but knows no leader' : ''}`)
+  }
+
+  #peers(): PeerFacts[] {
+    const { roster, transport } = this.#sources
+    return roster.others.map(({ id, name }) => ({
+      name,
+      roundTripMs: transport.roundTripMs?.(id),
+      connectionProblem: transport.connectionProblem?.(id),
+      replicationWaitMs: this.#meter.replicationWaitMs(id),
+    }))
   }
 }

@@ -1,4 +1,5 @@
 // Measures how long each part of a node has made no progress, by sampling it on every sweep.
+import type { NodeId } from '../../raft/index.ts'
 import type { NodeDriver } from '../driver/node-driver.ts'
 import type { Clock, StateStorage } from '../ports.ts'
 import type { Reads } from '../reads/reads.ts'
@@ -42,6 +43,8 @@ export class ProgressMeter {
   readonly #state = new StepWait()
   readonly #apply = new StepWait()
   readonly #commit = new StepWait()
+  #replication = new Map<NodeId, StepWait>()
+  #applyBacklogMs = 0
   #unconfirmedMs = 0
   #behindMs = 0
   #sampledAtMs: number
@@ -61,12 +64,14 @@ export class ProgressMeter {
     this.#state.sample(states.current.oldestDiskCall, elapsedMs)
     this.#apply.sample(applier.backlog > 0 ? applier.appliedIndex : undefined, elapsedMs)
     this.#commit.sample(raft.lastIndex > raft.commitIndex ? raft.commitIndex : undefined, elapsedMs)
+    this.#applyBacklogMs = applier.backlog > 0 ? this.#applyBacklogMs + elapsedMs : 0
+    this.#sampleReplication(elapsedMs)
     // Until the state has been current once, the readiness check for the state fails instead.
     this.#unconfirmedMs = Math.min(this.#unconfirmedMs + elapsedMs, nowMs - (reads.confirmedAtMs ?? nowMs))
     this.#behindMs = Math.min(this.#behindMs + elapsedMs, nowMs - (reads.freshAtMs ?? nowMs))
     return {
       role: raft.isLeader ? 'leader' : raft.leaderId === undefined ? 'leaderless' : 'follower',
-      hasApplyBacklog: applier.backlog > 0,
+      applyBacklogMs: this.#applyBacklogMs,
       waitedMs: {
         log: this.#log.ms,
         state: this.#state.ms,
@@ -76,5 +81,22 @@ export class ProgressMeter {
         commit: this.#commit.ms,
       },
     }
+  }
+
+  /** As of the last sample. It is 0 unless this node is the leader. */
+  replicationWaitMs(peer: NodeId): number {
+    return this.#replication.get(peer)?.ms ?? 0
+  }
+
+  #sampleReplication(elapsedMs: number): void {
+    const { raft } = this.#sources.driver
+    const waits = new Map<NodeId, StepWait>()
+    for (const { id, kind, isActive, matchIndex } of raft.isLeader ? raft.status().peers : []) {
+      if (!isActive || kind === 'snapshot' || matchIndex >= raft.lastIndex) continue
+      const wait = this.#replication.get(id) ?? new StepWait()
+      wait.sample(matchIndex, elapsedMs)
+      waits.set(id, wait)
+    }
+    this.#replication = waits
   }
 }

@@ -13,8 +13,8 @@ export type StallCause = (typeof STALL_CAUSES)[number]
 
 export interface ProgressFacts {
   readonly role: 'leader' | 'follower' | 'leaderless'
-  /** Whether committed entries are waiting to be applied. */
-  readonly hasApplyBacklog: boolean
+  /** How long apply has had a backlog without interruption. */
+  readonly applyBacklogMs: number
   /**
    * In milliseconds:
    * - `log`: a write to the log has not returned;
@@ -60,9 +60,12 @@ function weightedMs({ role, waitedMs }: ProgressFacts, cause: StallCause): numbe
   return role === 'leader' && cause === 'behind' ? waitedMs.behind / LEADER_BEHIND_FACTOR : waitedMs[cause]
 }
 
-export function describeWait({ waitedMs, hasApplyBacklog }: ProgressFacts, cause: StallCause): string {
+export function describeWait({ waitedMs, applyBacklogMs }: ProgressFacts, cause: StallCause): string {
   const time = `${Math.floor(waitedMs[cause] / 1_000)} s`
-  const why = hasApplyBacklog ? 'it applies entries too slowly' : 'entries reach its log too slowly'
+  const why =
+    applyBacklogMs >= Math.min(waitedMs.behind, RECOVERED_MS) / 2
+      ? 'it applies entries too slowly'
+      : 'entries reach its log too slowly'
   return {
     log: `a write to the log has been waiting for the disk for ${time}`,
     state: `the state database has been waiting for the disk for ${time}`,

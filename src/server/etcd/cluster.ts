@@ -57,7 +57,7 @@ export const changeMember =
  */
 export async function status({ store, node }: RpcContext) {
   const { mode, account } = await node.self()
-  const { leader, dbBytes, commitIndex, appliedIndex, term, role } = store.node.status()
+  const { leader, dbBytes, commitIndex, appliedIndex, term, role, stall } = store.node.status()
   const { members: all } = await store.node.cluster()
   const isAllowed = mode !== 'enforce' || account !== ''
   const dbSize = isAllowed ? Math.max(1, dbBytes) : 1
@@ -69,7 +69,7 @@ export async function status({ store, node }: RpcContext) {
     ...(isAllowed ? { raftIndex: commitIndex, raftAppliedIndex: appliedIndex } : {}),
     leader: all.find(({ name }) => name === leader?.name)?.id ?? ZERO_ID,
     raftTerm: term,
-    errors: leader === null ? [ETCD.noLeader().message] : [],
+    errors: [...(leader === null ? [ETCD.noLeader().message] : []), ...(stall === undefined ? [] : [stall])],
     isLearner: role === 'learner',
   }
 }

@@ -94,6 +94,12 @@ export const GAUGES: readonly MetricDefinition<number>[] = [
   ),
   ofNode('quorate_has_leader', 'Whether this node knows of a leader.', (node) => Number(node.hasLeader)),
   ofNode('quorate_is_leader', 'Whether this node is the leader.', (node) => Number(node.isLeader)),
+  {
+    name: 'quorate_stalled',
+    help: 'Whether this node is not ready because it makes no progress, by cause.',
+    labels: ['cause'],
+    read: ({ node }) => by('cause', node.stalls),
+  },
   ofNode('quorate_term', 'Current Raft term of this node.', (node) => node.term),
   ofNode(
     'quorate_failure_tolerance',

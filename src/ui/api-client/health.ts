@@ -42,7 +42,7 @@ export async function refreshHealth(signal?: AbortSignal): Promise<void> {
       unlessForbidden(json<ClusterStatus>('/v1/cluster', options)),
     ])
     health.set({ at: now(), failure: undefined, status, cluster })
-    if (status?.leader !== null && cluster?.tolerance !== null) staleness.set(undefined)
+    if (status?.leader !== null && cluster?.tolerance !== null && status?.stall === undefined) staleness.set(undefined)
   } catch (error) {
     if (signal?.aborted !== true) health.set({ ...health.value, failure: messageOf(error) })
   }

@@ -17,6 +17,8 @@ export function ClusterBadge() {
   if (failure !== undefined) return html`<${BadgeLink} health="bad" text=${`No response for ${duration(ageMs)}`} />`
   // There is no current data yet, because the page has just loaded or the tab was suspended.
   if (!isCurrent || status === undefined) return html`<span class="state"></span>`
+  if (status.stall !== undefined)
+    return html`<${BadgeLink} health="bad" text=${`${status.name} is stalled`} title=${status.stall} />`
   if (cluster === undefined)
     return html`<${BadgeLink}
       health=${status.leader === null ? 'bad' : 'good'}
@@ -31,8 +33,8 @@ const BadgeLink = ({ health, text, title = text }: { health: HealthLevel; text: 
 `
 
 /**
- * Warns that the node is unreachable or has no quorum. Only the first sentence is an alert, so that screen readers do
- * not announce every update of the age.
+ * Warns that the node is unreachable, has no quorum or is behind. Only the first sentence is an alert, so that
+ * screen readers do not announce every update of the age.
  */
 export function Banner() {
   const { failure, ageMs, status, cluster } = useHealth()
@@ -49,8 +51,11 @@ export function Banner() {
   if (stale === undefined) return null
   const staleMs = stale.ageMs + ageOf(stale.at, now)
   const age = staleMs < 1_000 ? '' : `, ${duration(staleMs)} old`
+  const hasLeader = status?.leader !== null && cluster?.tolerance !== null
   return html`<p class="banner">
-    <b role="alert">There is no quorum, so writes are unavailable.</b>
+    <b role="alert"
+      >${hasLeader ? 'This node is behind the cluster.' : 'There is no quorum, so writes are unavailable.'}</b
+    >
     <span>${`Showing the local data of ${status?.name ?? 'this node'}${age}.`}</span>
   </p>`
 }

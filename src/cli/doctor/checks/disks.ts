@@ -29,10 +29,13 @@ const IMPLAUSIBLE_SYNC_SECONDS = 0.000_02
 function speed(nodes: readonly NodeReport[]): Finding[] {
   const means = nodes.flatMap((node) => {
     const mean = node.samples?.mean('quorate_log_sync_seconds')
-    return mean === undefined ? [] : [{ name: nameOf(node), mean }]
+    // The `slowness` check reports a disk that the node itself sees as slow.
+    const isReported = node.status?.slow?.some(({ part }) => part === 'disk') === true
+    return mean === undefined ? [] : [{ name: nameOf(node), mean, isReported }]
   })
   const best = Math.min(...means.map(({ mean }) => mean))
-  return means.flatMap(({ name, mean }) => {
+  return means.flatMap(({ name, mean, isReported }) => {
+    if (isReported) return []
     if (mean < IMPLAUSIBLE_SYNC_SECONDS)
       return [
         note(

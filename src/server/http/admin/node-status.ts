@@ -73,8 +73,7 @@ export const statusEndpoints = [
   endpoint({
     method: 'GET',
     path: '/readyz',
-    summary:
-      'Check whether this node can serve requests: it knows a leader, its state is current, and its disk is writable',
+    summary: 'Check whether this node can serve requests: it knows a leader, makes progress, and has free disk space',
     permission: 'none',
     parameters: {
       verbose,
@@ -123,7 +122,8 @@ function sendEtcdHealth({ responder, request, reply }: EndpointCall): void {
       ? responder.node.liveness().ok && (!failed.includes('disk') || excluded.includes('disk'))
       : ok || (failed.length > 0 && failed.every((name) => excluded.includes(name)))
   const isHealthy = isServing && !responder.isLeaving
-  responder.json(reply, isHealthy ? 200 : 503, { health: String(isHealthy) })
+  const reason = !isHealthy && failed.includes('progress') ? { reason: checks['progress'] } : {}
+  responder.json(reply, isHealthy ? 200 : 503, { health: String(isHealthy), ...reason })
 }
 
 function sendReadiness(call: EndpointCall): void {
