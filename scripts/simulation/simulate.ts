@@ -5,6 +5,7 @@ import { runCampaign, type SeedReport, type Totals } from '../../test/system/sim
 import { runSeedTwice } from '../../test/system/simulation/determinism.ts'
 import { runSeed, type SeedResult } from '../../test/system/simulation/run-seed.ts'
 import { SITUATIONS, type Situation } from '../../test/system/simulation/situations.ts'
+import { MEASURES, type Measure } from '../../test/system/simulation/slow/worst-times.ts'
 import { parseCommandLine } from '../command-line.ts'
 
 const HELP = `npm run simulate -- [options]
@@ -17,6 +18,7 @@ many seeds passed, which ones failed, and how to reproduce a failure.
   --seed 17 [--trace]     run one seed; --trace prints all of its events
   --changes               focus on membership changes during faults
   --etcd                  run short simulations with etcd API clients
+  --slow                  keep disks, links and apply slow, and check that the cluster still works
   --nodes 5               number of nodes (default: chosen by the seed)
   --workers 2             number of seeds to run in parallel (default: one per core)
   --check-determinism     run each seed twice and compare the events (default: every 20th seed)
@@ -31,6 +33,7 @@ const values = parseCommandLine(HELP, {
     nodes: { type: 'string' },
     changes: { type: 'boolean', default: false },
     etcd: { type: 'boolean', default: false },
+    slow: { type: 'boolean', default: false },
     workers: { type: 'string' },
     trace: { type: 'boolean', default: false },
     'check-determinism': { type: 'boolean', default: false },
@@ -57,7 +60,7 @@ function number(name: 'seed' | 'seeds' | 'minutes' | 'from' | 'nodes' | 'workers
 
 const nodes = number('nodes')
 const seed = number('seed')
-const choice = { nodes, isAboutChanges: values.changes, isAboutEtcd: values.etcd }
+const choice = { nodes, isAboutChanges: values.changes, isAboutEtcd: values.etcd, isSlow: values.slow }
 
 function repeat({ seed, isNondeterministic }: SeedResult): string {
   const options = [
@@ -65,6 +68,7 @@ function repeat({ seed, isNondeterministic }: SeedResult): string {
     nodes === undefined ? '' : `--nodes ${nodes}`,
     values.changes ? '--changes' : '',
     values.etcd ? '--etcd' : '',
+    values.slow ? '--slow' : '',
     isNondeterministic ? '--check-determinism' : '--trace',
   ]
   return `npm run simulate -- ${options.filter((option) => option !== '').join(' ')}`
@@ -170,6 +174,12 @@ function summarise(totals: Totals, from: number, seconds: number): void {
   for (const [name, what] of Object.entries(SITUATIONS)) {
     const count = totals.situations[name as Situation] ?? 0
     stdout.write(`${String(count).padStart(10)}  ${name.padEnd(24)}${what}\n`)
+  }
+  if (!values.slow) return
+  stdout.write('\nThe longest times, in simulated milliseconds:\n')
+  for (const [name, what] of Object.entries(MEASURES)) {
+    const worst = totals.worst[name as Measure]
+    if (worst !== undefined) stdout.write(`${String(worst.ms).padStart(10)}  ${what} (seed ${worst.seed})\n`)
   }
 }
 

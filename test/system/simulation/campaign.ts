@@ -3,6 +3,7 @@ import { fork, type ChildProcess } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import type { SeedResult } from './run-seed.ts'
 import { addCounts, type SituationCounts } from './situations.ts'
+import type { Measure } from './slow/worst-times.ts'
 import type { SwarmChoice } from './swarm.ts'
 
 const WORKER = fileURLToPath(new URL('seed-worker.ts', import.meta.url))
@@ -47,6 +48,7 @@ export interface Totals {
   cpuSeconds: number
   cpuSecondsMax: number
   readonly situations: SituationCounts
+  readonly worst: Partial<Record<Measure, { readonly ms: number; readonly seed: number }>>
   /** The next seed to begin with. */
   next: number
 }
@@ -65,6 +67,7 @@ export async function runCampaign(options: CampaignOptions): Promise<Totals> {
     cpuSeconds: 0,
     cpuSecondsMax: 0,
     situations: {},
+    worst: {},
     next: options.from,
   }
   const endMs = options.minutes === undefined ? Infinity : performance.now() + options.minutes * 60_000
@@ -117,4 +120,6 @@ function add(totals: Totals, report: SeedReport): void {
   totals.cpuSeconds += report.cpuSeconds
   totals.cpuSecondsMax = Math.max(totals.cpuSecondsMax, report.cpuSeconds)
   addCounts(totals.situations, report.situations)
+  for (const [measure, ms] of Object.entries(report.worstMs) as [Measure, number][])
+    if (ms >= (totals.worst[measure]?.ms ?? 0)) totals.worst[measure] = { ms, seed: report.seed }
 }

@@ -10,12 +10,15 @@ import { Member, type MemberParts } from './member.ts'
 import { Network } from './network.ts'
 import { Observer } from './observer.ts'
 import { Situations } from './situations.ts'
+import { SlowLinks } from './slow/slow-links.ts'
+import { WorstTimes } from './slow/worst-times.ts'
 import { NAMES_MAX, type Swarm } from './swarm.ts'
 import { World } from './world.ts'
 
 export class SimulatedCluster {
   readonly world = new World()
   readonly situations = new Situations()
+  readonly worst = new WorstTimes()
   readonly swarm: Swarm
   readonly links: Links
   readonly network: Network
@@ -43,7 +46,9 @@ export class SimulatedCluster {
     }))
     const isFixed = swarm.members.isFixed
     this.names = Array.from({ length: isFixed ? swarm.nodes : NAMES_MAX }, (_, at) => `n${at + 1}`)
-    this.links = new Links(world, prng.fork('links'), swarm.network)
+    const ids = founders.map(({ id }) => id)
+    const slowLinks = swarm.slowness && new SlowLinks(world, swarm.slowness, ids)
+    this.links = new Links(world, prng.fork('links'), swarm.network, slowLinks)
     this.observer = new Observer(world, situations, founders)
     const { links, observer } = this
     const configurationOf = (node: number): Configuration => observer.configurationOf(node)
@@ -124,10 +129,23 @@ export class SimulatedCluster {
     return this.members.every(({ isFounder, isRegistered, state }) => !isFounder || isRegistered || state === 'dead')
   }
 
+  /** The state of all members, for the message of a violation. */
+  describe(): string {
+    return this.everybody.map(describeMember).join('; ')
+  }
+
   /** Whether there is a majority, in each configuration that may count, without the data of this member. */
   mayLose(lost: Member): boolean {
     const isKept = (id: NodeId): boolean =>
       this.everybody.some((member) => member.info.id === id && member !== lost && member.isSound && !member.isOutdated)
     return this.configurations.every((configuration) => votersWithout(configuration, isKept) === undefined)
   }
+}
+
+function describeMember({ name, state, node }: Member): string {
+  const status = node?.status()
+  const what =
+    status === undefined ? '' : ` ${status.role} in ${status.term}, ${status.appliedIndex}/${status.commitIndex}`
+  const failing = Object.values(node?.readiness().checks ?? {}).filter((check) => check !== 'ok')
+  return `${name} ${state}${what}${failing.length === 0 ? '' : ` (${failing.join('; ')})`}`
 }

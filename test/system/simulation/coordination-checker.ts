@@ -10,7 +10,7 @@ import type { Situations } from './situations.ts'
 import type { World } from './world.ts'
 
 /** Clocks run too fast by this much at most, and time is stamped in whole milliseconds. */
-const FAST_MAX = 1.06
+export const FAST_MAX = 1.06
 const ROUNDING_MS = 5
 
 export class CoordinationChecker {

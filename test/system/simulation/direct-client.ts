@@ -55,6 +55,20 @@ export class DirectClient implements Caller {
   }
 }
 
+/** Sends every request to this member, whether or not it is running. */
+export const callerOf = (cluster: SimulatedCluster, member: Member): Caller => ({
+  ask: (request, done) => {
+    const late = cluster.world.after(request.timeoutMs + PATIENCE_MS, () => done({ kind: 'unknown' }))
+    member.host?.input(() =>
+      submit(cluster, member, request, (reply) => {
+        if (late.callback === undefined) return
+        late.callback = undefined
+        done(reply)
+      }),
+    )
+  },
+})
+
 /** Asks a running node. Answers after the death of its process are dropped. */
 export function submit(
   cluster: SimulatedCluster,

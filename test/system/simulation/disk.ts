@@ -14,6 +14,7 @@ import { readFrameHeader } from '../../../src/storage/wal/frame.ts'
 import type { Host } from './host.ts'
 import { drawMs } from './links.ts'
 import type { Situations } from './situations.ts'
+import type { SlowMachine } from './slow/slowness.ts'
 import type { Swarm } from './swarm.ts'
 import type { World } from './world.ts'
 
@@ -22,6 +23,8 @@ export interface DiskParts {
   readonly prng: Prng
   readonly settings: Swarm['disk']
   readonly situations: Situations
+  /** Latency that healing does not end. */
+  readonly slow?: SlowMachine | undefined
 }
 
 /** How a process ends: the page cache survives a kill, and is lost with the power. */
@@ -39,6 +42,8 @@ export class Disk {
   isFull = false
   /** How much slower than usual. */
   slowness = 1
+  /** No operation that starts before this time completes before it. */
+  hangsUntilMs = 0
   /** Ends all faults. */
   isQuiet = false
   /** A fault was injected into the life that runs now: it may fail. */
@@ -110,6 +115,10 @@ export class Disk {
     if (!this.isQuiet) this.#doom ??= { writes, strike }
   }
 
+  cancelDoom(): void {
+    this.#doom = undefined
+  }
+
   /**
    * Flips one bit of a frame in the log that is not the last: damage to the last one cannot be told from a torn write.
    */
@@ -146,7 +155,7 @@ export class Disk {
   #options(host: Host): SimulatedDiskOptions {
     return {
       fault: (operation) => this.#fault(operation),
-      delay: (operation) => this.#wait(host, READS.has(operation.kind) ? 'read' : 'write'),
+      delay: ({ kind }) => this.#wait(host, READS.has(kind) ? 'read' : 'write', SYNCS.has(kind)),
     }
   }
 
@@ -188,9 +197,17 @@ export class Disk {
     return delayMs * this.slowness
   }
 
+  #permanentDelayMs(kind: 'read' | 'write', isSync: boolean): number {
+    const { slow } = this.#parts
+    if (slow === undefined) return 0
+    if (kind === 'read') return slow.readMs
+    return isSync ? this.#prng.between(slow.syncMsMin, slow.syncMsMax) : 0
+  }
+
   /** Never resolves for a process that has died. */
-  #wait(host: Host, kind: 'read' | 'write'): Promise<void> {
-    const delayMs = this.#delayMs(kind)
+  #wait(host: Host, kind: 'read' | 'write', isSync = kind === 'write'): Promise<void> {
+    const hangMs = Math.max(0, this.hangsUntilMs - this.#parts.world.nowMs)
+    const delayMs = hangMs + this.#delayMs(kind) + this.#permanentDelayMs(kind, isSync)
     if (kind === 'write' && this.#doom !== undefined && --this.#doom.writes <= 0) {
       const { strike } = this.#doom
       this.#doom = undefined

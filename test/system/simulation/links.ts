@@ -2,6 +2,7 @@
 // direction is independent, so partitions can be asymmetric.
 import type { Prng } from '../../../src/lib/prng.ts'
 import type { NodeId } from '../../../src/raft/index.ts'
+import type { SlowLinks } from './slow/slow-links.ts'
 import type { Swarm } from './swarm.ts'
 import type { World } from './world.ts'
 
@@ -14,6 +15,8 @@ export function drawMs(prng: Prng, min: number, mean: number): number {
 }
 
 export class Links {
+  /** Slowness that healing does not end. */
+  readonly slow: SlowLinks | undefined
   readonly #world: World
   readonly #prng: Prng
   readonly #settings: Swarm['network']
@@ -24,7 +27,8 @@ export class Links {
   /** Quiet: nothing is lost, doubled or much delayed any more. */
   isQuiet = false
 
-  constructor(world: World, prng: Prng, settings: Swarm['network']) {
+  constructor(world: World, prng: Prng, settings: Swarm['network'], slow?: SlowLinks) {
+    this.slow = slow
     this.#world = world
     this.#prng = prng
     this.#settings = settings
@@ -58,7 +62,7 @@ export class Links {
     const { delayMsMin, delayMsMean } = this.#settings
     const flightMs = this.isQuiet ? drawMs(this.#prng, 0.1, 1) : drawMs(this.#prng, delayMsMin, delayMsMean)
     const cloggedUntilMs = this.#clogged.get(wayOf(from, to)) ?? 0
-    return flightMs + Math.max(0, cloggedUntilMs - this.#world.nowMs)
+    return flightMs + (this.slow?.delayMs(from, to) ?? 0) + Math.max(0, cloggedUntilMs - this.#world.nowMs)
   }
 
   /** How long something takes that arrives in the order of sending. */

@@ -68,6 +68,8 @@ export class Member {
   isOutdated = false
   /** Its next process is of the older release. */
   hasOldRelease: boolean
+  /** It applies no entry before this time. */
+  applyHangsUntilMs = 0
   node: QuorateNode | undefined
   host: Host | undefined
   readonly #parts: MemberParts
@@ -88,7 +90,8 @@ export class Member {
     this.hasOldRelease = this.isFounder && swarm.upgrade.isOldAtFirst[index] === true
     const isFoundedNew = swarm.upgrade.isFoundedNew && !this.hasOldRelease
     this.#foundedVersion = isFoundedNew || !this.isFounder ? CLUSTER_VERSION_MAX : 1
-    this.disk = new Disk({ world, situations, settings: swarm.disk, prng: parts.prng.fork(`disk ${index}`) })
+    const slow = swarm.slowness?.machines[index]
+    this.disk = new Disk({ world, situations, slow, settings: swarm.disk, prng: parts.prng.fork(`disk ${index}`) })
   }
 
   get name(): string {
@@ -224,6 +227,8 @@ export class Member {
       name: this.name,
       isOldRelease: this.hasOldRelease,
       tableBytesMax: swarm.node.tableBytesMax,
+      applyMs: () =>
+        Math.max(0, this.applyHangsUntilMs - world.nowMs) + (swarm.slowness?.machines[this.index]?.applyMs ?? 0),
       onReceiving: () => {
         // The steps of an installation are few; crashes would seldom fall between them by themselves.
         if (this.#isTargeted(1, 6)) this.#doom(30)

@@ -207,7 +207,9 @@ export class Network {
     if (!isAdmitted || this.#callee(caller, callee.id) !== callee || !this.#isOpen(caller.id, callee.id)) return again()
     caller.calls.delete(callee)
     this.parts.world.note('connect', caller.name, callee.name)
-    this.#connections.set(wayOf(caller.id, callee.id), new Connection(caller, callee))
+    const connection = new Connection(caller, callee)
+    this.#connections.set(wayOf(caller.id, callee.id), connection)
+    caller.pings?.add(connection, 2 * this.parts.links.slow!.delayMs(caller.id, callee.id))
     caller.host.input(() => caller.handlers.onConnection(callee.id, true))
   }
 }

@@ -22,6 +22,8 @@ export interface Watch {
   readonly isOldRelease: boolean
   /** Of the table in memory; what one entry adds comes on top. */
   readonly tableBytesMax: number
+  /** How long the next entry takes to apply. */
+  applyMs(): number
   /** A state is about to stream in. */
   onReceiving(): void
   /** A write that supersedes entries is under way; no longer. */
@@ -134,7 +136,16 @@ function observeStore(watch: Watch, store: StateStore): void {
   const { index } = host
   const put = store.put.bind(store)
   const commitEntry = store.commitEntry.bind(store)
+  const room = store.room.bind(store)
   let { compactRevision } = store.meta
+  let delayedIndex = -1
+  // The applier asks for room before each entry, and again after it has waited.
+  store.room = () => {
+    const delayMs = delayedIndex === store.meta.index ? 0 : watch.applyMs()
+    if (delayMs === 0) return room()
+    delayedIndex = store.meta.index
+    return new Promise((resolve) => void world.after(delayMs, () => host.input(resolve)))
+  }
   store.put = (change) => {
     observer.onChange(index, change)
     put(change)

@@ -7,6 +7,8 @@ import type { World } from './world.ts'
 
 /** A leader without a quorum steps down within two election timeouts by its own count; late timers may stretch that. */
 const CONTACT_TIMEOUTS = 3
+/** On slow links, an election timeout lasts this many round trips. */
+const TIMEOUT_ROUND_TRIPS = 6
 
 interface Life {
   readonly name: string
@@ -27,6 +29,8 @@ interface Life {
   /** When each peer was last heard as a follower of this leader: milliseconds that this process has run. */
   readonly heardMs: Map<NodeId, number>
   ledSinceMs: number
+  /** The longest that the transport has reported. */
+  roundTripMs: number
 }
 
 export class RaftRules {
@@ -91,6 +95,16 @@ export class RaftRules {
     }
   }
 
+  /** Part of a large message has arrived, which proves that its sender is alive. */
+  onTraffic(node: number, from: NodeId, ranMs: number): void {
+    this.#lives[node]!.heardMs.set(from, ranMs)
+  }
+
+  onRoundTrip(node: number, roundTripMs: number): void {
+    const life = this.#lives[node]!
+    life.roundTripMs = Math.max(life.roundTripMs, roundTripMs)
+  }
+
   /** A state has come: what it covers is committed. */
   onReceived(node: number, index: LogIndex): void {
     const life = this.#lives[node]!
@@ -137,7 +151,8 @@ export class RaftRules {
     const life = this.#lives[node]!
     const { name, id } = life
     const isNew = life.leadsTerm !== term
-    const sinceMs = ranMs - CONTACT_TIMEOUTS * this.#electionTimeoutMs
+    const timeoutMs = Math.max(this.#electionTimeoutMs, TIMEOUT_ROUND_TRIPS * life.roundTripMs)
+    const sinceMs = ranMs - CONTACT_TIMEOUTS * timeoutMs
     if (!isNew && life.ledSinceMs >= sinceMs) return
     const configuration = this.#configurationOf(node)
     if (isNew) {
@@ -174,4 +189,5 @@ const newLife = ({ name, id }: { readonly name: string; readonly id: NodeId }): 
   leadsTerm: 0,
   heardMs: new Map(),
   ledSinceMs: 0,
+  roundTripMs: 0,
 })

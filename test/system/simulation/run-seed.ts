@@ -16,6 +16,9 @@ import { Nemesis } from './nemesis.ts'
 import { Operators } from './operators.ts'
 import { finishUpgrade } from './upgrade.ts'
 import type { SituationCounts } from './situations.ts'
+import { SlowRun } from './slow/scenario.ts'
+import { slowScenario } from './slow/slowness.ts'
+import type { WorstTimes } from './slow/worst-times.ts'
 import { drawSwarm, NEVER, type Swarm, type SwarmChoice } from './swarm.ts'
 import { TTL_MS_MAX, WAIT_MS_MAX } from './command-mix.ts'
 import { ElectionObserver } from './election-observers.ts'
@@ -49,6 +52,7 @@ export interface SeedResult {
   /** The log's order did not explain the history, so that another one was searched for. */
   readonly isSearched: boolean
   readonly situations: SituationCounts
+  readonly worstMs: WorstTimes['ms']
 }
 
 const FORM_WITHIN_MS = 60_000
@@ -81,7 +85,8 @@ export async function runSeed(seed: number, options: SeedOptions = {}): Promise<
     if (options.isAboutEtcd === true) {
       await form(cluster, workload, nemesis)
       await runEtcdClients(cluster, workload, nemesis, prng.fork('etcd clients'))
-    } else await runNativeClients(cluster, { workload, nemesis, operators }, prng)
+    } else if (options.isSlow === true) await new SlowRun(cluster, workload, nemesis, prng.fork('slow run')).run()
+    else await runNativeClients(cluster, { workload, nemesis, operators }, prng)
     verdict = checkOperations(cluster, workload)
   } finally {
     process.off('unhandledRejection', failed)
@@ -101,12 +106,14 @@ export async function runSeed(seed: number, options: SeedOptions = {}): Promise<
     entries: cluster.observer.appliedMax,
     ...verdict,
     situations: cluster.situations.counts,
+    worstMs: cluster.worst.ms,
   }
 }
 
 function swarmOf(prng: Prng, choice: SwarmChoice): Swarm {
   const drawn = drawSwarm(prng.fork('swarm'), choice)
   if (choice.isAboutEtcd === true) return etcdScenario(drawn, prng.fork('etcd'), choice.nodes)
+  if (choice.isSlow === true) return slowScenario(drawn, prng.fork('slow'), choice.nodes)
   return choice.isAboutChanges === true ? membershipScenario(drawn, prng.fork('changes')) : drawn
 }
 
@@ -187,7 +194,7 @@ async function recover(cluster: SimulatedCluster, workload: Workload, prng: Prng
   const core = await reinforce(cluster, chosen)
   const probe = workload.mustWrite('k0', 2_000)
   if (!(await world.run(PROGRESS_WITHIN_MS, () => probe.isDone)))
-    world.violate(`a healed majority made no progress within ${PROGRESS_WITHIN_MS} simulated ms: ${describe(cluster)}`)
+    world.violate(`a healed majority made no progress within ${PROGRESS_WITHIN_MS} simulated ms: ${cluster.describe()}`)
   workload.stop()
   await world.run(LAST_ANSWERS_MS)
   await converge(cluster, core)
@@ -198,7 +205,7 @@ async function converge(cluster: SimulatedCluster, core: readonly Member[]): Pro
   const { world } = cluster
   const isConverged = await world.run(CONVERGE_WITHIN_MS, () => haveConverged(cluster, core))
   if (!isConverged)
-    world.violate(`a healed majority did not converge within ${CONVERGE_WITHIN_MS} simulated ms: ${describe(cluster)}`)
+    world.violate(`a healed majority did not converge within ${CONVERGE_WITHIN_MS} simulated ms: ${cluster.describe()}`)
 }
 
 /**
@@ -209,7 +216,7 @@ async function settleMembers(cluster: SimulatedCluster, core: readonly Member[])
   const { world, observer } = cluster
   const staying = (): readonly Member[] => core.filter(({ info }) => !observer.configurations.isRemoved(info.id))
   if (!(await world.run(CONVERGE_WITHIN_MS, () => dueChange(cluster, staying()) === undefined)))
-    world.violate(`${dueChange(cluster, staying())} within ${CONVERGE_WITHIN_MS} simulated ms: ${describe(cluster)}`)
+    world.violate(`${dueChange(cluster, staying())} within ${CONVERGE_WITHIN_MS} simulated ms: ${cluster.describe()}`)
   await converge(cluster, staying())
   return staying()
 }
@@ -252,7 +259,7 @@ async function outlive(cluster: SimulatedCluster, workload: Workload): Promise<v
   const again = workload.deleteUnder('kept')
   await world.run(PROGRESS_WITHIN_MS, () => again.revision !== undefined)
   if (before.revision === undefined || again.revision === undefined)
-    world.violate(`a healed majority did not answer within ${PROGRESS_WITHIN_MS} simulated ms: ${describe(cluster)}`)
+    world.violate(`a healed majority did not answer within ${PROGRESS_WITHIN_MS} simulated ms: ${cluster.describe()}`)
   else if (again.revision > before.revision) situations.met('key-expired')
   else world.violate(`an idempotency key is remembered beyond its time: it answers ${again.revision} again`)
 }
@@ -286,16 +293,6 @@ function haveConverged({ observer }: SimulatedCluster, core: readonly Member[]):
   // The observer compares the states at equal indexes.
   return indexes.size === 1 && indexes.has(observer.appliedMax)
 }
-
-const describe = ({ everybody }: SimulatedCluster): string =>
-  everybody
-    .map(({ name, state, node }) => {
-      const status = node?.status()
-      const what =
-        status === undefined ? '' : ` ${status.role} in ${status.term}, ${status.appliedIndex}/${status.commitIndex}`
-      return `${name} ${state}${what} ${JSON.stringify(node?.readiness().checks ?? {})}`
-    })
-    .join('; ')
 
 type Verdict = Pick<SeedResult, 'isUndecided' | 'isSearched'>
 

@@ -14,6 +14,9 @@ import { Connection } from './connection.ts'
 import type { Host } from './host.ts'
 import { REDIAL_MS, type Network } from './network.ts'
 import { isOlder, knowsCommands, knowsRequest } from './older-release.ts'
+import { PACKET_BYTES } from './slow/bandwidth.ts'
+import { SimulatedPings } from './slow/pings.ts'
+import type { Lane } from './slow/slow-links.ts'
 import { SnapshotStream } from './snapshot-stream.ts'
 
 /** Entries that a node lacks when it is far behind. */
@@ -21,6 +24,22 @@ const FAR = 8
 
 /** Raft messages on their way from one node to another; past it they are dropped, as a full queue does. */
 const IN_FLIGHT_MAX = 2_000
+
+/** The size of a small message, or of the rest of a large one, with its TCP and IP headers. */
+const OVERHEAD_BYTES = 100
+
+/** What a message needs of a slow link. */
+interface Payload {
+  readonly lane: Lane
+  readonly bytes: number
+}
+
+const SMALL: Payload = { lane: 'raft', bytes: 0 }
+
+const payloadOf = (message: Message): Payload =>
+  message.type === 'append-entries'
+    ? { lane: 'append', bytes: message.entries.reduce((sum, { data }) => sum + data.length, 0) }
+    : SMALL
 
 export class SimulatedTransport implements PeerTransport {
   readonly host: Host
@@ -31,6 +50,8 @@ export class SimulatedTransport implements PeerTransport {
   isOutdated = false
   /** Processes that are being called. */
   readonly calls = new Set<SimulatedTransport>()
+  /** Round trips are measured only on slow links. */
+  readonly pings: SimulatedPings | undefined
   readonly #network: Network
   #members: readonly MemberInfo[] = []
   #handlers: PeerHandlers | undefined
@@ -43,6 +64,7 @@ export class SimulatedTransport implements PeerTransport {
     this.host = host
     this.self = self
     this.address = address
+    this.pings = network.parts.links.slow && new SimulatedPings(host)
   }
 
   get id(): NodeId {
@@ -121,9 +143,7 @@ export class SimulatedTransport implements PeerTransport {
     const { to } = message
     const peer = connection.other(this)
     const number = ++this.#sent
-    this.#inFlight.set(to, (this.#inFlight.get(to) ?? 0) + 1)
-    world.after(links.delayMs(this.id, to), () => {
-      this.#inFlight.set(to, (this.#inFlight.get(to) ?? 1) - 1)
+    const arrive = (): void => {
       if (!links.isOpen(this.id, to) || !connection.isUpAt(peer)) return
       peer.host.input(() => {
         if (!connection.isUpAt(peer)) return
@@ -133,11 +153,40 @@ export class SimulatedTransport implements PeerTransport {
         conduct.onDelivered(peer.host.index, message, peer.host.ranMs)
         peer.handlers.onMessage(message)
       })
+    }
+    this.#transmit(connection, payloadOf(message), () => {
+      this.#inFlight.set(to, (this.#inFlight.get(to) ?? 0) + 1)
+      // A slow link that has been healed delivers in order, as TCP does.
+      const isOrdered = links.slow !== undefined && links.isQuiet
+      world.after(isOrdered ? links.orderedDelayMs(this.id, to) : links.delayMs(this.id, to), () => {
+        this.#inFlight.set(to, (this.#inFlight.get(to) ?? 1) - 1)
+        arrive()
+      })
+    })
+  }
+
+  /** Calls back when the last byte has left, immediately unless links are slow. The peer sees the earlier bytes. */
+  #transmit(connection: Connection, { lane, bytes }: Payload, onSent: () => void): void {
+    const { world, links, conduct } = this.#network.parts
+    if (links.slow === undefined) return onSent()
+    const peer = connection.other(this)
+    this.pings?.noteBytes(bytes)
+    const reportTraffic = (): void => {
+      if (!connection.isUpAt(peer) || !links.isOpen(this.id, peer.id)) return
+      peer.pings?.noteBytes(PACKET_BYTES)
+      conduct.onTraffic(peer.host.index, this.id, peer.host.ranMs)
+      peer.handlers.onTraffic?.(this.id)
+    }
+    links.slow.send(this.id, peer.id, lane, {
+      bytes: bytes + OVERHEAD_BYTES,
+      isWanted: () => connection.isUpAt(this) && this.host.isAlive,
+      onPart: () => void world.after(links.delayMs(this.id, peer.id), () => peer.host.input(reportTraffic)),
+      onSent,
     })
   }
 
   /** Something that arrives once, in order, or not at all because the connection broke. A cut way holds it up. */
-  reliably(connection: Connection, what: string, arrive: (peer: SimulatedTransport) => void): void {
+  reliably(connection: Connection, what: string, arrive: (peer: SimulatedTransport) => void, payload = SMALL): void {
     const { world, links } = this.#network.parts
     const peer = connection.other(this)
     const attempt = (): void => {
@@ -149,7 +198,7 @@ export class SimulatedTransport implements PeerTransport {
         arrive(peer)
       })
     }
-    world.after(links.orderedDelayMs(this.id, peer.id), attempt)
+    this.#transmit(connection, payload, () => world.after(links.orderedDelayMs(this.id, peer.id), attempt))
   }
 
   forward(
@@ -169,7 +218,7 @@ export class SimulatedTransport implements PeerTransport {
       done({ kind: 'lost' })
     }
     questions.add(lost)
-    this.reliably(connection, 'forward', (peer) => {
+    const handle = (peer: SimulatedTransport): void => {
       if (!knowsCommands(peer.self, commands))
         world.violate(`${this.name} forwards a command to ${peer.name} that its older release cannot read`)
       const reply = (response: ForwardResponse): void => {
@@ -190,7 +239,8 @@ export class SimulatedTransport implements PeerTransport {
         world.after(lateMs, leave)
       }
       peer.handlers.onForward(this.self, number, commands, reply, term)
-    })
+    }
+    this.reliably(connection, 'forward', handle, { lane: 'forward', bytes: commands.length })
   }
 
   control(to: NodeId, kind: ControlKind, body: unknown, timeoutMs: number): Promise<unknown> {
@@ -199,10 +249,10 @@ export class SimulatedTransport implements PeerTransport {
     return this.#ask(connection, kind, body, timeoutMs)
   }
 
-  /** On a connection of its own. */
   /** No simulated cluster is declared lost. */
   fence(): void {}
 
+  /** On a connection of its own. */
   introduce(address: string, body: unknown, timeoutMs: number): Promise<unknown> {
     const callee = this.#network.at(address)
     if (callee === undefined || callee === this) return Promise.reject(new Error(`${address}: connection refused`))
@@ -223,7 +273,7 @@ export class SimulatedTransport implements PeerTransport {
       const timer = this.host.clock.after(timeoutMs, late)
       questions.add(lost)
       const question = travelled(body)
-      this.reliably(connection, kind, (peer) => {
+      const handle = (peer: SimulatedTransport): void => {
         const response = (settle: () => void): void => peer.reliably(connection, `${kind}-answer`, () => end(settle))
         const answered = knowsRequest(peer.self, kind)
           ? peer.handlers.onControl(this.self, kind, question)
@@ -232,7 +282,8 @@ export class SimulatedTransport implements PeerTransport {
           (result) => response(() => resolve(travelled(result))),
           (error: Error) => response(() => reject(new Error(error.message))),
         )
-      })
+      }
+      this.reliably(connection, kind, handle, { lane: 'forward', bytes: 0 })
     })
   }
 
@@ -253,6 +304,13 @@ export class SimulatedTransport implements PeerTransport {
 
   hello(peer: NodeId): PeerHello | undefined {
     return this.#network.connection(this, peer)?.other(this).self
+  }
+
+  roundTripMs(peer: NodeId): number | undefined {
+    const connection = this.#network.connection(this, peer)
+    const roundTripMs = connection && this.pings?.roundTripMs(connection)
+    if (roundTripMs !== undefined) this.#network.parts.conduct.onRoundTrip(this.host.index, roundTripMs)
+    return roundTripMs
   }
 
   setMembers(members: readonly MemberInfo[]): void {

@@ -66,9 +66,10 @@ export class SnapshotStream {
     if (!this.#connection.isUpAt(this.#receiver)) lost()
     questions.add(lost)
     const deliver = (what: Turn): void => {
-      this.#sender.reliably(this.#connection, 'chunk', () => {
+      const arrive = (): void => {
         if (questions.delete(lost)) turn.resolve(what)
-      })
+      }
+      this.#sender.reliably(this.#connection, 'chunk', arrive, { lane: 'snapshot', bytes: what.chunk?.length ?? 0 })
     }
     this.#receiver.reliably(this.#connection, 'ask-chunk', () => {
       this.#chunks.next().then(

@@ -1,6 +1,7 @@
 // The parameters of a seed: sizes, rates and the enabled kinds of fault. Each seed draws its own (swarm testing),
 // because a run without partitions reaches states that a run with many does not. A failure prints all of them.
 import { Prng } from '../../../src/lib/prng.ts'
+import type { Slowness } from './slow/slowness.ts'
 
 export interface Swarm {
   readonly nodes: number
@@ -10,6 +11,8 @@ export interface Swarm {
   readonly safetyMs: number
   /** Faults begin before the cluster has formed. */
   readonly isRoughStart: boolean
+  /** Slowness that never ends. Only with `--slow`. */
+  readonly slowness?: Slowness
   readonly network: {
     readonly delayMsMin: number
     readonly delayMsMean: number
@@ -144,6 +147,8 @@ export interface SwarmChoice {
   readonly isAboutChanges?: boolean | undefined
   /** A short, dense scenario with clients of the etcd API. */
   readonly isAboutEtcd?: boolean | undefined
+  /** Disks, links and apply stay slow for the whole run. */
+  readonly isSlow?: boolean | undefined
 }
 
 export function drawSwarm(prng: Prng, choice: SwarmChoice = {}): Swarm {
@@ -241,6 +246,21 @@ export function drawSwarm(prng: Prng, choice: SwarmChoice = {}): Swarm {
     ...drawChanges(prng, choice.nodes ?? nodes, isCalm),
   }
 }
+
+/** A cluster of the current release that forms before the faults begin, and whose members never change. */
+export const withFixedMembers = (swarm: Swarm, nodes: number): Swarm => ({
+  ...swarm,
+  nodes,
+  isRoughStart: false,
+  members: { ...swarm.members, isFixed: true, moveEveryMs: NEVER },
+  upgrade: {
+    isOldAtFirst: Array.from({ length: nodes }, () => false),
+    isFoundedNew: true,
+    mode: 'auto',
+    changeEveryMs: NEVER,
+    raiseEveryMs: NEVER,
+  },
+})
 
 /** Members change only after the upgrade, so that it has to come early in those seeds. */
 function drawChanges(prng: Prng, nodes: number, isCalm: boolean): Pick<Swarm, 'upgrade' | 'members'> {

@@ -14,7 +14,7 @@ import {
 } from '../linearizability/models/quorate-types.ts'
 import { CommandMix } from './command-mix.ts'
 import type { SimulatedCluster } from './cluster.ts'
-import { DirectClient, submit } from './direct-client.ts'
+import { callerOf, DirectClient } from './direct-client.ts'
 import { KeyedClient } from './keyed-client.ts'
 import { LibraryClient } from './library-client.ts'
 import { drawMs } from './links.ts'
@@ -44,6 +44,11 @@ export type Reply =
 /** One way of asking the cluster. Calls back once. */
 export interface Caller {
   ask(request: Request, done: (reply: Reply) => void): void
+}
+
+interface Access {
+  readonly key: string
+  readonly timeoutMs: number
 }
 
 export class Workload {
@@ -127,20 +132,23 @@ export class Workload {
       const name = `burst${++this.#bursts}`
       const command = this.#put(name, NO_CONDITION)
       const request: Request = { kind: 'write', command, timeoutMs: 1_000 }
-      const caller: Caller = {
-        ask: (_request, done) => {
-          const late = world.after(1_100, () => done({ kind: 'unknown' }))
-          member.host?.input(() =>
-            submit(this.#cluster, member, request, (reply) => {
-              if (late.callback === undefined) return
-              late.callback = undefined
-              done(reply)
-            }),
-          )
-        },
-      }
-      world.after(at, () => this.#ask(name, caller, request, () => {}))
+      world.after(at, () => this.#ask(name, callerOf(this.#cluster, member), request, () => {}))
     }
+  }
+
+  /** One put through one node, without retries. `bytes` pads the value. */
+  putThrough(
+    member: Member,
+    { key, timeoutMs, bytes }: Access & { bytes?: number },
+    done: (reply: Reply) => void,
+  ): void {
+    const value = Buffer.concat([this.#value(), Buffer.alloc(bytes ?? 0, '.')])
+    const command: KeyWrite = { op: 'put', key, value, contentType: '', condition: NO_CONDITION, wantsPrevious: false }
+    this.#ask(key, callerOf(this.#cluster, member), { kind: 'write', command, timeoutMs }, done)
+  }
+
+  readThrough(member: Member, { key, timeoutMs }: Access, done: (reply: Reply) => void): void {
+    this.#ask(key, callerOf(this.#cluster, member), { kind: 'read', key, timeoutMs }, done)
   }
 
   #caller(isLibrary: boolean): Caller {

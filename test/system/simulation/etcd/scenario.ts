@@ -4,7 +4,7 @@ import type { Prng } from '../../../../src/lib/prng.ts'
 import type { SimulatedCluster } from '../cluster.ts'
 import { healOnly } from '../healing.ts'
 import type { Nemesis } from '../nemesis.ts'
-import { NEVER, type Swarm } from '../swarm.ts'
+import { NEVER, withFixedMembers, type Swarm } from '../swarm.ts'
 import { Timers } from '../timers.ts'
 import type { Workload } from '../workload.ts'
 import { EtcdClient } from './client.ts'
@@ -15,15 +15,13 @@ const MEND_EVERY_MS = 500
 const RECOVER_WITHIN_MS = 60_000
 
 export function etcdScenario(swarm: Swarm, prng: Prng, nodes = Math.min(swarm.nodes, 3)): Swarm {
-  const { network, process, disk, node, load, members, upgrade } = swarm
+  const { network, process, disk, node, load } = swarm
   const sometimes = (low: number, high: number): number => (prng.chance(2, 3) ? prng.between(low, high) : NEVER)
   return {
-    ...swarm,
-    nodes,
+    ...withFixedMembers(swarm, nodes),
     clients: 1,
     keys: prng.pick([1, 2, 4]),
     safetyMs: prng.between(600, 1_100),
-    isRoughStart: false,
     network: {
       ...network,
       delayMsMean: prng.pick([0.5, 2, 8]),
@@ -67,15 +65,6 @@ export function etcdScenario(swarm: Swarm, prng: Prng, nodes = Math.min(swarm.no
       idlePercent: 0,
       libraryPercent: 0,
       isLong: false,
-    },
-    members: { ...members, isFixed: true },
-    upgrade: {
-      ...upgrade,
-      isOldAtFirst: Array.from({ length: nodes }, () => false),
-      isFoundedNew: true,
-      mode: 'auto',
-      changeEveryMs: NEVER,
-      raiseEveryMs: NEVER,
     },
   }
 }
