@@ -20,6 +20,7 @@ const MiB = 1024 * 1024
 
 const STATE_DEFAULTS: StateDbLimits = {
   cacheBytesMax: 32 * MiB,
+  sparseBytesMax: 4 * MiB,
   tableBytesMax: 32 * MiB,
   batchBytes: 4 * MiB,
   batchDelayMs: 300,
@@ -75,6 +76,7 @@ export async function openStateStorage(options: OpenStateOptions): Promise<State
   const store = options.store ?? new LevelDbStore(`${directory}/state`, fileSystem, leveldb)
   const limits: StateDbLimits = {
     cacheBytesMax: options.cacheBytesMax ?? STATE_DEFAULTS.cacheBytesMax,
+    sparseBytesMax: options.sparseBytesMax ?? STATE_DEFAULTS.sparseBytesMax,
     tableBytesMax: options.tableBytesMax ?? STATE_DEFAULTS.tableBytesMax,
     batchBytes: options.batchBytes ?? STATE_DEFAULTS.batchBytes,
     batchDelayMs: options.batchDelayMs ?? STATE_DEFAULTS.batchDelayMs,

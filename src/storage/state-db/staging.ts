@@ -9,7 +9,17 @@ import { isInRange, singleKeyOf } from '../../api/ranges.ts'
 import { assert } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { PURGE_ROW_PREFIX } from '../../kv/history/purges.ts'
-import type { KeyChange, KeyPointer, KeyRecord, KvMeta, RangeRead, ReadSet, RowKey, StateRow } from '../../kv/types.ts'
+import type {
+  KeyChange,
+  KeyPointer,
+  KeyRecord,
+  KvMeta,
+  RangeRead,
+  ReadSet,
+  Revision,
+  RowKey,
+  StateRow,
+} from '../../kv/types.ts'
 import type { Cache } from './cache/cache.ts'
 import { EncodedChanges } from './table/encoded-changes.ts'
 import { FlushedEntry } from './table/flushed-entry.ts'
@@ -19,6 +29,7 @@ import { pointerBytes, type KeyReader } from './reads/key-reader.ts'
 import { isRevisionBefore, isRowKey } from './format/keys.ts'
 import { EMPTY_OVERLAY, overlayWith, type Overlay } from './table/overlay.ts'
 import type { OpenViews } from './reads/open-views.ts'
+import type { SparseIndex } from './reads/sparse-index.ts'
 import type { PinnedState } from './reads/pinned-state.ts'
 import { isFullyLoaded, type KnownKey } from './format/known-key.ts'
 import type { RowChange } from './disk/rows.ts'
@@ -50,6 +61,9 @@ export interface StagingOptions {
   /** Pins the committed state with the staged changes layered over it. */
   readonly pin: (staged: Overlay) => PinnedState
   readonly views: OpenViews
+  readonly sparse: SparseIndex
+  /** Returns the metadata as of the last committed entry. */
+  readonly meta: () => KvMeta
   readonly onReadEnded: () => void
   /** Reads committed rows, all of which must exist. */
   readonly readRows: (keys: readonly RowKey[]) => Promise<Map<RowKey, Uint8Array>>
@@ -153,9 +167,9 @@ export class Staging implements EntryChanges {
 
   /** Moves the entry's changes into the table and updates the cache. */
   commit(meta: KvMeta): void {
-    const { table, cache, views } = this.#options
+    const { table, cache, views, sparse } = this.#options
     const { changes } = this
-    if (this.flushed !== undefined) this.#commitFlushed(this.flushed)
+    if (this.flushed !== undefined) this.#commitFlushed(this.flushed, meta.revision)
     const committed = table.active.changes
     const first = committed.count
     table.commit(this, meta)
@@ -163,6 +177,7 @@ export class Staging implements EntryChanges {
       const { record } = changes[nth]!
       cache.set(record.key, committed.keyBytes(first + nth))
       views.counts.note(record)
+      sparse.note(record.key, record.version, record.at.revision)
     }
     this.#known = new Map()
     this.#releaseRanges()
@@ -171,8 +186,8 @@ export class Staging implements EntryChanges {
     this.#clearWrites([])
   }
 
-  #commitFlushed(flushed: FlushedEntry): void {
-    const { table, cache, views } = this.#options
+  #commitFlushed(flushed: FlushedEntry, revision: Revision): void {
+    const { table, cache, views, sparse } = this.#options
     // Readers expect the records of one revision to be either all on disk or all in the table.
     assert(this.changes.length === 0 && table.active.meta === undefined, 'an entry was flushed only in part')
     table.active.flushed = flushed
@@ -187,7 +202,11 @@ export class Staging implements EntryChanges {
       encodePointer(pairs, key, pointer!)
       cache.set(key, pointerBytes(pairs.value))
     }
-    for (const change of flushed.changes) views.counts.note(change)
+    for (const change of flushed.changes) {
+      views.counts.note(change)
+      sparse.note(change.key, change.version, revision)
+    }
+    if (flushed.hasUnnamed) sparse.noteDeletions((key) => flushed.find(key)?.pointer?.isTombstone === true, revision)
   }
 
   #releaseRanges(): void {
@@ -274,9 +293,10 @@ export class Staging implements EntryChanges {
 
   async #walk(state: PinnedState, { range, reverse, keysMax }: RangeRead): Promise<Map<KeyString, KnownKey>> {
     const found = new Map<KeyString, KnownKey>()
-    const scan = state.scan(range, reverse)
-    while (found.size < keysMax) {
-      const keys = await scan.next(Math.min(KEYS_PER_TURN, keysMax))
+    const scan = state.scan(range, reverse, this.#options.meta().revision)
+    // The steps grow, because any number of deleted keys may precede the first live one.
+    for (let step = keysMax; found.size < keysMax; step *= 4) {
+      const keys = await scan.next(Math.min(KEYS_PER_TURN, step))
       if (keys.length === 0) break
       for (const { key, known } of keys)
         if (found.size < keysMax && isLive(known)) found.set(key, this.#known.get(key) ?? known)

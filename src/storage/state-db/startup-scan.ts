@@ -1,6 +1,7 @@
-// Scans the pointers of all keys once after a state is opened. The scan fills the key filter and the range counts
-// (reads/key-counts.ts). It also detects corruption that LevelDB does not report: a flipped bit in a key, a lost
-// pointer, or an outdated pointer. The key count and the digest must match those stored by the last batch.
+// Scans the pointers of all keys once after a state is opened. The scan fills the key filter, the range counts
+// (reads/key-counts.ts) and the sparse index. It also detects corruption that LevelDB does not report: a flipped bit in
+// a key, a lost pointer, or an outdated pointer. The key count and the digest must match those stored by the last
+// batch.
 //
 // The first keys are scanned before the state is used, which covers a small state completely. The rest are scanned in
 // the background, in small slices with longer pauses, as of the time of opening.

@@ -49,6 +49,9 @@ import type { Overlay } from './table/overlay.ts'
 import { ScanThrottle } from './reads/scan-throttle.ts'
 import type { StateDbLimits } from './limits.ts'
 import { PinnedState } from './reads/pinned-state.ts'
+import { PointerChunks } from './reads/pointer-chunks.ts'
+import { SparseIndex } from './reads/sparse-index.ts'
+import { SparseProbe } from './reads/sparse-probe.ts'
 import { PointReader } from './disk/point-reader.ts'
 import { getRows } from './disk/rows.ts'
 import { SizeMeter } from './cache/size-meter.ts'
@@ -94,6 +97,9 @@ export class StateDb implements StateStore {
   readonly #cache: Cache
   readonly #scanThrottle: ScanThrottle
   readonly #keys: KeyReader
+  readonly #sparse: SparseIndex
+  readonly #chunks: PointerChunks
+  readonly #probe: SparseProbe
   readonly #writeBehind: WriteBehind
   readonly #history: HistoryRemover
   #meta: KvMeta
@@ -118,6 +124,7 @@ export class StateDb implements StateStore {
   /** The engine is closed only after these calls have finished. */
   readonly #calls = new InFlightCalls()
   readonly #operationCount = (): number => this.#readsStarted + this.#meta.index
+  readonly #pause = (): Promise<void> => new Promise((resolve) => this.#options.clock.soon(resolve))
 
   constructor(options: StateDbOptions) {
     const { engine, stored, limiter, clock, limits, where, logger } = options
@@ -145,8 +152,20 @@ export class StateDb implements StateStore {
     const onReadEnded = (): void => this.#writeBehind.checkRoom()
     this.#keys = new KeyReader({ table, where, points, cache: this.#cache, onReadEnded })
     const run = <T>(call: () => Promise<T>): Promise<T> => limiter.run(call)
+    const persistedRevision = (): Revision => this.#persistedMeta.revision
+    this.#sparse = new SparseIndex({
+      bytesMax: limits.sparseBytesMax,
+      revision: stored.meta.revision,
+      oldestView: () => this.#views.oldestListed,
+      onUnindexed: (key, revision) => this.#probe.add(key, revision),
+    })
+    const [index, pause] = [this.#sparse, this.#pause]
+    this.#chunks = new PointerChunks({ ...parts, index, onReadEnded })
+    this.#probe = new SparseProbe({ ...parts, index, chunks: this.#chunks, run, pause, persistedRevision })
     this.#staging = new Staging({
       table,
+      meta,
+      sparse: this.#sparse,
       cache: this.#cache,
       keys: this.#keys,
       pin: (staged) => this.#pin(run, staged),
@@ -162,7 +181,7 @@ export class StateDb implements StateStore {
       views: this.#views,
       changesMade: () => this.#changesMade,
       pin: () => this.#pin(run),
-      persistedRevision: () => this.#persistedMeta.revision,
+      persistedRevision,
       remove: (removal) => this.#removed(removal),
     })
     this.#size = new SizeMeter({ engine, clock, logger, cacheBytesMax: limits.cacheBytesMax, run, onFailure })
@@ -412,7 +431,7 @@ export class StateDb implements StateStore {
     return {
       dbBytes: this.#size.dbBytes,
       tableBytes: this.#table.sizeBytes,
-      cacheBytes: this.#cache.sizeBytes + this.#filter.sizeBytes,
+      cacheBytes: this.#cache.sizeBytes + this.#filter.sizeBytes + this.#sparse.sizeBytes,
       cacheWantedBytes: this.meta.liveKeys * KEY_BYTES,
     }
   }
@@ -429,6 +448,7 @@ export class StateDb implements StateStore {
   async #close(): Promise<void> {
     await this.#history.stop()
     await this.#startupScan.stop()
+    await this.#probe.stop()
     if (this.#failure === undefined) await this.#writeBehind.drain()
     await this.#calls.over()
     await this.#views.close()
@@ -454,6 +474,7 @@ export class StateDb implements StateStore {
     if (generation.meta !== undefined) this.#persistedMeta = generation.meta
     for (const callback of this.#persistedCallbacks) callback(this.persisted)
     this.#history.written(generation)
+    this.#probe.resume()
     if (this.#closing === undefined) this.#size.refresh(this.#meta.liveKeys)
   }
 
@@ -471,10 +492,11 @@ export class StateDb implements StateStore {
 
   /** Pins the state as of the last committed entry, with `staged` layered over it. */
   #pin(run: <T>(call: () => Promise<T>) => Promise<T>, staged?: Overlay): PinnedState {
-    const { engine, where, clock } = this.#options
-    const pause = (): Promise<void> => new Promise((resolve) => clock.soon(resolve))
+    const { engine, where } = this.#options
     const { shadowed, unsizedReads } = this.#views
-    const source = { engine, where, run, pause, shadowed, unsizedReads, cache: this.#cache }
+    const [cache, chunks, index, pause] = [this.#cache, this.#chunks, this.#sparse, this.#pause]
+    const probe = (key: KeyString): void => this.#probe.add(key, 0)
+    const source = { engine, where, run, pause, shadowed, unsizedReads, cache, chunks, index, probe }
     return new PinnedState(source, this.#table.freeze(), staged)
   }
 
@@ -514,6 +536,7 @@ export class StateDb implements StateStore {
     this.#writeBehind.fail(this.#failure)
     void this.#history.stop()
     void this.#startupScan.stop()
+    void this.#probe.stop()
     for (const callback of this.#failureCallbacks) callback(cause)
   }
 }

@@ -4,7 +4,13 @@ import { tmpdir } from 'node:os'
 import { afterEach, describe, expect, it } from 'vitest'
 import { nodeFileSystem } from '../../../src/storage/node-file-system.ts'
 import { EngineLimiter } from '../../../src/storage/state-db/disk/engine-limiter.ts'
-import { scanRows, type Engine, type EngineRow, type EngineStore } from '../../../src/storage/state-db/disk/engine.ts'
+import {
+  isLastChunk,
+  scanRows,
+  type Engine,
+  type EngineRow,
+  type EngineStore,
+} from '../../../src/storage/state-db/disk/engine.ts'
 import { recordKey, recordsAfter, revisionOf } from '../../../src/storage/state-db/format/keys.ts'
 import {
   LEVELDB_DEFAULTS,
@@ -49,6 +55,17 @@ async function all(engine: Engine, gte: string, lt: string, isReverse = false): 
 }
 
 describe.each(STORES)('the engine %s', (_name, makeStore) => {
+  it('returns a short result only at the end of the range, or if its rows are large', async () => {
+    const engine = await (await makeStore()).open(1, 'new')
+    const keys = Array.from({ length: 200 }, (_, nth) => `a${nth}${'ä'.repeat(2_000)}`)
+    await write(engine, Object.fromEntries(keys.map((key) => [key, 'x'])))
+    for (const options of [{}, { expectsText: true }, { isReverse: true }]) {
+      expect(isLastChunk(await engine.rows({ gte: b('a'), lt: b('b'), ...options }, 256), 256)).toBe(false)
+      expect(isLastChunk(await engine.rows({ gte: b('a2'), lt: b('a3'), ...options }, 256), 256)).toBe(true)
+    }
+    await engine.close()
+  })
+
   it('returns the same rows when it expects text, whatever bytes the keys and bounds have', async () => {
     const engine = await (await makeStore()).open(1, 'new')
     // ASCII, NUL, two- and four-byte characters, a byte-order mark, U+FFFD, a surrogate, and two invalid sequences.

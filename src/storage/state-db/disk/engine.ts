@@ -28,7 +28,22 @@ export interface EngineRange {
   readonly isReverse?: boolean
   /** A hint that the keys are probably valid UTF-8, which LevelDB returns faster. It does not affect the result. */
   readonly expectsText?: boolean
+  /**
+   * Called with an estimate if the engine had to step over many deleted rows. These may lie outside the range, up to
+   * the nearest row that exists.
+   */
+  readonly onSkipped?: (rows: number) => void
 }
+
+/** Memory limit for one call of `rows`. */
+export const ROWS_BYTES = 256 * 1024
+
+export const bytesOfRows = (rows: readonly (readonly [Buffer | string, Buffer])[]): number =>
+  rows.reduce((bytes, [key, value]) => bytes + key.length + value.length, 0)
+
+/** Whether a result of `rows` is known to reach the end of its range. The rows must not be records. */
+export const isLastChunk = (rows: readonly EngineRow[], rowsMax: number): boolean =>
+  rows.length < rowsMax && bytesOfRows(rows) < ROWS_BYTES
 
 /**
  * An ordered map of bytes, without snapshots: each call is short and observes one point in time between its start and
@@ -43,8 +58,8 @@ export interface Engine {
   getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]>
   batch(): EngineBatch
   /**
-   * Returns the first rows of a range, up to `rowsMax`. It may return fewer if the rows are large. The result is empty
-   * only if the range is empty.
+   * Returns the first rows of a range, up to `rowsMax`. The result is empty only if the range is empty. Except
+   * for records, which are partitioned, it is shorter only if the range has no more rows or if it exceeds `ROWS_BYTES`.
    */
   rows(range: EngineRange, rowsMax: number): Promise<readonly EngineRow[]>
   /** A cheap estimate of the bytes on disk. */

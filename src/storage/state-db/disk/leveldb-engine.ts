@@ -5,7 +5,17 @@ import type { ClassicLevel } from 'classic-level'
 import { Level } from 'level'
 import { FileSystemError } from '../../errors.ts'
 import { directoryOf, type FileSystem } from '../../file-system.ts'
-import type { Engine, EngineBatch, EngineRow, EngineStore, PartitionName, EngineRange, StateEngine } from './engine.ts'
+import {
+  bytesOfRows,
+  ROWS_BYTES,
+  type Engine,
+  type EngineBatch,
+  type EngineRow,
+  type EngineStore,
+  type PartitionName,
+  type EngineRange,
+  type StateEngine,
+} from './engine.ts'
 import { StateCorruptionError, StateDirectoryError } from '../format/errors.ts'
 import { copyDatabase } from './leveldb-copy.ts'
 import { withCorruptFile } from './leveldb-corruption.ts'
@@ -78,8 +88,13 @@ export const MAPPED_FILES_MAX = 64
 const LARGE_BLOCKS_MARKER = 'large-blocks'
 const LARGE_BLOCK_BYTES = 128 * KiB
 
-/** Memory limit for one call of `rows`. */
-const RANGE_BYTES = 256 * KiB
+/**
+ * LevelDB does not report the tombstones that an iterator steps over, so they are estimated from the duration of a slow
+ * call. Only time in which the event loop was idle counts, because a busy loop delays every call.
+ */
+const SLOW_ROWS_MS = 2
+const SKIPPED_ROWS_PER_MS = 4_000
+const idleMs = (): number => performance.nodeTiming.idleTime
 
 /** Disk space that must remain free if a distrusted state is kept for analysis. */
 const FREE_BYTES_MIN = 1024 * MiB
@@ -153,7 +168,7 @@ class LevelDbEngine implements Engine {
   }
 
   async #read<Key extends Buffer | string>(
-    { gte, lt, isReverse = false }: EngineRange,
+    { gte, lt, isReverse = false, onSkipped }: EngineRange,
     rowsMax: number,
     keyEncoding: 'buffer' | typeof TEXT_KEYS,
   ): Promise<readonly (readonly [Key, Buffer])[]> {
@@ -162,14 +177,17 @@ class LevelDbEngine implements Engine {
       gte,
       lt,
       reverse: isReverse,
-      highWaterMarkBytes: RANGE_BYTES,
+      highWaterMarkBytes: ROWS_BYTES,
       fillCache: false,
     })
     try {
+      const idleBeforeMs = idleMs()
       const rows = (await iterator.nextv(rowsMax)) as [Key, Buffer][]
+      const waitedMs = idleMs() - idleBeforeMs
+      if (waitedMs >= SLOW_ROWS_MS) onSkipped?.(waitedMs * SKIPPED_ROWS_PER_MS)
       // A closed iterator keeps a native copy of its last rows until it is collected, and V8 does not count that
       // memory. An empty read frees the copy.
-      if (rows.reduce((bytes, [key, value]) => bytes + key.length + value.length, 0) >= RANGE_BYTES / 4) {
+      if (bytesOfRows(rows) >= ROWS_BYTES / 4) {
         iterator.seek(lt)
         await iterator.nextv(1)
       }

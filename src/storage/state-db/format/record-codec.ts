@@ -3,7 +3,7 @@
 import { type ByteReader, DecodeError, type ByteWriter, type KeyString } from '../../../lib/bytes.ts'
 import type { ChangeMetadata } from '../../../api/change-metadata.ts'
 import type { KeyPointer, KeyRecord, RetainedVersions, RetentionStep, Revision, RevisionId } from '../../../kv/types.ts'
-import { openValue, type StoredPairs } from './stored-value.ts'
+import { openValue, payloadAt, type StoredPairs } from './stored-value.ts'
 import { revisionOf, writePointerKey, writeRecordKey } from './keys.ts'
 
 const POINTER_FLAG = { tombstone: 1, plain: 2, weighed: 4, retained: 8 } as const
@@ -37,6 +37,9 @@ const pointerFlags = ({ isTombstone, isPlain, weight, retained }: KeyPointer): n
   (retained === undefined ? 0 : POINTER_FLAG.retained)
 
 export const decodePointer = (key: Buffer, stored: Buffer): KeyPointer => readPointer(openValue(key, stored))
+
+/** Does not verify the checksum of the stored pointer, so the result must not decide what a read returns. */
+export const isStoredTombstone = (stored: Buffer): boolean => (stored[payloadAt(0)]! & POINTER_FLAG.tombstone) !== 0
 
 export function readPointer(reader: ByteReader): KeyPointer {
   const flags = flagsOf(reader, POINTER_FLAGS_KNOWN)

@@ -1,27 +1,29 @@
 // Scans a key range in either direction by merging the database with frozen layers of the write-behind table. A layer
 // reflects the time it was frozen, whereas the database is read in chunks and may be newer. The scan can seek past a
 // prefix without reading the keys under it.
-import { isEmptyRange } from '../../../api/ranges.ts'
+//
+// The scan advances in parts. A part is either a chunk of the database, or a span of the sparse index, whose keys are
+// looked up by name.
 import type { KeyRange } from '../../../api/commands.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
-import { keyAfter, type Engine, type EngineRow } from '../disk/engine.ts'
-import { decodeStored } from '../format/decode-stored.ts'
-import { pointerKey, pointerRange, userKeyOf } from '../format/keys.ts'
+import type { Revision } from '../../../kv/types.ts'
 import { lowerBound, type Overlay } from '../table/overlay.ts'
-import { decodePointer } from '../format/record-codec.ts'
 import type { KnownKey } from '../format/known-key.ts'
-
-/** Maximum number of rows per engine call. Reading and decoding them takes almost a millisecond. */
-const ROWS_MAX = 256
-/** The first call after a seek reads fewer rows, because the next prefix may be skipped as well. */
-const ROWS_AFTER_SEEK = 32
+import { CHUNK_ROWS_MAX, CHUNK_ROWS_MIN, type PointerChunks } from './pointer-chunks.ts'
+import { END, isEmptySpan, overlapOf, spanAfter, spanOf, type KeySpan } from './spans.ts'
+import type { SparseIndex } from './sparse-index.ts'
 
 export interface ScanSource {
-  readonly engine: Engine
+  readonly chunks: PointerChunks
+  readonly index: SparseIndex
+  /** The changes of the entry being applied, which the index does not have yet. */
+  readonly staged: Overlay | undefined
   /** The frozen layers of the table, newest first. */
   readonly layers: readonly Overlay[]
-  /** The location of the state, for use in messages. */
-  readonly where: string
+  /** Looks up keys in all layers and on disk. */
+  readonly findAll: (keys: readonly KeyString[]) => Promise<readonly (KnownKey | undefined)[]>
+  /** Asks for the surroundings of a key to be indexed. */
+  readonly probe: (key: KeyString) => void
   /** Runs an engine call under the concurrency limit. */
   readonly run: <T>(call: () => Promise<T>) => Promise<T>
   /** Yields to the event loop. */
@@ -48,20 +50,35 @@ export interface SearchStep {
 export class KeyScan {
   readonly #source: ScanSource
   readonly #isReverse: boolean
-  readonly #disk: DiskCursor
-  /** The cursors to merge, newest layer first. The disk cursor is last. */
-  readonly #cursors: readonly Cursor[]
+  readonly #revision: Revision | undefined
+  readonly #staged: readonly Cursor[]
+  readonly #layers: readonly Cursor[]
+  /** The cursors to merge in the current part, newest first. */
+  #cursors: readonly Cursor[] = []
+  /** What follows the current part, or undefined if it is the last. */
+  #rest: KeySpan | undefined
+  #rowsMax = CHUNK_ROWS_MAX
+  /** Whether the last key fetched was valid UTF-8. */
+  #expectsText = false
+  /**
+   * True if the last chunk ended in removed rows. LevelDB steps over all of them, whatever the bound, so the next chunk
+   * does not stop at a segment. Otherwise each small span between segments would step over the same rows again.
+   */
+  #isAmongRemoved = false
   /** Keys pushed back by `unread`, in order. */
   #unread: ScannedKey[] = []
   /** True if more pages are expected, which enables read-ahead. */
   #isLong = false
 
-  constructor(source: ScanSource, range: KeyRange, isReverse: boolean) {
+  /** With a `revision`, the scan may omit keys that do not exist at that revision. */
+  constructor(source: ScanSource, range: KeyRange, isReverse: boolean, revision: Revision | undefined) {
+    const span = spanOf(range)
     this.#source = source
     this.#isReverse = isReverse
-    this.#disk = new DiskCursor(source, range, isReverse)
-    const layers = isEmptyRange(range) ? [] : source.layers
-    this.#cursors = [...layers.map((layer) => new LayerCursor(layer, range, isReverse)), this.#disk]
+    this.#revision = revision
+    this.#staged = source.staged === undefined ? [] : [new LayerCursor(source.staged, span, isReverse)]
+    this.#layers = source.layers.map((layer) => new LayerCursor(layer, span, isReverse))
+    this.#setRest(span)
   }
 
   /**
@@ -69,16 +86,8 @@ export class KeyScan {
    */
   async next(keysMax: number): Promise<readonly ScannedKey[]> {
     const found = this.#unread.splice(0, keysMax)
-    const rowsWanted = this.#isLong ? ROWS_MAX : keysMax
-    if (this.#disk.needsFetch) await this.#disk.fetch(rowsWanted)
-    else await this.#source.pause()
+    await this.#fill(this.#isLong ? CHUNK_ROWS_MAX : keysMax)
     while (found.length < keysMax) {
-      // The merge cannot continue without the next key from disk.
-      if (this.#disk.needsFetch) {
-        if (found.length > 0) break
-        await this.#disk.fetch(rowsWanted)
-        continue
-      }
       const key = this.#first()
       if (key === undefined) break
       found.push({ key, known: this.#take(key)! })
@@ -94,12 +103,11 @@ export class KeyScan {
 
   /** Examines up to `keysMax` keys and returns those that match. The pointers of other keys are not decoded. */
   async search(keysMax: number, matches: (key: KeyString) => boolean): Promise<SearchStep> {
-    if (this.#disk.needsFetch) await this.#disk.fetch(keysMax)
-    else await this.#source.pause()
+    await this.#fill(keysMax)
     const found: ScannedKey[] = []
     let count = 0
     let last = ''
-    for (; count < keysMax && !this.#disk.needsFetch; count++) {
+    for (; count < keysMax; count++) {
       const key = this.#first()
       if (key === undefined) break
       const isFound = matches(key)
@@ -113,14 +121,73 @@ export class KeyScan {
   /** Skips all remaining keys below `bound`. A reverse scan skips the keys at or above `bound` instead. */
   seek(bound: KeyString): void {
     for (const cursor of this.#cursors) cursor.seek(bound)
+    if (this.#rest === undefined || this.#first() !== undefined) return
+    for (const cursor of this.#layers) cursor.seek(bound)
+    this.#setRest(overlapOf(this.#rest, this.#isReverse ? { from: '', to: bound } : { from: bound, to: END }))
+    // The next prefix may be skipped as well.
+    this.#rowsMax = CHUNK_ROWS_MIN
   }
 
+  /** Advances to a part that has a key left, unless the range ends first. Always yields to the event loop. */
+  async #fill(keysWanted: number): Promise<void> {
+    let hasYielded = false
+    while (this.#rest !== undefined && this.#first() === undefined) {
+      const rest = this.#rest
+      // The scan may end with the current page, so it reads little more than that.
+      const keysMax = Math.min(this.#rowsMax, keysWanted)
+      this.#rowsMax = Math.min(this.#rowsMax * 2, CHUNK_ROWS_MAX)
+      const { span, names } =
+        this.#revision === undefined
+          ? { span: rest, names: undefined }
+          : this.#source.index.nextPart(rest, this.#isReverse, this.#revision, keysMax)
+      const covered = await (names === undefined
+        ? this.#readChunk(this.#isAmongRemoved ? rest : span, keysMax)
+        : this.#lookUp(span, names))
+      this.#setRest(spanAfter(rest, covered, this.#isReverse))
+      hasYielded ||= names === undefined
+    }
+    if (!hasYielded) await this.#source.pause()
+  }
+
+  /** Starts a part with the first rows of `span`, and returns the span that they cover. */
+  async #readChunk(span: KeySpan, keysMax: number): Promise<KeySpan> {
+    const { chunks, layers, run, probe } = this.#source
+    const [isReverse, expectsText] = [this.#isReverse, this.#expectsText]
+    const rowsMax = Math.max(keysMax, CHUNK_ROWS_MIN)
+    const chunk = await run(() => chunks.read({ span, isReverse, rowsMax, expectsText, layers }))
+    const known = (nth: number): KnownKey => ({ pointer: chunks.pointerOf(chunk.rows[nth]!), record: undefined })
+    this.#cursors = [...this.#staged, ...this.#layers, new ListCursor(chunk.keys, known, isReverse)]
+    this.#expectsText = chunk.rows.at(-1)?.[0].toString('utf8').includes('\uFFFD') === false
+    this.#isAmongRemoved = chunk.isLast && chunk.skipped > 0
+    // The removed rows may extend far beyond this range, and slow down the scans of its neighbours.
+    if (this.#isAmongRemoved) probe(span.from)
+    return chunk.span
+  }
+
+  /** Starts a part with the keys that the index lists for `span`, and returns that span. */
+  async #lookUp(span: KeySpan, names: readonly KeyString[]): Promise<KeySpan> {
+    const found = await this.#source.findAll(names)
+    // A key that was created after the layers were frozen may not be on disk yet.
+    const keys = names.filter((_key, nth) => found[nth] !== undefined)
+    const known = found.filter((one) => one !== undefined)
+    for (const cursor of this.#layers) cursor.seek(this.#isReverse ? span.from : span.to)
+    this.#cursors = [...this.#staged, new ListCursor(keys, (nth) => known[nth]!, this.#isReverse)]
+    return span
+  }
+
+  #setRest(rest: KeySpan): void {
+    this.#rest = isEmptySpan(rest) ? undefined : rest
+  }
+
+  /** The next key of the current part. */
   #first(): KeyString | undefined {
     let key: KeyString | undefined
     for (const { head } of this.#cursors) {
       if (head !== undefined && (key === undefined || (this.#isReverse ? head > key : head < key))) key = head
     }
-    return key
+    const rest = this.#rest
+    if (key === undefined || rest === undefined) return key
+    return (this.#isReverse ? key >= rest.to : key < rest.from) ? key : undefined
   }
 
   /** Advances all cursors past `key`. Returns its state if `isWanted` is set. */
@@ -136,7 +203,7 @@ export class KeyScan {
 }
 
 interface Cursor {
-  /** The next key; undefined at the end, or if more rows must be fetched first. */
+  /** The next key; undefined at the end. */
   readonly head: KeyString | undefined
   known(): KnownKey
   readonly findUnnamed?: Overlay['findUnnamed']
@@ -153,12 +220,12 @@ class LayerCursor implements Cursor {
   #high: number
   head: KeyString | undefined
 
-  constructor(layer: Overlay, range: KeyRange, isReverse: boolean) {
+  constructor(layer: Overlay, span: KeySpan, isReverse: boolean) {
     this.findUnnamed = layer.findUnnamed
     this.#layer = layer
     this.#isReverse = isReverse
-    this.#low = lowerBound(layer.keys, range.from)
-    this.#high = range.to === undefined ? layer.keys.length : lowerBound(layer.keys, range.to)
+    this.#low = lowerBound(layer.keys, span.from)
+    this.#high = lowerBound(layer.keys, span.to)
     this.head = this.#head()
   }
 
@@ -188,68 +255,30 @@ class LayerCursor implements Cursor {
   }
 }
 
-class DiskCursor implements Cursor {
-  readonly #source: ScanSource
+/** Iterates over keys that are already in scan order. */
+class ListCursor implements Cursor {
+  readonly #keys: readonly KeyString[]
+  readonly #knownAt: (nth: number) => KnownKey
   readonly #isReverse: boolean
-  /** The part of the range that has not been fetched yet. */
-  #rest: { readonly gte: Buffer; readonly lt: Buffer }
-  #rows: readonly EngineRow[] = []
   #at = 0
-  #isAtEnd: boolean
-  #rowsMax = ROWS_MAX
-  /** Whether the last key fetched was valid UTF-8. */
-  #expectsText = false
   head: KeyString | undefined
 
-  constructor(source: ScanSource, range: KeyRange, isReverse: boolean) {
-    this.#source = source
-    this.#rest = pointerRange(range)
+  constructor(keys: readonly KeyString[], knownAt: (nth: number) => KnownKey, isReverse: boolean) {
+    this.#keys = keys
+    this.#knownAt = knownAt
     this.#isReverse = isReverse
-    this.#isAtEnd = isEmptyRange(range)
-  }
-
-  get needsFetch(): boolean {
-    return this.head === undefined && !this.#isAtEnd
+    this.head = keys[0]
   }
 
   known(): KnownKey {
-    const [key, stored] = this.#rows[this.#at]!
-    return { pointer: decodeStored(this.#source.where, key, stored, decodePointer), record: undefined }
+    return this.#knownAt(this.#at)
   }
 
   advance(): void {
-    this.#at++
-    this.#settle()
+    this.head = this.#keys[++this.#at]
   }
 
   seek(bound: KeyString): void {
     while (this.head !== undefined && (this.#isReverse ? this.head >= bound : this.head < bound)) this.advance()
-    if (!this.needsFetch) return
-    const { gte, lt } = this.#rest
-    this.#rest = this.#isReverse ? { gte, lt: pointerKey(bound) } : { gte: pointerKey(bound), lt }
-    this.#isAtEnd = Buffer.compare(this.#rest.gte, this.#rest.lt) >= 0
-    this.#rowsMax = ROWS_AFTER_SEEK
-  }
-
-  /** Fetches no more than `rowsWanted`, because the scan may end with the current page. */
-  async fetch(rowsWanted: number): Promise<void> {
-    const { engine, run } = this.#source
-    const range = { ...this.#rest, isReverse: this.#isReverse, expectsText: this.#expectsText }
-    this.#rows = await run(() => engine.rows(range, Math.min(this.#rowsMax, rowsWanted)))
-    this.#rowsMax = Math.min(this.#rowsMax * 2, ROWS_MAX)
-    this.#at = 0
-    const last = this.#rows.at(-1)?.[0]
-    this.#isAtEnd = last === undefined
-    if (last !== undefined) {
-      this.#expectsText = !last.toString('utf8').includes('\uFFFD')
-      const { gte, lt } = this.#rest
-      this.#rest = this.#isReverse ? { gte, lt: last } : { gte: keyAfter(last), lt }
-    }
-    this.#settle()
-  }
-
-  #settle(): void {
-    const row = this.#rows[this.#at]
-    this.head = row === undefined ? undefined : userKeyOf(row[0])
   }
 }

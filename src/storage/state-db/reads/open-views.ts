@@ -24,6 +24,8 @@ interface PausedScan {
 }
 
 export interface OpenView {
+  /** The latest revision of a view that lists keys. */
+  readonly revision?: Revision
   readonly compactRevision: Revision
   /** The view may read versions that were replaced after this revision. */
   readonly forgottenBelow: Revision
@@ -50,6 +52,13 @@ export class OpenViews {
   get oldestRevision(): Revision {
     let oldest = Infinity
     for (const { compactRevision } of this.#views) oldest = Math.min(oldest, compactRevision)
+    return oldest
+  }
+
+  /** The latest revision of the oldest view that lists keys, or Infinity if none is open. */
+  get oldestListed(): Revision {
+    let oldest = Infinity
+    for (const { revision = Infinity } of this.#views) oldest = Math.min(oldest, revision)
     return oldest
   }
 

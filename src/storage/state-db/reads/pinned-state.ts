@@ -13,7 +13,7 @@ import type { Cache } from '../cache/cache.ts'
 import { checkRecord, decodeStored } from '../format/decode-stored.ts'
 import type { ShadowedHistories } from './shadowed-histories.ts'
 import type { Engine } from '../disk/engine.ts'
-import { KeyScan, type ScannedKey } from './key-scan.ts'
+import { KeyScan, type ScannedKey, type ScanSource } from './key-scan.ts'
 import { pointerKey, recordKey } from '../format/keys.ts'
 import { findKnownKey, type Overlay } from '../table/overlay.ts'
 import { decodePointer, decodeRecord } from '../format/record-codec.ts'
@@ -30,7 +30,7 @@ const UNSIZED_FIRST = 2
 const UNSIZED_MAX = 8
 const RECORDS_MAX = 128
 
-export interface PinnedSource {
+export interface PinnedSource extends Pick<ScanSource, 'chunks' | 'index' | 'probe'> {
   readonly engine: Engine
   readonly where: string
   /** Runs an engine call under the concurrency limit, and handles its errors. */
@@ -63,19 +63,27 @@ export class PinnedState {
   readonly #source: PinnedSource
   /** The frozen layers of the table, newest first. */
   readonly #layers: readonly Overlay[]
-  readonly #changes: FrozenTable['changes']
+  readonly #table: FrozenTable
+  readonly #staged: Overlay | undefined
   #unsizedPerCall = UNSIZED_FIRST
 
   /** `staged` is layered over the committed changes. */
   constructor(source: PinnedSource, table: FrozenTable, staged?: Overlay) {
     this.#source = source
     this.#layers = staged === undefined ? table.layers : [staged, ...table.layers]
-    this.#changes = table.changes
+    this.#table = table
+    this.#staged = staged
   }
 
-  scan(range: KeyRange, isReverse: boolean): KeyScan {
-    const { engine, where, run, pause } = this.#source
-    return new KeyScan({ engine, where, run, pause, layers: this.#layers }, range, isReverse)
+  /**
+   * With a `revision`, the scan skips ranges of keys that do not exist at that revision, though it may return some of
+   * them. Without one, it returns every key that has a pointer.
+   */
+  scan(range: KeyRange, isReverse: boolean, revision?: Revision): KeyScan {
+    const { chunks, index, probe, run, pause } = this.#source
+    const findAll: ScanSource['findAll'] = (keys) => this.findAll(keys)
+    const source = { chunks, index, probe, run, pause, findAll, staged: this.#staged, layers: this.#table.layers }
+    return new KeyScan(source, range, isReverse, revision)
   }
 
   async find(key: KeyString): Promise<KnownKey | undefined> {
@@ -208,7 +216,7 @@ export class PinnedState {
   #inMemory({ key, at }: RecordLocation): KeyRecord | undefined {
     const cached = this.#source.cache.recordOf(key, at)
     if (cached !== undefined) return cached
-    for (const changes of this.#changes) {
+    for (const changes of this.#table.changes) {
       const record = changes.find(at)
       if (record !== undefined) return record
     }

@@ -31,7 +31,7 @@ import type { PinnedState, RecordLocation } from './pinned-state.ts'
 const KEYS_PER_TURN = 128
 /** Keys scanned per step of a count or a search, which read few records or none. */
 const KEYS_PER_COUNT = 256
-/** Extra keys to request for a page, because some may be tombstones. */
+/** Extra keys to request for a page, because some may be tombstones. Each tombstone found adds another. */
 const KEYS_SPARE = 16
 
 /** A search page examines at most this many keys, which takes about 30 ms. */
@@ -94,15 +94,15 @@ export class PinnedView implements StateView {
     assert(query.separator?.text !== '', 'an empty separator')
     return this.#call(query.revision, async () => {
       const { range, reverse, revision, matches, separator } = query
-      if (matches !== undefined)
-        return await this.#pageOf(query, await this.#matching(query, matches, this.#state.scan(range, reverse)))
+      const newScan = (): KeyScan => this.#state.scan(range, reverse, revision)
+      if (matches !== undefined) return await this.#pageOf(query, await this.#matching(query, matches, newScan()))
       const last = this.#views.takeScan(this)
       const isNext =
         last?.rest === range &&
         last.query.reverse === reverse &&
         last.query.revision === revision &&
         separator === undefined
-      const scan = isNext ? last.scan : this.#state.scan(range, reverse)
+      const scan = isNext ? last.scan : newScan()
       const seen: ScannedKey[] = []
       const page = await this.#pageOf(query, await this.#slots(query, scan, seen))
       const { rest } = page
@@ -161,13 +161,15 @@ export class PinnedView implements StateView {
     const { itemsMax, revision, reverse, keysOnly, separator } = query
     const slots: PageSlot[] = []
     let rolledUp: KeyString | undefined
+    let absent = 0
     while (slots.length <= itemsMax) {
-      const keysWanted = Math.min(KEYS_PER_TURN, itemsMax + KEYS_SPARE - slots.length)
+      const keysWanted = Math.min(KEYS_PER_TURN, itemsMax + KEYS_SPARE + absent - slots.length)
       const keys = await this.#throttledScan.turn(() => scan.next(keysWanted))
       if (keys.length === 0) break
       const locations = await this.#locationsAt(keys, revision, keysOnly)
       if (separator === undefined) seen.push(...keys.filter((_key, nth) => locations[nth] !== undefined))
       for (const slot of locations) {
+        if (slot === undefined) absent++
         if (slot === undefined || (rolledUp !== undefined && slot.key.startsWith(rolledUp))) continue
         const prefix = separator && prefixOf(slot.key, separator)
         // The fields are listed explicitly, because a spread is slow.
@@ -240,7 +242,7 @@ export class PinnedView implements StateView {
     // Each step has its own scan, so that a waiting count holds no names.
     const step = async (): Promise<{ found: number; last: KeyString | undefined }> => {
       beforeStep?.()
-      const keys = await this.#state.scan({ from, to: range.to }, false).next(KEYS_PER_COUNT)
+      const keys = await this.#state.scan({ from, to: range.to }, false, revision).next(KEYS_PER_COUNT)
       return { found: await this.#countAt(keys, revision), last: keys.at(-1)?.key }
     }
     countScan?.begin(range.from)

@@ -150,6 +150,8 @@ export class Generation {
   }
 }
 
+const hasChanges = ({ changes, flushed }: Generation): boolean => changes.count > 0 || flushed !== undefined
+
 interface PendingRemoval {
   readonly kept: EngineRow[]
   readonly records: RevisionId[]
@@ -254,8 +256,14 @@ export class WriteBehindTable {
 
   /** Returns an immutable copy of all changes not known to be on disk. */
   freeze(): FrozenTable {
-    const parts = this.#newestFirst().filter(({ changes, flushed }) => changes.count > 0 || flushed !== undefined)
+    const parts = this.#newestFirst().filter(hasChanges)
     return { layers: parts.map((part) => part.freeze()), changes: parts.map(({ changes }) => changes) }
+  }
+
+  /** Returns all changes that a disk read with this mark may have missed, as sorted layers, newest first. */
+  layersSince(mark: number): readonly Overlay[] {
+    const written = this.#retained.filter(({ number }) => number >= mark).reverse()
+    return [...this.#newestFirst(), ...written].filter(hasChanges).map((part) => part.freeze())
   }
 
   /** Returns the record of a change, unless it is known to be on disk. */
