@@ -114,6 +114,9 @@ export const LIMITS = {
   /** Raft messages queued for one peer's socket. Further messages are dropped and counted. */
   peerQueueBytesMax: 32 * MiB,
 
+  /** The longest time that a log write takes on a slow but working disk: two syncs of one second, and a margin. */
+  slowLogWriteMsMax: 2_500,
+
   /**
    * How long a request waits for a leader before it fails with NO_LEADER. It never waits longer than half its timeout.
    */

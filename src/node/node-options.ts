@@ -137,6 +137,7 @@ export const raftConfig = (options: NodeOptions, { prng }: NodePorts): RaftConfi
   prng: prng.fork('raft'),
   electionTimeoutTicks: Math.ceil(options.electionTimeoutMs / TICK_MS),
   heartbeatTicks: Math.max(1, Math.floor(options.heartbeatMs / TICK_MS)),
+  slowWriteTicksMax: Math.ceil(Math.max(LIMITS.slowLogWriteMsMax, 2 * options.electionTimeoutMs) / TICK_MS),
   appendBytesMax: LIMITS.appendBytesMax,
   inflightMessagesMax: LIMITS.inflightAppendsMax,
   inflightBytesMax: LIMITS.inflightAppendBytesMax,

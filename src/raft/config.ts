@@ -12,6 +12,8 @@ export interface RaftConfig {
   /** The minimum election timeout, n. Each election uses a random timeout in [n, 2n) (§3.4). */
   readonly electionTimeoutTicks: number
   readonly heartbeatTicks: number
+  /** The longest time that a write takes on a slow but working disk. A disk that takes longer counts as stalled. */
+  readonly slowWriteTicksMax: number
   /** Maximum size of the entries in one append message and in one write. A larger entry is sent and written alone. */
   readonly appendBytesMax: number
   readonly inflightMessagesMax: number

@@ -27,6 +27,7 @@ export function newFollower(leaderId: NodeId | undefined): FollowerRole {
     reportedLastIndex: undefined,
     pendingAck: undefined,
     heardRound: undefined,
+    trafficTicks: 0,
     isGrantPending: false,
     reads: new Set(),
     answeredReads: new Map(),
@@ -54,6 +55,8 @@ export class Core {
   electionTicks = 0
   /** The timeout in ticks, chosen randomly from [n, 2n) for each election, where n is `electionTimeoutTicks`. */
   electionTimeout: number
+  /** The minimum election timeout on the current links. It is at least n, and the random timeout scales with it. */
+  timeoutTicks: number
 
   write: OutstandingWrite | undefined
   lastWriteId: WriteId = 0
@@ -86,6 +89,7 @@ export class Core {
     this.standing = init.standing
     this.termCommitIndex = this.log.commitIndex
     this.isHistoryCompared = this.log.commitIndex === 0
+    this.timeoutTicks = config.electionTimeoutTicks
     this.electionTimeout = this.drawElectionTimeout()
   }
 
@@ -106,6 +110,11 @@ export class Core {
   /** True if the current term and vote are on disk. */
   get isVoteDurable(): boolean {
     return this.durableVoteVersion === this.voteVersion
+  }
+
+  /** The number of ticks until the election timer expires. */
+  get electionTicksLeft(): number {
+    return Math.ceil((this.electionTimeout * this.timeoutTicks) / this.config.electionTimeoutTicks) - this.electionTicks
   }
 
   drawElectionTimeout(): number {

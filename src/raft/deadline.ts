@@ -12,9 +12,9 @@ export function ticksUntilDue(core: Core): number {
   if (role.kind === 'leader') {
     if (role.transfer !== undefined) return 1
     for (const progress of role.peers.values()) if (lacksCommitIndex(core, progress)) return 1
-    return Math.min(config.heartbeatTicks - role.heartbeatTicks, config.electionTimeoutTicks - role.quorumCheckTicks)
+    return Math.min(config.heartbeatTicks - role.heartbeatTicks, Math.max(1, core.timeoutTicks - role.quorumCheckTicks))
   }
   if (role.kind !== 'candidate' && role.fastElection !== undefined) return 1
   // Postponed ticks also count if the whole cluster was paused, so they must not add up to an election timeout.
-  return Math.max(1, Math.min(core.electionTimeout - core.electionTicks, config.electionTimeoutTicks >> 1))
+  return Math.max(1, Math.min(core.electionTicksLeft, config.electionTimeoutTicks >> 1))
 }

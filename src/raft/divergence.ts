@@ -80,6 +80,6 @@ function diverged(core: Core, leader: NodeId, { index, term }: Divergence['shown
 }
 
 function refused(core: Core, { found, ticks }: NonNullable<Core['divergence']>): StepOutcome {
-  const isLasting = ticks >= LASTING_TIMEOUTS * core.config.electionTimeoutTicks
+  const isLasting = ticks >= LASTING_TIMEOUTS * core.timeoutTicks
   return { kind: 'dropped', reason: 'contradiction', divergence: { ...found, isLasting } }
 }

@@ -1,4 +1,10 @@
 // Leader election (§3.4) with pre-votes (§9.6), leader stickiness (§4.2.3) and the leader's quorum check (§6.2).
+//
+// A vote counts only once it is durable, which may take longer than any timeout. Four rules let the election finish:
+// - The election timer of a node does not run while it persists a term or a vote.
+// - Such a node does not respond to pre-votes for a later term, which would discard that work.
+// - A candidate whose disk is slow announces its term, so that the other nodes do not compete for it.
+// - A candidate that has timed out keeps counting late votes until the term changes.
 import { unreachable } from '../lib/assert.ts'
 import type { Core } from './core.ts'
 import type {
@@ -18,27 +24,32 @@ import {
   becomeFollower,
   becomeLeader,
   becomePreCandidate,
+  electionVotesOf,
   forgetLeader,
   voteFor,
 } from './transitions.ts'
 import type { EntryId, NodeId } from './types.ts'
 import { hasLeadershipQuorum } from './withdrawal.ts'
 
-/** The number of election timeouts after which an unfinished write indicates a stalled disk. */
-const STALLED_TIMEOUTS = 2
+/** A node does not campaign while a write is this many election timeouts old, so that faster nodes go first. */
+const OVERDUE_TIMEOUTS = 2
 
-export function isDiskStalled(core: Core): boolean {
-  return core.write !== undefined && core.write.ticks >= STALLED_TIMEOUTS * core.config.electionTimeoutTicks
+function isWriteOverdue(core: Core): boolean {
+  return core.write !== undefined && core.write.ticks >= OVERDUE_TIMEOUTS * core.config.electionTimeoutTicks
+}
+
+/** True if this node cannot take its next step in an election before a write has finished. */
+export function isPersistingElection({ role, isVoteDurable }: Core): boolean {
+  return !isVoteDurable || (role.kind === 'candidate' && !role.isRequested)
 }
 
 /**
  * Whether this node may campaign: it is a voter (configurations.ts), its state and log are complete, no snapshot is
- * being installed, and its disk is not stalled. A leader with a stalled disk would have to transfer leadership
- * immediately.
+ * being installed, and no write is overdue.
  */
 export function isPromotable(core: Core): boolean {
   if (!core.log.configurations.mayCampaign(core.id, core.log.commitIndex)) return false
-  return core.standing === 'full' && core.pendingSnapshot === undefined && !isDiskStalled(core)
+  return core.standing === 'full' && core.pendingSnapshot === undefined && !isWriteOverdue(core)
 }
 
 /**
@@ -49,16 +60,27 @@ export function isLeaderLeaseActive(core: Core): boolean {
   const { role } = core
   if (role.kind === 'leader') return true
   if (role.kind !== 'follower' || role.leaderId === undefined || role.fastElection !== undefined) return false
-  return core.electionTicks < core.config.electionTimeoutTicks
+  return core.electionTicks < core.timeoutTicks
 }
 
 export function tickElection(core: Core): void {
+  if (core.leaderId === undefined && isPersistingElection(core)) return announceSlowCandidacy(core)
   core.electionTicks++
   const fastElection = tickFastElection(core)
-  const isTimedOut = core.electionTicks >= core.electionTimeout
+  const isTimedOut = core.electionTicksLeft <= 0
   if (!isTimedOut && fastElection === undefined) return
   if (isPromotable(core)) preCampaign(core, isTimedOut ? undefined : fastElection)
   else if (isTimedOut) forgetLeader(core)
+}
+
+/**
+ * The other nodes adopt the term from a rejected pre-vote. Those with slow disks then wait while they persist it, and
+ * those with fast disks can hold the next election instead of splitting this one.
+ */
+function announceSlowCandidacy(core: Core): void {
+  if (core.role.kind !== 'candidate' || core.write?.ticks !== core.config.heartbeatTicks) return
+  for (const to of otherVoters(core))
+    core.out.send({ type: 'request-pre-vote-response', from: core.id, to, term: core.term, isGranted: false })
 }
 
 function preCampaign(core: Core, fastElection: FastElection | undefined): void {
@@ -88,7 +110,7 @@ export function requestDueVotes(core: Core): void {
       isTransfer: role.isTransfer,
     })
   }
-  countVotes(core)
+  countVotes(core, role.votes)
 }
 
 function otherVoters(core: Core): readonly NodeId[] {
@@ -170,9 +192,10 @@ export function handleRequestPreVoteResponse(core: Core, message: RequestPreVote
 }
 
 export function handleRequestVoteResponse(core: Core, message: RequestVoteResponse): StepOutcome {
-  if (core.role.kind !== 'candidate' || !core.role.isRequested) return dropped('unexpected')
-  if (!core.role.votes.has(message.from)) core.role.votes.set(message.from, message.isGranted)
-  countVotes(core)
+  const votes = electionVotesOf(core.role)
+  if (votes === undefined) return dropped('unexpected')
+  if (!votes.has(message.from)) votes.set(message.from, message.isGranted)
+  countVotes(core, votes)
   return ACCEPTED
 }
 
@@ -191,9 +214,8 @@ function countPreVotes(core: Core): void {
   }
 }
 
-function countVotes(core: Core): void {
-  if (core.role.kind !== 'candidate') return
-  const result = voteResult(core.confState, core.role.votes)
+function countVotes(core: Core, votes: ReadonlyMap<NodeId, boolean>): void {
+  const result = voteResult(core.confState, votes)
   switch (result) {
     case 'won':
       return becomeLeader(core)
@@ -221,7 +243,7 @@ export function handleTimeoutNow(core: Core, message: TimeoutNow): StepOutcome {
 /** A leader that has not heard from a quorum for an election timeout steps down (§6.2). */
 export function checkQuorum(core: Core, leader: LeaderRole): void {
   leader.quorumCheckTicks++
-  if (leader.quorumCheckTicks < core.config.electionTimeoutTicks) return
+  if (leader.quorumCheckTicks < core.timeoutTicks) return
   leader.quorumCheckTicks = 0
   const isHeard = (id: NodeId): boolean => id === core.id || leader.peers.get(id)?.isHeard === true
   if (!hasLeadershipQuorum(core, leader, isHeard)) return becomeFollower(core, core.term, undefined)

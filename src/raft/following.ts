@@ -28,7 +28,9 @@ export function handleAppendEntries(core: Core, message: AppendEntries): StepOut
   if (log.termAt(prev.index) !== prev.term) return reject(core, role, message)
   role.matchedIndex = Math.max(role.matchedIndex, prev.index)
   const entries = skipped === 0 ? message.entries : message.entries.slice(skipped)
-  if (entries.length > 0 && log.unappliedBytes > core.config.unappliedBytesMax) return dropped('overloaded')
+  // An accepted empty probe would make the leader send a whole window of entries, which would all be dropped.
+  const isGrowing = entries.length > 0 || (prev.index === log.lastIndex && message.lastIndex > prev.index)
+  if (isGrowing && log.unappliedBytes > core.config.unappliedBytesMax) return dropped('overloaded')
   log.reconcile(entries)
   return acknowledge(core, role, prev.index + entries.length, message)
 }
@@ -83,6 +85,7 @@ function hearFrom(core: Core, leaderId: NodeId): FollowerRole | undefined {
   core.electionTicks = 0
   if (core.role.kind !== 'follower') return undefined
   core.role.fastElection = undefined
+  core.role.trafficTicks = 0
   return core.role
 }
 

@@ -6,13 +6,15 @@
 //   snapshot   the peer needs a snapshot; no appends until it has one
 import { unreachable } from '../lib/assert.ts'
 import { Inflights } from './inflights.ts'
-import type { LogIndex } from './types.ts'
+import type { EntryId, LogIndex } from './types.ts'
 
 export type ProgressState =
   | {
       readonly kind: 'probe'
       /** True while an append is outstanding. The next append waits for a response to that append or to a heartbeat. */
       isSent: boolean
+      /** True once the entries at `nextIndex` have been sent. They may only be slow, so further probes are empty. */
+      hasSentEntries: boolean
       /** The remaining ticks for which appends are paused after a failed snapshot. */
       pausedTicks: number
     }
@@ -26,6 +28,8 @@ export type ProgressState =
       isAppendForced: boolean
       /** The match index at the last heartbeat response. */
       matchAtHeartbeat: LogIndex
+      /** The last entry in flight. An empty append names it, even after it has left the leader's memory. */
+      lastSent: EntryId | undefined
     }
   | { readonly kind: 'snapshot' }
 
@@ -37,7 +41,7 @@ export interface ProgressLimits {
 
 export class PeerProgress {
   readonly #limits: ProgressLimits
-  #state: ProgressState = { kind: 'probe', isSent: false, pausedTicks: 0 }
+  #state: ProgressState = { kind: 'probe', isSent: false, hasSentEntries: false, pausedTicks: 0 }
   /**
    * The peer durably holds the leader's log up to this index. It decreases only if the peer reports that it has lost
    * entries.
@@ -86,8 +90,8 @@ export class PeerProgress {
   }
 
   /** True if the peer has responded within the last election timeout. */
-  get isActive(): boolean {
-    return this.silentTicks <= this.#limits.electionTimeoutTicks
+  isActive(timeoutTicks: number): boolean {
+    return this.silentTicks <= timeoutTicks
   }
 
   get matchIndex(): LogIndex {
@@ -99,14 +103,15 @@ export class PeerProgress {
   }
 
   becomeProbe(nextIndex: LogIndex = this.#matchIndex + 1, pausedTicks = 0): void {
-    this.#state = { kind: 'probe', isSent: false, pausedTicks }
+    this.#state = { kind: 'probe', isSent: false, hasSentEntries: false, pausedTicks }
     this.#nextIndex = Math.max(nextIndex, this.#matchIndex + 1)
     this.loadFrom = undefined
   }
 
   becomeReplicate(): void {
     const inflights = new Inflights(this.#limits.inflightMessagesMax, this.#limits.inflightBytesMax)
-    this.#state = { kind: 'replicate', inflights, isAppendForced: false, matchAtHeartbeat: this.#matchIndex }
+    const matchAtHeartbeat = this.#matchIndex
+    this.#state = { kind: 'replicate', inflights, isAppendForced: false, matchAtHeartbeat, lastSent: undefined }
     this.#nextIndex = this.#matchIndex + 1
     this.loadFrom = undefined
   }
@@ -117,16 +122,18 @@ export class PeerProgress {
     this.loadFrom = undefined
   }
 
-  /** Records a sent append of `count` entries up to `lastIndex`. */
-  recordAppend(lastIndex: LogIndex, count: number, bytes: number): void {
+  /** Records a sent append of `count` entries up to `last`. */
+  recordAppend(last: EntryId, count: number, bytes: number): void {
     const state = this.#state
     if (state.kind === 'probe') {
       state.isSent = true
+      if (count > 0) state.hasSentEntries = true
     } else if (state.kind === 'replicate') {
       state.isAppendForced = false
       if (count === 0) return
-      this.#nextIndex = lastIndex + 1
-      state.inflights.add(lastIndex, bytes)
+      this.#nextIndex = last.index + 1
+      state.lastSent = { term: last.term, index: last.index }
+      state.inflights.add(last.index, bytes)
     }
   }
 
@@ -164,10 +171,14 @@ export class PeerProgress {
     if (isLoss) this.#matchIndex = nextIndex - 1
     this.#nextIndex = Math.max(nextIndex, this.#matchIndex + 1)
     state.isSent = false
+    state.hasSentEntries = false
     return true
   }
 
-  /** The peer responded to a heartbeat, so all appends sent before it have either arrived or been lost. */
+  /**
+   * The peer responded to a heartbeat. Earlier appends may be lost, but may also still be on the link or on their way
+   * to the peer's disk. An empty append reveals which, without sending their entries again.
+   */
   recordHeartbeatResponse(lastIndex: LogIndex): void {
     const state = this.#state
     if (state.kind === 'probe') {
@@ -211,6 +222,12 @@ export class PeerProgress {
     this.silentTicks++
     if (this.#statelessTicks > 0) this.#statelessTicks--
     if (this.#state.kind === 'probe' && this.#state.pausedTicks > 0) this.#state.pausedTicks--
+  }
+
+  /** Whether the next append may contain entries. */
+  get acceptsEntries(): boolean {
+    const state = this.#state
+    return state.kind === 'probe' ? !state.hasSentEntries : state.kind === 'replicate' && !state.inflights.isFull
   }
 
   /** Whether to send an append, given the leader's last index. */

@@ -35,6 +35,7 @@ import {
 import { proposeConfiguration } from './reconfiguration.ts'
 import { flush, loaded, propose, reportSnapshot, reportUnreachable, tickLeader } from './replication.ts'
 import { reconcileTerm } from './terms.ts'
+import { reportTraffic } from './traffic.ts'
 import { transferLeadership } from './transfer.ts'
 import type {
   ConfState,
@@ -164,6 +165,17 @@ export class RaftNode {
     const hasAdvanced = reportGone(this.#core, peer)
     this.#finish()
     return hasAdvanced
+  }
+
+  /** Reports that part of a large message has arrived from the peer (traffic.ts). */
+  reportTraffic(peer: NodeId): void {
+    reportTraffic(this.#core, peer)
+    this.#finish()
+  }
+
+  /** Sets the minimum election timeout that the links need. The configured timeout applies if it is longer. */
+  reportNeededTimeout(ticks: number): void {
+    this.#core.timeoutTicks = Math.max(this.#core.config.electionTimeoutTicks, ticks)
   }
 
   /** Reports the result of a transfer requested in `snapshotsWanted`. */
@@ -300,6 +312,11 @@ export class RaftNode {
     return ticksUntilDue(this.#core)
   }
 
+  /** The minimum election timeout that is currently in effect. */
+  get timeoutTicks(): number {
+    return this.#core.timeoutTicks
+  }
+
   get isTransferring(): boolean {
     return this.#core.role.kind === 'leader' && this.#core.role.transfer !== undefined
   }
@@ -343,7 +360,7 @@ export class RaftNode {
               kind: progress.state.kind,
               matchIndex: progress.matchIndex,
               nextIndex: progress.nextIndex,
-              isActive: progress.isActive,
+              isActive: progress.isActive(this.timeoutTicks),
               isSpaceLow: progress.isSpaceLow,
               silentTicks: progress.silentTicks,
               isStateless: progress.isStateless,

@@ -49,6 +49,8 @@ export type DropReason =
   | 'malformed'
   /** A vote or pre-vote was requested while the leader is alive (§4.2.3). */
   | 'leader-alive'
+  /** A pre-vote was requested while this node is still persisting its term or vote. */
+  | 'vote-pending'
   /** The node does not expect this message in its current role. */
   | 'unexpected'
   | 'not-a-member'
@@ -56,7 +58,7 @@ export type DropReason =
   | 'contradiction'
   /** Too many entries are waiting to be applied, or too many reads are pending. */
   | 'overloaded'
-  /** The node may not campaign: it is not a voter, its state or log is incomplete, or its disk is stalled. */
+  /** The node may not campaign: it is not a voter, its state or log is incomplete, or a write is overdue. */
   | 'not-promotable'
   /** The log already covers the snapshot. The driver deletes the received state. */
   | 'snapshot-needless'

@@ -79,7 +79,7 @@ function followConfiguration(core: Core, leader: LeaderRole): void {
 /** Stops tracking a removed member one election timeout after its removal was committed. */
 export function tickLeaving(core: Core, leader: LeaderRole): void {
   for (const [id, progress] of leader.peers) {
-    if (progress.tickLeaving(core.log.commitIndex) >= core.config.electionTimeoutTicks) leader.peers.delete(id)
+    if (progress.tickLeaving(core.log.commitIndex) >= core.timeoutTicks) leader.peers.delete(id)
   }
 }
 

@@ -89,14 +89,15 @@ function sendAppends(core: Core, leader: LeaderRole, peer: NodeId, progress: Pee
   let hasSent = false
   while (progress.wantsAppend(core.log.lastIndex)) {
     const prevIndex = progress.nextIndex - 1
-    const prevTerm = core.log.termAt(prevIndex)
+    const { state, acceptsEntries } = progress
+    const isWindowFull = state.kind === 'replicate' && !acceptsEntries
+    const prevTerm = isWindowFull ? state.lastSent?.term : core.log.termAt(prevIndex)
     if (prevTerm === undefined) {
       startLoad(core, peer, progress)
       return hasSent
     }
-    const isWindowFull = progress.state.kind === 'replicate' && progress.state.inflights.isFull
-    const isAtEnd = progress.nextIndex > core.log.lastIndex
-    const entries = isWindowFull || isAtEnd ? [] : core.log.slice(progress.nextIndex, core.config.appendBytesMax)
+    const isEmpty = !acceptsEntries || progress.nextIndex > core.log.lastIndex
+    const entries = isEmpty ? [] : core.log.slice(progress.nextIndex, core.config.appendBytesMax)
     sendAppend(core, leader, { to: peer, progress, prev: { term: prevTerm, index: prevIndex }, entries })
     hasSent = true
   }
@@ -115,7 +116,7 @@ function sendAppend(core: Core, leader: LeaderRole, { to, progress, prev, entrie
   for (const entry of entries) bytes += entryBytes(entry)
   const lastIndex = prev.index + entries.length
   const { commitIndex } = core.log
-  progress.recordAppend(lastIndex, entries.length, bytes)
+  progress.recordAppend(entries.at(-1) ?? prev, entries.length, bytes)
   progress.sentCommitIndex = Math.max(progress.sentCommitIndex, Math.min(commitIndex, lastIndex))
   core.out.send({
     type: 'append-entries',
@@ -132,13 +133,12 @@ function sendAppend(core: Core, leader: LeaderRole, { to, progress, prev, entrie
 
 /** The peer needs entries that are not in memory. Appends to it pause until they are loaded from disk. */
 function startLoad(core: Core, peer: NodeId, progress: PeerProgress): void {
-  if (progress.state.kind === 'replicate' && progress.state.inflights.isFull) progress.becomeProbe()
   progress.loadFrom = progress.nextIndex
   core.out.load({
     peer,
     first: progress.nextIndex,
     last: core.log.base.index,
-    bytesMax: core.config.appendBytesMax,
+    bytesMax: progress.acceptsEntries ? core.config.appendBytesMax : 0,
   })
 }
 
@@ -157,7 +157,9 @@ export function loaded(core: Core, peer: NodeId, slice: LogSlice | undefined): v
   // Ignore the result if it was requested in an earlier term or the peer has progressed since. The next flush decides
   // what to send.
   if (slice.prev.index !== first - 1 || progress.nextIndex !== first) return
-  if (progress.wantsAppend(core.log.lastIndex)) sendAppend(core, leader, { to: peer, progress, ...slice })
+  const entries = progress.acceptsEntries ? slice.entries : []
+  if (progress.wantsAppend(core.log.lastIndex))
+    sendAppend(core, leader, { to: peer, progress, prev: slice.prev, entries })
 }
 
 /** Asks the driver to send a snapshot. The request is not repeated until the driver calls `reportSnapshot`. */

@@ -39,6 +39,8 @@ export interface FollowerRole {
   pendingAck: PendingAck | undefined
   /** The read round in the leader's last heartbeat. */
   heardRound: number | undefined
+  /** The ticks for which only traffic from the leader has held the election timer, without a whole message. */
+  trafficTicks: number
   /** True if a vote was granted but the response must wait until the vote is durable. */
   isGrantPending: boolean
   /** Read requests sent to the leader and not confirmed. */
@@ -59,6 +61,8 @@ export interface PreCandidateRole {
   readonly votes: Map<NodeId, boolean>
   /** Set when the node campaigns before its election timeout. */
   readonly fastElection: FastElection | undefined
+  /** The votes of this node's undecided election in the current term. It still wins if the missing ones arrive late. */
+  readonly electionVotes: Map<NodeId, boolean> | undefined
 }
 
 export interface CandidateRole {
@@ -74,6 +78,7 @@ export interface CandidateRole {
 
 export interface Transfer {
   readonly to: NodeId
+  /** Ticks since the transfer started, or since the target was told to campaign. */
   elapsedTicks: number
   isSent: boolean
 }
@@ -91,6 +96,8 @@ export interface LeaderRole {
   /** Set on each tick, so that the commit index is sent to followers that do not have it yet. */
   isNewsDue: boolean
   quorumCheckTicks: number
+  /** Ticks for which the pending write has been durable on another voter. */
+  outpacedTicks: number
   /** True if a leadership transfer was started because the disk is stalled. */
   isHandingOver: boolean
 }

@@ -1,7 +1,7 @@
 // Compares the term of a message with the current term (§3.3). A higher term makes this node a follower, and a message
 // with a lower term is dropped. Pre-votes and leader stickiness need exceptions, all of which are in this module.
 import type { Core } from './core.ts'
-import { isLeaderLeaseActive } from './election.ts'
+import { isLeaderLeaseActive, isPersistingElection } from './election.ts'
 import type { Message } from './messages.ts'
 import { dropped, type StepOutcome } from './ready.ts'
 import { becomeFollower } from './transitions.ts'
@@ -20,13 +20,14 @@ function receiveNewTerm(core: Core, message: Message): StepOutcome | undefined {
   switch (message.type) {
     case 'request-pre-vote':
       // A pre-vote does not change the term (§9.6), and gets no response while the leader is alive (§4.2.3).
-      return isLeaderLeaseActive(core) ? dropped('leader-alive') : undefined
+      if (hasOtherLiveLeader(core, message)) return dropped('leader-alive')
+      return isPersistingElection(core) ? dropped('vote-pending') : undefined
     case 'request-pre-vote-response':
       // A grant carries the proposed term, which has not begun.
       if (message.isGranted) return undefined
       break
     case 'request-vote':
-      if (!message.isTransfer && isLeaderLeaseActive(core)) return dropped('leader-alive')
+      if (!message.isTransfer && hasOtherLiveLeader(core, message)) return dropped('leader-alive')
       break
     case 'append-entries':
     case 'heartbeat':
@@ -45,6 +46,10 @@ function receiveNewTerm(core: Core, message: Message): StepOutcome | undefined {
   becomeFollower(core, message.term, undefined)
   return undefined
 }
+
+/** A leader that campaigns has stepped down, even if its earlier appends are still arriving. */
+const hasOtherLiveLeader = (core: Core, { from }: Message): boolean =>
+  from !== core.leaderId && isLeaderLeaseActive(core)
 
 /**
  * Responds to a request from an old term with the current term. Otherwise a node that rejoins with a higher term would

@@ -1,7 +1,6 @@
 // Leadership transfer (§3.10). A transfer starts on request, or when the leader's disk stalls while another voter's
 // disk works.
 import type { Core } from './core.ts'
-import { isDiskStalled } from './election.ts'
 import { isVoter } from './quorum.ts'
 import type { PeerStatus, TransferOutcome } from './ready.ts'
 import type { LeaderRole } from './roles.ts'
@@ -12,8 +11,8 @@ type RejectionReason = Extract<TransferOutcome, { kind: 'dropped' }>['reason']
 const rejected = (reason: RejectionReason): TransferOutcome => ({ kind: 'dropped', reason })
 
 /**
- * Starts a transfer. Proposals are rejected during it, so that the target can catch up. It is aborted after an election
- * timeout.
+ * Starts a transfer. Proposals are rejected during it, so that the target can catch up. See `tickTransfer` for when it
+ * is aborted.
  */
 export function transferLeadership(core: Core, wanted: NodeId | undefined): TransferOutcome {
   const leader = core.role
@@ -43,7 +42,7 @@ export const bySuccession = (a: Successor, b: Successor): number =>
  */
 export function bestMatched(core: Core, leader: LeaderRole): NodeId | undefined {
   const fit = [...leader.peers].filter(
-    ([id, { isActive, isStateless }]) => isActive && !isStateless && core.confState.voters.includes(id),
+    ([id, peer]) => peer.isActive(core.timeoutTicks) && !peer.isStateless && core.confState.voters.includes(id),
   )
   return fit.sort(([, a], [, b]) => bySuccession(a, b))[0]?.[0]
 }
@@ -54,27 +53,37 @@ export function maybeSendTimeoutNow(core: Core, leader: LeaderRole): void {
   if (transfer === undefined || transfer.isSent) return
   if (leader.peers.get(transfer.to)?.matchIndex !== core.log.lastIndex) return
   transfer.isSent = true
+  transfer.elapsedTicks = 0
   core.out.send({ type: 'timeout-now', from: core.id, to: transfer.to, term: core.term })
 }
 
+/**
+ * Aborts a transfer after an election timeout. A responsive target to which the whole log has been sent gets more time,
+ * because it only has to finish writing it.
+ */
 export function tickTransfer(core: Core, leader: LeaderRole): void {
-  if (leader.transfer === undefined) return
-  leader.transfer.elapsedTicks++
-  if (leader.transfer.elapsedTicks >= core.config.electionTimeoutTicks) leader.transfer = undefined
+  const { transfer } = leader
+  if (transfer === undefined) return
+  transfer.elapsedTicks++
+  const target = leader.peers.get(transfer.to)
+  const isWriting = !transfer.isSent && target?.isActive(core.timeoutTicks) && target.nextIndex > core.log.lastIndex
+  const ticksMax = core.timeoutTicks + (isWriting === true ? core.config.slowWriteTicksMax : 0)
+  if (transfer.elapsedTicks >= ticksMax) leader.transfer = undefined
 }
 
 /**
- * Hands over leadership if the leader's disk is stalled and another voter already has the pending entries on disk. The
- * leader starts a transfer to the best peer, and steps down if that fails. If no other voter has the entries, the node
- * remains leader.
+ * Hands over leadership if the leader's disk is stalled: its pending entries have been on the disk of another voter for
+ * longer than a slow write takes. The leader starts a transfer to the best peer, and steps down if that fails. If all
+ * disks are equally slow, the node remains leader.
  */
 export function checkDisk(core: Core, leader: LeaderRole): void {
-  if (!isDiskStalled(core)) {
+  const isOutpaced = isWriteHeldElsewhere(core, leader)
+  leader.outpacedTicks = isOutpaced ? Math.min(leader.outpacedTicks + 1, core.write!.ticks) : 0
+  if (leader.outpacedTicks < core.config.slowWriteTicksMax) {
     leader.isHandingOver = false
     return
   }
   if (leader.transfer !== undefined) return
-  if (!isWriteHeldElsewhere(core, leader)) return
   const isOffered = !leader.isHandingOver && transferLeadership(core, undefined).kind === 'accepted'
   if (!isOffered) return becomeFollower(core, core.term, undefined)
   leader.isHandingOver = true

@@ -35,8 +35,15 @@ export function forgetLeader(core: Core): void {
  */
 export function becomePreCandidate(core: Core, fastElection: FastElection | undefined): void {
   assert(core.role.kind !== 'leader', 'a leader does not campaign')
-  leaveRole(core, { kind: 'pre-candidate', votes: new Map([[core.id, true]]), fastElection })
+  const electionVotes = electionVotesOf(core.role)
+  leaveRole(core, { kind: 'pre-candidate', votes: new Map([[core.id, true]]), fastElection, electionVotes })
   if (fastElection === undefined) core.restartElectionTimer()
+}
+
+/** The votes that this node has received in the current term, or undefined if it is not waiting for any. */
+export function electionVotesOf(role: RoleState): Map<NodeId, boolean> | undefined {
+  if (role.kind === 'candidate') return role.isRequested ? role.votes : undefined
+  return role.kind === 'pre-candidate' ? role.electionVotes : undefined
 }
 
 /** The pre-vote was lost: the node becomes a follower without a leader. */
@@ -61,7 +68,7 @@ export function becomeCandidate(core: Core, isTransfer: boolean): void {
  * reads (§6.4).
  */
 export function becomeLeader(core: Core): void {
-  assert(core.role.kind === 'candidate', `a ${core.role.kind} cannot win an election`)
+  assert(electionVotesOf(core.role) !== undefined, `a ${core.role.kind} cannot win an election`)
   assert(core.votedFor === core.id, `the leader of term ${core.term} voted for ${core.votedFor}`)
   const termStartIndex = core.log.lastIndex + 1
   const peers = new Map<NodeId, PeerProgress>()
@@ -78,6 +85,7 @@ export function becomeLeader(core: Core): void {
     isNewsDue: false,
     isHeartbeatDue: false,
     quorumCheckTicks: 0,
+    outpacedTicks: 0,
     isHandingOver: false,
   })
   core.log.append({ term: core.term, index: termStartIndex, kind: 'no-op', data: EMPTY_BYTES })

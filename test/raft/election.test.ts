@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest'
 import { Prng } from '../../src/lib/prng.ts'
 import type { Standing } from '../../src/raft/index.ts'
-import { Bench, confOf, logOf } from './support/bench.ts'
+import { Bench, CONFIG, confOf, logOf } from './support/bench.ts'
 
 const voteRequest = (term: number, last = { term: 9, index: 9 }) =>
   ({ type: 'request-vote', term, last, isTransfer: false }) as const
@@ -219,7 +219,11 @@ describe('pre-votes, stickiness and the quorum check (§9.6, §4.2.3, §6.2)', (
     }
     expect(bench.raft.isLeader).toBe(true)
     bench.accept(2)
-    bench.tick(1)
+    for (let at = 0; at < CONFIG.slowWriteTicksMax; at++) {
+      expect(bench.raft.isTransferring).toBe(false)
+      bench.ackHeartbeat(0)
+      bench.tick(1)
+    }
     expect(bench.raft.isTransferring).toBe(true)
     bench.tick(12)
     expect(bench.raft.isLeader).toBe(false)

@@ -7,7 +7,7 @@ const LIMITS = { inflightMessagesMax: 3, inflightBytesMax: 100 }
 
 function replicating(matchIndex: number): PeerProgress {
   const progress = new PeerProgress(LIMITS, matchIndex + 1)
-  progress.recordAppend(matchIndex, 0, 0)
+  progress.recordAppend({ term: 1, index: matchIndex }, 0, 0)
   progress.recordAccept(matchIndex)
   expect(progress.state.kind).toBe('replicate')
   return progress
@@ -48,7 +48,7 @@ describe('progress', () => {
   test('a probe sends one append and waits for a heartbeat response before retrying', () => {
     const progress = new PeerProgress(LIMITS, 5)
     expect(progress.wantsAppend(9)).toBe(true)
-    progress.recordAppend(9, 5, 10)
+    progress.recordAppend({ term: 1, index: 9 }, 5, 10)
     expect(progress.wantsAppend(9)).toBe(false)
     expect(progress.nextIndex).toBe(5)
     progress.recordHeartbeatResponse(9)
@@ -57,7 +57,7 @@ describe('progress', () => {
 
   test('replicating pipelines until the window is full, and an acknowledgement opens it', () => {
     const progress = replicating(4)
-    for (const index of [5, 6, 7]) progress.recordAppend(index, 1, 10)
+    for (const index of [5, 6, 7]) progress.recordAppend({ term: 1, index }, 1, 10)
     expect(progress.nextIndex).toBe(8)
     expect(progress.wantsAppend(9)).toBe(false)
     progress.recordAccept(5)
@@ -66,14 +66,14 @@ describe('progress', () => {
 
   test('an unreachable peer is probed from its match', () => {
     const progress = replicating(4)
-    progress.recordAppend(8, 4, 10)
+    progress.recordAppend({ term: 1, index: 8 }, 4, 10)
     progress.becomeProbe()
     expect(progress.nextIndex).toBe(5)
   })
 
   test('a lost last append is noticed when a heartbeat passes without progress', () => {
     const progress = replicating(4)
-    progress.recordAppend(5, 1, 10)
+    progress.recordAppend({ term: 1, index: 5 }, 1, 10)
     progress.recordHeartbeatResponse(5)
     progress.recordHeartbeatResponse(5)
     expect(progress.wantsAppend(5)).toBe(true)

@@ -63,6 +63,7 @@ export function peerHandlers(parts: PeerHandlerParts): PeerHandlers {
       if (rejection === 'set-back') void starts.onOutdated(detail).then((error) => driver.fail(error))
     },
     onMessage: (message) => driver.onMessage(message),
+    onTraffic: (peer) => driver.onTraffic(peer),
     onForward: inOrder(forwardHandler(parts), upgrade),
     onControl: async (from, kind, body) => {
       if (kind === 'register') await starts.onRenewed(from, body)

@@ -21,6 +21,7 @@ import { present } from '../../lib/assert.ts'
 import { asError } from '../../lib/errors.ts'
 import { type AppliedEntry, Applier } from './applier.ts'
 import { DivergenceReport } from './divergence.ts'
+import { neededTimeoutTicks } from './election-timeout.ts'
 import { LIMITS } from '../limits.ts'
 import { LogCompaction, type RetentionOptions } from './log-compaction.ts'
 import type {
@@ -190,6 +191,10 @@ export class NodeDriver {
     })
   }
 
+  onTraffic(peer: NodeId): void {
+    if (this.isActive) this.#input(() => this.raft.reportTraffic(peer))
+  }
+
   /**
    * Reports the peer as unreachable on both connect and disconnect, because messages may have been lost with the old
    * connection.
@@ -341,6 +346,7 @@ export class NodeDriver {
     if (nowMs < this.#nextSweepMs) return
     // After a late sweep, the next one is due early enough that a heartbeat with some jitter does not miss it.
     this.#nextSweepMs = Math.max(this.#nextSweepMs + SWEEP_MS, nowMs + SWEEP_MS / 2)
+    this.raft.reportNeededTimeout(neededTimeoutTicks(this.raft, this.#deps.transport))
     this.#owner.onSweep()
   }
 

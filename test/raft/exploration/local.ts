@@ -81,6 +81,7 @@ const configOf = (id: NodeId, tuning: Tuning): RaftConfig => ({
   prng: PRNG,
   electionTimeoutTicks: ELECTION_TICKS,
   heartbeatTicks: 1,
+  slowWriteTicksMax: 2 * ELECTION_TICKS,
   appendBytesMax: tuning === 'entry-alone' ? 1 : 1_000,
   inflightMessagesMax: 4,
   inflightBytesMax: 4_000,
@@ -250,7 +251,8 @@ function act(local: Local, input: Input): void {
 function tick(raft: RaftNode): void {
   const isWaiting = !raft.isLeader && open(raft).electionTicks < ELECTION_TICKS
   if (!isWaiting) return raft.tick()
-  while (open(raft).electionTicks < ELECTION_TICKS) raft.tick()
+  // The timer does not advance while a vote is being persisted.
+  for (let ticks = open(raft).electionTicks; ticks < ELECTION_TICKS; ticks++) raft.tick()
 }
 
 function pump(local: Local): Effect {

@@ -20,6 +20,7 @@ export const CONFIG: RaftConfig = {
   prng: new Prng('bench'),
   electionTimeoutTicks: 10,
   heartbeatTicks: 2,
+  slowWriteTicksMax: 20,
   appendBytesMax: 1_000,
   inflightMessagesMax: 4,
   inflightBytesMax: 4_000,

@@ -58,7 +58,7 @@ export interface Observer {
   lost?(message: Message): void
 }
 
-export const TICKS = { electionTimeoutTicks: 10, heartbeatTicks: 2 }
+export const TICKS = { electionTimeoutTicks: 10, heartbeatTicks: 2, slowWriteTicksMax: 20 }
 
 export function confStateOf({ voters, votersOutgoing = [], learners = [] }: Partial<ClusterOptions>): ConfState {
   return { voters: voters ?? [], votersOutgoing, learners, learnersNext: [], autoLeave: false }

@@ -184,7 +184,7 @@ const LEADING: readonly Bug[] = [
   {
     id: 'M18',
     what: 'a leader transfers leadership to a voter without a state',
-    patches: [core('transfer.ts', ' && !isStateless', '')],
+    patches: [core('transfer.ts', ' && !peer.isStateless', '')],
     suites: [MEMBERSHIP],
   },
   {

@@ -66,16 +66,16 @@ const ELECTIONS: readonly Bug[] = [
       core(
         'election.ts',
         `dropped('unexpected')
-  if (!core.role.votes.has(message.from)) core.role.votes.set(message.from, message.isGranted)
-  countVotes(core)`,
+  if (!votes.has(message.from)) votes.set(message.from, message.isGranted)
+  countVotes(core, votes)`,
         `dropped('unexpected')
   for (const id of otherVoters(core))
-    if (core.role.votes.has(message.from) && !core.role.votes.has(id)) {
-      core.role.votes.set(id, message.isGranted)
+    if (votes.has(message.from) && !votes.has(id)) {
+      votes.set(id, message.isGranted)
       break
     }
-  core.role.votes.set(message.from, message.isGranted)
-  countVotes(core)`,
+  votes.set(message.from, message.isGranted)
+  countVotes(core, votes)`,
       ),
     ],
     suites: [ELECTION],

@@ -14,9 +14,7 @@ export const STALE_STATE_BUGS: readonly Bug[] = [
   {
     id: 'M38',
     what: 'after each quorum check, the leader finds no transfer target',
-    patches: [
-      src('raft/progress.ts', 'return this.silentTicks <= this.#limits.electionTimeoutTicks', 'return this.isHeard'),
-    ],
+    patches: [src('raft/progress.ts', 'return this.silentTicks <= timeoutTicks', 'return this.isHeard')],
     suites: ['test/node/leadership-transfer.test.ts'],
   },
   {
