@@ -122,7 +122,10 @@ export class NodeView {
    * leader.
    */
   countTime(): void {
-    this.clusterClock.count(this.#driver.raft.term, this.#ports.clock.now())
+    const { term, lastIndex } = this.#driver.raft
+    const nowMs = this.#ports.clock.now()
+    this.clusterClock.count(term, nowMs)
+    this.clusterClock.observeLog(this.appliedIndex, lastIndex, nowMs)
   }
 
   /**

@@ -6,7 +6,15 @@
 // Expiry is never early, because of one invariant: two stamps in a log never differ by more than the real time that
 // passed between them. `received` preserves this invariant on a node that may become the next leader. An entry arrives
 // after it was stamped, so the time counted since its arrival is less than the real time since the stamp.
-import type { Term } from '../../raft/index.ts'
+//
+// Cluster time also stops while the log makes no progress, because leases cannot be renewed then. Once a backlog has
+// been seen, only a grace period is counted until it has been applied. The grace period covers the usual duration of a
+// backlog, so time runs at full speed in a cluster that is steadily slow or busy. Time that was not counted is lost.
+import type { LogIndex, Term } from '../../raft/index.ts'
+import { BacklogTimer, USUAL_BACKLOG_MS_MAX } from '../backlog-timer.ts'
+
+/** The grace period on fast hardware. It is less than the two thirds of a TTL that remain when a renewal is sent. */
+const GRACE_MS_MIN = 500
 
 export class ClusterClock {
   readonly #stepMsMax: number
@@ -14,6 +22,9 @@ export class ClusterClock {
   /** The term in which time was last counted. */
   #term: Term = 0
   #countedAtMs = 0
+  readonly #backlog = new BacklogTimer()
+  /** The end of the grace period. No time after it is counted. */
+  #countsUntilMs = Infinity
 
   /** `stepMsMax` is the most that one call to `count` may add, normally the election timeout. */
   constructor(stepMsMax: number) {
@@ -42,6 +53,14 @@ export class ClusterClock {
     this.#countedAtMs = nowMs
   }
 
+  /** Call after `count`, so that the time of a stall is skipped before its end is noted. */
+  observeLog(appliedIndex: LogIndex, lastIndex: LogIndex, nowMs: number): void {
+    const backlog = this.#backlog
+    backlog.observe(appliedIndex, lastIndex, nowMs)
+    const neededMs = Math.min(GRACE_MS_MIN + 2 * backlog.usualMs, USUAL_BACKLOG_MS_MAX)
+    this.#countsUntilMs = (backlog.sinceMs ?? Infinity) + Math.max(neededMs, this.#stepMsMax)
+  }
+
   /**
    * Adopts the time of an entry or snapshot from the leader, even if the local clock is ahead. That can happen if the
    * leader has stalled, or if this node kept counting as a partitioned leader. Keeping the later local time would make
@@ -58,6 +77,6 @@ export class ClusterClock {
   }
 
   #stepMs(nowMs: number): number {
-    return Math.min(Math.max(nowMs - this.#countedAtMs, 0), this.#stepMsMax)
+    return Math.min(Math.max(Math.min(nowMs, this.#countsUntilMs) - this.#countedAtMs, 0), this.#stepMsMax)
   }
 }

@@ -2,6 +2,7 @@
 //
 // An entry is normally closed at the end of the turn. While a log write is in progress, groups accumulate instead,
 // because the next entry could not become durable any sooner, and one large entry is cheaper than several small ones.
+// On a slow disk they do so only briefly, so that the peers can start and a renewal is stamped when it arrives.
 // Group commit may keep an entry open slightly longer (group-commit.ts).
 //
 // An entry holds at most LIMITS.batchBytesMax and reads at most LIMITS.batchValueReadsMax values. A group is never
@@ -46,6 +47,9 @@ export interface ProposerPort {
   /** Schedules `close` for the end of this turn. */
   requestTurn(): void
 }
+
+/** How long an entry stays open for a log write that is in progress. */
+const HOLD_MS_MAX = 50
 
 export class Proposer {
   readonly #clock: Clock
@@ -103,7 +107,8 @@ export class Proposer {
   /** Closes the open entry, unless it should wait for more commands. Called at the end of the turn. */
   close(): void {
     if (this.#groups.length === 0) return
-    if (this.#waitingBytes < LIMITS.batchBytesMax && (this.#port.isPersisting || this.#waits())) return
+    const isHeld = this.#port.isPersisting && this.#clock.now() - this.#openedAtMs < HOLD_MS_MAX
+    if (this.#waitingBytes < LIMITS.batchBytesMax && (isHeld || this.#waits())) return
     this.#proposeAll()
   }
 

@@ -29,7 +29,7 @@ export class WriteTiming implements RequestTiming {
   stages(): readonly RequestPhase[] {
     const { busyFromMs, busyUntilMs } = this.#times
     const stages: RequestPhase[] = []
-    // The leader closes an entry only after the previous log write has finished, so that wait counts as disk time.
+    // The leader keeps an entry open during the previous log write, so that wait counts as disk time.
     if (this.isLeading && busyUntilMs <= this.proposedAtMs)
       stages.push({ name: 'wait', untilMs: busyFromMs }, { name: 'log', untilMs: busyUntilMs })
     stages.push({ name: 'wait', untilMs: this.proposedAtMs }, { name: 'log', untilMs: this.loggedAtMs })

@@ -53,7 +53,7 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
     patches: [
       src(
         'node/time/cluster-clock.ts',
-        'Math.min(Math.max(nowMs - this.#countedAtMs, 0), this.#stepMsMax)',
+        'Math.min(Math.max(Math.min(nowMs, this.#countsUntilMs) - this.#countedAtMs, 0), this.#stepMsMax)',
         'Math.max(nowMs - this.#countedAtMs, 0)',
       ),
       src('node/time/cluster-clock.ts', 'if (term === this.#term) this.#timeMs +=', 'this.#timeMs +='),
