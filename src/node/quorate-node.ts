@@ -410,7 +410,7 @@ export class QuorateNode implements facade.NodeWithValues {
     const deadlineMs = clock.now() + graceMs
     if (this.#driver.isActive && this.#driver.raft.isLeader && this.#roster.others.length > 0) {
       await this.#cluster.control
-        .transferLeadership(undefined)
+        .transferLeadership(undefined, graceMs)
         .catch((error: unknown) =>
           logger.info(
             {},

@@ -198,11 +198,24 @@ describe('the read path', () => {
     expect(outcome.heard).toEqual([])
   })
 
-  it('retries an overdue read index request', () => {
-    fixture.read()
+  it('sends an overdue read index request again, less and less often, and accepts a late response', () => {
+    const outcome = fixture.read()
     fixture.clock.settle()
     fixture.advance(600)
-    expect(fixture.asked).toEqual([1, 2])
+    expect(fixture.asked).toEqual([1, 1])
+    fixture.advance(3_000)
+    expect(fixture.asked).toEqual([1, 1, 1, 1])
+    fixture.reads.onConfirmed([{ id: 1, index: 0 }])
+    expect(outcome.heard).toMatchObject([{ revision: 1 }])
+  })
+
+  it('keeps only one overdue round without readers', () => {
+    for (let count = 0; count < 3; count++) {
+      fixture.read({ timeoutMs: 100 })
+      fixture.clock.settle()
+    }
+    fixture.advance(600)
+    expect(fixture.asked).toEqual([1, 2, 3, 3])
   })
 
   it('without a leader a read waits, then fails', () => {

@@ -113,23 +113,23 @@ describe('slow disks', () => {
   })
 })
 
+const follower = (): Bench => {
+  const bench = new Bench()
+  bench.append(ORIGIN, logOf(1), 1)
+  return bench
+}
+
+/** Returns the ticks until the node loses its leader, or Infinity. */
+function ticksWithLeader(bench: Bench, sender?: string): number {
+  for (let ticks = 0; ticks < 1_000; ticks++) {
+    if (bench.raft.leaderId === undefined) return ticks
+    if (sender !== undefined) bench.raft.reportTraffic(sender)
+    bench.tick()
+  }
+  return Infinity
+}
+
 describe('slow links', () => {
-  const follower = (): Bench => {
-    const bench = new Bench()
-    bench.append(ORIGIN, logOf(1), 1)
-    return bench
-  }
-
-  /** Returns the ticks until the node loses its leader, or Infinity. */
-  function ticksWithLeader(bench: Bench, sender?: string): number {
-    for (let ticks = 0; ticks < 1_000; ticks++) {
-      if (bench.raft.leaderId === undefined) return ticks
-      if (sender !== undefined) bench.raft.reportTraffic(sender)
-      bench.tick()
-    }
-    return Infinity
-  }
-
   test("the leader's traffic postpones an election, but not forever", () => {
     const ticks = ticksWithLeader(follower(), 'n2')
     expect(ticks).toBeGreaterThan(10 * CONFIG.electionTimeoutTicks)

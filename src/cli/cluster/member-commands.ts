@@ -80,7 +80,7 @@ ${EXIT_CODES}`
 
 const CANCEL_HELP = `
 Writes block until the new voters have stored a membership change. The leader cancels a stalled change automatically
-after two election timeouts; this command cancels it immediately. quorate member list shows a change in progress.
+after a short wait; this command cancels it immediately. quorate member list shows a change in progress.
 
 Example:
   quorate member cancel

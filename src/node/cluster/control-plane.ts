@@ -17,6 +17,7 @@ import type { Roster } from '../members/roster.ts'
 import type { Eraser } from '../purge/eraser.ts'
 import type { NodeId, TransferOutcome } from '../../raft/index.ts'
 import { noLeader } from '../errors.ts'
+import { LIMITS } from '../limits.ts'
 import type { ControlKind, PeerHello } from '../ports.ts'
 import { MemberRequests, parseJoinRequest, parseMemberRequest } from './member-requests.ts'
 import { registerIncarnation } from './registration.ts'
@@ -24,8 +25,10 @@ import { memberWithSpace } from './low-space-transfer.ts'
 import type { Upgrade } from './upgrade.ts'
 
 const REQUEST_TIMEOUT_MS = 2_000
-/** Time limit for a leadership transfer. The Raft core itself gives up after one election timeout. */
+/** Time limit for a leadership transfer that the Raft core has given up. */
 const TRANSFER_TIMEOUT_MS = 3_000
+/** Time limit for one that is still in progress. It needs three consecutive log writes, which may all be slow. */
+const SLOW_TRANSFER_TIMEOUT_MS = 3 * LIMITS.slowLogWriteMsMax
 
 /** Messages for the reasons why the Raft core rejects a transfer. */
 const TRANSFER_FAILURES: Readonly<
@@ -117,11 +120,11 @@ export class ControlPlane {
     }
   }
 
-  async transferLeadership(to: string | undefined): Promise<void> {
+  async transferLeadership(to: string | undefined, timeoutMs = SLOW_TRANSFER_TIMEOUT_MS): Promise<void> {
     const { raft } = this.#driver
-    if (raft.isLeader) return this.#transferAway(to)
+    if (raft.isLeader) return this.#transferAway(to, timeoutMs)
     if (raft.leaderId === undefined) throw noLeader()
-    await this.#askLeader('transfer', to === undefined ? {} : { to })
+    await this.#askLeader('transfer', to === undefined ? {} : { to }, REQUEST_TIMEOUT_MS + timeoutMs)
   }
 
   /** Resolves with the resulting cluster version. `without` names members that are permanently gone. */
@@ -244,7 +247,7 @@ export class ControlPlane {
     return { ...own, ...status, clusterVersion: own.clusterVersion, members }
   }
 
-  async #transferAway(to: string | undefined): Promise<void> {
+  async #transferAway(to: string | undefined, timeoutMs = SLOW_TRANSFER_TIMEOUT_MS): Promise<void> {
     const { raft } = this.#driver
     if (!raft.isLeader) throw noLeader()
     const { voters } = raft.confState
@@ -269,7 +272,10 @@ export class ControlPlane {
     }
     this.#driver.requestTurn()
     // A leader that steps down within its term has lost its quorum, so no other member is about to take over.
-    await this.#until(() => !raft.isLeader && (raft.leaderId !== undefined || raft.term === term))
+    const hasEnded = (): boolean => !raft.isLeader && (raft.leaderId !== undefined || raft.term === term)
+    await this.#until(hasEnded, TRANSFER_TIMEOUT_MS)
+    const isInProgress = raft.isTransferring || !raft.isLeader
+    if (isInProgress && timeoutMs > TRANSFER_TIMEOUT_MS) await this.#until(hasEnded, timeoutMs - TRANSFER_TIMEOUT_MS)
     if (raft.isLeader || raft.leaderId === undefined || (target !== undefined && raft.leaderId !== target.id)) {
       throw new QuorateError(
         'CONFLICT',
@@ -278,8 +284,8 @@ export class ControlPlane {
     }
   }
 
-  /** Resolves when the condition holds after a role or leader change, or when the transfer times out. */
-  #until(condition: () => boolean): Promise<void> {
+  /** Resolves when the condition holds after a role or leader change, or after the timeout. */
+  #until(condition: () => boolean, timeoutMs: number): Promise<void> {
     if (condition()) return Promise.resolve()
     return new Promise((resolve) => {
       const end = (): void => {
@@ -290,7 +296,7 @@ export class ControlPlane {
       const check = (): void => {
         if (condition()) end()
       }
-      const timer = this.#ports.clock.after(TRANSFER_TIMEOUT_MS, end)
+      const timer = this.#ports.clock.after(timeoutMs, end)
       this.#onRoleChange.add(check)
     })
   }

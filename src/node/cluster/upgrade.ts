@@ -53,7 +53,7 @@ export class Upgrade {
    */
   readonly #newMembers = new Set<NodeId>()
   #waiters: Waiter[] = []
-  /** The deadline for bootstrap. It is set when this node first learns of a leader. */
+  /** The deadline for bootstrap. It is set when this node first learns of a leader, and moves while entries wait. */
   #bootstrapDeadlineMs: number | undefined
 
   constructor(parts: UpgradeParts) {
@@ -144,7 +144,9 @@ export class Upgrade {
   sweep(): void {
     const { raft, clock } = this.#parts
     this.#waiters = this.#waiters.filter((waiter) => !this.#settle(waiter, clock.now()))
-    if (raft.leaderId !== undefined) this.#bootstrapDeadlineMs ??= clock.now() + BOOTSTRAP_WAIT_MS
+    const isWriting = raft.appliedIndex < raft.lastIndex && this.isBootstrapping
+    if (isWriting || (raft.leaderId !== undefined && this.#bootstrapDeadlineMs === undefined))
+      this.#bootstrapDeadlineMs = clock.now() + BOOTSTRAP_WAIT_MS
     if (this.version === CLUSTER_VERSION_MAX || !raft.isLeader || this.#proposed > this.version) return
     if (this.#mayRaiseAutomatically()) this.#propose(this.#automaticVersion)
   }

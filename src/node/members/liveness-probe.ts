@@ -4,7 +4,7 @@
 import { memberIds } from '../../raft/quorum.ts'
 import type { LogIndex, NodeId, RaftNode, Term } from '../../raft/index.ts'
 import type { Clock } from '../ports.ts'
-import type { PeerHealth, HealthLimits } from './peer-health.ts'
+import type { PeerHealth } from './peer-health.ts'
 
 /** The liveness data against which membership changes are validated. */
 export type Liveness = Pick<PeerHealth, 'isAlive' | 'silentMs' | 'lagEntries'>
@@ -12,7 +12,6 @@ export type Liveness = Pick<PeerHealth, 'isAlive' | 'silentMs' | 'lagEntries'>
 export interface LivenessProbeParts {
   readonly raft: RaftNode
   readonly clock: Clock
-  readonly limits: HealthLimits
   readonly health: PeerHealth
   /** Tells the driver that the Raft core has new output. */
   readonly onProposed: () => void
@@ -41,7 +40,7 @@ export class LivenessProbe {
    * it is returned, so the next call starts a new probe.
    */
   facts(): Liveness | undefined {
-    const { raft, clock, health, limits } = this.#parts
+    const { raft, clock, health } = this.#parts
     const round = this.#round
     if (round === undefined || round.term !== raft.term) return this.#ask(ROUNDS_MAX)
     const responded = new Set<NodeId>([raft.id])
@@ -51,8 +50,8 @@ export class LivenessProbe {
     // If the round is old, start a new one. Either it waited for a member that has failed, so the other responses are
     // outdated, or it is left over from an abandoned request. No change is made while every round takes this long.
     const ageMs = clock.now() - round.askedMs
-    if (ageMs > limits.electionTimeoutMs) return this.#ask(ROUNDS_MAX)
-    if (ageMs > limits.electionTimeoutMs / 2 && round.roundsLeft > 0) return this.#ask(round.roundsLeft)
+    if (ageMs > health.timeoutMs) return this.#ask(ROUNDS_MAX)
+    if (ageMs > health.timeoutMs / 2 && round.roundsLeft > 0) return this.#ask(round.roundsLeft)
     this.#round = undefined
     return {
       isAlive: (id) => responded.has(id),

@@ -259,14 +259,12 @@ export class MembershipManager {
    * change blocks all writes.
    */
   #watchPending(): void {
-    const { raft, clock, limits, logger, roster } = this.#parts
+    const { raft, clock, logger, roster } = this.#parts
     if (!raft.mayWithdraw) this.#pending = undefined
     const pending = this.#pending
     if (pending === undefined) return
     const { index, isCancelled } = pending
-    const isStored = (id: NodeId): boolean =>
-      (id === raft.id ? raft.persistedIndex : this.#health.matchIndex(id)) >= index
-    const missing = blockingVoters(pending, isStored, { ...limits, nowMs: clock.now() })
+    const missing = blockingVoters(pending, this.#health, clock.now())
     if (!isCancelled && missing.length === 0) return
     const reason = isCancelled ? 'an operator cancelled it' : `${missing.join(' and ')} did not store it in time`
     if (this.#propose(withdrawal(pending)) === undefined) return
@@ -306,7 +304,6 @@ export class MembershipManager {
       return void this.#propose(withAddresses(configuration, addressOf))
     const back = recoveredMembers(configuration, (id) => id === roster.self.id || this.#isStable(id))
     if (back.length > 0) return void this.#propose(withoutReplacements(configuration, back))
-    const { electionTimeoutMs } = this.#parts.limits
     const change = this.#duePromotion(configuration)
     const ids = change?.add ?? []
     const trial = this.#trial
@@ -321,7 +318,7 @@ export class MembershipManager {
       if (liveness === undefined) return
       this.#trial = undefined
       this.#changeAutomatically(changeVoters(configuration, change), liveness)
-    } else if (now - trial.startedMs > electionTimeoutMs) {
+    } else if (ids.every((id) => now - trial.startedMs > this.#health.storeTimeoutMs(id))) {
       this.#trial = undefined
     }
   }

@@ -1,6 +1,7 @@
 // Tracks, on the leader, how long each peer has been responsive or unresponsive, and whether it keeps up with the log.
 import type { LogIndex, NodeId, PeerStatus, RaftNode, Term } from '../../raft/index.ts'
 import type { Clock } from '../ports.ts'
+import { BacklogTimer, USUAL_BACKLOG_MS_MAX } from '../backlog-timer.ts'
 
 interface Observed {
   isAlive: boolean
@@ -19,9 +20,11 @@ export class PeerHealth {
   readonly #clock: Clock
   readonly #limits: HealthLimits
   readonly #observed = new Map<NodeId, Observed>()
+  /** How long each member, including this one, takes to store entries. */
+  readonly #storing = new Map<NodeId, BacklogTimer>()
   #peers = new Map<NodeId, PeerStatus>()
   #term: Term = 0
-  /** Samples of the last log index, oldest first. The first sample is about one election timeout old. */
+  /** Samples of the last log index, oldest first. They cover the longest time that `lagEntries` tolerates. */
   #marks: { readonly atMs: number; readonly index: LogIndex }[] = []
 
   constructor(raft: RaftNode, clock: Clock, limits: HealthLimits) {
@@ -34,27 +37,47 @@ export class PeerHealth {
   observe(): void {
     const { term, lastIndex } = this.#raft
     const now = this.#clock.now()
-    const { tickMs, electionTimeoutMs } = this.#limits
+    const { timeoutMs } = this
     if (term !== this.#term) {
       this.#term = term
       this.#observed.clear()
+      this.#storing.clear()
       this.#marks = []
     }
     this.#marks.push({ atMs: now, index: lastIndex })
-    while (this.#marks.length > 1 && this.#marks[1]!.atMs <= now - electionTimeoutMs) this.#marks.shift()
+    const oldestMs = now - timeoutMs - USUAL_BACKLOG_MS_MAX
+    while (this.#marks.length > 1 && this.#marks[1]!.atMs <= oldestMs) this.#marks.shift()
     this.#peers = new Map(this.#raft.status().peers.map((peer) => [peer.id, peer]))
     for (const [id, { silentTicks }] of this.#peers) {
-      const isAlive = silentTicks * tickMs <= electionTimeoutMs
+      const isAlive = silentTicks * this.#limits.tickMs <= timeoutMs
       const known = this.#observed.get(id)
       if (known === undefined) this.#observed.set(id, { isAlive, sinceMs: now })
       else if (known.isAlive !== isAlive) Object.assign(known, { isAlive, sinceMs: now })
     }
+    for (const id of [this.#raft.id, ...this.#peers.keys()]) {
+      if (!this.#storing.has(id)) this.#storing.set(id, new BacklogTimer())
+      this.#storing.get(id)!.observe(this.matchIndex(id), lastIndex, now)
+    }
+  }
+
+  /** The election timeout, which slow links lengthen. */
+  get timeoutMs(): number {
+    return Math.max(this.#limits.electionTimeoutMs, this.#raft.timeoutTicks * this.#limits.tickMs)
+  }
+
+  /**
+   * How long the member may take to store an entry before it counts as behind. This follows its recent speed, so that a
+   * slow disk is tolerated, and a fast one that hangs is noticed quickly.
+   */
+  storeTimeoutMs(id: NodeId): number {
+    const lastMs = this.#storing.get(id)?.lastMs ?? 0
+    return Math.max(this.timeoutMs, lastMs > USUAL_BACKLOG_MS_MAX ? 0 : Math.min(2 * lastMs, USUAL_BACKLOG_MS_MAX))
   }
 
   /** True during the first election timeout of this leadership, when it is not yet known which peers respond. */
   get isNewLeader(): boolean {
     const first = this.#marks[0]
-    return first === undefined || this.#clock.now() - first.atMs < this.#limits.electionTimeoutMs
+    return first === undefined || this.#clock.now() - first.atMs < this.timeoutMs
   }
 
   /** Whether the member has responded within the last election timeout. */
@@ -75,16 +98,18 @@ export class PeerHealth {
   }
 
   matchIndex(id: NodeId): LogIndex {
-    return this.#peers.get(id)?.matchIndex ?? 0
+    return id === this.#raft.id ? this.#raft.persistedIndex : (this.#peers.get(id)?.matchIndex ?? 0)
   }
 
   /**
-   * How far the member is behind the leader's log as of one election timeout ago. A member without a state lacks all
+   * How far the member is behind the leader's log as of its `storeTimeoutMs` ago. A member without a state lacks all
    * entries.
    */
   lagEntries(id: NodeId): number {
     if (id === this.#raft.id) return 0
     if (this.#peers.get(id)?.isStateless === true) return this.#raft.lastIndex
-    return Math.max(0, (this.#marks[0]?.index ?? this.#raft.lastIndex) - this.matchIndex(id))
+    const dueMs = this.#clock.now() - this.storeTimeoutMs(id)
+    const mark = this.#marks.findLast(({ atMs }) => atMs <= dueMs) ?? this.#marks[0]
+    return Math.max(0, (mark?.index ?? this.#raft.lastIndex) - this.matchIndex(id))
   }
 }

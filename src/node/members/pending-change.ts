@@ -4,10 +4,9 @@
 import { majority } from '../../raft/quorum.ts'
 import type { LogIndex, NodeId } from '../../raft/index.ts'
 import { changeVoters, type ManagedConfiguration } from './changes.ts'
+import type { PeerHealth } from './peer-health.ts'
 
-/**
- * The new voters must persist a change within this many election timeouts. Otherwise they are presumed hung or down.
- */
+/** A new voter that needs this many times its store timeout to persist a change is presumed hung or down. */
 const WITHDRAW_AFTER_TIMEOUTS = 2
 
 export interface PendingChange {
@@ -35,13 +34,14 @@ export function withdrawal(pending: PendingChange): ManagedConfiguration {
 
 /** The names of the new voters that have blocked the commit for too long. Empty while the change may still succeed. */
 export function blockingVoters(
-  { joint, sinceMs }: PendingChange,
-  isStored: (id: NodeId) => boolean,
-  { nowMs, electionTimeoutMs }: { readonly nowMs: number; readonly electionTimeoutMs: number },
+  { joint, index, sinceMs }: PendingChange,
+  health: Pick<PeerHealth, 'matchIndex' | 'storeTimeoutMs'>,
+  nowMs: number,
 ): readonly string[] {
   const { voters } = joint.confState
-  const missing = voters.filter((id) => !isStored(id))
-  if (nowMs - sinceMs < WITHDRAW_AFTER_TIMEOUTS * electionTimeoutMs) return []
+  const missing = voters.filter(
+    (id) => health.matchIndex(id) < index && nowMs - sinceMs >= WITHDRAW_AFTER_TIMEOUTS * health.storeTimeoutMs(id),
+  )
   if (voters.length - missing.length >= majority(voters.length)) return []
   return joint.members.filter(({ id }) => missing.includes(id)).map(({ name }) => name)
 }

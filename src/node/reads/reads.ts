@@ -55,6 +55,7 @@ interface PendingRead extends SlotHolder {
 interface Round {
   readonly reads: readonly PendingRead[]
   readonly askedAtMs: number
+  retryAtMs: number
 }
 
 interface ConfirmedRound {
@@ -83,8 +84,12 @@ class ReadTiming implements RequestTiming {
   }
 }
 
-/** A read index request or its response may be lost, so the request is retried after this time. */
+/**
+ * A read index request or its response may be lost, so the request is sent again after this time. It keeps its id, so
+ * that a response that is only slow still counts. The interval doubles each time, up to ROUND_RETRY_MS_MAX.
+ */
 const ROUND_RETRY_MS = 500
+const ROUND_RETRY_MS_MAX = 2_000
 /** While apply is behind, up to this many confirmed rounds with no waiting reads are kept as freshness probes. */
 const IDLE_ROUNDS_MAX = 64
 /** About three seconds. Probes are counted instead of time, so that a stall of this process is not a failure. */
@@ -283,12 +288,20 @@ export class Reads {
     this.#joining = this.#joining.filter((read) => !read.isDone)
     this.#awaitingRevision = this.#awaitingRevision.filter((read) => !read.isDone)
     this.#forgetIdleRounds()
+    this.#retryRounds(now)
+    this.retry()
+  }
+
+  /** Only one overdue round without readers is kept, as the freshness probe. */
+  #retryRounds(now: number): void {
     for (const [id, round] of this.#rounds.entries()) {
-      if (now - round.askedAtMs < ROUND_RETRY_MS) continue
+      if (now < round.retryAtMs) continue
+      round.retryAtMs = now + Math.min(now - round.askedAtMs, ROUND_RETRY_MS_MAX)
+      const isNeeded = this.#rounds.size === 1 || round.reads.some(isReaderWaiting)
+      if (isNeeded && this.#port.requestReadIndex(id)) continue
       this.#rounds.delete(id)
       this.#rejoin(round.reads)
     }
-    this.retry()
   }
 
   /**
@@ -329,7 +342,7 @@ export class Reads {
     this.#requestRound()
   }
 
-  /** Moves the reads of an aborted or unanswered round to the next one, and extends their wait for a leader. */
+  /** Moves the reads of an aborted round to the next one, and extends their wait for a leader. */
   #rejoin(reads: readonly PendingRead[]): void {
     const now = this.#clock.now()
     for (const read of reads) {
@@ -341,7 +354,8 @@ export class Reads {
 
   #ask(reads: readonly PendingRead[]): boolean {
     const id = this.#nextId++
-    this.#rounds.set(id, { reads, askedAtMs: this.#clock.now() })
+    const askedAtMs = this.#clock.now()
+    this.#rounds.set(id, { reads, askedAtMs, retryAtMs: askedAtMs + ROUND_RETRY_MS })
     if (this.#port.requestReadIndex(id)) return true
     this.#rounds.delete(id)
     return false

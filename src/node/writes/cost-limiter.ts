@@ -13,8 +13,13 @@ import { LIMITS } from '../limits.ts'
 import type { Clock } from '../ports.ts'
 import { CostWindow } from './cost-window.ts'
 import type { ActiveWork, QueuedWrite } from './pending-write.ts'
+import { ReplicationFloor } from './replication-floor.ts'
 
 export type LeasesAndLocks = Pick<CoordinationState, 'lease' | 'lock'>
+
+/** A write may wait for its forwarding and for the previous log write, in addition to its own replication. */
+const FLOORS_PER_WRITE = 3
+const SCALE_MAX = 8
 
 export class CostLimiter {
   readonly #clock: Clock
@@ -23,6 +28,9 @@ export class CostLimiter {
   readonly #appends = new CostWindow(LIMITS.activeWork.appends)
   readonly #scans = new CostWindow(LIMITS.activeWork.scans)
   readonly #values = new CostWindow(LIMITS.activeWork.values)
+  readonly #floor = new ReplicationFloor()
+  /** Multiplies the windows and the time after which a write is slow. It is 1 unless disks or links are slow. */
+  #scale = 1
   /** The work of failed writes that may still be in the log. It counts until this index is applied or truncated. */
   readonly #abandoned = new Map<ActiveWork, LogIndex>()
   /** Between calls, the first of these needs a window that is full. */
@@ -70,6 +78,15 @@ export class CostLimiter {
     return this.#resumeWaiting(resume)
   }
 
+  /** Records the time from the proposal of a group to its commit. */
+  onCommitted(durationMs: number): void {
+    const delayMs = FLOORS_PER_WRITE * this.#floor.observe(durationMs, this.#clock.now())
+    const scale = Math.min(1 + Math.floor(delayMs / LIMITS.slowWriteMs), SCALE_MAX)
+    if (scale === this.#scale) return
+    this.#scale = scale
+    for (const window of [this.#appends, this.#scans, this.#values]) window.rescale(scale)
+  }
+
   /** Called periodically. */
   sweep(appliedIndex: LogIndex, backlogIndex: LogIndex, resume: (next: QueuedWrite) => void): void {
     for (const [active, index] of this.#abandoned) {
@@ -112,7 +129,7 @@ export class CostLimiter {
   }
 
   #release({ work, sinceMs }: ActiveWork): void {
-    const isSlow = this.#clock.now() - sinceMs > LIMITS.slowWriteMs
+    const isSlow = this.#clock.now() - sinceMs > LIMITS.slowWriteMs * this.#scale
     this.#appends.release(work.appends, isSlow)
     this.#scans.release(work.scans, isSlow)
     this.#values.release(work.values, isSlow)

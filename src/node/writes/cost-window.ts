@@ -2,6 +2,7 @@
 //
 // The real cost depends on the stored data, so the limit adapts like TCP's congestion window. It rises by one for each
 // operation that completes quickly, and falls by one for each slow one. An increase that is not used expires.
+// If replication is slow, most of the work in the window is not waiting for apply, so the window is scaled up.
 
 type Bounds = Readonly<Record<'min' | 'initial' | 'max', number>>
 
@@ -12,6 +13,7 @@ export class CostWindow {
   /** The maximum of `#used` since the last sweep. */
   #peak = 0
   #limit: number
+  #scale = 1
 
   constructor(bounds: Bounds) {
     this.#bounds = bounds
@@ -27,15 +29,20 @@ export class CostWindow {
     this.#peak = Math.max(this.#peak, this.#used)
   }
 
+  rescale(scale: number): void {
+    this.#limit = Math.max(Math.ceil((this.#limit * scale) / this.#scale), this.#bounds.min)
+    this.#scale = scale
+  }
+
   /** Called periodically. */
   sweep(): void {
-    this.#limit = Math.min(this.#limit, Math.max(this.#bounds.initial, 2 * this.#peak))
+    this.#limit = Math.min(this.#limit, Math.max(this.#bounds.initial * this.#scale, 2 * this.#peak))
     this.#peak = this.#used
   }
 
   release(count: number, isSlow: boolean): void {
     const { min, max } = this.#bounds
     this.#used -= count
-    this.#limit = isSlow ? Math.max(this.#limit - count, min) : Math.min(this.#limit + count, max)
+    this.#limit = isSlow ? Math.max(this.#limit - count, min) : Math.min(this.#limit + count, max * this.#scale)
   }
 }

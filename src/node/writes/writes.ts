@@ -474,6 +474,7 @@ export class Writes {
     )
     this.#forget(submission)
     const timing = times && this.#timingOf(submission, index, times)
+    if (timing !== undefined) this.#costs.onCommitted(timing.committedAtMs - timing.proposedAtMs)
     let isUnchecked = false
     for (let at = 0; at < results.length; at++) {
       const result = results[at]!

@@ -335,7 +335,7 @@ export const SETTINGS_SCHEMA = {
       kind: 'milliseconds',
       group: 'advanced',
       placeholder: 'MS',
-      description: "interval between the leader's heartbeats; must exceed the network round-trip time",
+      description: "interval between the leader's heartbeats",
       default: 50,
     },
     'election-timeout-ms': {
@@ -346,7 +346,7 @@ export const SETTINGS_SCHEMA = {
       group: 'advanced',
       placeholder: 'MS',
       description:
-        'time without a heartbeat after which a new leader is elected; at least 4 heartbeats. Raise both on slow networks',
+        'time without a heartbeat after which a new leader is elected; at least 4 heartbeats. It grows automatically on slow links',
       default: 300,
     },
     'cache-size': {

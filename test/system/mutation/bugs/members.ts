@@ -104,7 +104,7 @@ export const MEMBER_BUGS: readonly Bug[] = [
   {
     id: 'M33',
     what: 'a change that the new voters do not store is never withdrawn',
-    patches: [node('members/pending-change.ts', 'WITHDRAW_AFTER_TIMEOUTS * electionTimeoutMs', 'Infinity')],
+    patches: [node('members/pending-change.ts', 'WITHDRAW_AFTER_TIMEOUTS * health.storeTimeoutMs(id)', 'Infinity')],
     suites: BAD_MOMENTS,
   },
   {
