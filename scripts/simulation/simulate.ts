@@ -19,6 +19,7 @@ many seeds passed, which ones failed, and how to reproduce a failure.
   --changes               focus on membership changes during faults
   --etcd                  run short simulations with etcd API clients
   --slow                  keep disks, links and apply slow, and check that the cluster still works
+  --idle                  no clients and one long lease, so that the nodes save the cluster time
   --nodes 5               number of nodes (default: chosen by the seed)
   --workers 2             number of seeds to run in parallel (default: one per core)
   --check-determinism     run each seed twice and compare the events (default: every 20th seed)
@@ -34,6 +35,7 @@ const values = parseCommandLine(HELP, {
     changes: { type: 'boolean', default: false },
     etcd: { type: 'boolean', default: false },
     slow: { type: 'boolean', default: false },
+    idle: { type: 'boolean', default: false },
     workers: { type: 'string' },
     trace: { type: 'boolean', default: false },
     'check-determinism': { type: 'boolean', default: false },
@@ -60,7 +62,13 @@ function number(name: 'seed' | 'seeds' | 'minutes' | 'from' | 'nodes' | 'workers
 
 const nodes = number('nodes')
 const seed = number('seed')
-const choice = { nodes, isAboutChanges: values.changes, isAboutEtcd: values.etcd, isSlow: values.slow }
+const choice = {
+  nodes,
+  isAboutChanges: values.changes,
+  isAboutEtcd: values.etcd,
+  isSlow: values.slow,
+  isIdle: values.idle,
+}
 
 function repeat({ seed, isNondeterministic }: SeedResult): string {
   const options = [
@@ -69,6 +77,7 @@ function repeat({ seed, isNondeterministic }: SeedResult): string {
     values.changes ? '--changes' : '',
     values.etcd ? '--etcd' : '',
     values.slow ? '--slow' : '',
+    values.idle ? '--idle' : '',
     isNondeterministic ? '--check-determinism' : '--trace',
   ]
   return `npm run simulate -- ${options.filter((option) => option !== '').join(' ')}`

@@ -36,6 +36,10 @@ export class CoordinationChecker {
   /** By election: all that led, and nobody in between, as observers are told. */
   readonly leaders = new Map<string, string[]>(LOCKS.map((name) => [name, ['nobody']]))
 
+  get timeMs(): number {
+    return this.#timeMs
+  }
+
   hasHeld(token: number): boolean {
     return this.#held.has(token)
   }

@@ -9,6 +9,7 @@ import type { CommandResult } from '../../../src/api/command-results.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
 import { valueText, type QuorateEntry, type QuorateOutput } from '../linearizability/models/quorate-types.ts'
 import type { SimulatedCluster } from './cluster.ts'
+import { CLIENT_NAMES } from './oracle.ts'
 import { SimulatedHttp } from './simulated-http.ts'
 import type { Caller, Reply, Request } from './workload.ts'
 
@@ -79,7 +80,12 @@ export class LibraryClient implements Caller {
   }
 }
 
-export function simulatedClient(cluster: SimulatedCluster, prng: Prng, transport: SimulatedHttp): Client {
+export function simulatedClient(
+  cluster: SimulatedCluster,
+  prng: Prng,
+  transport: SimulatedHttp,
+  hasSessions?: boolean,
+): Client {
   const { world, names } = cluster
   const clock = {
     now: () => world.nowMs,
@@ -91,9 +97,11 @@ export function simulatedClient(cluster: SimulatedCluster, prng: Prng, transport
   }
   const endpoints = names.map((name) => `http://${name}`)
   const readFrom = prng.chance(1, 2) ? ('leader' as const) : ('any' as const)
+  const sessions = hasSessions ?? prng.chance(1, 2)
+  const processName = sessions ? CLIENT_NAMES.withSessions : CLIENT_NAMES.withoutSessions
   return new Client(
-    { endpoints, sessions: prng.chance(1, 2), readFrom, followAdvertised: false },
-    { transport, clock, prng: prng.fork('client'), processName: 'client' },
+    { endpoints, sessions, readFrom, followAdvertised: false },
+    { transport, clock, prng: prng.fork('client'), processName },
   )
 }
 

@@ -10,6 +10,7 @@ import { openIncarnations } from '../../../src/storage/incarnation-registry.ts'
 import { openStarts } from '../../../src/storage/start-registry.ts'
 import { ConcurrencyLimiter } from '../../../src/lib/concurrency-limiter.ts'
 import { readSmallFile, replaceSmallFile } from '../../../src/storage/small-file.ts'
+import { openTimeFile } from '../../../src/storage/time-file.ts'
 import { openRaftLog } from '../../../src/storage/wal/open-raft-log.ts'
 import { openSimulatedNode } from '../../../src/testing/open-node.ts'
 import { findCluster, type Destination } from './bootstrap.ts'
@@ -18,7 +19,7 @@ import { Disk, randomBytes, type CrashKind } from './disk.ts'
 import { Host } from './host.ts'
 import { nodeOptions, openStates } from './member-settings.ts'
 import type { Network } from './network.ts'
-import { notedLogger, observedLog, observedStates, type Watch } from './observed-ports.ts'
+import { notedLogger, observedLog, observedStates, observedTimeStore, type Watch } from './observed-ports.ts'
 import type { Observer } from './observer.ts'
 import { olderHello } from './older-release.ts'
 import type { SimulatedTransport } from './simulated-transport.ts'
@@ -162,6 +163,7 @@ export class Member {
     this.#parts.observer.onRecovered(this.index, log.recovered)
     this.#isTruncating = false
     const amnesia = await openAmnesiaFlag(files, '/0/amnesia')
+    const timeStore = observedTimeStore(this.#watch(host), await openTimeFile(files, '/0/time', logger))
     const starts = isOldRelease ? undefined : await openStarts(files, '/starts', (bytes) => randomBytes(prng, bytes))
     const remembered = (await readSmallFile(files, '/members')) as readonly MemberInfo[] | undefined
     const transport = this.#connect(host, { boot, incarnation: registry.own, start: starts?.own })
@@ -188,6 +190,7 @@ export class Member {
       registry,
       starts,
       amnesia,
+      timeStore,
       memberStore: {
         remember: (known) => notes.run(() => replaceSmallFile(files, '/members', known)),
         markRemoved: () => Promise.resolve(),

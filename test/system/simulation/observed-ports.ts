@@ -1,5 +1,5 @@
 // Wraps the ports of a simulated node, to report each call to the observer and to count situations.
-import type { Logger, RaftStorage, StateStorage, StateStore } from '../../../src/node/ports.ts'
+import type { Logger, RaftStorage, StateStorage, StateStore, TimeStore } from '../../../src/node/ports.ts'
 import type { EntryId } from '../../../src/raft/index.ts'
 import type { Host } from './host.ts'
 import type { RaftRules } from './raft-rules.ts'
@@ -161,6 +161,18 @@ function observeStore(watch: Watch, store: StateStore): void {
     const { tableBytes } = store.stats()
     if (tableBytes > tableBytesMax + ENTRY_BYTES_MAX)
       world.violate(`${name} holds ${tableBytes} bytes in its table, which is to hold ${tableBytesMax}`)
+  }
+}
+
+export function observedTimeStore({ name, world, situations }: Watch, store: TimeStore): TimeStore {
+  if (store.recovered !== undefined) situations.met('time-recovered')
+  return {
+    recovered: store.recovered,
+    save: (time) => {
+      situations.met('time-saved')
+      world.note('save-time', name, time.index, time.timeMs)
+      return store.save(time)
+    },
   }
 }
 

@@ -42,13 +42,19 @@ const UNIQUE: ReadonlySet<Command['op']> = new Set([
   'lease-grant',
 ])
 
+/** The process names of TypeScript clients, with which the owners of their locks start. */
+export const CLIENT_NAMES = { withSessions: 'client', withoutSessions: 'sessionless' } as const
+
 /**
- * Except a lease outside of a session: its id makes a second grant harmless, and after its end it is granted again. The
- * same holds for the lease of a lock that the TypeScript client requests with `sessions: false`.
+ * Without a session, only the id of a lease identifies a retry, so a late one grants the lease again after it has
+ * ended. That includes the lease of a lock, if the client has no sessions or the store has rejected its session.
  */
-const isUnique = (command: Command): boolean => {
-  const createsLease = command.op === 'lease-grant' || (command.op === 'lock' && command.owner.startsWith('client/'))
-  return UNIQUE.has(command.op) && !(createsLease && command.dedup === undefined)
+function mayApplyAgain(command: Command, earlier: readonly Application[]): boolean {
+  if (command.op === 'lease-grant') return command.dedup === undefined
+  if (command.op !== 'lock') return !UNIQUE.has(command.op)
+  const [client] = command.owner.split('/')
+  const isSessionGone = earlier.some(({ result }) => result.kind === 'refused' && result.reason === 'session-gone')
+  return client === CLIENT_NAMES.withoutSessions || (client === CLIENT_NAMES.withSessions && isSessionGone)
 }
 
 export class Oracle {
@@ -112,7 +118,7 @@ export class Oracle {
     if (known === undefined) this.#applications.set(key, [application])
     else known.push(application)
     const before = known?.find((other) => other !== application && !other.isReplay && hasEffect(other.result))
-    if (before !== undefined && !application.isReplay && hasEffect(first) && isUnique(command))
+    if (before !== undefined && !application.isReplay && hasEffect(first) && !mayApplyAgain(command, known!))
       this.#world.violate(`entry ${at.index} applies a ${command.op} that entry ${before.index} applied before`)
     if (application.isReplay) {
       this.#situations.met('replay')
@@ -233,6 +239,11 @@ export class Oracle {
   /** All that led an election so far, in their order. */
   leadersOf(election: string): readonly string[] {
     return this.#coordination.leaders.get(election) ?? []
+  }
+
+  /** The cluster time of the last entry that was applied. */
+  get timeMs(): number {
+    return this.#coordination.timeMs
   }
 
   /** A state with sessions in it took the place of another. */

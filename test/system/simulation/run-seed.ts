@@ -12,6 +12,7 @@ import type { Member } from './member.ts'
 import { depose } from './depose.ts'
 import { etcdScenario, runEtcdClients } from './etcd/scenario.ts'
 import { chooseCore, dueChange, heal, healOnly, reinforce } from './healing.ts'
+import { idleScenario, runIdle } from './idle-scenario.ts'
 import { Nemesis } from './nemesis.ts'
 import { Operators } from './operators.ts'
 import { finishUpgrade } from './upgrade.ts'
@@ -86,6 +87,7 @@ export async function runSeed(seed: number, options: SeedOptions = {}): Promise<
       await form(cluster, workload, nemesis)
       await runEtcdClients(cluster, workload, nemesis, prng.fork('etcd clients'))
     } else if (options.isSlow === true) await new SlowRun(cluster, workload, nemesis, prng.fork('slow run')).run()
+    else if (options.isIdle === true) await runIdle(cluster, { workload, nemesis }, prng.fork('idle run'))
     else await runNativeClients(cluster, { workload, nemesis, operators }, prng)
     verdict = checkOperations(cluster, workload)
   } finally {
@@ -114,6 +116,7 @@ function swarmOf(prng: Prng, choice: SwarmChoice): Swarm {
   const drawn = drawSwarm(prng.fork('swarm'), choice)
   if (choice.isAboutEtcd === true) return etcdScenario(drawn, prng.fork('etcd'), choice.nodes)
   if (choice.isSlow === true) return slowScenario(drawn, prng.fork('slow'), choice.nodes)
+  if (choice.isIdle === true) return idleScenario(drawn, choice.nodes)
   return choice.isAboutChanges === true ? membershipScenario(drawn, prng.fork('changes')) : drawn
 }
 

@@ -1,16 +1,20 @@
 // Runs seeds of the simulation, of which `npm test` includes the first few. All invariants must hold and every history
 // must be linearizable. A failure reports its seed, which `npm run simulate -- --seed N --trace` replays.
-import { describe, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { isWanted } from '../../support/cases.ts'
 import { seedsOr } from '../../support/seed.ts'
 import { expectPassed } from './expect-passed.ts'
 import { runSeed } from './run-seed.ts'
+import { addCounts } from './situations.ts'
 
 /** `npm test` runs the first two. */
 const SEEDS = seedsOr(24).filter((_, at) => isWanted(at < 2))
 
 /** Seeds that concentrate on membership changes. `npm test` runs the first. */
 const CHANGES = seedsOr(24).filter((_, at) => isWanted(at === 0))
+
+/** Seeds in which the nodes save the cluster time. */
+const IDLE = seedsOr(4).filter(() => isWanted(false))
 
 describe('a cluster under faults keeps its guarantees', () => {
   for (const seed of SEEDS) {
@@ -21,6 +25,17 @@ describe('a cluster under faults keeps its guarantees', () => {
     it(`seed ${seed} with --changes`, async () =>
       expectPassed(await runSeed(seed, { isAboutChanges: true }), '--changes '))
   }
+
+  if (IDLE.length > 0)
+    it('seeds with --idle', async () => {
+      const counts = {}
+      for (const seed of IDLE) {
+        const result = await runSeed(seed, { isIdle: true })
+        expectPassed(result, '--idle ')
+        addCounts(counts, result.situations)
+      }
+      expect(Object.keys(counts)).toEqual(expect.arrayContaining(['time-saved', 'time-recovered']))
+    })
 
   if (isWanted(true))
     it('also without faults', async () => {

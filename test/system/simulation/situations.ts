@@ -91,6 +91,8 @@ export const SITUATIONS = {
   'disk-full': 'a write met a full disk',
   'space-low': 'a write was refused because space is low',
   'slow-disk': 'a disk was slow for a while',
+  'time-saved': 'a node saved the cluster time without an entry',
+  'time-recovered': 'a node started with a saved cluster time',
   'hung-disk': 'disks hung for longer than a TTL',
   'hung-apply': 'apply hung for longer than a TTL',
   'bit-flip': 'a bit of a log flipped',

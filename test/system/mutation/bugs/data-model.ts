@@ -205,4 +205,20 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
     patches: [src('kv/execution/txn-plan.ts', 'find.limit + this.#operations', 'find.limit')],
     suites: ['test/kv/txn.test.ts'],
   },
+  {
+    id: 'A28',
+    what: "a lock's join has no session number, so a late duplicate takes the lock again",
+    isStarred: true,
+    patches: [
+      src('client/coordination/lock-queue.ts', '    this.#ticket ??= await this.#takeTicket(supervisor)\n', ''),
+    ],
+    suites: ['test/system/simulation/late-join.test.ts'],
+  },
+  {
+    id: 'A29',
+    what: 'a restarted node ignores the cluster time that it has saved',
+    patches: [src('node/time/time-checkpoints.ts', '  if (saved === undefined) return 0\n', '  return 0\n')],
+    suites: ['test/system/simulation/seeds.test.ts', 'test/node/time-checkpoints.test.ts'],
+    narrowedTo: '--idle',
+  },
 ]
