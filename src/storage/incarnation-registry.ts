@@ -5,8 +5,8 @@ import type { IncarnationRegistry } from '../node/ports.ts'
 import type { NodeId } from '../raft/index.ts'
 import { DAMAGE_ADVICE, DataDirectoryError } from './errors.ts'
 import type { FileSystem } from './file-system.ts'
-import { ConcurrencyLimiter } from '../lib/concurrency-limiter.ts'
 import { INCARNATION, isHexId } from '../lib/identifiers.ts'
+import { SharedSmallFile } from './shared-small-file.ts'
 import { readSmallFile, replaceSmallFile } from './small-file.ts'
 
 const FORMAT = 1
@@ -43,57 +43,42 @@ export async function openIncarnations(fileSystem: FileSystem, path: string): Pr
 }
 
 class FileIncarnations implements IncarnationRegistry {
-  readonly #fileSystem: FileSystem
-  readonly #path: string
-  #content: Content
-  readonly #members: Map<NodeId, string>
-  readonly #changes = new ConcurrencyLimiter(1)
+  readonly #file: SharedSmallFile<Content>
 
   constructor(fileSystem: FileSystem, path: string, content: Content) {
-    this.#fileSystem = fileSystem
-    this.#path = path
-    this.#content = content
-    this.#members = new Map(content.members)
+    this.#file = new SharedSmallFile(fileSystem, path, content)
   }
 
   get own(): string {
-    return this.#content.own
+    return this.#file.content.own
   }
 
   get isRegistered(): boolean {
-    return this.#content.isRegistered
+    return this.#file.content.isRegistered
   }
 
   markRegistered(): Promise<void> {
-    return this.#change((content) => ({ ...content, isRegistered: true }))
+    return this.#file.change((content) => (content.isRegistered ? content : { ...content, isRegistered: true }))
   }
 
   get(member: NodeId): string | undefined {
-    return this.#members.get(member)
+    return incarnationOf(this.#file.content, member)
   }
 
   async record(member: NodeId, incarnation: string): Promise<void> {
-    await this.#change((content) => {
-      const known = this.#members.get(member)
-      if (known !== undefined && known !== incarnation) {
-        throw new Error(`member ${member} is registered with incarnation ${known}, not ${incarnation}`)
-      }
-      const others = content.members.filter(([id]) => id !== member)
-      const members = [...others, [member, incarnation] as const].sort(([a], [b]) => (a < b ? -1 : 1))
+    await this.#file.change((content) => {
+      if (incarnationOf(content, member) !== undefined) return content
+      const members = [...content.members, [member, incarnation] as const].sort(([a], [b]) => (a < b ? -1 : 1))
       return { ...content, members }
     })
-  }
-
-  /** Updates memory only after the file is durable. */
-  #change(edit: (content: Content) => Content): Promise<void> {
-    return this.#changes.run(async () => {
-      const content = edit(this.#content)
-      await replaceSmallFile(this.#fileSystem, this.#path, content)
-      this.#content = content
-      for (const [member, incarnation] of content.members) this.#members.set(member, incarnation)
-    })
+    const known = this.get(member)
+    if (known !== incarnation)
+      throw new Error(`member ${member} is registered with incarnation ${known}, not ${incarnation}`)
   }
 }
+
+const incarnationOf = ({ members }: Content, member: NodeId): string | undefined =>
+  members.find(([id]) => id === member)?.[1]
 
 function validContent(path: string, content: unknown): Content {
   const { format, own, isRegistered, members } = content as Partial<Content>

@@ -5,8 +5,8 @@ import type { ProcessStart, StartRegistry } from '../node/ports.ts'
 import type { NodeId } from '../raft/index.ts'
 import { DAMAGE_ADVICE, DataDirectoryError } from './errors.ts'
 import type { FileSystem } from './file-system.ts'
-import { ConcurrencyLimiter } from '../lib/concurrency-limiter.ts'
 import { isHexId } from '../lib/identifiers.ts'
+import { SharedSmallFile } from './shared-small-file.ts'
 import { readSmallFile, replaceSmallFile } from './small-file.ts'
 
 const FORMAT = 1
@@ -45,32 +45,20 @@ export async function openStarts(
 }
 
 class FileStarts implements StartRegistry {
-  readonly #fileSystem: FileSystem
-  readonly #path: string
-  /** The durable content. */
-  #content: Content
-  readonly #changes = new ConcurrencyLimiter(1)
-  /** The admissions that wait for the disk. A peer retries its handshake for as long as that takes. */
-  readonly #recording = new Map<string, Promise<boolean>>()
+  readonly #file: SharedSmallFile<Content>
 
   constructor(fileSystem: FileSystem, path: string, content: Content) {
-    this.#fileSystem = fileSystem
-    this.#path = path
-    this.#content = content
+    this.#file = new SharedSmallFile(fileSystem, path, content)
   }
 
   get own(): ProcessStart {
-    return this.#content.own
+    return this.#file.content.own
   }
 
   admit(member: NodeId, start: ProcessStart): boolean | Promise<boolean> {
-    const known = this.#content.members[member]
+    const known = this.#file.content.members[member]
     if (!isAllowed(known, start)) return false
-    if (!isNewer(known, start)) return true
-    const key = `${member}/${start.number}/${start.token}`
-    const recording = this.#recording.get(key) ?? this.#record(member, start).finally(() => this.#recording.delete(key))
-    this.#recording.set(key, recording)
-    return recording
+    return !isNewer(known, start) || this.#record(member, start)
   }
 
   markAdmitted(): Promise<void> {
@@ -78,7 +66,7 @@ class FileStarts implements StartRegistry {
   }
 
   renew(): Promise<void> {
-    return this.#changeOwn({ number: this.#content.own.number + 1 })
+    return this.#changeOwn({ number: this.own.number + 1 })
   }
 
   markOutdated(reason: string): Promise<void> {
@@ -88,23 +76,18 @@ class FileStarts implements StartRegistry {
   /** Repeats the check, because a later start of the member may have been recorded while this call was queued. */
   async #record(member: NodeId, start: ProcessStart): Promise<boolean> {
     let isAdmitted = false
-    await this.#changes.run(async () => {
-      const known = this.#content.members[member]
+    await this.#file.change((content) => {
+      const known = content.members[member]
       isAdmitted = isAllowed(known, start)
-      if (!isAdmitted || !isNewer(known, start)) return
+      if (!isAdmitted || !isNewer(known, start)) return content
       const { number, token } = start
-      await this.#write({ ...this.#content, members: { ...this.#content.members, [member]: { number, token } } })
+      return { ...content, members: { ...content.members, [member]: { number, token } } }
     })
     return isAdmitted
   }
 
   #changeOwn(change: Partial<OwnStart>): Promise<void> {
-    return this.#changes.run(() => this.#write({ ...this.#content, own: { ...this.#content.own, ...change } }))
-  }
-
-  async #write(content: Content): Promise<void> {
-    await replaceSmallFile(this.#fileSystem, this.#path, content)
-    this.#content = content
+    return this.#file.change((content) => ({ ...content, own: { ...content.own, ...change } }))
   }
 }
 

@@ -1,6 +1,6 @@
 // Tests small files and the incarnation registry on a disk that loses unsynced data. Content is either old or new,
 // never mixed, and acknowledged changes survive.
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 
 import { Prng } from '../../src/lib/prng.ts'
 import { openAmnesiaFlag } from '../../src/storage/amnesia-flag.ts'
@@ -107,6 +107,26 @@ describe('the incarnation registry', () => {
     expect(outcomes.map(({ status }) => status)).toEqual(['fulfilled', 'rejected'])
     await registry.record(NODE_A, one)
     expect(registry.get(NODE_A)).toBe(one)
+  })
+
+  test('combines the changes that arrive during a write, and does not write for a retry', async () => {
+    const disk = new SimulatedFileSystem()
+    await createIncarnations(disk, '/incarnations', random)
+    const registry = await openIncarnations(disk, '/incarnations')
+    const during = [
+      () => [registry.record(NODE_A, one), registry.record(NODE_B, two), registry.markRegistered()],
+      () => [registry.record(NODE_B, two), registry.markRegistered()],
+    ]
+    const changes = [registry.record(NODE_A, one)]
+    const rename = disk.rename.bind(disk)
+    const renames = vi.spyOn(disk, 'rename').mockImplementation((from, to) => {
+      changes.push(...(during.shift()?.() ?? []))
+      return rename(from, to)
+    })
+    for (const change of changes) await change
+    expect([changes.length, renames.mock.calls.length]).toEqual([6, 2])
+    const again = await openIncarnations(disk.crash({ keep: 'none' }), '/incarnations')
+    expect([again.get(NODE_A), again.get(NODE_B), again.isRegistered]).toEqual([one, two, true])
   })
 
   test('exposes nothing before it is durable', async () => {

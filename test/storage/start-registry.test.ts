@@ -1,5 +1,5 @@
 // Tests the start registry: numbers only increase, records survive power failures, and older copies are detected.
-import { beforeEach, describe, expect, test } from 'vitest'
+import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { openStarts } from '../../src/storage/start-registry.ts'
 import { SimulatedFileSystem } from '../../src/testing/simulated-file-system.ts'
 import { NODE_A, NODE_B } from './support.ts'
@@ -39,12 +39,12 @@ describe('the local start', () => {
 })
 
 describe('the starts of peers', () => {
-  test('a retry waits for the admission that is in progress', async () => {
+  test('concurrent admissions share one write', async () => {
     const starts = await open()
-    const first = starts.admit(NODE_A, run(5, 'a'))
-    expect(starts.admit(NODE_A, run(5, 'a'))).toBe(first)
-    expect(await starts.admit(NODE_A, run(5, 'b'))).toBe(false)
-    expect(await first).toBe(true)
+    const rename = vi.spyOn(disk, 'rename')
+    const admissions = [run(5, 'a'), run(5, 'a'), run(5, 'b')].map(async (start) => starts.admit(NODE_A, start))
+    expect(await Promise.all([...admissions, starts.admit(NODE_B, run(1, 'c'))])).toEqual([true, true, false, true])
+    expect(rename).toHaveBeenCalledTimes(1)
   })
 
   test('accepts a later start, and rejects an older one or an equal one from another process', async () => {
