@@ -24,7 +24,12 @@ test.each<[string, ...number[]]>([
   ['body of a transaction', HTTP_LIMITS.txnBytesMax],
   ['other JSON bodies', HTTP_LIMITS.jsonBytesMax],
   ['request line and headers', HTTP_LIMITS.headerBytesMax, HTTP_LIMITS.headersMax],
-  ['time to send a request', HTTP_LIMITS.headersTimeoutMs, HTTP_LIMITS.requestTimeoutMs],
+  [
+    'time to send a request',
+    HTTP_LIMITS.headersTimeoutMs,
+    HTTP_LIMITS.requestTimeoutMs,
+    HTTP_LIMITS.uploadProgressBytesMin,
+  ],
   ['TTL', WIRE_LIMITS.ttlMsMax],
   ['leases', KV_LIMITS.leasesMax],
   ['keys of one lease; of all leases', KV_LIMITS.leaseKeysMax, KV_LIMITS.attachedKeysMax],

@@ -23,6 +23,8 @@ const PING_MS = 20_000
 const FIRST_PING_MS = 1_000
 /** Time to wait for a ping acknowledgement. It must exceed the pauses of a busy client. */
 const PONG_MS = 10_000
+/** The acknowledgement may be queued behind data, so the wait is renewed if this much was transferred during it. */
+const PROGRESS_BYTES_MIN = 65_536
 /** A call that waits for the memory budget buffers this much of its request. */
 const STREAM_WINDOW_BYTES = 65_535
 const CONNECTION_WINDOW_BYTES = 4 * 1_048_576
@@ -146,8 +148,7 @@ export class GrpcConnection {
   #ping(): void {
     const session = this.#session
     if (session.destroyed) return
-    for (const call of this.#calls.values()) call.startStallTimer()
-    this.#pinging = this.#after(PONG_MS, () => session.destroy())
+    this.#awaitAcknowledgement()
     const onAcknowledged = (error: Error | null): void => {
       if (error !== null) return
       clearTimeout(this.#pinging)
@@ -156,6 +157,16 @@ export class GrpcConnection {
     // After a GOAWAY from either side, Node.js cancels pings. A client must also acknowledge an empty SETTINGS frame.
     if (session.closed) session.settings({}, onAcknowledged)
     else session.ping(onAcknowledged)
+  }
+
+  #awaitAcknowledgement(): void {
+    for (const call of this.#calls.values()) call.startStallTimer()
+    const transferred = (): number => this.#socket.bytesRead + this.#socket.bytesWritten
+    const before = transferred()
+    this.#pinging = this.#after(PONG_MS, () => {
+      if (transferred() - before >= PROGRESS_BYTES_MIN) this.#awaitAcknowledgement()
+      else this.#session.destroy()
+    })
   }
 
   #after(delayMs: number, callback: () => void): NodeJS.Timeout {

@@ -228,9 +228,9 @@ function createServer(protocolErrors: ProtocolErrors): FastifyInstance {
     // No route has a schema. Stubbing the schema compilers avoids loading them at startup.
     schemaController: { compilersFactory: { buildValidator: noSchemas, buildSerializer: noSchemas } },
     clientErrorHandler: (error, socket) => {
+      if (error.code !== 'ERR_HTTP_REQUEST_TIMEOUT') return protocolErrors.onClientError(error, socket)
       // A request is not late if the server itself has stopped reading it.
-      if (error.code !== 'ERR_HTTP_REQUEST_TIMEOUT' || !Pipeline.isHolding(socket))
-        protocolErrors.onClientError(error, socket)
+      if (!Pipeline.isHolding(socket)) protocolErrors.onExpired(error, socket, server.server.requestTimeout)
     },
   })
   // Allow one header more than the limit, so that the adapter can detect a request that has too many.

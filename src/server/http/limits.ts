@@ -7,8 +7,10 @@ export const HTTP_LIMITS = {
   headersMax: 100,
   /** Time allowed for a client to send the request headers. */
   headersTimeoutMs: 10_000,
-  /** Time allowed for a client to send an entire request. */
+  /** Time allowed for a client to send an entire request, unless its body is still arriving. */
   requestTimeoutMs: 30_000,
+  /** An upload gets another `requestTimeoutMs` if it sent this much in the last one. It holds memory meanwhile. */
+  uploadProgressBytesMin: 262_144,
   /** Idle timeout between requests. It exceeds the 60 s of common load balancers, so that they close first. */
   keepAliveTimeoutMs: 72_000,
   /** As in Node's server, a connection stays open this much longer than advertised, in case a request is in flight. */

@@ -23,7 +23,7 @@ describe.each([
       if (socket.timeout > 0 && socket.timeout <= ms) socket.emit('timeout')
       return socket.writable
     }
-    return { node, connection, send, survives }
+    return { app, socket, node, connection, send, survives }
   }
 
   it('each long poll of a connection may be silent for its whole wait', async () => {
@@ -62,6 +62,27 @@ describe.each([
     expect(survives(60_000)).toBe(true)
     node.release()
     expect((await connection.answer()).status).toBe(201)
+  })
+
+  it.each([
+    ['keeps arriving', HTTP_LIMITS.uploadProgressBytesMin, 201],
+    ['slows to a trickle', 1, 408],
+  ])('an upload that outlasts the time limit and %s gets its response', async (_what, secondBytes, status) => {
+    const { app, socket, connection, send } = await open()
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
+    onTestFinished(() => void vi.useRealTimers())
+    const pieces = [HTTP_LIMITS.uploadProgressBytesMin, secondBytes]
+    await send('PUT /v1/kv/a', `Content-Length: ${pieces[0] + pieces[1] + 1}\r\n\r\n`)
+    for (const [at, bytes] of pieces.entries()) {
+      connection.send('v'.repeat(bytes))
+      await eventually(() => socket.bytesRead).toBe(connection.socket.bytesWritten)
+      // Node's server measures the first period with a native clock.
+      if (via === VIA_NODE && at === 0)
+        app.server.server.emit('clientError', { code: 'ERR_HTTP_REQUEST_TIMEOUT' }, socket)
+      else vi.advanceTimersByTime(HTTP_LIMITS.requestTimeoutMs)
+    }
+    connection.send('w')
+    expect((await connection.answer()).status).toBe(status)
   })
 
   it('a connection stays open for as long as it advertises, also after a slow upload', async () => {

@@ -98,11 +98,9 @@ class FastPathConnection implements TrackedConnection, ReplyOwner {
     // Node's server runs pipelined reads concurrently, which is faster for them.
     if (missingBytes < 0) return this.#handOver(bytes)
     if (missingBytes === 0) return this.#serve(head, bodyLength === 0 ? EMPTY_BYTES : bytes.subarray(head.length))
-    const { connections } = this.#options
     const body = new SocketBody(this.socket, bodyLength)
     this.#body = body
-    const onTimeout = contained(this.#onBodyTimeout, (error) => connections.abort(this.socket, error))
-    this.#bodyTimer = setTimeout(onTimeout, connections.server.requestTimeout)
+    this.#watchBody(body)
     this.#serve(head, body)
     body.push(bytes.subarray(head.length))
   }
@@ -181,6 +179,18 @@ class FastPathConnection implements TrackedConnection, ReplyOwner {
       if (this.#abandonRequest()) this.#options.protocolErrors.onTruncatedRequest(this.socket)
     } else if (this.#isLongPoll) this.socket.destroy()
     else if (this.#reply === undefined) this.socket.end()
+  }
+
+  #watchBody(body: SocketBody): void {
+    const { connections } = this.#options
+    const { missingBytes } = body
+    const check = (): void => {
+      const isArriving = missingBytes - body.missingBytes >= HTTP_LIMITS.uploadProgressBytesMin
+      if (isArriving && this.#reply?.headersSent === false) this.#watchBody(body)
+      else this.#onBodyTimeout()
+    }
+    const onTimeout = contained(check, (error) => connections.abort(this.socket, error))
+    this.#bodyTimer = setTimeout(onTimeout, connections.server.requestTimeout)
   }
 
   readonly #onBodyTimeout = (): void => {

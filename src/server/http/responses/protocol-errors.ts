@@ -45,6 +45,8 @@ export class ProtocolErrors {
   /** Sockets whose error has been sent or is waiting to be sent. Further parser errors on them are ignored. */
   readonly #rejected = new WeakSet<Socket>()
   readonly #latestResponses = new WeakMap<Socket, ServerResponse>()
+  /** The socket's `bytesRead` when the time limit of its latest request began. */
+  readonly #readBefore = new WeakMap<Socket, number>()
 
   constructor(responder: Responder) {
     this.#responder = responder
@@ -52,7 +54,19 @@ export class ProtocolErrors {
 
   /** Called for each request on Node's server. */
   track(response: ServerResponse): void {
-    this.#latestResponses.set(response.req.socket, response)
+    const { socket } = response.req
+    this.#latestResponses.set(socket, response)
+    this.#readBefore.set(socket, socket.bytesRead)
+  }
+
+  /** Handles the expiry of Node's time limit. A body that is still arriving gets another `timeoutMs`. */
+  onExpired(error: ParserError, socket: Socket, timeoutMs: number): void {
+    const response = this.#latestResponses.get(socket)
+    const isUploading = response !== undefined && !response.req.complete && !response.headersSent
+    if (!isUploading || socket.bytesRead - this.#readBefore.get(socket)! < HTTP_LIMITS.uploadProgressBytesMin)
+      return this.onClientError(error, socket)
+    this.#readBefore.set(socket, socket.bytesRead)
+    setTimeout(() => response.req.complete || this.onExpired(error, socket, timeoutMs), timeoutMs).unref()
   }
 
   /** True if the request that is still arriving already has a response, so that an error would be a second one. */
