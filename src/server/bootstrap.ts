@@ -12,6 +12,8 @@ import { awaitLookup, discoverAsUnregistered, type UnregisteredNode } from '../t
 
 /** Timeout for each step of a probe. It is short, because it delays the bootstrap of a new cluster. */
 const PROBE_TIMEOUT_MS = 1_000
+/** While a node waits for a cluster to join, the timeout doubles up to this value. */
+const PROBE_TIMEOUT_MS_MAX = 4_000
 /** Timeout for the last probe before the node exits. A busy machine can miss the short one. */
 const LAST_PROBE_TIMEOUT_MS = 10_000
 const PROBE_EVERY_MS = 500
@@ -124,8 +126,8 @@ class ClusterSearch {
   async run(): Promise<JoinTarget | undefined> {
     const addresses = addressesToProbe(this.#config)
     let warnAtMs = this.#clock.now() + PROBE_EVERY_MS
-    for (;;) {
-      const best = await this.#findCluster(addresses, PROBE_TIMEOUT_MS)
+    for (let timeoutMs = PROBE_TIMEOUT_MS; ; timeoutMs = Math.min(2 * timeoutMs, PROBE_TIMEOUT_MS_MAX)) {
+      const best = await this.#findCluster(addresses, timeoutMs)
       if (best !== undefined) return this.#decide(best)
       if (this.#founderId !== undefined) return this.#bootstrapOrJoin(addresses)
       if (this.#clock.now() >= warnAtMs) {

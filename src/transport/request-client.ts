@@ -18,6 +18,7 @@ import {
   encodeJson,
   rejectFrame,
 } from './link-codec.ts'
+import type { RaftSender } from './raft-sender.ts'
 
 interface PendingForward {
   readonly frame: OutgoingFrame
@@ -78,10 +79,19 @@ export class RequestClient {
     live.connection.send(frame)
   }
 
-  /** The request uses `raft`, the Raft connection, if it would otherwise wait behind large forwards. */
-  control(kind: ControlKind, body: unknown, timeoutMs: number, raft: LiveLink | undefined): Promise<unknown> {
+  /**
+   * The request uses the Raft connection if it would otherwise wait behind large forwards. The peer has `timeoutMs` to
+   * respond, not counting the round trip.
+   */
+  control(
+    kind: ControlKind,
+    body: unknown,
+    timeoutMs: number,
+    { link, roundTripMs = 0 }: RaftSender,
+  ): Promise<unknown> {
     const { limits, clock, counters } = this.#environment
     const name = this.#member.name
+    const raft = link.live
     const canOvertake = raft !== undefined && raft.version >= BULK_SEPARATION_VERSION
     const live = canOvertake && this.#forwardBytes >= limits.bulkBytes ? raft : this.#link.live
     if (live === undefined) return Promise.reject(new Error(`there is no connection to ${name}`))
@@ -94,7 +104,7 @@ export class RequestClient {
       )
     const request = this.#nextRequest()
     const response = deferred<unknown>()
-    const timer = clock.after(timeoutMs, () => {
+    const timer = clock.after(timeoutMs + roundTripMs, () => {
       this.#controls.delete(request)
       response.reject(new Error(`${name} did not respond within ${timeoutMs} ms`))
     })

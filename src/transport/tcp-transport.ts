@@ -184,7 +184,7 @@ export class TcpTransport implements PeerTransport {
     const peer = this.#peer(to)
     return peer === undefined
       ? Promise.reject(new Error(`${to} is not a known member, or the transport is closed`))
-      : peer.requests.control(kind, body, timeoutMs, peer.raft.link.live)
+      : peer.requests.control(kind, body, timeoutMs, peer.raft)
   }
 
   sendSnapshot(to: NodeId, term: Term, snapshot: StateSnapshot): Promise<void> {

@@ -30,6 +30,8 @@ export class ChildControl {
   #setup: ChildSetup
   #started: StartedNode | undefined
   #isListening = false
+  /** The supervisor retries its request while a slow lookup of the listening address is still running. */
+  #opening: Promise<void> | undefined
 
   constructor(setup: ChildSetup, logger: PinoLogger) {
     this.#setup = setup
@@ -59,7 +61,7 @@ export class ChildControl {
       case 'report':
         return this.#report(this.#started)
       case 'listen':
-        if (!this.#isListening) await listen()
+        if (!this.#isListening) await (this.#opening ??= listen().finally(() => (this.#opening = undefined)))
         this.#isListening = true
         return null
       case 'notify':

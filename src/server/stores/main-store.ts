@@ -20,6 +20,7 @@ export const BRIEF_TIMEOUT_MS = 500
 /** A reservation outlasts its action's timeout by this long, which covers the checks and a late commit. */
 const RESERVATION_MARGIN_MS = 10_000
 const POLL_MS = 50
+const BACKGROUND_TIMEOUT_MS = { min: 2_000, max: 32_000 }
 /** Planning can use up the timeout. The write still gets this long, because its timeout leaves the outcome unknown. */
 const WRITE_TIMEOUT_MS_MIN = 2_000
 
@@ -32,6 +33,7 @@ export type CatalogWriter = Pick<NodeFacade, 'write'>
 export class MainStore {
   readonly node: QuorateNode
   readonly #clock: Clock
+  #backgroundTimeoutMs = BACKGROUND_TIMEOUT_MS.min
 
   constructor(node: QuorateNode, clock: Clock) {
     this.node = node
@@ -52,6 +54,36 @@ export class MainStore {
   readonly ownWriter: CatalogWriter = {
     write: (command, timeoutMs, done) =>
       this.node.write(command, timeoutMs, done, { account: '', rejection: () => undefined }),
+  }
+
+  /**
+   * Runs a request that the supervisor retries until it succeeds. The timeout is twice the duration of the last request
+   * that succeeded or timed out, so that a slow `main` cannot make every attempt fail.
+   */
+  async #inBackground<T>(request: (timeoutMs: number) => Promise<T>): Promise<T> {
+    const startedAtMs = this.nowMs
+    const adapt = (): void => {
+      const { min, max } = BACKGROUND_TIMEOUT_MS
+      this.#backgroundTimeoutMs = Math.min(max, Math.max(min, Math.ceil(2 * (this.nowMs - startedAtMs))))
+    }
+    try {
+      const result = await request(this.#backgroundTimeoutMs)
+      adapt()
+      return result
+    } catch (error) {
+      if (error instanceof QuorateError && error.code === 'TIMEOUT') adapt()
+      throw error
+    }
+  }
+
+  /** Like `read`, with the timeout of `#inBackground`. */
+  readInBackground(): Promise<CatalogView> {
+    return this.#inBackground((timeoutMs) => this.read(timeoutMs))
+  }
+
+  /** Like `update`, as the supervisor and with the timeout of `#inBackground`. */
+  updateInBackground(plan: CatalogPlan): Promise<StoreCatalog> {
+    return this.#inBackground((timeoutMs) => this.update(this.ownWriter, timeoutMs, plan))
   }
 
   /** Reads the catalog linearizably. Rejects with a QuorateError. */

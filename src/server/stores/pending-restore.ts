@@ -8,8 +8,6 @@ import type { MainStore } from './main-store.ts'
 import * as files from './store-directory.ts'
 import { observeStores, type ObservedStore } from './store-status.ts'
 
-const CATALOG_TIMEOUT_MS = 2_000
-
 /** Returns why the restore must never take effect. `namesakes` are the stores with its name, the current one first. */
 export function rejectionOf(
   { catalog }: CatalogView,
@@ -65,7 +63,7 @@ export async function registerRestore(
 ): Promise<void> {
   const { id, name } = restored
   let rejection: string | undefined
-  await main.update(main.ownWriter, CATALOG_TIMEOUT_MS, async (view) => {
+  await main.updateInBackground(async (view) => {
     if (view.catalog.stores.some((row) => row.id === id && row.owner === view.owner)) return []
     const stores = await observe(main, view)
     const namesakes = stores.filter(({ row }) => row.name === name)

@@ -7,7 +7,6 @@ import { ownRows } from './catalog-changes.ts'
 import type { MainStore } from './main-store.ts'
 import type { LocalStoreReport } from './reports.ts'
 
-const CATALOG_TIMEOUT_MS = 2_000
 const PAUSE_MS = 500
 
 export class StartupCheck {
@@ -49,7 +48,7 @@ export class StartupCheck {
   /** Includes the stores that are unregistered or moving away, because they may still need this machine's vote. */
   async #behind(main: MainStore, report: () => Promise<readonly LocalStoreReport[]>): Promise<string[]> {
     // Only a linearizable read shows all stores of a machine whose disk was replaced.
-    const rows = ownRows(await main.read(CATALOG_TIMEOUT_MS))
+    const rows = ownRows(await main.readInBackground())
     const local = await report()
     const expected = [
       ...rows.filter(({ phase, machines }) => phase === 'running' && machines.includes(this.#machine)),

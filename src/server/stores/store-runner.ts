@@ -22,7 +22,6 @@ import * as files from './store-directory.ts'
 /** The pause between steps, for a store that is changing and for an idle one. A change to the row ends it early. */
 const BUSY_PAUSE_MS = 200
 const IDLE_PAUSE_MS = 1_000
-const CATALOG_TIMEOUT_MS = 2_000
 
 export interface RunnerContext {
   readonly config: NodeConfig
@@ -213,7 +212,7 @@ export class StoreRunner {
   }
 
   async #confirm(facts: StoreFacts): Promise<StoreFacts | undefined> {
-    const view = await this.#context.main()?.read(CATALOG_TIMEOUT_MS)
+    const view = await this.#context.main()?.readInBackground()
     if (view === undefined) return undefined
     const row = this.offer(view)
     return row === undefined ? { ...facts, confirmation: 'missing' } : { ...facts, row, confirmation: 'current' }
@@ -328,8 +327,7 @@ export class StoreRunner {
   }
 
   async #markRunning(): Promise<void> {
-    const main = this.#context.main()
-    await main?.update(main.ownWriter, CATALOG_TIMEOUT_MS, (view) => {
+    await this.#context.main()?.updateInBackground((view) => {
       const row = this.offer(view)
       return row?.phase === 'bootstrapping' ? [{ ...row, phase: 'running' }] : []
     })

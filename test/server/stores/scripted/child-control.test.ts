@@ -6,7 +6,7 @@ import { ChildControl } from '../../../../src/server/stores/child-control.ts'
 vi.mock('../../../../src/server/start-node.ts', () => ({ startWith: vi.fn() }))
 
 async function open(status = {}) {
-  const [listen, changeMembers] = [vi.fn(), vi.fn()]
+  const [listen, changeMembers] = [vi.fn(async () => {}), vi.fn()]
   startWith.mockReset().mockResolvedValue({ node: { status: () => status, changeMembers }, listen, close() {} })
   const control = new ChildControl({ config: { initialCluster: ['s1.n1'] } })
   return { control, running: await control.start(), listen, changeMembers }
@@ -29,6 +29,12 @@ test('opening the port is retried until it has succeeded once', async () => {
   await expect(control.handle({ kind: 'listen' })).rejects.toThrow('EADDRINUSE')
   for (let count = 0; count < 2; count++) await control.handle({ kind: 'listen' })
   expect(listen).toHaveBeenCalledTimes(2)
+})
+
+test('a request to open the port waits for the one that is in progress', async () => {
+  const { control, listen } = await open()
+  await Promise.all([control.handle({ kind: 'listen' }), control.handle({ kind: 'listen' })])
+  expect(listen).toHaveBeenCalledTimes(1)
 })
 
 test.each([

@@ -95,6 +95,15 @@ test('a silent machine delays one connection, and is then tried last for a while
   }
 })
 
+test('the last machine gets more time to connect', async () => {
+  const { accepted, response } = await (await startRelay(SILENT))()
+  vi.advanceTimersByTime(9_000)
+  await new Promise((resolve) => setImmediate(resolve))
+  expect(accepted.destroyed).toBe(false)
+  vi.advanceTimersByTime(1_000)
+  expect(await response).toBe('ECONNRESET')
+})
+
 test('an established connection has no timeout, and outlives changes of its route', async () => {
   const [a, b] = [await startNode('a'), await startNode('b')]
   const open = await startRelay(a.address)
