@@ -1,5 +1,5 @@
 // Routes the peer connections of a real cluster through relays, so that a test can partition a node from its peers
-// while its clients still reach it.
+// while its clients still reach it, or slow down the links.
 import { connect, type Server, type Socket } from 'node:net'
 import { present } from '../../src/lib/assert.ts'
 import { decodeHello } from '../../src/transport/handshake-codec.ts'
@@ -8,7 +8,22 @@ import { claimBlock, listen, RealNode, stopListening, type RealCluster } from '.
 /** A connection starts with the magic and the fixed fields of the hello frame. The last is the header's length. */
 const HELLO_OFFSET = 4 + 12
 
+/** Each node sends through one such link, which all its connections share. */
+export interface ThinLink {
+  /** The delay in one direction. */
+  readonly delayMs: number
+  readonly bytesPerMs: number
+  /** A connection is not read again until its data is this close to being sent. */
+  readonly queueMs: number
+}
+
+const PIECE_BYTES = 16_384
+
 export class PeerRelays {
+  /** Must not be unset while data flows. */
+  link: ThinLink | undefined
+  /** When each node's link will have sent all queued data. */
+  readonly #idleAtMs = new Map<string | undefined, number>()
   /** The name of the node whose peer traffic is dropped silently, in both directions. */
   partitioned: string | undefined
   readonly #servers: Server[] = []
@@ -44,9 +59,11 @@ export class PeerRelays {
     })
     const forward = (from: Socket, to: Socket): void => {
       this.#sockets.add(from.setNoDelay())
+      const send = this.#sender(from, to)
       from.on('data', (bytes: Buffer) => {
         const { partitioned } = this
-        if (partitioned === undefined || (partitioned !== calleeName && partitioned !== callerName)) to.write(bytes)
+        if (partitioned === undefined || (partitioned !== calleeName && partitioned !== callerName))
+          send(bytes, from === caller ? callerName : calleeName)
       })
       from.on('error', () => to.destroy())
       from.on('close', () => {
@@ -56,6 +73,30 @@ export class PeerRelays {
     }
     forward(caller, callee)
     forward(callee, caller)
+  }
+
+  /** Returns a function that passes data through the link of the node that sent it. */
+  #sender(from: Socket, to: Socket): (bytes: Buffer, name: string | undefined) => void {
+    const pieces: Buffer[] = []
+    return (bytes, name) => {
+      const { link } = this
+      if (link === undefined) {
+        to.write(bytes)
+        return
+      }
+      const now = performance.now()
+      let queuedMs = Math.max(0, (this.#idleAtMs.get(name) ?? 0) - now)
+      for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
+        pieces.push(bytes.subarray(at, at + PIECE_BYTES))
+        queuedMs += pieces.at(-1)!.length / link.bytesPerMs
+        // Timers may fire out of order, so each one writes the oldest piece.
+        setTimeout(() => to.write(pieces.shift()!), queuedMs + link.delayMs)
+      }
+      this.#idleAtMs.set(name, now + queuedMs)
+      if (queuedMs <= link.queueMs) return
+      from.pause()
+      setTimeout(() => from.resume(), queuedMs - link.queueMs)
+    }
   }
 }
 

@@ -1,0 +1,44 @@
+// Tests real processes behind a slow name server and on thin links.
+import { execFile, spawnSync } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
+import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
+import { expect, it, onTestFinished } from 'vitest'
+import { PeerRelays } from '../../support/peer-relays.ts'
+import { RealCluster } from '../../support/real-cluster.ts'
+
+const NAMESPACES = '-rnm'
+const hasNamespaces = spawnSync('unshare', [NAMESPACES, 'ip', 'link', 'set', 'lo', 'up']).status === 0
+
+// The name server needs private namespaces, which `unshare` and `ip` provide only on Linux.
+it.skipIf(!hasNamespaces)('a cluster forms although lookups take 3 s, and one name never resolves', async () => {
+  const program = fileURLToPath(new URL('../../support/slow-dns-cluster.ts', import.meta.url))
+  const { stdout } = await promisify(execFile)('unshare', [
+    NAMESPACES,
+    process.execPath,
+    '--import',
+    'tsx',
+    program,
+    '4',
+    '3000',
+  ])
+  expect(JSON.parse(stdout)).toMatchObject({
+    status: 201,
+    warning: expect.stringContaining('the DNS lookup of n4 has been running for'),
+    lookupsOfDead: 3,
+  })
+})
+
+it('large values neither depose the leader nor fail on links of 10 Mbit/s with round trips of 150 ms', async () => {
+  const cluster = await RealCluster.create()
+  onTestFinished(() => cluster.close())
+  const relays = await PeerRelays.insert(cluster)
+  onTestFinished(() => relays.close())
+  relays.link = { delayMs: 75, bytesPerMs: 1_250, queueMs: 40 }
+  await cluster.whole()
+  const [leader, [follower]] = [await cluster.leader(), await cluster.followers()]
+  const { term } = (await leader.status())!
+  for (const node of [leader, follower, leader])
+    expect((await node.http('PUT', '/v1/kv/large?timeout=60s', randomBytes(1_400_000))).status).toBeLessThan(300)
+  expect(await leader.status()).toMatchObject({ role: 'leader', term })
+})
