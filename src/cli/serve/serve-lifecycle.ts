@@ -34,6 +34,8 @@ export interface Supervision {
   readonly stopStores?: () => Promise<void>
   /** Passes a notice to the node and to the machine's additional stores. */
   readonly notify?: (notice: NodeNotice) => void
+  /** Called before an exit that a signal forces while disk calls may be pending. */
+  readonly killIfExitHangs?: (graceSeconds: number) => void
 }
 
 /**
@@ -41,6 +43,9 @@ export interface Supervision {
  * engines send SIGKILL.
  */
 export const CLOSE_DEADLINE_MS = 8_000
+
+/** With the deadline, this is still less than ten seconds. */
+const FORCED_EXIT_SECONDS = 1
 
 const PARENT_GONE = 'the parent process has exited'
 const SIGNALS = ['SIGTERM', 'SIGINT'] as const
@@ -117,6 +122,7 @@ class Lifecycle {
     if (this.#firstSignalAtMs !== undefined) {
       if (performance.now() - this.#firstSignalAtMs < SAME_SIGNAL_MS) return
       log.warn(`${reason} again: exiting immediately`)
+      this.#supervision.killIfExitHangs?.(FORCED_EXIT_SECONDS)
       this.#exit(1)
       return
     }
@@ -134,6 +140,7 @@ class Lifecycle {
     if (this.#node === undefined) {
       // No requests are pending, and every startup step is crash-safe.
       log.info(`${reason} while starting: stopped`)
+      this.#supervision.killIfExitHangs?.(CLOSE_DEADLINE_MS / 1_000)
       this.#exit(0)
       return
     }
@@ -142,10 +149,10 @@ class Lifecycle {
   }
 
   async #close(node: StoppableNode): Promise<void> {
-    const deadline = setTimeout(
-      () => this.#exitWithError(undefined, `shutdown did not finish within ${CLOSE_DEADLINE_MS} ms: exiting`),
-      CLOSE_DEADLINE_MS,
-    )
+    const deadline = setTimeout(() => {
+      this.#supervision.killIfExitHangs?.(FORCED_EXIT_SECONDS)
+      this.#exitWithError(undefined, `shutdown did not finish within ${CLOSE_DEADLINE_MS} ms: exiting`)
+    }, CLOSE_DEADLINE_MS)
     try {
       await Promise.all([node.close(), this.#supervision.stopStores?.()])
     } catch (error) {

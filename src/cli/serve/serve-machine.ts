@@ -1,4 +1,5 @@
 // The processes of a machine: the one that runs the node of `main` and the store supervisor, and one for each store.
+import { killIfExitHangs } from './exit-watchdog.ts'
 import { systemClock } from '../../system-clock.ts'
 import type { NodeConfig } from '../../server/config/index.ts'
 import { createLogger, type NodeLog } from '../../server/observability/logger.ts'
@@ -53,7 +54,7 @@ export function serveMachine(config: NodeConfig, warnings: readonly string[], on
     started?.notify(notice)
     supervisor?.notify(notice)
   }
-  superviseNode({ nodeLog, host: process, version: VERSION, config, start, stopStores, notify })
+  superviseNode({ nodeLog, host: process, version: VERSION, config, start, stopStores, notify, killIfExitHangs })
 }
 
 /** The first message from the supervisor has the configuration, and all later ones are requests. */
@@ -76,7 +77,7 @@ export function serveStore(onStarted: () => void): void {
       onStarted()
       return node
     }
-    superviseNode({ nodeLog, host: process, version: VERSION, config, start, isStore: true, notify })
+    superviseNode({ nodeLog, host: process, version: VERSION, config, start, isStore: true, notify, killIfExitHangs })
   }
   process.on('message', (message: ChildSetup | CallRequest<ChildRequest>) => {
     if ('config' in message) run(message)
