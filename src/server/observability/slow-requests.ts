@@ -23,8 +23,8 @@ const CAUSES: Readonly<Record<RequestRole, Partial<Record<StageName, string>>>> 
   },
   follower: {
     wait: 'for a leader to accept it',
-    quorum: 'for the leader and a majority to store it (the leader logs the cause under the same entry)',
-    apply: 'for this node to apply earlier writes, or to read old values',
+    quorum: 'for the leader and a majority to store it (unless this node is behind, the leader logs the same entry)',
+    apply: 'for this node to store it, to apply earlier writes, or to read old values',
   },
   read: {
     confirm: 'for the leader to confirm its leadership (a slow network, or a busy leader)',
