@@ -117,6 +117,7 @@ export class QuorateNode implements facade.NodeWithValues {
       proposer: this.#services.proposer,
       writes: this.#services.writes,
       isPurgedRetry: (command) => this.#services.isPurgedRetry(command),
+      isStalled: (peer) => this.#health.isPeerStalled(peer),
       rejection: (command) => this.#rejection(command),
     })
     this.#accessControl = new AccessControl(this, this.#services, () => this.#cluster.awaitPropagation())

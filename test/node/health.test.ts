@@ -203,6 +203,21 @@ it('a write that waits for earlier ones on a node that is behind does not fail w
   end()
 })
 
+it('a member with a hung disk adds nothing to the failure tolerance', async () => {
+  const { leader, follower, other } = await start()
+  const view = () => cluster.settled(cluster.node(other).cluster())
+  const end = FAULTS.log(follower)
+  await cluster.mustPut(leader, 'k', 'second')
+  await cluster.advance(STALL_MS / 2)
+  expect((await view()).tolerance).toBe(1)
+  await cluster.advance(STALL_MS)
+  const { tolerance, members } = await view()
+  expect([tolerance, members.filter((member) => member.stalled).map(({ name }) => name)]).toEqual([0, [follower]])
+  end()
+  await expectRecovery()
+  expect((await view()).tolerance).toBe(1)
+})
+
 it('a burst of reads that wait for a revision does not look like the loss of the leader', async () => {
   const { follower } = await start()
   for (let at = 0; at < 100; at++) cluster.read(follower, 'k', { consistency: 'stale', minRevision: 1_000 })

@@ -23,6 +23,16 @@ const cluster = (tolerance, members = ['n1', 'n2', 'n3'].map((name) => member(na
 })
 
 describe('the cluster summary', () => {
+  it('names a stalled member', () => {
+    const stalled = member('n3', { stalled: true })
+    expect(summarize(cluster(0, [member('n1'), member('n2'), stalled]))).toEqual({
+      health: 'warning',
+      text: 'n3 is stalled',
+      meaning: 'If another voter fails, writes are unavailable until it recovers.',
+    })
+    expect(stateOf(stalled, true).health).toBe('bad')
+  })
+
   it.each([
     [3, 0, 'good', 'All 3 members are up', 'The cluster tolerates the failure of 1 voter.'],
     [5, 0, 'good', 'All 5 members are up', 'The cluster tolerates the failure of 2 voters.'],

@@ -22,7 +22,7 @@ import { purgeStatus } from '../purge/purge-status.ts'
 import type { Reads } from '../reads/reads.ts'
 import type { Proposer } from '../writes/proposer.ts'
 import type { Writes } from '../writes/writes.ts'
-import { ControlPlane } from './control-plane.ts'
+import { ControlPlane, type ControlParts } from './control-plane.ts'
 import { declaredLost, lostData, peerHandlers, removedMember, restartToJoin } from './peer-handlers.ts'
 import { LostClusterFencing } from './lost-cluster-fencing.ts'
 import { IncarnationRegistration } from './registration.ts'
@@ -44,6 +44,7 @@ export interface ClusterServicesParts {
   readonly writes: Writes
   readonly rejection: (command: ClientCommand) => QuorateError | undefined
   readonly isPurgedRetry: (command: ClientCommand) => boolean
+  readonly isStalled: ControlParts['isStalled']
 }
 
 export class ClusterServices {
@@ -109,6 +110,7 @@ export class ClusterServices {
       integrity: this.integrity,
       eraser: this.#eraser,
       isFormed: () => this.#registration.isDone && this.memberCheck === 'ok',
+      isStalled: parts.isStalled,
       rescue: (hash, createdAtMs) => this.#rescue(hash, createdAtMs),
       onDeclaredLost: (reason) => this.#declaredLost(reason),
     })

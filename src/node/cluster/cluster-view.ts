@@ -3,9 +3,11 @@ import { CLUSTER_VERSION_MAX } from '../../api/cluster-version.ts'
 import type { ClusterStatus, MemberStatus } from '../../api/json/status.ts'
 import { unreachable } from '../../lib/assert.ts'
 import { isVoter } from '../../raft/quorum.ts'
+import type { ClusterConfiguration } from '../configuration.ts'
 import { describeMismatch, type ConsistencyReport } from '../integrity/consistency-check.ts'
 import type { MembershipManager } from '../members/membership-manager.ts'
 import { changeInProgress } from '../members/describe-change.ts'
+import { toleranceOf } from '../members/plan-change.ts'
 import type { MemberInfo, PeerTransport } from '../ports.ts'
 import type { NodeId, PeerStatus, RaftNode, RoleChange } from '../../raft/index.ts'
 
@@ -18,7 +20,9 @@ export interface ClusterViewSource {
   readonly raft: RaftNode
   readonly transport: Pick<PeerTransport, 'hello'>
   readonly clusterVersion: number
-  readonly membership: Pick<MembershipManager, 'waiting' | 'isAlive' | 'tolerance'>
+  readonly membership: Pick<MembershipManager, 'waiting' | 'isAlive'>
+  readonly configuration: ClusterConfiguration
+  readonly isStalled: (member: NodeId) => boolean
   readonly sentSnapshotBytes: ReadonlyMap<NodeId, number>
   readonly comparison: ConsistencyReport | undefined
   readonly nameOf: (member: NodeId) => string
@@ -31,13 +35,13 @@ export function describeCluster(source: ClusterViewSource): ClusterStatus {
   const members = source.members.map((member) =>
     member.id === source.self.id ? describeSelf(source, member) : describePeer(source, member, peers.get(member.id)),
   )
-  const { clusterId, clusterVersion, membership, comparison, nameOf } = source
+  const { clusterId, clusterVersion, membership, configuration, isStalled, comparison, nameOf } = source
   members.sort((a, b) => (a.name < b.name ? -1 : 1))
   return {
     clusterId,
     clusterVersion,
     term: raft.term,
-    tolerance: raft.isLeader ? membership.tolerance : null,
+    tolerance: raft.isLeader ? toleranceOf(configuration, (id) => membership.isAlive(id) && !isStalled(id)) : null,
     comparedIndex: comparison?.comparedIndex ?? null,
     difference: comparison?.difference === undefined ? null : describeMismatch(comparison.difference, nameOf),
     ...changeInProgress(raft, nameOf),
@@ -69,7 +73,7 @@ function describeSelf({ raft, url, version }: ClusterViewSource, { id, name, pee
 
 /** Only the leader knows the progress of its peers; other nodes report null. */
 function describePeer(
-  { raft, transport, membership, urlOf, sentSnapshotBytes }: ClusterViewSource,
+  { raft, transport, membership, urlOf, sentSnapshotBytes, isStalled }: ClusterViewSource,
   { id, name, peer }: MemberInfo,
   progress: PeerStatus | undefined,
 ): MemberStatus {
@@ -89,6 +93,7 @@ function describePeer(
     lagEntries: progress === undefined ? null : raft.lastIndex - progress.matchIndex,
     ...(sentSnapshotBytes.has(id) && { snapshotBytes: sentSnapshotBytes.get(id)! }),
     reachable: isReachable,
+    ...(isReachable === true && isStalled(id) && { stalled: true }),
     version: hello?.version ?? null,
     supports: hello === undefined ? null : (hello.clusterVersionMax ?? 1),
     waitsFor: waiting?.reason ?? null,

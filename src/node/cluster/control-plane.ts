@@ -7,7 +7,7 @@ import type { MemberRequest, MembersAnswer } from '../../api/json/members.ts'
 import type { ClusterStatus } from '../../api/json/status.ts'
 import { unreachable } from '../../lib/assert.ts'
 import { BackupAssignment } from './backup-assignment.ts'
-import { describeCluster } from './cluster-view.ts'
+import { describeCluster, type ClusterViewSource } from './cluster-view.ts'
 import type { NodeDriver } from '../driver/node-driver.ts'
 import type { NodeOptions, NodePorts } from '../node-options.ts'
 import type { Integrity } from '../integrity/integrity.ts'
@@ -54,6 +54,7 @@ export interface ControlParts {
   readonly eraser: Eraser
   /** Whether this node is a full member of a running cluster. */
   readonly isFormed: () => boolean
+  readonly isStalled: ClusterViewSource['isStalled']
   /** Creates an admin token with the given hash. */
   readonly rescue: (hash: string, createdAtMs: number) => Promise<void>
   /** Called when an operator has declared this node's cluster lost. */
@@ -72,6 +73,7 @@ export class ControlPlane {
   readonly #eraser: Eraser
   readonly #members: MemberRequests
   readonly #backupAssignment: BackupAssignment
+  readonly #isStalled: ControlParts['isStalled']
   readonly #rescue: ControlParts['rescue']
   readonly #onDeclaredLost: ControlParts['onDeclaredLost']
   readonly #onRoleChange = new Set<() => void>()
@@ -85,6 +87,7 @@ export class ControlPlane {
     this.#membership = parts.membership
     this.#integrity = parts.integrity
     this.#eraser = parts.eraser
+    this.#isStalled = parts.isStalled
     this.#rescue = parts.rescue
     this.#onDeclaredLost = parts.onDeclaredLost
     this.#backupAssignment = new BackupAssignment(ports.clock, options.self, () => parts.roster.others)
@@ -227,6 +230,8 @@ export class ControlPlane {
       ...this.#options,
       members: this.#roster.members,
       membership: this.#membership,
+      configuration: this.#roster.configuration,
+      isStalled: this.#isStalled,
       transport: this.#ports.transport,
       raft: this.#driver.raft,
       clusterVersion: this.#upgrade.version,

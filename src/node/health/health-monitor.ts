@@ -1,11 +1,12 @@
 // Keeps the current verdict on a node's progress and the list of slow parts, and logs their changes.
 import type { NodeStatus } from '../../api/json/status.ts'
+import type { NodeId } from '../../raft/index.ts'
 import type { Roster } from '../members/roster.ts'
 import type { Logger, PeerTransport } from '../ports.ts'
 import { ProgressMeter, type ProgressSources } from './progress-meter.ts'
 import { SlowPartLog } from './slow-part-log.ts'
 import { slowParts, type PeerFacts, type SlowPart } from './slow-parts.ts'
-import { decideStall, type Stall } from './stall.ts'
+import { decideStall, STALL_MS, type Stall } from './stall.ts'
 
 export interface HealthSources extends ProgressSources {
   readonly transport: Pick<PeerTransport, 'roundTripMs' | 'connectionProblem'>
@@ -28,6 +29,11 @@ export class HealthMonitor {
 
   get stall(): Stall | undefined {
     return this.#stall
+  }
+
+  /** Whether this node leads, and the peer responds without storing entries. */
+  isPeerStalled(peer: NodeId): boolean {
+    return this.#meter.replicationWaitMs(peer) >= STALL_MS
   }
 
   /** The fields of the node's status. A healthy node has none. */

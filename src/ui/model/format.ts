@@ -66,6 +66,8 @@ export function summarize({
   if (unreachable.length === 1) return { health: 'warning', text: `${unreachable[0]!.name} is unreachable`, meaning }
   if (unreachable.length > 1)
     return { health: 'warning', text: `${unreachable.length} of ${members.length} members are unreachable`, meaning }
+  const stalled = members.find((member) => member.stalled === true)
+  if (stalled !== undefined) return { health: 'warning', text: `${stalled.name} is stalled`, meaning }
   if (change !== undefined) return { health: 'warning', text: 'Membership change in progress', meaning }
   const all = ['The only member is', 'Both members are'][members.length - 1] ?? `All ${members.length} members are`
   return { health: 'good', text: `${all} up`, meaning }
@@ -75,7 +77,9 @@ export function summarize({
 function describeTolerance(tolerance: number, members: readonly MemberStatus[]): string {
   if (members.length === 1)
     return 'A single node has no redundancy. With three voters, the cluster tolerates one failure.'
-  const more = members.some((member) => isVoter(member) && member.reachable === false) ? 'more ' : ''
+  const more = members.some((member) => isVoter(member) && (member.reachable === false || member.stalled === true))
+    ? 'more '
+    : ''
   if (tolerance > 0) return `The cluster tolerates the failure of ${plural(tolerance, `${more}voter`)}.`
   return `If ${more === '' ? 'a' : 'another'} voter fails, writes are unavailable until it recovers.`
 }
@@ -101,10 +105,11 @@ export function roleOf({ kind, role, standby, reachable }: MemberStatus): 'Leade
 
 /** Describes a member's replication state, or what it is waiting for. */
 export function stateOf(
-  { kind, role, reachable, lagEntries, standby, waitsFor }: MemberStatus,
+  { kind, role, reachable, stalled, lagEntries, standby, waitsFor }: MemberStatus,
   hasLeader: boolean,
 ): Summary {
   if (reachable === false) return { health: 'bad', text: 'Unreachable' }
+  if (stalled === true) return { health: 'bad', text: 'Responds, but stores no entries' }
   if (!hasLeader) return { health: 'warning', text: reachable === null ? 'Status unknown' : 'Waiting for a leader' }
   if (role === 'leader') return { health: 'good', text: 'Leads the cluster' }
   if (kind === 'learner' && waitsFor !== null) return { health: standby === true ? 'good' : 'warning', text: waitsFor }
