@@ -99,3 +99,16 @@ it('SIGTERM ends a node whose disk hangs, and it restarts with its data', async 
   await start(node).ready()
   expect((await node.http('GET', '/v1/kv/kept')).text).toBe('before')
 })
+
+it('elects a leader although the vote of the only other node takes 800 ms to sync', async (context) => {
+  const cluster = await startCluster(context)
+  const leader = await cluster.leader()
+  const survivors = await cluster.followers()
+  setSyncMs(survivors[0]!, 800)
+  await until('a write succeeds', () => put(survivors[0]!))
+  const before = (await leader.status())!.term
+  await leader.stop()
+  for (const node of survivors) await until(`${node.name} accepts a write`, () => put(node))
+  for (const node of survivors) await node.ready()
+  expect((await survivors[1]!.status())!.term - before).toBeLessThan(10)
+})
