@@ -93,7 +93,8 @@ export class PeerRelays {
         setTimeout(() => to.write(pieces.shift()!), queuedMs + link.delayMs)
       }
       this.#idleAtMs.set(name, now + queuedMs)
-      if (queuedMs <= link.queueMs) return
+      // Small messages fit into any TCP window. Pausing for each one would limit their rate.
+      if (queuedMs <= link.queueMs || bytes.length < PIECE_BYTES) return
       from.pause()
       setTimeout(() => from.resume(), queuedMs - link.queueMs)
     }
