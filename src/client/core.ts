@@ -34,7 +34,6 @@ import type { BatchedReadOptions } from './calls/pending-read.ts'
 export type AcceptedResult = Exclude<CommandResult, { kind: 'refused' | 'precondition-failed' | 'replayed' }>
 
 export interface ClientCoreSettings extends CallQueueLimits {
-  readonly timeoutMs: number
   /** The author recorded in the history, or '' for none. */
   readonly name: string
 }
@@ -42,7 +41,6 @@ export interface ClientCoreSettings extends CallQueueLimits {
 export class ClientCore implements CallHost {
   readonly context: CallContext
   readonly prng: Prng
-  readonly timeoutMs: number
   readonly inflightMax: number
   readonly #queue: CallQueue
   /** Every request in flight, including batches and internal requests. `close` cancels them. */
@@ -64,7 +62,6 @@ export class ClientCore implements CallHost {
   constructor(context: CallContext, prng: Prng, settings: ClientCoreSettings) {
     this.context = context
     this.prng = prng
-    this.timeoutMs = settings.timeoutMs
     this.inflightMax = settings.inflightMax
     this.#reads = new ReadBatcher(this)
     this.metadata = new ChangeMetadataSource(this, settings.name)
@@ -91,14 +88,12 @@ export class ClientCore implements CallHost {
   /** Runs a request, queueing it while `inflightMax` calls are in flight. Requests with `isApart` bypass the limit. */
   async run<T>(request: ClientRequest<T>, options: CallOptions, endpoint?: string): Promise<T> {
     const only = endpoint === undefined ? undefined : this.#endpoint(endpoint)
-    const { timeoutMs = this.timeoutMs, signal } = options
+    const timeout = this.context.pace.deadline(options.timeoutMs)
+    const settings = { timeout, signal: options.signal, only }
     this.assertOpen()
-    if (request.isApart === true) return this.track(new Call(this.context, request, { timeoutMs, signal, only }))
-    if (!this.#queue.mustWait) return this.#runNow(request, { timeoutMs, signal, only })
-    return this.#queue.wait({ name: request.name, timeoutMs, signal }, (calledAtMs) => {
-      const leftMs = Math.max(1, calledAtMs + timeoutMs - this.context.clock.now())
-      return this.#runNow(request, { timeoutMs: leftMs, signal, only })
-    })
+    if (request.isApart === true) return this.track(new Call(this.context, request, settings))
+    if (!this.#queue.mustWait) return this.#runNow(request, settings)
+    return this.#queue.wait(request.name, options, () => this.#runNow(request, settings))
   }
 
   async #runNow<T>(request: ClientRequest<T>, settings: CallSettings): Promise<T> {
@@ -125,8 +120,7 @@ export class ClientCore implements CallHost {
   get(key: Key, options: BatchedReadOptions): Promise<GetResult | undefined> {
     this.assertOpen()
     if (!this.#queue.mustWait) return this.#reads.read(key, options, this.context.store.lastRevision)
-    const { timeoutMs = this.timeoutMs, signal } = options
-    return this.#queue.wait({ name: 'get', timeoutMs, signal }, (calledAtMs) =>
+    return this.#queue.wait('get', options, (calledAtMs) =>
       this.#reads.read(key, options, this.context.store.lastRevision, calledAtMs),
     )
   }
@@ -201,20 +195,17 @@ export class ClientCore implements CallHost {
    * is `unknown` if the response is lost.
    */
   async #writeCoordination(command: ClientCommand, options: WriteCallOptions): Promise<WriteOutcome> {
-    const { clock } = this.context
-    const deadlineMs = clock.now() + (options.timeoutMs ?? this.timeoutMs)
+    const deadline = this.context.pace.deadline(options.timeoutMs)
     const written = await this.#enqueueWrite(command, options)
     if (!isRejection(written.result, 'too-many-sessions')) return written
-    const timeoutMs = Math.max(1, Math.floor(deadlineMs - clock.now()))
-    return this.writeWithoutSession(command, { ...options, timeoutMs, kind: 'write' })
+    return this.writeWithoutSession(command, { ...options, timeoutMs: deadline.stepMs, kind: 'write' })
   }
 
   #enqueueWrite(command: ClientCommand, options: WriteCallOptions): Promise<WriteOutcome> {
     this.assertOpen()
     const sessions = present(this.sessions, 'the session writer of a client with sessions')
     if (!this.#queue.mustWait) return sessions.write(command, options)
-    const { name, timeoutMs = this.timeoutMs, signal } = options
-    return this.#queue.wait({ name, timeoutMs, signal }, (calledAtMs) => sessions.write(command, options, calledAtMs))
+    return this.#queue.wait(options.name, options, (calledAtMs) => sessions.write(command, options, calledAtMs))
   }
 
   /**
@@ -254,12 +245,13 @@ export class ClientCore implements CallHost {
   }
 
   /** Executes an idempotent command for such work, bypassing the call queue. */
-  async writeWhileClosing(command: ClientCommand, name: string, timeoutMs: number): Promise<void> {
+  async writeWhileClosing(command: ClientCommand, name: string, timeoutMs: number | undefined): Promise<void> {
     const attempts = { count: 0 }
     const request = commandRequest(command, { name, kind: 'repeatable', attempts, isUrgent: true })
-    // Each attempt gets a third of the timeout, so that a silent node does not use up the time that `close` waits.
-    const settings = { timeoutMs: this.#isClosed ? Math.min(timeoutMs, FINISH_MS_MAX) : timeoutMs, signal: undefined }
-    const call = new Call(this.context, request, settings)
+    // The timeout determines when a silent node is left, which must happen within the time that `close` waits.
+    const deadline = this.context.pace.deadline(timeoutMs)
+    const timeout = this.#isClosed ? Math.min(deadline.timeoutMs, FINISH_MS_MAX) : deadline
+    const call = new Call(this.context, request, { timeout, signal: undefined })
     if (this.closed.aborted) call.close()
     const unlisten = this.context.abortListeners.add(this.closed, () => call.close())
     const result = await call.run().finally(unlisten)
@@ -315,14 +307,15 @@ export function commandRequest(
   const request = batchRequest({
     name,
     kind,
-    body: () => body,
+    body: () => {
+      attempts.count++
+      return body
+    },
     parse: (response) => {
       const item = parseCommandOutcomes(response, 1)[0]!
       if (item.kind === 'error') throw new ResponseError(failureOfItem(item))
-      attempts.count++
       return item.result
     },
-    onFailure: () => void attempts.count++,
     isApart: isUrgent,
   })
   return restrictToStore(request, onlyIn)

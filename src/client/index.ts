@@ -81,6 +81,7 @@ export type { TlsClientOptions } from './options/options.ts'
 export { Cancellation, TransportError } from './connection/transport.ts'
 export type {
   ClientClock,
+  RequestProgress,
   Transport,
   TransportFailure,
   TransportRequest,

@@ -6,6 +6,7 @@ import { ClientCore } from './core.ts'
 import { Discovery } from './connection/discovery.ts'
 import { parseEndpoints } from './connection/endpoint-address.ts'
 import { Endpoints } from './connection/endpoints.ts'
+import { Pace } from './connection/pace.ts'
 import { DEFAULTS, type ClientOptions } from './options/options.ts'
 import { SessionWriter } from './sessions/session-writer.ts'
 import { RespondingStore, type ExpectedStore } from './connection/store-tracking.ts'
@@ -45,6 +46,7 @@ export function openCore(options: ClientOptions, given: ClientPorts, client: obj
   const context = {
     transport: withToken(ports.transport ?? new LazyTransport(options.tls, expected), options),
     clock,
+    pace: new Pace(clock, options.timeoutMs),
     prng: prng.fork('pauses'),
     endpoints: new Endpoints(urls, prng.fork('endpoints'), () => clock.now()),
     readFrom: options.readFrom ?? DEFAULTS.readFrom,
@@ -53,7 +55,6 @@ export function openCore(options: ClientOptions, given: ClientPorts, client: obj
     store: new RespondingStore(expected?.identity),
   }
   const core = new ClientCore(context, prng.fork('ids'), {
-    timeoutMs: options.timeoutMs ?? DEFAULTS.timeoutMs,
     name: options.name ?? '',
     inflightMax: options.inflightMax ?? DEFAULTS.inflightMax,
     // If only `inflightMax` is set, excess calls are rejected instead of queued.

@@ -100,11 +100,10 @@ describe('QUORATE_TIMEOUT', () => {
       })
     vi.stubEnv('QUORATE_TIMEOUT', '50S\r')
     await quorate(['put', 'k', 'v'])
-    // Each attempt gets a third of the timeout.
     await quorate(['get', 'k', '--timeout', '3s'])
-    expect(cluster.node.reads.at(-1)!.options.timeoutMs).toBeLessThanOrEqual(1_000)
+    expect(cluster.node.reads.at(-1)!.options.timeoutMs).toBeLessThanOrEqual(3_000)
     await quorate(['get', 'k'])
-    expect(cluster.node.reads.at(-1)!.options.timeoutMs).toBeGreaterThan(1_000)
+    expect(cluster.node.reads.at(-1)!.options.timeoutMs).toBeGreaterThan(30_000)
   })
 
   test('counts as unset if it is empty, like all variables', async () => {

@@ -195,11 +195,57 @@ test('idle connections to an IP address are replaced when one of them is silent'
   await client.version()
 })
 
-test('connections are kept while the name cannot be resolved', async () => {
+async function dropped(warmUp: (client: Client) => Promise<unknown>, options: Partial<ClientOptions> = {}) {
+  const { relays, url, open } = await serve(1)
+  const client = open({ endpoints: url.replace(NAME, relays[0].address), ...options })
+  await warmUp(client)
+  for (const socket of relays[0].sockets) socket.removeAllListeners('data')
+  return client
+}
+const versions = (client: Client) => Promise.all(Array.from({ length: 64 }, () => client.version()))
+
+describe('after all idle connections were dropped silently', () => {
+  test('a write in a session is applied once', async () => {
+    const client = await dropped((own) => own.add('n', 1))
+    await client.add('n', 1)
+    expect((await client.get('n'))?.text()).toBe('2')
+  })
+
+  test('calls that occupy every connection succeed', async () => {
+    expect(await versions(await dropped(versions))).toHaveLength(64)
+  })
+
+  test('a call succeeds although other requests to the address get responses', async () => {
+    const client = await dropped(inParallel)
+    let isDone = false
+    const version = client.version().finally(() => (isDone = true))
+    await expect.poll(() => client.get('key').then(() => isDone)).toBe(true)
+    await version
+  })
+
+  test('a write without a session uses a new connection', async () => {
+    const client = await dropped((own) => own.put('key', '1'), { sessions: false })
+    // Connections count as idle after one second.
+    await new Promise((resolve) => setTimeout(resolve, 1_100))
+    await client.put('key', '2')
+  })
+})
+
+test('the last known addresses are used while DNS fails', async () => {
+  const { name, open } = await serve(2)
+  await open().put('key', 'value')
+  name.error = Object.assign(new Error('getaddrinfo EAI_AGAIN'), { code: 'EAI_AGAIN', syscall: 'getaddrinfo' })
+  expect((await open().get('key'))?.text()).toBe('value')
+})
+
+test('connections are kept while the name does not exist', async () => {
   const { name, open } = await serve(2)
   const client = open()
   await client.put('key', 'value')
-  name.error = Object.assign(new Error('getaddrinfo EAI_AGAIN'), { code: 'EAI_AGAIN', syscall: 'getaddrinfo' })
+  name.error = Object.assign(new Error('getaddrinfo ENOTFOUND'), { code: 'ENOTFOUND', syscall: 'getaddrinfo' })
+  // The resolver may return the known addresses until it has seen the failure.
+  const failure = () => open().version(undefined, { timeoutMs: 300 }).then(String, String)
+  await expect.poll(failure).toMatch(/the DNS lookup failed: getaddrinfo ENOTFOUND/)
   await expect(client.version(undefined, { timeoutMs: 300 })).rejects.toMatchObject({ code: 'UNAVAILABLE' })
   expect((await client.get('key'))?.text()).toBe('value')
 })

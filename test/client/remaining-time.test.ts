@@ -1,6 +1,7 @@
 // Tests that a lease's TTL counts from its request, and that a retried write's timeout counts from the original call.
 import { expect, test } from 'vitest'
 import { decodeBatchRequest, encodeBatchResponse } from '../../src/api/codec/batch-codec.ts'
+import { Pace } from '../../src/client/connection/pace.ts'
 import { writeInTwoPhases } from '../../src/client/sessions/large-results.ts'
 import { Client } from '../../src/client/index.ts'
 import { Prng } from '../../src/lib/prng.ts'
@@ -43,8 +44,7 @@ test('a write retried after contention gets only the remaining time', async () =
     await new Promise<void>((resolve) => void clock.after(1_000, resolve))
   }
   const writer = {
-    timeoutMs: 5_000,
-    context: { clock, prng: new Prng('again') },
+    context: { clock, pace: new Pace(clock, 5_000), prng: new Prng('again') },
     writeWithoutSession: async (_command: unknown, options: object) => {
       await answered(options)
       return { result: { kind: 'txn', revision: 1, succeeded: true, results: [absent] }, attempts: 1 }

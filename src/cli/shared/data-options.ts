@@ -107,6 +107,7 @@ export interface StatusCommandOptions extends CommonOptions {
   readonly check?: true
 }
 
+const TIMEOUT_DEFAULT = `${WIRE_LIMITS.timeoutMsDefault / 1_000}s without progress`
 const TIMEOUT = 'time limit for the whole command, including retries, such as 500ms or 10s'
 
 /**
@@ -131,11 +132,7 @@ export const withClusterOptions = (command: Command, timeoutOf?: string): Comman
     }),
   )
 
-export const withConnectionOptions = (
-  command: Command,
-  timeoutOf = TIMEOUT,
-  timeoutMs: number = WIRE_LIMITS.timeoutMsDefault,
-): Command =>
+export const withConnectionOptions = (command: Command, timeoutOf = TIMEOUT, timeoutMs?: number): Command =>
   command
     .addOption(
       withVariable(
@@ -147,7 +144,10 @@ export const withConnectionOptions = (
     )
     .addOption(
       withVariable(
-        new Option('--timeout <TIME>', `${timeoutOf} (default: ${timeoutMs / 1_000}s)`),
+        new Option(
+          '--timeout <TIME>',
+          `${timeoutOf} (default: ${timeoutMs === undefined ? TIMEOUT_DEFAULT : `${timeoutMs / 1_000}s`})`,
+        ),
         'QUORATE_TIMEOUT',
       ).argParser(timeout),
     )

@@ -5,6 +5,7 @@
 // it is applied once even if an earlier attempt of the whole batch reached a node.
 import { Call } from '../connection/call.ts'
 import type { CallHost } from '../connection/call-host.ts'
+import { Deadline } from '../connection/pace.ts'
 import type { ClientRequest } from '../connection/requests.ts'
 import { ClientError } from '../errors/client-error.ts'
 import { isWaiting, type InFlightBatch, type PendingCall } from './pending-call.ts'
@@ -18,7 +19,7 @@ export const BATCH_BYTES_MAX = 1_048_576 - 1
 /** How long a proxy's limit is remembered. It may be raised, or later requests may take another route. */
 const LIMIT_KEPT_MS = 60_000
 
-type BatchedCall = Pick<PendingCall<unknown>, 'bytes' | 'callerDeadlineMs' | 'isSettled' | 'batchInFlight' | 'fail'>
+type BatchedCall = Pick<PendingCall<unknown>, 'bytes' | 'deadline' | 'isSettled' | 'batchInFlight' | 'fail'>
 type RequestBuilder<T> = (calls: readonly T[], batchInFlight: InFlightBatch) => ClientRequest<void>
 
 export class BatchSender {
@@ -37,10 +38,8 @@ export class BatchSender {
       const nowMs = context.clock.now()
       const part = this.#firstPart(unsent, nowMs)
       unsent = unsent.slice(part.length)
-      let deadlineMs = nowMs + 1
-      for (const { callerDeadlineMs } of part) deadlineMs = Math.max(deadlineMs, callerDeadlineMs)
       const batchInFlight = trackBatch(part.length, () => call.close())
-      const settings = { timeoutMs: deadlineMs - nowMs, signal: undefined }
+      const settings = { timeout: Deadline.latest(part), signal: undefined }
       const call = new Call(context, requestOf(part, batchInFlight), settings)
       for (const pending of part) pending.batchInFlight = batchInFlight
       try {

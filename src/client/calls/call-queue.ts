@@ -4,6 +4,7 @@ import type { SlotHolder } from '../../lib/transient.ts'
 import type { CallContext } from '../connection/call.ts'
 import { ClientError, isRetryableClientCode } from '../errors/client-error.ts'
 import { Deadlines } from '../connection/deadlines.ts'
+import type { CallOptions } from '../options/options.ts'
 
 export interface CallQueueLimits {
   readonly inflightMax: number
@@ -21,7 +22,7 @@ interface QueuedCall {
 }
 
 export class CallQueue {
-  readonly #context: Pick<CallContext, 'clock' | 'abortListeners'>
+  readonly #context: Pick<CallContext, 'clock' | 'pace' | 'abortListeners'>
   readonly #limits: CallQueueLimits
   readonly #inflight: () => number
   /** The queued calls, in arrival order. */
@@ -29,7 +30,7 @@ export class CallQueue {
   readonly #deadlines: Deadlines<Waiter>
 
   constructor(
-    context: Pick<CallContext, 'clock' | 'abortListeners'>,
+    context: Pick<CallContext, 'clock' | 'pace' | 'abortListeners'>,
     limits: CallQueueLimits,
     /** Returns the number of calls in flight. */
     inflight: () => number,
@@ -46,8 +47,8 @@ export class CallQueue {
   }
 
   /** Queues a call. Rejects with OVERLOADED if `waitingMax` calls are waiting. */
-  wait<T>({ name, timeoutMs, signal }: QueuedCall, begin: Begin<T>): Promise<T> {
-    const { clock, abortListeners } = this.#context
+  wait<T>(name: string, { timeoutMs, signal }: CallOptions, begin: Begin<T>): Promise<T> {
+    const { clock, pace, abortListeners } = this.#context
     const { inflightMax, waitingMax } = this.#limits
     if (this.#waiting.size >= waitingMax) {
       const waiting = waitingMax === 0 ? 'the queue is disabled' : `${waitingMax} are queued`
@@ -55,14 +56,17 @@ export class CallQueue {
       return Promise.reject(new ClientError('OVERLOADED', message, { outcome: 'not-applied', retryable: true }))
     }
     const calledAtMs = clock.now()
+    const deadline = pace.deadline(timeoutMs, calledAtMs)
     return new Promise((resolve, reject) => {
       const end = (why: EndOfWait): void => {
         this.#leave(waiter)
-        reject(endedEarly(why, { name, timeoutMs, signal }, inflightMax))
+        reject(endedEarly(why, { name, timeoutMs: Math.round(deadline.atMs - calledAtMs), signal }, inflightMax))
       }
       const waiter: Waiter = {
         slot: -1,
-        deadlineMs: calledAtMs + timeoutMs,
+        get deadlineMs() {
+          return deadline.atMs
+        },
         onTimeout: () => end('TIMEOUT'),
         interrupt: () => end('CLOSED'),
         begin: () => {

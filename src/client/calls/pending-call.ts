@@ -2,13 +2,14 @@
 import type { Outcome } from '../../api/errors.ts'
 import type { AttemptFailure } from '../connection/responses.ts'
 import type { CallContext } from '../connection/call.ts'
+import type { Deadline } from '../connection/pace.ts'
 import { ClientError, isRetryableClientCode } from '../errors/client-error.ts'
 import { decide, type RequestKind } from '../connection/retry-policy.ts'
 
 export interface PendingOptions {
   /** The method name used in error messages, such as `put`. */
   readonly name: string
-  readonly timeoutMs: number
+  readonly timeoutMs: number | undefined
   readonly signal?: AbortSignal | undefined
   /** When the call was made, if it was queued first. */
   readonly calledAtMs?: number | undefined
@@ -36,12 +37,11 @@ const GRACE_MS = 10
 export abstract class PendingCall<T> {
   readonly name: string
   readonly promise: Promise<T>
-  /** The deadline set by the caller's timeout. */
-  readonly callerDeadlineMs: number
+  readonly deadline: Deadline
   isSettled = false
   slot = -1
   batchInFlight: InFlightBatch | undefined
-  readonly timeoutMs: number
+  readonly #calledAtMs: number
   readonly #signal: AbortSignal | undefined
   #resolve!: (value: T) => void
   #reject!: (error: ClientError) => void
@@ -51,9 +51,9 @@ export abstract class PendingCall<T> {
 
   constructor({ name, timeoutMs, signal, calledAtMs }: PendingOptions, context: CallContext) {
     this.name = name
-    this.timeoutMs = timeoutMs
+    this.#calledAtMs = calledAtMs ?? context.clock.now()
     this.#signal = signal
-    this.callerDeadlineMs = (calledAtMs ?? context.clock.now()) + timeoutMs
+    this.deadline = context.pace.deadline(timeoutMs, this.#calledAtMs)
     this.promise = new Promise((resolve, reject) => {
       this.#resolve = resolve
       this.#reject = reject
@@ -80,7 +80,7 @@ export abstract class PendingCall<T> {
   protected abstract leave(): void
 
   get deadlineMs(): number {
-    return this.callerDeadlineMs + GRACE_MS
+    return this.deadline.atMs + GRACE_MS
   }
 
   get attempts(): number {
@@ -121,7 +121,7 @@ export abstract class PendingCall<T> {
   onTimeout(): void {
     const last = this.#lastFailure
     const why = last === undefined ? '' : `; last failure: ${last.message}`
-    const message = `${this.name} failed: no response within ${this.timeoutMs} ms${why}`
+    const message = `${this.name} failed: no response within ${Math.round(this.deadline.atMs - this.#calledAtMs)} ms${why}`
     this.#rejectWith('TIMEOUT', message, { retryable: true, cause: last?.cause })
   }
 

@@ -52,8 +52,7 @@ export class ReadBatcher {
     knownRevision: number,
     calledAtMs?: number,
   ): Promise<GetResult | undefined> {
-    const { context, timeoutMs } = this.#host
-    const pending = new PendingRead(key, options, { timeoutMs: options.timeoutMs ?? timeoutMs, calledAtMs }, context)
+    const pending = new PendingRead(key, options, { timeoutMs: options.timeoutMs, calledAtMs }, this.#host.context)
     if (pending.isSettled) return pending.promise
     this.#all.add(pending)
     this.#queueOf(pending, knownRevision).add(pending)
@@ -70,7 +69,8 @@ export class ReadBatcher {
    * node to catch up, and other stale reads do not wait. A revision that the client has not seen may never arrive, so
    * such a read is batched only with reads that have the same `minRevision`.
    */
-  #queueOf({ item, timeoutMs }: PendingRead, knownRevision: number): ReadQueue {
+  #queueOf({ item, deadline }: PendingRead, knownRevision: number): ReadQueue {
+    const timeoutMs = deadline.isExact ? deadline.timeoutMs : 0
     const { consistency, minRevision = 0 } = item
     const isUnseen = minRevision > knownRevision
     const awaits = isUnseen ? minRevision : consistency === 'stale' && minRevision > 0 ? 'known' : 'nothing'
@@ -178,10 +178,10 @@ class ReadQueue implements Batcher<PendingRead> {
 
   /** Builds the request for a batch. Each attempt includes only the unsettled reads. */
   #request(batch: readonly PendingRead[], batchInFlight: InFlightBatch): ClientRequest<void> {
-    let sent: readonly PendingRead[] = []
+    const sentIn: (readonly PendingRead[])[] = []
     /** Requeues a read that the node omitted because the response was full. */
     const leaveOut = (pending: PendingRead): void => {
-      if (!isWaiting(pending)) return
+      if (pending.batchInFlight !== batchInFlight) return
       pending.batchInFlight = undefined
       batchInFlight.settled()
       this.#queue.push(pending)
@@ -189,12 +189,14 @@ class ReadQueue implements Batcher<PendingRead> {
     return batchRequest({
       name: batch.length === 1 ? 'get' : `a batch of ${batch.length} gets`,
       kind: 'read',
-      body: () => {
-        sent = batch.filter((pending) => isWaiting(pending) && pending.batchInFlight === batchInFlight)
+      body: (attempt) => {
+        const sent = batch.filter((pending) => isWaiting(pending) && pending.batchInFlight === batchInFlight)
+        sentIn[attempt] = sent
         for (const pending of sent) pending.attempted()
         return encodeBatchRequest(sent.map(({ item }) => item))
       },
-      parse: (response) => {
+      parse: (response, attempt) => {
+        const sent = sentIn[attempt]!
         const outcomes = parseReadOutcomes(response, sent.length)
         this.#adaptBatchSize(outcomes, response.body.length)
         let failure: AttemptFailure | undefined
@@ -206,8 +208,8 @@ class ReadQueue implements Batcher<PendingRead> {
         }
         if (failure !== undefined) throw new ResponseError(failure)
       },
-      onFailure: (failure) => {
-        for (const pending of sent) pending.attemptEnded(failure)
+      onFailure: (failure, attempt) => {
+        for (const pending of sentIn[attempt]!) pending.attemptEnded(failure)
       },
     })
   }

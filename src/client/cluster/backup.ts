@@ -13,7 +13,7 @@ export async function* readBackup(core: ClientCore, options: CallOptions): Async
   const supervisor = new Supervisor(core, { ...options, name: 'backup' })
   const request = {
     path: '/v1/backup',
-    query: [`timeout=${supervisor.timeoutMs}ms`],
+    query: [`timeout=${Math.ceil(supervisor.newDeadline().leftMs)}ms`],
     headMsMax: SILENCE_MS_MAX,
     silenceMsMax: SILENCE_MS_MAX,
     onHead: () => supervisor.markLive(),

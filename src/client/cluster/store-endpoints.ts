@@ -17,13 +17,13 @@ export async function findStores(
   core: ClientCore,
   configured: readonly string[],
   { name, isSharded }: { readonly name: string; readonly isSharded: boolean },
-  { timeoutMs = core.timeoutMs, signal }: CallOptions,
+  { timeoutMs, signal }: CallOptions,
 ): Promise<readonly ExpectedStore[]> {
-  const { clock, endpoints, store } = core.context
+  const { pace, endpoints, store } = core.context
   const stores = new ClientStores(core)
-  const deadlineMs = clock.now() + timeoutMs
-  for (let leftMs = timeoutMs; leftMs >= Math.min(timeoutMs, POLL_MS); leftMs = Math.floor(deadlineMs - clock.now())) {
-    const locations = locationsOf(await stores.locate(name, { timeoutMs: leftMs, signal }))
+  const deadline = pace.deadline(timeoutMs)
+  do {
+    const locations = locationsOf(await stores.locate(name, { timeoutMs: deadline.stepMs, signal }))
     checkSharding(name, locations, isSharded)
     if (locations.every(({ phase }) => phase === 'running')) {
       // A client never verifies or removes its configured endpoints, so discovered addresses are passed on only if all
@@ -35,8 +35,8 @@ export async function findStores(
       return locations.map((location) => expectedStore(location, urls, () => stores.locate(location.name)))
     }
     await pause(core.context, POLL_MS, signal)
-  }
-  const message = `the store ${name} is still bootstrapping after ${timeoutMs} ms; all its machines must be running`
+  } while (deadline.leftMs >= POLL_MS)
+  const message = `the store ${name} is still bootstrapping after ${deadline.timeoutMs} ms; all its machines must be running`
   throw new ClientError('NOT_READY', message, { outcome: 'not-applied', retryable: true })
 }
 

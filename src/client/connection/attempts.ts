@@ -1,13 +1,15 @@
 // The attempts of a supervised object: one request or one stream, at the node that the supervisor selects. An attempt
-// fails if the node stays silent, and is never retried here.
+// fails if the node stays silent, and is never retried here. It reports to Pace, so that the next one gets more time if
+// the cluster is slow.
 import { REQUIRE_LEADER_HEADER } from '../../api/headers.ts'
 import { LineSplitter } from '../../lib/lines.ts'
 import { isObject, type JsonObject } from '../../lib/objects.ts'
 import { ClientError } from '../errors/client-error.ts'
 import { failureOf, recordResponseHeaders } from './call.ts'
+import { AttemptProgress } from './pace.ts'
 import type { ClientRequest } from './requests.ts'
 import { header, parseJson, problem, ResponseError, unexpected, type AttemptFailure } from './responses.ts'
-import { isErrorCode } from './retry-policy.ts'
+import { isErrorCode, type RequestKind } from './retry-policy.ts'
 import type { Supervisor } from './supervisor.ts'
 import { Cancellation, TransportError, type RoutineTimer, type TransportStream } from './transport.ts'
 
@@ -27,8 +29,14 @@ export interface SendOptions {
   readonly signal?: AbortSignal
 }
 
+/** Four round trips on a slow link: for the TCP and TLS handshakes, the request, and forwarding to the leader. */
+const MARGIN_MS = 600
+
 /** The node's timeout is shorter than the attempt's, so that its response, which states the reason, arrives first. */
-export const timeoutParameter = ({ attemptMs }: Supervisor): string => `timeout=${Math.ceil(attemptMs * 0.9)}ms`
+export function timeoutParameter(supervisor: Supervisor, kind: RequestKind = 'read'): string {
+  const attemptMs = supervisor.attemptMs(kind)
+  return `timeout=${Math.ceil(attemptMs - Math.min(MARGIN_MS, attemptMs / 3))}ms`
+}
 
 /** Sends a request once. */
 export async function sendOnce<T>(
@@ -36,21 +44,34 @@ export async function sendOnce<T>(
   request: ClientRequest<T>,
   { waitMs = 0, signal = supervisor.signal }: SendOptions,
 ): Promise<T> {
-  const { context, attemptMs } = supervisor
+  const { context } = supervisor
   const endpoint = supervisor.selectEndpoint({ wantsLeader: true })
-  const { method, headers } = request
-  const query = [...request.query, timeoutParameter(supervisor)]
+  const { method, headers, kind } = request
+  const attemptMs = supervisor.attemptMs(kind)
+  const query = [...request.query, timeoutParameter(supervisor, kind)]
   const path = `${endpoint.basePath}${request.path}?${query.join('&')}`
   const attempt = new Attempt(supervisor, signal, noResponse)
   try {
-    const { cancellation } = attempt
-    const message = { endpoint: endpoint.origin, method, path, headers, body: request.body?.(), cancellation }
+    const { cancellation, progress } = attempt
+    const message = {
+      endpoint: endpoint.origin,
+      method,
+      path,
+      headers,
+      body: request.body?.(0),
+      cancellation,
+      progress,
+    }
     const send = () => context.transport.send({ ...message, isApart: true })
     const response = await attempt.within(attemptMs + waitMs, send, waitMs > 0 ? 'liveness-check' : undefined)
     recordResponseHeaders(context, endpoint, response)
-    const value = request.parse(response)
+    const value = request.parse(response, 0)
+    if (waitMs === 0) context.pace.responded(kind, progress.ageMs)
     context.endpoints.up(endpoint)
     return value
+  } catch (error) {
+    if (waitMs === 0) attempt.recordFailure(kind, error)
+    throw error
   } finally {
     attempt.unlisten()
   }
@@ -64,7 +85,7 @@ export function awaitSharedAttempt<T>(supervisor: Supervisor, shared: Promise<T>
       attempt.cancellation.onCancel = () => reject(new TransportError('broken', 'the request was cancelled'))
       shared.then(resolve, reject)
     })
-  return attempt.within(supervisor.attemptMs, wait).finally(attempt.unlisten)
+  return attempt.within(supervisor.attemptMs('repeatable'), wait).finally(attempt.unlisten)
 }
 
 export interface StreamRequest {
@@ -83,17 +104,17 @@ export interface StreamRequest {
 /** Yields the body of one response as it arrives. */
 export async function* readChunks(supervisor: Supervisor, request: StreamRequest): AsyncGenerator<Uint8Array, void> {
   const { context } = supervisor
-  const { query, isBackground, headMsMax = supervisor.attemptMs, silenceMsMax = STREAM.silenceMsMax } = request
+  const { query, isBackground, headMsMax = supervisor.attemptMs('read'), silenceMsMax = STREAM.silenceMsMax } = request
   const open = context.transport.stream?.bind(context.transport)
   if (open === undefined) throw noStreams(supervisor.name)
   const endpoint = supervisor.selectEndpoint({ wantsLeader: false })
   const path = endpoint.basePath + (query.length === 0 ? request.path : `${request.path}?${query.join('&')}`)
   const attempt = new Attempt(supervisor, supervisor.signal, silentStream)
-  const { cancellation } = attempt
+  const { cancellation, progress } = attempt
   const message = { endpoint: endpoint.origin, method: 'GET', path, headers: HEADERS, body: undefined } as const
   let stream: TransportStream | undefined
   try {
-    stream = await attempt.within(headMsMax, () => open({ ...message, cancellation, isBackground }))
+    stream = await attempt.within(headMsMax, () => open({ ...message, cancellation, progress, isBackground }))
     const { status, headers, body } = stream
     recordResponseHeaders(context, endpoint, stream)
     if (status !== 200)
@@ -108,6 +129,9 @@ export async function* readChunks(supervisor: Supervisor, request: StreamRequest
       if (chunk.done === true) return
       yield chunk.value
     }
+  } catch (error) {
+    attempt.recordFailure('read', error)
+    throw error
   } finally {
     attempt.unlisten()
     stream?.close()
@@ -170,15 +194,23 @@ const silentStream: TimeoutError = (cause, ms) =>
 /** Cancels one request when a signal is aborted or the node stays silent. */
 class Attempt {
   readonly cancellation = new Cancellation()
+  readonly progress: AttemptProgress
   readonly unlisten: () => void
   readonly #supervisor: Supervisor
   readonly #timeoutError: TimeoutError
 
   constructor(supervisor: Supervisor, signal: AbortSignal, timeoutError: TimeoutError) {
     if (signal.aborted) throw supervisor.cancellation()
+    this.progress = new AttemptProgress(supervisor.context.pace)
     this.#supervisor = supervisor
     this.#timeoutError = timeoutError
     this.unlisten = supervisor.context.abortListeners.add(signal, () => this.cancellation.cancel())
+  }
+
+  recordFailure(kind: RequestKind, error: unknown): void {
+    const { pace, endpoints } = this.#supervisor.context
+    if (error instanceof ResponseError && error.failure.kind === 'TIMEOUT' && endpoints.leaderName !== undefined)
+      pace.timedOut(kind, this.progress.ageMs)
   }
 
   /** Cancels the request if `step` takes longer than `ms`. */
@@ -186,6 +218,7 @@ class Attempt {
     let isTimedOut = false
     const onTimeout = (): void => {
       isTimedOut = true
+      this.progress.onOverdue?.()
       this.cancellation.cancel()
     }
     const timer = this.#supervisor.context.clock.after(ms, onTimeout, routine)

@@ -8,8 +8,6 @@ import type { Call, CallContext } from './call.ts'
 export interface CallHost {
   readonly context: CallContext
   readonly prng: Prng
-  /** The default timeout for calls. */
-  readonly timeoutMs: number
   /** Runs a request that does not count towards `inflightMax`. */
   track<T>(call: Call<T>): Promise<T>
   /** Called when a call finishes. Starts the next queued call. */

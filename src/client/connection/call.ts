@@ -1,23 +1,28 @@
 // Sends one request, retrying with backoff until its deadline. retry-policy.ts decides whether a failure is retried.
 // The outcome of the call is `unknown` if the outcome of any attempt is.
+//
+// Silence can mean a frozen node, a dropped connection or a slow cluster, and the client cannot tell which. A silent
+// attempt is therefore never cancelled. If the request is safe to retry, another attempt starts beside it, and the
+// first successful response wins.
 import type { Outcome } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { Prng } from '../../lib/prng.ts'
 import type { SlotHolder } from '../../lib/transient.ts'
 import type { AbortListeners } from './abort-listeners.ts'
-import { AttemptTimer, type AttemptBudget } from './attempt-timer.ts'
 import { ResponseError, nodeHeaders, storeRevision, type AttemptFailure } from './responses.ts'
 import { ClientError, isRetryableClientCode } from '../errors/client-error.ts'
 import type { Endpoint, Endpoints } from './endpoints.ts'
+import { AttemptProgress, Deadline, type Pace } from './pace.ts'
 import type { ClientRequest } from './requests.ts'
 import { decide, isEndpointDown, backoffMs } from './retry-policy.ts'
 import type { RespondingStore } from './store-tracking.ts'
-import { TransportError, type ClientClock, type Transport, type TransportResponse } from './transport.ts'
+import { Cancellation, TransportError, type ClientClock, type Transport, type TransportResponse } from './transport.ts'
 
 /** State shared by all calls of a client. */
 export interface CallContext {
   readonly transport: Transport
   readonly clock: ClientClock
+  readonly pace: Pace
   readonly prng: Prng
   readonly endpoints: Endpoints
   readonly readFrom: 'leader' | 'any'
@@ -28,7 +33,8 @@ export interface CallContext {
 }
 
 export interface CallSettings {
-  readonly timeoutMs: number
+  /** A timeout in milliseconds, a deadline that is already running, or undefined for the client's default. */
+  readonly timeout: Deadline | number | undefined
   readonly signal: AbortSignal | undefined
   /** Makes a single attempt, at this endpoint. */
   readonly only?: Endpoint | undefined
@@ -40,33 +46,40 @@ export interface CallSettings {
 }
 
 const ATTEMPT = {
-  /**
-   * Bounds on the timeout of one attempt of a retryable request, which is a third of the call's timeout. Requests that
-   * cannot be retried get all the remaining time.
-   */
-  readMsMin: 500,
-  readMsMax: 5_000,
+  /** Bounds on the silence after which another attempt starts, which is a third of the call's timeout. */
+  silenceMsMin: 500,
+  silenceMsMax: 5_000,
+  /** From this size, a needless copy of the request would slow down a thin link. */
+  bulkBytesMin: 65_536,
   /**
    * Minimum time that must remain after a backoff. Otherwise the deadline could cut off the next attempt and turn a
    * `not-applied` write into an `unknown` one.
    */
   leftMsMin: 50,
   /**
-   * The timeout sent to the node is shorter than the attempt's timeout by up to this margin. The node's response, which
+   * The timeout sent to the node is shorter than the remaining time by up to this margin. The node's response, which
    * states the exact outcome, then arrives before the client gives up.
    */
   marginMsMax: 250,
 } as const
 
-interface FailedAttempt {
+interface Attempt {
+  readonly index: number
   readonly endpoint: Endpoint
-  readonly failure: AttemptFailure
-  /**
-   * The deadline passed before anything was sent. The previous failure is then more informative and is reported
-   * instead.
-   */
-  readonly isCutOffUnsent: boolean
+  readonly cancellation: Cancellation
+  readonly progress: AttemptProgress
+  /** Another attempt was started because this one was silent. */
+  isOverdue: boolean
+  hasResponse: boolean
 }
+
+interface FailedAttempt {
+  readonly attempt: Attempt
+  readonly failure: AttemptFailure
+}
+
+/** How a call ends. `error` is an exception from a callback or a transport. */
+type Ending<T> = { readonly value: T } | { readonly error: unknown } | 'failed'
 
 /** The reason that a call was cancelled. */
 type Interruption = 'aborted' | 'closed'
@@ -77,158 +90,275 @@ export class Call<T> implements SlotHolder {
   readonly #request: ClientRequest<T>
   readonly #settings: CallSettings
   readonly #startedMs: number
-  readonly #deadlineMs: number
+  readonly #deadline: Deadline
+  /** The silence after which another attempt starts, unless recent responses were slower. */
+  readonly #silenceMs: number
   readonly #tried = new Set<Endpoint>()
+  /** The attempts in progress, oldest first. */
+  #open: Attempt[] = []
   #attempts = 0
   #pauses = 0
-  /** Number of attempts that timed out. */
-  #timeouts = 0
+  /** The time of the next attempt, after a failure. Infinity if there will be none. */
+  #retryAtMs: number | undefined
+  /** The size of the request if it is large, or 0. */
+  #bulkBytes = 0
+  /** Asks whether the node of a large request is alive. */
+  #probe: Cancellation | undefined
+  /** Until this time, silence does not start another attempt. */
+  #patientUntilMs = 0
   #outcome: Outcome = 'not-applied'
+  /** The failure to report. */
+  #reported: FailedAttempt | undefined
   #interruption: Interruption | undefined
-  /** Cancels the current attempt or backoff. */
-  #interrupt: (() => void) | undefined
+  /** A `stopping` call has cancelled its attempts, and waits for the transport to say whether they were sent. */
+  #state: 'running' | 'stopping' | 'ended' = 'running'
+  #isTimedOut = false
+  #timer: { cancel(): void } | undefined
+  #resolve: ((ending: Ending<unknown>) => void) | undefined
 
   constructor(context: CallContext, request: ClientRequest<T>, settings: CallSettings) {
+    const { timeout } = settings
     this.#context = context
     this.#request = request
     this.#settings = settings
     this.#startedMs = context.clock.now()
-    this.#deadlineMs = this.#startedMs + settings.timeoutMs
+    this.#deadline = timeout instanceof Deadline ? timeout : context.pace.deadline(timeout, this.#startedMs)
+    const thirdMs = Math.min(this.#deadline.timeoutMs, this.#deadline.limitMs - this.#startedMs) / 3
+    this.#silenceMs = Math.max(ATTEMPT.silenceMsMin, Math.min(ATTEMPT.silenceMsMax, thirdMs))
   }
 
   async run(): Promise<T> {
     const { signal } = this.#settings
-    if (signal === undefined) return this.#attemptUntilDone()
-    if (signal.aborted) this.#interruption = 'aborted'
-    const unlisten = this.#context.abortListeners.add(signal, () => this.#end('aborted'))
-    try {
-      return await this.#attemptUntilDone()
-    } finally {
-      unlisten()
-    }
+    if (signal?.aborted === true) this.#interruption = 'aborted'
+    if (this.#interruption !== undefined) throw this.#interrupted(undefined)
+    const unlisten = signal && this.#context.abortListeners.add(signal, () => this.#interrupt('aborted'))
+    const ending = await new Promise<Ending<unknown>>((resolve) => {
+      this.#resolve = resolve
+      this.#startAttempt()
+    })
+    unlisten?.()
+    if (ending === 'failed')
+      throw this.#interruption === undefined
+        ? this.#failed(this.#reported!)
+        : this.#interrupted(this.#reported?.failure)
+    if ('error' in ending) throw ending.error
+    return ending.value as T
   }
 
   /** Cancels the call with CLOSED. */
   close(): void {
-    this.#end('closed')
+    this.#interrupt('closed')
   }
 
-  #end(why: Interruption): void {
+  #interrupt(why: Interruption): void {
     this.#interruption ??= why
-    this.#interrupt?.()
+    if (this.#resolve !== undefined) this.#stop()
   }
 
-  async #attemptUntilDone(): Promise<T> {
-    const { endpoints, clock } = this.#context
-    let reported: FailedAttempt | undefined
-    for (;;) {
-      if (this.#interruption !== undefined) throw this.#interrupted(reported?.failure)
-      const wantsLeader = this.#request.kind !== 'read' || this.#context.readFrom === 'leader'
-      const endpoint = this.#settings.only ?? endpoints.choose({ wantsLeader, tried: this.#tried, nowMs: clock.now() })
-      const result = await this.#attempt(endpoint)
-      if ('value' in result) return result.value
-
-      const { failure } = result
-      if (reported === undefined || !result.isCutOffUnsent) reported = result
-      this.#outcome = this.#request.kind !== 'read' && failure.outcome === 'unknown' ? 'unknown' : this.#outcome
-      if (this.#interruption !== undefined) throw this.#interrupted(failure)
-      if (!(await this.#shouldRetry(endpoint, failure))) throw this.#failed(reported)
+  #startAttempt(): void {
+    const { endpoints, clock, pace, readFrom } = this.#context
+    const wantsLeader = this.#request.kind !== 'read' || readFrom === 'leader'
+    const attempt = {
+      index: this.#attempts++,
+      endpoint: this.#settings.only ?? endpoints.choose({ wantsLeader, tried: this.#tried, nowMs: clock.now() }),
+      cancellation: new Cancellation(),
+      progress: new AttemptProgress(pace),
+      isOverdue: false,
+      hasResponse: false,
     }
+    this.#tried.add(attempt.endpoint)
+    this.#open.push(attempt)
+    this.#retryAtMs = undefined
+    this.#run(attempt).catch((error: unknown) => this.#end({ error }))
+    this.#schedule()
   }
 
-  /** Waits for the backoff, if any, and returns whether to make another attempt. */
-  async #shouldRetry(endpoint: Endpoint, failure: AttemptFailure): Promise<boolean> {
-    const { endpoints, clock, prng } = this.#context
-    if (this.#settings.only !== undefined) return false
-    const decision = decide(this.#request.kind, failure.kind, failure.outcome)
-    if (decision === 'fail') return false
-
-    this.#tried.add(endpoint)
-    const nowMs = clock.now()
-    if (decision === 'elsewhere' && endpoints.hasUntried(this.#tried, nowMs)) return nowMs < this.#deadlineMs
-    if (this.#settings.isProbe === true) return false
-
-    // After a backoff, every endpoint may be tried again.
-    this.#tried.clear()
-    const pause = backoffMs(this.#pauses++, failure.retryAfterMs ?? 0, prng)
-    if (nowMs + pause > this.#deadlineMs - ATTEMPT.leftMsMin) return false
-    await this.#pause(pause)
-    return true
+  async #run(attempt: Attempt): Promise<void> {
+    const { endpoints, pace } = this.#context
+    const { endpoint, index } = attempt
+    const { isProbe } = this.#settings
+    let value: T
+    try {
+      const response = await this.#send(attempt)
+      if (this.#state === 'ended') return
+      attempt.hasResponse = true
+      if (isProbe !== true) recordResponseHeaders(this.#context, endpoint, response)
+      // Parsing settles the batched calls, which may close this call.
+      value = this.#request.parse(response, index)
+    } catch (error) {
+      if (this.#state !== 'ended') this.#onFailure(attempt, error)
+      return
+    }
+    if (isProbe !== true) {
+      pace.responded(this.#request.kind, attempt.progress.ageMs)
+      endpoints.up(endpoint)
+      for (const other of this.#open)
+        if (other.index < index && other.endpoint !== endpoint) this.#recordHealth(other, silence(other))
+    }
+    this.#end({ value })
   }
 
-  #pause(ms: number): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = this.#context.clock.after(ms, resolve)
-      this.#interrupt = () => {
-        timer.cancel()
-        resolve()
-      }
+  #send({ endpoint, index, cancellation, progress }: Attempt): Promise<TransportResponse> {
+    const { method, headers, isApart } = this.#request
+    const body = this.#request.body?.(index)
+    if (index === 0 && body !== undefined && body.length >= ATTEMPT.bulkBytesMin) {
+      this.#bulkBytes = body.length
+      this.#context.pace.bulkStarted(body.length)
+    }
+    const path = endpoint.basePath + this.#target(Math.max(1, this.#deadline.leftMs))
+    return this.#context.transport.send({
+      endpoint: endpoint.origin,
+      method,
+      path,
+      headers,
+      body,
+      cancellation,
+      isApart,
+      isAnonymous: path === `${endpoint.basePath}/version`,
+      avoidsIdleConnection: !this.#isRepeatable || this.#bulkBytes > 0,
+      progress,
     })
   }
 
-  async #attempt(endpoint: Endpoint): Promise<{ value: T } | FailedAttempt> {
-    const { transport, clock, endpoints } = this.#context
-    const { method, headers, isApart } = this.#request
-    const timer = new AttemptTimer(clock, endpoint, this.#attemptBudget())
-    const { cancellation, onAddressCount } = timer
-    this.#interrupt = () => cancellation.cancel()
-    this.#attempts++
-    try {
-      const path = endpoint.basePath + this.#target(timer.budgetMs)
-      const body = this.#request.body?.()
-      const isAnonymous = path === `${endpoint.basePath}/version`
-      const { origin } = endpoint
-      const request = {
-        endpoint: origin,
-        method,
-        path,
-        headers,
-        body,
-        cancellation,
-        isApart,
-        isAnonymous,
-        onAddressCount,
-      }
-      const response = await transport.send(request)
-      // Parsing settles the batched calls, which may close this call. There is nothing left to cancel by then.
-      this.#interrupt = undefined
-      const { isProbe } = this.#settings
-      if (isProbe !== true) recordResponseHeaders(this.#context, endpoint, response)
-      const value = this.#request.parse(response)
-      if (isProbe !== true) endpoints.up(endpoint)
-      return { value }
-    } catch (error) {
-      const { isTimedOut, budgetMs } = timer
-      if (isTimedOut) this.#timeouts++
-      const failure = failureOf(error, isTimedOut ? budgetMs : undefined)
-      // Cancellation by the caller says nothing about the endpoint's health.
-      if (this.#interruption === undefined) this.#updateEndpointHealth(endpoint, failure)
-      this.#request.onFailure?.(failure)
-      return { endpoint, failure, isCutOffUnsent: isTimedOut && failure.kind === 'not-sent' }
-    } finally {
-      timer.stop()
+  get #isRepeatable(): boolean {
+    const { kind } = this.#request
+    return (kind === 'read' || kind === 'repeatable') && this.#settings.only === undefined
+  }
+
+  #onFailure(attempt: Attempt, error: unknown): void {
+    const { endpoints, clock, prng, pace } = this.#context
+    const { kind } = this.#request
+    const isLatest = attempt.index === this.#attempts - 1
+    const failure = failureOf(error, this.#isTimedOut ? attempt.progress.ageMs : undefined)
+    this.#open = this.#open.filter((other) => other !== attempt)
+    // Cancellation says nothing about the health of an endpoint, unless it had time to respond.
+    if (this.#state === 'running' || this.#isTimedOut) this.#recordHealth(attempt, failure)
+    else if (attempt.isOverdue) this.#recordHealth(attempt, silence(attempt))
+    this.#request.onFailure?.(failure, attempt.index)
+    if (kind !== 'read' && failure.outcome === 'unknown') this.#outcome = 'unknown'
+    if (this.#isWorthReporting(attempt, failure)) this.#reported = { attempt, failure }
+    if (this.#state !== 'running') return this.#stop()
+
+    const decision = this.#settings.only === undefined ? decide(kind, failure.kind, failure.outcome) : 'fail'
+    if (decision === 'fail') return this.#stop()
+    // A read may time out because it waits for a revision that does not exist.
+    if (failure.kind === 'TIMEOUT' && kind !== 'read' && endpoints.leaderName !== undefined)
+      pace.timedOut(kind, attempt.progress.ageMs)
+    // A later attempt has already replaced this one.
+    if (!isLatest) return this.#schedule()
+    const nowMs = clock.now()
+    this.#retryAtMs = Infinity
+    if (decision === 'elsewhere' && endpoints.hasUntried(this.#tried, nowMs)) {
+      if (this.#deadline.leftMs > 0) return this.#startAttempt()
+    } else if (this.#settings.isProbe !== true) {
+      // After a backoff, every endpoint may be tried again.
+      this.#tried.clear()
+      const pauseMs = backoffMs(this.#pauses++, failure.retryAfterMs ?? 0, prng)
+      if (pauseMs <= this.#deadline.leftMs - ATTEMPT.leftMsMin) this.#retryAtMs = nowMs + pauseMs
     }
+    this.#schedule()
   }
 
-  #attemptBudget(): AttemptBudget {
-    const leftMs = Math.max(1, this.#deadlineMs - this.#context.clock.now())
-    const third = this.#settings.timeoutMs / 3
-    const shareMs = Math.min(leftMs, Math.max(ATTEMPT.readMsMin, Math.min(ATTEMPT.readMsMax, third)))
-    return { leftMs, shareMs, addressesMin: this.#addressesForRetry() }
+  /** A failure that the client caused by cancelling the attempt says less than most others. */
+  #isWorthReporting({ index }: Attempt, { kind }: AttemptFailure): boolean {
+    if (this.#reported === undefined || this.#state === 'running') return true
+    return this.#isTimedOut && kind !== 'not-sent' && index > this.#reported.attempt.index
   }
 
-  /**
-   * Returns how many addresses the endpoint needs for a retry to reach another node. The last untried address gets all
-   * the remaining time, because the request may just be slow, and the addresses may belong to one node, like those of
-   * `localhost`. Keep-alives are never slow, so they continue to alternate.
-   */
-  #addressesForRetry(): number {
-    const { kind, isApart } = this.#request
-    const { only, isProbe } = this.#settings
-    if (kind === 'write' || kind === 'admin' || only !== undefined) return Infinity
-    if (this.#context.endpoints.all.length > 1) return 1
-    if (isProbe === true) return Infinity
-    return isApart === true ? 2 : this.#timeouts + 2
+  /** Sets the timer for the next attempt or the deadline. Progress can postpone both, so `#onTimer` checks again. */
+  #schedule(): void {
+    if (this.#state !== 'running') return
+    if (this.#retryAtMs === Infinity && this.#open.length === 0) return this.#stop()
+    const { clock } = this.#context
+    const atMs = Math.min(this.#deadline.atMs, this.#nextAttemptAtMs(), this.#probeAtMs())
+    this.#timer?.cancel()
+    this.#timer = clock.after(Math.max(0, atMs - clock.now()), () => this.#onTimer(atMs))
+  }
+
+  #onTimer(dueAtMs: number): void {
+    const { endpoints, clock } = this.#context
+    // Timers can fire a fraction of a millisecond early.
+    const nowMs = Math.max(dueAtMs, clock.now())
+    if (nowMs >= this.#deadline.atMs) {
+      this.#isTimedOut = true
+      return this.#stop()
+    }
+    if (nowMs >= this.#probeAtMs()) void this.#probeNode(this.#open[0]!.endpoint)
+    if (nowMs < this.#nextAttemptAtMs()) return this.#schedule()
+    if (this.#retryAtMs !== undefined) return this.#startAttempt()
+    const silent = this.#open.at(-1)!
+    const hasUntried = endpoints.hasUntried(this.#tried, nowMs)
+    const isPointless = !hasUntried && (this.#settings.isProbe === true || silent.progress.isWaitingForDns)
+    if (isPointless || this.#deadline.leftMs < ATTEMPT.leftMsMin) {
+      this.#patientUntilMs = nowMs + this.#silenceMs
+      return this.#schedule()
+    }
+    if (!hasUntried) this.#tried.clear()
+    silent.isOverdue = true
+    silent.progress.onOverdue?.()
+    this.#startAttempt()
+  }
+
+  #nextAttemptAtMs(): number {
+    if (this.#retryAtMs !== undefined) return this.#retryAtMs
+    if (!this.#isRepeatable) return Infinity
+    let heardAtMs = -Infinity
+    for (const { progress } of this.#open) heardAtMs = Math.max(heardAtMs, progress.heardAtMs)
+    const usualMs = Math.min(this.#context.pace.patienceMs(this.#request.kind), this.#halfMs)
+    return Math.max(this.#patientUntilMs, heardAtMs + Math.max(this.#silenceMs, usualMs))
+  }
+
+  /** However slow the cluster seems, half of the time remains for a second attempt. */
+  get #halfMs(): number {
+    return (this.#deadline.limitMs - this.#startedMs) / 2
+  }
+
+  #probeAtMs(): number {
+    const first = this.#open[0]
+    if (this.#bulkBytes === 0 || this.#probe !== undefined || !this.#isRepeatable || first === undefined)
+      return Infinity
+    return first.progress.heardAtMs + this.#silenceMs / 4
+  }
+
+  /** A large request is not sent again soon if its node responds to a small one, and has a leader. */
+  async #probeNode({ origin, basePath }: Endpoint): Promise<void> {
+    const cancellation = (this.#probe = new Cancellation())
+    const probe = {
+      endpoint: origin,
+      method: 'GET',
+      path: `${basePath}/version`,
+      headers: {},
+      body: undefined,
+    } as const
+    const response = await this.#context.transport
+      .send({ ...probe, cancellation, isApart: true, isAnonymous: true, avoidsIdleConnection: true })
+      // Without a response, the request is sent again at the usual time.
+      .catch(() => undefined)
+    if (response !== undefined && nodeHeaders(response)?.leaderName !== undefined)
+      this.#patientUntilMs = this.#startedMs + this.#halfMs
+  }
+
+  /** Cancels the attempts, and fails the call when all of them have ended. */
+  #stop(): void {
+    if (this.#state === 'ended') return
+    this.#state = 'stopping'
+    if (this.#open.length === 0) this.#end('failed')
+    else this.#cancelAll()
+  }
+
+  #end(ending: Ending<T>): void {
+    if (this.#state === 'ended') return
+    this.#state = 'ended'
+    this.#cancelAll()
+    this.#context.pace.bulkEnded(this.#bulkBytes)
+    this.#resolve?.(ending)
+  }
+
+  #cancelAll(): void {
+    this.#timer?.cancel()
+    this.#timer = undefined
+    this.#probe?.cancel()
+    for (const { cancellation, hasResponse } of this.#open) if (!hasResponse) cancellation.cancel()
   }
 
   #target(budgetMs: number): string {
@@ -239,14 +369,14 @@ export class Call<T> implements SlotHolder {
     return `${path}?${[...query, `timeout=${timeoutMs}ms`].join('&')}`
   }
 
-  #updateEndpointHealth(endpoint: Endpoint, failure: AttemptFailure): void {
+  #recordHealth({ endpoint }: Attempt, failure: AttemptFailure): void {
     if (this.#settings.isProbe === true) return
     const { endpoints, clock } = this.#context
     if (isEndpointDown(failure.kind)) endpoints.down(endpoint, clock.now(), failure.message)
     else endpoints.up(endpoint)
   }
 
-  #failed({ endpoint, failure }: FailedAttempt): ClientError {
+  #failed({ attempt: { endpoint }, failure }: FailedAttempt): ClientError {
     const hint =
       this.#outcome === 'unknown'
         ? '; it may or may not have been applied, and may still be; read the current state before retrying'
@@ -285,6 +415,17 @@ export class Call<T> implements SlotHolder {
   }
 }
 
+const silence = ({ progress }: Attempt): AttemptFailure => timeoutFailure(progress.ageMs, undefined)
+
+const timeoutFailure = (afterMs: number, cause: unknown): AttemptFailure => ({
+  kind: 'timeout',
+  code: 'TIMEOUT',
+  outcome: 'unknown',
+  retryable: true,
+  message: `no response within ${Math.round(afterMs)} ms`,
+  cause,
+})
+
 /** Updates the node names, the leader, the store and its last revision from the headers of a response. */
 export function recordResponseHeaders(
   context: Pick<CallContext, 'endpoints' | 'store'>,
@@ -314,16 +455,7 @@ export function failureOf(error: unknown, timedOutAfterMs: number | undefined): 
       cause: error,
     }
   }
-  if (timedOutAfterMs !== undefined) {
-    return {
-      kind: 'timeout',
-      code: 'TIMEOUT',
-      outcome: 'unknown',
-      retryable: true,
-      message: `no response within ${Math.round(timedOutAfterMs)} ms`,
-      cause: error,
-    }
-  }
+  if (timedOutAfterMs !== undefined) return timeoutFailure(timedOutAfterMs, error)
   const code = error.kind === 'broken' ? 'CONNECTION_LOST' : 'UNEXPECTED_ANSWER'
   return {
     kind: error.kind,

@@ -3,6 +3,7 @@ import { TransientSet, type SlotHolder } from '../../lib/transient.ts'
 import type { ClientClock } from './transport.ts'
 
 export interface DeadlineEntry extends SlotHolder {
+  /** May move later while the entry waits. */
   readonly deadlineMs: number
   /** Called after `deadlineMs`. Must remove this entry from its Deadlines. */
   onTimeout(): void

@@ -13,7 +13,7 @@ import { clusterRequest, readRequest, type ClientRequest } from './requests.ts'
 import type { TransportResponse } from './transport.ts'
 
 const LIMITS = {
-  /** Timeout for one request. */
+  /** Timeout for one request, unless the application's reads are slower. */
   timeoutMs: 2_000,
   /** Interval between checks while the cluster is healthy. */
   everyMs: 60_000,
@@ -210,7 +210,8 @@ export class Discovery {
    */
   async #request<T>(request: ClientRequest<T>, only?: Endpoint): Promise<T | undefined> {
     if (this.#isClosed) return undefined
-    const settings = { timeoutMs: LIMITS.timeoutMs, signal: undefined, only, isProbe: true }
+    const timeout = Math.max(LIMITS.timeoutMs, this.#context.pace.patienceMs('read'))
+    const settings = { timeout, signal: undefined, only, isProbe: true }
     try {
       return await this.#run(new Call(this.#context, request, settings))
     } catch {

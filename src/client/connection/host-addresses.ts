@@ -1,11 +1,18 @@
 // Chooses among the addresses of one host name. Node.js tries the next address only if a connection cannot be
 // established, but the kernel of a frozen node still accepts connections. The addresses therefore form a queue: new
 // connections use the first one, and it moves to the end when it fails.
-import dns, { type LookupAddress } from 'node:dns'
+import dns from 'node:dns'
 import type { LookupFunction, Socket } from 'node:net'
+import { HostResolver, type ResolvedAddress } from '../../lib/host-resolver.ts'
 import { isLiteralAddress } from './endpoint-address.ts'
 import { now } from './real-timers.ts'
-import type { TransportRequest, TransportResponse } from './transport.ts'
+import { SYSTEM_CLOCK, type RequestProgress, type TransportRequest, type TransportResponse } from './transport.ts'
+
+/** All clients share the resolver, because they share the threads that run lookups. */
+const resolver = new HostResolver(SYSTEM_CLOCK, (host, done) =>
+  // These are the hints that `net.connect` uses.
+  dns.lookup(host, { all: true, hints: process.platform === 'win32' ? 0 : dns.ADDRCONFIG }, done),
+)
 
 /** How long a request must have waited before its cancellation counts against the address. */
 const SILENT_MS = {
@@ -20,41 +27,62 @@ export interface AddressReport {
   responded(head: Pick<TransportResponse, 'status' | 'headers'>): void
   /** The reader of a stream has started to wait for the next chunk. */
   awaitChunk(): void
+  /** The client is about to send the request again, because it is silent. */
+  overdue(): void
   failed(isConnectFailure: boolean): void
 }
 
 export class HostAddresses {
+  /** Undefined for an IP address. */
+  readonly #name: string | undefined
   readonly #onTurn: () => void
   /** The result of the last lookup, in order of preference. */
-  #queue: readonly LookupAddress[] = []
+  #queue: readonly ResolvedAddress[] = []
   /**
    * Increases whenever an address is given up. Reports from earlier turns are ignored, so that many requests that fail
    * at one address do not also discard the next.
    */
   #turn = 0
   #respondedAtMs = -Infinity
-  /** While the name cannot be resolved, existing connections are the only ones, so they are kept. */
   #isResolvable = true
-  readonly #countListeners: ((count: number) => void)[] = []
+  /** The requests that wait for the first lookup. */
+  readonly #unresolved = new Set<RequestProgress>()
 
   /** `onTurn` is called when existing connections must no longer be used for new requests. */
-  constructor(onTurn: () => void) {
+  constructor(origin: string, onTurn: () => void) {
+    this.#name = isLiteralAddress(origin) ? undefined : new URL(origin).hostname
     this.#onTurn = onTurn
   }
 
-  /** Resolves the name for each new connection. Known addresses keep their order, and new ones follow them. */
-  readonly lookup: LookupFunction = (hostname, options, callback) => {
-    dns.lookup(hostname, { ...options, all: true }, (error, found) => {
-      const listeners = this.#countListeners.splice(0)
-      this.#isResolvable = error === null
-      if (error !== null) return callback(error, [])
+  /** While the name cannot be resolved, existing connections are the only ones, so they must be kept. */
+  get isResolvable(): boolean {
+    return this.#isResolvable
+  }
+
+  /** Describes the lookup that requests are waiting for, if it is slow. */
+  get slowLookup(): string | undefined {
+    return this.#name === undefined || this.#queue.length > 0 ? undefined : resolver.slowLookup(this.#name)
+  }
+
+  /** Resolves the name for a new connection. Known addresses keep their order, and new ones follow them. */
+  resolve(done: (error: Error | undefined) => void): void {
+    if (this.#name === undefined) return done(undefined)
+    resolver.resolve(this.#name, (found) => {
+      const hasFailed = found instanceof Error
+      this.#isResolvable = !hasFailed
+      for (const progress of this.#unresolved) progress.lookupEnded(hasFailed)
+      this.#unresolved.clear()
+      if (hasFailed) return done(found)
       const known = this.#queue.filter(({ address }) => includes(found, address))
       this.#queue = [...known, ...found.filter(({ address }) => !includes(known, address))]
-      for (const listener of listeners) listener(found.length)
-      const [first] = this.#queue
-      if (options.all === true || first === undefined) callback(null, [...this.#queue])
-      else callback(null, first.address, first.family)
+      done(undefined)
     })
+  }
+
+  /** Passes the result of `resolve` to `net.connect`. */
+  readonly lookup: LookupFunction = (_, { all }, callback) => {
+    const queue = [...this.#queue]
+    process.nextTick(() => (all === true ? callback(null, queue) : callback(null, queue[0]!.address, queue[0]!.family)))
   }
 
   /** Keeps the address that accepts this connection at the front, if Node.js had to skip the first one. */
@@ -68,9 +96,11 @@ export class HostAddresses {
   }
 
   /** Call this when a request is handed to a connection pool. */
-  begin({ endpoint, cancellation, onAddressCount }: TransportRequest): AddressReport {
-    if (this.#queue.length > 0) onAddressCount?.(this.#queue.length)
-    else if (onAddressCount !== undefined && !isLiteralAddress(endpoint)) this.#countListeners.push(onAddressCount)
+  begin({ cancellation, progress }: TransportRequest): AddressReport {
+    if (progress !== undefined && this.#name !== undefined && this.#queue.length === 0) {
+      this.#unresolved.add(progress)
+      progress.lookupStarted()
+    }
     const turn = this.#turn
     let sinceMs = now()
     let silentMs: number = SILENT_MS.response
@@ -82,7 +112,11 @@ export class HostAddresses {
         if (this.#queue.length > 1 && isUnavailable(head)) this.#giveUp(turn)
       },
       awaitChunk: () => void (sinceMs = now()),
+      overdue: () => {
+        if (this.#respondedAtMs <= sinceMs) this.#giveUp(turn)
+      },
       failed: (isConnectFailure) => {
+        if (progress !== undefined && this.#unresolved.delete(progress)) progress.lookupEnded(false)
         const isSilent = cancellation.isCancelled && now() - sinceMs >= silentMs && this.#respondedAtMs <= sinceMs
         // Even the only address is given up, because the name may have another one by now.
         if (isSilent || (isConnectFailure && this.#queue.length > 1)) this.#giveUp(turn)
@@ -102,7 +136,7 @@ export class HostAddresses {
 const isUnavailable = ({ status, headers }: Pick<TransportResponse, 'status' | 'headers'>): boolean =>
   status === 503 || (headers['quorate-node'] !== undefined && headers['quorate-leader'] === undefined)
 
-const includes = (list: readonly LookupAddress[], address: string): boolean =>
+const includes = (list: readonly ResolvedAddress[], address: string): boolean =>
   list.some((other) => other.address === address)
 
 const rotated = <T>(list: readonly T[]): T[] => [...list.slice(1), ...list.slice(0, 1)]

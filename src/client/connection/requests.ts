@@ -38,16 +38,16 @@ export interface ClientRequest<T> {
   /** Escaped query parameters, excluding the `timeout` that each attempt adds. */
   readonly query: readonly string[]
   readonly headers: Readonly<Record<string, string>>
-  /** Called for each attempt. */
-  readonly body?: (() => Uint8Array) | undefined
+  /** Called for each attempt. Attempts can overlap, so this and the other callbacks receive the attempt's index. */
+  readonly body?: ((attempt: number) => Uint8Array) | undefined
   /** The route accepts the `timeout` parameter. */
   readonly takesTimeout: boolean
   /** Bypasses the connection limit. See {@link TransportRequest}. */
   readonly isApart?: boolean | undefined
   /** Throws a ResponseError if the response is an error or is malformed. */
-  readonly parse: (response: TransportResponse) => T
+  readonly parse: (response: TransportResponse, attempt: number) => T
   /** Called after each failed attempt. */
-  readonly onFailure?: ((failure: AttemptFailure) => void) | undefined
+  readonly onFailure?: ((failure: AttemptFailure, attempt: number) => void) | undefined
 }
 
 const NO_HEADERS: Readonly<Record<string, string>> = {}

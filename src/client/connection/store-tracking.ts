@@ -34,9 +34,9 @@ export class CursorStore {
     options: CallOptions,
   ): Promise<T> {
     let isReplaced = false
-    const parse = (response: TransportResponse): T => {
+    const parse = (response: TransportResponse, attempt: number): T => {
       isReplaced ||= this.advance(response)
-      return request.parse(response)
+      return request.parse(response, attempt)
     }
     return runner.run({ ...request, parse }, options).finally(() => {
       if (isReplaced) throw storeReplaced(request.name)

@@ -14,9 +14,10 @@ import { failureOf, type CallContext } from './call.ts'
 import type { CallHost } from './call-host.ts'
 import { isLiteralAddress } from './endpoint-address.ts'
 import type { Endpoint } from './endpoints.ts'
+import type { Deadline } from './pace.ts'
 import { pause } from './pause.ts'
 import { ResponseError, type AttemptFailure } from './responses.ts'
-import { backoffMs, decide, isEndpointDown } from './retry-policy.ts'
+import { backoffMs, decide, isEndpointDown, type RequestKind } from './retry-policy.ts'
 import { inBackground, TransportError, type ClientClock } from './transport.ts'
 
 /**
@@ -33,7 +34,7 @@ const RECOVERY = {
   reportAfterMs: 8_000,
   /** An object is stable after this long without a failure. Only then are its backoff and its reports reset. */
   stableMs: 1_000,
-  /** Bounds on the timeout of one attempt. */
+  /** Bounds on the timeout of one attempt, unless the cluster is known to be slow. */
   attemptMsMin: 500,
   attemptMsMax: 5_000,
   /** An attempt needs at least this much time before the deadline. */
@@ -68,7 +69,7 @@ export interface SupervisedObject extends RecoveryOptions {
   /** Names the object in reports, such as `the mirror of "config/"`. Omit it if failures reach the caller otherwise. */
   readonly subject?: string
   /** No attempt starts or continues after this time on the client's clock. */
-  readonly deadlineMs?: number
+  readonly deadline?: Pick<Deadline, 'atMs'>
   /** Replaces the client's clock for the supervisor's timers. */
   readonly clock?: ClientClock
   /** The work is part of another supervised object, whose `signal` ends it. It takes no slot of its own. */
@@ -80,7 +81,8 @@ type Ending = 'closed' | 'aborted' | 'client closed'
 export class Supervisor {
   readonly context: CallContext
   readonly name: string
-  readonly timeoutMs: number
+  /** The timeout for the object's calls. Undefined for the client's default. */
+  readonly timeoutMs: number | undefined
   readonly #options: SupervisedObject
   readonly #controller = new AbortController()
   readonly #ready = deferred<void>()
@@ -104,7 +106,7 @@ export class Supervisor {
 
   /** Throws OVERLOADED if the client has no free slot, and CLOSED if it is closed. */
   constructor(host: CallHost, options: SupervisedObject) {
-    const { name, signal, clock, timeoutMs = host.timeoutMs } = options
+    const { name, signal, clock, timeoutMs } = options
     this.context = clock === undefined ? host.context : { ...host.context, clock }
     this.name = name
     this.timeoutMs = timeoutMs
@@ -146,17 +148,26 @@ export class Supervisor {
 
   /**
    * How long an attempt waits for a node to respond: a third of `timeoutMs`, which leaves time for other nodes. It is
-   * longer if there is no other node, or if all have failed once and may merely be slow.
+   * longer if there is no other node, or if all have failed once and may merely be slow. It grows further
+   * when responses are slow, or when a node reports that it needed more time.
    */
-  get attemptMs(): number {
-    const { timeoutMs, context } = this
+  attemptMs(kind: RequestKind): number {
+    const { context } = this
+    const { timeoutMs, isExact } = this.newDeadline()
     const shortMs = Math.max(RECOVERY.attemptMsMin, timeoutMs / 3)
     // The time to open may be limited to `timeoutMs`, so a long attempt does not cross that point.
     const openingMs = this.#hasBeenLive ? 0 : this.#sinceMs + timeoutMs - context.clock.now()
     const longMs = openingMs > 0 ? Math.max(shortMs, openingMs) : timeoutMs
     const { all } = context.endpoints
     const isPatient = (all.length === 1 && isLiteralAddress(all[0]!.origin)) || (this.#pauses > 0 && !this.#isStable)
-    return Math.max(1, Math.min(isPatient ? longMs : shortMs, timeoutMs, RECOVERY.attemptMsMax, this.#leftMs))
+    const usualMs = Math.min(isPatient ? longMs : shortMs, timeoutMs, RECOVERY.attemptMsMax)
+    const slowMs = Math.min(context.pace.patienceMs(kind), isExact ? timeoutMs : Infinity)
+    return Math.max(1, Math.min(Math.max(usualMs, slowMs), this.#leftMs))
+  }
+
+  /** Returns a deadline that is the object's timeout after `startMs`, or after the current time. */
+  newDeadline(startMs?: number): Deadline {
+    return this.context.pace.deadline(this.timeoutMs, startMs)
   }
 
   get #isStable(): boolean {
@@ -164,7 +175,7 @@ export class Supervisor {
   }
 
   get #leftMs(): number {
-    return (this.#options.deadlineMs ?? Infinity) - this.context.clock.now()
+    return (this.#options.deadline?.atMs ?? Infinity) - this.context.clock.now()
   }
 
   /** Returns the node for the current attempt. */
@@ -303,7 +314,7 @@ export class Supervisor {
     const decision = failure && decide('read', failure.kind, failure.outcome)
     this.#recordFailure(error, failure)
     // A ClientError comes from a call, which has already been retried until its timeout.
-    const isOverdue = failure === undefined || clock.now() - this.#sinceMs >= this.timeoutMs
+    const isOverdue = failure === undefined || this.newDeadline(this.#sinceMs).leftMs <= 0
     const verdict = policy({ error, isTransient: decision ? decision !== 'fail' : isOutage(error), isOverdue })
     const isImmediate = decision === 'elsewhere' && endpoints.hasUntried(this.#tried, clock.now())
     const pauseMs = isImmediate ? 0 : backoffMs(this.#pauses++, failure?.retryAfterMs ?? 0, prng)

@@ -58,11 +58,27 @@ export interface TransportRequest {
   readonly isAnonymous?: boolean | undefined
   /** If set for a stream, its connection must not keep the process alive. */
   readonly isBackground?: boolean | undefined
-  /**
-   * A transport that resolves host names may call this with the number of the endpoint's addresses. If it reports
-   * several, it must use the next one after an attempt was cancelled without a response.
-   */
+  /** If set, a retry is impossible or expensive, so the request should not use a connection that has been idle. */
+  readonly avoidsIdleConnection?: boolean | undefined
+  /** A transport may report progress here, so that the client does not mistake a slow request for a lost one. */
+  readonly progress?: RequestProgress | undefined
+  /** The client no longer sets this callback, because it treats all endpoints alike. */
   readonly onAddressCount?: ((count: number) => void) | undefined
+}
+
+/** Connects the transport of a request with the client's timeouts. */
+export interface RequestProgress {
+  /** Reports that the request is waiting for a DNS lookup. */
+  lookupStarted(): void
+  /** Reports that the lookup has ended, or that the request no longer waits for it. */
+  lookupEnded(hasFailed: boolean): void
+  /** Reports that a part of the response has arrived. */
+  received(): void
+  /**
+   * The transport may set this listener. The client calls it before it sends a silent request again. The retry should
+   * then use a new connection, and another address if the host has several.
+   */
+  onOverdue: (() => void) | undefined
 }
 
 /** A complete HTTP response. */

@@ -4,11 +4,13 @@
 // The transport enforces the connection limit and queues excess requests itself, so it knows which requests were
 // definitely not sent.
 //
-// The transport tells HostAddresses which requests got no response, and replaces its connections when that class gives
-// an address up. Otherwise each retry could pick another idle connection that a firewall has silently dropped.
+// A load balancer or a NAT may silently drop all idle connections at once. When a request is overdue, its pool
+// therefore replaces its connections, or the retry could pick another dead one. If the whole address is silent,
+// HostAddresses gives it up, and all pools of the endpoint do so.
 import type { Socket } from 'node:net'
 import { buildConnector, errors, Pool, type Dispatcher } from 'undici'
 import { HostAddresses, type AddressReport } from './host-addresses.ts'
+import { clearTimeout, now, setTimeout } from './real-timers.ts'
 import type { ExpectedStore } from './store-tracking.ts'
 import { ClientTls, type Connect } from './tls.ts'
 import type { TlsClientOptions } from '../options/options.ts'
@@ -16,6 +18,7 @@ import { tlsAdvice } from './tls-advice.ts'
 import {
   TransportError,
   type Cancellation,
+  type RequestProgress,
   type Transport,
   type TransportRequest,
   type TransportResponse,
@@ -33,8 +36,14 @@ const LIMITS = {
    * Maximum streams being opened to one node at a time. The node's kernel drops connections beyond its listen backlog.
    */
   openingStreamsMax: 64,
-  /** The connect timeout is short, because nothing has been sent yet and another node can be tried. */
-  connectMsMax: 2_000,
+  /**
+   * The connect timeout starts short, because nothing has been sent yet and another node can be tried. It doubles each
+   * time that it expires. It does not include the DNS lookup.
+   */
+  connectMsMin: 2_000,
+  connectMsMax: 16_000,
+  /** A pool that has had no response for this long counts as idle. */
+  idleMs: 1_000,
   /**
    * The largest response is a JSON listing page with 4 MiB of keys and values. JSON escaping can turn one byte into
    * six.
@@ -101,7 +110,7 @@ class EndpointPools {
   #background: SocketPool | undefined
 
   constructor(origin: string, tls: ClientTls, store: ExpectedStore | undefined) {
-    const addresses = new HostAddresses(() => this.#all.forEach((pool) => pool.replaceConnections()))
+    const addresses = new HostAddresses(origin, () => this.#all.forEach((pool) => pool.replaceConnections()))
     this.#target = { origin, tls, connect: connector(tls, addresses, origin, store), addresses }
     const limits = { max: LIMITS.connectionsMax, maxResponseSize: LIMITS.responseBytesMax }
     this.batches = new SocketPool(this.#target, limits)
@@ -135,20 +144,36 @@ class EndpointPools {
   }
 }
 
-const connector = (
+function connector(
   tls: ClientTls,
   addresses: HostAddresses,
   origin: string,
   store: ExpectedStore | undefined,
-): Connect =>
-  tls.connector((secureContext) => {
-    const options = { timeout: LIMITS.connectMsMax, ...(secureContext && { secureContext }) }
+): Connect {
+  let timeoutMs: number = LIMITS.connectMsMin
+  return tls.connector((secureContext) => {
+    const options = { timeout: 0, lookup: addresses.lookup, ...(secureContext && { secureContext }) }
     // The connector returns its socket, although its type omits that. The callback would not reveal the address of a
     // node that never completes the TLS handshake.
-    const connect = buildConnector({ ...options, lookup: addresses.lookup }) as (...args: Parameters<Connect>) => Socket
-    const followed: Connect = (target, callback) => addresses.follow(connect(target, callback))
-    return store === undefined ? followed : verifiedConnector(followed, origin, store)
+    const connect = buildConnector(options) as (...args: Parameters<Connect>) => Socket
+    const timed: Connect = (target, callback) => {
+      const [startedMs, limitMs] = [now(), timeoutMs]
+      const socket = connect(target, (...result) => {
+        clearTimeout(timer)
+        if (result[0] === null) timeoutMs = Math.max(LIMITS.connectMsMin, 2 * (now() - startedMs))
+        callback(...result)
+      })
+      const timer = setTimeout(() => {
+        timeoutMs = Math.min(LIMITS.connectMsMax, 2 * limitMs)
+        socket.destroy(new errors.ConnectTimeoutError(`no connection within ${Math.round(limitMs)} ms`))
+      }, limitMs).unref()
+      addresses.follow(socket)
+    }
+    const resolved: Connect = (target, callback) =>
+      addresses.resolve((error) => (error === undefined ? timed(target, callback) : callback(error, null)))
+    return store === undefined ? resolved : verifiedConnector(resolved, origin, store)
   })
+}
 
 /** undici calls `ref` on a socket for each request, so `ref` has to be disabled. */
 const unreferenced =
@@ -170,7 +195,10 @@ class SocketPool {
   #pool: Pool | undefined
   /** Replaced pools that still have requests in flight. */
   readonly #draining = new Set<Pool>()
-  readonly #slots: Slots
+  readonly #max: number
+  /** Replaced with the pool, so that requests on dead connections cannot block their own retries. */
+  #slots: Slots
+  #respondedAtMs = Infinity
   readonly #openingStreams = new Slots(LIMITS.openingStreamsMax)
   /**
    * Total number of connections established. If the pool never had a connection during a request, the request was not
@@ -181,6 +209,7 @@ class SocketPool {
   constructor(target: PoolTarget, limits: { readonly max: number; readonly maxResponseSize?: number }) {
     const { max, maxResponseSize } = limits
     this.#target = target
+    this.#max = max
     this.#slots = new Slots(max)
     this.#options = {
       ...(max === Infinity ? {} : { connections: max }),
@@ -194,20 +223,23 @@ class SocketPool {
   }
 
   async send(request: TransportRequest): Promise<TransportResponse> {
-    if (!(await this.#slots.take(request.cancellation))) throw neverSent(request.endpoint)
+    if (request.avoidsIdleConnection === true && now() - this.#respondedAtMs > LIMITS.idleMs) this.replaceConnections()
+    const slots = this.#slots
+    if (!(await slots.take(request.cancellation))) throw this.#neverSent(request.endpoint)
 
     const pool = this.#currentPool()
     const connects = this.#connects
     const wasConnected = pool.stats.connected > 0
-    const report = this.#target.addresses.begin(request)
+    const report = this.#begin(pool, request)
     try {
-      const response = await this.#exchange(pool, request)
+      const response = await exchange(pool, slots, request)
+      if (pool === this.#pool) this.#respondedAtMs = now()
       report.responded(response)
       return response
     } catch (error) {
       const isConnectFailure = this.#isConnectFailure(error)
       report.failed(isConnectFailure)
-      throw transportError(error, isConnectFailure || (!wasConnected && this.#connects === connects), request.endpoint)
+      throw this.#error(error, isConnectFailure || (!wasConnected && this.#connects === connects), request.endpoint)
     }
   }
 
@@ -217,14 +249,15 @@ class SocketPool {
    */
   async stream(request: TransportRequest): Promise<TransportStream> {
     const { method, path, headers, body, cancellation, endpoint } = request
-    if (!(await this.#openingStreams.take(cancellation))) throw neverSent(endpoint)
+    if (!(await this.#openingStreams.take(cancellation))) throw this.#neverSent(endpoint)
     const controller = new AbortController()
     cancellation.onCancel = () => controller.abort()
     if (cancellation.isCancelled) controller.abort()
     const { signal } = controller
-    const report = this.#target.addresses.begin(request)
+    const pool = this.#currentPool()
+    const report = this.#begin(pool, request)
     try {
-      const opening = this.#currentPool().request({ method, path, headers, body: body ?? null, signal })
+      const opening = pool.request({ method, path, headers, body: body ?? null, signal })
       const response = await orAborted(opening, signal)
       const stream = response.body
       // The reader receives errors through the iterator. Without this listener, an error after the reader has stopped
@@ -238,7 +271,7 @@ class SocketPool {
     } catch (error) {
       const isConnectFailure = this.#isConnectFailure(error)
       report.failed(isConnectFailure)
-      throw transportError(error, isConnectFailure, endpoint)
+      throw this.#error(error, isConnectFailure, endpoint)
     } finally {
       this.#openingStreams.release()
     }
@@ -247,8 +280,10 @@ class SocketPool {
   /** Later requests use new connections. Requests in flight continue, because the node may only be slow. */
   replaceConnections(): void {
     const pool = this.#pool
-    if (pool === undefined || pool.destroyed) return
+    if (pool === undefined || pool.destroyed || !this.#target.addresses.isResolvable) return
     this.#pool = undefined
+    this.#slots = new Slots(this.#max)
+    this.#respondedAtMs = Infinity
     this.#draining.add(pool)
     pool.close(() => this.#draining.delete(pool))
   }
@@ -266,16 +301,34 @@ class SocketPool {
     return this.#target.tls.hasFailedToConnect(error) || isConnectFailure(error)
   }
 
-  #exchange(pool: Pool, { method, path, headers, body, cancellation }: TransportRequest): Promise<TransportResponse> {
-    return new Promise((resolve, reject) => {
-      const exchange = new Exchange(cancellation, { resolve, reject, onDone: () => this.#slots.release() })
-      pool.dispatch({ method, path, headers, body: body ?? null }, exchange)
-    })
+  #begin(pool: Pool, request: TransportRequest): AddressReport {
+    const report = this.#target.addresses.begin(request)
+    if (request.progress !== undefined)
+      request.progress.onOverdue = () => {
+        report.overdue()
+        if (pool === this.#pool) this.replaceConnections()
+      }
+    return report
+  }
+
+  #neverSent(endpoint: string): TransportError {
+    const reason = this.#target.addresses.slowLookup ?? 'nothing was sent'
+    return new TransportError('not-sent', `no connection to ${endpoint} became available in time; ${reason}`)
+  }
+
+  #error(error: unknown, isUnsent: boolean, endpoint: string): TransportError {
+    const isWaitingForDns = error === CANCELLED && this.#target.addresses.slowLookup !== undefined
+    return isWaitingForDns ? this.#neverSent(endpoint) : transportError(error, isUnsent, endpoint)
   }
 }
 
-const neverSent = (endpoint: string): TransportError =>
-  new TransportError('not-sent', `no connection to ${endpoint} became available in time; nothing was sent`)
+function exchange(pool: Pool, slots: Slots, request: TransportRequest): Promise<TransportResponse> {
+  const { method, path, headers, body, cancellation, progress } = request
+  return new Promise((resolve, reject) => {
+    const handler = new Exchange(cancellation, progress, { resolve, reject, onDone: () => slots.release() })
+    pool.dispatch({ method, path, headers, body: body ?? null }, handler)
+  })
+}
 
 /** A FIFO semaphore. Its queue is bounded by the client's limit on calls. */
 class Slots {
@@ -326,13 +379,15 @@ interface Settle {
  */
 class Exchange implements Dispatcher.DispatchHandler {
   readonly #cancellation: Cancellation
+  readonly #progress: RequestProgress | undefined
   readonly #settle: Settle
   #controller: Dispatcher.DispatchController | undefined
   #status = 0
   #headers: TransportResponse['headers'] = {}
   readonly #chunks: Uint8Array[] = []
 
-  constructor(cancellation: Cancellation, settle: Settle) {
+  constructor(cancellation: Cancellation, progress: RequestProgress | undefined, settle: Settle) {
+    this.#progress = progress
     this.#cancellation = cancellation
     this.#settle = settle
     if (cancellation.isCancelled) settle.reject(CANCELLED)
@@ -351,7 +406,8 @@ class Exchange implements Dispatcher.DispatchHandler {
   }
 
   onResponseData(_: unknown, chunk: Uint8Array): void {
-    this.#chunks.push(chunk)
+    // The first chunk is usually the whole response, which may be an error.
+    if (this.#chunks.push(chunk) > 1) this.#progress?.received()
   }
 
   onResponseEnd(): void {
@@ -452,6 +508,7 @@ const isUnreadable = (error: unknown): boolean =>
 function reasonOf(error: unknown): string {
   const advice = tlsAdvice(error)
   if (advice !== undefined) return advice
+  if (error instanceof Error && facts(error).syscall === 'getaddrinfo') return `the DNS lookup failed: ${error.message}`
   if (error instanceof AggregateError && error.errors.length > 0) return reasonOf(error.errors[0])
   return error instanceof Error && error.message !== '' ? error.message : String(facts(error).code ?? error)
 }

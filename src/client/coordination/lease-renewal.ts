@@ -2,13 +2,14 @@
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { AcceptedResult, ClientCore } from '../core.ts'
 import { pause } from '../connection/pause.ts'
+import { readRequest, type ClientRequest } from '../connection/requests.ts'
+import { expectStatus, nodeHeaders, ResponseError } from '../connection/responses.ts'
 import { hasCode, isOutage, retryTransient, Supervisor, type ErrorPolicy } from '../connection/supervisor.ts'
-import { inBackground, type ClientClock } from '../connection/transport.ts'
+import { inBackground, type ClientClock, type TransportResponse } from '../connection/transport.ts'
 import { ClientError } from '../errors/client-error.ts'
 import type { CallOptions } from '../options/options.ts'
 import { randomId } from '../sessions/random-id.ts'
 import { unexpectedResultError } from '../errors/result-errors.ts'
-import { leaseRequest } from './lease-info.ts'
 
 /** The default TTL of locks, permits and registrations. */
 const TTL_MS_DEFAULT = 15_000
@@ -87,17 +88,28 @@ export async function keepAlive(
   return result
 }
 
+/** Succeeds if a node that has a leader responds. */
+const LEADER_CHECK: ClientRequest<void> = {
+  ...readRequest('keepAlive', '/version', requireLeader, { takesTimeout: false }),
+  isApart: true,
+}
+
+function requireLeader(response: TransportResponse): void {
+  expectStatus(response, 200)
+  if (nodeHeaders(response)?.leaderName !== undefined) return
+  const message = 'the node has no leader'
+  throw new ResponseError({ kind: 'NO_LEADER', code: 'NO_LEADER', outcome: 'not-applied', retryable: true, message })
+}
+
 /** Renews a lease once, and records it in `term`. `skippedMs` of simulated time do not count towards a lapse. */
 export async function renew(core: ClientCore, term: LeaseTerm, signal: AbortSignal, skippedMs = 0): Promise<void> {
-  const { clock, endpoints } = core.context
+  const { clock } = core.context
   // A client whose requests arrive but whose responses are lost must let its lease expire, or it would block a queue.
-  if (clock.now() - skippedMs >= validUntilMs(term))
-    await core.run({ ...leaseRequest(term.id), isApart: true }, { timeoutMs: WIRE_LIMITS.timeoutMsDefault, signal })
+  // The check needs neither commit nor apply, so renewals continue while the cluster is stalled.
+  if (clock.now() - skippedMs >= validUntilMs(term)) await core.run(LEADER_CHECK, { signal })
   const sentAtMs = clock.now()
   const leftMs = validUntilMs(term) - sentAtMs
-  // A call with a single endpoint makes one attempt, so leave time for another. A proxy may choose a different node.
-  const shareMs = endpoints.all.length === 1 ? Math.max(leftMs / 2, Math.min(leftMs, 1_000)) : leftMs
-  const timeoutMs = leftMs > 0 ? Math.min(WIRE_LIMITS.timeoutMsMax, Math.ceil(shareMs)) : WIRE_LIMITS.timeoutMsDefault
+  const timeoutMs = leftMs > 0 ? Math.min(WIRE_LIMITS.timeoutMsMax, Math.ceil(leftMs)) : undefined
   await keepAlive(core, term.id, { timeoutMs, signal })
   if (clock.now() - skippedMs >= validUntilMs(term)) term.lapses++
   term.renewedAtMs = Math.max(term.renewedAtMs, sentAtMs)
@@ -139,9 +151,9 @@ export function keepRenewing(
 export async function discardLease(
   core: ClientCore,
   { id, ttlMs }: Pick<LeaseTerm, 'id' | 'ttlMs'>,
-  timeoutMs: number,
+  timeoutMs: number | undefined,
 ): Promise<ClientError | undefined> {
-  const revoke = async (limitMs: number): Promise<void> => {
+  const revoke = async (limitMs?: number): Promise<void> => {
     await core.writeWhileClosing({ op: 'lease-revoke', lease: id }, 'revoke', limitMs).catch((error: unknown) => {
       if (!hasCode(error, 'LEASE_NOT_FOUND')) throw error
     })
@@ -153,15 +165,15 @@ export async function discardLease(
     if (!(error instanceof ClientError)) throw error
     const retry = async (): Promise<void> => {
       const clock = inBackground(core.context.clock)
-      const deadlineMs = clock.now() + Math.max(ttlMs, DISCARD_MS_MIN)
+      const deadline = { atMs: clock.now() + Math.max(ttlMs, DISCARD_MS_MIN) }
       const supervisor = new Supervisor(core, {
         name: 'revoke',
         clock,
-        deadlineMs,
+        deadline,
         signal: core.closed,
         isNested: true,
       })
-      await supervisor.endAfter(supervisor.run(() => revoke(core.timeoutMs), retryTransient))
+      await supervisor.endAfter(supervisor.run(() => revoke(), retryTransient))
     }
     // If this fails too, or the client is closed, the lease expires. The caller already has the error.
     if (isOutage(error)) retry().catch(() => {})

@@ -1,7 +1,7 @@
 // Leases with automatic keep-alives. The client considers a lease lost once 90% of its TTL has passed since the last
 // successful request was sent, so the lease's signal is aborted before the store can expire it.
 import type { ClientCore } from '../core.ts'
-import { hasCode, Supervisor } from '../connection/supervisor.ts'
+import { hasCode, isOutage, Supervisor } from '../connection/supervisor.ts'
 import { ClientError, argumentError } from '../errors/client-error.ts'
 import { ALLOWED, checkOptions } from '../options/option-checks.ts'
 import type { CallOptions } from '../options/options.ts'
@@ -9,6 +9,7 @@ import { setIssuer } from '../errors/issuer.ts'
 import {
   grant,
   KEEP_ALIVE_MS_MAX,
+  keepAlive,
   keepRenewing,
   newTerm,
   validUntilMs,
@@ -20,6 +21,9 @@ export interface LeaseOptions extends CallOptions {
   /** TTL in milliseconds. The lease expires if it is not renewed within this time. */
   readonly ttlMs: number
 }
+
+/** A faster grant has waited for nothing, so a keep-alive would take just as long. */
+const GRANT_DELAYED_MS = 1_000
 
 const NOT_RENEWED = 'the lease could not be renewed in time'
 
@@ -113,10 +117,24 @@ export async function grantLease(core: ClientCore, options: LeaseOptions): Promi
   if (ttlMs === undefined) throw argumentError('BAD_PARAMETER', 'the option ttlMs is required for a lease')
   // Reserve the slot first, so that a granted lease cannot exceed the client's limit.
   const releaseSlot = core.register({ close: () => {} })
+  const { clock, pace } = core.context
+  const deadline = pace.deadline(options.timeoutMs)
   let term: LeaseTerm
   try {
     do term = newTerm(core, ttlMs)
     while (!(await grant(core, term, options)))
+    // The grant may have waited for DNS or an election, which leaves too little time for the first keep-alive. The
+    // lease has no keys yet, so it does not matter whether it was valid in the meantime.
+    const nowMs = clock.now()
+    if (nowMs - term.renewedAtMs > Math.max(GRANT_DELAYED_MS, validUntilMs(term) - nowMs) && deadline.leftMs >= 1) {
+      await keepAlive(core, term.id, { timeoutMs: deadline.stepMs, signal: options.signal }).then(
+        () => (term.renewedAtMs = nowMs),
+        (error: unknown) => {
+          // The lease is then as valid as the grant has left it.
+          if (!isOutage(error) && !hasCode(error, 'LEASE_NOT_FOUND')) throw error
+        },
+      )
+    }
   } finally {
     releaseSlot()
   }

@@ -12,6 +12,7 @@ import { pause } from '../connection/pause.ts'
 import { readRequest, type ClientRequest } from '../connection/requests.ts'
 import { successfulJson } from '../connection/responses.ts'
 import { attemptFailureOf, type Supervisor } from '../connection/supervisor.ts'
+import type { TransportResponse } from '../connection/transport.ts'
 import { argumentError } from '../errors/client-error.ts'
 import { keyString, keyText, nameTarget, type Key } from '../entries/keys.ts'
 import type { RecoveryOptions } from '../options/options.ts'
@@ -60,9 +61,9 @@ type QueueOptions = LockOptions & { readonly value?: Uint8Array }
 /** Joins the queue and waits to reach its head. Rejects with LOCKED after `waitMs`. */
 export async function acquire(core: ClientCore, queue: LockIdentity, options: QueueOptions): Promise<HeldLock> {
   const untilMs = core.context.clock.now() + (options.waitMs ?? WIRE_LIMITS.waitMsMax)
-  const deadlineMs = untilMs + (options.timeoutMs ?? core.timeoutMs)
+  const deadline = core.context.pace.deadline(options.timeoutMs, untilMs)
   const protocol = new LockProtocol(core, queue, options, untilMs)
-  const { turn, lease } = await waitInQueue(core, protocol, { ...options, deadlineMs }).finally(() =>
+  const { turn, lease } = await waitInQueue(core, protocol, { ...options, deadline }).finally(() =>
     protocol.releaseTicket(undefined),
   )
   return { token: turn, lease }
@@ -169,7 +170,7 @@ class LockProtocol implements QueueProtocol<number> {
 
   /** Resolves with the token if the lease holds the lock. */
   #pollRequest(lease: string, query: readonly string[]): ClientRequest<number | undefined> {
-    const parse: ClientRequest<number | undefined>['parse'] = (response) => {
+    const parse = (response: TransportResponse): number | undefined => {
       if (response.status === 204) return undefined
       const { holder, leader } = successfulJson(response)
       const head = holder ?? leader

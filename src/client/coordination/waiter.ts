@@ -2,6 +2,7 @@
 // lease, which the client chooses and keeps alive. It therefore keeps its position across any failure of a connection
 // or node, and a waiter whose process has died expires after its TTL.
 import type { ClientCore } from '../core.ts'
+import type { Deadline } from '../connection/pace.ts'
 import { pause } from '../connection/pause.ts'
 import {
   hasCode,
@@ -52,8 +53,8 @@ export interface QueueProtocol<T> {
 
 export interface WaiterOptions extends RecoveryOptions {
   readonly ttlMs?: number | undefined
-  /** Limits the whole call, including the removal of the entry. On the client's clock. */
-  readonly deadlineMs?: number
+  /** Limits the whole call, including the removal of the entry. */
+  readonly deadline?: Deadline
   /** If true, the call rejects if it cannot join the queue within `timeoutMs`. */
   readonly limitsJoin?: boolean
 }
@@ -109,7 +110,7 @@ class Waiter<T> {
     } catch (error) {
       supervisor.close()
       if (this.#entry?.mayExist !== true) throw error
-      const leftMs = Math.min(supervisor.timeoutMs, (this.#options.deadlineMs ?? Infinity) - this.#nowMs)
+      const leftMs = Math.min(supervisor.newDeadline().leftMs, this.#options.deadline?.leftMs ?? Infinity)
       const failure = await discardLease(this.#core, this.#entry, Math.max(1, Math.floor(leftMs)))
       throw failure !== undefined && error instanceof ClientError ? withUnknownOutcome(error) : error
     }

@@ -1,5 +1,6 @@
 // Key reads: single keys, JSON values, and several keys at one revision.
 import type { ClientCore } from '../core.ts'
+import type { Deadline } from '../connection/pace.ts'
 import { getRequest } from '../connection/requests.ts'
 import { argumentError, ClientError } from '../errors/client-error.ts'
 import { GetResult } from '../entries/entry.ts'
@@ -30,9 +31,8 @@ export async function getMany(
   // Validate every key first, so that an invalid one cannot leave earlier reads running without a handler.
   for (const key of keys) keyString(key)
 
-  const { clock } = core.context
-  const deadlineMs = clock.now() + (options.timeoutMs ?? core.timeoutMs)
-  const readAll = chunkedReader(core, options.timeoutMs ?? core.timeoutMs, deadlineMs)
+  const deadline = core.context.pace.deadline(options.timeoutMs)
+  const readAll = chunkedReader(core, options.timeoutMs, deadline)
   // Copy the array, because the caller could modify it between requests.
   const wanted = [...keys]
   if (options.revision !== undefined)
@@ -42,26 +42,29 @@ export async function getMany(
       return await readSnapshot(core, wanted, options, readAll)
     } catch (error) {
       // The snapshot's revision was compacted between the two rounds of reads.
-      if (!(error instanceof ClientError) || error.code !== 'COMPACTED' || clock.now() >= deadlineMs) throw error
+      if (!(error instanceof ClientError) || error.code !== 'COMPACTED' || deadline.leftMs <= 0) throw error
     }
   }
 }
 
 /** Calls `read` for each item with the remaining time, and resolves with the results in order. */
-type ChunkedReader = <T, R>(items: readonly T[], read: (item: T, timeoutMs: number) => Promise<R>) => Promise<R[]>
+type ChunkedReader = <T, R>(items: readonly T[], read: Read<T, R>) => Promise<R[]>
+type Read<T, R> = (item: T, timeoutMs: number | undefined) => Promise<R>
 
 /** Creates a reader that starts at most `inflightMax` reads at a time, so that one call cannot overload its client. */
-function chunkedReader(core: ClientCore, timeoutMs: number, deadlineMs: number): ChunkedReader {
+function chunkedReader(core: ClientCore, timeoutMs: number | undefined, deadline: Deadline): ChunkedReader {
   let isFirst = true
-  const nextTimeoutMs = (): number => {
+  const nextTimeoutMs = (): number | undefined => {
     // The first chunk keeps the caller's timeout, because only reads with equal timeouts share a batch.
-    const leftMs = isFirst ? timeoutMs : Math.ceil(deadlineMs - core.context.clock.now())
-    isFirst = false
-    if (leftMs > 0) return leftMs
-    const message = `getMany failed: not all keys were read within ${timeoutMs} ms; raise timeoutMs or read fewer keys`
+    if (isFirst) {
+      isFirst = false
+      return timeoutMs
+    }
+    if (deadline.leftMs > 0) return deadline.stepMs
+    const message = `getMany failed: not all keys were read within ${deadline.timeoutMs} ms; raise timeoutMs or read fewer keys`
     throw new ClientError('TIMEOUT', message, { outcome: 'not-applied', retryable: true })
   }
-  return async <T, R>(items: readonly T[], read: (item: T, timeoutMs: number) => Promise<R>) => {
+  return async <T, R>(items: readonly T[], read: Read<T, R>) => {
     const results: R[] = []
     while (results.length < items.length) {
       const leftMs = nextTimeoutMs()

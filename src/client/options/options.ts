@@ -1,5 +1,4 @@
 // Option types and defaults for the client and its calls. Validation is in option-checks.ts.
-import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { Key } from '../entries/keys.ts'
 import type { Moment } from './moment.ts'
 import type { StandardSchema } from './schema.ts'
@@ -233,7 +232,10 @@ export interface ClientOptions {
    * authenticated requests, the account is recorded instead.
    */
   readonly name?: string | undefined
-  /** Default timeout for each call in milliseconds (1 to 60,000). Default: 5,000. */
+  /**
+   * Default timeout for each call in milliseconds (1 to 60,000). If it is not set, a call fails after 5 seconds without
+   * progress, and after 30 seconds at the latest.
+   */
   readonly timeoutMs?: number | undefined
   /** `leader` (default) sends reads to the leader; `any` spreads them over all nodes. Both are linearizable. */
   readonly readFrom?: 'leader' | 'any' | undefined
@@ -286,7 +288,6 @@ export interface TlsClientOptions {
 }
 
 export const DEFAULTS = {
-  timeoutMs: WIRE_LIMITS.timeoutMsDefault,
   readFrom: 'leader',
   followAdvertised: 'verified',
   sessions: true,

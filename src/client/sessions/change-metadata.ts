@@ -22,8 +22,8 @@ const REPROBE = { msMin: 500, msMax: 60_000 } as const
 export interface ResolvedMetadata {
   /** Undefined if the cluster cannot store metadata. */
   readonly annotation: ChangeAnnotation | undefined
-  /** The time remaining for the write. */
-  readonly timeoutMs: number
+  /** The timeout that remains for the write. */
+  readonly timeoutMs: number | undefined
 }
 
 export class ChangeMetadataSource {
@@ -69,39 +69,39 @@ export class ChangeMetadataSource {
    * Resolves the metadata for a write. If the probe fails or the upgrade is unfinished, the name is omitted and a write
    * with a note is rejected.
    */
-  async of({ name, note = '', timeoutMs = this.#host.timeoutMs, signal }: WriteCallOptions): Promise<ResolvedMetadata> {
-    const { clock } = this.#host.context
+  async of({ name, note = '', timeoutMs, signal }: WriteCallOptions): Promise<ResolvedMetadata> {
+    const { clock, pace } = this.#host.context
     const annotation = { client: this.#client, note }
     check(annotation)
     if (this.#isSupported) return { annotation, timeoutMs }
-    const untilMs = clock.now() + timeoutMs
+    const deadline = pace.deadline(timeoutMs)
     let failure: ClientError | undefined
     const mustProbe = (): boolean => !this.#isSupported && (note !== '' || clock.now() >= this.#nextProbeAtMs)
     while (mustProbe() && !isAborted(signal)) {
       const isOwn = this.#probe === undefined
       this.#probe ??= this.#probeVersion(name, timeoutMs)
-      failure = await waitFor(this.#host.context, this.#probe, isOwn ? undefined : untilMs, signal)
+      failure = await waitFor(this.#host.context, this.#probe, isOwn ? undefined : deadline, signal)
       // A probe started by another write may have had a shorter timeout, so try again.
-      if (isOwn || clock.now() >= untilMs) break
+      if (isOwn || deadline.leftMs <= 0) break
     }
-    const leftMs = Math.floor(untilMs - clock.now())
+    const { leftMs, stepMs } = deadline
     // If no endpoint was reachable, do not try them again. If the cluster is still starting, sending the write now
     // could apply it without its author.
     if (failure?.code === 'UNAVAILABLE' || failure?.code === 'NO_LEADER') throw failure
     // The write itself reports the abort.
-    if (isAborted(signal)) return { annotation: undefined, timeoutMs: Math.max(1, leftMs) }
-    if (leftMs < 1) throw failure ?? timeoutError(name, timeoutMs)
-    if (this.#isSupported) return { annotation, timeoutMs: leftMs }
+    if (isAborted(signal)) return { annotation: undefined, timeoutMs: stepMs }
+    if (leftMs < 1) throw failure ?? timeoutError(name, deadline.timeoutMs)
+    if (this.#isSupported) return { annotation, timeoutMs: stepMs }
     if (note !== '') throw failure ?? argumentError('UPGRADE_PENDING', `${name} was rejected: ${UPGRADE_HINT}`)
-    return { annotation: undefined, timeoutMs: leftMs }
+    return { annotation: undefined, timeoutMs: stepMs }
   }
 
-  async #probeVersion(name: string, timeoutMs: number): Promise<ClientError | undefined> {
+  async #probeVersion(name: string, timeout: number | undefined): Promise<ClientError | undefined> {
     const { context } = this.#host
     const call = new Call(
       context,
       { ...clusterRequest(), name, parse: parseSettledVersion },
-      { timeoutMs, signal: undefined },
+      { timeout, signal: undefined },
     )
     try {
       const clusterVersion = await this.#host.track(call)

@@ -10,6 +10,7 @@ import { checkCommand } from '../calls/batch-request.ts'
 import { ClientError } from '../errors/client-error.ts'
 import type { CallHost, WriteCallOptions } from '../connection/call-host.ts'
 import { isCompleteResult, readPhase, readOfKey, writePhase } from './guarded-txn.ts'
+import type { Deadline } from '../connection/pace.ts'
 import { pause } from '../connection/pause.ts'
 import type { WriteOutcome } from './pending-write.ts'
 import { backoffMs, type RequestKind } from '../connection/retry-policy.ts'
@@ -51,19 +52,18 @@ export async function writeInTwoPhases(
 class TwoPhaseWrite {
   readonly #writer: Writer
   readonly #options: WriteCallOptions
-  readonly #untilMs: number
+  readonly #deadline: Deadline
 
   constructor(writer: Writer, options: WriteCallOptions, calledAtMs: number) {
     this.#writer = writer
     this.#options = options
-    this.#untilMs = calledAtMs + (options.timeoutMs ?? writer.timeoutMs)
+    this.#deadline = writer.context.pace.deadline(options.timeoutMs, calledAtMs)
   }
 
   /** Returns the options for the next request, with the remaining time. Throws TIMEOUT if none remains. */
   options(): WriteCallOptions {
     const { name } = this.#options
-    const leftMs = Math.floor(this.#untilMs - this.#writer.context.clock.now())
-    if (leftMs > 0) return { ...this.#options, timeoutMs: leftMs }
+    if (this.#deadline.leftMs >= 1) return { ...this.#options, timeoutMs: this.#deadline.stepMs }
     const message = `${name} failed: timed out because other clients kept changing the values that it returns`
     throw new ClientError('TIMEOUT', message, { outcome: 'not-applied', retryable: true })
   }

@@ -26,8 +26,8 @@ export class PendingWrite extends PendingCall<WriteOutcome> {
   #batcher: Batcher<PendingWrite> | undefined
   #session: ClientSession | undefined
   #sequence = 0
-  /** An attempt is in flight, and may still be applied. */
-  #isInFlight = false
+  /** The number of attempts in flight, which may still be applied. */
+  #inFlight = 0
   /** An earlier attempt may have been applied. */
   #isUnknown = false
 
@@ -61,7 +61,7 @@ export class PendingWrite extends PendingCall<WriteOutcome> {
   /** Returns the command for the next attempt, tagged with its session and sequence number. */
   numbered(session: string, acknowledgedBelow: number): ClientCommand {
     this.attempted()
-    this.#isInFlight = true
+    this.#inFlight++
     const dedup = { kind: 'session', session, sequence: this.#sequence, acknowledgedBelow } as const
     const { command } = this
     if (command.op !== 'put' || hasOptionalFields(command)) return { dedup, ...command } as ClientCommand
@@ -74,13 +74,8 @@ export class PendingWrite extends PendingCall<WriteOutcome> {
     this.resolve({ result, attempts: this.attempts })
   }
 
-  /**
-   * Records only the first failure of an attempt. An error for this write is reported before the failure of the whole
-   * request.
-   */
   override attemptEnded(failure: AttemptFailure): void {
-    if (!this.#isInFlight) return
-    this.#isInFlight = false
+    this.#inFlight--
     super.attemptEnded(failure)
     if (failure.outcome === 'unknown') this.#isUnknown = true
   }
@@ -93,7 +88,7 @@ export class PendingWrite extends PendingCall<WriteOutcome> {
   }
 
   protected get outcome(): Outcome {
-    return this.#isUnknown || this.#isInFlight ? 'unknown' : 'not-applied'
+    return this.#isUnknown || this.#inFlight > 0 ? 'unknown' : 'not-applied'
   }
 
   protected leave(): void {

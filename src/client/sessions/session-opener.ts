@@ -7,6 +7,7 @@ import { ERRORS } from '../../api/errors.ts'
 import { isOtherStore } from '../../api/store-identity.ts'
 import { ResponseError, unexpected } from '../connection/responses.ts'
 import { Call } from '../connection/call.ts'
+import type { Deadline } from '../connection/pace.ts'
 import { ClientError } from '../errors/client-error.ts'
 import { batchRequest, parseCommandOutcomes, failureOfItem } from '../calls/batch-request.ts'
 import type { CallHost } from '../connection/call-host.ts'
@@ -15,7 +16,6 @@ import type { ClientRequest } from '../connection/requests.ts'
 import { rejectionError } from '../errors/result-errors.ts'
 import { ClientSession, SESSION } from './session.ts'
 import { storeIdentityOf } from '../connection/store-tracking.ts'
-import type { TransportResponse } from '../connection/transport.ts'
 
 /** Timeout for closing the session. If closing fails, the session expires on its own. */
 const CLOSE_MS_MAX = 500
@@ -45,11 +45,9 @@ export class SessionOpener {
     return this.#opening !== undefined
   }
 
-  /** Opens a session. Throws a ClientError if it has not succeeded by `deadlineMs`. */
-  async open(deadlineMs: number): Promise<void> {
-    const { context } = this.#host
-    const timeoutMs = Math.max(1, deadlineMs - context.clock.now())
-    const call = new Call(context, this.#openRequest(), { timeoutMs, signal: undefined })
+  /** Opens a session. Throws a ClientError if it has not succeeded by the deadline. */
+  async open(deadline: Deadline): Promise<void> {
+    const call = new Call(this.#host.context, this.#openRequest(), { timeout: deadline, signal: undefined })
     this.#opening = call
     try {
       this.#adopt(await this.#host.track(call))
@@ -92,7 +90,7 @@ export class SessionOpener {
   async #close(session: ClientSession): Promise<void> {
     const request = sessionRequest('close', () => ({ op: 'session-close', session: session.id }), ignoreResponse)
     try {
-      await new Call(this.#host.context, request, { timeoutMs: CLOSE_MS_MAX, signal: undefined }).run()
+      await new Call(this.#host.context, request, { timeout: CLOSE_MS_MAX, signal: undefined }).run()
     } catch (error) {
       // The session expires on its own.
       if (!(error instanceof ClientError)) throw error
@@ -101,15 +99,15 @@ export class SessionOpener {
 
   #openRequest(): ClientRequest<ClientSession> {
     const { context, prng } = this.#host
-    let id = ''
-    let sentAtMs = 0
-    const command = (): ClientCommand => {
+    const sent: { readonly id: string; readonly atMs: number }[] = []
+    const command = (attempt: number): ClientCommand => {
       // Use a new ID for each attempt. If a response is lost, that session is never used and eventually expires.
-      id = randomId(prng)
-      sentAtMs = context.clock.now()
+      const id = randomId(prng)
+      sent[attempt] = { id, atMs: context.clock.now() }
       return { op: 'session-open', session: id, ttlMs: SESSION.ttlMs }
     }
-    return sessionRequest('opening a session', command, (response) => {
+    return sessionRequest('opening a session', command, (response, attempt) => {
+      const { id, atMs: sentAtMs } = sent[attempt]!
       const item = parseCommandOutcomes(response, 1)[0]!
       if (item.kind === 'error') throw new ResponseError(failureOfItem(item))
       if (item.result.kind === 'refused') {
@@ -129,6 +127,7 @@ const ignoreResponse = (): void => {}
 
 const sessionRequest = <T>(
   name: string,
-  command: () => ClientCommand,
-  parse: (response: TransportResponse) => T,
-): ClientRequest<T> => batchRequest({ name, kind: 'repeatable', body: () => encodeBatchRequest([command()]), parse })
+  command: (attempt: number) => ClientCommand,
+  parse: ClientRequest<T>['parse'],
+): ClientRequest<T> =>
+  batchRequest({ name, kind: 'repeatable', body: (attempt) => encodeBatchRequest([command(attempt)]), parse })

@@ -19,6 +19,7 @@ import { wrongIssuerError } from '../errors/issuer.ts'
 import { isRejection } from '../errors/result-errors.ts'
 import type { CallHost, WriteCallOptions } from '../connection/call-host.ts'
 import { Deadlines } from '../connection/deadlines.ts'
+import { Deadline } from '../connection/pace.ts'
 import { BatchLimiter } from '../calls/batch-limiter.ts'
 import type { ClientRequest } from '../connection/requests.ts'
 import { isWaiting, type Batcher } from '../calls/pending-call.ts'
@@ -70,12 +71,12 @@ export class SessionWriter implements Batcher<PendingWrite> {
 
   /** Adds a write to a batch. `calledAtMs` is set if the call was queued first. */
   write(command: ClientCommand, options: WriteCallOptions, calledAtMs?: number): Promise<WriteOutcome> {
-    const { context, timeoutMs } = this.#host
+    const { context } = this.#host
     const { name, signal, onlyIn } = options
     const bytes = checkCommand(command)
     const pending = new PendingWrite(
       command,
-      { name, signal, bytes, timeoutMs: options.timeoutMs ?? timeoutMs, calledAtMs, onlyIn },
+      { name, signal, bytes, timeoutMs: options.timeoutMs, calledAtMs, onlyIn },
       context,
     )
     if (pending.isSettled) return pending.promise
@@ -152,7 +153,7 @@ export class SessionWriter implements Batcher<PendingWrite> {
     if (this.opener.isOpening) return
     const waiting = [...this.#queue]
     try {
-      await this.opener.open(Math.max(...waiting.map(({ callerDeadlineMs }) => callerDeadlineMs)))
+      await this.opener.open(Deadline.latest(waiting))
     } catch (error) {
       if (!(error instanceof ClientError)) throw error
       // Writes queued in the meantime may have later deadlines, so they get another attempt.
@@ -221,15 +222,17 @@ export class SessionWriter implements Batcher<PendingWrite> {
 
   /** Builds the request for a batch. Each attempt includes only the unsettled writes. */
   #request(session: ClientSession, batch: readonly PendingWrite[]): ClientRequest<void> {
-    let sent: readonly PendingWrite[] = []
-    let sentAtMs = 0
+    /** The writes of each attempt, until they have learned how it ended. */
+    const sentIn: (readonly PendingWrite[])[] = []
+    let firstSentAtMs: number | undefined
     const { clock } = this.#host.context
     return batchRequest({
       name: batch.length === 1 ? batch[0]!.name : `a batch of ${batch.length} writes`,
       kind: 'repeatable',
-      body: () => {
-        sent = batch.filter(({ isSettled }) => !isSettled)
-        sentAtMs = clock.now()
+      body: (attempt) => {
+        const sent = batch.filter(({ isSettled }) => !isSettled)
+        sentIn[attempt] = sent
+        firstSentAtMs ??= clock.now()
         const { id, acknowledgedBelow } = session
         let bytes = 1
         for (const pending of sent) bytes += pending.bytes
@@ -238,9 +241,11 @@ export class SessionWriter implements Batcher<PendingWrite> {
           bytes,
         )
       },
-      parse: (response) => {
+      parse: (response, attempt) => {
+        const sent = sentIn[attempt]!
         const outcomes = parseCommandOutcomes(response, sent.length)
-        session.used(sentAtMs)
+        sentIn[attempt] = []
+        session.used(firstSentAtMs!)
         let failure: AttemptFailure | undefined
         for (let at = 0; at < outcomes.length; at++) {
           const outcome = outcomes[at]!
@@ -249,8 +254,8 @@ export class SessionWriter implements Batcher<PendingWrite> {
         }
         if (failure !== undefined) throw new ResponseError(failure)
       },
-      onFailure: (failure) => {
-        for (const pending of sent) pending.attemptEnded(failure)
+      onFailure: (failure, attempt) => {
+        for (const pending of sentIn[attempt]!) pending.attemptEnded(failure)
       },
     })
   }

@@ -3,6 +3,7 @@
 import { deferred } from '../../lib/deferred.ts'
 import type { CallContext } from '../connection/call.ts'
 import type { CallHost, WriteCallOptions } from '../connection/call-host.ts'
+import type { Deadline } from '../connection/pace.ts'
 import { ClientError } from '../errors/client-error.ts'
 
 export class WriteOrder {
@@ -20,12 +21,12 @@ export class WriteOrder {
 
   /** Calls `start` with the result of `preparing` and the remaining time. It must enqueue the write synchronously. */
   async run<Prepared, Result>(
-    { name, timeoutMs = this.#host.timeoutMs, signal }: WriteCallOptions,
+    { name, timeoutMs, signal }: WriteCallOptions,
     preparing: Promise<Prepared>,
-    start: (prepared: Prepared, leftMs: number) => Promise<Result>,
+    start: (prepared: Prepared, timeoutMs: number | undefined) => Promise<Result>,
   ): Promise<Result> {
     const { context } = this.#host
-    const untilMs = context.clock.now() + timeoutMs
+    const deadline = context.pace.deadline(timeoutMs)
     const earlier = this.#last
     const started = deferred<void>()
     const last: Promise<unknown> = Promise.resolve(earlier)
@@ -42,12 +43,12 @@ export class WriteOrder {
         (await waitFor(
           context,
           earlier.then(() => true),
-          untilMs,
+          deadline,
           signal,
         ))
       // The write itself reports an abort.
-      if (isNext !== true && signal?.aborted !== true) throw timeoutError(name, timeoutMs)
-      result = start(prepared, Math.max(1, Math.floor(untilMs - context.clock.now())))
+      if (isNext !== true && signal?.aborted !== true) throw timeoutError(name, deadline.timeoutMs)
+      result = start(prepared, deadline.stepMs)
     } finally {
       started.resolve()
     }
@@ -55,11 +56,11 @@ export class WriteOrder {
   }
 }
 
-/** Waits for a promise. Resolves early with undefined at `untilMs`, or when the signal is aborted. */
+/** Waits for a promise. Resolves early with undefined at the deadline, or when the signal is aborted. */
 export function waitFor<T>(
   { clock, abortListeners }: CallContext,
   promise: Promise<T>,
-  untilMs: number | undefined,
+  deadline: Deadline | undefined,
   signal: AbortSignal | undefined,
 ): Promise<T | undefined> {
   if (signal?.aborted === true) return Promise.resolve(undefined)
@@ -69,7 +70,12 @@ export function waitFor<T>(
       unlisten?.()
       resolve(value)
     }
-    const timer = untilMs === undefined ? undefined : clock.after(Math.max(0, untilMs - clock.now()), () => end())
+    let timer: { cancel(): void } | undefined
+    const waitUntil = (due: Deadline): void => {
+      const { atMs } = due
+      timer = clock.after(Math.max(0, due.leftMs), () => (due.atMs > atMs ? waitUntil(due) : end()))
+    }
+    if (deadline !== undefined) waitUntil(deadline)
     const unlisten = signal && abortListeners.add(signal, () => end())
     promise.then(end, reject)
   })

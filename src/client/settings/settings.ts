@@ -161,11 +161,10 @@ export class Settings<D extends object> implements AsyncDisposable {
     const changed = changesIn(this.#group, changes)
     const texts = await Promise.all(changed.map(([setting, value]) => textFor(setting, value)))
     if (texts.length === 0) return
-    const { timeoutMs = this.#core.timeoutMs, signal } = options
-    const endMs = this.#core.context.clock.now() + timeoutMs
+    const deadline = this.#core.context.pace.deadline(options.timeoutMs)
     const steps = changed.map(([{ keys }], at) => op.put(keys[0]!, texts[at]!))
     const { revision } = await new Txn(this.#core, [], steps, []).commit(options)
-    await this.#waitForRevision(revision, endMs, signal)
+    await this.#waitForRevision(revision, deadline.atMs, options.signal)
   }
 
   /**

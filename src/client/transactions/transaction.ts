@@ -98,8 +98,8 @@ export class Transaction {
 
   #fetch(key: Key, revision: number | undefined): Promise<Reading> {
     const request = getRequest(key, { revision })
-    const parse = (response: TransportResponse): Reading => ({
-      entry: request.parse(response),
+    const parse = (response: TransportResponse, attempt: number): Reading => ({
+      entry: request.parse(response, attempt),
       revision: requiredRevision(response),
     })
     return this.#store.read(this.#core, { ...request, parse }, this.#options)

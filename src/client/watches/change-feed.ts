@@ -125,7 +125,10 @@ export class ChangeFeed {
     const bounds = key === undefined ? { prefix, from, to } : boundsOfKey(key)
     do {
       const request = pageRequest({ ...bounds, keysOnly, cursor: position.cursor })
-      const parse: ClientRequest<[Page, ResponseHeaders]>['parse'] = (response) => [request.parse(response), response]
+      const parse: ClientRequest<[Page, ResponseHeaders]>['parse'] = (response, attempt) => [
+        request.parse(response, attempt),
+        response,
+      ]
       const [page, response] = await this.#core.run({ ...request, parse }, { timeoutMs, signal })
       this.#onResponse(response)
       position.revision ??= page.revision
