@@ -250,6 +250,22 @@ describe('the first read of an emptied range', () => {
   })
 })
 
+it('a flushed entry, which drops the long names that it deletes, leaves its range cheap', async () => {
+  const { open, costOf } = await meteredFixture()
+  const { current: store } = await open()
+  await writeAndDelete(store, times(1_000, job))
+  await READERS.apply(store, JOBS)
+  const writer = new Writer(store)
+  const keys = times(1_000, (nth) => job(nth).padEnd(200, '.'))
+  await writer.txn(puts(keys))
+  await writer.stage(deletions(keys))
+  await store.flush()
+  writer.commit()
+  await store.drain()
+  expect(await costOf(async () => expect(await applyReads(store, JOBS, 1)).toEqual([]))).toBeLessThan(CHEAP)
+  await store.close()
+})
+
 it('keeps the costliest range when new keys exceed the memory of the index', async () => {
   const { open, meter, costOf } = await meteredFixture()
   const sparseBytesMax = 100_000
