@@ -2,7 +2,7 @@
 //
 // A vote counts only once it is durable, which may take longer than any timeout. Four rules let the election finish:
 // - The election timer of a node does not run while it persists a term or a vote.
-// - Such a node does not respond to pre-votes for a later term, which would discard that work.
+// - Such a node grants no pre-vote. A later term would discard that work, and a rival in its term would split the vote.
 // - A candidate whose disk is slow announces its term, so that the other nodes do not compete for it.
 // - A candidate that has timed out keeps counting late votes until the term changes.
 import { unreachable } from '../lib/assert.ts'
@@ -160,7 +160,7 @@ export function handleRequestPreVote(core: Core, message: RequestPreVote): StepO
   const isPossible =
     message.term > core.term
       ? core.standing !== 'amnesiac' && core.log.isUpToDate(message.last)
-      : message.term === core.term && mayVoteFor(core, message.from, message.last)
+      : message.term === core.term && !isPersistingElection(core) && mayVoteFor(core, message.from, message.last)
   const isGranted = isPossible && !winsTieBreak(core, message)
   if (isGranted) yieldToCandidate(core)
   core.out.send({

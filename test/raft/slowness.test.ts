@@ -91,6 +91,14 @@ describe('slow disks', () => {
     expect(bench.take('request-vote-response')).toMatchObject([{ to: 'n2', term: 1, isGranted: true }])
   })
 
+  test('a voter rejects a pre-vote for the term that it is persisting, which already has a candidate', () => {
+    const bench = new Bench()
+    bench.isDiskHeld = true
+    bench.step({ type: 'request-pre-vote-response', term: 1, isGranted: false })
+    bench.step({ type: 'request-pre-vote', from: 'n3', term: 1, last: ORIGIN })
+    expect(bench.take('request-pre-vote-response')).toMatchObject([{ to: 'n3', term: 1, isGranted: false }])
+  })
+
   test.each([
     { term: 1, isElected: true },
     { term: 2, isElected: false },
