@@ -47,7 +47,7 @@ export class SimulatedFile {
 
   /** The write is visible immediately and durable after a sync. Returns its change number. */
   write(bytes: Uint8Array, position: number): number {
-    const change = { number: ++this.#changes, position, bytes: Uint8Array.from(bytes) }
+    const change = { number: ++this.#changes, position, bytes: new Uint8Array(bytes) }
     this.#unsynced.push(change)
     this.#content = applied(this.#content, change)
     return change.number
@@ -112,9 +112,20 @@ export class SimulatedFile {
 function applied(content: Buffer, change: UnsyncedChange): Buffer {
   if (change.bytes === undefined) return resized(content, change.position)
   const end = change.position + change.bytes.length
-  const target = end > content.length ? resized(content, end) : content
+  const target = end > content.length ? extended(content, end) : content
   target.set(change.bytes, change.position)
   return target
+}
+
+/** Allocations that belong to one file, and contain only zeros after its end. */
+const RESERVED = new WeakSet<ArrayBufferLike>()
+
+/** Reserves twice the space, so that a file that grows in small steps is not copied each time. */
+function extended(content: Buffer, length: number): Buffer {
+  const hasRoom = RESERVED.has(content.buffer) && length <= content.buffer.byteLength
+  const { buffer } = hasRoom ? content : resized(content, 2 * length)
+  RESERVED.add(buffer)
+  return Buffer.from(buffer, 0, length)
 }
 
 function resized(content: Buffer, length: number): Buffer {
