@@ -5,6 +5,7 @@
 // version, and closed with it. While it cannot be opened, appends use the Raft connection, so they can reach every peer
 // that heartbeats reach.
 import type { MemberInfo } from '../node/ports.ts'
+import type { Message } from '../raft/index.ts'
 import type { FrameHandler, PeerConnection } from './connection.ts'
 import type { LiveLink } from './dial.ts'
 import type { TransportEnvironment } from './environment.ts'
@@ -24,6 +25,8 @@ export interface RaftSenderEvents {
   onGone(): void
   onControlResponse(frame: Frame): void
 }
+
+export const usesAppendConnection = ({ type }: Pick<Message, 'type'>): boolean => type === 'append-entries'
 
 type SendQueue = Pick<PeerConnection, 'queuedBytes' | 'send'>
 
@@ -74,7 +77,7 @@ export class RaftSender {
   send(message: WireMessage): void {
     const { limits, log, counters } = this.#environment
     if (this.#session === undefined) return counters.add('dropped_not_connected')
-    const queue = message.type === 'append-entries' ? this.#session.appends : this.#session.live.connection
+    const queue = usesAppendConnection(message) ? this.#session.appends : this.#session.live.connection
     // Check before encoding, to avoid that cost when the queue is full.
     if (queue.queuedBytes >= limits.queueBytesMax) return counters.add('dropped_queue_full')
     const frame = encodeMessage(message)

@@ -10,6 +10,7 @@ import { MEMBERSHIP_BUGS } from './bugs/membership.ts'
 import { MEMBER_BUGS } from './bugs/members.ts'
 import { NODE_BUGS } from './bugs/node.ts'
 import { RAFT_BUGS } from './bugs/raft.ts'
+import { SLOWNESS_BUGS } from './bugs/slowness.ts'
 import { STALE_STATE_BUGS } from './bugs/stale-state.ts'
 import { STORAGE_BUGS } from './bugs/storage.ts'
 import { VERSION_BUGS } from './bugs/versions.ts'
@@ -28,6 +29,7 @@ export const BUGS: readonly Bug[] = [
   ...ETCD_BUGS,
   ...MEMBER_BUGS,
   ...STALE_STATE_BUGS,
+  ...SLOWNESS_BUGS,
 ]
 
 export const PENDING_BUGS: readonly PendingBug[] = [

@@ -10,6 +10,7 @@ import type {
   StateSnapshot,
 } from '../../../src/node/ports.ts'
 import type { Message, NodeId, Term } from '../../../src/raft/index.ts'
+import { usesAppendConnection } from '../../../src/transport/raft-sender.ts'
 import { Connection } from './connection.ts'
 import type { Host } from './host.ts'
 import { REDIAL_MS, type Network } from './network.ts'
@@ -38,7 +39,10 @@ const SMALL: Payload = { lane: 'raft', bytes: 0 }
 
 const payloadOf = (message: Message): Payload =>
   message.type === 'append-entries'
-    ? { lane: 'append', bytes: message.entries.reduce((sum, { data }) => sum + data.length, 0) }
+    ? {
+        lane: usesAppendConnection(message) ? 'append' : 'raft',
+        bytes: message.entries.reduce((sum, { data }) => sum + data.length, 0),
+      }
     : SMALL
 
 export class SimulatedTransport implements PeerTransport {
@@ -273,7 +277,7 @@ export class SimulatedTransport implements PeerTransport {
       const timer = this.host.clock.after(timeoutMs, late)
       questions.add(lost)
       const question = travelled(body)
-      const handle = (peer: SimulatedTransport): void => {
+      this.reliably(connection, kind, (peer) => {
         const response = (settle: () => void): void => peer.reliably(connection, `${kind}-answer`, () => end(settle))
         const answered = knowsRequest(peer.self, kind)
           ? peer.handlers.onControl(this.self, kind, question)
@@ -282,8 +286,7 @@ export class SimulatedTransport implements PeerTransport {
           (result) => response(() => resolve(travelled(result))),
           (error: Error) => response(() => reject(new Error(error.message))),
         )
-      }
-      this.reliably(connection, kind, handle, { lane: 'forward', bytes: 0 })
+      })
     })
   }
 

@@ -15,6 +15,8 @@ export class Holder {
   requestedAtMs = 0
   /** When the response to the grant arrived. */
   grantedAtMs: number | undefined
+  /** The timeout of a request starts only at this time. */
+  waitsUntilMs = 0
   readonly #cluster: SimulatedCluster
   readonly #members: readonly Member[]
   #at: number
@@ -51,7 +53,7 @@ export class Holder {
     const { world } = this.#cluster
     const sentAtMs = world.nowMs
     const member = this.#members[this.#at % this.#members.length]!
-    const timeoutMs = WIRE_LIMITS.timeoutMsDefault
+    const timeoutMs = WIRE_LIMITS.timeoutMsDefault + Math.max(0, Math.ceil(this.waitsUntilMs - sentAtMs))
     const request = { kind: 'command', command, isUnique: false, isAcquired: false, timeoutMs } as const
     callerOf(this.#cluster, member).ask(request, (reply) => {
       world.note('holder', this.lease, command.op, member.name, reply.kind)

@@ -75,9 +75,10 @@ export class SlowRun {
 
   // ---------------------------------------------------------------------------------------------------------- phases
 
+  /** A majority is not enough to bootstrap a cluster, so the bound counts from when all members have connected. */
   async #form(): Promise<void> {
-    const { world, worst } = this.#cluster
-    await this.#await(RECOVER_WITHIN_MS, 'the members did not connect', () => this.#isMajorityConnected())
+    const { world, worst, members } = this.#cluster
+    await this.#await(RECOVER_WITHIN_MS, 'the members did not connect', () => this.#areConnected(members.length))
     const connectedAtMs = world.nowMs
     await this.#await(ELECT_WITHIN_MS, 'a new cluster elected no leader', () => this.#cluster.leader !== undefined)
     worst.note('first-election', world.nowMs - connectedAtMs)
@@ -108,12 +109,12 @@ export class SlowRun {
 
   /** The last election must end within the bound. It is counted from the last time that a majority connected. */
   async #recover(): Promise<void> {
-    const { world, observer, worst } = this.#cluster
+    const { world, observer, worst, members } = this.#cluster
     const startMs = world.nowMs
     let [connectedAtMs, electedAtMs, term] = [startMs, startMs, observer.ledTerm]
     let caughtUpAtMs: number | undefined
     const look = (): boolean => {
-      if (!this.#isMajorityConnected()) connectedAtMs = world.nowMs
+      if (!this.#areConnected(Math.floor(members.length / 2) + 1)) connectedAtMs = world.nowMs
       if (observer.ledTerm !== term) [electedAtMs, term] = [world.nowMs, observer.ledTerm]
       if (this.#hasCaughtUp()) caughtUpAtMs ??= world.nowMs
       else if (this.#leader === undefined) caughtUpAtMs = undefined
@@ -154,14 +155,18 @@ export class SlowRun {
     await this.#expect(MUST_SUCCEED, RECOVER_WITHIN_MS, () => this.#deadHolder === undefined)
   }
 
-  /** Requests may take longer by the time that the slowest link needs to carry the values to all nodes. */
+  /**
+   * Requests may take longer by the time that the slowest link needs to carry the values to all nodes. Each value also
+   * has a log write of its own, which separates the writes of the small entries around it.
+   */
   async #writeLargeValues(): Promise<void> {
     const { world, worst } = this.#cluster
     const { largeValues, machines, isUplinkShared } = this.#slowness
     const bytesPerMs = (Math.min(...machines.map(({ megabits }) => megabits)) * 1_000) / 8
     const copies = 1 + (isUplinkShared ? this.#core.length - 1 : 1)
     const transferMs = (copies * largeValues.reduce((sum, bytes) => sum + bytes)) / bytesPerMs
-    const timeoutMs = Math.ceil(WIRE_LIMITS.timeoutMsDefault + transferMs)
+    const syncsMs = 2 * (largeValues.length - 1) * Math.max(...machines.map(({ syncMsMax }) => syncMsMax))
+    const timeoutMs = Math.ceil(WIRE_LIMITS.timeoutMsDefault + transferMs + syncsMs)
     const expectation: Expectation = { timeoutMs, measure: 'request-behind-large-values' }
     await this.#expect(expectation, 0, () => true)
     const startMs = world.nowMs
@@ -187,16 +192,19 @@ export class SlowRun {
     if (leader === undefined) return
     const followers = this.#core.filter((member) => member !== leader)
     const blocking = this.#core.length - Math.floor(members.length / 2)
+    const single = [this.#any()]
     const [part, victims] = this.#prng.pick<readonly ['disk' | 'apply', readonly Member[]]>([
-      ['disk', [this.#any()]],
+      ['disk', single],
       ['disk', followers.slice(0, blocking)],
       ['disk', this.#core],
       ['apply', [leader]],
       ['apply', this.#core],
     ])
     if (victims.includes(leader) || victims.length >= blocking) this.#recoveredAtMs = undefined
-    const stallMs = TTL_MS + this.#prng.between(2_000, 10_000)
+    const stallMs = TTL_MS + this.#prng.between(7_000, 12_000)
     const startMs = world.nowMs
+    // Retries in the log would keep a lease alive even if cluster time continued. They are needed only to leave a node.
+    if (victims !== single) for (const holder of this.#liveHolders) holder.waitsUntilMs = startMs + stallMs
     situations.met(part === 'disk' ? 'hung-disk' : 'hung-apply')
     world.note('hang', part, victims.map(({ name }) => name).join(' '), stallMs)
     for (const member of victims) {
@@ -302,14 +310,14 @@ export class SlowRun {
     if ((world.nowMs - holder.requestedAtMs) * FAST_MAX < TTL_MS) this.#violate('a lease expired before its TTL')
   }
 
-  #isMajorityConnected(): boolean {
-    const { network, members } = this.#cluster
+  #areConnected(count: number): boolean {
+    const { network } = this.#cluster
     const reaches = (from: Member, to: Member): boolean => {
       const caller = network.running(from.info.id)
       return from === to || (caller !== undefined && network.connection(caller, to.info.id)?.isBreaking === false)
     }
     const connected = (a: Member): Member[] => this.#core.filter((b) => reaches(a, b) && reaches(b, a))
-    return this.#core.filter((member) => connected(member).length > members.length / 2).length > members.length / 2
+    return this.#core.filter((member) => connected(member).length >= count).length >= count
   }
 
   /** Every node is ready, and lags only by the small writes of the last seconds. */

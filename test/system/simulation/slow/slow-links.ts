@@ -5,7 +5,7 @@ import type { World } from '../world.ts'
 import { Bottleneck, type Transmission } from './bandwidth.ts'
 import type { SlowMachine, Slowness } from './slowness.ts'
 
-/** The TCP connections between two nodes. Control requests share `forward`, and `raft` carries other small messages. */
+/** The TCP connections between two nodes. `raft` carries all small messages. */
 export type Lane = 'raft' | 'append' | 'forward' | 'snapshot'
 
 export class SlowLinks {
@@ -26,14 +26,15 @@ export class SlowLinks {
   }
 
   send(from: NodeId, to: NodeId, lane: Lane, transmission: Transmission): void {
-    const { isUplinkShared, queueMs } = this.#slowness
+    const { isUplinkShared, queueMs, hasAppendConnections } = this.#slowness
     const link = isUplinkShared ? from : `${from}>${to}`
     let bottleneck = this.#bottlenecks.get(link)
     if (bottleneck === undefined) {
       bottleneck = new Bottleneck(this.#world, this.#machine(from).megabits, queueMs)
       this.#bottlenecks.set(link, bottleneck)
     }
-    bottleneck.send(`${to} ${lane}`, transmission)
+    const flow = lane === 'append' && !hasAppendConnections ? 'raft' : lane
+    bottleneck.send(`${to} ${flow}`, transmission)
   }
 
   #machine(id: NodeId): SlowMachine {

@@ -29,6 +29,8 @@ export interface Slowness {
   readonly queueMs: number
   /** The sizes of large values that are written at the same time. */
   readonly largeValues: readonly number[]
+  /** Otherwise appends use the Raft connection, as they do with a peer of release 0.5.0. */
+  readonly hasAppendConnections: boolean
 }
 
 function drawSlowness(prng: Prng, nodes: number): Slowness {
@@ -57,6 +59,7 @@ function drawSlowness(prng: Prng, nodes: number): Slowness {
     isUplinkShared: prng.chance(1, 2),
     queueMs: prng.pick([20, 50, 200]),
     largeValues: Array.from({ length: prng.between(1, 3) }, () => prng.between(700_000, 1_400_000)),
+    hasAppendConnections: prng.chance(3, 4),
   }
 }
 
@@ -79,7 +82,8 @@ export function slowScenario(swarm: Swarm, prng: Prng, nodes: number = prng.pick
       // A short log makes a node that was down need a snapshot.
       retainEntries: prng.pick([50, 100_000]),
       retainBytes: 64 * MiB,
-      segmentBytes: MiB / 2,
+      // A value that exceeds a segment would cost more syncs than it does with the default size.
+      segmentBytes: 8 * MiB,
       batchBytes: 4 * MiB,
       batchDelayMs: 300,
       tableBytesMax: 32 * MiB,

@@ -1,8 +1,8 @@
 // The longest times that a slow cluster needed. A campaign prints them, so that they can be compared with the bounds.
 
 export const MEASURES = {
-  'first-election': 'from the connection of a majority to the last election, in a new cluster',
-  election: 'the same, after faults',
+  'first-election': 'from the connection of all members to the first election',
+  election: 'from the connection of a majority to the last election, after faults',
   'catch-up': 'from the connection of a majority until all nodes were ready and had caught up',
   request: 'a small read or write',
   'large-values': 'concurrent writes of large values',

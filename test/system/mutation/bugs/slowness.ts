@@ -1,0 +1,47 @@
+// Bugs that appear only while a disk, a link or apply is slow.
+import type { Bug, Patch } from '../bug.ts'
+
+const src = (file: string, find: string, replace: string): Patch => ({ file: `src/${file}`, find, replace })
+
+const SLOW_SEEDS = 'test/system/simulation/slow/seeds.test.ts'
+const CORE = 'test/raft/slowness.test.ts'
+
+export const SLOWNESS_BUGS: readonly Bug[] = [
+  {
+    id: 'E20',
+    what: 'an election times out while its votes are being persisted, and the next term discards them',
+    isStarred: true,
+    patches: [
+      src(
+        'raft/election.ts',
+        "  return !isVoteDurable || (role.kind === 'candidate' && !role.isRequested)",
+        '  return false',
+      ),
+      src('raft/transitions.ts', "  return role.kind === 'pre-candidate' ? role.electionVotes : undefined", ''),
+    ],
+    suites: [CORE, SLOW_SEEDS],
+  },
+  {
+    id: 'E21',
+    what: 'heartbeats wait behind large appends, and their sender counts as silent',
+    isStarred: true,
+    patches: [
+      src('transport/raft-sender.ts', "boolean => type === 'append-entries'", 'boolean => !type'),
+      src('raft/traffic.ts', '  const { role } = core\n', '  const { role } = core\n  if (role) return\n'),
+      src('node/driver/election-timeout.ts', 'const ROUND_TRIPS = 6', 'const ROUND_TRIPS = 0'),
+    ],
+    suites: [CORE, SLOW_SEEDS],
+  },
+  {
+    id: 'A30',
+    what: 'cluster time continues while commit or apply is stuck, so renewed leases expire',
+    patches: [src('node/time/cluster-clock.ts', 'Math.min(nowMs, this.#countsUntilMs)', 'nowMs')],
+    suites: [SLOW_SEEDS],
+  },
+  {
+    id: 'N7',
+    what: 'a node whose disk hangs stays ready',
+    patches: [src('node/health/health-monitor.ts', '    this.#stall = stall\n', '')],
+    suites: [SLOW_SEEDS],
+  },
+]
