@@ -50,17 +50,17 @@ test.each<[string, ...number[]]>([
   ['requests and responses in memory', BUDGET_LIMITS.bytesMax],
   ['writes in flight', LIMITS.inflightCommandsMax, LIMITS.inflightBytesMax],
   [
-    'appends in flight, including those in transactions and etcd puts with `ignore_value`',
+    'appends, including those in transactions and etcd puts with `ignore_value`',
     LIMITS.activeWork.appends.max,
     LIMITS.activeWork.appends.min,
   ],
-  ['range scans in flight, in writes', LIMITS.activeWork.scans.min, LIMITS.activeWork.scans.max],
-  ['value reads in flight, in other writes', LIMITS.activeWork.values.min, LIMITS.activeWork.values.max],
+  ['range scans in writes', LIMITS.activeWork.scans.min, LIMITS.activeWork.scans.max],
+  ['value reads in other writes', LIMITS.activeWork.values.min, LIMITS.activeWork.values.max],
   ['reads in flight; listings', LIMITS.waitingReadsMax, LIMITS.openListingsMax],
   ['writes that wait for a leader', LIMITS.heldRequestsMax, LIMITS.leaderWaitMsMax],
-])('limits.md states the limit for: %s', (what, ...limits) => {
-  const row = readPage('docs/reference/limits.md')
-    .split('\n')
+])('the documentation states the limit for: %s', (what, ...limits) => {
+  const row = ['docs/reference/limits.md', 'docs/internals/resource-reserves.md']
+    .flatMap((page) => readPage(page).split('\n'))
     .find((line) => line.startsWith(`| ${what} |`))
   const numbers =
     row
