@@ -43,7 +43,10 @@ function slowPeer({ name: member, roundTripMs = 0, connectionProblem, replicatio
   if (connectionProblem !== undefined) return [{ part: 'connection', member, detail: connectionProblem }]
   const parts: SlowPart[] = []
   const isLinkSlow = roundTripMs >= SLOW_ROUND_TRIP_MS
-  if (isLinkSlow) parts.push({ part: 'link', member, detail: `a round trip takes ${Math.round(roundTripMs)} ms` })
+  if (isLinkSlow) {
+    const detail = `a round trip takes ${Math.round(roundTripMs)} ms, because of the network or a busy node`
+    parts.push({ part: 'link', member, detail })
+  }
   if (replicationWaitMs >= SLOW_REPLICATION_MS) {
     const wait = `it responds, but has stored no entry for ${Math.floor(replicationWaitMs / 1_000)} s`
     const suspect = isLinkSlow ? 'the link or its disk' : 'its disk'

@@ -48,7 +48,7 @@ function findingOf({ node, part, member, detail }: Symptom): Finding[] {
         note(
           `the link between ${node} and ${member} is slow`,
           detail,
-          'unless they are far apart, check the network between them for congestion',
+          'unless they are far apart, check the network between them, and the CPU load of both',
         ),
       ]
     case 'replication':
