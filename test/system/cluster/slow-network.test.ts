@@ -29,6 +29,27 @@ it.skipIf(!hasNamespaces)('a cluster forms although lookups take 3 s, and one na
   })
 })
 
+it.skipIf(!hasNamespaces)(
+  'clients and the CLI work although lookups take longer than the default timeout',
+  async () => {
+    const program = fileURLToPath(new URL('../../support/slow-dns-client.ts', import.meta.url))
+    const { stdout } = await promisify(execFile)('unshare', [
+      NAMESPACES,
+      process.execPath,
+      '--import',
+      'tsx',
+      program,
+      '10000',
+    ])
+    expect(JSON.parse(stdout)).toEqual({
+      impatient: expect.stringMatching(/the DNS lookup of \w+ has been running for/),
+      // One lookup by the CLI, and one by all clients together.
+      lookups: { n1: 2, dead: 1 },
+      value: 'value',
+    })
+  },
+)
+
 it('large values neither depose the leader nor fail on links of 10 Mbit/s with round trips of 150 ms', async () => {
   const cluster = await RealCluster.create()
   onTestFinished(() => cluster.close())
