@@ -223,12 +223,22 @@ describe('after all idle connections were dropped silently', () => {
     await version
   })
 
-  test('a write without a session uses a new connection', async () => {
-    const client = await dropped((own) => own.put('key', '1'), { sessions: false })
+  test.each([
+    ['a write without a session', (client) => client.put('key', 'value')],
+    ['a lock', async (client) => (await client.lock('lock', { waitMs: 0 })).release()],
+  ])('%s, which is not sent twice in parallel, uses a new connection', async (_, use) => {
+    const client = await dropped(use, { sessions: false })
     // Connections count as idle after one second.
     await new Promise((resolve) => setTimeout(resolve, 1_100))
-    await client.put('key', '2')
+    await use(client)
   })
+})
+
+test('the connect timeout grows until a slow handshake completes', async () => {
+  const { relays, open } = await serve(1, 'https')
+  relays[0].delayMs = 2_200
+  await open({ timeoutMs: 60_000, sessions: false }).put('key', 'value')
+  expect(relays[0].connections).toBeGreaterThan(1)
 })
 
 test('the last known addresses are used while DNS fails', async () => {

@@ -62,7 +62,7 @@ export async function sendOnce<T>(
       cancellation,
       progress,
     }
-    const send = () => context.transport.send({ ...message, isApart: true })
+    const send = () => context.transport.send({ ...message, isApart: true, avoidsIdleConnection: true })
     const response = await attempt.within(attemptMs + waitMs, send, waitMs > 0 ? 'liveness-check' : undefined)
     recordResponseHeaders(context, endpoint, response)
     const value = request.parse(response, 0)
@@ -114,7 +114,9 @@ export async function* readChunks(supervisor: Supervisor, request: StreamRequest
   const message = { endpoint: endpoint.origin, method: 'GET', path, headers: HEADERS, body: undefined } as const
   let stream: TransportStream | undefined
   try {
-    stream = await attempt.within(headMsMax, () => open({ ...message, cancellation, progress, isBackground }))
+    stream = await attempt.within(headMsMax, () =>
+      open({ ...message, cancellation, progress, isBackground, avoidsIdleConnection: true }),
+    )
     const { status, headers, body } = stream
     recordResponseHeaders(context, endpoint, stream)
     if (status !== 200)

@@ -198,6 +198,7 @@ class SocketPool {
   readonly #max: number
   /** Replaced with the pool, so that requests on dead connections cannot block their own retries. */
   #slots: Slots
+  /** When the current pool last had a response. Infinity before the first one. */
   #respondedAtMs = Infinity
   readonly #openingStreams = new Slots(LIMITS.openingStreamsMax)
   /**
@@ -223,7 +224,7 @@ class SocketPool {
   }
 
   async send(request: TransportRequest): Promise<TransportResponse> {
-    if (request.avoidsIdleConnection === true && now() - this.#respondedAtMs > LIMITS.idleMs) this.replaceConnections()
+    this.#replaceIfIdle(request)
     const slots = this.#slots
     if (!(await slots.take(request.cancellation))) throw this.#neverSent(request.endpoint)
 
@@ -254,11 +255,13 @@ class SocketPool {
     cancellation.onCancel = () => controller.abort()
     if (cancellation.isCancelled) controller.abort()
     const { signal } = controller
+    this.#replaceIfIdle(request)
     const pool = this.#currentPool()
     const report = this.#begin(pool, request)
     try {
       const opening = pool.request({ method, path, headers, body: body ?? null, signal })
       const response = await orAborted(opening, signal)
+      if (pool === this.#pool) this.#respondedAtMs = now()
       const stream = response.body
       // The reader receives errors through the iterator. Without this listener, an error after the reader has stopped
       // would crash the process.
@@ -290,6 +293,10 @@ class SocketPool {
 
   async close(): Promise<void> {
     await Promise.all([this.#currentPool(), ...this.#draining].map((pool) => pool.destroy()))
+  }
+
+  #replaceIfIdle({ avoidsIdleConnection }: TransportRequest): void {
+    if (avoidsIdleConnection === true && now() - this.#respondedAtMs > LIMITS.idleMs) this.replaceConnections()
   }
 
   #currentPool(): Pool {
