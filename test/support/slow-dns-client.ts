@@ -1,5 +1,5 @@
 // A program that uses clients and the CLI with default settings behind a slow name server, and prints the outcome as
-// JSON. It must run in new user, network and mount namespaces. Its argument is the duration of a lookup in milliseconds.
+// JSON. It must run in new user, network and mount namespaces. Its argument is the lookup time in milliseconds.
 import { execFile } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
