@@ -133,7 +133,7 @@ export class Operators {
 
   /**
    * A machine gets the first name that no living member has. One with damage on its disk may still run, and keeps its
-   * name.
+   * name. If it is down, it is switched off, because it would restart unless recovery reads the damaged part.
    */
   #add(): void {
     const { names, members, world } = this.#cluster
@@ -141,6 +141,11 @@ export class Operators {
       (free) => !members.some((member) => member.name === free && (member.isSound || member.isUp)),
     )
     if (name === undefined) return
+    for (const member of members) {
+      if (member.name !== name || !member.disk.isDamaged) continue
+      member.crash('power', 0)
+      member.state = 'dead'
+    }
     world.note('add', name)
     this.#join(name)
   }

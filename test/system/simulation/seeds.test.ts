@@ -2,13 +2,13 @@
 // must be linearizable. A failure reports its seed, which `npm run simulate -- --seed N --trace` replays.
 import { describe, expect, it } from 'vitest'
 import { isWanted } from '../../support/cases.ts'
-import { seedsOr } from '../../support/seed.ts'
+import { IS_SEED_GIVEN, seedsOr } from '../../support/seed.ts'
 import { expectPassed } from './expect-passed.ts'
 import { runSeed } from './run-seed.ts'
 import { addCounts } from './situations.ts'
 
-/** `npm test` runs the first two. */
-const SEEDS = seedsOr(24).filter((_, at) => isWanted(at < 2))
+/** `npm test` runs the first two. Seed 82 replaces a member whose damaged log does not prevent a restart. */
+const SEEDS = [...seedsOr(24), ...(IS_SEED_GIVEN ? [] : [82])].filter((_, at) => isWanted(at < 2))
 
 /** Seeds that concentrate on membership changes. `npm test` runs the first. */
 const CHANGES = seedsOr(24).filter((_, at) => isWanted(at === 0))
