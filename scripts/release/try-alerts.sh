@@ -114,7 +114,7 @@ mkdir backups small
 # A disk that fills up, a backup directory that disappears, and a member that computes wrong digests.
 mount -t tmpfs -o size=700m tmpfs small
 cp -r "$root/dist" wrong
-ln -s "$root/node_modules" node_modules
+ln -s "$root/node_modules" "$root/dist" .
 cp "$root/package.json" .
 sed -i 's/RECORD_TAG=114/RECORD_TAG=115/' wrong/cli/main.cjs
 grep -q 'RECORD_TAG=115' wrong/cli/main.cjs || fail "the digest is computed in another way: adapt this script"
