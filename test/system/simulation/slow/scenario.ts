@@ -78,6 +78,8 @@ export class SlowRun {
   /** A majority is not enough to bootstrap a cluster, so the bound counts from when all members have connected. */
   async #form(): Promise<void> {
     const { world, worst, members } = this.#cluster
+    // The bound does not hold while faults are injected. A lost vote, for example, costs another term.
+    this.#setQuiet(true)
     await this.#await(RECOVER_WITHIN_MS, 'the members did not connect', () => this.#areConnected(members.length))
     const connectedAtMs = world.nowMs
     await this.#await(ELECT_WITHIN_MS, 'a new cluster elected no leader', () => this.#cluster.leader !== undefined)
@@ -94,6 +96,7 @@ export class SlowRun {
       () => new LibraryApplication(cluster, prng.fork('program'), 'p1'),
     )
     const actors = [this.#nemesis, this.#workload, ...applications]
+    this.#setQuiet(false)
     for (const each of actors) each.start()
     const large = { key: 'large', bytes: this.#slowness.largeValues[0]!, timeoutMs: WIRE_LIMITS.timeoutMsDefault }
     if (prng.chance(1, 2))
@@ -333,6 +336,12 @@ export class SlowRun {
   get #leader(): Member | undefined {
     const { leader } = this.#cluster
     return leader !== undefined && this.#core.includes(leader) ? leader : undefined
+  }
+
+  #setQuiet(isQuiet: boolean): void {
+    const { links, members } = this.#cluster
+    links.isQuiet = isQuiet
+    for (const { disk } of members) disk.isQuiet = isQuiet
   }
 
   #any(): Member {
