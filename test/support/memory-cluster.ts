@@ -122,7 +122,7 @@ export class MemoryCluster {
     }
     if (!disk.hasDirectory) await disk.fileSystem.makeDirectory('/0')
     disk.hasDirectory = true
-    const states = await openStateStorage({
+    const opening = openStateStorage({
       directory: '/0',
       fileSystem: disk.fileSystem,
       store: disk.store,
@@ -134,6 +134,7 @@ export class MemoryCluster {
       clock,
       logger,
     })
+    const states = await this.settled(opening)
     const { appends, registry, amnesia, timeStore, memberStore } = disk
     const log = openMemoryRaftLog({
       disk: disk.log,
