@@ -50,6 +50,8 @@ export const TRANSPORT_LIMITS = {
   trafficMs: 10,
   /** A connection that receives nothing for this long is closed, because a dead host sends no reset. */
   silenceMsMax: 5_000,
+  /** If the append connection is lost twice within this time, appends use the Raft connection for as long. */
+  appendFallbackMs: 30_000,
   /** Time allowed for sending the last frame before closing. */
   lastFrameMsMax: 1_000,
   /** Reconnect backoff. It starts at the minimum, doubles after each failure, and is jittered. */

@@ -2,9 +2,9 @@
 //
 // From protocol version 2, appends use a connection of their own, so that no other message waits behind them in a
 // socket buffer. That connection belongs to the Raft connection: it is opened once the handshake has shown the peer's
-// version, and closed with it. While it cannot be opened, appends use the Raft connection, so they can reach every peer
-// that heartbeats reach.
-import type { MemberInfo } from '../node/ports.ts'
+// version, and closed with it. While it cannot be opened or keeps failing, appends use the Raft connection. They then
+// reach every peer that heartbeats reach, or block the heartbeats too, so that another leader is elected.
+import type { MemberInfo, Timer } from '../node/ports.ts'
 import type { Message } from '../raft/index.ts'
 import type { FrameHandler, PeerConnection } from './connection.ts'
 import type { LiveLink } from './dial.ts'
@@ -46,6 +46,8 @@ interface Session {
   readonly live: LiveLink
   readonly pinged: PingedConnection
   appendLink: Link | undefined
+  /** Opens the append connection again after it has been given up. */
+  reopening?: Timer
   /** The append connection, the Raft connection, or held frames. */
   appends: SendQueue
 }
@@ -105,6 +107,7 @@ export class RaftSender {
     this.#session = session
     if (live.version >= BULK_SEPARATION_VERSION) {
       pings.add(pinged)
+      session.appends = new HeldFrames()
       this.#openAppendLink(session)
     }
     this.#events.onUp(live)
@@ -118,6 +121,7 @@ export class RaftSender {
       onClose: (reason) => {
         this.#session = undefined
         pings.remove(pinged)
+        session.reopening?.cancel()
         session.appendLink?.close(reason)
         this.#events.onDown(live)
       },
@@ -125,14 +129,21 @@ export class RaftSender {
   }
 
   #openAppendLink(session: Session): void {
-    session.appends = new HeldFrames()
+    const { clock, limits } = this.#environment
+    let lostAtMs = -Infinity
+    const onClose = (reason: string): void => {
+      if (session !== this.#session) return
+      const isFailing = clock.now() - lostAtMs < limits.appendFallbackMs
+      lostAtMs = clock.now()
+      this.#moveAppends(session, isFailing ? session.live.connection : new HeldFrames())
+      if (!isFailing) return
+      session.appendLink?.close(reason)
+      session.reopening = clock.after(limits.appendFallbackMs, () => this.#openAppendLink(session))
+    }
     session.appendLink = new Link(this.#environment, this.#member, 'append', {
       onUp: ({ connection }) => {
         this.#moveAppends(session, connection)
-        return {
-          onFrame: (frame) => rejectFrame(frame, 'append'),
-          onClose: () => this.#moveAppends(session, new HeldFrames()),
-        }
+        return { onFrame: (frame) => rejectFrame(frame, 'append'), onClose }
       },
       onUnavailable: () => this.#moveAppends(session, session.live.connection),
     })

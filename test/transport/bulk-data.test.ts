@@ -82,6 +82,18 @@ describe('appends', () => {
     expect(channels.get('append').bytesRead).toBeGreaterThan(1_000_000)
   })
 
+  test('use the Raft connection if their own keeps failing, as on a path that drops large packets', async () => {
+    const [a, b] = await pair()
+    for (const term of [1, 2]) {
+      const reported = a.handlers.connections.length
+      channels.get('append').destroy()
+      await until('the loss is reported', () => a.handlers.connections.length > reported)
+      a.transport.send([append(a, b, term, 1_000_000)])
+      await arrivalOf(b, term)
+      expect(channels.get('raft').bytesRead > 1_000_000).toBe(term === 2)
+    }
+  })
+
   test('share the Raft connection with a peer of protocol version 1, which receives no pings', async () => {
     const [a, b] = [await cluster.start(1, { limits: { aliveMs: 60_000 } }), await cluster.start(2, VERSION_1)]
     await until('connected', () => a.handlers.up.has(b.id))
