@@ -78,7 +78,8 @@ export function tickElection(core: Core): void {
  * those with fast disks can hold the next election instead of splitting this one.
  */
 function announceSlowCandidacy(core: Core): void {
-  if (core.role.kind !== 'candidate' || core.write?.ticks !== core.config.heartbeatTicks) return
+  const { role, write, config } = core
+  if (role.kind !== 'candidate' || role.isTransfer || write?.ticks !== config.heartbeatTicks) return
   for (const to of otherVoters(core))
     core.out.send({ type: 'request-pre-vote-response', from: core.id, to, term: core.term, isGranted: false })
 }

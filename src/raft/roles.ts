@@ -80,7 +80,8 @@ export interface Transfer {
   readonly to: NodeId
   /** Ticks since the transfer started, or since the target was told to campaign. */
   elapsedTicks: number
-  isSent: boolean
+  /** Set when the target is told to campaign. If it acknowledges this read round, it has remained a follower. */
+  sentInRound: number | undefined
 }
 
 export interface LeaderRole {

@@ -25,6 +25,8 @@ function receiveNewTerm(core: Core, message: Message): StepOutcome | undefined {
     case 'request-pre-vote-response':
       // A grant carries the proposed term, which has not begun.
       if (message.isGranted) return undefined
+      // The announcement of a slow candidate must not end stickiness either.
+      if (core.role.kind === 'follower' && hasOtherLiveLeader(core, message)) return dropped('leader-alive')
       break
     case 'request-vote':
       if (!message.isTransfer && hasOtherLiveLeader(core, message)) return dropped('leader-alive')
@@ -51,6 +53,20 @@ function receiveNewTerm(core: Core, message: Message): StepOutcome | undefined {
 const hasOtherLiveLeader = (core: Core, { from }: Message): boolean =>
   from !== core.leaderId && isLeaderLeaseActive(core)
 
+const isPreparingTakeover = ({ role }: Core): boolean =>
+  role.kind === 'candidate' && role.isTransfer && !role.isRequested
+
+/**
+ * The target of a transfer hides its new term until it can request votes. The old leader's heartbeats meanwhile keep
+ * the other nodes from electing a node with a faster disk. The response has no read round, which tells the leader
+ * that the target is preparing.
+ */
+function keepLeaderInOffice(core: Core, { type, from: to, term }: Message): StepOutcome {
+  const { id: from, isSpaceLow } = core
+  if (type === 'heartbeat') core.out.send({ type: 'heartbeat-response', from, to, term, readRound: 0, isSpaceLow })
+  return dropped('stale-term')
+}
+
 /**
  * Responds to a request from an old term with the current term. Otherwise a node that rejoins with a higher term would
  * ignore the leader forever, and leader stickiness would prevent it from being elected itself.
@@ -58,6 +74,7 @@ const hasOtherLiveLeader = (core: Core, { from }: Message): boolean =>
 function receiveOldTerm(core: Core, message: Message): StepOutcome | undefined {
   const { from: to } = message
   const { id: from, term } = core
+  if (message.term === term - 1 && isPreparingTakeover(core)) return keepLeaderInOffice(core, message)
   switch (message.type) {
     case 'append-entries': {
       const hint = { term: 0, index: 0 }

@@ -21,7 +21,7 @@ export function transferLeadership(core: Core, wanted: NodeId | undefined): Tran
   if (wanted !== undefined && !core.confState.voters.includes(wanted)) return rejected('not-voter')
   const to = wanted ?? leader.transfer?.to ?? bestMatched(core, leader)
   if (to === undefined) return rejected('no-target')
-  if (leader.transfer === undefined) leader.transfer = { to, elapsedTicks: 0, isSent: false }
+  if (leader.transfer === undefined) leader.transfer = { to, elapsedTicks: 0, sentInRound: undefined }
   else if (leader.transfer.to !== to) return rejected('transferring')
   maybeSendTimeoutNow(core, leader)
   return { kind: 'accepted', to }
@@ -50,24 +50,28 @@ export function bestMatched(core: Core, leader: LeaderRole): NodeId | undefined 
 /** Tells the target to campaign once it has the whole log, so that it can win. */
 export function maybeSendTimeoutNow(core: Core, leader: LeaderRole): void {
   const { transfer } = leader
-  if (transfer === undefined || transfer.isSent) return
+  if (transfer === undefined || transfer.sentInRound !== undefined) return
   if (leader.peers.get(transfer.to)?.matchIndex !== core.log.lastIndex) return
-  transfer.isSent = true
+  transfer.sentInRound = leader.reads.ask()
   transfer.elapsedTicks = 0
   core.out.send({ type: 'timeout-now', from: core.id, to: transfer.to, term: core.term })
 }
 
 /**
  * Aborts a transfer after an election timeout. A responsive target to which the whole log has been sent gets more time,
- * because it only has to finish writing it.
+ * because it only has to finish writing the log and its vote.
  */
 export function tickTransfer(core: Core, leader: LeaderRole): void {
   const { transfer } = leader
   if (transfer === undefined) return
   transfer.elapsedTicks++
   const target = leader.peers.get(transfer.to)
-  const isWriting = !transfer.isSent && target?.isActive(core.timeoutTicks) && target.nextIndex > core.log.lastIndex
-  const ticksMax = core.timeoutTicks + (isWriting === true ? core.config.slowWriteTicksMax : 0)
+  const isWriting =
+    target !== undefined &&
+    target.silentTicks < core.timeoutTicks &&
+    target.nextIndex > core.log.lastIndex &&
+    target.ackedRound < (transfer.sentInRound ?? Infinity)
+  const ticksMax = core.timeoutTicks + (isWriting ? core.config.slowWriteTicksMax : 0)
   if (transfer.elapsedTicks >= ticksMax) leader.transfer = undefined
 }
 

@@ -113,6 +113,33 @@ describe('slow disks', () => {
     expect(bench.raft.isLeader).toBe(isElected)
   })
 
+  test.each([2, 3, 5])('leadership moves to the only slow disk of %i', (size) => {
+    const cluster = new Cluster({ voters: ['n1', 'n2', 'n3', 'n4', 'n5'].slice(0, size), config: DEFAULTS })
+    const run = (ticks: number): void => {
+      for (let at = 0; at < ticks; at++) {
+        cluster.tickAll()
+        cluster.settle()
+      }
+    }
+    run(100)
+    const { id, term } = cluster.leaders[0]!
+    const target = cluster.node(cluster.ids.find((other) => other !== id)!)
+    target.isDiskHeld = true
+    cluster.input(id, (raft) => raft.transferLeadership(target.id))
+    run(200)
+    expect(cluster.propose(id, 'x')).toEqual({ kind: 'dropped', reason: 'transferring' })
+    cluster.persist(target.id)
+    run(1)
+    expect(cluster.leaders).toMatchObject([{ id: target.id, term: term + 1 }])
+  })
+
+  test('the announcement of a slow candidate does not affect a follower whose leader is alive', () => {
+    const bench = new Bench()
+    bench.append(ORIGIN, logOf(1), 1)
+    const outcome = bench.step({ type: 'request-pre-vote-response', from: 'n3', term: 2, isGranted: false })
+    expect([outcome, bench.raft.term]).toEqual([{ kind: 'dropped', reason: 'leader-alive' }, 1])
+  })
+
   test('a probe that is only slow is not sent again with its entries', () => {
     const bench = new Bench().lead()
     expect(bench.take('append-entries').map(({ entries }) => entries.length)).toEqual([1, 1])
