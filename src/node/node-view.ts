@@ -49,6 +49,10 @@ export class NodeView {
     return this.#driver.raft.isLeader
   }
 
+  get isTransferring(): boolean {
+    return this.#driver.raft.isTransferring
+  }
+
   get leaderId(): NodeId | undefined {
     return this.#driver.raft.leaderId
   }
@@ -118,14 +122,16 @@ export class NodeView {
   }
 
   /**
-   * Advances the cluster clock. Call it only while this node is the leader, or when it receives a message from the
-   * leader.
+   * Advances the cluster clock. Call it only while this node is the leader, or with the leader's last index when
+   * it receives a message from the leader. That index also reveals entries that do not reach this node.
    */
-  countTime(): void {
-    const { term, lastIndex } = this.#driver.raft
+  countTime(leaderLastIndex = 0): void {
+    const { term, lastIndex, isTransferring } = this.#driver.raft
+    // A transfer rejects renewals, so it counts as an entry that is waiting.
+    const awaitedIndex = Math.max(leaderLastIndex, isTransferring ? lastIndex + 1 : lastIndex)
     const nowMs = this.#ports.clock.now()
     this.clusterClock.count(term, nowMs)
-    this.clusterClock.observeLog(this.appliedIndex, lastIndex, nowMs)
+    this.clusterClock.observeLog(this.appliedIndex, awaitedIndex, nowMs)
   }
 
   /**

@@ -202,8 +202,8 @@ export class NodeServices implements DriverListener {
     this.onAuthChange()
   }
 
-  onLeaderHeard(): void {
-    this.#view.countTime()
+  onLeaderHeard(lastIndex: LogIndex | undefined): void {
+    if (lastIndex !== undefined) this.#view.countTime(lastIndex)
   }
 
   /** Synchronizes the local clocks with the leader's stamps on the last entry. */

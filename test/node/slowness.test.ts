@@ -1,7 +1,8 @@
 // The services of a node with slow disks, and during a stall under a live leader.
-import { afterEach, describe, expect, it } from 'vitest'
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
 import { rangeOfPrefix } from '../../src/api/ranges.ts'
+import { MemoryNetwork } from '../../src/testing/memory-network.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 
 const LEASE = '00000000000000a1'
@@ -68,6 +69,32 @@ describe('cluster time', () => {
     await cluster.until(() => cluster.leader !== undefined)
     await cluster.advance(1_000)
     expect(hasLease(cluster.leader!)).toBe(true)
+  })
+
+  it('stops on the followers while entries do not reach them', async () => {
+    const transports = vi.spyOn(MemoryNetwork.prototype, 'transport')
+    onTestFinished(() => transports.mockRestore())
+    const leader = await start()
+    await cluster.must(leader, { op: 'lease-grant', lease: LEASE, ttlMs: 2_000 })
+    const transport = transports.mock.results[[...cluster.nodes.keys()].indexOf(leader)]!.value
+    const send = transport.send.bind(transport)
+    transport.send = (messages) => send(messages.filter(({ type }) => type !== 'append-entries'))
+    cluster.put(leader, 'k', 'v')
+    await cluster.advance(6_000)
+    cluster.crash(leader)
+    await cluster.until(() => cluster.leader !== undefined)
+    await cluster.advance(1_000)
+    expect(hasLease(cluster.leader!)).toBe(true)
+  })
+
+  it('stops while a transfer to a hung disk rejects renewals', async () => {
+    const leader = await start()
+    const [hung, other] = cluster.followers
+    await cluster.must(leader, { op: 'lease-grant', lease: LEASE, ttlMs: 2_000 })
+    cluster.disk(hung!).appends.shut()
+    await expect(cluster.settled(cluster.node(leader).transferLeadership(hung))).rejects.toThrow('No other member')
+    await cluster.advance(200)
+    for (const name of [leader, other!]) expect(cluster.node(name).leaseTtlMs(LEASE)).toBeGreaterThan(500)
   })
 
   it('runs at full speed while slow disks keep storing entries', async () => {

@@ -78,8 +78,8 @@ export interface DriverListener {
   onReads(confirmed: readonly ConfirmedRead[], aborted: readonly ReadId[]): void
   /** A received snapshot has become the current state. */
   onInstalled(index: LogIndex): void
-  /** A message from the current leader was accepted. */
-  onLeaderHeard(): void
+  /** A message from the current leader was accepted. Appends and heartbeats state where its log ends. */
+  onLeaderHeard(lastIndex: LogIndex | undefined): void
   /** Entries received from the leader are about to be written to the log. */
   onReceived(entries: readonly LogEntry[]): void
   /** Whether a timeout or an expiry may be due soon, so that ticks must not be postponed. */
@@ -187,7 +187,7 @@ export class NodeDriver {
       if (message.type === 'heartbeat-response') this.measures.onHeartbeatResponse(message.from, this.#deps.clock.now())
       if (outcome.kind !== 'accepted' || message.from !== this.raft.leaderId) return
       this.#ticksSinceLeaderHeard = 0
-      this.#events.onLeaderHeard()
+      this.#events.onLeaderHeard('lastIndex' in message ? message.lastIndex : undefined)
     })
   }
 

@@ -8,6 +8,7 @@ import type { Proposer } from '../writes/proposer.ts'
 
 export interface ExpiryPort {
   readonly isLeader: boolean
+  readonly isTransferring: boolean
   readonly appliedIndex: LogIndex
   readonly coordination: CoordinationState
   /** Current cluster time, as counted by this leader. */
@@ -32,8 +33,8 @@ export class Expiry {
   readonly #proposer: Pick<Proposer, 'addOwn' | 'stamp'>
   /** The state of the one pending proposal: `asked` until it is appended, and its log index after that. */
   #proposed: 'asked' | LogIndex | undefined
-  /** True until the first check in this term. */
-  #isTermNew = false
+  /** True until the first check in this term, or after a transfer, during which only the followers have counted. */
+  #isStampUrgent = false
 
   constructor(port: ExpiryPort, proposer: Pick<Proposer, 'addOwn' | 'stamp'>) {
     this.#port = port
@@ -47,13 +48,17 @@ export class Expiry {
       this.#proposed = undefined
       return
     }
+    if (this.#port.isTransferring) {
+      this.#isStampUrgent = true
+      return
+    }
     if (this.#proposed === 'asked') return
     if (this.#proposed !== undefined && this.#proposed > appliedIndex) return
     this.#proposed = undefined
     const { nextExpiryMs } = coordination
     const intervalMs = isTimeSaved ? Infinity : STAMP_EVERY_MS
-    const stampFromMs = this.#isTermNew ? FIRST_STAMP_MS : intervalMs
-    this.#isTermNew = false
+    const stampFromMs = this.#isStampUrgent ? FIRST_STAMP_MS : intervalMs
+    this.#isStampUrgent = false
     if (nextExpiryMs === undefined) return
     const due = clusterTimeMs >= nextExpiryMs ? coordination.due(clusterTimeMs) : undefined
     if (due !== undefined) {
@@ -68,7 +73,7 @@ export class Expiry {
   /** Forgets the pending proposal, because a leader change may have discarded it. */
   onRoleChange(): void {
     this.#proposed = undefined
-    this.#isTermNew = true
+    this.#isStampUrgent = true
   }
 
   /** A rejected proposal is retried on the next tick. */

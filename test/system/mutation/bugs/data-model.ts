@@ -76,9 +76,7 @@ export const DATA_MODEL_BUGS: readonly Bug[] = [
     id: 'A7c',
     what: 'a new leader continues from the time in the log instead of its own count',
     isStarred: true,
-    patches: [
-      src('node/services.ts', '  onLeaderHeard(): void {\n    this.#view.countTime()\n', '  onLeaderHeard(): void {\n'),
-    ],
+    patches: [src('node/services.ts', '    if (lastIndex !== undefined) this.#view.countTime(lastIndex)\n', '')],
     suites: ['test/node/expiry.test.ts'],
     narrowedTo: 'however often leadership is transferred',
     beyondSimulation: 'it checks that leases expire, but not how late',
