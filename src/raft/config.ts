@@ -14,7 +14,7 @@ export interface RaftConfig {
   readonly heartbeatTicks: number
   /** The longest time that a write takes on a slow but working disk. A disk that takes longer counts as stalled. */
   readonly slowWriteTicksMax: number
-  /** Maximum size of the entries in one append message and in one write. A larger entry is sent and written alone. */
+  /** Maximum size of the entries in one append, and in one write to a fast disk. A larger entry is handled alone. */
   readonly appendBytesMax: number
   readonly inflightMessagesMax: number
   readonly inflightBytesMax: number

@@ -60,6 +60,8 @@ export class Core {
 
   write: OutstandingWrite | undefined
   lastWriteId: WriteId = 0
+  /** Whether the previous write took an election timeout or longer. */
+  wasWriteSlow = false
   recordedCommitIndex: LogIndex
   /** An accepted, verified snapshot whose installation is in progress or waiting for the previous write. */
   pendingSnapshot: SnapshotMeta | undefined

@@ -10,13 +10,17 @@ import { maybeCommit } from './acknowledgements.ts'
 import { confirmForwardedReads } from './reads.ts'
 import type { SnapshotMeta, Write, WriteId } from './types.ts'
 
+/** After a slow write, the next may be this many times larger. Otherwise slow syncs would also limit the throughput. */
+const SLOW_WRITE_FACTOR = 8
+
 /** Returns the next write, or undefined if there is nothing to persist or a write is already in flight. */
 export function nextWrite(core: Core): Write | undefined {
   if (core.write !== undefined) return undefined
   const snapshot = core.pendingSnapshot
+  const bytesMax = core.config.appendBytesMax * (core.wasWriteSlow ? SLOW_WRITE_FACTOR : 1)
   // Entries are not written in the same batch as a snapshot, because the log must first be reset to the snapshot's
   // index.
-  const entries = snapshot === undefined ? core.log.beginWrite(core.config.appendBytesMax) : []
+  const entries = snapshot === undefined ? core.log.beginWrite(bytesMax) : []
   const isVoteNew = !core.isVoteDurable
   if (snapshot === undefined && entries.length === 0 && !isVoteNew) return undefined
 
@@ -46,6 +50,7 @@ export function persisted(core: Core, id: WriteId): void {
   const write = core.write
   assert(write !== undefined && write.id === id, `write ${id} is acknowledged, outstanding is ${write?.id}`)
   core.write = undefined
+  core.wasWriteSlow = write.ticks >= core.config.electionTimeoutTicks
   core.durableVoteVersion = write.voteVersion
   if (write.snapshot === undefined) core.log.endWrite()
   else restored(core, write.snapshot)

@@ -140,6 +140,22 @@ describe('slow disks', () => {
     expect([outcome, bench.raft.term]).toEqual([{ kind: 'dropped', reason: 'leader-alive' }, 1])
   })
 
+  test.each([
+    { ticks: 1, count: 1 },
+    { ticks: CONFIG.electionTimeoutTicks, count: 4 },
+  ])('after a write of $ticks ticks, the next one holds $count large entries', ({ ticks, count }) => {
+    const bench = new Bench().lead()
+    bench.isDiskHeld = true
+    for (let at = 0; at < 5; at++) {
+      bench.raft.propose(Buffer.alloc(CONFIG.appendBytesMax))
+      bench.pump()
+    }
+    bench.ackHeartbeat(0)
+    bench.tick(ticks)
+    bench.persist()
+    expect(bench.readies.findLast(({ write }) => write !== undefined)!.write!.entries).toHaveLength(count)
+  })
+
   test('a probe that is only slow is not sent again with its entries', () => {
     const bench = new Bench().lead()
     expect(bench.take('append-entries').map(({ entries }) => entries.length)).toEqual([1, 1])
