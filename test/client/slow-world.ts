@@ -27,6 +27,8 @@ export async function slowWorld(seed = 'slow world') {
     /** The time at which names are resolved. */
     resolvedAtMs: 0,
     isSilent: (_endpoint: string): boolean => false,
+    /** Whether the request's connection has been dropped without notice. */
+    isDropped: (_request: TransportRequest): boolean => false,
     /** The requests that have left the client, and the commands that have reached the node. */
     sent: [] as TransportRequest[],
     received: [] as string[],
@@ -80,6 +82,7 @@ export async function slowWorld(seed = 'slow world') {
       await wait(request, world.resolvedAtMs, 'not-sent').finally(() => request.progress?.lookupEnded(false))
     }
     world.sent.push(request)
+    if (world.isDropped(request)) await wait(request, clock.now() + 600_000, 'broken')
     if (request.body === undefined || request.body.length < 10_000) return
     linkFreeAtMs = Math.max(linkFreeAtMs, clock.now()) + request.body.length / world.bytesPerMs
     await wait(request, linkFreeAtMs, 'broken')

@@ -104,6 +104,16 @@ describe('large writes', () => {
     expect(world.sent.filter(({ body }) => body?.length > LARGE.length)).toHaveLength(5)
   })
 
+  test.each([100_000, LARGE.length])('survive a dropped connection to a live node: %i bytes', async (bytes) => {
+    const world = await slowWorld()
+    const client = world.client({ endpoints: ['http://a:1'] })
+    await world.settle(client.put('a', '1'))
+    const before = world.sent.length
+    world.isDropped = (request) => request === world.sent[before]
+    await world.settle(client.put('a', LARGE.subarray(0, bytes)))
+    expect((await world.settle(client.get('a'))).value).toHaveLength(bytes)
+  })
+
   test.each([LARGE.length, 1])('leave a frozen node as soon as small ones: %i bytes', async (bytes) => {
     const world = await slowWorld()
     const client = world.client()

@@ -104,6 +104,7 @@ export class Call<T> implements SlotHolder {
   #bulkBytes = 0
   /** Asks whether the node of a large request is alive. */
   #probe: Cancellation | undefined
+  #isNodeAlive = false
   /** Until this time, silence does not start another attempt. */
   #patientUntilMs = 0
   #outcome: Outcome = 'not-applied'
@@ -305,7 +306,9 @@ export class Call<T> implements SlotHolder {
     let heardAtMs = -Infinity
     for (const { progress } of this.#open) heardAtMs = Math.max(heardAtMs, progress.heardAtMs)
     const usualMs = Math.min(this.#context.pace.patienceMs(this.#request.kind), this.#halfMs)
-    return Math.max(this.#patientUntilMs, heardAtMs + Math.max(this.#silenceMs, usualMs))
+    // The probe used another connection, so that of the large request may still have been dropped.
+    const bulkUntilMs = this.#isNodeAlive ? (this.#startedMs + this.#deadline.atMs) / 2 : 0
+    return Math.max(this.#patientUntilMs, bulkUntilMs, heardAtMs + Math.max(this.#silenceMs, usualMs))
   }
 
   /** However slow the cluster seems, half of the time remains for a second attempt. */
@@ -334,8 +337,7 @@ export class Call<T> implements SlotHolder {
       .send({ ...probe, cancellation, isApart: true, isAnonymous: true, avoidsIdleConnection: true })
       // Without a response, the request is sent again at the usual time.
       .catch(() => undefined)
-    if (response !== undefined && nodeHeaders(response)?.leaderName !== undefined)
-      this.#patientUntilMs = this.#startedMs + this.#halfMs
+    this.#isNodeAlive = response !== undefined && nodeHeaders(response)?.leaderName !== undefined
   }
 
   /** Cancels the attempts, and fails the call when all of them have ended. */
