@@ -88,7 +88,7 @@ export class ClientCore implements CallHost {
   /** Runs a request, queueing it while `inflightMax` calls are in flight. Requests with `isApart` bypass the limit. */
   async run<T>(request: ClientRequest<T>, options: CallOptions, endpoint?: string): Promise<T> {
     const only = endpoint === undefined ? undefined : this.#endpoint(endpoint)
-    const timeout = this.context.pace.deadline(options.timeoutMs)
+    const timeout = this.context.pace.deadline(options.timeoutMs, undefined, request.extraMs)
     const settings = { timeout, signal: options.signal, only }
     this.assertOpen()
     if (request.isApart === true) return this.track(new Call(this.context, request, settings))

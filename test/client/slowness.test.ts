@@ -140,6 +140,12 @@ test.each([
   expect(Math.abs(world.clock.now() - afterMs)).toBeLessThan(300)
 })
 
+test('a leadership transfer may take longer than the default timeout', async () => {
+  const world = await slowWorld()
+  world.node.transferLeadership = () => new Promise((resolve) => world.clock.after(7_000, resolve))
+  await expect(world.settle(world.client().transferLeadership())).resolves.toBeUndefined()
+})
+
 const keepAlives = (world) =>
   world.sent.filter(({ body }) => body !== undefined && decodeBatchRequest(body)[0].op === 'lease-keep-alive').length
 

@@ -45,11 +45,12 @@ export class Pace {
     this.#configuredMs = configuredMs
   }
 
-  /** Returns the deadline of a call. `givenMs` is the call's own `timeoutMs` option. */
-  deadline(givenMs: number | undefined, startMs = this.clock.now()): Deadline {
+  /** Returns the deadline of a call. `givenMs` is the call's own `timeoutMs` option. `extraMs` extends a default. */
+  deadline(givenMs: number | undefined, startMs = this.clock.now(), extraMs = 0): Deadline {
     const exactMs = givenMs ?? this.#configuredMs
     if (exactMs !== undefined) return new Deadline(this, exactMs, startMs + exactMs, startMs + exactMs)
-    return new Deadline(this, WIRE_LIMITS.timeoutMsDefault, startMs + this.#silenceMs, startMs + PACE.extendedMsMax)
+    const earliestMs = startMs + Math.min(this.#silenceMs + extraMs, PACE.extendedMsMax)
+    return new Deadline(this, WIRE_LIMITS.timeoutMsDefault, earliestMs, startMs + PACE.extendedMsMax)
   }
 
   /** No default timeout expires before this time, unless it has reached its limit. */

@@ -42,6 +42,8 @@ export interface ClientRequest<T> {
   readonly body?: ((attempt: number) => Uint8Array) | undefined
   /** The route accepts the `timeout` parameter. */
   readonly takesTimeout: boolean
+  /** Extends the default timeout, for an operation that waits for several consecutive syncs. */
+  readonly extraMs?: number | undefined
   /** Bypasses the connection limit. See {@link TransportRequest}. */
   readonly isApart?: boolean | undefined
   /** Throws a ResponseError if the response is an error or is malformed. */
@@ -117,8 +119,10 @@ export const metricsRequest = (): ClientRequest<string> =>
 
 const ADMIN = { kind: 'admin', takesTimeout: false } as const
 
-export const transferRequest = (to: string | undefined): ClientRequest<void> =>
-  jsonRequest('transferLeadership', '/v1/leader/transfer', { to }, parseTransfer, ADMIN)
+export const transferRequest = (to: string | undefined): ClientRequest<void> => ({
+  ...jsonRequest('transferLeadership', '/v1/leader/transfer', { to }, parseTransfer, ADMIN),
+  extraMs: 5_000,
+})
 
 export function raiseVersionRequest(without: unknown = []): ClientRequest<number> {
   if (!Array.isArray(without))
