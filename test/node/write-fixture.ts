@@ -29,6 +29,7 @@ export class WriteFixture implements WritePort {
   backlogIndex = 0
   clusterVersion = 4
   isBootstrapping = false
+  canServe = true
   term = 1
   auth = { mode: 'off', revision: 0, changes: 0 }
   coordination: WritePort['coordination'] = { lease: () => undefined, lock: () => ({ holder: undefined, queue: [] }) }

@@ -278,6 +278,13 @@ describe('the write path', () => {
     expect(outcome.heard).toEqual([putResult(2)])
   })
 
+  it('a joining node that knows the leader reports that it has no state', () => {
+    Object.assign(fixture, { isBootstrapping: true, canServe: false })
+    const held = fixture.put('a')
+    fixture.advance(2_100)
+    expect(errorOf(held)).toEqual({ code: 'NOT_READY', outcome: 'not-applied' })
+  })
+
   it('without a leader a write waits, then fails as not applied', () => {
     fixture.leaderId = undefined
     const [held, short] = [fixture.put('a'), fixture.put('b', { timeoutMs: 600 })]

@@ -38,6 +38,7 @@ import {
   awaitingEarlierWrites,
   leadershipLost,
   noLeader,
+  notReady,
   overloaded,
   resultDropped,
   shuttingDown,
@@ -63,6 +64,8 @@ export interface WritePort {
   readonly clusterVersion: number
   /** True while a new cluster has yet to raise its cluster version and choose its instance id. */
   readonly isBootstrapping: boolean
+  /** False while the node has no usable state. */
+  readonly canServe: boolean
   /** The current term, which is the leader's term if there is a leader. */
   readonly term: Term
   /** Schedules `flush` for the end of this turn. */
@@ -269,7 +272,9 @@ export class Writes {
   }
 
   #heldError(): QuorateError {
-    return this.#port.leaderId !== undefined && this.#mayOvertake ? awaitingEarlierWrites() : noLeader()
+    if (this.#port.leaderId === undefined) return noLeader()
+    if (!this.#port.canServe) return notReady()
+    return this.#mayOvertake ? awaitingEarlierWrites() : noLeader()
   }
 
   /** Fails all writes when the node stops. Proposed writes have an unknown outcome, and all others have no effect. */
