@@ -127,10 +127,11 @@ async function start(
   const certificates = config.tls === undefined ? undefined : await Certificates.open(config.tls, { logger })
   closers.push(async () => certificates?.close())
   const target = await findJoinTarget(config, logger, NETWORK)
-  const directory = await openDirectory(config, target, logger)
+  const directory = await awaitDisk(openDirectory(config, target, logger), 'the data directory', logger)
   closers.push(() => directory.close())
   const identity = { ...identityOf(config, directory), store: store?.name, storeId: store && config.clusterToken }
-  const { states, log, amnesia, timeStore } = await openStorage(config, directory, logger, closers)
+  const opening = openStorage(config, directory, logger, closers)
+  const { states, log, amnesia, timeStore } = await awaitDisk(opening, 'the state and the log', logger)
   const releaseCache = (): boolean => states.current.releaseCache()
   releasableCaches.add(releaseCache)
   closers.push(() => Promise.resolve(void releasableCaches.delete(releaseCache)))
@@ -190,6 +191,22 @@ async function start(
     peerAddress: transport instanceof TcpTransport ? transport.address : undefined,
     failed: node.failed,
     ...controlsOf({ app, certificates, scheduler, node, audit, directory }),
+  }
+}
+
+const SLOW_START_MS = 5_000
+
+/** Logs while a step takes long, because the node has no open port yet and would otherwise look dead. */
+async function awaitDisk<T>(step: Promise<T>, what: string, logger: PinoLogger): Promise<T> {
+  let waitedMs = 0
+  const timer = setInterval(() => {
+    waitedMs += SLOW_START_MS
+    logger.warn(`the start is slow: opening ${what} has taken ${waitedMs / 1_000} s; check the disk of this node`)
+  }, SLOW_START_MS)
+  try {
+    return await step
+  } finally {
+    clearInterval(timer)
   }
 }
 

@@ -86,7 +86,7 @@ it.for([1, 3])('if every disk hangs in a cluster of %i, no node is ready until t
   await expectRecovery(cluster)
 })
 
-it('SIGTERM ends a node whose disk hangs, and it restarts with its data', async (context) => {
+it('SIGTERM ends a node whose disk hangs, and it restarts with its data once the disk responds', async (context) => {
   const cluster = await startCluster(context, 1)
   const node = cluster.node('n1')
   await node.http('PUT', '/v1/kv/kept', 'before')
@@ -95,8 +95,10 @@ it('SIGTERM ends a node whose disk hangs, and it restarts with its data', async 
   node.signal('SIGTERM')
   await until('the process has exited', () => !node.isRunning)
   expect(node.output).toContain('shutdown did not finish')
+  start(node)
+  await until('the start names the disk', () => /the start is slow.*check the disk/.test(node.output))
   setSyncMs(node, 0)
-  await start(node).ready()
+  await node.ready()
   expect((await node.http('GET', '/v1/kv/kept')).text).toBe('before')
 })
 
