@@ -9,6 +9,7 @@ import { parseDiscoveryResponse, type DiscoveryResponse } from '../node/members/
 import type { Clock, LostCluster, MemberInfo } from '../node/ports.ts'
 import { inspectDirectory, retireDirectory } from '../storage/directory-state.ts'
 import { awaitLookup, discoverAsUnregistered, type UnregisteredNode } from '../transport/discovery.ts'
+import { awaitDisk } from './slow-start.ts'
 
 /** Timeout for each step of a probe. It is short, because it delays the bootstrap of a new cluster. */
 const PROBE_TIMEOUT_MS = 1_000
@@ -37,7 +38,7 @@ export async function findJoinTarget(
   network: Pick<UnregisteredNode, 'clock' | 'random' | 'version'>,
 ): Promise<JoinTarget | undefined> {
   const { dataDir, whenLost } = config
-  const directory = await inspectDirectory(dataDir)
+  const directory = await awaitDisk(inspectDirectory(dataDir), 'the data directory', logger)
   if (directory.kind === 'used') return undefined
   if (directory.kind === 'removed') {
     if (directory.reason !== undefined) throw declaredLost(config, directory.reason)

@@ -27,6 +27,7 @@ import type { Boot } from '../raft/index.ts'
 import { RequestReporter } from './observability/slow-requests.ts'
 import { lowFileLimitWarning, fileShares, openFilesLimit } from './open-files.ts'
 import { bootstrapConfiguration, openDirectory } from './open-directory.ts'
+import { awaitDisk } from './slow-start.ts'
 import { findPreviousCopies } from './previous-copies.ts'
 import { loadModule } from '../package-root.ts'
 import { AuditFile } from './observability/audit-file.ts'
@@ -191,22 +192,6 @@ async function start(
     peerAddress: transport instanceof TcpTransport ? transport.address : undefined,
     failed: node.failed,
     ...controlsOf({ app, certificates, scheduler, node, audit, directory }),
-  }
-}
-
-const SLOW_START_MS = 5_000
-
-/** Logs while a step takes long, because the node has no open port yet and would otherwise look dead. */
-async function awaitDisk<T>(step: Promise<T>, what: string, logger: PinoLogger): Promise<T> {
-  let waitedMs = 0
-  const timer = setInterval(() => {
-    waitedMs += SLOW_START_MS
-    logger.warn(`the start is slow: opening ${what} has taken ${waitedMs / 1_000} s; check the disk of this node`)
-  }, SLOW_START_MS)
-  try {
-    return await step
-  } finally {
-    clearInterval(timer)
   }
 }
 
