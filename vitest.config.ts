@@ -41,6 +41,7 @@ const ISOLATED =
         ].map((folder) => `test/${folder}/**/*.test.ts`),
         // These replace or inspect process-wide state.
         'test/client/copies.test.ts',
+        'test/node/bootstrap.test.ts',
         'test/storage/state-db/sliced-transactions.test.ts',
         'test/server/http/over-tls.test.ts',
         'test/server/http/without-fast-path.test.ts',
