@@ -92,12 +92,20 @@ function describe(frame: NodeJS.CallSite): string {
     : text.replace(`${file}:${line}:${column}`, () => `${source.path}:${source.line}:${source.column}`)
 }
 
+/** The functions of Node.js that create the error for a write to a closed socket. */
+const FAILED_WRITE = /^(?:afterWriteDispatched|writeAfterFIN)$/
+
+/**
+ * Node.js formats the trace of every stream error, and the first mapped trace takes about 100 ms. That would slow every
+ * command, because undici closes its connections with an error, and a failover, because writes to the dead leader fail.
+ */
+export const isRoutine = (error: NodeJS.ErrnoException, frames: readonly NodeJS.CallSite[]): boolean =>
+  error.code === 'UND_ERR_DESTROYED' || frames.some((frame) => FAILED_WRITE.test(frame.getFunctionName() ?? ''))
+
 /** Applies source maps to all later stack traces in this process. */
 export function enableSourceMaps(): void {
   Error.prepareStackTrace = (error, frames) => {
-    // undici closes each connection with an error, whose trace Node.js formats. Mapping it would slow every command.
-    const isRoutine = (error as NodeJS.ErrnoException).code === 'UND_ERR_DESTROYED'
-    const lines = frames.map(isRoutine ? String : describe)
+    const lines = frames.map(isRoutine(error, frames) ? String : describe)
     return [Error.prototype.toString.call(error), ...lines].join('\n    at ')
   }
 }

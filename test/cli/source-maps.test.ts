@@ -1,9 +1,11 @@
 // Compares the decoder of source maps with that of Node.js, on the built CLI.
+import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { SourceMap } from 'node:module'
+import { connect, createServer } from 'node:net'
 import { join } from 'node:path'
-import { expect, test } from 'vitest'
-import { sourceOf } from '../../src/cli/source-maps.ts'
+import { expect, onTestFinished, test } from 'vitest'
+import { isRoutine, sourceOf } from '../../src/cli/source-maps.ts'
 
 test('every throw statement maps to the same source location as in Node.js', () => {
   const file = join(import.meta.dirname, '../../dist/cli/main.cjs')
@@ -20,4 +22,22 @@ test('every throw statement maps to the same source location as in Node.js', () 
       column: originalColumn + 1,
     })
   }
+})
+
+test('the trace of a write to a dead peer is not mapped, unlike others', async () => {
+  const server = createServer().listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  const socket = connect(server.address().port, '127.0.0.1')
+  const [[accepted]] = await Promise.all([once(server, 'connection'), once(socket, 'connect')])
+  const original = Object.getOwnPropertyDescriptor(Error, 'prepareStackTrace') ?? { value: undefined }
+  onTestFinished(() => {
+    Object.defineProperty(Error, 'prepareStackTrace', original)
+    server.close()
+  })
+  Error.prepareStackTrace = (error, frames) => `routine: ${isRoutine(error, frames)}`
+  const failed = once(socket, 'error')
+  accepted.destroy()
+  // The first write causes a reset, and a later one fails before the socket has read it.
+  while (socket.errored === null) socket.write('x')
+  expect([(await failed)[0].stack, new Error('other').stack]).toEqual(['routine: true', 'routine: false'])
 })
