@@ -23,7 +23,7 @@ import { inBackground, TransportError, type ClientClock } from './transport.ts'
 /**
  * - `opening`: has not been live yet.
  * - `live`: a node that has a leader responds.
- * - `recovering`: is retrying after a failure.
+ * - `recovering`: is retrying after a failure, or catching up.
  * - `degraded`: is still retrying, and has reported why.
  * - `ended`: was closed or aborted, or has failed permanently.
  */
@@ -194,6 +194,14 @@ export class Supervisor {
     this.#failures = 0
     this.#reportTimer?.cancel()
     this.#reportTimer = undefined
+    this.#ready.resolve()
+  }
+
+  /** Resolves `ready` for an object that is usable, but has to catch up before it is live. */
+  markLoaded(): void {
+    if (this.#state === 'ended') return
+    if (this.#state === 'opening') this.#state = 'recovering'
+    this.#hasBeenLive = true
     this.#ready.resolve()
   }
 
