@@ -83,7 +83,7 @@ const QUICK = find(
   ],
   [
     'test/api/tables.test.ts',
-    'test/kv/{limit-release,reserves,retained-deletions,retained-versions,skip-list,table-memory}.test.ts',
+    'test/kv/{limit-release,reserves,retained-deletions,retained-versions,session-limit,skip-list,table-memory}.test.ts',
     'test/node/{cluster-locks,cluster-reads,expiry,history-limits,integrity}.test.ts',
     'test/node/{large-entries,listings,purge,watch}.test.ts',
     'test/raft/{invalid-messages,random,exploration/exploration}.test.ts',

@@ -3,7 +3,7 @@
 // to the older release.
 
 /** The highest cluster version that this release supports. All lower versions are supported too. */
-export const CLUSTER_VERSION_MAX = 7
+export const CLUSTER_VERSION_MAX = 8
 
 /** Enables membership changes. */
 export const MEMBERSHIP_VERSION = 3
@@ -56,6 +56,9 @@ export const SAVED_TIME_VERSION = 7
 /** Every member skips a group number after a rejection, so a leader can reject the groups that were in transit. */
 export const ORDERED_FORWARDS_VERSION = 7
 
+/** Enables the larger table of sessions. */
+export const MORE_SESSIONS_VERSION = 8
+
 /** The features of each version, as shown by `quorate upgrade status`. */
 export const CLUSTER_VERSION_FEATURES: Readonly<Record<number, string>> = {
   2: 'the append operation',
@@ -64,4 +67,5 @@ export const CLUSTER_VERSION_FEATURES: Readonly<Record<number, string>> = {
   5: 'time, author and note of each change; retained versions of each key; stricter rules for the last administrator and for leases; sorted ranges in etcd transactions',
   6: 'stores; values of up to 1.5 MiB; purge; reverts of deleted keys after compaction; fencing with elections; separate limits for locks and keys with a TTL',
   7: 'waiters of dead processes expire within one TTL; backups in layout 2',
+  8: 'up to 100,000 client sessions',
 }

@@ -30,7 +30,15 @@ export const KV_LIMITS = {
   shortLeaseMsMax: 60_000,
   /** Length of one lock's queue, including the holder. */
   lockQueueMax: 1_000,
+  /** The sessions that can always be opened. Below cluster version 8, this is also the limit. */
   sessionsMax: 10_000,
+  /** The limit on sessions from cluster version 8. */
+  sessionsMaxV8: 100_000,
+  /**
+   * Beyond `sessionsMax`, a session is opened only while the stored results are smaller than this. An abandoned session
+   * keeps its last result, and such results must not use up `resultsBytesMax`, which every session needs for writing.
+   */
+  moreSessionsResultBytesMax: 192 * 1_048_576,
   /** Unacknowledged results of one session. */
   sessionResultsMax: 1_000,
   /** Size of one stored result. */

@@ -357,6 +357,8 @@ export interface CoordinationState {
   due(clusterTimeMs: number): ExpireCommand | undefined
   /** If the tables take more than `bytesMax` of memory and the command would enlarge them, names what fills them. */
   excessOf(command: Command, bytesMax: number): string | undefined
+  /** Whether another session fits, if the tables may use `bytesMax` of memory. */
+  hasMemoryForSession(bytesMax: number): boolean
   hasStoredResult(command: Command, clusterTimeMs: number): boolean
   /**
    * The stored result of a retry that must not enter the log again, because it may contain a purged value. This may be

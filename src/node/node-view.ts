@@ -16,7 +16,7 @@ import { WallClock } from './time/wall-clock.ts'
 
 /** Decides whether client writes may be proposed now. */
 export interface WriteAdmission {
-  readonly rejection: (command: ClientCommand) => QuorateError | undefined
+  readonly rejection: (command: ClientCommand) => CommandResult | QuorateError | undefined
   readonly isBootstrapping: () => boolean
 }
 
@@ -24,7 +24,7 @@ export class NodeView {
   readonly clusterClock: ClusterClock
   readonly wallClock: WallClock
   /** Returns an error if this node must not propose the command now, for example because disk space is low. */
-  readonly rejection: (command: ClientCommand) => QuorateError | undefined
+  readonly rejection: (command: ClientCommand) => CommandResult | QuorateError | undefined
   readonly #admission: WriteAdmission
   readonly #driver: NodeDriver
   readonly #ports: NodePorts

@@ -108,7 +108,7 @@ export class QuorateNode implements facade.NodeWithValues {
     )
     const savedTimeMs = recoverTimeMs(ports.timeStore?.recovered, recovery.init)
     this.#services = new NodeServices(options, ports, this.#driver, savedTimeMs, {
-      rejection: (command) => this.#rejection(command),
+      rejection: (command) => this.#sessionRejection(command) ?? this.#rejection(command),
       isBootstrapping: () => this.#cluster.upgrade.isBootstrapping,
     })
     this.#cluster = new ClusterServices(options, ports, {
@@ -477,6 +477,14 @@ export class QuorateNode implements facade.NodeWithValues {
     const rejection =
       this.#cluster.upgrade.rejection(command) ?? this.#spaceRejection(command) ?? this.#memoryRejection(command)
     return rejection ?? (this.#cluster.integrity.isStateDisputed ? statesDiffer() : undefined)
+  }
+
+  /** Returns the result that a full table would give, because clients react to it by locking without a session. */
+  #sessionRejection(command: ClientCommand): CommandResult | undefined {
+    if (command.op !== 'session-open') return undefined
+    const { tableMemoryBytes = Infinity } = this.#options
+    if (this.#driver.applier.coordination.hasMemoryForSession(tableMemoryBytes)) return undefined
+    return { kind: 'refused', revision: this.#ports.states.current.meta.revision, reason: 'too-many-sessions' }
   }
 
   #memoryRejection(command: ClientCommand): QuorateError | undefined {

@@ -39,7 +39,7 @@ test.each<[string, ...number[]]>([
   ['`Idempotency-Key`', WIRE_LIMITS.idempotencyKeyBytesMax],
   ['stored idempotency keys', KV_LIMITS.idempotencyKeysMax, KV_LIMITS.idempotencyMs],
   ['response stored for a retry', KV_LIMITS.resultBytesMax],
-  ['sessions of TypeScript clients', KV_LIMITS.sessionsMax],
+  ['sessions of TypeScript clients', KV_LIMITS.sessionsMax, KV_LIMITS.sessionsMaxV8],
   ['unacknowledged writes of one session', KV_LIMITS.sessionResultsMax],
   ['all stored responses', KV_LIMITS.resultsBytesMax],
   ['client connections', HTTP_LIMITS.connectionsMax],

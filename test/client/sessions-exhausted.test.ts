@@ -8,7 +8,7 @@ import { openNode } from '../server/etcd/harness.ts'
 let client: Client
 beforeAll(async () => {
   const url = `http://127.0.0.1:${(await openNode()).port}`
-  for (let from = 0; from < KV_LIMITS.sessionsMax; from += 1_000) {
+  for (let from = 0; from < KV_LIMITS.sessionsMaxV8; from += 1_000) {
     const ids = Array.from({ length: 1_000 }, (_, at) => (from + at + 1).toString(16).padStart(16, '0'))
     const body = encodeBatchRequest(ids.map((session) => ({ op: 'session-open', session, ttlMs: 600_000 })))
     const headers = { 'content-type': 'application/vnd.quorate.batch' }

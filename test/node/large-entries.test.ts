@@ -4,12 +4,14 @@ import { NO_CONDITION } from '../../src/api/commands.ts'
 import { rangeOfKey, rangeOfPrefix } from '../../src/api/ranges.ts'
 import { encodeCommand } from '../../src/api/codec/command-codec.ts'
 import { appendsIn } from '../../src/api/operations/table.ts'
+import { KV_LIMITS } from '../../src/kv/limits.ts'
 import { ByteWriter } from '../../src/lib/bytes.ts'
 import { put } from '../kv/replica.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 
 const withTtl = (key) => put(key, '', { ttlMs: 60_000 })
 const nameOf = (nth) => `${nth < 1_600 ? 'a' : 'b'}${1_000 + nth}`.padEnd(4_096)
+const open = (nth) => ({ op: 'session-open', session: nth.toString(16).padStart(16, '0'), ttlMs: 1e6 })
 const txn = (success) => ({ op: 'txn', compares: [], success, failure: [] })
 
 it('a watch receives the values that its entry could not hold', async () => {
@@ -133,5 +135,13 @@ it('a forwarded write is not overtaken when the leader rejects its group', async
   for (const heard of [withTtl('rejected'), large, large, large].map((command) => cluster.write(follower, command)))
     outcomes.push(await cluster.answer(heard))
   expect(outcomes.map(({ code, revision }) => code ?? revision)).toEqual(['OVERLOADED', 3, 4, 5])
+  await cluster.close()
+})
+
+it('a node without memory for more sessions responds as if their table were full', async () => {
+  const cluster = await MemoryCluster.started(1, { isNew: true, settingsOf: () => ({ tableMemoryBytes: 1 }) })
+  const opened = Array.from({ length: KV_LIMITS.sessionsMax }, (_, nth) => cluster.write('n1', open(nth + 1)))
+  expect(await cluster.answer(opened.at(-1))).toMatchObject({ kind: 'session' })
+  expect(await cluster.must('n1', open(0))).toMatchObject({ kind: 'refused', reason: 'too-many-sessions' })
   await cluster.close()
 })

@@ -138,7 +138,8 @@ export class CoordinationCommands {
   openSession({ session: id, ttlMs }: SessionOpenCommand): CommandResult {
     const { sessions } = this.#tables
     const known = sessions.get(id)
-    if (known === undefined && sessions.isFull) return this.#commands.rejected('too-many-sessions')
+    if (known === undefined && !this.#tables.admitsSession(this.#context.clusterVersion))
+      return this.#commands.rejected('too-many-sessions')
     const session = known ?? sessions.open(id, ttlMs, this.#nowMs)
     sessions.setTtl(session, ttlMs)
     sessions.touch(session, this.#nowMs)

@@ -1,5 +1,6 @@
 // Holds the in-memory tables of leases, locks, sessions, idempotency keys, accounts and stores. They are loaded from
 // stored rows, modified by commands, and read by the node between entries.
+import { MORE_SESSIONS_VERSION } from '../../api/cluster-version.ts'
 import type { Command, ExpireCommand, LeaseId, LockKind, SessionId } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import type { StoreCatalog } from '../../api/stores.ts'
@@ -15,7 +16,7 @@ import { LockTable } from './lock-table.ts'
 import { resultOfPurgedRetry, storedResultOf } from './purged-retries.ts'
 import { ResultPage } from './result-page.ts'
 import { residentPartOf } from './stored-results.ts'
-import { excessOf } from './table-memory.ts'
+import { excessOf, hasMemoryForSession } from './table-memory.ts'
 import {
   decodeLease,
   decodeQueueEntry,
@@ -148,6 +149,10 @@ export class CoordinationTables implements CoordinationState {
     return excessOf(this, command, bytesMax)
   }
 
+  hasMemoryForSession(bytesMax: number): boolean {
+    return hasMemoryForSession(this, bytesMax)
+  }
+
   hasStoredResult(command: Command, clusterTimeMs: number): boolean {
     return storedResultOf(this, command, clusterTimeMs) !== undefined
   }
@@ -161,6 +166,13 @@ export class CoordinationTables implements CoordinationState {
   /** Total size of the results that are stored for retries. */
   get resultBytes(): number {
     return this.sessions.resultBytes + this.idempotency.resultBytes
+  }
+
+  admitsSession(clusterVersion: number): boolean {
+    const { size } = this.sessions
+    if (size < KV_LIMITS.sessionsMax) return true
+    if (clusterVersion < MORE_SESSIONS_VERSION) return false
+    return size < KV_LIMITS.sessionsMaxV8 && this.resultBytes < KV_LIMITS.moreSessionsResultBytesMax
   }
 
   /** Removes a lease that has no keys, along with its lock queue entry. */

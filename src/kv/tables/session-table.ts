@@ -4,7 +4,6 @@ import type { SessionId } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { present } from '../../lib/assert.ts'
 import { ExpiryQueue, type Expiring } from './expiry-queue.ts'
-import { KV_LIMITS } from '../limits.ts'
 import { ResultPage } from './result-page.ts'
 import type { ResultRow, StoredResult } from './stored-results.ts'
 import {
@@ -19,7 +18,8 @@ import {
 } from './rows.ts'
 import { KEYS_PER_SLICE, type Steps } from '../execution/slices.ts'
 
-/** Memory of a page, excluding its resident part. */
+/** Memory of a session without its pages, and of a page without its resident part. */
+const SESSION_BYTES = 450
 const PAGE_BYTES = 320
 
 export interface SessionRecord extends Expiring, SessionFields {
@@ -43,7 +43,12 @@ export class SessionTable {
   #open: ResultPage[] = []
   #resultBytes = 0
   /** The approximate memory of the pages. */
-  memoryBytes = 0
+  pageMemoryBytes = 0
+
+  /** The approximate memory of the sessions and their pages. */
+  get memoryBytes(): number {
+    return this.#sessions.size * SESSION_BYTES + this.pageMemoryBytes
+  }
 
   /** Total size of all stored results. */
   get resultBytes(): number {
@@ -52,10 +57,6 @@ export class SessionTable {
 
   get size(): number {
     return this.#sessions.size
-  }
-
-  get isFull(): boolean {
-    return this.#sessions.size >= KV_LIMITS.sessionsMax
   }
 
   get(id: SessionId): SessionRecord | undefined {
@@ -115,7 +116,7 @@ export class SessionTable {
       page = new ResultPage(rowOf(resultsRow(session.id, index)), index)
       session.pages.push(page)
       this.#open.push(page)
-      this.memoryBytes += PAGE_BYTES
+      this.pageMemoryBytes += PAGE_BYTES
     }
     this.#resultBytes += page.add(sequence, result)
     session.resultCount += 1
@@ -144,7 +145,7 @@ export class SessionTable {
           replace: (filter, writer) => {
             page.replace(filter, writer)
             this.#resultBytes += page.sizeBytes - sizeBytes
-            this.memoryBytes += page.residentBytes - residentBytes
+            this.pageMemoryBytes += page.residentBytes - residentBytes
           },
         }
       }
@@ -170,7 +171,7 @@ export class SessionTable {
   writeRows(writer: RowWriter): void {
     for (const page of this.#open) {
       if (page.left > 0) page.close(writer)
-      this.memoryBytes += page.residentBytes
+      this.pageMemoryBytes += page.residentBytes
     }
     this.#open = []
     for (const session of this.#dirty) writer.write(session.row, session.isGone ? undefined : encodeSession(session))
@@ -190,7 +191,7 @@ export class SessionTable {
     session.resultCount += page.left
     session.highestSequence = Math.max(session.highestSequence, page.highest)
     this.#resultBytes += page.sizeBytes
-    this.memoryBytes += PAGE_BYTES + page.residentBytes
+    this.pageMemoryBytes += PAGE_BYTES + page.residentBytes
   }
 
   #insert(id: SessionId, fields: SessionFields, row: TableRow): SessionRecord {
@@ -212,7 +213,7 @@ export class SessionTable {
   #drop(page: ResultPage, writer: RowWriter): void {
     page.left = 0
     this.#resultBytes -= page.sizeBytes
-    this.memoryBytes -= PAGE_BYTES + page.residentBytes
+    this.pageMemoryBytes -= PAGE_BYTES + page.residentBytes
     writer.write(page.row, undefined)
   }
 }

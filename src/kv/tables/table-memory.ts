@@ -5,6 +5,7 @@
 // Idempotency keys are not counted. Their limit is small enough, and only new keys evict expired ones.
 import type { Command, TxnOperation } from '../../api/commands.ts'
 import { isCoordination } from '../../api/operations/table.ts'
+import { KV_LIMITS } from '../limits.ts'
 import { classOf, type LeaseClass } from './lease-quota.ts'
 import type { LeaseTable } from './lease-table.ts'
 import type { LockTable } from './lock-table.ts'
@@ -17,13 +18,25 @@ interface CountedTables {
 }
 
 const RESERVE_SHARE = 1 / 32
+/** Abandoned sessions must leave room for leases and locks. */
+const SESSIONS_SHARE = 1 / 2
+
+const memoryOf = ({ leaseTable, locks, sessions }: CountedTables): number =>
+  leaseTable.memoryBytes() + locks.memoryBytes + sessions.memoryBytes
+
+/** Whether there is memory for another session. The first `sessionsMax` sessions always fit. */
+export function hasMemoryForSession(tables: CountedTables, bytesMax: number): boolean {
+  const { size, memoryBytes } = tables.sessions
+  return size < KV_LIMITS.sessionsMax || (memoryBytes < bytesMax * SESSIONS_SHARE && memoryOf(tables) < bytesMax)
+}
 
 /** Returns what the tables have too many of, if the command would add to it. */
 export function excessOf(tables: CountedTables, command: Command, bytesMax: number): string | undefined {
   const { leaseTable, locks, sessions } = tables
-  if (leaseTable.memoryBytes() + locks.memoryBytes + sessions.memoryBytes < bytesMax) return undefined
+  if (memoryOf(tables) < bytesMax) return undefined
   const reserveBytes = bytesMax * RESERVE_SHARE
-  if (sessions.memoryBytes >= reserveBytes && growsSession(tables, command)) return 'unacknowledged writes of sessions'
+  if (sessions.pageMemoryBytes >= reserveBytes && growsSession(tables, command))
+    return 'unacknowledged writes of sessions'
   for (const grown of classesGrownBy(tables, command)) {
     const isQueued = grown === 'lock' || grown === 'election'
     if (leaseTable.memoryBytes(grown) + (isQueued ? locks.memoryBytes : 0) >= reserveBytes)

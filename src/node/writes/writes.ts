@@ -71,8 +71,8 @@ export interface WritePort {
   /** Schedules `flush` for the end of this turn. */
   requestTurn(): void
   forward(to: NodeId, number: number, body: Uint8Array, respond: (response: ForwardResponse) => void, term?: Term): void
-  /** Returns an error if this node must not propose the command now, for example because disk space is low. */
-  rejection(command: ClientCommand): QuorateError | undefined
+  /** Returns the outcome if this node must not propose the command now, for example because disk space is low. */
+  rejection(command: ClientCommand): CommandResult | QuorateError | undefined
   /** Returns the result of a retry that must not be proposed, because it may contain a purged value. */
   resultOfPurgedRetry(command: ClientCommand): CommandResult | undefined
 }

@@ -110,6 +110,7 @@ describe('cluster versions', () => {
     [1, 1],
     [6, 1],
     [7, 2],
+    [8, 2],
   ])('a backup at version %i has layout %i, and can be read', async (version, layout) => {
     const { preamble, pieces } = await read(await written(undefined, at(version)))
     expect([preamble.layout, pieces]).toEqual([layout, PIECES])
