@@ -9,6 +9,7 @@ import { parseCommandLine } from '../command-line.ts'
 import { cleanUpAtExit, killChildren, temporaryFolder } from './cleanup.ts'
 import { buildGoLoad } from './load/go-load.ts'
 import { isWrkInstalled } from './load/wrk.ts'
+import { FLEET_FAULTS } from './parts/fleet/faults.ts'
 import type { BenchContext, Part, PartResult } from './parts/part.ts'
 import { PARTS } from './parts/index.ts'
 import { failuresOf, markdown, writeReport, type NamedResult, type RunDescription } from './report.ts'
@@ -24,6 +25,9 @@ const STUCK_MS = 600_000
 
 /** The largest multiple of three within a cluster's limit of 32 members. */
 const MACHINES_MAX = 30
+
+const FLEET_SIZE = 2_000
+const ALL_FLEET_FAULTS = [...FLEET_FAULTS.keys()].join(',')
 
 /** The default output directory, which git ignores. */
 const RESULTS = fileURLToPath(new URL('../../bench-results', import.meta.url))
@@ -48,6 +52,9 @@ results, and writes results.md, results.json and a chart to a folder. Without op
   --seconds N      duration of each measurement (${DEFAULT.seconds})
   --faults N       repetitions of each fault in the failover part (${DEFAULT.faults})
   --machines A,B   cluster sizes in the scaling part, multiples of 3 up to ${MACHINES_MAX} (3,6,9)
+  --clients A,B    numbers of clients in the fleet part (${FLEET_SIZE})
+  --fleet-faults A,B
+                   faults in the fleet part, or "none" (${ALL_FLEET_FAULTS})
   --out DIR        folder for the results (a new folder in bench-results/)
 
 Parts:
@@ -67,6 +74,8 @@ const values = parseCommandLine(HELP, {
     seconds: { type: 'string' },
     faults: { type: 'string' },
     machines: { type: 'string', default: '3,6,9' },
+    clients: { type: 'string', default: String(FLEET_SIZE) },
+    'fleet-faults': { type: 'string', default: ALL_FLEET_FAULTS },
     out: { type: 'string' },
     help: { type: 'boolean', short: 'h', default: false },
   },
@@ -124,7 +133,8 @@ async function prepare(): Promise<BenchContext> {
   const machineCounts = values.machines.split(',').map(Number)
   if (!machineCounts.every((count) => count > 0 && count <= MACHINES_MAX && count % 3 === 0))
     usage(`--machines must list multiples of 3 up to ${MACHINES_MAX}, such as 3,6,9, not ${values.machines}`)
-  const etcd = await findEtcd()
+  const fleet = fleetOptions()
+  const etcd = parts.every(({ name }) => name === 'fleet') ? undefined : await findEtcd()
   const etcdLoad = etcd === undefined ? undefined : await goLoad()
   return {
     quorate,
@@ -136,9 +146,21 @@ async function prepare(): Promise<BenchContext> {
     seconds: number('seconds'),
     faults: Math.round(number('faults')),
     machineCounts,
+    ...fleet,
     isShort: values.short,
     progress,
   }
+}
+
+function fleetOptions(): Pick<BenchContext, 'fleetSizes' | 'fleetFaults'> {
+  const fleetSizes = values.clients.split(',').map(Number)
+  if (!fleetSizes.every((size) => Number.isInteger(size) && size > 0))
+    usage(`--clients must list positive integers, such as 2000,5000, not ${values.clients}`)
+  const faults = values['fleet-faults']
+  const fleetFaults = faults === 'none' ? [] : faults.split(',')
+  if (!fleetFaults.every((name) => FLEET_FAULTS.has(name)))
+    usage(`--fleet-faults must be "none" or list some of ${ALL_FLEET_FAULTS}, not ${faults}`)
+  return { fleetSizes, fleetFaults }
 }
 
 function progress(line: string): void {

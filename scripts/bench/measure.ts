@@ -1,5 +1,5 @@
-// CPU time, memory and disk space as counted by the kernel. Linux only. CPU time is cumulative: take two readings and
-// subtract.
+// CPU time, memory, connections and disk space as counted by the kernel. Linux only. CPU time is cumulative: take two
+// readings and subtract.
 import { execFileSync } from 'node:child_process'
 import { readFileSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
@@ -7,6 +7,7 @@ import { join } from 'node:path'
 const TICKS_PER_SECOND = Number(execFileSync('getconf', ['CLK_TCK'], { encoding: 'utf8' }))
 /** The unit of the kernel's counter, independent of the device's sector size. */
 const SECTOR_BYTES = 512
+const TCP_ESTABLISHED = '01'
 
 /** Returns the user and system time of all threads of a process, including exited threads, in microseconds. */
 export const cpuMicros = (pid: number): number => statMicros(`/proc/${pid}/stat`)
@@ -34,6 +35,21 @@ function statusBytes(pid: number, field: string): number {
   const line = new RegExp(`^${field}:\\s+(\\d+) kB`, 'm').exec(readFileSync(`/proc/${pid}/status`, 'utf8'))
   if (line === null) throw new Error(`process ${pid} has no ${field}: it has exited`)
   return Number(line[1]) * 1024
+}
+
+/** Returns the remote port of each established IPv4 connection of these processes. */
+export function connectedPorts(pids: readonly number[]): number[] {
+  const inodes = new Set<number>()
+  for (const folder of pids.map((pid) => `/proc/${pid}/fd`))
+    for (const descriptor of readdirSync(folder)) {
+      const stat = statSync(join(folder, descriptor), { throwIfNoEntry: false })
+      if (stat?.isSocket() === true) inodes.add(stat.ino)
+    }
+  return readFileSync('/proc/net/tcp', 'utf8')
+    .split('\n')
+    .map((line) => line.trim().split(/\s+/))
+    .filter((fields) => fields[3] === TCP_ESTABLISHED && inodes.delete(Number(fields[9])))
+    .map((fields) => Number.parseInt(fields[2]!.split(':')[1]!, 16))
 }
 
 /** Disk space used by a directory. Files may disappear during the walk. */

@@ -1,4 +1,4 @@
-// Medians and ranges.
+// Medians, ranges and percentiles.
 
 export interface Summary {
   readonly median: number
@@ -22,4 +22,10 @@ export function summarize(samples: readonly number[]): Summary {
     max: samples.reduce((a, b) => Math.max(a, b), -Infinity),
     count: samples.length,
   }
+}
+
+/** Returns the smallest sample that at least `percent` % of the samples do not exceed. */
+export function percentile(samples: readonly number[], percent: number): number {
+  if (samples.length === 0) throw new RangeError('a percentile needs at least one sample')
+  return Float64Array.from(samples).toSorted()[Math.ceil((samples.length * percent) / 100) - 1]!
 }

@@ -1,5 +1,6 @@
 // All parts, in the order in which they run.
 import { failover } from './failover.ts'
+import { fleet } from './fleet.ts'
 import { idle } from './idle.ts'
 import { largeValues } from './large-values.ts'
 import { listings } from './listings.ts'
@@ -17,6 +18,7 @@ export const PARTS: readonly Part[] = [
   ycsb,
   throughput,
   failover,
+  fleet,
   listings,
   largeValues,
   profile,

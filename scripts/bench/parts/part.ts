@@ -19,6 +19,10 @@ export interface BenchContext {
   readonly faults: number
   /** Cluster sizes in the scaling part; multiples of three. */
   readonly machineCounts: readonly number[]
+  /** Numbers of clients in the fleet part. */
+  readonly fleetSizes: readonly number[]
+  /** The faults of the fleet part, as keys of `FLEET_FAULTS`. */
+  readonly fleetFaults: readonly string[]
   /** Whether to run fewer workloads, for a first impression. */
   readonly isShort: boolean
   /** Prints a line of progress. */

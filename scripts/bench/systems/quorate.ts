@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { execPath } from 'node:process'
-import { fileURLToPath } from 'node:url'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 import { request } from 'undici'
 import type { NodeStatus } from '../../../src/api/json/status.ts'
 import { childEnvironment } from '../../../src/cli/dev/dev-plan.ts'
@@ -29,6 +29,8 @@ const SETTINGS = Object.entries(process.env)
 /** The built executable. */
 const BIN = fileURLToPath(new URL('../../../dist/cli/quorate.cjs', import.meta.url))
 
+const clientBeside = (bin: string): string => new URL('../client/index.js', pathToFileURL(bin)).href
+
 export const quorate: System = {
   name: 'Quorate',
   version: `${VERSION} on Node.js ${process.version}`,
@@ -36,6 +38,7 @@ export const quorate: System = {
     'a write is on the disks of a majority (O_DSYNC) and applied before the answer; a majority confirms each read, so reads are linearizable; history, digests and sessions are enabled; ' +
     (SETTINGS.length === 0 ? 'default settings' : SETTINGS.join(', ')),
   cli: BIN,
+  clientModule: clientBeside(BIN),
   start,
 }
 
@@ -49,6 +52,7 @@ export function baselineIn(checkout: string): System | { readonly absent: string
     version: `on Node.js ${process.version}`,
     promises: 'another build of Quorate, with the same settings',
     cli: bin,
+    clientModule: clientBeside(bin),
     start: (dir, options) => start(dir, { ...options, bin }),
   }
 }

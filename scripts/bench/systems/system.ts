@@ -22,6 +22,8 @@ export interface System {
   readonly promises: string
   /** For Quorate: the path of its executable. */
   readonly cli?: string
+  /** For Quorate: the URL of its compiled client. */
+  readonly clientModule?: string
   /** Starts all nodes on loopback with their data in `dir`, and resolves when all of them serve. */
   start(dir: string, options: StartOptions): Promise<RunningSystem>
 }
