@@ -21,7 +21,7 @@ import Dispatcher from 'undici/lib/dispatcher/dispatcher.js'
 Dispatcher.prototype.request = request
 export { default as buildConnector } from 'undici/lib/core/connect.js'
 export { default as errors } from 'undici/lib/core/errors.js'
-export { default as Pool } from 'undici/lib/dispatcher/pool.js'
+export { default as Client } from 'undici/lib/dispatcher/client.js'
 `
 
 /** Prepended to undici's modules, to shadow the globals that fake timers replace. */

@@ -238,8 +238,9 @@ describe('without sessions', () => {
   test('a write whose response was lost is unknown and is not retried', async () => {
     await using client = cluster.client({ sessions: false })
     cluster.fate = () => 'lost answer'
-    for (const write of [client.put('k', 'v'), client.add('n', 1), client.deleteRange({ prefix: 'x' })])
-      await expect(write).rejects.toMatchObject({ code: 'CONNECTION_LOST', outcome: 'unknown', attempts: 1 })
+    const writes = [client.put('k', 'v'), client.add('n', 1), client.deleteRange({ prefix: 'x' })]
+    const lost = { code: 'CONNECTION_LOST', outcome: 'unknown', attempts: 1 }
+    await Promise.all(writes.map((write) => expect(write).rejects.toMatchObject(lost)))
     expect(cluster.requests).toHaveLength(3)
   })
 })

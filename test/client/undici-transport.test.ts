@@ -185,3 +185,30 @@ test('batches do not share connections with other requests', async () => {
   }
   expect(new Set(methodsBySocket.map((methods) => [...methods].join()))).toEqual(new Set(['POST', 'GET']))
 })
+
+const request = (endpoint, path) =>
+  ({ endpoint, method: 'POST', path, headers: {}, body: undefined, cancellation: new Cancellation() }) as const
+
+test('an idle client keeps only its two most recent connections, besides its streams', async () => {
+  const transport = open()
+  const sockets = new Map<Socket, string>()
+  const serve = (socket) => {
+    socket.on('close', () => sockets.delete(socket))
+    socket.on('data', (data) => {
+      const path = String(data).split(' ')[1]
+      sockets.set(socket, path)
+      const framing = path === '/stream' ? 'transfer-encoding: chunked' : 'content-length: 0'
+      socket.write(`HTTP/1.1 200 OK\r\nkeep-alive: timeout=72\r\n${framing}\r\n\r\n`)
+    })
+  }
+  const endpoints = [await listen(serve), await listen(serve), await listen(serve)]
+  await transport.stream(request(endpoints[0], '/stream'))
+  for (const path of ['/v1/batch', '/call'])
+    await Promise.all(endpoints.flatMap((endpoint) => [1, 2, 3].map(() => transport.send(request(endpoint, path)))))
+  expect(sockets.size).toBe(19)
+  await transport.send(request(endpoints[1], '/last'))
+  await transport.send({ ...request(endpoints[2], '/v1/batch?renewal'), isApart: true })
+  expect(sockets.size).toBe(19)
+  await expect.poll(() => new Set(sockets.values())).toEqual(new Set(['/stream', '/last', '/v1/batch?renewal']))
+  expect(sockets.size).toBe(3)
+})

@@ -1,4 +1,4 @@
-// The network transport, with undici connection pools for each endpoint. Paths are passed through unchanged, because
+// The network transport, with connection pools for each endpoint. Paths are passed through unchanged, because
 // URL parsers remove `..` segments.
 //
 // The transport enforces the connection limit and queues excess requests itself, so it knows which requests were
@@ -8,9 +8,11 @@
 // therefore replaces its connections, or the retry could pick another dead one. If the whole address is silent,
 // HostAddresses gives it up, and all pools of the endpoint do so.
 import type { Socket } from 'node:net'
-import { buildConnector, errors, Pool, type Dispatcher } from 'undici'
+import { buildConnector, errors, type Dispatcher } from 'undici'
+import { ConnectionPool, IdleConnections, type Connection } from './connection-pool.ts'
 import { HostAddresses, type AddressReport } from './host-addresses.ts'
 import { clearTimeout, now, setTimeout } from './real-timers.ts'
+import { Slots } from './slots.ts'
 import type { ExpectedStore } from './store-tracking.ts'
 import { ClientTls, type Connect } from './tls.ts'
 import type { TlsClientOptions } from '../options/options.ts'
@@ -28,8 +30,8 @@ import { verifiedConnector } from './verified-connector.ts'
 
 const LIMITS = {
   /**
-   * Maximum connections per node in each limited pool. Pipelining is off, because one slow response would delay the
-   * others.
+   * Maximum requests in each pool of a node, not counting streams and requests that set `isApart`. Each has its own
+   * connection, because with pipelining one slow response would delay the others.
    */
   connectionsMax: 64,
   /**
@@ -42,7 +44,7 @@ const LIMITS = {
    */
   connectMsMin: 2_000,
   connectMsMax: 16_000,
-  /** A pool that has had no response for this long counts as idle. */
+  /** A request that sets `avoidsIdleConnection` does not use a connection that has been idle for longer. */
   idleMs: 1_000,
   /**
    * The largest response is a JSON listing page with 4 MiB of keys and values. JSON escaping can turn one byte into
@@ -53,6 +55,7 @@ const LIMITS = {
 
 export class UndiciTransport implements Transport {
   readonly #allPools = new Map<string, EndpointPools>()
+  readonly #idle = new IdleConnections()
   readonly #tls: ClientTls
   readonly #store: ExpectedStore | undefined
 
@@ -64,24 +67,25 @@ export class UndiciTransport implements Transport {
 
   send(request: TransportRequest): Promise<TransportResponse> {
     const pools = this.#pools(request.endpoint)
-    if (request.isApart === true) return pools.apart.send(request)
     return (isBatch(request) ? pools.batches : pools.calls).send(request)
   }
 
   stream(request: TransportRequest): Promise<TransportStream> {
     const pools = this.#pools(request.endpoint)
-    return (request.isBackground === true ? pools.background : pools.apart).stream(request)
+    return (request.isBackground === true ? pools.background : pools.calls).stream(request)
   }
 
   #pools(endpoint: string): EndpointPools {
     let pools = this.#allPools.get(endpoint)
-    if (pools === undefined) this.#allPools.set(endpoint, (pools = new EndpointPools(endpoint, this.#tls, this.#store)))
+    if (pools === undefined)
+      this.#allPools.set(endpoint, (pools = new EndpointPools(endpoint, this.#tls, this.#store, this.#idle)))
     return pools
   }
 
   async close(): Promise<void> {
     const allPools = [...this.#allPools.values()]
     this.#allPools.clear()
+    this.#idle.clear()
     await Promise.all(allPools.map((pools) => pools.close()))
   }
 }
@@ -90,11 +94,12 @@ export class UndiciTransport implements Transport {
 const isBatch = ({ method, path }: TransportRequest): boolean => method === 'POST' && path.includes('/v1/batch')
 
 /** What the pools of one endpoint share. */
-interface PoolTarget {
+interface ChannelTarget {
   readonly origin: string
   readonly tls: ClientTls
   readonly connect: Connect
   readonly addresses: HostAddresses
+  readonly idle: IdleConnections
 }
 
 /** The connection pools for one endpoint. */
@@ -103,44 +108,29 @@ class EndpointPools {
    * Batches have their own connections, because a node permanently disables its fast path for a connection that has
    * carried any other kind of request.
    */
-  readonly batches: SocketPool
-  readonly calls: SocketPool
-  readonly #target: PoolTarget
-  #unlimited: SocketPool | undefined
-  #background: SocketPool | undefined
+  readonly batches: Channel
+  readonly calls: Channel
+  readonly #target: ChannelTarget
+  #background: Channel | undefined
 
-  constructor(origin: string, tls: ClientTls, store: ExpectedStore | undefined) {
-    const addresses = new HostAddresses(origin, () => this.#all.forEach((pool) => pool.replaceConnections()))
-    this.#target = { origin, tls, connect: connector(tls, addresses, origin, store), addresses }
-    const limits = { max: LIMITS.connectionsMax, maxResponseSize: LIMITS.responseBytesMax }
-    this.batches = new SocketPool(this.#target, limits)
-    this.calls = new SocketPool(this.#target, limits)
+  constructor(origin: string, tls: ClientTls, store: ExpectedStore | undefined, idle: IdleConnections) {
+    const addresses = new HostAddresses(origin, () => this.#all.forEach((channel) => channel.replaceConnections()))
+    this.#target = { origin, tls, connect: connector(tls, addresses, origin, store), addresses, idle }
+    this.batches = new Channel(this.#target)
+    this.calls = new Channel(this.#target)
   }
 
-  /**
-   * This pool limits neither connections nor response size. The client already limits the number of watches, leases and
-   * lock waits, and a stream can be of any length.
-   */
-  get apart(): SocketPool {
-    this.#unlimited ??= new SocketPool(this.#target, { max: Infinity })
-    return this.#unlimited
+  /** Its connections do not keep the process alive. */
+  get background(): Channel {
+    return (this.#background ??= new Channel({ ...this.#target, connect: unreferenced(this.#target.connect) }))
   }
 
-  /** An unlimited pool whose connections do not keep the process alive. */
-  get background(): SocketPool {
-    this.#background ??= new SocketPool(
-      { ...this.#target, connect: unreferenced(this.#target.connect) },
-      { max: Infinity },
-    )
-    return this.#background
-  }
-
-  get #all(): SocketPool[] {
-    return [this.batches, this.calls, this.#unlimited, this.#background].filter((pool) => pool !== undefined)
+  get #all(): Channel[] {
+    return [this.batches, this.calls, this.#background].filter((channel) => channel !== undefined)
   }
 
   async close(): Promise<void> {
-    await Promise.all(this.#all.map((pool) => pool.close()))
+    await Promise.all(this.#all.map(({ connections }) => connections.close()))
   }
 }
 
@@ -188,59 +178,42 @@ const unreferenced =
       callback(...result)
     })
 
-class SocketPool {
-  readonly #target: PoolTarget
-  readonly #options: Pool.Options
-  /** Created on demand. */
-  #pool: Pool | undefined
-  /** Replaced pools that still have requests in flight. */
-  readonly #draining = new Set<Pool>()
-  readonly #max: number
-  /** Replaced with the pool, so that requests on dead connections cannot block their own retries. */
-  #slots: Slots
-  /** When the current pool last had a response. Infinity before the first one. */
-  #respondedAtMs = Infinity
+/** Sends requests over the connections of one pool, and reports their fate to HostAddresses. */
+class Channel {
+  readonly connections: ConnectionPool
+  readonly #target: ChannelTarget
+  /** Replaced with the connections, so that requests on dead ones cannot block their own retries. */
+  #slots = new Slots(LIMITS.connectionsMax)
   readonly #openingStreams = new Slots(LIMITS.openingStreamsMax)
-  /**
-   * Total number of connections established. If the pool never had a connection during a request, the request was not
-   * sent.
-   */
-  #connects = 0
 
-  constructor(target: PoolTarget, limits: { readonly max: number; readonly maxResponseSize?: number }) {
-    const { max, maxResponseSize } = limits
+  constructor(target: ChannelTarget) {
     this.#target = target
-    this.#max = max
-    this.#slots = new Slots(max)
-    this.#options = {
-      ...(max === Infinity ? {} : { connections: max }),
-      pipelining: 1,
-      // The client sets the deadlines.
-      headersTimeout: 0,
-      bodyTimeout: 0,
-      connect: target.connect,
-      ...(maxResponseSize === undefined ? {} : { maxResponseSize }),
-    }
+    this.connections = new ConnectionPool(target.origin, target.connect, target.idle)
   }
 
   async send(request: TransportRequest): Promise<TransportResponse> {
     this.#replaceIfIdle(request)
-    const slots = this.#slots
-    if (!(await slots.take(request.cancellation))) throw this.#neverSent(request.endpoint)
-
-    const pool = this.#currentPool()
-    const connects = this.#connects
-    const wasConnected = pool.stats.connected > 0
-    const report = this.#begin(pool, request)
+    // The client itself limits the number of leases and lock waits.
+    const slots = request.isApart === true ? undefined : this.#slots
+    const hasSlot = await (slots?.take(request.cancellation) ?? !request.cancellation.isCancelled)
+    const connection = hasSlot ? this.connections.take() : undefined
+    if (connection === undefined) {
+      if (hasSlot) slots?.release()
+      throw this.#neverSent(request.endpoint)
+    }
+    const onDone = (isReusable: boolean): void => {
+      this.connections.release(connection, isReusable)
+      slots?.release()
+    }
+    const report = this.#begin(connection, request)
     try {
-      const response = await exchange(pool, slots, request)
-      if (pool === this.#pool) this.#respondedAtMs = now()
+      const response = await exchange(connection.client, request, onDone)
       report.responded(response)
       return response
     } catch (error) {
       const isConnectFailure = this.#isConnectFailure(error)
       report.failed(isConnectFailure)
-      throw this.#error(error, isConnectFailure || (!wasConnected && this.#connects === connects), request.endpoint)
+      throw this.#error(error, isConnectFailure || !connection.hasConnected, request.endpoint)
     }
   }
 
@@ -249,58 +222,54 @@ class SocketPool {
    * unnecessary.
    */
   async stream(request: TransportRequest): Promise<TransportStream> {
-    const { method, path, headers, body, cancellation, endpoint } = request
+    const { cancellation, endpoint } = request
     if (!(await this.#openingStreams.take(cancellation))) throw this.#neverSent(endpoint)
-    const controller = new AbortController()
-    cancellation.onCancel = () => controller.abort()
-    if (cancellation.isCancelled) controller.abort()
-    const { signal } = controller
-    this.#replaceIfIdle(request)
-    const pool = this.#currentPool()
-    const report = this.#begin(pool, request)
     try {
-      const opening = pool.request({ method, path, headers, body: body ?? null, signal })
-      const response = await orAborted(opening, signal)
-      if (pool === this.#pool) this.#respondedAtMs = now()
-      const stream = response.body
-      // The reader receives errors through the iterator. Without this listener, an error after the reader has stopped
-      // would crash the process.
-      stream.on('error', ignore)
-      const { statusCode: status, headers: responseHeaders } = response
-      const chunks = chunksOf(stream, endpoint, report)
-      const opened = { status, headers: responseHeaders, body: chunks, close: () => void stream.destroy() }
-      report.responded(opened)
-      return opened
-    } catch (error) {
-      const isConnectFailure = this.#isConnectFailure(error)
-      report.failed(isConnectFailure)
-      throw this.#error(error, isConnectFailure, endpoint)
+      this.#replaceIfIdle(request)
+      const connection = this.connections.take()
+      if (connection === undefined) throw this.#neverSent(endpoint)
+      return await this.#open(connection, request)
     } finally {
       this.#openingStreams.release()
     }
   }
 
-  /** Later requests use new connections. Requests in flight continue, because the node may only be slow. */
-  replaceConnections(): void {
-    const pool = this.#pool
-    if (pool === undefined || pool.destroyed || !this.#target.addresses.isResolvable) return
-    this.#pool = undefined
-    this.#slots = new Slots(this.#max)
-    this.#respondedAtMs = Infinity
-    this.#draining.add(pool)
-    pool.close(() => this.#draining.delete(pool))
+  async #open(connection: Connection, request: TransportRequest): Promise<TransportStream> {
+    const { method, path, headers, body, cancellation, endpoint } = request
+    const controller = new AbortController()
+    cancellation.onCancel = () => controller.abort()
+    if (cancellation.isCancelled) controller.abort()
+    const { signal } = controller
+    const report = this.#begin(connection, request)
+    try {
+      const opening = connection.client.request({ method, path, headers, body: body ?? null, signal })
+      const { statusCode: status, headers: responseHeaders, body: stream } = await orAborted(opening, signal)
+      // The reader receives errors through the iterator. Without this listener, an error after the reader has stopped
+      // would crash the process.
+      stream.on('error', ignore)
+      stream.once('close', () => this.connections.release(connection, stream.readableEnded))
+      const chunks = chunksOf(stream, endpoint, report)
+      const opened = { status, headers: responseHeaders, body: chunks, close: () => void stream.destroy() }
+      report.responded(opened)
+      return opened
+    } catch (error) {
+      this.connections.release(connection, false)
+      const isConnectFailure = this.#isConnectFailure(error)
+      report.failed(isConnectFailure)
+      throw this.#error(error, isConnectFailure, endpoint)
+    }
   }
 
-  async close(): Promise<void> {
-    await Promise.all([this.#currentPool(), ...this.#draining].map((pool) => pool.destroy()))
+  /** Later requests use new connections. Requests in flight continue, because the node may only be slow. */
+  replaceConnections(): void {
+    if (!this.#target.addresses.isResolvable) return
+    this.#slots = new Slots(LIMITS.connectionsMax)
+    this.connections.retireAll()
   }
 
   #replaceIfIdle({ avoidsIdleConnection }: TransportRequest): void {
-    if (avoidsIdleConnection === true && now() - this.#respondedAtMs > LIMITS.idleMs) this.replaceConnections()
-  }
-
-  #currentPool(): Pool {
-    return (this.#pool ??= new Pool(this.#target.origin, this.#options).on('connect', () => this.#connects++))
+    if (avoidsIdleConnection === true && this.#target.addresses.isResolvable)
+      this.connections.closeIdleSince(now() - LIMITS.idleMs)
   }
 
   /** TLS handshake errors cannot be distinguished from later errors by their code, so ClientTls records them. */
@@ -308,12 +277,12 @@ class SocketPool {
     return this.#target.tls.hasFailedToConnect(error) || isConnectFailure(error)
   }
 
-  #begin(pool: Pool, request: TransportRequest): AddressReport {
+  #begin(connection: Connection, request: TransportRequest): AddressReport {
     const report = this.#target.addresses.begin(request)
     if (request.progress !== undefined)
       request.progress.onOverdue = () => {
         report.overdue()
-        if (pool === this.#pool) this.replaceConnections()
+        if (!connection.isRetired) this.replaceConnections()
       }
     return report
   }
@@ -329,55 +298,19 @@ class SocketPool {
   }
 }
 
-function exchange(pool: Pool, slots: Slots, request: TransportRequest): Promise<TransportResponse> {
+function exchange(client: Dispatcher, request: TransportRequest, onDone: Settle['onDone']): Promise<TransportResponse> {
   const { method, path, headers, body, cancellation, progress } = request
   return new Promise((resolve, reject) => {
-    const handler = new Exchange(cancellation, progress, { resolve, reject, onDone: () => slots.release() })
-    pool.dispatch({ method, path, headers, body: body ?? null }, handler)
+    const handler = new Exchange(cancellation, progress, { resolve, reject, onDone })
+    client.dispatch({ method, path, headers, body: body ?? null }, handler)
   })
-}
-
-/** A FIFO semaphore. Its queue is bounded by the client's limit on calls. */
-class Slots {
-  readonly #max: number
-  readonly #waiting = new Set<(isGranted: boolean) => void>()
-  #taken = 0
-
-  constructor(max: number) {
-    this.#max = max
-  }
-
-  /** Acquires a slot. Returns false if the request is cancelled first. */
-  take(cancellation: Cancellation): boolean | Promise<boolean> {
-    if (cancellation.isCancelled) return false
-    if (this.#taken < this.#max) {
-      this.#taken++
-      return true
-    }
-    return new Promise((resolve) => {
-      const wake = (isGranted: boolean): void => {
-        cancellation.onCancel = undefined
-        this.#waiting.delete(wake)
-        resolve(isGranted)
-      }
-      cancellation.onCancel = () => wake(false)
-      this.#waiting.add(wake)
-    })
-  }
-
-  /** Releases a slot, handing it to the first waiter if there is one. */
-  release(): void {
-    const [first] = this.#waiting
-    if (first === undefined) this.#taken--
-    else first(true)
-  }
 }
 
 interface Settle {
   resolve(response: TransportResponse): void
   reject(error: unknown): void
   /** Called when undici has finished with the request. After a cancellation, this may come later than `reject`. */
-  onDone(): void
+  readonly onDone: (isReusable: boolean) => void
 }
 
 /**
@@ -392,6 +325,7 @@ class Exchange implements Dispatcher.DispatchHandler {
   #status = 0
   #headers: TransportResponse['headers'] = {}
   readonly #chunks: Uint8Array[] = []
+  #bytes = 0
 
   constructor(cancellation: Cancellation, progress: RequestProgress | undefined, settle: Settle) {
     this.#progress = progress
@@ -412,24 +346,26 @@ class Exchange implements Dispatcher.DispatchHandler {
     this.#headers = headers
   }
 
-  onResponseData(_: unknown, chunk: Uint8Array): void {
+  onResponseData(controller: Dispatcher.DispatchController, chunk: Uint8Array): void {
+    this.#bytes += chunk.length
+    if (this.#bytes > LIMITS.responseBytesMax) return controller.abort(new errors.ResponseExceededMaxSizeError())
     // The first chunk is usually the whole response, which may be an error.
     if (this.#chunks.push(chunk) > 1) this.#progress?.received()
   }
 
   onResponseEnd(): void {
-    this.#done()
+    this.#done(true)
     this.#settle.resolve({ status: this.#status, headers: this.#headers, body: joined(this.#chunks) })
   }
 
   onResponseError(_: unknown, error: Error): void {
-    this.#done()
+    this.#done(false)
     this.#settle.reject(error)
   }
 
-  #done(): void {
+  #done(isReusable: boolean): void {
     this.#cancellation.onCancel = undefined
-    this.#settle.onDone()
+    this.#settle.onDone(isReusable)
   }
 
   #cancel(): void {
