@@ -21,6 +21,13 @@ export const HTTP_LIMITS = {
   idleTimeoutMs: 90_000,
   /** The effective limit is lower if the process has too few file descriptors. */
   connectionsMax: 10_000,
+  /** Connections that the kernel queues until they are accepted. Linux limits it to `net.core.somaxconn`. */
+  backlog: 8_192,
+  /** How long requests on established connections wait while a burst of new connections is accepted. */
+  acceptBurstMsMax: 10,
+  /** The clients of a node that fails spread their reconnections over this time per stream, up to the maximum. */
+  reconnectMsPerStream: 2,
+  reconnectSpreadMsMax: 4_000,
   /** The connection limit is re-evaluated after this many new connections. */
   acceptsPerCheck: 32,
   /** Maximum number of connections being sent OVERLOADED at one time. Any others are closed without a response. */

@@ -1,5 +1,6 @@
 // The relay's worker thread. It listens on the client ports of stores that other machines host, and pipes each
 // connection to one of their nodes. HTTP, gRPC and TLS pass end to end.
+import { HTTP_LIMITS } from '../http/limits.ts'
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parentPort, workerData } from 'node:worker_threads'
@@ -134,7 +135,9 @@ async function handle(request: RelayRequest): Promise<void> {
     // A node always binds 127.0.0.1 for `localhost`, whereas the resolver may return only ::1.
     const address = route.listen.host === 'localhost' ? { ...route.listen, host: '127.0.0.1' } : route.listen
     // Later errors concern a single incoming connection, and the server keeps listening.
-    await new Promise<void>((resolve, reject) => server.on('error', reject).listen(address, resolve))
+    await new Promise<void>((resolve, reject) =>
+      server.on('error', reject).listen({ ...address, backlog: HTTP_LIMITS.backlog }, resolve),
+    )
     listeners.set(id, listener)
   } else known.targets = route.targets
 }

@@ -5,6 +5,7 @@ import { createServer, Server as TcpServer, type AddressInfo, type Socket } from
 import type { FastifyBaseLogger } from 'fastify'
 import { containEvents } from '../../../lib/contain.ts'
 import { HTTP_LIMITS } from '../limits.ts'
+import { AcceptBurst } from './accept-burst.ts'
 import { containServer, type AbortConnection } from './faults.ts'
 import { closeLingering } from './lingering-close.ts'
 import { peekBytes, isHttp2Preface } from './protocol-detection.ts'
@@ -89,6 +90,7 @@ class PendingConnection implements TrackedConnection {
 
 export class ClientConnections {
   readonly server: Server
+  readonly burst = new AcceptBurst()
   readonly #options: ClientConnectionsOptions
   readonly #states = new Map<Socket, TrackedConnection>()
   readonly #toNode: (socket: Socket) => void
@@ -136,7 +138,7 @@ export class ClientConnections {
     containServer(listener, this.#options.abort)
     await new Promise<void>((resolve, reject) => {
       listener.once('error', reject)
-      listener.listen({ host, port }, resolve)
+      listener.listen({ host, port, backlog: HTTP_LIMITS.backlog }, resolve)
     })
     listener.on('error', (error) => this.#onAcceptError(error))
     this.#listeners.push(listener)
@@ -233,6 +235,7 @@ export class ClientConnections {
   }
 
   #accept(socket: Socket): void {
+    this.burst.onAccept()
     this.#contain(socket)
     if (++this.#acceptedCount % HTTP_LIMITS.acceptsPerCheck === 0) this.#checkLimit()
     if (this.size >= this.#allowed) this.#evictIdle(this.size + 1 - this.#allowed)
@@ -333,8 +336,13 @@ export class ClientConnections {
    * client could reconnect and hang on a connection that is queued but never accepted.
    */
   async stopListening(): Promise<void> {
-    // One full turn of the event loop accepts all queued connections.
-    for (let turn = 0; turn < 2 && this.server.listening; turn++) await new Promise((resolve) => setImmediate(resolve))
+    // Each turn of the event loop accepts one queued connection, so the queue is empty after a full turn without one.
+    const untilMs = performance.now() + HTTP_LIMITS.closingIdleMs
+    for (let quietTurns = 0; quietTurns < 2 && this.server.listening && performance.now() < untilMs;) {
+      const accepted = this.#acceptedCount
+      await new Promise((resolve) => setImmediate(resolve))
+      quietTurns = this.#acceptedCount === accepted ? quietTurns + 1 : 0
+    }
     for (const listener of this.#listeners.splice(0)) listener.close()
     // The HTTP server's own `close` would also close idle connections, and lose requests that are in flight.
     if (this.server.listening) TcpServer.prototype.close.call(this.server)

@@ -122,7 +122,15 @@ class FastPathConnection implements TrackedConnection, ReplyOwner {
       body,
     })
     this.#reply = new SocketReply(request, this)
-    dispatcher.serve(this.#reply)
+    // A body that is still arriving would be discarded unless its handler starts now.
+    if (connections.burst.isActive && body instanceof Uint8Array) this.#serveAfterBurst(this.#reply)
+    else dispatcher.serve(this.#reply)
+  }
+
+  #serveAfterBurst(reply: SocketReply): void {
+    const { dispatcher, connections } = this.#options
+    const onError = (error: unknown): void => connections.abort(this.socket, error)
+    connections.burst.hold(contained(() => dispatcher.serve(reply), onError))
   }
 
   #continueBody(body: SocketBody, bytes: Buffer): void {

@@ -1,0 +1,32 @@
+// A busy node accepts a burst of connections in a few turns' worth of requests, and its kernel drops none of them.
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { connect } from 'node:net'
+import { expect, onTestFinished, test } from 'vitest'
+import { listenApp } from './harness.ts'
+
+const BUSY = 50
+/** More than Node's default backlog of 511, if the kernel allows it. */
+const BURST = process.platform === 'linux' ? Math.min(700, Number(readFileSync('/proc/sys/net/core/somaxconn'))) : 100
+
+const ask = async (connection) => {
+  connection.send('GET /v1/kv/a?consistency=stale HTTP/1.1\r\nHost: localhost\r\n\r\n')
+  await connection.answer()
+}
+
+test('new connections do not each wait for a round of requests on the established ones', async () => {
+  const fixture = await listenApp()
+  const { server } = fixture.app.server
+  const counts = { accepted: 0, served: 0 }
+  const busy = await Promise.all(Array.from({ length: BUSY }, () => fixture.connect()))
+  await Promise.all(busy.map(ask))
+  server.on('connection', () => counts.accepted++)
+  const load = busy.map(async (connection) => {
+    for (; counts.accepted < BURST; counts.served++) await ask(connection)
+  })
+  const sockets = Array.from({ length: BURST }, () => connect(fixture.port, '127.0.0.1'))
+  onTestFinished(() => sockets.forEach((socket) => socket.destroy()))
+  await Promise.all([...load, ...sockets.map((socket) => once(socket, 'connect'))])
+  // With one connection per round, this would be about BURST * BUSY / 2.
+  expect(counts.served).toBeLessThan((BURST * BUSY) / 8)
+})
