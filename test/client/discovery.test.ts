@@ -131,15 +131,43 @@ describe('replaced members', () => {
     expect(transport.requests.map(({ endpoint }) => endpoint)).toEqual([url('d')])
   })
 
-  test('are discovered immediately when an endpoint fails', async () => {
+  test.each([
+    ['within 30 s when an endpoint fails', ['a'], 30_000],
+    ['within 2 s when only one endpoint is left', ['a', 'b'], 2_000],
+  ])('are discovered %s', async (_, lost, ms) => {
     const client = await following()
     join('d')
     await pass(2_000)
-    leave('a')
-    Object.assign(state, { leader: 'b', term: 6 })
-    await client.put('k', 'v')
-    await pass(100)
+    for (const name of lost) leave(name)
+    Object.assign(state, { leader: 'c', term: 6 })
+    for (const name of lost) await expect(client.status(url(name))).rejects.toThrow('refuses')
+    await pass(ms + 100)
     expect(client.endpoints).toContain(url('d'))
+  })
+
+  test.each([
+    ['all nodes', ['a', 'b', 'c']],
+    ['one node', ['b']],
+  ])('are not looked up by a whole fleet at once after a failure, if it was given %s', async (_, names) => {
+    const options = { sessions: false, endpoints: names.map(url) }
+    const fleet = Array.from(
+      { length: 300 },
+      (_item, at) => new Client(options, { transport, clock, prng: new Prng(`${at}`) }),
+    )
+    const writeAll = () => Promise.all(fleet.map((client) => client.put('k', 'v')))
+    await writeAll()
+    await pass(35_000)
+    delete network[url('a')]
+    Object.assign(state, { leader: 'b', term: 6 })
+    await writeAll()
+    const checks = []
+    for (let second = 0; second < 30; second++) {
+      transport.requests.length = 0
+      await pass(1_000)
+      checks.push(transport.requests.filter(({ path }) => path === '/v1/cluster').length)
+    }
+    expect(checks.reduce((sum, count) => sum + count)).toBeGreaterThanOrEqual(fleet.length)
+    expect(Math.max(...checks)).toBeLessThan(fleet.length / 5)
   })
 
   test('are dropped when they leave, unless they are configured endpoints', async () => {

@@ -43,6 +43,8 @@ export interface CallSettings {
    * leader tracking.
    */
   readonly isProbe?: boolean | undefined
+  /** Starts at the client's node for background requests, instead of the leader. */
+  readonly usesHome?: boolean | undefined
 }
 
 const ATTEMPT = {
@@ -157,13 +159,11 @@ export class Call<T> implements SlotHolder {
   }
 
   #startAttempt(): void {
-    const { endpoints, clock, pace, readFrom } = this.#context
-    const wantsLeader = this.#request.kind !== 'read' || readFrom === 'leader'
     const attempt = {
       index: this.#attempts++,
-      endpoint: this.#settings.only ?? endpoints.choose({ wantsLeader, tried: this.#tried, nowMs: clock.now() }),
+      endpoint: this.#settings.only ?? this.#chooseEndpoint(),
       cancellation: new Cancellation(),
-      progress: new AttemptProgress(pace),
+      progress: new AttemptProgress(this.#context.pace),
       isOverdue: false,
       hasResponse: false,
     }
@@ -172,6 +172,13 @@ export class Call<T> implements SlotHolder {
     this.#retryAtMs = undefined
     this.#run(attempt).catch((error: unknown) => this.#end({ error }))
     this.#schedule()
+  }
+
+  #chooseEndpoint(): Endpoint {
+    const { endpoints, clock, readFrom } = this.#context
+    if (this.#settings.usesHome === true) return endpoints.chooseHome(this.#tried, clock.now())
+    const wantsLeader = this.#request.kind !== 'read' || readFrom === 'leader'
+    return endpoints.choose({ wantsLeader, tried: this.#tried, nowMs: clock.now() })
   }
 
   async #run(attempt: Attempt): Promise<void> {

@@ -1,5 +1,6 @@
-// Discovers the addresses that cluster members advertise, once a minute and whenever an endpoint fails. Configured
-// endpoints are never removed.
+// Discovers the addresses that cluster members advertise, once a minute and after an endpoint fails. Configured
+// endpoints are never removed. All clients see a failure at the same time, so a client that can do without the result
+// checks at a random later time.
 //
 // An advertised address is used only while the expected node responds there. It may not resolve outside a container
 // network, and the address of a lost machine may have been reassigned to another cluster.
@@ -22,6 +23,10 @@ const LIMITS = {
    * a check.
    */
   spacingMs: 1_000,
+  /** A check that is not urgent is delayed by up to this time. */
+  spreadMs: 30_000,
+  /** The same for a client that has one working endpoint left. */
+  shortSpreadMs: 2_000,
   /** Maximum interval between checks while no endpoint is reachable. */
   outageMs: 5_000,
 } as const
@@ -35,6 +40,8 @@ export class Discovery {
   readonly #mustEncrypt: boolean
   /** The cluster ID in the first response. Members of other clusters are ignored. */
   #clusterId: string | undefined
+  /** The names of the members. Empty before the first response. */
+  #members: readonly string[] = []
   /** Advertised addresses that are not configured endpoints, whether or not they are in use. */
   #candidates: readonly Endpoint[] = []
   /** Candidates that have been used before, so their host names are known to resolve. */
@@ -68,7 +75,19 @@ export class Discovery {
     const nowMs = this.#context.clock.now()
     this.#lastMs ??= nowMs
     if (this.#isChecking) this.#isCheckRequested = true
-    else this.#schedule(Math.max(nowMs, this.#lastMs + LIMITS.spacingMs))
+    else this.#schedule(Math.max(nowMs + this.#drawDelayMs(), this.#lastMs + LIMITS.spacingMs))
+  }
+
+  /** Returns a random delay for the next check. It is the shorter, the more the client depends on the result. */
+  #drawDelayMs(): number {
+    const { endpoints, prng } = this.#context
+    const { all, leaderName } = endpoints
+    if (this.#members.length === 0 || (leaderName !== undefined && !this.#members.includes(leaderName))) return 0
+    const working = all.filter(({ failuresInRow }) => failuresInRow === 0).length
+    // A load balancer is often the only endpoint that a client can reach.
+    const hadOthers = all.length > 1 || this.#candidates.some((candidate) => this.#previouslyUsed.has(candidate))
+    if (working > 1 || !hadOthers) return prng.below(LIMITS.spreadMs)
+    return working === 0 ? 0 : prng.below(LIMITS.shortSpreadMs)
   }
 
   /** Schedules a check, unless an earlier one is already scheduled. */
@@ -102,7 +121,7 @@ export class Discovery {
       this.#schedule(nowMs + prng.between(LIMITS.everyMs * 0.8, LIMITS.everyMs))
     } else {
       const retryMsMax = endpoints.hasUntried(NONE, nowMs) ? LIMITS.everyMs : LIMITS.outageMs
-      this.#schedule(nowMs + Math.min(retryMsMax, this.#retryMs))
+      this.#schedule(nowMs + Math.min(retryMsMax, Math.max(this.#retryMs, this.#drawDelayMs())))
       this.#retryMs = Math.min(retryMsMax, 2 * this.#retryMs)
     }
     if (this.#isCheckRequested) this.#checkSoon()
@@ -135,12 +154,13 @@ export class Discovery {
     this.#clusterId ??= clusterId
     if (clusterId !== this.#clusterId) return
     const { endpoints } = this.#context
+    this.#members = members.map(({ name }) => name)
     const listed = members.flatMap((member) => this.#candidatesOf(member))
     const others = this.#candidates.filter((candidate) => !listed.includes(candidate))
     // A node without a leader may have missed membership changes.
     const isCurrent = members.some(({ role }) => role === 'leader')
     this.#candidates = isCurrent ? listed : [...listed, ...others]
-    if (!isCurrent) return
+    if (!isCurrent) return endpoints.leaveHome()
     for (const candidate of others) endpoints.remove(candidate)
     for (const { name } of endpoints.all)
       if (name !== undefined && members.every((member) => member.name !== name)) endpoints.forgetNode(name)
@@ -211,7 +231,7 @@ export class Discovery {
   async #request<T>(request: ClientRequest<T>, only?: Endpoint): Promise<T | undefined> {
     if (this.#isClosed) return undefined
     const timeout = Math.max(LIMITS.timeoutMs, this.#context.pace.patienceMs('read'))
-    const settings = { timeout, signal: undefined, only, isProbe: true }
+    const settings = { timeout, signal: undefined, only, isProbe: true, usesHome: true }
     try {
       return await this.#run(new Call(this.#context, request, settings))
     } catch {

@@ -69,6 +69,8 @@ export class Endpoints {
   /** The endpoints that have failed since the last response. */
   readonly #failed = new Set<Endpoint>()
   #responses = 0
+  /** The node for background requests. */
+  #home: Endpoint | undefined
 
   constructor(urls: readonly string[], prng: Prng, now: () => number) {
     assert(urls.length > 0, 'a client without endpoints')
@@ -132,6 +134,21 @@ export class Endpoints {
     return up[this.#prng.below(up.length)]!
   }
 
+  /**
+   * Chooses the endpoint for a background request: a random one, which is kept until an attempt has to go elsewhere.
+   * The clients of a fleet are thus spread over the nodes, and only some of them reconnect when one fails.
+   */
+  chooseHome(tried: ReadonlySet<Endpoint>, nowMs: number): Endpoint {
+    const home = this.#home
+    if (home !== undefined && !tried.has(home) && this.#all.includes(home)) return home
+    return (this.#home = this.choose({ wantsLeader: false, tried, nowMs }))
+  }
+
+  /** Makes the next background request choose again. */
+  leaveHome(): void {
+    this.#home = undefined
+  }
+
   /** Returns whether there is an untried endpoint that has not failed recently. */
   hasUntried(tried: ReadonlySet<Endpoint>, nowMs: number): boolean {
     return this.#all.some((endpoint) => !tried.has(endpoint) && this.#avoidUntilMs(endpoint) <= nowMs)
@@ -180,6 +197,7 @@ export class Endpoints {
     const max = endpoint.name === undefined ? LIMITS.unnamedDownMsMax : LIMITS.downMsMax
     const ceiling = Math.min(max, LIMITS.downMsMin * 2 ** Math.min(endpoint.failuresInRow, 16))
     endpoint.failuresInRow++
+    if (endpoint === this.#home) this.leaveHome()
     endpoint.downUntilMs = nowMs + this.#prng.between(ceiling / 2, ceiling)
     endpoint.retryAtMs = nowMs + LIMITS.downMsMax
     if (endpoint.isProvisional) this.remove(endpoint)
