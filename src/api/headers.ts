@@ -2,3 +2,18 @@
 
 /** With the value `true`, a node rejects or ends a stream if it has no leader (NO_LEADER) or is behind (TOO_STALE). */
 export const REQUIRE_LEADER_HEADER = 'Quorate-Require-Leader'
+
+/**
+ * Marks a batch of keep-alives. The value is the number of milliseconds for which the node may hold the batch, so that
+ * it shares a log entry with others.
+ */
+export const RENEWAL_DELAY_HEADER = 'Quorate-Renewal-Delay'
+
+/** The longest time for which a node holds a batch of keep-alives. */
+export const RENEWAL_DELAY_MS_MAX = 500
+
+/** In the response to such a batch, one digit per keep-alive: 1 if its lease has keys, and otherwise 0. */
+export const LEASE_KEYS_HEADER = 'Quorate-Lease-Keys'
+
+/** On an event stream. If it breaks, the client should wait a random time of up to this many milliseconds. */
+export const RECONNECT_SPREAD_HEADER = 'Quorate-Reconnect-Spread'

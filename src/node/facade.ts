@@ -424,6 +424,8 @@ export interface NodeFacade {
   ): void
   /** The estimated time until the lease expires, or undefined if it does not exist. */
   leaseTtlMs(lease: LeaseId): number | undefined
+  /** Whether a key is attached to the lease. Call it when a write has completed, so that no entry is partly applied. */
+  leaseHasKeys(lease: LeaseId): boolean
   /**
    * Queues for a lock and waits until it is acquired. If `waitMs` elapses first, the request leaves the queue and the
    * result is `locked`.

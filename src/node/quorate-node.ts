@@ -246,6 +246,10 @@ export class QuorateNode implements facade.NodeWithValues {
     return remainingOf(this.#driver.applier.coordination, lease, this.#services.timeMs)
   }
 
+  leaseHasKeys(lease: LeaseId): boolean {
+    return (this.#driver.applier.coordination.lease(lease)?.keyCount ?? 0) > 0
+  }
+
   /** The leases that expire within `ms` unless they are renewed, up to the limit of one `expire` command. */
   leasesDueWithin(ms: number): readonly LeaseId[] {
     return this.#driver.applier.coordination.due(this.#services.timeMs + ms)?.leases ?? []

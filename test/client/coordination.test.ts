@@ -91,9 +91,9 @@ describe('a lease', () => {
   test('is reported lost before it can expire if keep-alives get no response', async () => {
     let says: 'kept' | 'silence' = 'kept'
     const { lease, pass } = await virtual(() => says)
-    await pass(3_100)
+    await pass(2_800)
     says = 'silence'
-    // The last successful renewal was sent at 3,000 ms, so the lease is lost 90% of 9,000 ms later.
+    // The last successful renewal was sent at 2,700 ms, so the lease is lost 90% of 9,000 ms later.
     await pass(7_900)
     expect(lease.signal.aborted).toBe(false)
     await pass(200)
@@ -217,10 +217,10 @@ describe('a lock', () => {
       clock.advance(ms)
       await clock.drain()
     }
-    for (const ms of [3_000, 1_000, 500]) await pass(ms)
+    for (const ms of [2_700, 1_000, 800]) await pass(ms)
     const { signal } = await locking
-    // The keep-alive was sent at 3,000 ms, and is relied on for 90% of 9,000 ms.
-    await pass(3_000 + 8_100 - 4_500 - 1)
+    // The keep-alive was sent at 2,700 ms, and is relied on for 90% of 9,000 ms.
+    await pass(2_700 + 8_100 - 4_500 - 1)
     expect(signal.aborted).toBe(false)
     await pass(1)
     expect(signal.aborted).toBe(true)

@@ -30,8 +30,8 @@ test('a slow keep-alive response does not extend the lease', async () => {
     for (; clock.now() < untilMs; await clock.drain()) clock.advance(50)
     return signal.aborted
   }
-  // The renewal was sent at 3,000 ms, and 10% of the TTL is kept as a margin.
-  expect([await passed(11_000), await passed(11_200)]).toEqual([false, true])
+  // The renewal was sent at 2,700 ms, and 10% of the TTL is kept as a margin.
+  expect([await passed(10_700), await passed(10_900)]).toEqual([false, true])
 })
 
 test('a write retried after contention gets only the remaining time', async () => {

@@ -29,6 +29,8 @@ export async function slowWorld(seed = 'slow world') {
     isSilent: (_endpoint: string): boolean => false,
     /** Whether the request's connection has been dropped without notice. */
     isDropped: (_request: TransportRequest): boolean => false,
+    /** May change a request, as a proxy would. */
+    onSend: (_request): unknown => undefined,
     /** The requests that have left the client, and the commands that have reached the node. */
     sent: [] as TransportRequest[],
     received: [] as string[],
@@ -81,6 +83,7 @@ export async function slowWorld(seed = 'slow world') {
       request.progress?.lookupStarted()
       await wait(request, world.resolvedAtMs, 'not-sent').finally(() => request.progress?.lookupEnded(false))
     }
+    world.onSend(request)
     world.sent.push(request)
     if (world.isDropped(request)) await wait(request, clock.now() + 600_000, 'broken')
     if (request.body === undefined || request.body.length < 10_000) return
@@ -116,5 +119,5 @@ export async function slowWorld(seed = 'slow world') {
   }
 
   onTestFinished(() => node.close())
-  return world
+  return Object.assign(world, { server })
 }

@@ -1,7 +1,7 @@
 // The attempts of a supervised object: one request or one stream, at the node that the supervisor selects. An attempt
 // fails if the node stays silent, and is never retried here. It reports to Pace, so that the next one gets more time if
 // the cluster is slow.
-import { REQUIRE_LEADER_HEADER } from '../../api/headers.ts'
+import { RECONNECT_SPREAD_HEADER, REQUIRE_LEADER_HEADER } from '../../api/headers.ts'
 import { LineSplitter } from '../../lib/lines.ts'
 import { isObject, type JsonObject } from '../../lib/objects.ts'
 import { ClientError } from '../errors/client-error.ts'
@@ -125,6 +125,7 @@ export async function* readChunks(supervisor: Supervisor, request: StreamRequest
       )
     request.onHead?.(stream)
     context.endpoints.up(endpoint)
+    supervisor.spreadNextRetry(Number(header(stream, RECONNECT_SPREAD_HEADER.toLowerCase())))
     const chunks = body[Symbol.asyncIterator]()
     for (;;) {
       const chunk = await attempt.within(silenceMsMax, () => chunks.next(), 'liveness-check')

@@ -39,6 +39,8 @@ const RECOVERY = {
   attemptMsMax: 5_000,
   /** An attempt needs at least this much time before the deadline. */
   leftMsMin: 50,
+  /** The most that a node can ask a client to wait before it reconnects. */
+  spreadMsMax: 5_000,
 } as const
 
 export interface Failure {
@@ -98,6 +100,7 @@ export class Supervisor {
   /** The endpoints that have failed since the last backoff. */
   readonly #tried = new Set<Endpoint>()
   #pauses = 0
+  #spreadMs = 0
   #failures = 0
   #lastError: unknown
   /** The codes of the errors that have been reported since the object was last stable. */
@@ -182,6 +185,11 @@ export class Supervisor {
   selectEndpoint({ wantsLeader }: { readonly wantsLeader: boolean }): Endpoint {
     const { endpoints, clock } = this.context
     return (this.#endpoint ??= endpoints.choose({ wantsLeader, tried: this.#tried, nowMs: clock.now() }))
+  }
+
+  /** Delays the retry after the next failure by a random time of up to `ms`, because many others will retry too. */
+  spreadNextRetry(ms: number): void {
+    this.#spreadMs = ms > 0 ? Math.min(ms, RECOVERY.spreadMsMax) : 0
   }
 
   /** Records that the object is up to date with a node that has a leader. */
@@ -332,9 +340,11 @@ export class Supervisor {
       this.#reportTimer ??= inBackground(clock).after(RECOVERY.reportAfterMs, () => this.#reportDelay())
     if (verdict === 'report')
       this.degrade(error, `cannot recover ${this.#options.subject} until this error is resolved`)
-    if (isImmediate) return
-    this.#tried.clear()
-    await pause(this.context, pauseMs, this.signal)
+    if (!isImmediate) this.#tried.clear()
+    const spreadMs = Math.floor(Math.min(this.#spreadMs, this.#leftMs / 2))
+    this.#spreadMs = 0
+    const waitMs = Math.max(pauseMs, spreadMs > 0 ? prng.below(spreadMs) : 0)
+    if (waitMs > 0) await pause(this.context, waitMs, this.signal)
   }
 
   #recordFailure(error: unknown, failure: AttemptFailure | undefined): void {

@@ -1,5 +1,5 @@
 // The requests that grant, renew and revoke a lease. Leases, waiters, registrations and candidates share them.
-import { WIRE_LIMITS } from '../../api/limits.ts'
+import { RENEWAL_DELAY_MS_MAX } from '../../api/headers.ts'
 import type { AcceptedResult, ClientCore } from '../core.ts'
 import { pause } from '../connection/pause.ts'
 import { readRequest, type ClientRequest } from '../connection/requests.ts'
@@ -10,12 +10,16 @@ import { ClientError } from '../errors/client-error.ts'
 import type { CallOptions } from '../options/options.ts'
 import { randomId } from '../sessions/random-id.ts'
 import { unexpectedResultError } from '../errors/result-errors.ts'
+import { RenewalBatcher, type Renewal } from './renewal-batcher.ts'
 
 /** The default TTL of locks, permits and registrations. */
 const TTL_MS_DEFAULT = 15_000
 
 /** Maximum interval between keep-alives. It prevents timer overflow and ensures that a lost lease is detected. */
 export const KEEP_ALIVE_MS_MAX = 600_000
+
+/** A node may hold a keep-alive for this fraction of the TTL. */
+const TTL_PER_DELAY = 30
 
 /** A revocation is retried for the TTL of its lease, but at least this long. The limit bounds the number of retries. */
 const DISCARD_MS_MIN = 60_000
@@ -101,29 +105,41 @@ function requireLeader(response: TransportResponse): void {
   throw new ResponseError({ kind: 'NO_LEADER', code: 'NO_LEADER', outcome: 'not-applied', retryable: true, message })
 }
 
-/** Renews a lease once, and records it in `term`. `skippedMs` of simulated time do not count towards a lapse. */
-export async function renew(core: ClientCore, term: LeaseTerm, signal: AbortSignal, skippedMs = 0): Promise<void> {
+/** Renews a lease immediately, and records it in `term`. */
+export async function renew(core: ClientCore, supervisor: Supervisor, term: LeaseTerm): Promise<Renewal> {
   const { clock } = core.context
   // A client whose requests arrive but whose responses are lost must let its lease expire, or it would block a queue.
   // The check needs neither commit nor apply, so renewals continue while the cluster is stalled.
-  if (clock.now() - skippedMs >= validUntilMs(term)) await core.run(LEADER_CHECK, { signal })
-  const sentAtMs = clock.now()
-  const leftMs = validUntilMs(term) - sentAtMs
-  const timeoutMs = leftMs > 0 ? Math.min(WIRE_LIMITS.timeoutMsMax, Math.ceil(leftMs)) : undefined
-  await keepAlive(core, term.id, { timeoutMs, signal })
-  if (clock.now() - skippedMs >= validUntilMs(term)) term.lapses++
-  term.renewedAtMs = Math.max(term.renewedAtMs, sentAtMs)
+  if (clock.now() >= validUntilMs(term)) await core.run(LEADER_CHECK, { signal: supervisor.signal })
+  return record(term, await RenewalBatcher.of(core).now(supervisor, term.id, validUntilMs(term)), clock.now())
+}
+
+function record(term: LeaseTerm, renewal: Renewal, nowMs: number): Renewal {
+  if (nowMs >= validUntilMs(term)) term.lapses++
+  term.renewedAtMs = Math.max(term.renewedAtMs, renewal.sentAtMs)
+  return renewal
 }
 
 const retryUntilGone: ErrorPolicy = ({ error }) => (hasCode(error, 'LEASE_NOT_FOUND') ? 'end' : 'retry')
 
-export async function renewWhenDue(core: ClientCore, supervisor: Supervisor, term: LeaseTerm): Promise<void> {
+export async function renewWhenDue(core: ClientCore, supervisor: Supervisor, term: LeaseTerm): Promise<Renewal> {
+  const { clock } = core.context
+  if (clock.now() >= renewalDueMs(term)) return renew(core, supervisor, term)
+  if (clock.skipsIdleTime === true) return renewInSkippedTime(core, supervisor, term)
+  const delayMs = Math.min(RENEWAL_DELAY_MS_MAX, Math.floor(term.ttlMs / TTL_PER_DELAY))
+  // It is sent early by the time that the node may hold it, so that the lease survives outages of the same length.
+  const plan = { lease: term.id, sendAtMs: renewalDueMs(term) - delayMs, delayMs, validUntilMs: validUntilMs(term) }
+  const renewal = await RenewalBatcher.of(core).whenDue(supervisor, plan)
+  return renewal === undefined ? renew(core, supervisor, term) : record(term, renewal, clock.now())
+}
+
+/** A simulated clock may run the timer late. The time that it has skipped does not count towards a lapse. */
+async function renewInSkippedTime(core: ClientCore, supervisor: Supervisor, term: LeaseTerm): Promise<Renewal> {
   const { context, signal } = supervisor
-  const dueInMs = renewalDueMs(term) - context.clock.now()
-  if (dueInMs > 0) await pause(context, dueInMs, signal, { renews: term.id })
-  if (signal.aborted) throw supervisor.cancellation()
-  const isSkipped = dueInMs > 0 && core.context.clock.skipsIdleTime === true
-  await renew(core, term, signal, isSkipped ? context.clock.now() - renewalDueMs(term) : 0)
+  await pause(context, renewalDueMs(term) - context.clock.now(), signal, { renews: term.id })
+  const skippedMs = context.clock.now() - renewalDueMs(term)
+  const renewal = await RenewalBatcher.of(core).now(supervisor, term.id, validUntilMs(term))
+  return record(term, renewal, context.clock.now() - skippedMs)
 }
 
 /** Renews a lease until the supervisor ends or the lease no longer exists. Rejects with the reason. */

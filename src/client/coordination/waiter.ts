@@ -142,7 +142,7 @@ class Waiter<T> {
   /** A turn counts only if the lease has been valid ever since it was requested, when it had `lapses`. */
   async #isTrusted(entry: WaiterEntry, lapses: number): Promise<boolean> {
     try {
-      if (this.#nowMs > renewalDueMs(entry)) await renew(this.#core, entry, this.#supervisor.signal)
+      if (this.#nowMs > renewalDueMs(entry)) await renew(this.#core, this.#supervisor, entry)
     } catch (error) {
       if (hasCode(error, 'LEASE_NOT_FOUND')) throw this.#forgetEntry()
       if (!isOutage(error)) throw error

@@ -87,6 +87,11 @@ export class GuardedNode implements facade.NodeWithValues {
     return this.#node.leaseTtlMs(lease)
   }
 
+  /** No permission is checked, because it is only reported to a client that has just renewed the lease. */
+  leaseHasKeys(lease: LeaseId): boolean {
+    return this.#node.leaseHasKeys(lease)
+  }
+
   // ------------------------------------------------------------------------------------------------------------ writes
 
   write(command: ClientCommand, timeoutMs: number, done: Done<CommandResult>): void {

@@ -13,6 +13,7 @@ import { StreamRegistry } from '../http/connections/streams.ts'
 import type { HttpContext } from '../http/context.ts'
 import type { FlatHeaders, HttpConnection, HttpReply, HttpRequest } from '../http/exchange.ts'
 import { Dispatcher } from '../http/ingress/dispatcher.ts'
+import { RenewalGate } from '../http/connections/renewal-gate.ts'
 import { HostPolicy, RequestGuard } from '../http/ingress/guard.ts'
 import type { QuorateNode } from '../../node/quorate-node.ts'
 import { endpointOf, routeOf } from '../http/routes.ts'
@@ -55,6 +56,7 @@ export class MemoryServer {
   readonly #responder: Responder
   readonly #dispatcher: Dispatcher
   readonly #streams = new StreamRegistry()
+  readonly #renewals: RenewalGate
   readonly #open = new Set<MemoryReply>()
 
   constructor(options: MemoryServerOptions) {
@@ -62,9 +64,11 @@ export class MemoryServer {
     const { after = systemClock.after, wallMs = Date.now, newLeaseId = randomLeaseId } = options
     const nodeFor: NodeFor = options.nodeFor ?? ((credentials, caller) => node.nodeFor(credentials, caller))
     const responder = new Responder({ node, nodeFor, log, onAssertionFailure, budget: new MemoryBudget(after) })
+    this.#renewals = new RenewalGate(after)
     const context = {
       responder,
       streams: this.#streams,
+      renewals: this.#renewals,
       meter: new RequestMeter(),
       eventEncoders: createEventEncoders(),
       services: options,
@@ -80,6 +84,7 @@ export class MemoryServer {
 
   /** Rejects new requests and closes streams, telling each client where to resume. */
   drain(): void {
+    this.#renewals.release()
     this.#responder.drain()
     this.#streams.drain()
   }

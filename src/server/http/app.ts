@@ -20,6 +20,7 @@ import { serveOnFastPath } from './ingress/fast-path.ts'
 import { Pipeline } from './ingress/pipeline.ts'
 import { TlsAcceptor, type HttpsOptions } from './connections/tls-acceptor.ts'
 import { localUrl } from './connections/local-url.ts'
+import { RenewalGate } from './connections/renewal-gate.ts'
 import { HostPolicy, RequestGuard } from './ingress/guard.ts'
 import type { ProtocolHandler, ProtocolHost, ProtocolHandlerFactory } from './protocol-handler.ts'
 import { HTTP_LIMITS } from './limits.ts'
@@ -115,6 +116,7 @@ export function buildApp(options: HttpAppOptions): HttpApp {
   const context: HttpContext = {
     responder,
     streams,
+    renewals: new RenewalGate(systemClock.after),
     meter,
     eventEncoders: createEventEncoders(),
     services: { ...options, gateway: protocolHandler },
@@ -143,6 +145,7 @@ export function buildApp(options: HttpAppOptions): HttpApp {
       connections.drain()
       await sleep(systemClock, HTTP_LIMITS.closingIdleMs)
     }
+    context.renewals.release()
     responder.drain()
     streams.drain()
     connections.drain()
@@ -186,7 +189,7 @@ async function listenOn(
   connections: ClientConnections,
   log: FastifyBaseLogger,
 ): Promise<void> {
-  await server.listen({ host: host === 'localhost' ? '127.0.0.1' : host, port })
+  await server.listen({ host: host === 'localhost' ? '127.0.0.1' : host, port, backlog: HTTP_LIMITS.backlog })
   if (host !== 'localhost') return
   await connections
     .listenAlso('::1')

@@ -6,6 +6,7 @@ import type { createEventEncoders } from './responses/event-encoder.ts'
 import type { RequestMeter } from './responses/request-meter.ts'
 import type { Responder } from './responses/responder.ts'
 import type { StreamRegistry } from './connections/streams.ts'
+import type { RenewalGate } from './connections/renewal-gate.ts'
 import type { HttpReply, HttpRequest } from './exchange.ts'
 import type { QueryParameters } from './parsing/query.ts'
 import type { ProtocolHandler } from './protocol-handler.ts'
@@ -29,6 +30,7 @@ export interface EndpointCall {
 export interface HttpContext {
   readonly responder: Responder
   readonly streams: StreamRegistry
+  readonly renewals: RenewalGate
   readonly meter: RequestMeter
   readonly eventEncoders: ReturnType<typeof createEventEncoders>
   readonly services: HttpServices

@@ -32,6 +32,33 @@ const send = (fixture: TestApp, payload: Buffer, type = TYPE, query = '') =>
 const many = (command: ClientCommand, count: number): Buffer =>
   encodeBatchRequest(Array.from({ length: count }, () => command))
 
+const renew = (fixture, items, delay) =>
+  fixture.app.server.inject({
+    method: 'POST',
+    url: '/v1/batch',
+    headers: { 'content-type': TYPE, 'quorate-renewal-delay': delay },
+    payload: Buffer.from(encodeBatchRequest(items)),
+  })
+
+describe('a batch of renewals', () => {
+  const leases = [LEASE, '00000000000000a2', '00000000000000a3']
+  const keepAlives = leases.map((lease) => ({ op: 'lease-keep-alive', lease }))
+
+  it.each(['0', '5', '999999999'])('reports which leases have keys, with a delay of %s', async (delay) => {
+    const fixture = await openApp()
+    for (const lease of leases.slice(0, 2)) await grantLease(fixture.node, lease)
+    await fixture.node.apply({ ...put('k'), lease: leases[1] })
+    expect((await renew(fixture, keepAlives, delay)).headers['quorate-lease-keys']).toBe('010')
+  })
+
+  it.each([
+    ['another command', [...keepAlives, put('k')], '0'],
+    ['an invalid delay', keepAlives, '1s'],
+  ])('is rejected if it has %s', async (_, items, delay) => {
+    expectInjectedProblem(await renew(await openApp(), items, delay), 400, 'BAD_REQUEST')
+  })
+})
+
 describe('a batch', () => {
   it('returns a result or an error for each command, in order', async () => {
     const fixture = await openApp()

@@ -1,16 +1,25 @@
 // Tracks all long-lived responses: watches, election observers, streamed listings and long polls. It allows one per
 // connection, and ends them at shutdown.
 import { QuorateError } from '../../../api/errors.ts'
-import { REQUIRE_LEADER_HEADER } from '../../../api/headers.ts'
+import { RECONNECT_SPREAD_HEADER, REQUIRE_LEADER_HEADER } from '../../../api/headers.ts'
 import type { NodeInfo } from '../../../node/facade.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import { microtask } from '../../../lib/microtask.ts'
-import type { HttpConnection, HttpReply, HttpRequest } from '../exchange.ts'
+import type { FlatHeaders, HttpConnection, HttpReply, HttpRequest } from '../exchange.ts'
 
 /** A registered stream. Call `leave` when it ends for any reason. */
 export interface StreamRegistration {
   leave(): void
 }
+
+/** The `responseHeaders` of an endpoint that sends `reconnectHeaders`. */
+export const EVENT_STREAM_HEADERS = {
+  [RECONNECT_SPREAD_HEADER]:
+    'Sent by a node with many streams. If the stream breaks, wait a random time of up to this many milliseconds',
+}
+
+/** Fewer streams may reconnect immediately. */
+const SPREAD_STREAMS_MIN = 50
 
 export class StreamRegistry {
   /** The callbacks that end the streams, oldest first. */
@@ -19,6 +28,12 @@ export class StreamRegistry {
 
   get size(): number {
     return this.#streams.size
+  }
+
+  /** The headers of a new event stream. They tell the client how many others would reconnect if this node failed. */
+  get reconnectHeaders(): FlatHeaders {
+    const spreadMs = Math.min(HTTP_LIMITS.reconnectSpreadMsMax, this.size * HTTP_LIMITS.reconnectMsPerStream)
+    return this.size < SPREAD_STREAMS_MIN ? [] : [RECONNECT_SPREAD_HEADER, String(spreadMs)]
   }
 
   /**

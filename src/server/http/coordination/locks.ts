@@ -17,7 +17,7 @@ import { dedupOf } from '../parsing/idempotency.ts'
 import { flag, timeoutMs, token, type QueryParameters } from '../parsing/query.ts'
 import { readOptions } from '../parsing/read-options.ts'
 import { rejectionProblem } from '../responses/rejections.ts'
-import { allowIdle } from '../connections/streams.ts'
+import { allowIdle, EVENT_STREAM_HEADERS } from '../connections/streams.ts'
 import { turnPollEndpoint } from './turn-poll.ts'
 
 const TOKEN = { ...param.integer('The fencing token returned by POST'), check: token }
@@ -102,6 +102,7 @@ export const lockEndpoints = [
     responses: {
       200: { description: 'The leader, if any', json: 'ElectionInfoAnswer', types: [EVENT_STREAM, NDJSON] },
     },
+    responseHeaders: EVENT_STREAM_HEADERS,
     handle(call) {
       const { context, request, reply, subject, query } = call
       if (flag(query, 'watch') && request.method === 'GET') observeElection(context, request, reply, readOptions(query))

@@ -107,7 +107,7 @@ class ElectionStream {
   }
 
   #begin(): void {
-    this.#context.responder.beginEvents(this.#reply, this.#text.type)
+    this.#context.responder.beginEvents(this.#reply, this.#text.type, this.#context.streams.reconnectHeaders)
   }
 
   #flush(): void {

@@ -11,10 +11,13 @@ import {
 import { ORIGINS_HEADER } from '../../../api/codec/batch-reads.ts'
 import type { ClientCommand } from '../../../api/commands.ts'
 import { QuorateError } from '../../../api/errors.ts'
+import { LEASE_KEYS_HEADER, RENEWAL_DELAY_HEADER, RENEWAL_DELAY_MS_MAX } from '../../../api/headers.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import { returnsEntries, valuesReadBy } from '../../../api/operations/table.ts'
 import { expandedResultBytes, resultBytes } from '../../budget/sizes.ts'
 import { DecodeError } from '../../../lib/bytes.ts'
+import type { HttpContext } from '../context.ts'
+import { renewalDelayMs } from '../connections/renewal-gate.ts'
 import { endpoint } from '../endpoint.ts'
 import * as param from '../parsing/parameters.ts'
 import { timeoutMs } from '../parsing/query.ts'
@@ -23,7 +26,7 @@ import { afterBody } from '../commands.ts'
 import { rejectEncoding, wrongMediaType } from '../parsing/body.ts'
 import type { Responder } from '../responses/responder.ts'
 import { HTTP_LIMITS } from '../limits.ts'
-import type { HttpReply, HttpRequest } from '../exchange.ts'
+import type { FlatHeaders, HttpReply, HttpRequest } from '../exchange.ts'
 
 export const batchEndpoint = endpoint({
   method: 'POST',
@@ -31,7 +34,15 @@ export const batchEndpoint = endpoint({
   summary: 'Execute many commands and reads, in the binary encoding of the TypeScript client',
   permission: { byNode: 'that of each command and read' },
   changes: 'other',
-  parameters: param.TIMEOUT,
+  parameters: {
+    ...param.TIMEOUT,
+    [RENEWAL_DELAY_HEADER]: param.header(
+      `For a batch of keep-alives: the milliseconds for which the node may hold it, up to ${RENEWAL_DELAY_MS_MAX}`,
+    ),
+  },
+  responseHeaders: {
+    [LEASE_KEYS_HEADER]: `With ${RENEWAL_DELAY_HEADER}, one digit per keep-alive: 1 if its lease has keys, otherwise 0`,
+  },
   body: { kind: 'raw', type: BATCH_MEDIA_TYPE, description: 'Commands and reads', isRequired: true },
   responses: { 200: { description: 'One result per command or read', types: [BATCH_MEDIA_TYPE] } },
   handle({ context, responder, request, reply, query }) {
@@ -40,26 +51,61 @@ export const batchEndpoint = endpoint({
     const type = headers['content-type']
     if (type?.split(';', 1)[0]!.trim().toLowerCase() !== BATCH_MEDIA_TYPE) throw wrongMediaType(BATCH_MEDIA_TYPE, type)
     rejectEncoding(headers['content-encoding'])
+    const delayMs = renewalDelayMs(headers, timeout)
     afterBody(context, request, reply, HTTP_LIMITS.batchBytesMax, (body) => {
-      executeBody(responder, request, reply, body, timeout)
+      if (delayMs === undefined) execute(responder, reply, decode(body), timeout, noHeaders)
+      else renew(context, reply, decode(body), timeout, delayMs)
     })
   },
 })
 
-function executeBody(
-  responder: Responder,
-  request: HttpRequest,
+/** Computes additional response headers from the results. */
+type HeadersOf = (results: readonly BatchItemResponse[]) => FlatHeaders
+
+const NO_HEADERS: FlatHeaders = []
+const noHeaders: HeadersOf = () => NO_HEADERS
+
+/** Executes a batch of keep-alives within `delayMs`, and reports which of the leases have keys. */
+function renew(
+  { responder, renewals }: HttpContext,
   reply: HttpReply,
-  body: Uint8Array,
+  items: readonly BatchItem[],
   timeout: number,
+  delayMs: number,
 ): void {
-  const items = decode(body)
+  if (items.some(({ op }) => op !== 'lease-keep-alive'))
+    throw new QuorateError('BAD_REQUEST', `A batch with ${RENEWAL_DELAY_HEADER} may contain only keep-alives.`)
+  const hasKeys = (item: BatchItemResponse): boolean =>
+    item.kind === 'result' && item.result.kind === 'lease' && responder.node.leaseHasKeys(item.result.lease)
+  const headersOf: HeadersOf = (results) => [LEASE_KEYS_HEADER, results.map((item) => Number(hasKeys(item))).join('')]
+  if (delayMs === 0) return execute(responder, reply, items, timeout, headersOf)
+  const { request } = reply
+  renewals.hold(delayMs, () =>
+    responder.guarded(request, reply, () => {
+      request.record.arrived()
+      // A process that has died meanwhile must not keep its leases any longer.
+      if (request.connection.destroyed || request.connection.readableEnded === true) return reply.abort()
+      execute(responder, reply, items, timeout - delayMs, headersOf)
+    }),
+  )
+}
+
+function execute(
+  responder: Responder,
+  reply: HttpReply,
+  items: readonly BatchItem[],
+  timeout: number,
+  headersOf: HeadersOf,
+): void {
+  const { request } = reply
   const values = responder.valuesFor(reply, responder.memory.of(reply))
   const done: BatchCallback = (results, revision, timing) => {
     request.record.timing = timing
     const failure = results.find(({ kind }) => kind === 'error')
     if (failure?.kind === 'error') request.record.code = failure.code
-    responder.guarded(request, reply, () => sendResults(responder, request, reply, results, revision))
+    responder.guarded(request, reply, () =>
+      sendResults(responder, request, reply, results, revision, headersOf(results)),
+    )
   }
   values.prepareWrites(
     items.filter(mayReturnLargeResult),
@@ -108,13 +154,14 @@ function sendResults(
   reply: HttpReply,
   results: readonly BatchItemResponse[],
   revision: number,
+  extra: FlatHeaders,
 ): void {
   // The client refreshes its token only if the whole request is rejected.
   const [first] = results
   if (first?.kind === 'error' && results.every((one) => one.kind === 'error' && one.code === 'UNAUTHENTICATED'))
     throw new QuorateError('UNAUTHENTICATED', first.detail)
   const headers = responder.head(revision)
-  headers.push('Content-Type', BATCH_MEDIA_TYPE, 'Cache-Control', 'no-store')
+  headers.push('Content-Type', BATCH_MEDIA_TYPE, 'Cache-Control', 'no-store', ...extra)
   const withMetadata = request.headers[ORIGINS_HEADER] !== undefined
   if (sizeOf(results, expandedResultBytes) <= WIRE_LIMITS.batchReadBytesMax)
     return responder.finish(reply, 200, headers, encodeBatchResponse(results, withMetadata))

@@ -128,7 +128,7 @@ export class WatchStream implements WatchSink {
   #begin(): void {
     if (this.#hasBegun) return
     this.#hasBegun = true
-    this.#context.responder.beginEvents(this.#reply, this.#text.type)
+    this.#context.responder.beginEvents(this.#reply, this.#text.type, this.#context.streams.reconnectHeaders)
   }
 
   #reject(error: QuorateError): void {

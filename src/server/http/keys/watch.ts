@@ -4,6 +4,7 @@ import { QuorateError } from '../../../api/errors.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import { rangeOfKey } from '../../../api/ranges.ts'
 import type { NodeWatchRequest } from '../../../node/facade.ts'
+import { EVENT_STREAM_HEADERS } from '../connections/streams.ts'
 import { endpoint } from '../endpoint.ts'
 import { EVENT_STREAM, NDJSON, preferredType } from '../parsing/accept.ts'
 import * as param from '../parsing/parameters.ts'
@@ -39,6 +40,7 @@ export const watchEndpoint = endpoint({
       types: [EVENT_STREAM, NDJSON],
     },
   },
+  responseHeaders: EVENT_STREAM_HEADERS,
   errors: [410],
   handle({ context, request, reply, query: parameters }) {
     const type = preferredType(request.headers.accept, [EVENT_STREAM, NDJSON]) ?? EVENT_STREAM

@@ -55,7 +55,10 @@ export interface ResponderOptions {
 }
 
 /** The node methods that require no permission. */
-export type UnauthenticatedNode = Pick<NodeFacade, 'nodeInfo' | 'identity' | 'liveness' | 'readiness' | 'leaseTtlMs'>
+export type UnauthenticatedNode = Pick<
+  NodeFacade,
+  'nodeInfo' | 'identity' | 'liveness' | 'readiness' | 'leaseTtlMs' | 'leaseHasKeys'
+>
 
 export class Responder {
   /** Use `nodeFor` for anything that requires a permission. */
@@ -199,8 +202,8 @@ export class Responder {
   }
 
   /** Sends the headers of an event stream. The caller writes the events and ends the response. */
-  beginEvents(reply: HttpReply, type: string): void {
-    const headers = this.head(undefined)
+  beginEvents(reply: HttpReply, type: string, extra: FlatHeaders = []): void {
+    const headers = [...this.head(undefined), ...extra]
     headers.push('Content-Type', type, 'Cache-Control', 'no-store', 'X-Content-Type-Options', 'nosniff')
     // nginx would otherwise hold the events back until its buffer is full.
     headers.push('X-Accel-Buffering', 'no')

@@ -56,8 +56,8 @@ export const STALE_STATE_BUGS: readonly Bug[] = [
     patches: [
       src(
         'client/coordination/lease-renewal.ts',
-        'Math.max(term.renewedAtMs, sentAtMs)',
-        'Math.max(term.renewedAtMs, clock.now())',
+        'Math.max(term.renewedAtMs, renewal.sentAtMs)',
+        'Math.max(term.renewedAtMs, nowMs)',
       ),
     ],
     suites: ['test/client/remaining-time.test.ts'],
