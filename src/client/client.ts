@@ -362,8 +362,9 @@ export class Client {
   }
 
   /**
-   * Writes a key with a lease, and keeps it in the store until the registration is closed or the process dies. If the
-   * lease is lost, the key is written again.
+   * Writes a key with a lease, and keeps it in the store until the registration is closed or the process dies. Give
+   * each process its own key. It is written again if it expires or is deleted, but not while another writer's value
+   * replaces it.
    */
   keepRegistered(key: Key, value: string | Uint8Array, options: RegistrationOptions = {}): Registration {
     return new Registration(this.#core, key, value, options)

@@ -367,6 +367,56 @@ describe('a registration', () => {
     expect([await client.get('s/1'), await client.leases(), registration.isRegistered]).toEqual([undefined, [], false])
   })
 
+  test.each([
+    ['deleted', (client) => client.delete('s/1')],
+    ['deleted with its prefix', (client) => client.deleteRange({ prefix: 's/' })],
+    ['overwritten with a short TTL', (client) => client.put('s/1', 'other', { ttlMs: 1 })],
+  ])('writes its key again within a third of the TTL if it was %s', async (_, remove) => {
+    const { client, problems, onProblem, pass } = await open()
+    const registration = client.keepRegistered('s/1', 'here', { onProblem })
+    await registration.ready
+    await remove(client)
+    await pass(6)
+    expect([(await client.get('s/1'))?.text(), registration.isRegistered, problems]).toEqual(['here', true, []])
+  })
+
+  test.each(['running', 'disconnected'])(
+    'leaves its key to a process that replaced it while it was %s',
+    async (was) => {
+      const { cluster, client, problems, onProblem, pass } = await open()
+      const [oldClient, newClient] = [cluster.client(), cluster.client()]
+      const old = oldClient.keepRegistered('s/1', 'old', { onProblem })
+      await old.ready
+      if (was === 'disconnected') await cluster.isolate(oldClient).then(() => pass(20))
+      const replacement = newClient.keepRegistered('s/1', 'new', { onProblem })
+      await replacement.ready
+      const { revision } = await client.get('s/1')
+      await cluster.heal()
+      await pass(60)
+      expect(await client.get('s/1')).toMatchObject({ revision })
+      expect([old.isRegistered, replacement.isRegistered]).toEqual([false, true])
+      expect(problems.filter(({ message }) => message.includes('was replaced by another writer'))).toHaveLength(1)
+      await newClient.close()
+      await pass(6)
+      expect([(await client.get('s/1'))?.text(), old.isRegistered]).toEqual(['old', true])
+    },
+  )
+
+  test('supervises its key with only the permission to write it', async () => {
+    const { cluster, client, problems, onProblem } = await open({ realTime: true })
+    const admin = cluster.client({ token: (await client.auth.init()).token })
+    const roles = { writer: { grants: [{ prefix: 's/', allow: ['write'] }] } }
+    await admin.auth.change({ mode: 'enforce', roles, accounts: { web: { roles: ['writer'] } } })
+    const { token } = await admin.auth.createToken('web')
+    const registration = cluster.client({ token }).keepRegistered('s/1', 'here', { ttlMs: 1_500, onProblem })
+    await registration.ready
+    await admin.put('s/1', 'other')
+    await expect.poll(() => registration.isRegistered).toBe(false)
+    await admin.delete('s/1')
+    await expect.poll(async () => (await admin.get('s/1'))?.text()).toBe('here')
+    expect(problems.map(({ message }) => message)).toEqual([expect.stringContaining('was replaced')])
+  })
+
   test('reports and ends if its first write is not permitted', async () => {
     const { cluster, client, problems, onProblem } = await open({ realTime: true })
     const admin = cluster.client({ token: (await client.auth.init()).token })

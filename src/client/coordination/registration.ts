@@ -1,7 +1,8 @@
-// A key that exists as long as its process runs. If its lease is lost, the key is written again with a new one.
+// A key that exists as long as its process runs. Each renewal reports whether the lease still has its key. If not, the
+// key is written again, unless another writer has taken it over.
 import type { Condition, PutCommand } from '../../api/commands.ts'
 import type { ClientCore } from '../core.ts'
-import { discardLease, grant, newTerm, renewWhenDue, whileHeld, type LeaseTerm } from './lease-renewal.ts'
+import { discardLease, grant, newTerm, renew, renewWhenDue, whileHeld, type LeaseTerm } from './lease-renewal.ts'
 import { hasCode, retryAll, retryTransient, Supervisor, type ErrorPolicy } from '../connection/supervisor.ts'
 import { putCommand } from '../options/commands.ts'
 import { keyText, type Key } from '../entries/keys.ts'
@@ -13,6 +14,9 @@ export interface RegistrationOptions extends RecoveryOptions {
   readonly ttlMs?: number | undefined
 }
 
+const REPLACED =
+  'was replaced by another writer, and is written again when that key is gone; give each process its own key'
+
 const IF_ABSENT: Condition = { kind: 'revision', revision: 0 }
 
 /** A registered key. It is deleted when the registration is closed, its `signal` is aborted or the client is closed. */
@@ -21,38 +25,21 @@ export class Registration implements AsyncDisposable {
   readonly #supervisor: Supervisor
   readonly #subject: string
   readonly #ended: Promise<void>
+  readonly #put: PutCommand
   #term: LeaseTerm | undefined
+  #isGranted = false
+  /** `missing` includes a key whose write has failed, and may have been applied. */
+  #key: 'missing' | 'own' | 'replaced' = 'missing'
 
   constructor(core: ClientCore, key: Key, value: string | Uint8Array, options: RegistrationOptions) {
     checkOptions(options, ALLOWED.line)
-    const put = putCommand(key, value, {})
+    this.#put = putCommand(key, value, {})
     this.#core = core
     this.#subject = `the registration of ${JSON.stringify(keyText(key))}`
     const clock = whileHeld(core.context.clock)
     const supervisor = new Supervisor(core, { ...options, name: 'keepRegistered', subject: this.#subject, clock })
     this.#supervisor = supervisor
-    const { timeoutMs, signal } = supervisor
-    // The write uses the session, because a late duplicate could attach the key to an earlier lease.
-    const write = (command: PutCommand) => core.write(command, { name: 'put', timeoutMs, signal })
-    /** The lease with which the key was written, and its lapses at that time. */
-    let written: Pick<LeaseTerm, 'id' | 'lapses'> | undefined
-    const attempt = async (): Promise<never> => {
-      const term = (this.#term ??= newTerm(core, options.ttlMs))
-      for (;;) {
-        if (written?.id !== term.id) {
-          await grant(core, term, { timeoutMs, signal })
-          await write({ ...put, lease: term.id })
-        } else await renewWhenDue(core, supervisor, term)
-        // After a lapse, the lease may exist without its key.
-        if (written?.id === term.id && written.lapses !== term.lapses)
-          await write({ ...put, lease: term.id, condition: IF_ABSENT }).catch((error: unknown) => {
-            if (!hasCode(error, 'PRECONDITION_FAILED')) throw error
-          })
-        written = { id: term.id, lapses: term.lapses }
-        supervisor.markLive()
-      }
-    }
-    this.#ended = this.#run(supervisor.run(attempt, this.#policy))
+    this.#ended = this.#run(supervisor.run(() => this.#attempt(options.ttlMs), this.#policy))
     core.finishBeforeClosing(this.#ended)
   }
 
@@ -64,12 +51,15 @@ export class Registration implements AsyncDisposable {
     return this.#supervisor.ready
   }
 
-  /** Whether the key has been written and the last renewal of its lease succeeded. */
+  /**
+   * Whether the last renewal succeeded and found the key. A key that was deleted is written again at the next renewal,
+   * within a third of the TTL. If another writer has replaced it, this is false until that key is gone.
+   */
   get isRegistered(): boolean {
-    return this.#supervisor.state === 'live'
+    return this.#supervisor.state === 'live' && this.#key === 'own'
   }
 
-  /** Deletes the key. During an outage, it reports a problem and resolves after `timeoutMs`. */
+  /** Deletes the key, unless it was replaced. During an outage, it reports a problem and resolves after `timeoutMs`. */
   async close(): Promise<void> {
     this.#supervisor.close()
     await this.#ended
@@ -79,10 +69,48 @@ export class Registration implements AsyncDisposable {
     await this.close()
   }
 
+  async #attempt(ttlMs: number | undefined): Promise<never> {
+    const [core, supervisor] = [this.#core, this.#supervisor]
+    const term = (this.#term ??= newTerm(core, ttlMs))
+    for (;;) {
+      const { lapses } = term
+      let hasKey: boolean | undefined = false
+      if (this.#isGranted && supervisor.hasBeenLive) {
+        const renewing = this.#key === 'missing' ? renew : renewWhenDue
+        hasKey = (await renewing(core, supervisor, term)).hasKeys
+      } else {
+        await grant(core, term, { timeoutMs: supervisor.timeoutMs, signal: supervisor.signal })
+        this.#isGranted = true
+      }
+      if (hasKey === true) this.#key = 'own'
+      // An older node does not report the key. After a lapse, the lease may exist without it.
+      else if (hasKey === false || this.#key !== 'own' || term.lapses !== lapses) await this.#write(term, hasKey)
+      supervisor.markLive()
+    }
+  }
+
+  /** Only the first write replaces an existing key, so that two processes never fight over it. */
+  async #write({ id: lease }: LeaseTerm, hasKey: false | undefined): Promise<void> {
+    const { timeoutMs, signal, hasBeenLive } = this.#supervisor
+    if (this.#key === 'own') this.#key = 'missing'
+    const command = { ...this.#put, lease, ...(hasBeenLive && { condition: IF_ABSENT }) }
+    try {
+      // The write uses the session, because a late duplicate could attach the key to an earlier lease.
+      await this.#core.write(command, { name: 'put', timeoutMs, signal })
+      this.#key = 'own'
+    } catch (error) {
+      if (!hasCode(error, 'PRECONDITION_FAILED')) throw error
+      if (this.#key === 'replaced') return
+      this.#key = hasKey === undefined ? 'own' : 'replaced'
+      if (this.#key === 'replaced') this.#supervisor.report(`${this.#subject} ${REPLACED}`)
+    }
+  }
+
   readonly #policy: ErrorPolicy = (failure) => {
     if (!hasCode(failure.error, 'LEASE_NOT_FOUND'))
       return (this.#supervisor.hasBeenLive ? retryAll : retryTransient)(failure)
     this.#term = undefined
+    this.#isGranted = false
     return 'retry'
   }
 
