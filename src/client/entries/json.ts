@@ -2,7 +2,7 @@
 // otherwise. The parsers return undefined for invalid input.
 import { isCount, type JsonObject } from '../../lib/objects.ts'
 import { fromBase64url } from '../../lib/bytes.ts'
-import { Entry, OCTET_STREAM, type EntryFacts } from './entry.ts'
+import { Entry, OCTET_STREAM } from './entry.ts'
 import type { Key } from './keys.ts'
 
 /** True for a timestamp string. */
@@ -23,15 +23,26 @@ export function entryOfJson(entry: JsonObject, key?: Key, options: { keysOnly?: 
   if (!isCount(modRevision) || !isCount(createRevision) || !isCount(version)) return undefined
   if (typeof contentType !== 'string' || (lease !== undefined && typeof lease !== 'string')) return undefined
   if (ttlMs !== undefined && !isCount(ttlMs)) return undefined
-  const facts = { key: name, value, contentType, revision: modRevision, createRevision, version, lease, ttlMs }
-  return new Entry(Object.assign(facts, metadataOfJson(entry)))
+  // Entries written before cluster version 5 have no time, author or note.
+  const modifiedAt = dateOf(entry['modifiedAt'])
+  return new Entry({
+    key: name,
+    value,
+    contentType,
+    revision: modRevision,
+    createRevision,
+    version,
+    lease,
+    ttlMs,
+    modifiedAt,
+    modifiedBy: modifiedAt && (textOf(entry['account']) ?? textOf(entry['client'])),
+    note: modifiedAt && textOf(entry['note']),
+  })
 }
 
-/** Parses the time, author and note of an entry. Entries written before cluster version 5 have none. */
-function metadataOfJson({ modifiedAt, account, client, note }: JsonObject): Partial<EntryFacts> {
-  const atMs = typeof modifiedAt === 'string' ? Date.parse(modifiedAt) : NaN
-  if (Number.isNaN(atMs)) return {}
-  return { modifiedAt: new Date(atMs), modifiedBy: textOf(account) ?? textOf(client), note: textOf(note) }
+function dateOf(time: unknown): Date | undefined {
+  const atMs = typeof time === 'string' ? Date.parse(time) : NaN
+  return Number.isNaN(atMs) ? undefined : new Date(atMs)
 }
 
 const textOf = (value: unknown): string | undefined => (typeof value === 'string' ? value : undefined)

@@ -93,9 +93,10 @@ function parsePage(response: TransportResponse, keysOnly: boolean): Page {
   if (!isCount(revision) || !Array.isArray(entries) || typeof more !== 'boolean')
     throw unexpected(response, 'the body is not a page of a listing')
   if (!isStringArray(prefixes) || !isStringArray(prefixes64)) rejectField(response, 'prefixes')
+  const options = { keysOnly }
   return {
     entries: (entries as readonly unknown[]).map((entry) => {
-      const read = isObject(entry) ? entryOfJson(entry, undefined, { keysOnly }) : undefined
+      const read = isObject(entry) ? entryOfJson(entry, undefined, options) : undefined
       return read ?? rejectField(response, 'entries')
     }),
     prefixes: [...prefixes, ...prefixes64.map((key64) => keyOfJson({ key64 }) ?? rejectField(response, 'prefixes64'))],
@@ -118,10 +119,11 @@ export async function* listEntries(
   let left = limit
   let cursor: string | undefined
   do {
-    const size = Math.min(left, pageSize ?? WIRE_LIMITS.pageEntriesDefault)
+    const size = Math.min(left, pageSize ?? WIRE_LIMITS.pageEntriesMax)
     const page: Page = await store.read(core, pageRequest({ ...rest, cursor, limit: size }), options)
     if (cursor === undefined) onRevision(page.revision)
-    yield* page.entries
+    // `yield*` would create several promises for each entry.
+    for (const entry of page.entries) yield entry
     left -= page.entries.length
     cursor = page.cursor
   } while (cursor !== undefined && left > 0)

@@ -91,7 +91,7 @@ export interface PageOptions extends CountOptions {
 export interface ListOptions extends Omit<PageOptions, 'limit' | 'cursor' | 'separator'> {
   /** Maximum total number of entries. Default: unlimited. `timeoutMs` applies to each page. */
   readonly limit?: number | undefined
-  /** Entries per request. Default 100, at most 1,000. */
+  /** Entries per request. The default and the maximum are 1,000. */
   readonly pageSize?: number | undefined
 }
 
