@@ -1,10 +1,12 @@
 // Tests that the fast ISO formatter matches Date.
 import { assert, integer, oneof, property } from 'fast-check'
 import { expect, it } from 'vitest'
-import { isoTime } from '../../src/lib/iso-time.ts'
+import { isoTime, putIsoTime } from '../../src/lib/iso-time.ts'
 
 function expectSame(atMs) {
   expect(isoTime(atMs)).toBe(new Date(atMs).toISOString())
+  const bytes = Buffer.alloc(32)
+  expect(bytes.toString('latin1', 1, putIsoTime(bytes, 1, atMs))).toBe(isoTime(atMs))
 }
 
 it('is correct at day boundaries, in leap years, and before 1970', () => {

@@ -8,7 +8,8 @@ import { afterOptionalBody, propose, unexpected } from '../commands.ts'
 import { decodeCursor, encodeCursor, type ListingParameters } from '../parsing/cursor.ts'
 import * as param from '../parsing/parameters.ts'
 import type { Responder } from '../responses/responder.ts'
-import { listedText, jsonMembers, keysField, type EntryShape } from '../responses/entry-json.ts'
+import { listedTtlMs, jsonMembers, keysField, type EntryShape } from '../responses/entry-json.ts'
+import { ListingJson } from '../responses/listing-json.ts'
 import { wordMatcher } from '../parsing/key-search.ts'
 import { dedupOf } from '../parsing/idempotency.ts'
 import { bytesParameter, fenceOf, flag, integer, limitOf, timeoutMs, type QueryParameters } from '../parsing/query.ts'
@@ -163,19 +164,27 @@ function sendPage(responder: Responder, reply: HttpReply, listing: Listing, resu
   const { revision, listedRevision, items, rest, stalenessMs } = result
   const { parameters, request } = listing
   const isNow = parameters.revision === undefined
-  const entries = items.flatMap((item) =>
-    item.kind === 'entry' ? [listedText(responder.node, item.entry, listing.shape, isNow)] : [],
-  )
-  const prefixes = items.flatMap((item) => (item.kind === 'prefix' ? [item.prefix] : []))
+  const entries = items.filter((item) => item.kind === 'entry').map(({ entry }) => entry)
   const head = {
     revision: listedRevision,
     count: request.countOnly ? result.count : entries.length,
     more: rest !== undefined,
     ...(rest === undefined ? {} : { cursor: encodeCursor({ revision: listedRevision, rest }, parameters) }),
   }
-  const members = [jsonMembers(head)]
-  if (!request.countOnly) members.push(`"entries":[${entries.join(',')}]`)
-  if (listing.isRolledUp) members.push(jsonMembers(keysField('prefixes', prefixes)))
-  const text = `{${members.join(',')}}`
-  responder.jsonText(reply, 200, text, Math.max(revision, listedRevision), stalenessHeaders(stalenessMs))
+  const json = new ListingJson(listing.shape, entries)
+  json.text(`{${jsonMembers(head)}`)
+  if (!request.countOnly) {
+    json.text(',"entries":[')
+    for (let nth = 0; nth < entries.length; nth++) {
+      if (nth > 0) json.text(',')
+      json.entry(entries[nth]!, listedTtlMs(responder.node, entries[nth]!, isNow))
+    }
+    json.text(']')
+  }
+  if (listing.isRolledUp) {
+    const prefixes = items.filter((item) => item.kind === 'prefix').map(({ prefix }) => prefix)
+    json.text(`,${jsonMembers(keysField('prefixes', prefixes))}`)
+  }
+  json.text('}')
+  responder.jsonText(reply, 200, json.finish(), Math.max(revision, listedRevision), stalenessHeaders(stalenessMs))
 }

@@ -79,19 +79,14 @@ export function changeMetadataDocument({ atMs, account, client, note }: ChangeMe
 export const entryOrNull = (entry: KeyEntry | undefined, shape?: EntryShape): object | null =>
   entry === undefined ? null : entryDocument(entry, shape)
 
-/**
- * Encodes a listed entry as JSON. `isNow` is true for current entries, for which the lease's remaining TTL is included.
- */
-export const listedText = (node: UnauthenticatedNode, entry: KeyEntry, shape: EntryShape, isNow: boolean): string =>
-  entryText(entry, shape, ttlOf(node, entry, isNow))
-
-const ttlOf = (node: UnauthenticatedNode, { lease }: KeyEntry, isNow: boolean): number | undefined =>
+/** A listing includes the remaining TTL of an entry's lease only if it lists the current entries. */
+export const listedTtlMs = (node: UnauthenticatedNode, { lease }: KeyEntry, isNow: boolean): number | undefined =>
   isNow && lease !== '' ? node.leaseTtlMs(lease) : undefined
 
 /** Encodes a listed item as one line of JSON. */
 export function listedLine(node: UnauthenticatedNode, item: ListedItem, shape: EntryShape, isNow: boolean): string {
   if (item.kind === 'prefix') return `{${keyMember('prefix', item.prefix)}}\n`
-  return `${listedText(node, item.entry, shape, isNow)}\n`
+  return `${entryText(item.entry, shape, listedTtlMs(node, item.entry, isNow))}\n`
 }
 
 // ------------------------------------------------------------------------------------------------------- fast encoding

@@ -224,10 +224,10 @@ export class Responder {
     this.stream(reply, status, headers, text)
   }
 
-  jsonText(reply: HttpReply, status: number, text: string, revision?: number, extra: FlatHeaders = []): void {
+  jsonText(reply: HttpReply, status: number, text: string | Buffer, revision?: number, extra: FlatHeaders = []): void {
     const headers = this.head(revision)
     headers.push('Content-Type', 'application/json', 'Cache-Control', 'no-store', ...extra)
-    this.finish(reply, status, headers, Buffer.from(text))
+    this.finish(reply, status, headers, typeof text === 'string' ? Buffer.from(text) : text)
   }
 
   problem(reply: HttpReply, failure: Problem, revision?: number, extra: FlatHeaders = []): void {

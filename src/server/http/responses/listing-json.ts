@@ -1,0 +1,195 @@
+// Encodes the entries of a listing directly into bytes. The result equals that of `entryText`, which costs several
+// times as much, because it creates a dozen strings per entry that must then be joined and encoded.
+import type { KeyEntry } from '../../../api/command-results.ts'
+import { putLatin1 } from '../../../lib/bytes.ts'
+import { putIsoTime } from '../../../lib/iso-time.ts'
+import { entryText, type EntryShape } from './entry-json.ts'
+
+/** For longer values, the native functions that `entryText` calls are faster than a loop. */
+const LOOPED_BYTES_MAX = 1_024
+/** An upper bound for the member names, the punctuation, the numbers and the time of an entry. */
+const FIXED_BYTES_MAX = 320
+/** The same for a typical entry. */
+const FIXED_BYTES = 128
+
+const QUOTE = 0x22
+const BACKSLASH = 0x5c
+const CLOSING_BRACE = 0x7d
+const ZERO = 0x30
+/** Returned instead of an offset if text is not printable ASCII. */
+const NOT_PRINTABLE = -1
+
+/** ASCII text as little-endian words, which are faster to copy than bytes. */
+interface Constant {
+  readonly words: Int32Array
+  readonly length: number
+}
+
+function constantOf(text: string): Constant {
+  const bytes = Buffer.from(`${text}   `)
+  const words = Int32Array.from({ length: Math.ceil(text.length / 4) }, (_, nth) => bytes.readInt32LE(4 * nth))
+  return { words, length: text.length }
+}
+
+const KEY = constantOf('{"key":"')
+const VALUE = constantOf('","value":"')
+const CONTENT_TYPE = constantOf(',"contentType":"')
+const CREATE_REVISION = constantOf(',"createRevision":')
+const MOD_REVISION = constantOf(',"modRevision":')
+const VERSION = constantOf(',"version":')
+const LEASE = constantOf(',"lease":"')
+const TTL = constantOf(',"ttlMs":')
+const MODIFIED_AT = constantOf(',"modifiedAt":"')
+const ACCOUNT = constantOf(',"account":"')
+const CLIENT = constantOf(',"client":"')
+const NOTE = constantOf(',"note":"')
+
+export class ListingJson {
+  readonly #shape: EntryShape
+  readonly #isWhole: boolean
+  #bytes: Buffer
+  #view: DataView
+  #length = 0
+
+  /** `entries` determines the initial size of the buffer. */
+  constructor(shape: EntryShape, entries: readonly KeyEntry[]) {
+    const { keysOnly = false, valueBytes } = shape
+    this.#shape = shape
+    this.#isWhole = !keysOnly && valueBytes === undefined
+    const shownMax = keysOnly ? 0 : (valueBytes ?? Infinity)
+    let size = 4 * FIXED_BYTES_MAX
+    for (const { key, value } of entries) size += FIXED_BYTES + key.length + Math.min(value.length, shownMax)
+    this.#bytes = Buffer.allocUnsafe(size)
+    this.#view = viewOf(this.#bytes)
+  }
+
+  /** Appends JSON text. */
+  text(text: string): void {
+    if (text.length === 1 && text < '\x80') {
+      this.#reserve(1)
+      this.#bytes[this.#length++] = text.charCodeAt(0)
+      return
+    }
+    this.#reserve(Buffer.byteLength(text))
+    this.#length += this.#bytes.write(text, this.#length)
+  }
+
+  entry(entry: KeyEntry, ttlMs: number | undefined): void {
+    if (this.#isWhole && entry.value.length <= LOOPED_BYTES_MAX) {
+      this.#reserve(sizeMaxOf(entry))
+      const end = putEntry(this.#bytes, this.#view, this.#length, entry, ttlMs)
+      if (end !== NOT_PRINTABLE) return void (this.#length = end)
+    }
+    this.text(entryText(entry, this.#shape, ttlMs))
+  }
+
+  finish(): Buffer {
+    return this.#bytes.subarray(0, this.#length)
+  }
+
+  #reserve(bytes: number): void {
+    const needed = this.#length + bytes
+    if (needed <= this.#bytes.length) return
+    const larger = Buffer.allocUnsafe(Math.max(needed, Math.ceil(this.#bytes.length * 1.5)))
+    this.#bytes.copy(larger, 0, 0, this.#length)
+    this.#bytes = larger
+    this.#view = viewOf(larger)
+  }
+}
+
+const viewOf = ({ buffer, byteOffset, length }: Buffer): DataView => new DataView(buffer, byteOffset, length)
+
+/** Every character may need a backslash. */
+function sizeMaxOf({ key, value, contentType, lease, origin }: KeyEntry): number {
+  const metadata = origin === undefined ? 0 : origin.account.length + origin.client.length + origin.note.length
+  return FIXED_BYTES_MAX + 2 * (key.length + value.length + contentType.length + lease.length + metadata)
+}
+
+// These functions write at an offset, and return the offset of the end.
+
+/** Returns NOT_PRINTABLE if the entry has such text. */
+function putEntry(bytes: Buffer, view: DataView, start: number, entry: KeyEntry, ttlMs: number | undefined): number {
+  const { contentType, lease, origin } = entry
+  let at = putText(bytes, put(view, start, KEY), entry.key)
+  if (at === NOT_PRINTABLE) return at
+  at = putValue(bytes, view, put(view, at, VALUE), entry.value)
+  if (at === NOT_PRINTABLE) return at
+  bytes[at++] = QUOTE
+  at = putMember(bytes, view, at, CONTENT_TYPE, contentType)
+  if (at === NOT_PRINTABLE) return at
+  at = putCount(bytes, put(view, at, CREATE_REVISION), entry.createRevision)
+  at = putCount(bytes, put(view, at, MOD_REVISION), entry.modRevision)
+  at = putCount(bytes, put(view, at, VERSION), entry.version)
+  at = putMember(bytes, view, at, LEASE, lease)
+  if (at === NOT_PRINTABLE) return at
+  if (ttlMs !== undefined) at = putLatin1(bytes, put(view, at, TTL), String(ttlMs))
+  if (origin !== undefined) {
+    at = putIsoTime(bytes, put(view, at, MODIFIED_AT), origin.atMs)
+    bytes[at++] = QUOTE
+    at = putMember(bytes, view, at, ACCOUNT, origin.account)
+    at = putMember(bytes, view, at, CLIENT, origin.client)
+    at = putMember(bytes, view, at, NOTE, origin.note)
+    if (at === NOT_PRINTABLE) return at
+  }
+  bytes[at] = CLOSING_BRACE
+  return at + 1
+}
+
+/** Omits an empty member, and passes NOT_PRINTABLE on. */
+function putMember(bytes: Buffer, view: DataView, at: number, name: Constant, text: string): number {
+  if (text === '' || at === NOT_PRINTABLE) return at
+  const end = putText(bytes, put(view, at, name), text)
+  if (end === NOT_PRINTABLE) return end
+  bytes[end] = QUOTE
+  return end + 1
+}
+
+/** May overwrite three bytes after the end. */
+function put(view: DataView, at: number, { words, length }: Constant): number {
+  for (let nth = 0; nth < words.length; nth++) view.setInt32(at + 4 * nth, words[nth]!, true)
+  return at + length
+}
+
+function putText(bytes: Buffer, start: number, text: string): number {
+  let at = start
+  for (let nth = 0; nth < text.length; nth++) {
+    const code = text.charCodeAt(nth)
+    if (code < 0x20 || code > 0x7e) return NOT_PRINTABLE
+    if (code === QUOTE || code === BACKSLASH) bytes[at++] = BACKSLASH
+    bytes[at++] = code
+  }
+  return at
+}
+
+/** Copies the value natively, and then copies it again from the first word that may need an escape. */
+function putValue(bytes: Buffer, view: DataView, start: number, value: Uint8Array): number {
+  const { length } = value
+  bytes.set(value, start)
+  let nth = 0
+  while (nth + 4 <= length && isPlainWord(view.getInt32(start + nth, true))) nth += 4
+  let at = start + nth
+  for (; nth < length; nth++) {
+    const code = value[nth]!
+    if (code < 0x20 || code > 0x7e) return NOT_PRINTABLE
+    if (code === QUOTE || code === BACKSLASH) bytes[at++] = BACKSLASH
+    bytes[at++] = code
+  }
+  return at
+}
+
+/**
+ * Whether four bytes are ASCII and need no escape. Each term sets the high bit of a byte that is, in turn, not ASCII, a
+ * control character, a quote or a backslash.
+ */
+const isPlainWord = (word: number): boolean =>
+  ((word | (word - 0x20202020) | ((word ^ 0x22222222) - 0x01010101) | ((word ^ 0x5c5c5c5c) - 0x01010101)) &
+    0x80808080) ===
+  0
+
+function putCount(bytes: Buffer, at: number, count: number): number {
+  if (count > 0x7fffffff) return putLatin1(bytes, at, String(count))
+  let end = at + 1
+  for (let rest = count | 0; rest >= 10; rest = (rest / 10) | 0) end++
+  for (let digit = end, rest = count | 0; digit > at; rest = (rest / 10) | 0) bytes[--digit] = ZERO + (rest % 10)
+  return end
+}
