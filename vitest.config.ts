@@ -78,7 +78,7 @@ const QUICK = find(
     'test/server/http/{idle-timeouts,slow-readers}.test.ts',
     'test/server/http/{body,conditions,keys,leases,locks,openapi,readme,resource-release,txn,watch-compaction}.test.ts',
     'test/storage/state-db/{codec,engine,formats,read-commit-race,read-fence,repeated-corruption,scrub}.test.ts',
-    'test/storage/state-db/{state-db,state-storage,stream-check,table,two-databases}.test.ts',
+    'test/storage/state-db/{range-cache,state-db,state-storage,stream-check,table,two-databases}.test.ts',
     'test/system/mutation/patches.test.ts',
   ],
   [

@@ -29,6 +29,7 @@ import { pointerBytes, type KeyReader } from './reads/key-reader.ts'
 import { isRevisionBefore, isRowKey } from './format/keys.ts'
 import { EMPTY_OVERLAY, overlayWith, type Overlay } from './table/overlay.ts'
 import type { OpenViews } from './reads/open-views.ts'
+import type { RangeCache } from './reads/range-cache.ts'
 import type { SparseIndex } from './reads/sparse-index.ts'
 import type { PinnedState } from './reads/pinned-state.ts'
 import { isFullyLoaded, type KnownKey } from './format/known-key.ts'
@@ -62,6 +63,7 @@ export interface StagingOptions {
   readonly pin: (staged: Overlay) => PinnedState
   readonly views: OpenViews
   readonly sparse: SparseIndex
+  readonly ranges: RangeCache
   /** Returns the metadata as of the last committed entry. */
   readonly meta: () => KvMeta
   readonly onReadEnded: () => void
@@ -167,7 +169,7 @@ export class Staging implements EntryChanges {
 
   /** Moves the entry's changes into the table and updates the cache. */
   commit(meta: KvMeta): void {
-    const { table, cache, views, sparse } = this.#options
+    const { table, cache, views, sparse, ranges } = this.#options
     const { changes } = this
     if (this.flushed !== undefined) this.#commitFlushed(this.flushed, meta.revision)
     const committed = table.active.changes
@@ -178,6 +180,7 @@ export class Staging implements EntryChanges {
       cache.set(record.key, committed.keyBytes(first + nth))
       views.counts.note(record)
       sparse.note(record.key, record.version, record.at.revision)
+      ranges.note(record.key)
     }
     this.#known = new Map()
     this.#releaseRanges()
@@ -187,13 +190,14 @@ export class Staging implements EntryChanges {
   }
 
   #commitFlushed(flushed: FlushedEntry, revision: Revision): void {
-    const { table, cache, views, sparse } = this.#options
+    const { table, cache, views, sparse, ranges } = this.#options
     // Readers expect the records of one revision to be either all on disk or all in the table.
     assert(this.changes.length === 0 && table.active.meta === undefined, 'an entry was flushed only in part')
     table.active.flushed = flushed
     this.flushed = undefined
     if (flushed.hasUnnamed) {
       cache.clear()
+      ranges.clear()
       views.counts.invalidate()
     }
     const pairs = new StoredPairs()
@@ -201,6 +205,7 @@ export class Staging implements EntryChanges {
       pairs.clear()
       encodePointer(pairs, key, pointer!)
       cache.set(key, pointerBytes(pairs.value))
+      ranges.note(key)
     }
     for (const change of flushed.changes) {
       views.counts.note(change)

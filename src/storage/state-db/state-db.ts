@@ -50,6 +50,7 @@ import { ScanThrottle } from './reads/scan-throttle.ts'
 import type { StateDbLimits } from './limits.ts'
 import { PinnedState } from './reads/pinned-state.ts'
 import { PointerChunks } from './reads/pointer-chunks.ts'
+import { DIRECTORY_SHARE, RangeCache } from './reads/range-cache.ts'
 import { SparseIndex } from './reads/sparse-index.ts'
 import { SparseProbe } from './reads/sparse-probe.ts'
 import { PointReader } from './disk/point-reader.ts'
@@ -95,6 +96,7 @@ export class StateDb implements StateStore {
   readonly #filter: KeyFilter
   readonly #startupScan: StartupScan
   readonly #cache: Cache
+  readonly #ranges: RangeCache
   readonly #scanThrottle: ScanThrottle
   readonly #keys: KeyReader
   readonly #sparse: SparseIndex
@@ -136,7 +138,8 @@ export class StateDb implements StateStore {
     this.#rows = stored.rows
     this.purges = stored.purges
     this.#filter = new KeyFilter(Math.max(1, limits.cacheBytesMax * FILTER_SHARE))
-    this.#cache = new Cache(limits.cacheBytesMax, this.#filter)
+    this.#cache = new Cache(Math.floor(limits.cacheBytesMax * (1 - DIRECTORY_SHARE)), this.#filter)
+    this.#ranges = new RangeCache(this.#cache, limits.cacheBytesMax)
     const [table, operationCount] = [this.#table, this.#operationCount]
     this.#scanThrottle = new ScanThrottle(clock, operationCount)
     const meta = (): KvMeta => this.#meta
@@ -166,6 +169,7 @@ export class StateDb implements StateStore {
       table,
       meta,
       sparse: this.#sparse,
+      ranges: this.#ranges,
       cache: this.#cache,
       keys: this.#keys,
       pin: (staged) => this.#pin(run, staged),
@@ -278,7 +282,10 @@ export class StateDb implements StateStore {
       `entry ${meta.index} at revision ${meta.revision} was committed after entry ${this.#meta.index} at revision ${this.#meta.revision}`,
     )
     this.#changesMade += this.#staging.changes.length + (this.#staging.flushed?.changeCount ?? 0)
+    const lastPurge = this.purges.lastIndex
     for (const { row, value } of this.#staging.rows) this.purges.addRow(row.key, value)
+    // A block keeps the replaced values of its loose keys.
+    if (this.purges.lastIndex !== lastPurge) this.#ranges.clear()
     this.#staging.commit(meta)
     this.#meta = meta
     if (configuration !== undefined) {
@@ -322,8 +329,14 @@ export class StateDb implements StateStore {
     this.#assertUsable()
     if (this.#closing !== undefined) throw new StateClosedError()
     this.#readsStarted++
-    const pinned = this.#pin((call) => this.#runGated(call))
-    return new PinnedView(pinned, this.#meta, this.#scanThrottle, this.#views, this.purges)
+    return new PinnedView({
+      meta: () => this.#meta,
+      pin: () => this.#pin((call) => this.#runGated(call)),
+      ranges: this.#ranges,
+      scanThrottle: this.#scanThrottle,
+      views: this.#views,
+      purges: this.purges,
+    })
   }
 
   changesFrom(from: Revision, bounds: HistoryBounds): Promise<HistoryPage | undefined> {
@@ -431,7 +444,7 @@ export class StateDb implements StateStore {
     return {
       dbBytes: this.#size.dbBytes,
       tableBytes: this.#table.sizeBytes,
-      cacheBytes: this.#cache.sizeBytes + this.#filter.sizeBytes + this.#sparse.sizeBytes,
+      cacheBytes: this.#cache.sizeBytes + this.#ranges.sizeBytes + this.#filter.sizeBytes + this.#sparse.sizeBytes,
       cacheWantedBytes: this.meta.liveKeys * KEY_BYTES,
     }
   }

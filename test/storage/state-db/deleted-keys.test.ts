@@ -80,7 +80,8 @@ async function meteredFixture(schedule?) {
 async function listed(view, range, { revision = view.revision, reverse = false, itemsMax = 1_000, ...more } = {}) {
   const keys: string[] = []
   for (let rest = range; rest !== undefined;) {
-    const page = await view.list({ range: rest, revision, reverse, itemsMax, bytesMax: 1e6, ...more })
+    // Without values, the listing bypasses the range cache.
+    const page = await view.list({ range: rest, revision, reverse, keysOnly: true, itemsMax, bytesMax: 1e6, ...more })
     keys.push(...page.items.map((item) => item.record?.key ?? item.prefix))
     rest = page.rest
   }

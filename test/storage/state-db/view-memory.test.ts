@@ -42,7 +42,9 @@ it('bounds the memory of listings between pages, and continues each at its next 
   for (const name of NAMES.slice(0, 2)) {
     for (const reader of readers) {
       const { view, rest } = reader
-      const page = await view.list({ range: rest, revision: view.revision, reverse: false, itemsMax: 100, bytesMax: 1 })
+      // Without values, the listing bypasses the range cache and keeps its scan.
+      const shape = { reverse: false, keysOnly: true, itemsMax: 100, bytesMax: 1 }
+      const page = await view.list({ ...shape, range: rest, revision: view.revision })
       expect(page.items.map(({ record }) => record.key)).toEqual([name])
       reader.rest = page.rest
     }

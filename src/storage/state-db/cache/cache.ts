@@ -9,6 +9,9 @@
 //
 // New entries are written at the head of the ring. The entry at the tail is evicted, unless it was used since it was
 // last written or moved, in which case it moves to the head (second chance, as in the CLOCK algorithm, Corbató 1968).
+//
+// The ring also holds the blocks of the range cache (reads/range-cache.ts), so that both compete for the same memory.
+import { assert } from '../../../lib/assert.ts'
 import { ByteReader, putLatin1, type KeyString } from '../../../lib/bytes.ts'
 import type { KeyRecord, RevisionId } from '../../../kv/types.ts'
 import type { KeyFilter } from './key-filter.ts'
@@ -17,8 +20,8 @@ import { readPointer, readPointerTarget, readRecord } from '../format/record-cod
 import { ABSENT, isSameChange, type KnownKey } from '../format/known-key.ts'
 import { payloadOf } from '../format/stored-value.ts'
 
-/** Bytes needed to cache a short key without its record, including its share of the index. */
-export const KEY_BYTES = 62
+/** Bytes needed to cache a short key without its record, including its share of the index and the range cache. */
+export const KEY_BYTES = 64
 /**
  * The index gets one 4-byte slot per this many bytes of the cache limit, which is enough for entries with short keys
  * and no records.
@@ -58,6 +61,16 @@ const IS_USED = 1
 const HAS_RECORD = 2
 /** Set if the entry's record has been read, rather than only its pointer. */
 const IS_READ = 4
+/** The second word of a block's header is its length with this bit, which no pointer length sets. */
+const IS_BLOCK = 1 << 31
+
+/** Opaque bytes in the ring, which their owner finds without the index. */
+export interface RingBlock {
+  /** Maintained by the cache. Undefined unless the block is in the ring. */
+  offset: number | undefined
+  /** Called when the ring needs the space. It must delete the block. */
+  readonly onEvicted: () => void
+}
 
 /** The bytes to cache for a key: the pointer payload and optionally the stored record. */
 export interface KeyBytes {
@@ -76,6 +89,8 @@ export class Cache implements IndexedEntries {
   /** Every key that has a pointer is added to the filter. */
   readonly #filter: KeyFilter
   readonly #index: KeyIndex
+  /** The blocks by offset. */
+  readonly #blocks = new Map<number, RingBlock>()
   /**
    * The ring is allocated at its full size, because growing it would block the event loop during the copy. Untouched
    * pages use no physical memory.
@@ -175,15 +190,49 @@ export class Cache implements IndexedEntries {
     this.#store(key, hash, at, { bytes, pointerAt: 0, pointerEnd: recordAt, recordAt, recordEnd: bytes.length }, true)
   }
 
+  /** Copies a block into the ring. Returns false if it is too large. */
+  addBlock(block: RingBlock, bytes: Buffer): boolean {
+    const size = roundUp(HEADER_BYTES + bytes.length)
+    if (size > this.#ring.length * ENTRY_SHARE_MAX) return false
+    // A block displaces many keys, which get as many chances as if keys displaced them.
+    const at = this.#reserve(size, CHANCES_MAX * Math.ceil(size / KEY_BYTES))
+    this.#words[at / 4] = size
+    this.#words[at / 4 + 1] = IS_BLOCK | bytes.length
+    this.#ring.set(bytes, at + HEADER_BYTES)
+    this.#place(block, at)
+    return true
+  }
+
+  /** Returns a copy of a block that is in the ring. */
+  blockBytes({ offset }: RingBlock): Buffer {
+    assert(offset !== undefined, 'an evicted block was read')
+    this.#words[offset / 4]! |= IS_USED
+    const bytes = Buffer.allocUnsafe(this.#words[offset / 4 + 1]! & ~IS_BLOCK)
+    this.#ring.copy(bytes, 0, offset + HEADER_BYTES)
+    return bytes
+  }
+
+  /** Its space is reused when the tail reaches it. */
+  deleteBlock(block: RingBlock): void {
+    this.#place(block, undefined)
+  }
+
+  #place(block: RingBlock, offset: number | undefined): void {
+    if (block.offset !== undefined) this.#blocks.delete(block.offset)
+    block.offset = offset
+    if (offset !== undefined) this.#blocks.set(offset, block)
+  }
+
   /** Evicts all keys. Their space is reused when the tail reaches it. */
   clear(): void {
     this.#index.clear()
   }
 
-  /** Evicts all keys and replaces the ring, unless that would free little memory. Returns whether it did. */
+  /** Evicts everything and replaces the ring, unless that would free little memory. Returns whether it did. */
   release(): boolean {
     if (!this.#isFull && this.#head <= this.#ring.length * RELEASED_SHARE_MIN) return false
     this.clear()
+    for (const block of this.#blocks.values()) block.onEvicted()
     this.#ring = Buffer.allocUnsafeSlow(this.#ring.length)
     this.#words = new Int32Array(this.#ring.buffer)
     this.#view = new DataView(this.#ring.buffer)
@@ -256,8 +305,8 @@ export class Cache implements IndexedEntries {
   // ---------------------------------------------------------------------------------------------------- ring buffer
 
   /** Reserves space at the head and a slot in the index, evicting entries if necessary. Returns the offset. */
-  #reserve(bytes: number): number {
-    for (let chances = CHANCES_MAX; ;) {
+  #reserve(bytes: number, chancesMax = CHANCES_MAX): number {
+    for (let chances = chancesMax; ;) {
       const fits = this.#head + bytes <= (this.#wrapAt === undefined ? this.#ring.length : this.#tail)
       if (fits && !this.#index.isFull) {
         this.#head += bytes
@@ -276,16 +325,33 @@ export class Cache implements IndexedEntries {
     this.#isFull = true
     const at = this.#tail
     const size = this.#sizeAt(at)
-    const slot = this.#index.slotOf(at)
-    const kept = chances > 0 && slot !== undefined ? this.#bytesToKeep(at) : 0
-    if (slot !== undefined && kept > 0) this.#moveToHead(at, kept, slot)
-    else if (slot !== undefined) this.#index.delete(slot)
+    const isBlock = (this.#words[at / 4 + 1]! & IS_BLOCK) !== 0
+    const isKept = isBlock ? this.#passBlock(at, chances > 0) : this.#passKey(at, chances > 0)
     this.#tail += size
     if (this.#tail === this.#wrapAt) {
       this.#tail = 0
       this.#wrapAt = undefined
     }
-    return kept > 0 ? chances - 1 : chances
+    return isKept ? chances - 1 : chances
+  }
+
+  /** Returns whether the entry was moved to the head. */
+  #passKey(at: number, mayKeep: boolean): boolean {
+    const slot = this.#index.slotOf(at)
+    if (slot === undefined) return false
+    const kept = mayKeep ? this.#bytesToKeep(at) : 0
+    if (kept > 0) this.#index.move(slot, this.#moveToHead(at, kept))
+    else this.#index.delete(slot)
+    return kept > 0
+  }
+
+  #passBlock(at: number, mayKeep: boolean): boolean {
+    const block = this.#blocks.get(at)
+    if (block === undefined) return false
+    const isKept = mayKeep && this.#has(at, IS_USED)
+    if (isKept) this.#place(block, this.#moveToHead(at, this.#sizeAt(at)))
+    else block.onEvicted()
+    return isKept
   }
 
   /**
@@ -298,13 +364,14 @@ export class Cache implements IndexedEntries {
     return 0
   }
 
-  #moveToHead(from: number, size: number, slot: number): void {
+  /** Returns the new offset. */
+  #moveToHead(from: number, size: number): number {
     const to = this.#head
     const record = this.#has(from, IS_READ) ? HAS_RECORD : 0
     this.#ring.copyWithin(to, from, from + size)
     this.#words[to / 4] = size | record
-    this.#index.move(slot, to)
     this.#head += size
+    return to
   }
 }
 

@@ -112,10 +112,15 @@ const METADATA_FLAGS_KNOWN = 7
 
 /** Writes a record with its key. */
 export function encodeRecord(pairs: StoredPairs, record: KeyRecord): void {
-  const { value, contentType, lease, predecessor, skip, origin, retentionStep } = record
   writeRecordKey(pairs.begin(), record.at)
-  const writer = pairs
-    .beginValue()
+  writeRecord(pairs.beginValue(), record)
+  pairs.seal()
+}
+
+/** Writes the payload of a record. */
+export function writeRecord(writer: ByteWriter, record: KeyRecord): void {
+  const { value, contentType, lease, predecessor, skip, origin, retentionStep } = record
+  writer
     .uint8(recordFlags(record))
     .varint(record.createRevision)
     .varint(record.version)
@@ -128,7 +133,6 @@ export function encodeRecord(pairs: StoredPairs, record: KeyRecord): void {
   if (contentType !== '') writeText(writer, contentType)
   if (lease !== '') writeText(writer, lease)
   if (value !== undefined) writer.bytes(value)
-  pairs.seal()
 }
 
 /** The record's value is a view of `stored`. */

@@ -17,6 +17,11 @@ export const rangeOfSpan = ({ from, to }: KeySpan): KeyRange => ({ from, to: to 
 
 export const isEmptySpan = ({ from, to }: KeySpan): boolean => from >= to
 
+export const isInSpan = ({ from, to }: KeySpan, key: KeyString): boolean => key >= from && key < to
+
+/** A bound may be a slice of a request, which it would keep in memory. */
+export const copyOf = (bound: KeyString): KeyString => Buffer.from(bound, 'utf16le').toString('utf16le')
+
 export const overlapOf = (a: KeySpan, b: KeySpan): KeySpan => ({
   from: a.from > b.from ? a.from : b.from,
   to: a.to < b.to ? a.to : b.to,

@@ -14,7 +14,7 @@ import type { KeyString } from '../../../lib/bytes.ts'
 import type { Revision } from '../../../kv/types.ts'
 import { lowerBound } from '../table/overlay.ts'
 import { ROWS_BYTES } from '../disk/engine.ts'
-import { isEmptySpan, overlapOf, spanAfter, spanBefore, spanThrough, type KeySpan } from './spans.ts'
+import { copyOf, isEmptySpan, overlapOf, spanAfter, spanBefore, spanThrough, type KeySpan } from './spans.ts'
 
 /** A segment with more names is split. Adjacent segments are merged if they have at most half as many together. */
 const SEGMENT_NAMES_MAX = 256
@@ -318,6 +318,3 @@ function deletedBytesOf(segments: readonly Segment[]): number {
 }
 
 const valueOf = (segment: Segment): number => (segment.lowRows + segment.highRows) / bytesOf(segment)
-
-/** A bound may be a slice of a request, which it would keep in memory. */
-const copyOf = (bound: KeyString): KeyString => Buffer.from(bound, 'utf16le').toString('utf16le')

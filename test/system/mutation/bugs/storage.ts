@@ -212,6 +212,19 @@ export const STORAGE_BUGS: readonly Bug[] = [
     what: 'a listing loses keys that were read ahead of its next page',
     patches: [state('reads/key-scan.ts', 'this.#unread.unshift(...keys)', 'this.#unread = [...keys]')],
     suites: ['test/storage/state-db/view.test.ts'],
+    narrowedTo: 'has read ahead',
+  },
+  {
+    id: 'D17g',
+    what: 'the range cache serves a key that has changed since it was cached',
+    patches: [state('staging.ts', 'ranges.note(record.key)', 'void ranges')],
+    suites: ['test/storage/state-db/range-cache.test.ts'],
+  },
+  {
+    id: 'D17h',
+    what: 'the range cache misses a change that is committed while a listing reads its range',
+    patches: [state('reads/range-cache.ts', 'if (this.#fills.size > 0) for', 'if (this.#fills.size < 0) for')],
+    suites: ['test/storage/state-db/range-cache.test.ts'],
   },
   {
     id: 'A19',

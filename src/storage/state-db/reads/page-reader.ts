@@ -1,0 +1,157 @@
+// Reads a page of a listing in two steps: first the locations of its records, from the pointers, and then as many
+// records as fit.
+import { afterPrefix } from '../../../api/ranges.ts'
+import type { KeyRange } from '../../../api/commands.ts'
+import { assert } from '../../../lib/assert.ts'
+import type { KeyString } from '../../../lib/bytes.ts'
+import type { KeyRecord, Revision } from '../../../kv/types.ts'
+import type { ListItem, ListPage, ListQuery } from '../../../node/ports.ts'
+import type { KeyScan, ScannedKey } from './key-scan.ts'
+import type { ThrottledScan } from './scan-throttle.ts'
+import type { PinnedState, RecordLocation } from './pinned-state.ts'
+
+/** Keys scanned per step of a listing. */
+const KEYS_PER_TURN = 128
+/** Keys scanned per step of a count or a search, which read few records or none. */
+export const KEYS_PER_COUNT = 256
+/** Extra keys to request for a page, because some may be tombstones. Each tombstone found adds another. */
+const KEYS_SPARE = 16
+
+/** A search page examines at most this many keys, which takes about 30 ms. */
+const KEYS_SEARCHED = 16_384
+
+export type RecordSlot = { readonly kind: 'record' } & RecordLocation
+
+export type PageSlot =
+  | RecordSlot
+  | { readonly kind: 'prefix'; readonly prefix: KeyString }
+  /** The search reached its limit after this key. */
+  | { readonly kind: 'end'; readonly key: KeyString }
+
+type StepListener = (keys: readonly ScannedKey[], locations: readonly (RecordLocation | undefined)[]) => void
+
+export class PageReader {
+  readonly state: PinnedState
+  readonly #throttledScan: ThrottledScan
+  readonly #assertOpen: () => void
+
+  /** `assertOpen` throws once the view is being closed. */
+  constructor(state: PinnedState, throttledScan: ThrottledScan, assertOpen: () => void) {
+    this.state = state
+    this.#throttledScan = throttledScan
+    this.#assertOpen = assertOpen
+  }
+
+  /**
+   * Returns the page's items in order, plus the first item of the next page, if any. `onStep` receives the scanned
+   * keys, with the location of each that exists at the revision.
+   */
+  async slots(query: ListQuery, scan: KeyScan, onStep: StepListener): Promise<readonly PageSlot[]> {
+    const { itemsMax, revision, reverse, keysOnly, separator } = query
+    const slots: PageSlot[] = []
+    let rolledUp: KeyString | undefined
+    let absent = 0
+    while (slots.length <= itemsMax) {
+      const keysWanted = Math.min(KEYS_PER_TURN, itemsMax + KEYS_SPARE + absent - slots.length)
+      const keys = await this.#throttledScan.turn(() => scan.next(keysWanted))
+      if (keys.length === 0) break
+      const locations = await this.locationsAt(keys, revision, keysOnly)
+      onStep(keys, locations)
+      for (const slot of locations) {
+        if (slot === undefined) absent++
+        if (slot === undefined || (rolledUp !== undefined && slot.key.startsWith(rolledUp))) continue
+        const prefix = separator && prefixOf(slot.key, separator)
+        // The fields are listed explicitly, because a spread is slow.
+        const { key, at, record, weight } = slot
+        if (prefix === undefined) slots.push({ kind: 'record', key, at, record, weight })
+        else slots.push({ kind: 'prefix', prefix })
+        rolledUp = prefix
+        if (slots.length > itemsMax) return slots
+      }
+      // Seek past a common prefix if it covers at least half of this step's keys. A prefix with fewer keys is likely to
+      // end soon anyway.
+      if (rolledUp === undefined || !isHalfBelow(keys, rolledUp)) continue
+      const bound = reverse ? rolledUp : afterPrefix(rolledUp)
+      if (bound === undefined) break
+      scan.seek(bound)
+    }
+    return slots
+  }
+
+  /** Like `slots`, but returns only keys that match. */
+  async matching(
+    { itemsMax, revision, keysOnly, separator }: ListQuery,
+    matches: (key: KeyString) => boolean,
+    scan: KeyScan,
+  ): Promise<readonly PageSlot[]> {
+    assert(separator === undefined, 'a search cannot use a separator')
+    const slots: PageSlot[] = []
+    for (let searched = 0; ;) {
+      const { found, count, last } = await this.#throttledScan.turn(() => scan.search(KEYS_PER_COUNT, matches))
+      if (count === 0) return slots
+      for (const slot of await this.locationsAt(found, revision, keysOnly))
+        if (slot !== undefined) slots.push({ kind: 'record', ...slot })
+      searched += count
+      if (slots.length > itemsMax) return slots
+      if (searched >= KEYS_SEARCHED) return [...slots, { kind: 'end', key: last }]
+    }
+  }
+
+  /** Builds a page from the items that fit, and loads their records. */
+  async pageOf({ range, reverse, itemsMax, bytesMax }: ListQuery, slots: readonly PageSlot[]): Promise<ListPage> {
+    const wanted = slots.slice(0, itemsMax).filter((slot) => slot.kind === 'record')
+    const items: ListItem[] = []
+    let records: readonly KeyRecord[] = []
+    let recordsBefore = 0
+    let nth = 0
+    let bytes = 0
+    for (const slot of slots) {
+      if (items.length === itemsMax || slot.kind === 'end') return { items, rest: restFrom(slot, range, reverse) }
+      let item: ListItem
+      if (slot.kind === 'prefix') item = slot
+      else {
+        if (nth === recordsBefore + records.length) {
+          this.#assertOpen()
+          const from = nth
+          records = await this.#throttledScan.turn(() => this.state.nextRecords(wanted, from))
+          recordsBefore = from
+        }
+        item = { kind: 'record', record: records[nth++ - recordsBefore]! }
+      }
+      bytes += sizeOf(item)
+      if (items.length > 0 && bytes > bytesMax) return { items, rest: restFrom(slot, range, reverse) }
+      items.push(item)
+    }
+    return { items, rest: undefined }
+  }
+
+  async locationsAt(
+    keys: readonly ScannedKey[],
+    revision: Revision,
+    keysOnly = false,
+  ): Promise<readonly (RecordLocation | undefined)[]> {
+    this.#assertOpen()
+    return await this.state.locationsAt(keys, revision, keysOnly)
+  }
+}
+
+function prefixOf(key: KeyString, { text, offset }: { text: KeyString; offset: number }): KeyString | undefined {
+  const at = key.indexOf(text, offset)
+  return at === -1 ? undefined : key.slice(0, at + text.length)
+}
+
+const isHalfBelow = (keys: readonly ScannedKey[], prefix: KeyString): boolean =>
+  keys.at(-1)!.key.startsWith(prefix) && keys[keys.length >>> 1]!.key.startsWith(prefix)
+
+/** Returns the range that remains when `slot` is the next item. */
+function restFrom(slot: PageSlot, { from, to }: KeyRange, reverse: boolean): KeyRange {
+  if (slot.kind === 'end') return reverse ? { from, to: slot.key } : { from: `${slot.key}\0`, to }
+  if (slot.kind === 'record') return reverse ? { from, to: `${slot.key}\0` } : { from: slot.key, to }
+  const { prefix } = slot
+  if (!reverse) return { from: prefix > from ? prefix : from, to }
+  const end = afterPrefix(prefix)
+  return { from, to: end === undefined || (to !== undefined && to < end) ? to : end }
+}
+
+const sizeOf = (item: ListItem): number =>
+  item.kind === 'prefix' ? item.prefix.length : item.record.key.length + (item.record.value?.length ?? 0)
