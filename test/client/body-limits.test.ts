@@ -145,6 +145,7 @@ describe('a batch that a proxy rejects as too large', () => {
 
     proxy.bytesMax = Infinity
     skippedMs = 60_000
+    await client.put('key', 'replaces the first session')
     proxy.accepted.length = 0
     await burst()
     expect(proxy.accepted).toHaveLength(1)

@@ -1,6 +1,7 @@
 // Tests that writes in a session are retried after any failure and applied exactly once.
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
+import { WIRE_LIMITS } from '../../src/api/limits.ts'
 import { ClientSession, SESSION } from '../../src/client/sessions/session.ts'
 import { setIssuer } from '../../src/client/errors/issuer.ts'
 import { Prng } from '../../src/lib/prng.ts'
@@ -214,7 +215,7 @@ describe('a session', () => {
   })
 
   test('acknowledges in order, and bounds the results that the store keeps', () => {
-    const session = new ClientSession('0000000000000001', 0)
+    const session = new ClientSession('0000000000000001', SESSION.ttlMs, 0)
     const numbers = Array.from({ length: SESSION.windowMax }, () => session.take())
     expect(session.hasCapacity).toBe(false)
     session.resolve(numbers[1]!)
@@ -224,13 +225,13 @@ describe('a session', () => {
     expect(session.hasCapacity).toBe(true)
   })
 
-  test('is used only while it cannot have expired', () => {
-    const session = new ClientSession('0000000000000001', 1_000)
-    expect(session.isUsable(1_000 + SESSION.usableMs - 1)).toBe(true)
-    expect(session.isUsable(1_000 + SESSION.usableMs)).toBe(false)
+  test.each([SESSION.firstTtlMs, SESSION.ttlMs])('with a TTL of %i ms outlives every write that it takes', (ttlMs) => {
+    const session = new ClientSession('0000000000000001', ttlMs, 1_000)
+    const usableMs = 0.9 * ttlMs - WIRE_LIMITS.timeoutMsMax
+    session.take()
+    expect([usableMs - 1, usableMs].map((ms) => session.isUsable(1_000 + ms))).toEqual([true, false])
     session.used(5_000)
-    expect(session.isUsable(1_000 + SESSION.usableMs)).toBe(true)
-    expect(SESSION.usableMs + 60_000).toBeLessThanOrEqual(SESSION.ttlMs * 0.9)
+    expect(session.isUsable(1_000 + usableMs)).toBe(true)
   })
 })
 

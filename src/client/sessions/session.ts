@@ -3,22 +3,26 @@
 // section 6.3).
 import { assert } from '../../lib/assert.ts'
 import type { SessionId } from '../../api/commands.ts'
+import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { StoreIdentity } from '../../api/store-identity.ts'
 
 export const SESSION = {
   /** The store expires a session after this much idle time. */
   ttlMs: 300_000,
-  /**
-   * How long the client keeps using a session after sending the last successful request. It is 90% of the TTL minus the
-   * maximum write timeout, so every write finishes before its session expires.
-   */
-  usableMs: 210_000,
+  /** The TTL of a client's first session. It is short, because many clients write once and are never closed. */
+  firstTtlMs: 80_000,
   /**
    * Maximum gap between the lowest unresolved sequence number and the next one. The store keeps 1,000 results per
    * session.
    */
   windowMax: 900,
 } as const
+
+/**
+ * How long a session takes new writes after its last use. Even a write with the longest timeout then ends before the
+ * session expires. A tenth of the TTL allows for the difference between the clocks.
+ */
+const usableMsOf = (ttlMs: number): number => 0.9 * ttlMs - WIRE_LIMITS.timeoutMsMax
 
 export class ClientSession {
   readonly id: SessionId
@@ -29,21 +33,37 @@ export class ClientSession {
   /** Resolved numbers above `#lowest`. The set stays small, because most responses arrive in order. */
   readonly #resolvedAbove = new Set<number>()
   #next = 1
-  #usableUntilMs: number
+  readonly #ttlMs: number
+  /** When the last successful request was sent. The store counts the TTL from a later time. */
+  #usedAtMs: number
+  /** From this time, the client has proved to be long-lived, and deserves a session with the full TTL. */
+  readonly #outgrownAtMs: number
 
-  constructor(id: SessionId, usedAtMs: number, store?: StoreIdentity) {
+  constructor(id: SessionId, ttlMs: number, openedAtMs: number, store?: StoreIdentity) {
     this.id = id
     this.store = store
-    this.#usableUntilMs = usedAtMs + SESSION.usableMs
+    this.#ttlMs = ttlMs
+    this.#usedAtMs = openedAtMs
+    this.#outgrownAtMs = ttlMs < SESSION.ttlMs ? openedAtMs + usableMsOf(ttlMs) : Infinity
   }
 
+  /** Whether new writes may get numbers. An outgrown session continues until no write depends on it. */
   isUsable(nowMs: number): boolean {
-    return nowMs < this.#usableUntilMs
+    return nowMs < this.#usedAtMs + usableMsOf(this.#ttlMs) && (nowMs < this.#outgrownAtMs || !this.isIdle)
+  }
+
+  hasExpired(nowMs: number): boolean {
+    return nowMs >= this.#usedAtMs + this.#ttlMs
   }
 
   /** Records a response to a request that was sent in this session at `sentAtMs`. */
   used(sentAtMs: number): void {
-    this.#usableUntilMs = Math.max(this.#usableUntilMs, sentAtMs + SESSION.usableMs)
+    this.#usedAtMs = Math.max(this.#usedAtMs, sentAtMs)
+  }
+
+  /** Whether all numbers are resolved. */
+  get isIdle(): boolean {
+    return this.#lowest === this.#next
   }
 
   get hasCapacity(): boolean {
