@@ -82,6 +82,25 @@ describe('the leader', () => {
     expect(asked().at(-1)).toBe(url('a'))
   })
 
+  test('is followed in a re-created cluster that had no leader at first', async () => {
+    let id = 'old'
+    for (const [at, node] of Object.entries(nodes))
+      nodes[at] = async (request) => {
+        const response = await node(request)
+        return { ...response, headers: { ...response.headers, 'quorate-store': `main ${id}` } }
+      }
+    const client = connect()
+    await client.get('k')
+    Object.assign(cluster, { leader: undefined, term: 6 })
+    await client.get('k')
+    id = 'new'
+    Object.assign(cluster, { leader: 'a', term: 1 })
+    const told: unknown[] = []
+    client.on('leader', ({ name }) => told.push(name))
+    await client.get('k')
+    expect(told).toEqual(['a'])
+  })
+
   test('is avoided for a while if it refuses connections, then retried', async () => {
     const client = connect()
     for (let call = 0; call < 4; call++) await client.get('k')

@@ -29,6 +29,8 @@ export interface NodeHeaders {
   readonly name: string
   readonly leaderName: string | undefined
   readonly term: number
+  /** Undefined if the node does not report the ID of its store. */
+  readonly storeId?: string | undefined
 }
 
 const LIMITS = {
@@ -58,6 +60,8 @@ export class Endpoints {
   #leaderName: string | undefined
   #leaderNamedAtMs = -Infinity
   #term = -1
+  /** The store to which the term belongs. The terms of a re-created cluster start again. */
+  #storeId: string | undefined
   /**
    * Called when a node responds for the first time, when an endpoint starts failing, and when the leader has no known
    * endpoint.
@@ -167,7 +171,11 @@ export class Endpoints {
       this.onChange?.()
       return
     }
-    // The presumed leader is trusted even if it reports a lower term, because the cluster may have been re-created.
+    if (headers.storeId !== undefined && headers.storeId !== this.#storeId) {
+      if (this.#storeId !== undefined) this.#term = -1
+      this.#storeId = headers.storeId
+    }
+    // The presumed leader is trusted even if it reports a lower term, because older nodes do not name their store.
     const isLeaderItself = formerName !== undefined && formerName === formerLeader
     endpoint.name = headers.name
     if (headers.term >= this.#term || isLeaderItself) {

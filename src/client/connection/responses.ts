@@ -5,6 +5,7 @@ import { isObject, isCount, type JsonObject } from '../../lib/objects.ts'
 import { MEMBER_NAME } from '../../lib/identifiers.ts'
 import { ERRORS, type Outcome } from '../../api/errors.ts'
 import { isRetryableClientCode, type ClientErrorCode } from '../errors/client-error.ts'
+import { parseStoreIdentity } from '../../api/store-identity.ts'
 import type { NodeHeaders } from './endpoints.ts'
 import { decodeText, GetResult, OCTET_STREAM, type Entry, type EntryFacts } from '../entries/entry.ts'
 import { entryOfJson, isTime } from '../entries/json.ts'
@@ -78,7 +79,7 @@ export function nodeHeaders(response: ResponseHead): NodeHeaders | undefined {
   const term = numberHeader(response, 'quorate-term')
   if (name === undefined || !MEMBER_NAME.test(name) || term === undefined) return undefined
   if (leaderName !== undefined && !MEMBER_NAME.test(leaderName)) return undefined
-  return { name, leaderName, term }
+  return { name, leaderName, term, storeId: parseStoreIdentity(header(response, 'quorate-store') ?? '').id }
 }
 
 /** Returns the store revision that the response reflects. */
