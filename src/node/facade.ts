@@ -186,7 +186,19 @@ export interface NodeWatchRequest {
   readonly honorsFloor?: boolean
   /** True if the watch belongs to a lock waiter. It may then use the capacity that is reserved for lock waiters. */
   readonly isForLock?: boolean
+  /** Start at `fromRevision` only when this node's state is known to be recent, if necessary after a read index. */
+  readonly needsFreshState?: boolean
+  /** Also report progress while catching up, and on reaching the head. */
+  readonly reportsCatchUp?: boolean
+  /** Also report progress periodically while events are being delivered. */
+  readonly wantsHeartbeat?: boolean
   readonly timeoutMs: number
+}
+
+/** The latest revision that a node had applied at a time on its monotonic clock. */
+export interface WatchHead {
+  readonly revision: number
+  readonly atMs: number
 }
 
 /**
@@ -205,9 +217,9 @@ export interface WatchSink {
   onEvents(revision: number, events: readonly NodeWatchEvent[], isPartial?: boolean): boolean
   /**
    * Reports that everything up to this revision has been delivered. Called when the watch starts, and periodically
-   * while it is idle.
+   * while it is idle. The revision is above the head if the watch starts in the future.
    */
-  onProgress(revision: number): boolean
+  onProgress(revision: number, head?: WatchHead): boolean
   onCompacted(compactRevision: number): void
   /** The sink is too slow. The watch can be resumed from this revision. */
   onLagging(revision: number): void
@@ -218,6 +230,8 @@ export interface WatchHandle {
   resume(): void
   /** Calls `onProgress` as soon as everything applied so far has been delivered. */
   report(): void
+  /** Everything up to this revision has been delivered. Undefined before the first event could be. */
+  reached?(): number | undefined
   cancel(): void
 }
 

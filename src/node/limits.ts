@@ -68,13 +68,14 @@ export const LIMITS = {
   /** The window of recent events that is kept while watches exist, for readers that pause briefly. */
   watchWindowBytesMax: 4 * MiB,
   watchWindowRevisionsMax: 4_096,
-  /**
-   * Limits for watches that have fallen behind the event window: the size of each history page, and the number of
-   * concurrent page reads.
-   */
-  watchPageRecordsMin: 32,
+  /** The size of a history page, for watches that have fallen behind the window. */
   watchPageRecordsMax: 1_000,
   watchPageBytesMax: 1 * MiB,
+  /** The latest pages, which are kept while watches catch up. */
+  watchRecentPagesBytesMax: 4 * MiB,
+  /** Summaries of the pages that have been read. With short keys, this covers more than a million changes. */
+  watchOutlineBytesMax: 4 * MiB,
+  /** Pages of entries that are read concurrently, by all watches together. */
   watchPagesMax: 16,
   /** A past revision whose events exceed this size is delivered in parts, if the watch accepts them. */
   watchPartBytes: 4 * MiB,

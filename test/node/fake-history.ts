@@ -10,6 +10,9 @@ import type { StateStore, StateView } from '../../src/node/ports.ts'
 /** A key and its new value. Without a value, the key is deleted. */
 export type FakeWrite = readonly [key: string, value?: string | Uint8Array]
 
+/** A revision with more records is read in parts. */
+const SPLIT_RECORDS = 2_000
+
 export class FakeHistory {
   meta: KvMeta = { ...initialMeta(), revision: 1 }
   records: KeyRecord[] = []
@@ -18,6 +21,8 @@ export class FakeHistory {
   missesRecreatedKeys = false
   /** The number of history reads. */
   historyReads = 0
+  /** The number of records that those reads returned. */
+  recordsRead = 0
   /** While set, all reads reject with this error. */
   failure: Error | undefined
 
@@ -71,17 +76,25 @@ export class FakeHistory {
     }
   }
 
-  async changesFrom(from: number, bounds: { recordsMax: number; bytesMax: number }) {
+  async changesFrom(from: number, bounds: { recordsMax: number; bytesMax: number; fromSub?: number }) {
     this.historyReads++
     this.#check()
     if (from < this.meta.compactRevision) return undefined
-    const all = this.records.filter((record) => record.at.revision >= from)
-    // Like the real store, this returns at least one whole revision.
+    const { fromSub = 0 } = bounds
+    const all = this.records.filter(({ at }) => at.revision > from || (at.revision === from && at.sub >= fromSub))
+    // Like the real store, this returns at least one whole revision, unless that is large.
+    const beyond = all[SPLIT_RECORDS]?.at
+    if (beyond?.revision === from) {
+      this.recordsRead += SPLIT_RECORDS
+      return { records: all.slice(0, SPLIT_RECORDS), through: from - 1, nextSub: beyond.sub }
+    }
     const cut = Math.max(
       Math.min(from, this.meta.revision) + 1,
       all[bounds.recordsMax]?.at.revision ?? this.meta.revision + 1,
     )
-    return { records: all.filter((record) => record.at.revision < cut), through: cut - 1 }
+    const records = all.filter((record) => record.at.revision < cut)
+    this.recordsRead += records.length
+    return { records, through: cut - 1 }
   }
 
   async recordAt(at: { revision: number; sub: number }): Promise<KeyRecord | undefined> {

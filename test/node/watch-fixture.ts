@@ -2,7 +2,7 @@
 // current.
 import type { QuorateError } from '../../src/api/errors.ts'
 import { ALL_KEYS } from '../../src/api/ranges.ts'
-import type { NodeWatchRequest } from '../../src/node/facade.ts'
+import type { Freshness, NodeWatchRequest } from '../../src/node/facade.ts'
 import type { StateStore } from '../../src/node/ports.ts'
 import { WatchHub, type WatchPort } from '../../src/node/watches/watch-hub.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
@@ -13,6 +13,7 @@ export class WatchFixture implements WatchPort {
   readonly clock = new VirtualClock()
   state: FakeHistory
   confirmed = 0
+  freshAtMs: number | undefined
   canServe = true
   readonly leasedKeys = new Set<string>()
   readonly coordination = { hasGrantedLease: (key: string) => this.leasedKeys.has(key) }
@@ -22,12 +23,12 @@ export class WatchFixture implements WatchPort {
 
   constructor(state = new FakeHistory()) {
     this.state = state
-    this.hub = new WatchHub(this.clock, this, {
-      confirm: (_options, done) => {
-        this.confirmed++
-        done(this.rejection ?? { revision: this.state.meta.revision, stalenessMs: undefined })
-      },
-    })
+    this.hub = new WatchHub(this.clock, this, this)
+  }
+
+  confirm(_options: unknown, done: (outcome: Freshness | QuorateError) => void): void {
+    this.confirmed++
+    done(this.rejection ?? { revision: this.state.meta.revision, stalenessMs: undefined })
   }
 
   get store(): StateStore {

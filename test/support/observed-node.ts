@@ -187,6 +187,7 @@ class NodeObserver {
         handle?.resume()
       },
       report: () => handle?.report(),
+      reached: () => (this.isWatchScripted ? undefined : handle?.reached?.()),
       cancel: () => {
         watch.isCancelled = true
         handle?.cancel()

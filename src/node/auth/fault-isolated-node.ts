@@ -3,7 +3,15 @@
 import type { KeyEntry } from '../../api/command-results.ts'
 import type { QuorateError } from '../../api/errors.ts'
 import { contained, type FaultHandler } from '../../lib/contain.ts'
-import type { CoordinationView, Freshness, NodeReadOptions, NodeWatchEvent, WatchHandle, WatchSink } from '../facade.ts'
+import type {
+  CoordinationView,
+  Freshness,
+  NodeReadOptions,
+  NodeWatchEvent,
+  WatchHandle,
+  WatchHead,
+  WatchSink,
+} from '../facade.ts'
 import { GuardedNode } from './guarded-node.ts'
 
 type Args<Method extends keyof GuardedNode> = Parameters<GuardedNode[Method]>
@@ -95,8 +103,8 @@ class FaultIsolatedSink implements WatchSink {
     return this.#run(() => this.#sink.onEvents(revision, events, isPartial)) ?? false
   }
 
-  onProgress(revision: number): boolean {
-    return this.#run(() => this.#sink.onProgress(revision)) ?? false
+  onProgress(revision: number, head?: WatchHead): boolean {
+    return this.#run(() => this.#sink.onProgress(revision, head)) ?? false
   }
 
   onCompacted(compactRevision: number): void {

@@ -33,7 +33,7 @@ export const sinkWithCleanup = (leave: (error?: QuorateError) => void, sink: Wat
   onInitial: (items) => sink.onInitial(items),
   onSync: (revision) => sink.onSync(revision),
   onEvents: (revision, events, isPartial) => sink.onEvents(revision, events, isPartial),
-  onProgress: (revision) => sink.onProgress(revision),
+  onProgress: (revision, head) => sink.onProgress(revision, head),
   onCompacted: (revision) => {
     leave()
     sink.onCompacted(revision)
@@ -52,6 +52,7 @@ export const sinkWithCleanup = (leave: (error?: QuorateError) => void, sink: Wat
 export const handleWithCleanup = (leave: () => void, begun: () => WatchHandle | undefined): WatchHandle => ({
   resume: () => begun()?.resume(),
   report: () => begun()?.report(),
+  reached: () => begun()?.reached?.(),
   cancel: () => {
     leave()
     begun()?.cancel()

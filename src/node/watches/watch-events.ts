@@ -1,4 +1,4 @@
-// The events of one revision, created once and shared by all watchers.
+// The events of one revision. Each event is created once and shared by all watchers.
 import type { ConcurrencyLimiter } from '../../lib/concurrency-limiter.ts'
 import { EMPTY_BYTES } from '../../lib/bytes.ts'
 import type { KeyEntry } from '../../api/command-results.ts'
@@ -25,40 +25,56 @@ interface PreviousSource {
   readonly tryHold: (bytes: number) => boolean
 }
 
+/** One change, with what all watchers of its key share. */
+export class SharedChange {
+  readonly record: KeyRecord
+  #event: NodeWatchEvent | undefined
+  /** The pending read of the previous value. Its result is not kept, because it may be large. */
+  #previous: Promise<KeyEntry | undefined> | undefined
+
+  constructor(record: KeyRecord) {
+    this.record = record
+  }
+
+  get event(): NodeWatchEvent {
+    return (this.#event ??= toEvent(this.record))
+  }
+
+  previous({ store, reads }: PreviousSource): Promise<KeyEntry | undefined> {
+    const { predecessor } = this.record
+    if (predecessor === undefined || predecessor.isTombstone) return Promise.resolve(undefined)
+    return (this.#previous ??= reads
+      .run(() => store.recordAt(predecessor))
+      .then((found) => (found && store.purges.of(found) ? undefined : toEntry(found)))
+      .finally(() => (this.#previous = undefined)))
+  }
+}
+
+/** All changes of an applied revision, or those of a past revision that match a watch. */
 export class RevisionEvents {
   readonly revision: Revision
+  readonly changes: readonly SharedChange[]
   readonly events: readonly NodeWatchEvent[]
   readonly sizeBytes: number
   /** If these events are only a part of the revision, the sub-revision at which the next part starts. */
   readonly nextSub: number | undefined
-  readonly #records: readonly KeyRecord[]
-  /**
-   * Pending reads of previous values, shared by concurrent watchers. Results are not cached, because values may be
-   * large.
-   */
-  readonly #previous = new Map<KeyRecord, Promise<KeyEntry | undefined>>()
 
-  constructor(revision: Revision, records: readonly KeyRecord[], nextSub?: number) {
+  constructor(revision: Revision, changes: readonly SharedChange[], nextSub?: number) {
     this.nextSub = nextSub
     this.revision = revision
-    this.#records = records
-    this.events = records.map(toEvent)
+    this.changes = changes
+    this.events = changes.map(({ event }) => event)
     this.sizeBytes = sizeOf(this.events)
   }
 
   /**
-   * Returns the events that match `wants`, with their previous values. An event whose previous value has been compacted
-   * has none. Once the previous values exceed `bytesMax` in total, the remaining ones are marked as omitted.
-   * If memory runs out, returns an estimate of the bytes needed instead.
+   * Returns the events with their previous values. An event whose previous value has been compacted has none. Once the
+   * previous values exceed `bytesMax` in total, the remaining ones are marked as omitted. If memory runs out, returns
+   * an estimate of the bytes needed instead.
    */
-  async withPrevious(
-    wants: (event: NodeWatchEvent) => boolean,
-    source: PreviousSource,
-  ): Promise<readonly NodeWatchEvent[] | number> {
+  async withPrevious(source: PreviousSource): Promise<readonly NodeWatchEvent[] | number> {
     const { bytesMax, tryHold } = source
-    const picked: number[] = []
-    for (let at = 0; at < this.events.length; at++) if (wants(this.events[at]!)) picked.push(at)
-    const eventBytes = sizeOf(picked.map((at) => this.events[at]!))
+    const { changes, sizeBytes: eventBytes } = this
     const read = { count: 0, bytes: 0, fits: tryHold(eventBytes) }
     if (!read.fits) return eventBytes
     const keep = (entry: KeyEntry | undefined): KeyEntry | undefined => {
@@ -68,65 +84,46 @@ export class RevisionEvents {
     }
     const found: NodeWatchEvent[] = []
     let bytes = 0
-    while (read.count < picked.length) {
+    while (read.count < changes.length) {
       // Start with few reads, because they are wasted if there is no memory.
       const fitting = Math.floor((PREVIOUS_READ_BYTES * read.count) / (read.bytes + 1))
       const count = Math.max(1, Math.min(2 * read.count, fitting, PREVIOUS_READS_MAX))
-      const some = picked.slice(read.count, read.count + count)
+      const some = changes.slice(read.count, read.count + count)
       const isFull = bytes > bytesMax
-      const values = isFull ? [] : await Promise.all(some.map((at) => this.#previousOf(at, source).then(keep)))
+      const values = isFull ? [] : await Promise.all(some.map((change) => change.previous(source).then(keep)))
       read.count += some.length
       // Hold the expected total, so that several watchers do not each read a part and then drop it.
-      const expected = eventBytes + Math.max(read.bytes, Math.min((read.bytes * picked.length) / read.count, bytesMax))
+      const expected = eventBytes + Math.max(read.bytes, Math.min((read.bytes * changes.length) / read.count, bytesMax))
       if (!read.fits || !tryHold(Math.ceil(expected))) return Math.ceil(ESTIMATE_MARGIN * expected)
-      for (const [order, at] of some.entries()) {
+      for (const [order, { event, record }] of some.entries()) {
         const entry = values[order]
         bytes += entry?.value.length ?? 0
-        const event = this.events[at]!
         if (bytes <= bytesMax) found.push({ ...event, previous: entry })
-        else
-          found.push(
-            this.#records[at]!.predecessor?.isTombstone === false ? { ...event, isPreviousOmitted: true } : event,
-          )
+        else found.push(record.predecessor?.isTombstone === false ? { ...event, isPreviousOmitted: true } : event)
       }
     }
     return found
   }
 
-  /** If a matching event has a purged value, returns the first revision from which its key can be watched. */
-  purgedBelow(wants: (event: NodeWatchEvent) => boolean, { purges }: StateStore): Revision | undefined {
+  /** If an event has a purged value, returns the first revision from which its key can be watched. */
+  purgedBelow({ purges }: StateStore): Revision | undefined {
     if (purges.lastIndex === 0) return undefined
-    for (const [at, record] of this.#records.entries()) {
+    for (const { record } of this.changes) {
       const purge = purges.of(record)
-      if (purge !== undefined && wants(this.events[at]!)) return readableFrom(purge, record)
+      if (purge !== undefined) return readableFrom(purge, record)
     }
     return undefined
   }
-
-  #previousOf(at: number, { store, reads }: PreviousSource): Promise<KeyEntry | undefined> {
-    const record = this.#records[at]!
-    const { predecessor } = record
-    if (predecessor === undefined || predecessor.isTombstone) return Promise.resolve(undefined)
-    const known = this.#previous.get(record)
-    if (known !== undefined) return known
-    const fetching = reads
-      .run(() => store.recordAt(predecessor))
-      .then((found) => (found && store.purges.of(found) ? undefined : toEntry(found)))
-    this.#previous.set(record, fetching)
-    const forget = (): void => void this.#previous.delete(record)
-    fetching.then(forget, forget)
-    return fetching
-  }
 }
 
-/** Groups records by revision. They must be in order and consist of whole revisions. */
-export function byRevision(records: readonly KeyRecord[]): RevisionEvents[] {
+/** Groups changes by revision. They must be in order. */
+export function byRevision(changes: readonly SharedChange[]): RevisionEvents[] {
   const revisions: RevisionEvents[] = []
-  for (let from = 0; from < records.length;) {
-    const { revision } = records[from]!.at
+  for (let from = 0; from < changes.length;) {
+    const { revision } = changes[from]!.record.at
     let to = from + 1
-    while (to < records.length && records[to]!.at.revision === revision) to++
-    revisions.push(new RevisionEvents(revision, records.slice(from, to)))
+    while (to < changes.length && changes[to]!.record.at.revision === revision) to++
+    revisions.push(new RevisionEvents(revision, changes.slice(from, to)))
     from = to
   }
   return revisions

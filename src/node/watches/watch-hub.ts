@@ -9,9 +9,10 @@ import { LIMITS } from '../limits.ts'
 import type { WatchLimits } from '../node-options.ts'
 import type { PinPort } from '../reads/revision-pin.ts'
 import type { Clock } from '../ports.ts'
-import type { Reads } from '../reads/reads.ts'
 import { overloaded, shuttingDown } from '../errors.ts'
-import { byRevision, ownRecord, PREVIOUS_READS_MAX } from './watch-events.ts'
+import { byRevision, ownRecord, PREVIOUS_READS_MAX, SharedChange } from './watch-events.ts'
+import { CatchUpPacer } from './catch-up-pacer.ts'
+import { SharedHistory } from './shared-history.ts'
 import { RecentDeletions } from './compacted-history.ts'
 import { WatchIndex } from './watch-index.ts'
 import { WatchWindow } from './watch-window.ts'
@@ -23,8 +24,6 @@ export interface WatchPort extends PinPort {
   readonly coordination: Pick<CoordinationState, 'hasGrantedLease'>
 }
 
-/** An idle watch receives a progress notification this often. */
-export const PROGRESS_MS = 5_000
 /** The interval between two scans for idle watches. */
 const IDLE_CHECK_MS = 1_000
 
@@ -33,10 +32,12 @@ export class WatchHub {
   readonly ended: Record<WatchEnd, number> = { client: 0, lagging: 0, compacted: 0, failed: 0 }
   readonly #clock: Clock
   readonly #port: WatchPort
-  readonly #reads: Pick<Reads, 'confirm'>
+  readonly #reads: WatchSource['reads']
   readonly #index = new WatchIndex()
   readonly #watchers = new Set<NodeWatcher>()
   readonly #window: WatchWindow
+  readonly #pacer: CatchUpPacer
+  readonly #history: SharedHistory
   readonly #deletions: RecentDeletions
   readonly #lagBytesMax: number
   readonly #responseBytesMax: number
@@ -52,7 +53,7 @@ export class WatchHub {
   constructor(
     clock: Clock,
     port: WatchPort,
-    reads: Pick<Reads, 'confirm'>,
+    reads: WatchSource['reads'],
     limits: Partial<WatchLimits> = {},
     responseBytesMax = Infinity,
   ) {
@@ -61,6 +62,8 @@ export class WatchHub {
     this.#port = port
     this.#reads = reads
     this.#window = new WatchWindow(limits)
+    this.#pacer = new CatchUpPacer(clock)
+    this.#history = new SharedHistory(port, this.#pacer)
     this.#lagBytesMax = limits.watcherLagBytesMax ?? LIMITS.watcherLagBytesMax
     this.#revision = port.store.meta.revision
     this.#deletions = new RecentDeletions(this.#revision)
@@ -92,7 +95,7 @@ export class WatchHub {
     this.#raiseFloor(meta)
     this.#deletions.note(changes)
     if (this.#watchers.size > 0) {
-      for (const events of byRevision(changes.map((change) => ownRecord(change.record)))) {
+      for (const events of byRevision(changes.map((change) => new SharedChange(ownRecord(change.record))))) {
         this.#window.push(events)
         this.#revision = events.revision
         this.#index.offer(events)
@@ -101,6 +104,7 @@ export class WatchHub {
     this.#revision = meta.revision
     if (meta.compactRevision === this.#compactRevision) return
     this.#compactRevision = meta.compactRevision
+    this.#history.dropPages()
     for (const watcher of this.#watchers) watcher.onCompacted(meta.compactRevision)
   }
 
@@ -115,6 +119,7 @@ export class WatchHub {
     this.#revision = meta.revision
     this.#compactRevision = meta.compactRevision
     this.#window.reset(meta.revision)
+    this.#history.dropPages()
     this.#deletions.reset(meta.revision)
     for (const watcher of this.#watchers) watcher.onInstalled(before)
   }
@@ -124,7 +129,8 @@ export class WatchHub {
     this.#nowMs = this.#clock.now()
     if (this.#nowMs - this.#idleCheckedAtMs < IDLE_CHECK_MS) return
     this.#idleCheckedAtMs = this.#nowMs
-    for (const watcher of this.#watchers) watcher.remind(this.#nowMs - PROGRESS_MS)
+    this.#history.sweep()
+    for (const watcher of this.#watchers) watcher.remind()
   }
 
   /** Ends all watches when the node stops. Each live watch first receives the revision to resume from. */
@@ -184,6 +190,8 @@ export class WatchHub {
         return hub.#nowMs
       },
       window: this.#window,
+      history: this.#history,
+      pacer: this.#pacer,
       deletions: this.#deletions,
       lagBytesMax: this.#lagBytesMax,
       responseBytesMax: this.#responseBytesMax,

@@ -3,6 +3,7 @@
 import type { KeyRange } from '../../api/commands.ts'
 import { afterPrefix, isInRange, singleKeyOf } from '../../api/ranges.ts'
 import type { KeyString } from '../../lib/bytes.ts'
+import type { KeyRecord } from '../../kv/types.ts'
 import type { NodeWatchEvent, NodeWatchRequest } from '../facade.ts'
 import { type RevisionEvents, sizeOf } from './watch-events.ts'
 
@@ -26,18 +27,12 @@ export class WatchGroup {
     this.wantsPrevious = wantsPrevious
   }
 
-  wants(event: NodeWatchEvent): boolean {
-    return isInRange(this.range, event.entry.key) && this.wantsKind(event)
+  wants({ key, value }: KeyRecord): boolean {
+    return isInRange(this.range, key) && this.only !== (value === undefined ? 'put' : 'delete')
   }
 
   wantsKind(event: NodeWatchEvent): boolean {
     return this.only === undefined || this.only === event.kind
-  }
-
-  /** The matching events of a revision. Returns the shared array when all match. */
-  pick(revision: RevisionEvents): readonly NodeWatchEvent[] {
-    const { events } = revision
-    return events.every((event) => this.wants(event)) ? events : events.filter((event) => this.wants(event))
   }
 
   offer(revision: RevisionEvents, events: readonly NodeWatchEvent[]): void {

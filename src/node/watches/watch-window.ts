@@ -1,14 +1,18 @@
-// Buffers the events of recent revisions, for watchers that pause briefly or start slightly in the past. The window is
+// Buffers the changes of recent revisions, for watchers that pause briefly or start slightly in the past. The window is
 // limited by size and by count. Older revisions are read from the state.
-import type { Revision } from '../../kv/types.ts'
+import type { Revision, RevisionId } from '../../kv/types.ts'
 import { LIMITS } from '../limits.ts'
 import type { WatchLimits } from '../node-options.ts'
+import { ChangePage, spanContains } from './change-page.ts'
 import type { RevisionEvents } from './watch-events.ts'
 
+/** A full window has about this many pages, and evicts one at a time. */
+const PAGES = 16
+
 export class WatchWindow {
-  /** One slot for each revision after `#base`, without gaps. The slots before `#head` have been evicted. */
-  #revisions: (RevisionEvents | undefined)[] = []
-  #head = 0
+  /** Oldest first, without gaps. They consist of whole revisions. */
+  #pages: ChangePage[] = []
+  /** The revision before the first page. */
   #base: Revision = 0
   #bytes = 0
   readonly #bytesMax: number
@@ -21,39 +25,35 @@ export class WatchWindow {
 
   /** Removes all revisions up to this one. */
   reset(revision: Revision): void {
-    this.#revisions = []
-    this.#head = 0
+    this.#pages = []
     this.#base = revision
     this.#bytes = 0
   }
 
-  push(events: RevisionEvents): void {
-    if (events.revision !== this.#base + this.#revisions.length + 1) this.reset(events.revision - 1)
-    this.#revisions.push(events)
-    this.#bytes += events.sizeBytes
-    while (this.#isTooLarge()) {
-      this.#bytes -= this.#revisions[this.#head]!.sizeBytes
-      this.#revisions[this.#head++] = undefined
-    }
-    if (this.#head >= this.#revisionsMax) {
-      this.#revisions = this.#revisions.slice(this.#head)
-      this.#base += this.#head
-      this.#head = 0
+  push({ revision, changes, sizeBytes }: RevisionEvents): void {
+    if (revision !== (this.#pages.at(-1)?.end.revision ?? this.#base + 1)) this.reset(revision - 1)
+    let page = this.#pages.at(-1)
+    if (page === undefined || this.#isFull(page)) this.#pages.push((page = new ChangePage({ revision, sub: 0 })))
+    page.append(changes, { revision: revision + 1, sub: 0 })
+    this.#bytes += sizeBytes
+    while (this.#bytes > this.#bytesMax || revision - this.#base > this.#revisionsMax) {
+      const evicted = this.#pages.shift()!
+      this.#bytes -= evicted.sizeBytes
+      this.#base = evicted.end.revision - 1
     }
   }
 
   /** Whether all revisions after this one are present. */
   covers(position: Revision): boolean {
-    return position >= this.#base + this.#head
+    return position >= this.#base
   }
 
-  /** The revision after this one. Undefined if it has been evicted or does not exist yet. */
-  after(position: Revision): RevisionEvents | undefined {
-    return this.covers(position) ? this.#revisions[position - this.#base] : undefined
+  /** The page with this position. Undefined if it has been evicted or does not exist yet. */
+  find(at: RevisionId): ChangePage | undefined {
+    return this.covers(at.revision - 1) ? this.#pages.findLast((page) => spanContains(page, at)) : undefined
   }
 
-  #isTooLarge(): boolean {
-    const count = this.#revisions.length - this.#head
-    return count > 0 && (this.#bytes > this.#bytesMax || count > this.#revisionsMax)
+  #isFull({ sizeBytes, start, end }: ChangePage): boolean {
+    return sizeBytes * PAGES >= this.#bytesMax || (end.revision - start.revision) * PAGES >= this.#revisionsMax
   }
 }

@@ -2,21 +2,22 @@
 // from the window of recent revisions or from the stored history, so a slow reader costs no memory. The same holds
 // for events that do not fit in the memory budget: the watcher drops them, waits for memory, and reads them again.
 import { QuorateError } from '../../api/errors.ts'
-import { isInRange } from '../../api/ranges.ts'
-import { assert } from '../../lib/assert.ts'
 import { type Deferred, deferred } from '../../lib/deferred.ts'
 import type { ConcurrencyLimiter } from '../../lib/concurrency-limiter.ts'
-import type { KeyRecord, Revision } from '../../kv/types.ts'
+import type { Revision, RevisionId } from '../../kv/types.ts'
 import type { NodeWatchEvent, WatchHandle, NodeWatchRequest, WatchSink } from '../facade.ts'
 import { LIMITS } from '../limits.ts'
 import { RangePager } from '../reads/listings.ts'
 import { RevisionPin } from '../reads/revision-pin.ts'
-import type { HistoryPage, ListItem } from '../ports.ts'
+import type { ListItem } from '../ports.ts'
 import { type Reads, toEntry } from '../reads/reads.ts'
 import { notReady, stateUnreadable } from '../errors.ts'
-import { byRevision, entrySize, RevisionEvents, sizeOf } from './watch-events.ts'
+import { byRevision, entrySize, RevisionEvents, type SharedChange } from './watch-events.ts'
 import type { GroupMember, WatchGroup } from './watch-index.ts'
 import { resumeAfterCompaction, type HistorySource } from './compacted-history.ts'
+import type { CatchUpPacer } from './catch-up-pacer.ts'
+import type { ChangeSelection } from './change-page.ts'
+import type { SharedHistory } from './shared-history.ts'
 import type { WatchWindow } from './watch-window.ts'
 
 /** `client` means that the watch was cancelled or its connection closed. `failed` includes a node shutdown. */
@@ -27,18 +28,38 @@ export interface WatchSource extends HistorySource {
   /** All live watches have received everything up to this revision. */
   readonly revision: Revision
   readonly window: WatchWindow
+  readonly history: SharedHistory
+  readonly pacer: CatchUpPacer
   /** Limits the undelivered events of a paused watch. */
   readonly lagBytesMax: number
   /** Limits a revision that must be delivered whole. */
   readonly responseBytesMax: number
-  /** Limits concurrent reads of history pages. */
+  /** Limits concurrent listings: of initial entries, and of ranges whose history has been compacted. */
   readonly pageReads: ConcurrencyLimiter
   readonly previousReads: ConcurrencyLimiter
   readonly canServe: boolean
   /** The time of the last sweep, which is precise enough to find idle watches. */
   readonly nowMs: number
-  readonly reads: Pick<Reads, 'confirm'>
+  readonly reads: Pick<Reads, 'confirm' | 'freshAtMs'>
   onEnded(watcher: NodeWatcher, reason: WatchEnd): void
+}
+
+/** An idle watch receives a progress notification this often. */
+const PROGRESS_MS = 5_000
+/** The same for a watch that is catching up, so that little is lost if its connection breaks. */
+const CATCH_UP_PROGRESS_MS = 1_000
+/** A state that was current this recently needs no read index (see `needsFreshState`). */
+const FRESH_MS = 1_000
+/** What the pacer is charged for searching a page, and for passing a revision to the sink, in addition to its size. */
+const STEP_BYTES = 512
+const DELIVERY_BYTES = 2_048
+
+/** The matching changes of a revision that spans several pages. */
+interface Collected {
+  readonly changes: SharedChange[]
+  bytes: number
+  /** Where the search continues. */
+  next: RevisionId
 }
 
 const INITIAL_PAGE = { itemsMax: LIMITS.watchInitialItemsMax, bytesMax: LIMITS.watchInitialBytesMax }
@@ -75,10 +96,15 @@ export class NodeWatcher implements WatchHandle, GroupMember {
   #owesProgress = false
   #isCatchingUp = false
   /**
-   * The number of records in the next history page. It stays small for a reader that pauses often, because undelivered
-   * records must be read again.
+   * True while a live watch reads the previous values of a new revision, or waits for memory. It is not paced, so it
+   * does not queue behind the watches that have fallen behind.
    */
-  #pageRecords: number = LIMITS.watchPageRecordsMin
+  #isNearlyLive = false
+  /** Belongs to the revision after `#position`. It is kept only while `#catchUp` runs. */
+  #collected: Collected | undefined
+  /** The head in the latest progress notification, until the reader has received that revision. Otherwise 0. */
+  #announcedHead: Revision = 0
+  /** When the reader last received anything, or a progress notification if it `wantsHeartbeat`. */
   #sentAtMs = 0
   /** The size of the events that were dropped for lack of memory, or 0. */
   #neededBytes = 0
@@ -100,13 +126,15 @@ export class NodeWatcher implements WatchHandle, GroupMember {
   start(): void {
     this.onFloor(this.#source.store.meta.advance?.floor ?? 0)
     if (this.#stage !== 'starting') return
-    const { fromRevision, wantsInitial, timeoutMs } = this.#request
-    if (fromRevision !== undefined) return this.#startAt(fromRevision)
+    const { fromRevision, wantsInitial, needsFreshState = false, timeoutMs } = this.#request
+    const isFresh = this.#source.nowMs - (this.#source.reads.freshAtMs ?? -Infinity) <= FRESH_MS
+    if (fromRevision !== undefined && (isFresh || !needsFreshState)) return this.#startAt(fromRevision)
     const options = { consistency: 'linearizable', maxStaleMs: undefined, minRevision: undefined, timeoutMs } as const
     this.#source.reads.confirm(options, (outcome) => {
       if (this.#stage !== 'starting') return
       if (outcome instanceof QuorateError) return this.fail(outcome)
-      if (wantsInitial) void this.#list()
+      if (fromRevision !== undefined) this.#startAt(fromRevision)
+      else if (wantsInitial) void this.#list()
       else this.#begin(outcome.revision)
     })
   }
@@ -116,7 +144,13 @@ export class NodeWatcher implements WatchHandle, GroupMember {
     if (this.#stage !== 'paused') return
     this.#position = this.#reached
     this.#stage = 'catching-up'
+    // A reader that is paused at every sweep would otherwise receive no heartbeat.
+    if (this.#request.wantsHeartbeat === true) this.remind()
     void this.#catchUp()
+  }
+
+  reached(): Revision | undefined {
+    return this.#stage === 'starting' || this.#stage === 'listing' ? undefined : this.#reached
   }
 
   report(): void {
@@ -139,6 +173,7 @@ export class NodeWatcher implements WatchHandle, GroupMember {
       if (!this.group.wantsPrevious && this.#tryHold(sizeBytes)) return this.#deliver(applied, events)
       this.#position = Math.max(this.#position, revision - 1)
       this.#stage = 'catching-up'
+      this.#isNearlyLive = true
       void this.#catchUp()
     } else if (this.#stage === 'paused') {
       if (!this.#isBehind) this.#position = Math.max(this.#position, revision - 1)
@@ -179,9 +214,12 @@ export class NodeWatcher implements WatchHandle, GroupMember {
       this.#endCompacted(Math.max(floor, this.#source.store.meta.compactRevision))
   }
 
-  /** Sends a progress notification if the watch has received nothing since `silentSinceMs`. */
-  remind(silentSinceMs: number): void {
-    if (this.#stage === 'live' && this.#sentAtMs <= silentSinceMs) this.#progress()
+  /** Sends a progress notification if one is due. Called periodically. */
+  remind(): void {
+    const isReported = this.#stage === 'catching-up' && this.#request.reportsCatchUp === true
+    if (this.#stage !== 'live' && !isReported) return
+    const intervalMs = isReported && !this.#isNearlyLive ? CATCH_UP_PROGRESS_MS : PROGRESS_MS
+    if (this.#source.nowMs - this.#sentAtMs >= intervalMs) this.#progress()
   }
 
   /** Sends the position to resume from, then the error. Called when the node stops. */
@@ -276,8 +314,8 @@ export class NodeWatcher implements WatchHandle, GroupMember {
   }
 
   /**
-   * Delivers past revisions, then goes live. Only one call runs at a time. It is synchronous while the window covers
-   * all revisions.
+   * Delivers past revisions, then goes live. Only one call runs at a time. It is synchronous while the revisions are in
+   * memory and the pacer permits.
    */
   async #catchUp(): Promise<void> {
     if (this.#isCatchingUp) return
@@ -286,34 +324,97 @@ export class NodeWatcher implements WatchHandle, GroupMember {
       while (this.#stage === 'catching-up') {
         if (this.#position >= this.#source.revision) {
           this.#stage = 'live'
-          if (this.#owesProgress) this.#progress()
+          if (this.#owesProgress || this.#announcedHead > 0) this.#progress()
           break
         }
-        const pending = this.#neededBytes > 0 ? this.#waitForMemory() : this.#sendNext()
+        const pending = this.#step()
         if (pending !== undefined) await pending
       }
     } catch (error) {
       this.#failWith(error)
     } finally {
-      this.#isCatchingUp = false
+      this.#isCatchingUp = this.#isNearlyLive = false
+      this.#collected = undefined
       this.#request.memory?.release()
     }
   }
 
-  /** Returns a promise if the next revision has to be read. */
-  #sendNext(): Promise<void> | undefined {
-    const next = this.#source.window.after(this.#position)
-    if (next === undefined || this.#sub > 0) return this.#source.pageReads.run(() => this.#readPage())
-    return this.#sendPast(next)
+  /** Advances by at most one page. Like the methods below, it returns a promise only if it has to wait. */
+  #step(): Promise<void> | undefined {
+    const { window, history, pacer } = this.#source
+    if (this.#neededBytes > 0) return this.#waitForMemory()
+    if (pacer.isExhausted && !this.#isNearlyLive) return pacer.wait()
+    const at = this.#collected?.next ?? { revision: this.#position + 1, sub: this.#sub }
+    const page = window.find(at) ?? history.find(at)
+    if (page !== undefined) return this.#send(page.select(this.group, at))
+    this.#isNearlyLive = false
+    const end = history.outline.skip(this.group.range, at)
+    if (end !== undefined) return this.#send({ changes: [], end })
+    return history.read(this, at).then((read) => {
+      if (this.#stage !== 'catching-up' || read === 'cancelled') return undefined
+      return read === 'compacted' ? this.#skipCompacted() : this.#send(read.select(this.group, at))
+    })
   }
 
-  /** Returns a promise if previous values have to be read. */
+  #send(selection: ChangeSelection): Promise<void> | undefined {
+    const { changes, end } = selection
+    this.#spend(STEP_BYTES)
+    if (this.#collected !== undefined || end.sub > 0) return this.#collect(selection)
+    return this.#sendRevisions(byRevision(changes).values(), end.revision - 1)
+  }
+
+  /** Delivers the revisions and then advances to `through`, unless one of them cannot be delivered now. */
+  #sendRevisions(revisions: Iterator<RevisionEvents>, through: Revision): Promise<void> | undefined {
+    for (let next = revisions.next(); next.done !== true; next = revisions.next()) {
+      const { revision } = next.value
+      // Nothing was sent if memory ran out, or if the state was replaced while previous values were being read.
+      const mayContinue = (): boolean => this.#stage === 'catching-up' && this.#position >= revision
+      const sending = this.#sendPast(next.value)
+      if (sending !== undefined)
+        return sending.then(() => (mayContinue() ? this.#sendRevisions(revisions, through) : undefined))
+      if (!mayContinue()) return undefined
+    }
+    this.#position = Math.max(this.#position, through)
+    return undefined
+  }
+
+  /** Takes one page of a large revision. Delivers the revision when it is complete, or a part that is large enough. */
+  #collect({ changes, end }: ChangeSelection): Promise<void> | undefined {
+    const { acceptsParts = false, memory } = this.#request
+    const bytesMax = acceptsParts || memory === undefined ? Infinity : this.#source.responseBytesMax
+    if (this.#collected === undefined) this.#position = end.revision - 1
+    const revision = this.#position + 1
+    const collected = this.#collected ?? { changes: [], bytes: 0, next: end }
+    this.#collected = undefined
+    for (const change of changes) {
+      if (change.record.at.revision !== revision) break
+      collected.changes.push(change)
+      collected.bytes += entrySize(change.record)
+    }
+    collected.next = end
+    if (collected.bytes > bytesMax) this.#endCompacted(revision + 1)
+    // The total is unknown. Doubling limits how often the revision is read again.
+    else if (!this.#tryHold(collected.bytes)) this.#neededBytes = Math.min(2 * collected.bytes, bytesMax)
+    else if (end.revision > revision) return this.#sendPast(new RevisionEvents(revision, collected.changes))
+    else if (!acceptsParts || collected.bytes <= LIMITS.watchPartBytes) this.#collected = collected
+    else {
+      // Leave one event for the next part, because only an event can mark the end of the revision.
+      const nextSub = collected.changes.pop()!.record.at.sub
+      return this.#sendPast(new RevisionEvents(revision, collected.changes, nextSub))
+    }
+    return undefined
+  }
+
   #sendPast(revision: RevisionEvents): Promise<void> | undefined {
     if (this.#endsAtPurge(revision)) return undefined
+    this.#spend(DELIVERY_BYTES + revision.sizeBytes)
     if (this.group.wantsPrevious) return this.#sendWithPrevious(revision)
-    const events = this.group.pick(revision)
-    if (this.#tryHold(sizeOf(events))) this.#deliver(revision, events)
+    if (this.#tryHold(revision.sizeBytes)) this.#deliver(revision, revision.events)
     return undefined
+  }
+
+  #spend(bytes: number): void {
+    if (!this.#isNearlyLive) this.#source.pacer.spend(bytes)
   }
 
   #tryHold(bytes: number): boolean {
@@ -327,77 +428,16 @@ export class NodeWatcher implements WatchHandle, GroupMember {
     this.#neededBytes = 0
   }
 
-  async #readPage(): Promise<void> {
-    if (this.#stage !== 'catching-up') return
-    const { store } = this.#source
-    const page = await this.#changesFrom(store, this.#position + 1, this.#sub)
-    if (page === undefined) return
-    if (page.nextSub !== undefined) return this.#readLarge(store, page)
-    assert(page.through > this.#position, `history after revision ${this.#position} ends at ${page.through}`)
-    for (const events of byRevision(page.records)) {
-      if (events.revision <= this.#position) continue
-      const sending = this.#sendPast(events)
-      if (sending !== undefined) await sending
-      // Nothing was sent if memory ran out, or if the state was replaced while previous values were being read.
-      if (this.#stage !== 'catching-up' || this.#position < events.revision) return
-    }
-    this.#position = Math.max(this.#position, page.through)
-    this.#pageRecords = Math.min(2 * this.#pageRecords, LIMITS.watchPageRecordsMax)
-  }
-
-  /** Collects and delivers the revision that starts with this partial page, or its next part. */
-  async #readLarge(store: WatchSource['store'], first: HistoryPage): Promise<void> {
-    const { acceptsParts = false, memory } = this.#request
-    const bytesMax = acceptsParts || memory === undefined ? Infinity : this.#source.responseBytesMax
-    this.#position = first.through
-    const revision = first.through + 1
-    const records: KeyRecord[] = []
-    let bytes = 0
-    let nextSub: number | undefined
-    for (let page: HistoryPage | undefined = first; ;) {
-      for (const record of page.records.filter(({ at }) => at.revision === revision)) {
-        records.push(record)
-        bytes += entrySize(record)
-      }
-      if (bytes > bytesMax) return this.#endCompacted(revision + 1)
-      // The total is unknown. Doubling limits how often the revision is read again.
-      if (!this.#tryHold(bytes)) return void (this.#neededBytes = Math.min(2 * bytes, bytesMax))
-      if (page.nextSub === undefined) break
-      if (acceptsParts && bytes > LIMITS.watchPartBytes) {
-        // Leave one event for the next part, because only an event can mark the end of the revision.
-        nextSub = records.pop()!.at.sub
-        break
-      }
-      page = await this.#changesFrom(store, revision, page.nextSub)
-      if (page === undefined) return
-    }
-    await this.#sendPast(new RevisionEvents(revision, records, nextSub))
-  }
-
-  /**
-   * Drops the changes that do not match immediately, because no reservation covers them. Returns undefined if the
-   * caller must start again from the position, because of a compaction or a new state, or if the watch has ended.
-   */
-  async #changesFrom(store: WatchSource['store'], from: Revision, fromSub: number): Promise<HistoryPage | undefined> {
-    const bounds = { recordsMax: this.#pageRecords, bytesMax: LIMITS.watchPageBytesMax, fromSub }
-    const page = await this.#reading(store, () => store.changesFrom(from, bounds))
-    if (page === 'replaced' || this.#stage !== 'catching-up') return undefined
-    if (page === undefined) await this.#skipCompacted()
-    const { range, only } = this.#request
-    const matches = ({ key, value }: KeyRecord): boolean =>
-      isInRange(range, key) && only !== (value === undefined ? 'put' : 'delete')
-    return page && { ...page, records: page.records.filter(matches) }
-  }
-
   /** Ends the watch if this past revision would deliver a purged value. Skipping the event would leave a gap. */
   #endsAtPurge(revision: RevisionEvents): boolean {
-    const from = revision.purgedBelow((event) => this.group.wants(event), this.#source.store)
+    const from = revision.purgedBelow(this.#source.store)
     if (from !== undefined) this.#endCompacted(from)
     return from !== undefined
   }
 
   async #skipCompacted(): Promise<void> {
-    const next = await this.#resumeAfterCompaction(this.#position + 1)
+    this.#collected = undefined
+    const next = await this.#source.pageReads.run(() => this.#resumeAfterCompaction(this.#position + 1))
     if (this.#stage !== 'catching-up') return
     if (next === undefined) this.#endCompacted(this.#source.store.meta.compactRevision)
     else this.#position = Math.max(this.#position, next - 1)
@@ -406,9 +446,8 @@ export class NodeWatcher implements WatchHandle, GroupMember {
   async #sendWithPrevious(revision: RevisionEvents): Promise<void> {
     const { store } = this.#source
     const bytesMax = this.#request.previousBytesMax ?? LIMITS.watchPreviousBytesMax
-    const wants = (event: NodeWatchEvent): boolean => this.group.wants(event)
     const source = { store, bytesMax, reads: this.#source.previousReads, tryHold: this.#tryHold.bind(this) }
-    const events = await this.#reading(store, () => revision.withPrevious(wants, source))
+    const events = await this.#reading(store, () => revision.withPrevious(source))
     if (typeof events === 'number') this.#neededBytes = events
     else if (events !== 'replaced' && this.#stage === 'catching-up') this.#deliver(revision, events)
   }
@@ -427,23 +466,26 @@ export class NodeWatcher implements WatchHandle, GroupMember {
     if (nextSub === undefined) this.#position = revision
     this.#sub = nextSub ?? 0
     if (events.length === 0) return
-    this.#sentAtMs = this.#source.nowMs
+    if (this.#position >= this.#announcedHead) this.#announcedHead = 0
+    if (this.#request.wantsHeartbeat !== true) this.#sentAtMs = this.#source.nowMs
     if (!this.#sink.onEvents(revision, events, nextSub !== undefined)) this.#pause()
     this.#request.memory?.release()
   }
 
   #progress(): void {
+    const { revision: head, nowMs } = this.#source
     this.#position = this.#reached
-    this.#sentAtMs = this.#source.nowMs
-    this.#owesProgress = false
-    if (!this.#sink.onProgress(this.#position)) this.#pause()
+    this.#sentAtMs = nowMs
+    const isBehind = this.#position < head
+    this.#announcedHead = isBehind && this.#request.reportsCatchUp === true ? head : 0
+    this.#owesProgress &&= isBehind
+    if (!this.#sink.onProgress(this.#position, { revision: head, atMs: nowMs })) this.#pause()
   }
 
   #pause(): void {
     if (this.#isEnded()) return
     this.#isBehind = this.#position < this.#source.revision
     this.#waitingBytes = 0
-    this.#pageRecords = LIMITS.watchPageRecordsMin
     this.#stage = 'paused'
   }
 
@@ -469,6 +511,7 @@ export class NodeWatcher implements WatchHandle, GroupMember {
     if (this.#isEnded()) return
     this.#stage = 'ended'
     this.#listingPause?.resolve()
+    this.#source.history.cancel(this)
     this.#request.memory?.release()
     this.#source.onEnded(this, reason)
     notify()
