@@ -17,3 +17,9 @@ export const LEASE_KEYS_HEADER = 'Quorate-Lease-Keys'
 
 /** On an event stream. If it breaks, the client should wait a random time of up to this many milliseconds. */
 export const RECONNECT_SPREAD_HEADER = 'Quorate-Reconnect-Spread'
+
+/**
+ * With the value `true`, a watch sends progress events even while it is busy, with the node's clock. A client can then
+ * tell how old the events are that it reads.
+ */
+export const HEARTBEAT_HEADER = 'Quorate-Heartbeat'

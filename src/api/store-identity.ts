@@ -18,3 +18,14 @@ export const formatStoreIdentity = ({ name, id }: StoreIdentity): string => (id 
 /** Whether the two are known to be different stores. */
 export const isOtherStore = (a: StoreIdentity | undefined, b: StoreIdentity | undefined): boolean =>
   a !== undefined && b !== undefined && (a.name !== b.name || (a.id !== b.id && ![a.id, b.id].includes(undefined)))
+
+/** Whether the two are known to be the same store. If an ID is missing, neither this nor `isOtherStore` holds. */
+export const isSameStore = (a: StoreIdentity | undefined, b: StoreIdentity | undefined): boolean =>
+  a?.id !== undefined && a.id === b?.id && a.name === b.name
+
+/**
+ * Whether a node lacks the ID that is already known. It either belongs to a new store, or has not caught up with the
+ * known one. A linearizable response rules out the latter.
+ */
+export const lacksKnownId = (seen: StoreIdentity | undefined, known: StoreIdentity | undefined): boolean =>
+  seen !== undefined && seen.id === undefined && known?.id !== undefined

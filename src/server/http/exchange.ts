@@ -1,6 +1,7 @@
 // The request and response types that route handlers take. Three adapters provide them: Fastify
 // (ingress/fastify-adapter.ts), the fast path (ingress/fast-path.ts) and the in-memory server of embedded nodes.
 import type { IncomingHttpHeaders } from 'node:http'
+import type { Socket } from 'node:net'
 import type { ErrorCode } from '../../api/errors.ts'
 import type { Reservation } from '../budget/memory-budget.ts'
 import type { Caller, RequestTiming } from '../../node/facade.ts'
@@ -88,6 +89,8 @@ export interface HttpReply {
   readonly isQueued: boolean
   /** Bytes that have been written but not yet passed to the operating system. */
   readonly unsentBytes: number
+  /** The socket of a chunked response whose headers have been flushed. Framed chunks may be written to it directly. */
+  readonly chunkedSocket?: Socket | undefined
   /** Adds a header to whichever response is sent later. */
   setHeader(name: string, value: string): void
   /** Sends a complete response. A string body is encoded as latin1, one byte per code unit. */

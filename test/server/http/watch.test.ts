@@ -50,6 +50,43 @@ async function scripted(query = '', headers: readonly string[] = []) {
 
 const NDJSON = ['Accept: application/x-ndjson']
 
+const linesUntil = async (connection, until) => (await connection.streamed(until)).trimEnd().split('\n').map(JSON.parse)
+
+describe('the progress of a watch', () => {
+  it('from a future revision shows the real revision, and keeps the position in its id', async () => {
+    const fixture = await listenApp()
+    const connection = await watch(fixture, '?revision=100')
+    await connection.head()
+    expect(await connection.streamed('}')).toBe('event: progress\nid: 99\ndata: {"revision":1}\n\n')
+  })
+
+  it('names the head until the watch has reached it', async () => {
+    const fixture = await listenApp()
+    for (const key of ['a', 'b']) await fixture.app.server.inject({ method: 'PUT', url: `/v1/kv/${key}`, payload: 'v' })
+    const connection = await watch(fixture, '?key=c&revision=2', NDJSON)
+    await connection.head()
+    expect(await linesUntil(connection, '"revision":3}')).toEqual([
+      { event: 'progress', id: 1, revision: 1, head: 3 },
+      { event: 'progress', id: 3, revision: 3 },
+    ])
+  })
+
+  it('has no id within a revision, and has the clock and a new store ID on request', async () => {
+    const { fixture, connection, sink } = await scripted('', [...NDJSON, 'Quorate-Heartbeat: true'])
+    const info = fixture.node.nodeInfo()
+    fixture.node.nodeInfo = () => ({ ...info, store: 'main' })
+    sink.onProgress(4, { revision: 4, atMs: 10 })
+    sink.onEvents(5, [put('a', 5)], true)
+    fixture.node.nodeInfo = () => ({ ...info, store: 'main 1' })
+    sink.onProgress(4, { revision: 5, atMs: 20 })
+    await connection.head()
+    expect((await linesUntil(connection, 'main 1')).filter(({ event }) => event === 'progress')).toEqual([
+      { event: 'progress', id: 4, revision: 4, clockMs: 10 },
+      { event: 'progress', revision: 4, head: 5, clockMs: 20, store: 'main 1' },
+    ])
+  })
+})
+
 describe('a watch', () => {
   it('streams puts and deletes as server-sent events', async () => {
     const fixture = await listenApp()
@@ -201,7 +238,7 @@ describe('a watch', () => {
   it.each([
     ['compacted', 'event: compacted\ndata: {"compactRevision":9}\n\n'],
     ['lagging', 'event: lagging\ndata: {"revision":9}\n\n'],
-    ['shutting down', 'event: progress\nid: 5\ndata: {"revision":5}\n\n'],
+    ['shutting down', 'event: progress\nid: 5\ndata: {"revision":1}\n\n'],
   ] as const)('ends with a final event when it is %s', async (how, last) => {
     const { connection, sink } = await scripted()
     sink.onEvents(5, [put('a', 5)])
@@ -231,7 +268,7 @@ describe('a watch', () => {
     sink.onEvents(5, [put('a', 5)])
     await fixture.app.drain()
     await connection.head()
-    expect((await connection.streamEnd()).endsWith('event: progress\nid: 5\ndata: {"revision":5}\n\n')).toBe(true)
+    expect((await connection.streamEnd()).endsWith('event: progress\nid: 5\ndata: {"revision":1}\n\n')).toBe(true)
     expect(state.isCancelled).toBe(true)
     await fixture.app.server.close()
   })
@@ -287,7 +324,8 @@ describe('a watch', () => {
   })
 
   it('is limited to one per connection', async () => {
-    const { fixture, connection, sink } = await scripted()
+    // Only Node's server runs pipelined requests concurrently, and this header selects it.
+    const { fixture, connection, sink } = await scripted('', ['Proxy-Connection: keep-alive'])
     connection.send(`GET /v1/watch HTTP/1.1\r\nHost: localhost:${fixture.port}\r\n\r\n`)
     connection.send(`GET /v1/kv HTTP/1.1\r\nHost: localhost:${fixture.port}\r\nAccept: application/x-ndjson\r\n\r\n`)
     // The node sees this request only after it has processed the earlier ones.

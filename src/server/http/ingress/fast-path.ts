@@ -1,4 +1,4 @@
-// The fast path serves single-key requests and batches directly on the socket, bypassing Node's HTTP server
+// The fast path serves single-key requests, batches and watches directly on the socket, bypassing Node's HTTP server
 // (docs/internals/decisions/fast-lane.md). It only frames requests; the dispatcher and the handlers are the same as for
 // Fastify.
 // Any other route, and any unusual framing, moves the connection to Node's server permanently. HTTP/2 connections go to

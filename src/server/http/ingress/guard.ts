@@ -1,7 +1,7 @@
 // The guard runs for every request before its handler. It checks Host, Origin and the TLS requirements, rejects new
 // requests during shutdown, and responds to unknown paths and methods.
 import { QuorateError } from '../../../api/errors.ts'
-import { isOtherStore, parseStoreIdentity } from '../../../api/store-identity.ts'
+import { isOtherStore, lacksKnownId, parseStoreIdentity } from '../../../api/store-identity.ts'
 import type { Responder } from '../responses/responder.ts'
 import { isEncrypted, type TlsAcceptor } from '../connections/tls-acceptor.ts'
 import { keyOf, KEY_ROUTE } from '../parsing/target.ts'
@@ -125,10 +125,13 @@ export class RequestGuard {
     return isCrossOrigin
   }
 
-  /** A node that does not know its store's id yet compares only the name. */
   #checkStore(expected: string): void {
     const { store: own = expected } = this.#responder.node.nodeInfo()
-    if (!isOtherStore(parseStoreIdentity(expected), parseStoreIdentity(own))) return
+    const [wanted, actual] = [parseStoreIdentity(expected), parseStoreIdentity(own)]
+    if (!isOtherStore(wanted, actual)) {
+      if (!lacksKnownId(actual, wanted)) return
+      throw new QuorateError('NOT_READY', 'This node does not know the ID of its store yet; retry on another node.')
+    }
     throw new QuorateError('PRECONDITION_FAILED', `Quorate-Store names another store; this is ${own}.`, {
       details: { reason: 'fenced' },
     })

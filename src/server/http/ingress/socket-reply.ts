@@ -75,6 +75,10 @@ export class SocketReply implements HttpReply {
     return this.#socket.writableLength
   }
 
+  get chunkedSocket(): Socket | undefined {
+    return this.#isChunked && this.#socket.writable ? this.#socket : undefined
+  }
+
   setHeader(name: string, value: string): void {
     this.#presetHeaders = [...(this.#presetHeaders ?? []), name, value]
   }

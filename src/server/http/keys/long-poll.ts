@@ -107,8 +107,10 @@ class LongPoll {
 
   #respondUnchanged(): void {
     const { responder } = this.#context
+    // A poll that is still searching the history reports how far it got, so that the next one continues there.
+    const through = Math.max(this.#through, this.#handle?.reached?.() ?? 0)
     this.#respond(() => {
-      const headers = responder.head(this.#through)
+      const headers = responder.head(through)
       headers.push('Cache-Control', 'no-store')
       responder.finish(this.#reply, 204, headers, undefined)
     })

@@ -1,16 +1,18 @@
 // Sends a watch as an event stream. It encodes the events, pauses the watch while the socket is full, and ends the
 // stream with the position from which the client can resume.
+import { Socket } from 'node:net'
 import { QuorateError } from '../../../api/errors.ts'
 import type { KeyEntry } from '../../../api/command-results.ts'
 import { SLICE_BYTES } from '../../budget/limits.ts'
 import type { Reservation } from '../../budget/memory-budget.ts'
 import { drained, writePieces } from '../../budget/output.ts'
-import type { NodeWatchEvent, WatchHandle, NodeWatchRequest, WatchSink } from '../../../node/facade.ts'
+import type { NodeWatchEvent, WatchHandle, WatchHead, NodeWatchRequest, WatchSink } from '../../../node/facade.ts'
 import { allowIdle, requiresLeader, staleStateError } from '../connections/streams.ts'
 import type { HttpContext } from '../context.ts'
 import { type EncodedEvents, type EventEncoder, LazyEvents } from '../responses/event-encoder.ts'
 import { problemOf } from '../responses/problems.ts'
 import type { HttpReply, HttpRequest } from '../exchange.ts'
+import { corkForTick, writeShared } from './watch-output.ts'
 
 export class WatchStream implements WatchSink {
   readonly #context: HttpContext
@@ -26,11 +28,13 @@ export class WatchStream implements WatchSink {
   #isOver = false
   /** True while the initial entries are being sent. If the stream ends now, the client must start over. */
   #isSyncing = false
-  /**
-   * All events up to this revision have been written. Undefined if unknown, and between the parts of a revision,
-   * where a client could mistake an id for the end of that revision.
-   */
+  /** True between the parts of a revision, where a client could mistake an id for the end of that revision. */
+  #isWithinRevision = false
+  /** All events up to this revision have been written. Undefined if unknown. */
   #through: number | undefined
+  #wantsHeartbeat = false
+  /** The identity of the store that the client has received. */
+  #store: string | undefined
   #leave = (): void => {}
 
   constructor(context: HttpContext, request: HttpRequest, reply: HttpReply, text: EventEncoder) {
@@ -43,13 +47,14 @@ export class WatchStream implements WatchSink {
 
   start(watch: NodeWatchRequest): void {
     this.#isSyncing = watch.wantsInitial
+    this.#wantsHeartbeat = watch.wantsHeartbeat === true
     const registration = this.#context.streams.register(this.#request, {
       onGone: () => this.#stop(),
       onDrain: () => this.#end(this.#resumeMark()),
     })
     this.#leave = () => registration.leave()
     allowIdle(this.#reply)
-    this.#handle = this.#context.responder.valuesFor(this.#reply).watch({ ...watch, acceptsParts: true }, this)
+    this.#handle = this.#context.responder.valuesFor(this.#reply).watch(watch, this)
     if (this.#isOver) this.#handle.cancel()
   }
 
@@ -60,20 +65,25 @@ export class WatchStream implements WatchSink {
   onSync(revision: number): boolean {
     this.#isSyncing = false
     this.#through = revision
-    return this.#write(this.#text.mark('sync', revision))
+    return this.#write(this.#text.event('sync', `{"revision":${revision}}`, revision))
   }
 
   onEvents(revision: number, events: readonly NodeWatchEvent[], isPartial = false): boolean {
     if (events.length === 0) return true
-    this.#through = isPartial ? undefined : revision
+    this.#isWithinRevision = isPartial
+    this.#through = isPartial ? revision - 1 : revision
     return this.#write(isPartial ? this.#text.part(events) : this.#text.revision(revision, events))
   }
 
-  onProgress(revision: number): boolean {
+  onProgress(revision: number, head?: WatchHead): boolean {
     if (this.#isSyncing) return this.#write('')
     this.#through = revision
-    const error = staleStateError(this.#context.responder.node.nodeInfo())
-    if (error === undefined) return this.#write(this.#text.mark('progress', revision))
+    const info = this.#context.responder.node.nodeInfo()
+    const error = staleStateError(info)
+    if (error === undefined) {
+      const heartbeat = this.#wantsHeartbeat && head !== undefined ? this.#heartbeat(head.atMs, info.store) : ''
+      return this.#write(this.#progress(revision, head?.revision ?? revision, heartbeat))
+    }
     // Silence makes the other clients move to another node.
     if (requiresLeader(this.#request)) this.onFailure(error)
     return this.#write('')
@@ -99,7 +109,25 @@ export class WatchStream implements WatchSink {
 
   /** Returns a progress event with the resume position, or an empty string if there is none. */
   #resumeMark(): string {
-    return this.#through === undefined || !this.#hasBegun ? '' : this.#text.mark('progress', this.#through)
+    if (this.#through === undefined || !this.#hasBegun || this.#isWithinRevision) return ''
+    const through = Math.max(this.#through, this.#handle?.reached?.() ?? 0)
+    return this.#progress(through, this.#context.responder.node.nodeInfo().revision)
+  }
+
+  /**
+   * The id is the position to resume from. `revision` differs from it only if the watch starts in the future, and
+   * `head` is present only if the watch is behind.
+   */
+  #progress(through: number, head: number, members = ''): string {
+    const revisions = through < head ? `"revision":${through},"head":${head}` : `"revision":${head}`
+    return this.#text.event('progress', `{${revisions}${members}}`, this.#isWithinRevision ? undefined : through)
+  }
+
+  /** Returns additional members of a progress event. A new store chooses its ID only after it has begun to serve. */
+  #heartbeat(atMs: number, store: string | undefined): string {
+    const isNews = this.#hasBegun && store !== this.#store
+    this.#store = store
+    return `,"clockMs":${Math.round(atMs)}${isNews ? `,"store":${JSON.stringify(store)}` : ''}`
   }
 
   #write(text: string | EncodedEvents): boolean {
@@ -107,7 +135,7 @@ export class WatchStream implements WatchSink {
     this.#begin()
     const isLazy = text instanceof LazyEvents
     const isLarge = isLazy || text.length > SLICE_BYTES
-    if (text.length === 0 || (!isLarge && this.#reply.write(text))) return true
+    if (text.length === 0 || (!isLarge && writeShared(this.#reply, text))) return true
     const release = typeof text === 'string' ? undefined : this.#memory.share(sourceOf(text), text.length)
     const sent = isLarge
       ? writePieces(this.#memory, this.#reply, isLazy ? text.pieces : [text])
@@ -128,6 +156,8 @@ export class WatchStream implements WatchSink {
   #begin(): void {
     if (this.#hasBegun) return
     this.#hasBegun = true
+    // The headers and the first event share a packet.
+    if (this.#request.connection instanceof Socket) corkForTick(this.#request.connection)
     this.#context.responder.beginEvents(this.#reply, this.#text.type, this.#context.streams.reconnectHeaders)
   }
 

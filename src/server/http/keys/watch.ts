@@ -1,10 +1,11 @@
 // GET /v1/watch: parses the request. watch-stream.ts sends the events.
 import type { KeyRange } from '../../../api/commands.ts'
 import { QuorateError } from '../../../api/errors.ts'
+import { HEARTBEAT_HEADER } from '../../../api/headers.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import { rangeOfKey } from '../../../api/ranges.ts'
 import type { NodeWatchRequest } from '../../../node/facade.ts'
-import { EVENT_STREAM_HEADERS } from '../connections/streams.ts'
+import { EVENT_STREAM_HEADERS, requiresLeader } from '../connections/streams.ts'
 import { endpoint } from '../endpoint.ts'
 import { EVENT_STREAM, NDJSON, preferredType } from '../parsing/accept.ts'
 import * as param from '../parsing/parameters.ts'
@@ -12,6 +13,8 @@ import { bytesParameter, choice, flag, integer, timeoutMs, type QueryParameters 
 import { EVERYTHING, rangeParameters } from '../parsing/range-parameters.ts'
 import { WatchStream } from './watch-stream.ts'
 import type { HttpRequest } from '../exchange.ts'
+
+const HEARTBEAT = HEARTBEAT_HEADER.toLowerCase()
 
 export const watchEndpoint = endpoint({
   method: 'GET',
@@ -31,12 +34,16 @@ export const watchEndpoint = endpoint({
     only: param.oneOf(['put', 'delete'], 'Only events of this kind'),
     ...param.TIMEOUT,
     ...param.REQUIRE_LEADER,
+    [HEARTBEAT_HEADER]: param.header(
+      "With true, progress events are also sent between other events, and have the node's monotonic time as clockMs",
+    ),
     'Last-Event-ID': param.header('Resume after the event with this id; takes precedence over revision'),
     Accept: param.header(`${EVENT_STREAM} (default) or ${NDJSON}`),
   },
   responses: {
     200: {
-      description: 'Events: put, delete, sync, progress, compacted, lagging, problem',
+      description:
+        'Events: put, delete, sync, progress, compacted, lagging, problem. A progress event has the position to resume from as its id and revision. While the watch is behind, it also has the latest revision as head. Before a future start revision, revision is the latest one.',
       types: [EVENT_STREAM, NDJSON],
     },
   },
@@ -62,6 +69,10 @@ function watchOf(request: HttpRequest, parameters: QueryParameters): NodeWatchRe
     wantsInitial: wantsInitial && resumed === undefined,
     wantsPrevious: flag(parameters, 'prev'),
     only: choice(parameters, 'only', ['put', 'delete']),
+    acceptsParts: true,
+    reportsCatchUp: true,
+    needsFreshState: requiresLeader(request),
+    wantsHeartbeat: request.headers[HEARTBEAT] === 'true',
     timeoutMs: timeoutMs(parameters),
   }
 }

@@ -61,11 +61,6 @@ export class EventEncoder {
     return this.type === NDJSON ? '\n' : '\n\n'
   }
 
-  /** Encodes a position marker whose id is the revision. */
-  mark(kind: 'sync' | 'progress', revision: number): string {
-    return this.event(kind, `{"revision":${revision}}`, revision)
-  }
-
   /** Encodes entries that existed when the watch started. */
   initial(entries: readonly KeyEntry[]): EncodedEvents {
     return this.part(entries.map((entry) => ({ kind: 'put', entry, previous: undefined })))
