@@ -13,13 +13,12 @@ function open(...pages) {
   const headers = (type) => ({
     'content-type': `application/${type}`,
     'quorate-store': node.store,
-    'quorate-revision': '9',
+    'quorate-revision': String(node.revision),
   })
   const transport = new FakeTransport({
     [ENDPOINT]: ({ path }) => {
-      const next = path.startsWith('/v1/kv') ? pages.shift() : {}
-      if (typeof next === 'function') return next()
-      return { status: 200, headers: headers('json'), body: Buffer.from(JSON.stringify(next)) }
+      const next = /^\/v1\/(kv|history)/.test(path) ? pages.shift() : {}
+      return typeof next === 'function' ? next() : node.respond(next)
     },
   })
   transport.stream = async ({ path, cancellation }) => {
@@ -32,7 +31,10 @@ function open(...pages) {
   onTestFinished(() => client.close())
   const node = {
     client,
+    clock,
     store: 'main 1',
+    revision: 9,
+    respond: (document) => ({ status: 200, headers: headers('json'), body: Buffer.from(JSON.stringify(document)) }),
     /** The revision from which each stream was requested. */
     revisions: () => streams.map(({ path }) => Number(/revision=(\d+)/.exec(path)[1])),
     async pass(ms = 2_000) {
@@ -81,6 +83,7 @@ function collect(iterable, show) {
 
 async function mirrored(...pages) {
   const node = open(page(5, [entry('a', 2), entry('b', 3), entry('c', 4)]), ...pages)
+  node.revision = 5
   const [mirror, changes] = [node.client.mirror(''), []]
   await node.pass()
   mirror.onChange((change) => changes.push([change.key, change.previous?.revision, change.entry?.revision]))
@@ -92,6 +95,7 @@ describe('a mirror', () => {
     const { node, mirror, changes } = await mirrored(page(9, [entry('a', 7), entry('b', 3)]))
     const revisions = new Set()
     mirror.onChange(() => revisions.add(mirror.revision))
+    node.revision = 9
     await node.send(COMPACTED)
     expect(changes).toEqual([
       ['a', 2, 7],
@@ -122,6 +126,7 @@ describe('a mirror', () => {
       await node.send({ event: 'progress', revision })
       await node.pass(3_000)
     }
+    node.revision = 21
     await node.disconnect()
     await node.send({ event: 'delete', key: 'a', revision: 20, id: 20 }, { ...put('a', 21), id: 21 })
     expect(changes).toEqual([
@@ -132,7 +137,144 @@ describe('a mirror', () => {
   })
 })
 
+const progress = (revision, fields = {}) => ({ event: 'progress', id: revision, revision, ...fields })
+
+const whole = (key, revision, fields = {}) => ({ ...put(key, revision), id: revision, ...fields })
+
+describe('a mirror is current', () => {
+  test.each([
+    ['this release', ({ clock }, head) => ({ clockMs: clock.now(), head })],
+    ['0.5.0', () => ({})],
+  ])('only when it has reached the head after reconnecting to a node of %s', async (_, fields) => {
+    const { node, mirror } = await mirrored()
+    node.revision = 100
+    await node.disconnect()
+    await node.send(progress(5, fields(node, 100)), whole('a', 50), put('a', 100))
+    expect([mirror.get('a').revision, mirror.state]).toEqual([100, 'recovering'])
+    await node.send(whole('b', 100))
+    expect([mirror.state, node.revisions()]).toEqual(['live', [6, 6]])
+  })
+
+  test('only when it has received the changes that were made during its listing', async () => {
+    const node = open(page(5, [entry('a', 2)], 'next'), page(5, [entry('b', 3)]))
+    const mirror = node.client.mirror('')
+    await Promise.all([mirror.ready, node.send(progress(5, { head: 9 }))])
+    expect([mirror.size, mirror.isCurrent]).toEqual([2, false])
+    await node.send(progress(9))
+    expect(mirror.isCurrent).toBe(true)
+  })
+
+  /** Each returns what arrives after `ms` on a stream that lags by `lagMs`. */
+  const STREAMS = {
+    'a node that is catching up': (ms, lagMs) => [
+      progress(6 + (ms - lagMs) / 1_000, { clockMs: ms, head: 6 + ms / 1_000 }),
+    ],
+    'a slow link': (ms, lagMs) => [whole('a', 6 + ms), progress(6 + ms, { clockMs: ms - lagMs })],
+    'a slow link to a node of 0.5.0': (ms, lagMs) => [whole('a', 6 + ms, { modifiedAt: new Date(ms - lagMs) })],
+  }
+
+  test.each(Object.keys(STREAMS))('while %s lags a little, but not when it lags by 12 s', async (name) => {
+    const { node, mirror } = await mirrored()
+    let ms = 0
+    for (; ms < 60_000; ms += 2_000) {
+      await node.send(...STREAMS[name](ms, Math.min(ms, 2_000)))
+      expect([mirror.state, node.revisions().length]).toEqual(['live', 1])
+    }
+    node.revision = 1e6
+    let lagMs = 2_000
+    for (; lagMs < 12_000; ms += 2_000) await node.send(...STREAMS[name](ms, (lagMs += 1_000)))
+    expect(mirror.isCurrent).toBe(false)
+  })
+
+  test('for no longer than 12 s after it last reached the head, even if the stream then falls silent', async () => {
+    const { node, mirror } = await mirrored()
+    await node.send(progress(5, { clockMs: 0 }))
+    for (const clockMs of [2_000, 4_000, 6_000]) await node.send(progress(5, { clockMs, head: 9 }))
+    await node.pass(4_100)
+    expect(mirror.isCurrent).toBe(false)
+  })
+})
+
+describe('in a store that was created again', () => {
+  // A node of 0.4.0 sends no identity, and a node of a new store has no ID yet.
+  const PAIRS = [undefined, 'main', 'main 1'].flatMap((before) =>
+    [undefined, 'main', 'main 2'].map((after) => [before, after]),
+  )
+
+  test.each(PAIRS)('a mirror of %s lists %s again, even at a higher revision', async (before, after) => {
+    const node = Object.assign(open(page(9, [entry('a', 2)]), page(20, [entry('b', 3)])), { store: before })
+    const mirror = node.client.mirror('')
+    await node.send({ event: 'progress', revision: 9 })
+    Object.assign(node, { store: after, revision: 20 })
+    await node.disconnect()
+    await node.send({ event: 'progress', revision: 20 })
+    expect([Array.from(mirror, ([key]) => key), mirror.isCurrent]).toEqual([['b'], true])
+  })
+
+  test.each(PAIRS)('a watch of %s fails in %s, whose revision is lower', async (before, after) => {
+    const node = Object.assign(open(page(3, [])), { store: before })
+    const seen = collect(node.client.watch({ revision: 7 }), ({ key }) => key)
+    await node.send({ ...put('a', 7), id: 7 })
+    Object.assign(node, { store: after, revision: 3 })
+    await node.disconnect()
+    await node.send({ event: 'progress', id: 7, revision: 3 })
+    expect(seen).toEqual(['a', 'COMPACTED'])
+  })
+
+  test.each(PAIRS)('an observer of %s yields the leader of %s, whose token is lower', async (before, after) => {
+    const node = Object.assign(open(), { store: before })
+    const seen = collect(node.client.election('e').observe(), ({ token }) => token)
+    await node.send(leader(5, 'a'))
+    node.store = after
+    await node.disconnect()
+    await node.send(leader(1, 'b'))
+    expect(seen).toEqual([5, 1])
+  })
+
+  test('a watch fails if it learned the ID of the first store only from a progress event', async () => {
+    const node = Object.assign(open(), { store: 'main' })
+    const seen = collect(node.client.watch({ revision: 7 }), ({ key }) => key)
+    await node.send({ event: 'progress', revision: 9, store: 'main 1' })
+    node.store = 'main 2'
+    await node.disconnect()
+    expect(seen).toEqual(['COMPACTED'])
+  })
+
+  test('lastRevision forgets a store whose ID was never known', async () => {
+    const node = Object.assign(open(page(9, []), page(3, [])), { store: 'main' })
+    await node.client.page({ prefix: '' })
+    Object.assign(node, { store: 'main 2', revision: 3 })
+    await node.client.page({ prefix: '' })
+    expect(node.client.lastRevision).toBe(3)
+  })
+
+  test.each(['main', 'main 2'].flatMap((store) => ['list', 'history'].map((method) => [method, store])))(
+    '%s does not continue with a page of %s',
+    async (method, store) => {
+      const pages = ['next', undefined].map((cursor) => Object.assign(page(9, [], cursor), { changes: [] }))
+      const node = open(pages[0], () => ((node.store = store), node.respond(pages[1])))
+      const seen = collect(node.client[method]({ prefix: '' }), ({ key }) => key)
+      await node.pass()
+      expect(seen).toEqual(['COMPACTED'])
+    },
+  )
+})
+
 describe('a watch', () => {
+  test('continues at a lagging node, and from a future revision', async () => {
+    const node = open(page(9, []))
+    const seen = collect(node.client.watch({ revision: 7 }), ({ key }) => key)
+    node.revision = 3
+    await node.send({ event: 'progress', id: 6, revision: 3 }, { ...put('a', 7), id: 7 })
+    await node.disconnect()
+    node.revision = 9
+    await node.send({ event: 'progress', id: 7, revision: 3 }, { ...put('b', 8), id: 8 })
+    expect([seen, node.revisions()]).toEqual([
+      ['a', 'b'],
+      [7, 8],
+    ])
+  })
+
   test('that is cut off twice within a transaction ignores the progress of a lagging node', async () => {
     const node = open()
     const seen = collect(node.client.watch({ revision: 7 }), ({ key }) => key)
@@ -144,16 +286,20 @@ describe('a watch', () => {
     expect([seen.join(''), node.revisions()]).toEqual(['abcd', [7, 7, 7]])
   })
 
-  test('fails in a store that was created again, also after a node that did not know its store', async () => {
-    const node = open()
+  test('ignores a node that does not know its store, and fails if the leader does not know it either', async () => {
+    const ofLeader = () => {
+      const response = node.respond(page(9, []))
+      return { ...response, headers: { ...response.headers, 'quorate-store': 'main 1' } }
+    }
+    const node = open(ofLeader, page(9, []))
     const seen = collect(node.client.watch({ revision: 7 }), ({ key }) => key)
     await node.send({ ...put('a', 7), id: 7 })
     node.store = 'main'
     await node.disconnect()
     await node.send({ ...put('b', 8), id: 8 })
-    node.store = 'main 2'
-    await node.disconnect()
-    expect(seen).toEqual(['a', 'b', 'COMPACTED'])
+    expect([seen, node.revisions()]).toEqual([['a'], [7, 8, 8]])
+    await node.send({ ...put('b', 8), id: 8 })
+    expect(seen).toEqual(['a', 'COMPACTED'])
   })
 })
 

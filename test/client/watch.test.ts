@@ -121,6 +121,7 @@ describe('a watch', () => {
   })
 
   test('resumes from the last progress message while idle', async () => {
+    await Promise.all(Array.from({ length: 50 }, () => client.put('b', 'v')))
     cluster.node.isWatchScripted = true
     const watcher = client.watch({ prefix: 'a/' })
     for (let time = 1; time <= 5; time++) {

@@ -13,7 +13,7 @@ import { isErrorCode, type RequestKind } from './retry-policy.ts'
 import type { Supervisor } from './supervisor.ts'
 import { Cancellation, TransportError, type RoutineTimer, type TransportStream } from './transport.ts'
 
-const STREAM = {
+export const STREAM = {
   /** Nodes send a line every five to six seconds. The connection is considered dead after two missed intervals. */
   silenceMsMax: 12_000,
   /** The largest event has two 1.5 MiB values, and JSON escaping can turn one byte into six. */
@@ -96,7 +96,8 @@ export interface StreamRequest {
   /** Maximum wait for the response headers. Default: the time of an ordinary attempt. */
   readonly headMsMax?: number
   /** Maximum wait for the next chunk. The time that the consumer takes does not count. */
-  readonly silenceMsMax?: number
+  readonly silenceMsMax?: number | (() => number)
+  readonly headers?: Readonly<Record<string, string>>
   /** Called with the status and headers of a successful response. */
   readonly onHead?: (head: TransportStream) => void
 }
@@ -111,7 +112,13 @@ export async function* readChunks(supervisor: Supervisor, request: StreamRequest
   const path = endpoint.basePath + (query.length === 0 ? request.path : `${request.path}?${query.join('&')}`)
   const attempt = new Attempt(supervisor, supervisor.signal, silentStream)
   const { cancellation, progress } = attempt
-  const message = { endpoint: endpoint.origin, method: 'GET', path, headers: HEADERS, body: undefined } as const
+  const message = {
+    endpoint: endpoint.origin,
+    method: 'GET',
+    path,
+    headers: { ...HEADERS, ...request.headers },
+    body: undefined,
+  } as const
   let stream: TransportStream | undefined
   try {
     stream = await attempt.within(headMsMax, () =>
@@ -128,7 +135,8 @@ export async function* readChunks(supervisor: Supervisor, request: StreamRequest
     supervisor.spreadNextRetry(Number(header(stream, RECONNECT_SPREAD_HEADER.toLowerCase())))
     const chunks = body[Symbol.asyncIterator]()
     for (;;) {
-      const chunk = await attempt.within(silenceMsMax, () => chunks.next(), 'liveness-check')
+      const waitMs = typeof silenceMsMax === 'number' ? silenceMsMax : silenceMsMax()
+      const chunk = await attempt.within(waitMs, () => chunks.next(), 'liveness-check')
       if (chunk.done === true) return
       yield chunk.value
     }
@@ -170,7 +178,7 @@ export async function* readDocuments(supervisor: Supervisor, request: StreamRequ
  * The failure of an endless stream that the node has ended, for example because it is shutting down. The node is not
  * marked as failed, because it also ends the streams of slow readers.
  */
-export const streamEnded = (): ResponseError => new ResponseError(ENDED)
+export const streamEnded = (message = ENDED.message): ResponseError => new ResponseError({ ...ENDED, message })
 
 const ENDED: AttemptFailure = {
   kind: 'TIMEOUT',

@@ -1,7 +1,13 @@
 // Tracks which store a client talks to, and which one it is meant to talk to.
 import { MAIN_STORE } from '../../api/stores.ts'
 import { ClientError } from '../errors/client-error.ts'
-import { isOtherStore, parseStoreIdentity, type StoreIdentity } from '../../api/store-identity.ts'
+import {
+  isOtherStore,
+  isSameStore,
+  lacksKnownId,
+  parseStoreIdentity,
+  type StoreIdentity,
+} from '../../api/store-identity.ts'
 import type { CallOptions } from '../options/options.ts'
 import type { ClientRequest } from './requests.ts'
 import { header } from './responses.ts'
@@ -19,11 +25,19 @@ export function storeIdentityOf(response: ResponseHeaders): StoreIdentity | unde
 export class CursorStore {
   identity: StoreIdentity | undefined
 
-  /** Returns true if the response comes from a different store than the earlier ones. */
+  /** Whether the response certainly comes from the store of the earlier ones. */
+  confirms(response: ResponseHeaders): boolean {
+    return isSameStore(storeIdentityOf(response), this.identity)
+  }
+
+  /**
+   * Returns true if the response comes from a different store than the earlier ones. Its node must have reached the
+   * state of those responses, as it has after a linearizable read or a read at their revision.
+   */
   advance(response: ResponseHeaders): boolean {
     const seen = storeIdentityOf(response)
-    const isOther = isOtherStore(seen, this.identity)
-    if (seen?.id !== undefined) this.identity = seen
+    const isOther = isOtherStore(seen, this.identity) || lacksKnownId(seen, this.identity)
+    if (seen?.id !== undefined || isOther) this.identity = seen
     return isOther
   }
 
@@ -35,7 +49,9 @@ export class CursorStore {
   ): Promise<T> {
     let isReplaced = false
     const parse = (response: TransportResponse, attempt: number): T => {
-      isReplaced ||= this.advance(response)
+      // A node that is not ready may not have received its store's ID yet.
+      const isInconclusive = response.status >= 500 && storeIdentityOf(response)?.id === undefined
+      isReplaced ||= !isInconclusive && this.advance(response)
       return request.parse(response, attempt)
     }
     return runner.run({ ...request, parse }, options).finally(() => {
@@ -56,6 +72,8 @@ export class RespondingStore {
   identity: StoreIdentity | undefined
   /** The highest revision seen in that store. */
   lastRevision = 0
+  /** The latest response came from a node without an ID, so the store may no longer be `identity`. */
+  isInDoubt = false
   #header: string | undefined
 
   constructor(identity: StoreIdentity | undefined) {
@@ -67,8 +85,11 @@ export class RespondingStore {
     if (text === undefined || text === this.#header) return
     this.#header = text
     const seen = parseStoreIdentity(text)
-    if (isOtherStore(seen, this.identity)) this.lastRevision = 0
-    else if (seen.id === undefined && this.identity !== undefined) return
+    this.isInDoubt = lacksKnownId(seen, this.identity) && !isOtherStore(seen, this.identity)
+    if (this.isInDoubt) return
+    // Revisions from before the ID was known may belong to another store. If they do not, nothing is lost, because a
+    // node that has the ID is beyond them.
+    if (this.identity !== undefined && !isSameStore(seen, this.identity)) this.lastRevision = 0
     this.identity = seen
   }
 

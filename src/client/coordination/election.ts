@@ -75,9 +75,10 @@ export class Election {
     let highest = 0
     const store = new CursorStore()
     let isReplaced = false
-    // The tokens of a store that was created again start at 1.
+    // The tokens of a store that was created again start at 1, so they are compared only within a known store.
     const onHead = (head: ResponseHeaders): void => {
-      if (store.advance(head)) [highest, isReplaced] = [0, true]
+      if (!store.confirms(head)) highest = 0
+      if (store.advance(head)) isReplaced = true
     }
     const path = pathOf({ kind: 'election', name: this.name })
     async function* attempt(): AsyncGenerator<Leader | undefined, never> {

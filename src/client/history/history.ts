@@ -4,8 +4,9 @@ import type { Infer } from '../../api/json/shape.ts'
 import { isObject, type JsonObject } from '../../lib/objects.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { nextCursor, parseDocument, rejectField } from '../connection/responses.ts'
-import { jsonRequest, readRequest, type ClientRequest } from '../connection/requests.ts'
+import { jsonRequest, readRequest, restrictToStore, type ClientRequest } from '../connection/requests.ts'
 import type { TransportResponse } from '../connection/transport.ts'
+import { CursorStore } from '../connection/store-tracking.ts'
 import type { ClientCore } from '../core.ts'
 import { ClientError, argumentError } from '../errors/client-error.ts'
 import { warn } from '../errors/warning.ts'
@@ -110,11 +111,13 @@ export async function* listChanges(
 ): AsyncGenerator<Change, void, undefined> {
   const { limit = Infinity, pageSize = WIRE_LIMITS.pageEntriesDefault } = options
   const query = [...keysQuery(keys), ...momentsQuery(options), ...(options.values === true ? ['values'] : [])]
+  const store = new CursorStore()
   let count = 0
   let cursor: string | undefined
   do {
     const paging = cursor === undefined ? [] : [`cursor=${encodeURIComponent(cursor)}`]
-    const page: ChangePage = await core.run(
+    const page: ChangePage = await store.read(
+      core,
       pageRequest([...query, `limit=${Math.min(limit - count, pageSize)}`, ...paging]),
       options,
     )
@@ -130,8 +133,9 @@ export async function diff(core: ClientCore, keys: PastKeys, options: DiffOption
   if ((options.since as unknown) === undefined)
     throw argumentError('BAD_PARAMETER', 'diff requires the option since, the point in time to compare with')
   const query = [...keysQuery(keys), ...momentsQuery(options)]
+  const store = new CursorStore()
   const read = (paging: readonly string[]): Promise<Paged<DiffResult>> =>
-    core.run(readRequest('diff', '/v1/diff', parseDiff, { query: [...query, ...paging] }), options)
+    store.read(core, readRequest('diff', '/v1/diff', parseDiff, { query: [...query, ...paging] }), options)
   const limit = `limit=${WIRE_LIMITS.pageEntriesMax}`
   let page = await read([limit]).catch((error: unknown) => {
     // Nodes of release 0.3.0 reject the parameter limit.
@@ -164,8 +168,15 @@ export async function revert(core: ClientCore, keys: PastKeys, options: RevertOp
     ...core.metadata.members(note),
   }
   const kind = dryRun === true ? 'read' : 'write'
+  const store = new CursorStore()
+  const parse = (response: TransportResponse): Paged<RevertResult> => {
+    const page = parseRevert(response)
+    store.advance(response)
+    return page
+  }
+  // Another store must reject the cursor before it writes anything.
   const request = (cursor: string | undefined): ClientRequest<Paged<RevertResult>> =>
-    jsonRequest('revert', '/v1/revert', { ...document, cursor }, parseRevert, { kind })
+    restrictToStore(jsonRequest('revert', '/v1/revert', { ...document, cursor }, parse, { kind }), store.identity)
   const pages: RevertResult[] = []
   let done = 0
   let cursor: string | undefined

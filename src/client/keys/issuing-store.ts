@@ -3,8 +3,10 @@
 import type { ClientCommand } from '../../api/commands.ts'
 import type { AcceptedResult, ClientCore } from '../core.ts'
 import { readRequest } from '../connection/requests.ts'
+import { ResponseError, type AttemptFailure } from '../connection/responses.ts'
+import type { TransportResponse } from '../connection/transport.ts'
 import { storeIdentityOf } from '../connection/store-tracking.ts'
-import { isOtherStore, type StoreIdentity } from '../../api/store-identity.ts'
+import { isOtherStore, lacksKnownId, type StoreIdentity } from '../../api/store-identity.ts'
 import { issuerOf, wrongIssuerError } from '../errors/issuer.ts'
 import type { CallOptions, NotedOptions } from '../options/options.ts'
 
@@ -47,11 +49,19 @@ export function checkIssuers(
   const ofFence = issuerOf(fence)
   // Without keep-alives, the client may not have noticed that its store was replaced.
   const isEnded = (fence as { readonly signal?: AbortSignal } | undefined)?.signal?.aborted === true
-  const isUnknown = isEnded || (store.identity === undefined && endpoints.responses === 0)
+  const isUnknown = isEnded || store.isInDoubt || (store.identity === undefined && endpoints.responses === 0)
   const isSuspect = (issuer: StoreIdentity | undefined): boolean =>
     issuer !== undefined && (isUnknown || isOtherStore(issuer, store.identity))
   if (!isSuspect(ofFence) && !ofLeases.some(isSuspect)) return undefined
   return rejectForeign(core, options, ofFence, ofLeases)
+}
+
+const UNIDENTIFIED: AttemptFailure = {
+  kind: 'NOT_READY',
+  code: 'NOT_READY',
+  outcome: 'not-applied',
+  retryable: true,
+  message: 'the node does not know the ID of its store yet, so it cannot tell whether that store issued the fence',
 }
 
 async function rejectForeign(
@@ -60,7 +70,12 @@ async function rejectForeign(
   ofFence: StoreIdentity | undefined,
   ofLeases: readonly StoreIdentity[],
 ): Promise<void> {
-  const request = readRequest('identifying the store', '/version', storeIdentityOf, { takesTimeout: false })
+  const identify = (response: TransportResponse): StoreIdentity | undefined => {
+    const seen = storeIdentityOf(response)
+    if (lacksKnownId(seen, ofFence) && !isOtherStore(seen, ofFence)) throw new ResponseError(UNIDENTIFIED)
+    return seen
+  }
+  const request = readRequest('identifying the store', '/version', identify, { takesTimeout: false })
   const own = (await core.run(request, options)) ?? core.context.store.identity
   if (isOtherStore(ofFence, own)) throw wrongIssuerError('fence', ofFence!, own!)
   const foreign = ofLeases.find((issuer) => isOtherStore(issuer, own))

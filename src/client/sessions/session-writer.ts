@@ -10,7 +10,7 @@ import type { ClientCommand, DedupId } from '../../api/commands.ts'
 import type { CommandResult } from '../../api/command-results.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { AccessedKeys } from '../../api/operations/accessed-keys.ts'
-import { isOtherStore } from '../../api/store-identity.ts'
+import { isOtherStore, lacksKnownId } from '../../api/store-identity.ts'
 import { ResponseError, type AttemptFailure } from '../connection/responses.ts'
 import { batchRequest, checkCommand, parseCommandOutcomes, failureOfItem, worseOf } from '../calls/batch-request.ts'
 import { BATCH_BYTES_MAX, BatchSender } from '../calls/batch-sender.ts'
@@ -176,7 +176,9 @@ export class SessionWriter implements Batcher<PendingWrite> {
     let bytes = 0
     let taken = 0
     for (const pending of this.#queue) {
-      if (isOtherStore(pending.onlyIn, session.store))
+      // A session in a store that has no ID yet may be in the successor of the fence's store.
+      const isDoubtful = lacksKnownId(session.store, pending.onlyIn) && this.#host.context.store.isInDoubt
+      if (isDoubtful || isOtherStore(pending.onlyIn, session.store))
         pending.fail(wrongIssuerError('fence', pending.onlyIn!, session.store!))
       else if (busy.some((keys) => keys.overlaps(pending.command))) {
         this.#heldKeys.add(pending.command)

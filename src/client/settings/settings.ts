@@ -141,7 +141,7 @@ export class Settings<D extends object> implements AsyncDisposable {
     return this.#revision >= 0
   }
 
-  /** Whether the settings are following a node that has a leader. It can take 12 seconds to notice a silent node. */
+  /** Whether the settings have caught up with the store. It can take 12 seconds to notice that they are behind. */
   get isCurrent(): boolean {
     return this.state === 'live'
   }
@@ -249,6 +249,8 @@ export class Settings<D extends object> implements AsyncDisposable {
       {
         restart: () => {
           entries.clear()
+          // The store may have been replaced by one with lower revisions.
+          this.#revision = Math.min(this.#revision, 0)
           this.#unknown?.startListing()
         },
         apply: async (event, isComplete) => {

@@ -1,21 +1,24 @@
 // The cursor of a watch: lists a range at one revision, then reads every change after it exactly once and in order. A
 // new connection resumes at the first revision that was not fully delivered, and skips the events already delivered
 // from it. This works because all nodes send the events of a revision in the same order.
+import { HEARTBEAT_HEADER } from '../../api/headers.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
+import { isOtherStore, lacksKnownId, parseStoreIdentity } from '../../api/store-identity.ts'
 import { keyToBytes } from '../../lib/bytes.ts'
 import { isObject, isCount, type JsonObject } from '../../lib/objects.ts'
 import type { ClientCore } from '../core.ts'
-import { readDocuments, streamEnded, timeoutParameter } from '../connection/attempts.ts'
+import { readDocuments, STREAM, streamEnded, timeoutParameter } from '../connection/attempts.ts'
 import type { ClientRequest } from '../connection/requests.ts'
-import { ResponseError } from '../connection/responses.ts'
-import { CursorStore, storeReplaced, type ResponseHeaders } from '../connection/store-tracking.ts'
+import { ResponseError, storeRevision } from '../connection/responses.ts'
+import { CursorStore, storeIdentityOf, storeReplaced, type ResponseHeaders } from '../connection/store-tracking.ts'
 import { hasCode, type ErrorPolicy, type Supervisor } from '../connection/supervisor.ts'
 import { ClientError } from '../errors/client-error.ts'
 import type { Entry } from '../entries/entry.ts'
 import { entryOfJson, keyOfJson } from '../entries/json.ts'
 import { keyString, keyText, type Key } from '../entries/keys.ts'
-import type { RangeOptions } from '../options/options.ts'
+import type { PageOptions, RangeOptions } from '../options/options.ts'
 import { keyParameter, pageRequest, rangeQuery, type Page } from '../keys/listing.ts'
+import { HeadTracker } from './head-tracker.ts'
 
 export type WatchEvent =
   | {
@@ -48,7 +51,14 @@ export interface FeedOptions extends RangeOptions {
   readonly keysOnly?: boolean | undefined
   /** The stream does not keep the process alive. */
   readonly isBackground?: boolean | undefined
+  /**
+   * The consumer keeps a copy of the range, and can list it again. It is live only while it is current, and it resumes
+   * only in a store that is certainly the same.
+   */
+  readonly isFollower?: boolean
 }
+
+const HEADERS = { [HEARTBEAT_HEADER.toLowerCase()]: 'true' }
 
 export class ChangeFeed {
   readonly #core: ClientCore
@@ -81,23 +91,38 @@ export class ChangeFeed {
     return this.#hasResponse
   }
 
+  /** Whether the next attempt would continue a listing without knowing in which store it began. */
+  get isListingUnknownStore(): boolean {
+    return this.#listing !== undefined && this.#store.identity?.id === undefined
+  }
+
   /** One attempt. It continues where the previous one failed, and ends only by throwing. */
   async *read(): AsyncGenerator<WatchEvent, never> {
+    const isResumed = this.#listing === undefined
     if (this.#listing !== undefined) yield* this.#list(this.#listing)
-    const { key, prev, keysOnly, isBackground } = this.#options
-    const query = key === undefined ? rangeQuery(this.#options) : [keyParameter('key', key)]
-    if (this.#next !== undefined) query.push(`revision=${this.#next}`)
-    if (prev === true) query.push('prev')
-    query.push(timeoutParameter(this.#supervisor))
-    const onHead = (head: ResponseHeaders): void => this.#onResponse(head)
+    const { key, keysOnly, isBackground, isFollower } = this.#options
+    const heads = isFollower === true ? new HeadTracker(this.#supervisor.context.clock) : undefined
+    /** The headers of a stream that must be verified before its first event counts. */
+    let doubted: ResponseHeaders | undefined
+    const onHead = (head: ResponseHeaders): void => {
+      if (!this.#accepts(head, isResumed)) doubted = head
+      heads?.report(storeRevision(head) ?? 0, undefined)
+      heads?.reach(this.revision ?? 0)
+    }
+    const silenceMsMax = (): number =>
+      heads !== undefined && this.#isLive ? Math.max(1, heads.leftMs) : STREAM.silenceMsMax
+    const request = { path: '/v1/watch', query: this.#query(), headers: HEADERS, isBackground, silenceMsMax, onHead }
     /** The revision of this connection's last event, and the number of events received for that revision. */
     let at = { revision: -1, count: 0 }
-    for await (const document of readDocuments(this.#supervisor, { path: '/v1/watch', query, isBackground, onHead })) {
+    let hasHeartbeat = false
+    for await (const document of readDocuments(this.#supervisor, request)) {
+      if (doubted !== undefined) await this.#verify(doubted)
+      doubted = undefined
       const { event, revision } = document
       if (event === 'compacted') throw compacted(document)
       if (event === 'progress' || event === 'sync') {
-        this.#completeThrough(requireRevision(revision))
-        this.#supervisor.markLive()
+        hasHeartbeat ||= 'clockMs' in document
+        this.#onProgress(document, heads)
       } else if (event === 'put' || event === 'delete') {
         const number = requireRevision(revision)
         at = number === at.revision ? { revision: number, count: at.count + 1 } : { revision: number, count: 1 }
@@ -110,27 +135,56 @@ export class ChangeFeed {
         )
         // Advance before yielding, because a consumer that leaves the loop has still received this event.
         this.#advance(at, document['id'] === number)
-        this.#supervisor.markLive()
+        if (heads === undefined) this.#supervisor.markLive()
+        // Nodes of 0.5.0 and earlier report nothing between events, so the time of the change has to do.
+        else if (!hasHeartbeat && heads.isAtHead) heads.report(number, modifiedAtMs(document))
         yield change
       }
       // After `lagging`, the node closes the stream. Unknown events are ignored.
+      if (heads !== undefined) this.#checkCurrent(heads)
     }
     throw streamEnded()
   }
 
+  get #isLive(): boolean {
+    return this.#supervisor.state === 'live'
+  }
+
+  #query(): string[] {
+    const { key, prev } = this.#options
+    const query = key === undefined ? rangeQuery(this.#options) : [keyParameter('key', key)]
+    if (this.#next !== undefined) query.push(`revision=${this.#next}`)
+    if (prev === true) query.push('prev')
+    query.push(timeoutParameter(this.#supervisor))
+    return query
+  }
+
+  #onProgress({ revision, head, clockMs, store }: JsonObject, heads: HeadTracker | undefined): void {
+    const through = requireRevision(revision)
+    this.#completeThrough(through)
+    if (typeof store === 'string') this.#store.identity = parseStoreIdentity(store)
+    if (heads === undefined) this.#supervisor.markLive()
+    else heads.report(isCount(head) ? head : through, isCount(clockMs) ? clockMs : undefined)
+  }
+
+  /**
+   * A follower that is no longer current reconnects. That discards what is queued in the connection, and compares the
+   * clocks again. It then catches up for as long as it needs.
+   */
+  #checkCurrent(heads: HeadTracker): void {
+    heads.reach(this.revision ?? 0)
+    if (!heads.isAtHead && !this.#isLive) return
+    if (heads.isOverdue) throw streamEnded('the stream has fallen behind the store')
+    this.#supervisor.markLive()
+  }
+
   /** Any node can serve the next page, so no entry is delivered twice. */
   async *#list(position: { cursor?: string | undefined; revision?: number }): AsyncGenerator<WatchEvent, void> {
-    const { key, prefix, from, to, keysOnly } = this.#options
-    const { timeoutMs, signal } = this.#supervisor
-    const bounds = key === undefined ? { prefix, from, to } : boundsOfKey(key)
+    const { key, keysOnly, isFollower } = this.#options
+    let head: number
     do {
-      const request = pageRequest({ ...bounds, keysOnly, cursor: position.cursor })
-      const parse: ClientRequest<[Page, ResponseHeaders]>['parse'] = (response, attempt) => [
-        request.parse(response, attempt),
-        response,
-      ]
-      const [page, response] = await this.#core.run({ ...request, parse }, { timeoutMs, signal })
-      this.#onResponse(response)
+      const { page, storeAt } = await this.#readPage({ keysOnly, cursor: position.cursor })
+      head = storeAt
       position.revision ??= page.revision
       position.cursor = page.cursor
       for (const entry of page.entries) {
@@ -141,12 +195,50 @@ export class ChangeFeed {
     this.#listing = undefined
     this.#next = position.revision + 1
     yield { kind: 'sync', revision: position.revision }
-    this.#supervisor.markLive()
+    if (isFollower === true && head > position.revision) this.#supervisor.markLoaded()
+    else this.#supervisor.markLive()
   }
 
-  #onResponse(response: ResponseHeaders): void {
-    if (this.#store.advance(response)) throw storeReplaced('watch')
+  /** Reads linearizably. `storeAt` is the store's revision at that time, even for a later page of a listing. */
+  async #readPage(options: PageOptions): Promise<{ page: Page; storeAt: number }> {
+    const { key, prefix, from, to } = this.#options
+    const { timeoutMs, signal } = this.#supervisor
+    const request = pageRequest({ ...(key === undefined ? { prefix, from, to } : boundsOfKey(key)), ...options })
+    const parse: ClientRequest<{ page: Page; storeAt: number }>['parse'] = (response, attempt) => ({
+      page: request.parse(response, attempt),
+      storeAt: storeRevision(response) ?? 0,
+    })
+    const read = await this.#store.read(this.#core, { ...request, name: 'watch', parse }, { timeoutMs, signal })
     this.#hasResponse = true
+    return read
+  }
+
+  /** The highest revision that the store is known to have reached. The requested one may be in the future. */
+  get #seen(): number {
+    const { revision = 0 } = this
+    return revision >= (this.#options.revision ?? 0) ? revision : 0
+  }
+
+  /**
+   * Throws if a stream comes from another store. Returns false if its node lacks something that the feed has seen,
+   * which means that either the node is lagging or the store was replaced.
+   */
+  #accepts(head: ResponseHeaders, isResumed: boolean): boolean {
+    this.#hasResponse = true
+    const seen = storeIdentityOf(head)
+    const mustList = this.#options.isFollower === true && isResumed && !this.#store.confirms(head)
+    if (mustList || isOtherStore(seen, this.#store.identity)) throw storeReplaced('watch')
+    if (lacksKnownId(seen, this.#store.identity)) return false
+    this.#store.advance(head)
+    return (storeRevision(head) ?? Infinity) >= this.#seen
+  }
+
+  /** Only a linearizable read can tell a lagging node from a new store. */
+  async #verify(head: ResponseHeaders): Promise<void> {
+    const { storeAt } = await this.#readPage({ keysOnly: true, limit: 1 })
+    if (storeAt < this.#seen) throw storeReplaced('watch')
+    if (lacksKnownId(storeIdentityOf(head), this.#store.identity))
+      throw streamEnded('the node does not know its store yet')
   }
 
   #isNew({ revision, count }: { revision: number; count: number }): boolean {
@@ -192,7 +284,7 @@ export function follow(
   let isApplying = false
   const attempt = async (): Promise<void> => {
     if (feed === undefined) follower.restart()
-    feed ??= new ChangeFeed(core, supervisor, { ...options, initial: true })
+    feed ??= new ChangeFeed(core, supervisor, { ...options, initial: true, isFollower: true })
     isApplying = false
     for await (const event of feed.read()) {
       if (supervisor.signal.aborted) throw supervisor.cancellation()
@@ -202,7 +294,7 @@ export function follow(
     }
   }
   return supervisor.run(attempt, (failure) => {
-    if (isApplying || !failure.isTransient) feed = undefined
+    if (isApplying || !failure.isTransient || feed?.isListingUnknownStore === true) feed = undefined
     return hasCode(failure.error, 'COMPACTED') ? 'retry' : policy(failure)
   })
 }
@@ -225,6 +317,11 @@ function changeOf(
   const entry = entryOfJson(document, key)
   if (entry === undefined) throw unreadable('an event without an entry')
   return { kind: 'put', key, keyText: entry.keyText, revision, entry, previous }
+}
+
+function modifiedAtMs({ modifiedAt }: JsonObject): number | undefined {
+  const atMs = typeof modifiedAt === 'string' ? Date.parse(modifiedAt) : NaN
+  return Number.isNaN(atMs) ? undefined : atMs
 }
 
 function requireRevision(revision: unknown): number {

@@ -79,7 +79,7 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
     return this.#ended
   }
 
-  /** Whether the mirror is following a node that has a leader. It can take 12 seconds to notice a silent node. */
+  /** Whether the mirror has caught up with the store. It can take 12 seconds to notice that it has fallen behind. */
   get isCurrent(): boolean {
     return this.state === 'live'
   }
