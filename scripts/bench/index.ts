@@ -12,6 +12,7 @@ import { isWrkInstalled } from './load/wrk.ts'
 import { FLEET_FAULTS } from './parts/fleet/faults.ts'
 import type { BenchContext, Part, PartResult } from './parts/part.ts'
 import { PARTS } from './parts/index.ts'
+import { WORKLOADS } from './parts/workloads.ts'
 import { failuresOf, markdown, writeReport, type NamedResult, type RunDescription } from './report.ts'
 import { findEtcd } from './systems/etcd.ts'
 import { baselineIn, quorate } from './systems/quorate.ts'
@@ -27,6 +28,7 @@ const STUCK_MS = 600_000
 const MACHINES_MAX = 30
 
 const FLEET_SIZE = 2_000
+const ALL_WORKLOADS = [...WORKLOADS.keys()].join(',')
 const ALL_FLEET_FAULTS = [...FLEET_FAULTS.keys()].join(',')
 
 /** The default output directory, which git ignores. */
@@ -42,16 +44,17 @@ const HELP = `npm run bench -- [options]
 
 Measures a cluster of Quorate on this machine, and one of etcd if it is installed, in turns and with fresh data. Prints the
 results, and writes results.md, results.json and a chart to a folder. Without options it measures what docs/internals/benchmarks.md publishes, in about
-15 minutes.
+20 minutes.
 
   --short          a first impression in about two minutes: fewer parts, one round of one second
-  --baseline DIR   also measure the Quorate that is built in this checkout, in all parts except scaling, ycsb and profile
+  --baseline DIR   also measure the Quorate that is built in this checkout, in all parts except scaling and profile
   --only A,B       only these parts
   --profile        the same as --only profile
   --rounds N       repetitions of each measurement (${DEFAULT.rounds})
   --seconds N      duration of each measurement (${DEFAULT.seconds})
   --faults N       repetitions of each fault in the failover part (${DEFAULT.faults})
   --machines A,B   cluster sizes in the scaling part, multiples of 3 up to ${MACHINES_MAX} (3,6,9)
+  --workloads A,B  rows of the workloads part (${ALL_WORKLOADS})
   --clients A,B    numbers of clients in the fleet part (${FLEET_SIZE})
   --fleet-faults A,B
                    faults in the fleet part, or "none" (${ALL_FLEET_FAULTS})
@@ -74,6 +77,7 @@ const values = parseCommandLine(HELP, {
     seconds: { type: 'string' },
     faults: { type: 'string' },
     machines: { type: 'string', default: '3,6,9' },
+    workloads: { type: 'string', default: ALL_WORKLOADS },
     clients: { type: 'string', default: String(FLEET_SIZE) },
     'fleet-faults': { type: 'string', default: ALL_FLEET_FAULTS },
     out: { type: 'string' },
@@ -133,6 +137,9 @@ async function prepare(): Promise<BenchContext> {
   const machineCounts = values.machines.split(',').map(Number)
   if (!machineCounts.every((count) => count > 0 && count <= MACHINES_MAX && count % 3 === 0))
     usage(`--machines must list multiples of 3 up to ${MACHINES_MAX}, such as 3,6,9, not ${values.machines}`)
+  const workloads = values.workloads.split(',')
+  if (!workloads.every((name) => WORKLOADS.has(name)))
+    usage(`--workloads must list some of ${ALL_WORKLOADS}, not ${values.workloads}`)
   const fleet = fleetOptions()
   const etcd = parts.every(({ name }) => name === 'fleet') ? undefined : await findEtcd()
   const etcdLoad = etcd === undefined ? undefined : await goLoad()
@@ -146,6 +153,7 @@ async function prepare(): Promise<BenchContext> {
     seconds: number('seconds'),
     faults: Math.round(number('faults')),
     machineCounts,
+    workloads,
     ...fleet,
     isShort: values.short,
     progress,

@@ -10,8 +10,11 @@ import { runProgram } from './run-program.ts'
 const SOURCE = fileURLToPath(new URL('./go', import.meta.url))
 const DEBIAN_LIBRARIES = '/usr/share/gocode'
 
-/** Returns the path of the program, or the reason why it cannot be built. */
-export async function buildGoLoad(folder: string): Promise<{ readonly path: string } | { readonly absent: string }> {
+/** Builds the Go package `source`. Returns the path of the program, or the reason why it cannot be built. */
+export async function buildGoLoad(
+  folder: string,
+  source: '.' | './workloads' = '.',
+): Promise<{ readonly path: string } | { readonly absent: string }> {
   const workspace = join(folder, 'go')
   mkdirSync(join(workspace, 'src'), { recursive: true })
   const path = join(folder, 'etcd-load')
@@ -23,7 +26,7 @@ export async function buildGoLoad(folder: string): Promise<{ readonly path: stri
     GOTOOLCHAIN: 'local',
   }
   try {
-    await promisify(execFile)('go', ['build', '-o', path, '.'], { cwd: SOURCE, env })
+    await promisify(execFile)('go', ['build', '-o', path, source], { cwd: SOURCE, env })
     return { path }
   } catch (error) {
     const { code, stderr } = error as NodeJS.ErrnoException & { readonly stderr?: string }
@@ -41,13 +44,10 @@ export interface GoLoadOptions {
     | 'get'
     | 'get-serializable'
     | 'txn'
-    | 'sequence'
     | 'fill'
     | 'list'
     | 'list-keys'
     | 'count'
-  /** For `sequence`: one operation per line, as `operationSequence` encodes them. */
-  readonly sequenceFile?: string
   /** Names and values of gRPC metadata, in alternation. */
   readonly headers?: readonly string[]
   readonly prefix?: string
@@ -64,7 +64,6 @@ export interface GoLoadOptions {
 const FLAGS: Readonly<Record<string, string>> = {
   valueBytes: 'value-bytes',
   timeoutMs: 'timeout-ms',
-  sequenceFile: 'sequence-file',
 }
 
 export async function runGoLoad(path: string, options: GoLoadOptions): Promise<LoadResult> {

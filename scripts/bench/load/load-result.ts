@@ -8,6 +8,8 @@ export interface LoadResult {
   readonly firstError: string
   /** The median latency of a request. The generator with the TypeScript client does not measure it. */
   readonly medianMicros?: number
+  /** The 99th percentile of latency. Only the workloads part measures it. */
+  readonly p99Micros?: number
   /** CPU time of the generator, in microseconds. It shows whether the generator was the bottleneck. */
   readonly generatorCpu: number
 }

@@ -1,10 +1,7 @@
 -- wrk script: sends random requests from a prepared file and prints the result as one line of JSON (load-result.ts).
 -- In the file each request follows a line with its length in bytes.
--- An optional second file lists the numbers of the requests to send, from 0. It is repeated from a random position.
 local requests = {}
 local count = 0
-local sequence
-local position
 
 function init(args)
   local file = assert(io.open(args[1], "rb"))
@@ -16,20 +13,9 @@ function init(args)
   end
   file:close()
   math.randomseed(tonumber(args[2]))
-  if args[3] then
-    sequence = {}
-    for line in io.lines(args[3]) do
-      sequence[#sequence + 1] = requests[tonumber(line) + 1]
-    end
-    position = math.random(#sequence)
-  end
 end
 
 function request()
-  if sequence then
-    position = position % #sequence + 1
-    return sequence[position]
-  end
   return requests[math.random(count)]
 end
 

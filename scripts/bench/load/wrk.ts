@@ -28,10 +28,7 @@ export interface WrkOptions extends RequestExtras {
   /** Directory for the prepared requests, which are written on first use. */
   readonly folder: string
   readonly url: string
-  /** `sequence` sends the operations of `sequenceFile` in order. The other kinds choose keys uniformly. */
-  readonly kind: 'put' | 'get' | 'sequence'
-  /** One operation per line, as `operationSequence` encodes them. */
-  readonly sequenceFile?: string
+  readonly kind: 'put' | 'get'
   readonly keys: number
   readonly prefix?: string
   readonly valueBytes: number
@@ -42,10 +39,9 @@ export interface WrkOptions extends RequestExtras {
 }
 
 export async function runWrk(options: WrkOptions): Promise<LoadResult> {
-  const { url, connections, seconds, seed, sequenceFile } = options
+  const { url, connections, seconds, seed } = options
   const args = ['-t1', `-c${connections}`, `-d${Math.ceil(seconds)}s`, '--timeout', '10s', '--latency', '-s', SCRIPT]
-  const scriptArgs = [prepare(options), String(seed), ...(sequenceFile === undefined ? [] : [sequenceFile])]
-  const output = await runProgram('wrk', [...args, url, '--', ...scriptArgs])
+  const output = await runProgram('wrk', [...args, url, '--', prepare(options), String(seed)])
   const line = output.split('\n').find((text) => text.startsWith('{'))
   if (line === undefined) throw new Error(`wrk printed no result: ${output.slice(-1_000)}`)
   return JSON.parse(line) as LoadResult
@@ -56,12 +52,10 @@ function prepare({ folder, kind, keys, prefix, valueBytes, query = '', headers =
   const file = join(folder, `${createHash('sha256').update(identity).digest('hex')}.requests`)
   if (existsSync(file)) return file
   const requests = new Requests('quorate', valueBytes, randomFrom(keys))
-  const lines = (kind === 'sequence' ? (['get', 'put'] as const) : [kind]).flatMap((method) =>
-    Array.from({ length: keys }, (_, at) => {
-      const request = requests[method](keyName(at, prefix), { query, headers })
-      return `${request.length}\n${request}`
-    }),
-  )
+  const lines = Array.from({ length: keys }, (_, at) => {
+    const request = requests[kind](keyName(at, prefix), { query, headers })
+    return `${request.length}\n${request}`
+  })
   writeFileSync(file, lines.join(''), 'latin1')
   return file
 }

@@ -9,13 +9,13 @@ import { profile } from './profile.ts'
 import { requests } from './requests.ts'
 import { scaling } from './scaling.ts'
 import { throughput } from './throughput.ts'
-import { ycsb } from './ycsb.ts'
+import { workloads } from './workloads.ts'
 
 export const PARTS: readonly Part[] = [
   idle,
   scaling,
   requests,
-  ycsb,
+  workloads,
   throughput,
   failover,
   fleet,

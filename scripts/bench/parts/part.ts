@@ -19,6 +19,8 @@ export interface BenchContext {
   readonly faults: number
   /** Cluster sizes in the scaling part; multiples of three. */
   readonly machineCounts: readonly number[]
+  /** The rows of the workloads part, as keys of `WORKLOADS`. */
+  readonly workloads: readonly string[]
   /** Numbers of clients in the fleet part. */
   readonly fleetSizes: readonly number[]
   /** The faults of the fleet part, as keys of `FLEET_FAULTS`. */

@@ -11,8 +11,6 @@ import (
 	"fmt"
 	"math/rand"
 	"os"
-	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -20,19 +18,18 @@ import (
 )
 
 var (
-	endpoint     = flag.String("endpoint", "", "the URL of a node")
-	operation    = flag.String("op", "put", "put, put-if-exists, put-with-lease, get, get-serializable, txn, sequence; fill: each key once, in transactions; list, list-keys, count: all keys")
-	sequenceFile = flag.String("sequence-file", "", "for the operation sequence: one number per line; n gets key n, keys+n puts it")
-	headers      = flag.String("headers", "", "gRPC metadata of each call, as name,value,name,value")
-	clients      = flag.Int("clients", 64, "clients in a closed loop")
-	connections  = flag.Int("connections", 0, "connections that the clients share; 0: one for 16 clients")
-	seconds      = flag.Float64("seconds", 5, "how long")
-	keys         = flag.Int("keys", 10000, "how many different keys")
-	valueBytes   = flag.Int("value-bytes", 128, "length of a value")
-	prefix       = flag.String("prefix", "bench/", "what keys begin with")
-	batch        = flag.Int("batch", 128, "puts in a transaction")
-	timeoutMs    = flag.Int("timeout-ms", 5000, "how long an operation may take before it counts as an error")
-	seed         = flag.Int64("seed", 1, "of keys and values")
+	endpoint    = flag.String("endpoint", "", "the URL of a node")
+	operation   = flag.String("op", "put", "put, put-if-exists, put-with-lease, get, get-serializable, txn; fill: each key once, in transactions; list, list-keys, count: all keys")
+	headers     = flag.String("headers", "", "gRPC metadata of each call, as name,value,name,value")
+	clients     = flag.Int("clients", 64, "clients in a closed loop")
+	connections = flag.Int("connections", 0, "connections that the clients share; 0: one for 16 clients")
+	seconds     = flag.Float64("seconds", 5, "how long")
+	keys        = flag.Int("keys", 10000, "how many different keys")
+	valueBytes  = flag.Int("value-bytes", 128, "length of a value")
+	prefix      = flag.String("prefix", "bench/", "what keys begin with")
+	batch       = flag.Int("batch", 128, "puts in a transaction")
+	timeoutMs   = flag.Int("timeout-ms", 5000, "how long an operation may take before it counts as an error")
+	seed        = flag.Int64("seed", 1, "of keys and values")
 )
 
 // Number of random values. There are enough that no store benefits from compressing repeated values.
@@ -46,10 +43,6 @@ func main() {
 	values := prepareValues()
 	conns := dial()
 	run := &run{conns: conns, values: values}
-	if *operation == "sequence" {
-		run.sequence = readSequence()
-		run.position = rand.New(rand.NewSource(*seed)).Int63n(int64(len(run.sequence)))
-	}
 	if *operation == "fill" {
 		run.fill()
 	} else {
@@ -101,22 +94,6 @@ func prepareValues() []string {
 	return values
 }
 
-func readSequence() []int {
-	text, err := os.ReadFile(*sequenceFile)
-	if err != nil {
-		fail(err)
-	}
-	var sequence []int
-	for _, field := range strings.Fields(string(text)) {
-		number, err := strconv.Atoi(field)
-		if err != nil {
-			fail(err)
-		}
-		sequence = append(sequence, number)
-	}
-	return sequence
-}
-
 func getExisting(ctx context.Context, conn etcd, number int) (int, error) {
 	isThere, err := conn.get(ctx, key(number))
 	if err == nil && !isThere {
@@ -139,12 +116,6 @@ func (r *run) perform(conn etcd, dice *rand.Rand) (int, error) {
 		return 1, conn.put(ctx, key(dice.Intn(*keys)), r.values[dice.Intn(len(r.values))])
 	case "get", "get-serializable":
 		return getExisting(ctx, conn, dice.Intn(*keys))
-	case "sequence":
-		number := r.sequence[atomic.AddInt64(&r.position, 1)%int64(len(r.sequence))]
-		if number < *keys {
-			return getExisting(ctx, conn, number)
-		}
-		return 1, conn.put(ctx, key(number-*keys), r.values[dice.Intn(len(r.values))])
 	case "list", "list-keys", "count":
 		count, err := conn.list(ctx, *prefix, *operation)
 		if err == nil && count != *keys {
@@ -170,14 +141,11 @@ func (r *run) perform(conn etcd, dice *rand.Rand) (int, error) {
 
 // State shared by the workers of a run.
 type run struct {
-	// The index of the last operation taken from the sequence.
-	position int64
-	sequence []int
-	conns    []etcd
-	values   []string
-	started  time.Time
-	ended    time.Time
-	record   recorder
+	conns   []etcd
+	values  []string
+	started time.Time
+	ended   time.Time
+	record  recorder
 }
 
 func (r *run) closedLoop() {

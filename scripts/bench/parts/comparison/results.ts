@@ -6,7 +6,7 @@ import type { Table } from '../part.ts'
 import type { Sample, Samples, Workload } from './rounds.ts'
 import type { Trial } from './testbed.ts'
 
-type Quantity = (sample: Sample) => number
+export type Quantity = (sample: Sample) => number
 
 const perSecond: Quantity = ({ result }) => result.perSecond
 export const medianLatencyMs: Quantity = ({ result }) => result.medianMicros! / 1_000

@@ -29,7 +29,7 @@ export type Samples = ReadonlyMap<Trial, readonly Sample[]>
 export interface RoundOptions {
   /** For each workload and store. */
   readonly warmUpSeconds: number
-  /** Whether an unmeasured second precedes each measurement. It lengthens a run by a third. */
+  /** Whether a short unmeasured run precedes each measurement. */
   readonly hasLeadIn: boolean
   /** Whether the load leaves background work that must finish before the next cluster is measured. */
   readonly settles?: boolean
@@ -162,8 +162,10 @@ async function measure(trial: Trial, others: readonly Subject[], { round, second
     firstRevision = await revision()
     before = counters()
   }
-  const result = await trial.drive({ urls: system.urls, seconds, seed: round + 1, hasLeadIn, onStart })
-  const after = counters()
+  let atEnd: typeof before | undefined
+  const onEnd = (): void => void (atEnd = counters())
+  const result = await trial.drive({ urls: system.urls, seconds, seed: round + 1, hasLeadIn, onStart, onEnd })
+  const after = atEnd ?? counters()
   const { operations } = assertClean(trial.generator, result)
   if (operations === 0) throw new Error('no operation completed')
   if ((await system.leader()) !== 0) throw new Error('the leader changed')

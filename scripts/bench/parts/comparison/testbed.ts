@@ -32,6 +32,8 @@ export interface Pass {
   readonly hasLeadIn: boolean
   /** Given if the pass is measured. Awaited after the lead-in, when the measurement starts. */
   readonly onStart?: () => Promise<void>
+  /** Ends the measurement, if unmeasured work follows it. By default it ends when `drive` resolves. */
+  readonly onEnd?: () => void
 }
 
 /** One load on one cluster. Several rows of a table can share a trial, which is then measured once in each round. */
@@ -67,9 +69,15 @@ export class Testbed {
     this.#context.progress(`starting ${store.name}`)
     const subject = { name: store.name, dialect, system: await store.start(temporaryFolder('store'), { nodes: 3 }) }
     this.subjects.push(subject)
-    if (dialect === 'quorate') await fillQuorate(subject.system.urls, this.#data)
-    if (dialect === 'etcd') await fillEtcd(this.#context.etcdLoad!, subject.system.urls[0]!, this.#data)
+    await this.writeKeys(subject, this.#data.keys)
     return subject
+  }
+
+  /** Writes the first `keys` keys. */
+  async writeKeys({ dialect, system }: Subject, keys: number): Promise<void> {
+    const data = { ...this.#data, keys }
+    if (dialect === 'quorate') await fillQuorate(system.urls, data)
+    if (dialect === 'etcd') await fillEtcd(this.#context.etcdLoad!, system.urls[0]!, data)
   }
 
   /** Starts and fills Quorate, etcd and the baseline. */

@@ -47,7 +47,7 @@ export class RunningFleet {
     const system = await build.start(temporaryFolder('fleet'), { nodes: 3 })
     // A real fleet is not configured with the leader first.
     const endpoints = system.nodes.toSorted((a, b) => a.name.localeCompare(b.name)).map(({ url }) => url)
-    const fleet = new RunningFleet(clients, system, new Client({ endpoints, timeoutMs: CALL_MS_MAX }))
+    const fleet = new RunningFleet(clients, system, new Client({ endpoints }))
     try {
       await fleet.#populate(build.clientModule!, endpoints)
       return fleet
@@ -63,12 +63,12 @@ export class RunningFleet {
 
   /** Writes a key that no client mirrors, and returns its revision. */
   async writeMarker(): Promise<number> {
-    return (await this.#operator.put('marker', '')).revision
+    return this.#write('marker', '')
   }
 
   async change(): Promise<MirroredChange> {
     const [version, sentAtMs] = [++this.#version, monotonicMs()]
-    await this.#operator.put(VERSION_KEY, String(version))
+    await this.#write(VERSION_KEY, String(version))
     return { version, sentAtMs, acknowledgedAtMs: monotonicMs() }
   }
 
@@ -82,7 +82,8 @@ export class RunningFleet {
   /** Counts the registrations that are missing, or that were created again after `revision`. */
   async expiredSince(revision: number): Promise<number> {
     let kept = 0
-    for await (const entry of this.#operator.list(REGISTRATIONS)) if (entry.createRevision < revision) kept++
+    for await (const entry of this.#operator.list(REGISTRATIONS, { timeoutMs: CALL_MS_MAX }))
+      if (entry.createRevision < revision) kept++
     return this.clients - kept
   }
 
@@ -99,6 +100,19 @@ export class RunningFleet {
   async stop(): Promise<void> {
     await Promise.all(this.#hosts.map((host) => host.stop()))
     await Promise.all([this.#operator.close(), this.system.stop()])
+  }
+
+  /** Retries with the default timeout, because a longer one would make the client slower to leave a frozen node. */
+  async #write(key: string, value: string): Promise<number> {
+    const endMs = monotonicMs() + CALL_MS_MAX
+    for (;;) {
+      try {
+        return (await this.#operator.put(key, value)).revision
+      } catch (error) {
+        if (monotonicMs() > endMs) throw error
+        await pause(POLL_MS)
+      }
+    }
   }
 
   async #populate(clientModule: string, endpoints: readonly string[]): Promise<void> {

@@ -1,0 +1,229 @@
+// The workloads and their checks. workloads/scenarios.ts has the same ones, and documents them.
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.etcd.io/etcd/clientv3"
+	"go.etcd.io/etcd/clientv3/concurrency"
+)
+
+const (
+	ttlSeconds    = 15
+	keysPerPrefix = 1000
+)
+
+// The benchmark limits the duration of each command.
+var ctx = context.Background()
+
+// Both functions return latencies in milliseconds. check may be nil.
+type scenario struct {
+	run   func(options argument) []float64
+	check func() []float64
+}
+
+var scenarios = map[string]func(clients []*clientv3.Client, observer *clientv3.Client, key string) scenario{
+	"lock":          lock,
+	"counter":       counter,
+	"fan-out":       fanOut,
+	"repeated-load": repeatedLoad,
+	"first-load":    firstLoad,
+	"idle":          idle,
+}
+
+// Each client keeps one session, and therefore one lease, for all of its acquisitions.
+func lock(clients []*clientv3.Client, _ *clientv3.Client, key string) scenario {
+	mutexes := make([]*concurrency.Mutex, len(clients))
+	for at, client := range clients {
+		mutexes[at] = concurrency.NewMutex(newSession(client), key)
+	}
+	var holders int64
+	return scenario{run: closedLoop(len(clients), func(at int, _ argument) {
+		must(mutexes[at].Lock(ctx))
+		assertEqual("holders of the lock", int(atomic.AddInt64(&holders, 1)), 1)
+		runtime.Gosched()
+		atomic.AddInt64(&holders, -1)
+		must(mutexes[at].Unlock(ctx))
+	})}
+}
+
+func counter(clients []*clientv3.Client, observer *clientv3.Client, key string) scenario {
+	put(observer, key, "0")
+	var commits int64
+	increment := func(transaction concurrency.STM) error {
+		transaction.Put(key, strconv.Itoa(number(transaction.Get(key))+1))
+		return nil
+	}
+	return scenario{
+		run: closedLoop(len(clients), func(at int, _ argument) {
+			_, err := concurrency.NewSTM(clients[at], increment)
+			must(err)
+			atomic.AddInt64(&commits, 1)
+		}),
+		check: func() []float64 {
+			response, err := observer.Get(ctx, key)
+			must(err)
+			assertEqual("the counter", number(string(response.Kvs[0].Value)), int(commits))
+			return []float64{}
+		},
+	}
+}
+
+func fanOut(clients []*clientv3.Client, observer *clientv3.Client, key string) scenario {
+	changes := newBroadcast(observer, key, len(clients))
+	concurrently(len(clients), func(at int) { changes.subscribe(clients[at]) })
+	return scenario{run: closedLoop(1, func(int, argument) { changes.send() })}
+}
+
+func repeatedLoad(clients []*clientv3.Client, _ *clientv3.Client, _ string) scenario {
+	return scenario{run: closedLoop(len(clients), func(at int, options argument) {
+		load(clients[at], options.Prefixes[0], keysPerPrefix)
+	})}
+}
+
+func firstLoad(clients []*clientv3.Client, _ *clientv3.Client, _ string) scenario {
+	return scenario{run: func(options argument) []float64 {
+		latencies := []float64{}
+		for _, prefix := range options.Prefixes {
+			start := time.Now()
+			load(clients[0], prefix, keysPerPrefix)
+			latencies = append(latencies, milliseconds(time.Since(start)))
+		}
+		return latencies
+	}}
+}
+
+func idle(clients []*clientv3.Client, observer *clientv3.Client, key string) scenario {
+	changes := newBroadcast(observer, key, len(clients))
+	concurrently(len(clients), func(at int) {
+		// Spread the renewals evenly over their interval.
+		time.Sleep(ttlSeconds * time.Second / 3 * time.Duration(at) / time.Duration(len(clients)))
+		put(clients[at], fmt.Sprintf("%s/%d", key, at), "address", clientv3.WithLease(newSession(clients[at]).Lease()))
+		changes.subscribe(clients[at])
+	})
+	return scenario{
+		run: func(options argument) []float64 {
+			time.Sleep(duration(options.Seconds))
+			return []float64{}
+		},
+		check: func() []float64 {
+			load(observer, key+"/", len(clients))
+			return changes.send()
+		},
+	}
+}
+
+// Writes consecutive numbers to a key, and checks that each subscriber receives all of them in order.
+type broadcast struct {
+	writer *clientv3.Client
+	key    string
+	sent   int
+	// Its capacity is the number of subscribers.
+	deliveries chan time.Time
+}
+
+func newBroadcast(writer *clientv3.Client, key string, subscribers int) *broadcast {
+	put(writer, key, "0")
+	return &broadcast{writer: writer, key: key, deliveries: make(chan time.Time, subscribers)}
+}
+
+func (b *broadcast) subscribe(client *clientv3.Client) {
+	responses := client.Watch(ctx, b.key, clientv3.WithCreatedNotify())
+	created := <-responses
+	must(created.Err())
+	go func() {
+		received := 0
+		for response := range responses {
+			must(response.Err())
+			for _, event := range response.Events {
+				received++
+				assertEqual("the change that a watch delivered", number(string(event.Kv.Value)), received)
+				b.deliveries <- time.Now()
+			}
+		}
+		must(errors.New("a watch was closed"))
+	}()
+}
+
+// Makes one change, and returns its delay at each subscriber.
+func (b *broadcast) send() []float64 {
+	start := time.Now()
+	b.sent++
+	put(b.writer, b.key, strconv.Itoa(b.sent))
+	delays := make([]float64, cap(b.deliveries))
+	for at := range delays {
+		delays[at] = milliseconds((<-b.deliveries).Sub(start))
+	}
+	return delays
+}
+
+// Returns a run in which each worker starts its next operation when its previous one completes.
+func closedLoop(workers int, operation func(worker int, options argument)) func(argument) []float64 {
+	return func(options argument) []float64 {
+		end := time.Now().Add(duration(options.Seconds))
+		var mutex sync.Mutex
+		latencies := []float64{}
+		concurrently(workers, func(worker int) {
+			for start := time.Now(); start.Before(end); start = time.Now() {
+				operation(worker, options)
+				latency := milliseconds(time.Since(start))
+				mutex.Lock()
+				latencies = append(latencies, latency)
+				mutex.Unlock()
+			}
+		})
+		return latencies
+	}
+}
+
+func concurrently(count int, work func(at int)) {
+	var group sync.WaitGroup
+	group.Add(count)
+	for at := 0; at < count; at++ {
+		go func(at int) {
+			defer group.Done()
+			work(at)
+		}(at)
+	}
+	group.Wait()
+}
+
+func newSession(client *clientv3.Client) *concurrency.Session {
+	session, err := concurrency.NewSession(client, concurrency.WithTTL(ttlSeconds))
+	must(err)
+	return session
+}
+
+func put(client *clientv3.Client, key, value string, options ...clientv3.OpOption) {
+	_, err := client.Put(ctx, key, value, options...)
+	must(err)
+}
+
+func load(client *clientv3.Client, prefix string, keys int) {
+	response, err := client.Get(ctx, prefix, clientv3.WithPrefix())
+	must(err)
+	assertEqual("keys under "+prefix, len(response.Kvs), keys)
+}
+
+func assertEqual(what string, actual, expected int) {
+	if actual != expected {
+		must(fmt.Errorf("%s: expected %d, found %d", what, expected, actual))
+	}
+}
+
+func number(text string) int {
+	value, err := strconv.Atoi(text)
+	must(err)
+	return value
+}
+
+func duration(seconds float64) time.Duration { return time.Duration(seconds * float64(time.Second)) }
+
+func milliseconds(elapsed time.Duration) float64 { return elapsed.Seconds() * 1000 }

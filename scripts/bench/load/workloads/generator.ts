@@ -1,0 +1,46 @@
+// A process that runs one workload with clients in TypeScript. go/workloads/main.go accepts the same commands.
+import { cpuUsage, pid } from 'node:process'
+import { serveCommands } from '../commands.ts'
+import { etcd3Clients } from './etcd3-client.ts'
+import { quorateClients } from './quorate-client.ts'
+import { SCENARIOS, type RunOptions, type Scenario, type ScenarioName } from './scenarios.ts'
+
+export interface OpenOptions {
+  readonly scenario: ScenarioName
+  readonly clients: number
+  /** The leader comes first. etcd's clients use only the leader, which saves etcd the cost of forwarding. */
+  readonly endpoints: readonly string[]
+  /** The client and its location. The Go generator has its own. */
+  readonly library?: { readonly name: 'quorate' | 'etcd3'; readonly module: string } | undefined
+}
+
+export interface RunResult {
+  readonly latenciesMs: readonly number[]
+  readonly seconds: number
+  readonly cpuMicros: number
+}
+
+let scenario: Scenario
+
+const commands = {
+  async open({ scenario: name, clients, endpoints, library }: OpenOptions): Promise<void> {
+    const connect =
+      library!.name === 'quorate'
+        ? await quorateClients(library!.module, endpoints)
+        : etcd3Clients(library!.module, endpoints[0]!)
+    scenario = await SCENARIOS[name](Array.from({ length: clients }, connect), connect(), `${name}-${pid}`)
+  },
+
+  async run(options: RunOptions): Promise<RunResult> {
+    const [before, startMs] = [cpuUsage(), performance.now()]
+    const latenciesMs = await scenario.run(options)
+    const { user, system } = cpuUsage(before)
+    return { latenciesMs, seconds: (performance.now() - startMs) / 1_000, cpuMicros: user + system }
+  },
+
+  check: async (): Promise<readonly number[]> => (await scenario.check?.()) ?? [],
+}
+
+export type WorkloadCommands = typeof commands
+
+await serveCommands(commands)

@@ -1,0 +1,126 @@
+// Compares what applications use the stores for: locks, transactions, watches, leases and loading a prefix.
+import { temporaryFolder } from '../cleanup.ts'
+import { whole } from '../format.ts'
+import { typeScriptProgram } from '../load/generator-process.ts'
+import { buildGoLoad } from '../load/go-load.ts'
+import { BENCH_VALUE_BYTES } from '../load/requests.ts'
+import { ETCD3_VERSION, installEtcd3 } from '../load/workloads/install-etcd3.ts'
+import { KEYS_PER_PREFIX, type ScenarioName } from '../load/workloads/scenarios.ts'
+import { waitUntilIdle, type System } from '../systems/system.ts'
+import { Results } from './comparison/results.ts'
+import { Comparison } from './comparison/rounds.ts'
+import { Testbed } from './comparison/testbed.ts'
+import type { BenchContext, Part, PartResult } from './part.ts'
+import { workloadTables, type WorkloadRow } from './workloads/report.ts'
+import { firstLoadsIn, WorkloadTrial, type Contender } from './workloads/trial.ts'
+
+interface Definition {
+  readonly name: string
+  readonly scenario: ScenarioName
+  readonly clients: number
+}
+
+/** The keys are the values of `--workloads`. First loads come last, because they need a much larger data set. */
+export const WORKLOADS: ReadonlyMap<string, Definition> = new Map([
+  ['free-lock', { name: 'Take and release a free lock', scenario: 'lock', clients: 1 }],
+  ['contended-lock', { name: '16 clients take turns at one lock', scenario: 'lock', clients: 16 }],
+  ['transactions', { name: '8 clients update one key in transactions', scenario: 'counter', clients: 8 }],
+  ['fan-out', { name: 'A change reaches 300 clients', scenario: 'fan-out', clients: 300 }],
+  ['idle', { name: '300 idle clients with a lease and a watch', scenario: 'idle', clients: 300 }],
+  ['repeated-load', { name: 'Load a prefix of 1,000 keys again', scenario: 'repeated-load', clients: 1 }],
+  ['first-load', { name: 'Load a prefix of 1,000 keys for the first time', scenario: 'first-load', clients: 1 }],
+])
+
+const GENERATOR = typeScriptProgram(new URL('../load/workloads/generator.ts', import.meta.url))
+/** How long to wait for the background work that earlier writes have caused. */
+const SETTLE_MS_MAX = 10_000
+
+export const workloads: Part = {
+  name: 'workloads',
+  runs: 'default',
+  summary: 'locks, transactions, watches, idle clients and prefix loads, each with a client library',
+  run,
+}
+
+interface Contenders {
+  readonly ours: Contender
+  readonly etcd: readonly Contender[]
+  readonly baseline: Contender | undefined
+}
+
+async function run(context: BenchContext): Promise<PartResult> {
+  const testbed = new Testbed(context, { keys: KEYS_PER_PREFIX, valueBytes: BENCH_VALUE_BYTES })
+  const notes = [
+    `etcd's figure is the better median of its Go client and of etcd3 ${ETCD3_VERSION} from npm, in each table separately. Each client has its own etcd cluster.`,
+    'For idle clients, CPU time is per second, and latency is the delay of one change at each client after a measurement.',
+    `A measurement of first loads has ${whole(firstLoadsIn(context.seconds))} of them.`,
+  ]
+  try {
+    const contenders = await startContenders(context, testbed, notes)
+    const comparison = new Comparison(context, 'workloads', testbed)
+    const rows: WorkloadRow[] = []
+    for (const [key, definition] of WORKLOADS) {
+      if (!context.workloads.includes(key)) continue
+      await prepare(context, testbed, definition.scenario)
+      rows.push(await measure(context, comparison, contenders, definition))
+    }
+    const tables = workloadTables(new Results(comparison.samples), rows, context.baseline?.name)
+    return { title: 'Workloads', tables, ...comparison.summary(notes) }
+  } finally {
+    await testbed.stop()
+  }
+}
+
+/** Adds a note if etcd3 cannot be installed. Separate clusters keep the idle clients of the two libraries apart. */
+async function startContenders(context: BenchContext, testbed: Testbed, notes: string[]): Promise<Contenders> {
+  const quorate = async (build: System): Promise<Contender> => ({
+    subject: (await testbed.start(build, 'quorate'))!,
+    client: 'TypeScript client',
+    program: GENERATOR,
+    library: { name: 'quorate', module: build.clientModule! },
+  })
+  const ours = await quorate(context.quorate)
+  const baseline = context.baseline && (await quorate(context.baseline))
+  if (context.etcd === undefined) return { ours, etcd: [], baseline }
+  const folder = temporaryFolder('clients')
+  const [go, etcd3] = await Promise.all([buildGoLoad(folder, './workloads'), installEtcd3(folder)])
+  if ('absent' in go) throw new Error(`no generator of workloads with etcd's Go client: ${go.absent}`)
+  const cluster = async (name: string) => (await testbed.start({ ...context.etcd!, name }, 'etcd'))!
+  const etcd: Contender[] = [{ subject: await cluster('etcd'), client: 'Go', program: [go.path, []] }]
+  if ('absent' in etcd3) notes.push(`etcd3 could not be installed, so only the Go client was measured: ${etcd3.absent}`)
+  else {
+    const library = { name: 'etcd3', module: etcd3.path } as const
+    etcd.push({ subject: await cluster('the second etcd'), client: 'etcd3', program: GENERATOR, library })
+  }
+  return { ours, etcd, baseline }
+}
+
+/** Background work would distort the two workloads that take little CPU time. */
+async function prepare({ rounds, seconds }: BenchContext, testbed: Testbed, scenario: ScenarioName): Promise<void> {
+  if (scenario !== 'first-load' && scenario !== 'idle') return
+  if (scenario === 'first-load') {
+    // The passes are the warm-up, the rounds, and one for a discarded measurement.
+    const keys = (1 + (rounds + 2) * firstLoadsIn(seconds)) * KEYS_PER_PREFIX
+    for (const subject of testbed.subjects) await testbed.writeKeys(subject, keys)
+  }
+  await Promise.all(testbed.subjects.map(({ system }) => waitUntilIdle(system, SETTLE_MS_MAX)))
+}
+
+async function measure(
+  { seconds }: BenchContext,
+  comparison: Comparison,
+  contenders: Contenders,
+  { name, scenario, clients }: Definition,
+): Promise<WorkloadRow> {
+  const trialOf = (contender: Contender): WorkloadTrial => new WorkloadTrial(contender, scenario, clients)
+  const ours = trialOf(contenders.ours)
+  const etcd = contenders.etcd.map((contender) => trialOf(contender))
+  const baseline = contenders.baseline && trialOf(contenders.baseline)
+  const trials = [ours, ...etcd, ...(baseline === undefined ? [] : [baseline])]
+  try {
+    await comparison.run([{ name, trials }], { warmUpSeconds: seconds, hasLeadIn: true })
+  } finally {
+    await Promise.all(trials.map((trial) => trial.stop()))
+  }
+  return { name, isIdle: scenario === 'idle', ours, etcd, baseline }
+}

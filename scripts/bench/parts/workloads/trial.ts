@@ -1,0 +1,104 @@
+// One workload with one client library, as a trial of a comparison. Its generator keeps running between the rounds, so
+// its connections, leases and compiled code are those of a long-running application.
+import { GeneratorProcess } from '../../load/generator-process.ts'
+import type { LoadResult } from '../../load/load-result.ts'
+import { keyName } from '../../load/requests.ts'
+import type { OpenOptions, WorkloadCommands } from '../../load/workloads/generator.ts'
+import { KEYS_PER_PREFIX, type ScenarioName } from '../../load/workloads/scenarios.ts'
+import { TTL_SECONDS } from '../../load/workloads/store-client.ts'
+import { connectedPorts } from '../../measure.ts'
+import { percentile } from '../../statistics.ts'
+import type { Pass, Subject, Trial } from '../comparison/testbed.ts'
+
+/** The unmeasured run before a measurement reopens connections that were closed while the generator waited. */
+const LEAD_IN_SECONDS = 0.25
+/** A command that takes this much longer than its run has failed, for example because an event never arrived. */
+const OVERRUN_MS_MAX = 60_000
+const OPEN_MS_MAX = 180_000
+
+/** Filling is much slower than loading, so a run of first loads has a fixed number of them for each second. */
+export const firstLoadsIn = (seconds: number): number => Math.ceil(20 * seconds)
+
+/** Returns a prefix that `KEYS_PER_PREFIX` of the filled keys share. */
+const prefixName = (at: number): string => keyName(at * KEYS_PER_PREFIX).slice(0, -Math.log10(KEYS_PER_PREFIX))
+
+/** A client library and the cluster that it drives. */
+export interface Contender {
+  readonly subject: Subject
+  readonly client: string
+  readonly program: readonly [string, readonly string[]]
+  readonly library?: OpenOptions['library']
+}
+
+export class WorkloadTrial implements Trial {
+  readonly subject: Subject
+  readonly generator: string
+  /** The generator checks its own results. */
+  readonly isWrite = false
+  readonly #contender: Contender
+  readonly #scenario: ScenarioName
+  readonly #clients: number
+  #process: GeneratorProcess<WorkloadCommands> | undefined
+  /** Prefix 0 is for repeated loads. */
+  #nextPrefix = 1
+
+  constructor(contender: Contender, scenario: ScenarioName, clients: number) {
+    this.subject = contender.subject
+    this.generator = contender.client
+    this.#contender = contender
+    this.#scenario = scenario
+    this.#clients = clients
+  }
+
+  /** After a failure, the next pass starts a new generator. */
+  async drive(pass: Pass): Promise<LoadResult> {
+    try {
+      return await this.#measure(this.#process ?? (await this.#open(pass.urls)), pass)
+    } catch (error) {
+      await this.stop()
+      throw error
+    }
+  }
+
+  async stop(): Promise<void> {
+    await this.#process?.stop()
+    this.#process = undefined
+  }
+
+  async #open(endpoints: readonly string[]): Promise<GeneratorProcess<WorkloadCommands>> {
+    const { program, library } = this.#contender
+    const process = (this.#process = new GeneratorProcess<WorkloadCommands>(...program))
+    await process.call('open', { scenario: this.#scenario, clients: this.#clients, endpoints, library }, OPEN_MS_MAX)
+    return process
+  }
+
+  /** For idle clients, an operation is one second, and the latencies are those of a change after the measurement. */
+  async #measure(process: GeneratorProcess<WorkloadCommands>, pass: Pass): Promise<LoadResult> {
+    const isIdle = this.#scenario === 'idle'
+    const run = (seconds: number, prefixes: readonly string[]) =>
+      process.call('run', { seconds, prefixes }, seconds * 1_000 + OVERRUN_MS_MAX)
+    const repeated = [prefixName(0)]
+    if (pass.hasLeadIn) await run(LEAD_IN_SECONDS, repeated)
+    await pass.onStart?.()
+    const result = await run(
+      // In one renewal interval, each client renews its lease once.
+      isIdle && pass.onStart !== undefined ? TTL_SECONDS / 3 : pass.seconds,
+      this.#scenario === 'first-load'
+        ? Array.from({ length: firstLoadsIn(pass.seconds) }, () => prefixName(this.#nextPrefix++))
+        : repeated,
+    )
+    pass.onEnd?.()
+    const connections = connectedPorts([process.pid]).length
+    if (connections < this.#clients) throw new Error(`${this.#clients} clients had only ${connections} connections`)
+    const latenciesMs = [...result.latenciesMs, ...(await process.call('check', undefined, OVERRUN_MS_MAX))]
+    const operations = isIdle ? result.seconds : result.latenciesMs.length
+    return {
+      operations,
+      perSecond: operations / result.seconds,
+      errors: 0,
+      firstError: '',
+      p99Micros: percentile(latenciesMs, 99) * 1_000,
+      generatorCpu: result.cpuMicros,
+    }
+  }
+}
