@@ -27,11 +27,11 @@ function recipe(anchor: string, names: string, select = (text: string): string =
 
 const functionsOf = (text: string): string => text.match(/^async function [\s\S]*?^\}$/gm)!.join('\n')
 
-/** Gives each application its own key, and leaves the shutdown to the test. */
+/** Names the key after the application, and leaves the shutdown to the test. */
 function perInstance(text: string): string {
-  const [key, shutdown] = [`'${SERVICES}1'`, 'await registration.close()']
+  const [key, shutdown] = ['crypto.randomUUID()', 'await registration.close()']
   assert(text.includes(key) && text.includes(shutdown), 'the registry recipe has changed: adapt this function')
-  return text.replaceAll(key, `'${SERVICES}' + instance`).replace(shutdown, '')
+  return text.replace(key, 'instance').replace(shutdown, '')
 }
 
 const RECIPES = {
