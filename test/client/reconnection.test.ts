@@ -32,6 +32,7 @@ function open(...pages) {
   const node = {
     client,
     clock,
+    transport,
     store: 'main 1',
     revision: 9,
     respond: (document) => ({ status: 200, headers: headers('json'), body: Buffer.from(JSON.stringify(document)) }),
@@ -89,6 +90,13 @@ async function mirrored(...pages) {
   mirror.onChange((change) => changes.push([change.key, change.previous?.revision, change.entry?.revision]))
   return { node, mirror, changes }
 }
+
+test('a listing and a mirror request the largest pages', async () => {
+  const { node } = await mirrored(page(5, []))
+  await node.client.list('').next()
+  const limits = node.transport.requests.map(({ path }) => /^\/v1\/kv.*limit=(\d+)/.exec(path)?.[1])
+  expect(limits.filter(Boolean)).toEqual(['1000', '1000'])
+})
 
 describe('a mirror', () => {
   test('notices a key that was created again with the same value, and reports no unchanged key', async () => {

@@ -2,6 +2,7 @@
 // new connection resumes at the first revision that was not fully delivered, and skips the events already delivered
 // from it. This works because all nodes send the events of a revision in the same order.
 import { HEARTBEAT_HEADER } from '../../api/headers.ts'
+import { WIRE_LIMITS } from '../../api/limits.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
 import { isOtherStore, lacksKnownId, parseStoreIdentity } from '../../api/store-identity.ts'
 import { keyToBytes } from '../../lib/bytes.ts'
@@ -181,9 +182,10 @@ export class ChangeFeed {
   /** Any node can serve the next page, so no entry is delivered twice. */
   async *#list(position: { cursor?: string | undefined; revision?: number }): AsyncGenerator<WatchEvent, void> {
     const { key, keysOnly, isFollower } = this.#options
+    const limit = WIRE_LIMITS.pageEntriesMax
     let head: number
     do {
-      const { page, storeAt } = await this.#readPage({ keysOnly, cursor: position.cursor })
+      const { page, storeAt } = await this.#readPage({ keysOnly, limit, cursor: position.cursor })
       head = storeAt
       position.revision ??= page.revision
       position.cursor = page.cursor
