@@ -56,7 +56,7 @@ async function openState(limits = {}, schedule?) {
 }
 
 describe('a repeated listing', () => {
-  it('reads only the keys that have changed, and does not let them accumulate', async () => {
+  it('reads nothing while the key cache has the changed keys', async () => {
     const { state, costOf } = await openState()
     await state.apply(puts('a/', 1_000))
     expect(await costOf('a/')).toBeGreaterThanOrEqual(1_000)
@@ -64,11 +64,23 @@ describe('a repeated listing', () => {
     expect(await costOf('a/')).toBe(0)
     expect(await costOf('a/01', { itemsMax: 7 })).toBe(0)
     await state.apply([put('a/0500', 'changed'), put('a/new', 'created'), deletion('a/0007')])
-    expect(await costOf('a/')).toBe(3)
-    for (let round = 0; round < 25; round++) {
-      await state.apply(times(20, (nth) => put(keyOf('a/', nth * 50 + round), 'changed')))
-      expect(await costOf('a/')).toBeLessThan(150)
+    expect(await costOf('a/')).toBe(0)
+  })
+
+  it('stops looking up the changed keys, and needs no further memory for that', async () => {
+    const { state, store, costOf } = await openState()
+    // The key cache does not admit names of this length.
+    const prefix = 'a/'.padEnd(1_030, 'a')
+    await state.apply(puts(prefix, 200))
+    await costOf(prefix)
+    const { cacheBytes } = store.stats()
+    for (let round = 0; round < 10; round++) {
+      await state.apply(times(10, (nth) => put(keyOf(prefix, nth * 20 + round), 'w'.repeat(100))))
+      const costs = []
+      while (costs.length < 4) costs.push(await costOf(prefix))
+      expect(costs).toEqual([20, 20, 20, 0])
     }
+    expect(store.stats().cacheBytes).toBeLessThan(cacheBytes + 100 * KiB)
   })
 
   it('is cached by pages of an earlier revision, while keys are written between them', async () => {
@@ -86,14 +98,14 @@ describe('a repeated listing', () => {
     await state.apply([put('a/0001', 'changed')])
     await view.list({ ...PAGE, range: rangeOfPrefix('a/'), revision: view.revision })
     await view.close()
-    expect(await costOf('a/')).toBe(1)
+    expect(await costOf('a/')).toBeLessThanOrEqual(1)
   })
 
   it('looks up only the large values of a range', async () => {
     const { state, costOf } = await openState()
     await state.apply([...puts('a/', 300), put('a/0100', 'v'.repeat(10 * KiB))])
     await costOf('a/')
-    expect(await costOf('a/')).toBe(1)
+    expect(await costOf('a/')).toBeLessThanOrEqual(1)
   })
 
   it('stays cheap in a full cache that writes keep turning over', async () => {

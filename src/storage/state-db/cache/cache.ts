@@ -51,6 +51,8 @@ const CHANCES_MAX = 8
  * A full cache admits only one in this many records loaded from disk. A frequently read record is still admitted soon.
  */
 const RECORD_SAMPLING_INTERVAL = 16
+/** Enough for the blocks of a page of 1,000 values of 1 KiB. */
+const FREED_MAX = 64
 
 // The header holds the entry size, with flags in its low bits, followed by the key length and the pointer length (two
 // bytes each). A record is prefixed with its length.
@@ -91,6 +93,8 @@ export class Cache implements IndexedEntries {
   readonly #index: KeyIndex
   /** The blocks by offset. */
   readonly #blocks = new Map<number, RingBlock>()
+  /** The offsets of recently deleted blocks. New blocks reuse them, so that rebuilding a block evicts nothing. */
+  readonly #freed = new Set<number>()
   /**
    * The ring is allocated at its full size, because growing it would block the event loop during the copy. Untouched
    * pages use no physical memory.
@@ -190,17 +194,20 @@ export class Cache implements IndexedEntries {
     this.#store(key, hash, at, { bytes, pointerAt: 0, pointerEnd: recordAt, recordAt, recordEnd: bytes.length }, true)
   }
 
-  /** Copies a block into the ring. Returns false if it is too large. */
-  addBlock(block: RingBlock, bytes: Buffer): boolean {
-    const size = roundUp(HEADER_BYTES + bytes.length)
-    if (size > this.#ring.length * ENTRY_SHARE_MAX) return false
+  /** Copies a block into the ring. Returns the space that it takes, or 0 if it is too large. */
+  addBlock(block: RingBlock, bytes: Buffer): number {
+    const size = blockSizeOf(HEADER_BYTES + bytes.length)
+    if (size > this.#ring.length * ENTRY_SHARE_MAX) return 0
+    const freed = [...this.#freed].find((at) => this.#sizeAt(at) === size)
     // A block displaces many keys, which get as many chances as if keys displaced them.
-    const at = this.#reserve(size, CHANCES_MAX * Math.ceil(size / KEY_BYTES))
-    this.#words[at / 4] = size
+    const at = freed ?? this.#reserve(size, CHANCES_MAX * Math.ceil(size / KEY_BYTES))
+    this.#freed.delete(at)
+    // Freed space may be just ahead of the tail.
+    this.#words[at / 4] = freed === undefined ? size : size | IS_USED
     this.#words[at / 4 + 1] = IS_BLOCK | bytes.length
     this.#ring.set(bytes, at + HEADER_BYTES)
     this.#place(block, at)
-    return true
+    return size
   }
 
   /** Returns a copy of a block that is in the ring. */
@@ -212,8 +219,10 @@ export class Cache implements IndexedEntries {
     return bytes
   }
 
-  /** Its space is reused when the tail reaches it. */
   deleteBlock(block: RingBlock): void {
+    if (block.offset === undefined) return
+    const [oldest] = this.#freed.add(block.offset)
+    if (this.#freed.size > FREED_MAX) this.#freed.delete(oldest!)
     this.#place(block, undefined)
   }
 
@@ -233,6 +242,7 @@ export class Cache implements IndexedEntries {
     if (!this.#isFull && this.#head <= this.#ring.length * RELEASED_SHARE_MIN) return false
     this.clear()
     for (const block of this.#blocks.values()) block.onEvicted()
+    this.#freed.clear()
     this.#ring = Buffer.allocUnsafeSlow(this.#ring.length)
     this.#words = new Int32Array(this.#ring.buffer)
     this.#view = new DataView(this.#ring.buffer)
@@ -347,10 +357,10 @@ export class Cache implements IndexedEntries {
 
   #passBlock(at: number, mayKeep: boolean): boolean {
     const block = this.#blocks.get(at)
-    if (block === undefined) return false
-    const isKept = mayKeep && this.#has(at, IS_USED)
+    const isKept = block !== undefined && mayKeep && this.#has(at, IS_USED)
     if (isKept) this.#place(block, this.#moveToHead(at, this.#sizeAt(at)))
-    else block.onEvicted()
+    else block?.onEvicted()
+    this.#freed.delete(at)
     return isKept
   }
 
@@ -376,6 +386,12 @@ export class Cache implements IndexedEntries {
 }
 
 const roundUp = (bytes: number): number => Math.ceil(bytes / ALIGNMENT_BYTES) * ALIGNMENT_BYTES
+
+/** Rounds up by at most a sixteenth, so that a rebuilt block usually has the size of the old one. */
+function blockSizeOf(bytes: number): number {
+  const step = Math.max(ALIGNMENT_BYTES, 2 ** (27 - Math.clz32(bytes)))
+  return Math.ceil(bytes / step) * step
+}
 
 function sizeOf(keyBytes: number, pointerBytes: number, recordBytes: number): number {
   const record = recordBytes === 0 ? 0 : LENGTH_BYTES + recordBytes

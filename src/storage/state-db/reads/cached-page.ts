@@ -5,17 +5,11 @@ import type { KeyRecord } from '../../../kv/types.ts'
 import type { ListPage, ListQuery } from '../../../node/ports.ts'
 import type { ScannedKey } from './key-scan.ts'
 import type { PageReader, PageSlot, RecordSlot } from './page-reader.ts'
-import type { Fill, RangeCache } from './range-cache.ts'
-import { isEmptySpan, isInSpan, overlapOf, rangeOfSpan, spanOf, type KeySpan } from './spans.ts'
+import { mayBeWorthStoring, type Fill, type RangeCache, type RangePart } from './range-cache.ts'
+import { isEmptySpan, isInSpan, overlapOf, rangeOfSpan, spanOf } from './spans.ts'
 
 /** The last scan covers the rest of the page, because one scan is cheaper than many between small blocks. */
 const SCANS_MAX = 4
-
-/** A part of the page. `looseCount` is undefined if the part was scanned. */
-interface ReadPart {
-  readonly span: KeySpan
-  readonly looseCount: number | undefined
-}
 
 /** Whether the range cache serves this kind of listing. */
 export const isCacheable = ({ reverse, keysOnly, separator, matches }: ListQuery): boolean =>
@@ -45,20 +39,21 @@ async function readParts(
   reader: PageReader,
   query: ListQuery,
   onFound: (keys: readonly ScannedKey[]) => void,
-): Promise<{ readonly slots: readonly PageSlot[]; readonly parts: readonly ReadPart[] }> {
+): Promise<{ readonly slots: readonly PageSlot[]; readonly parts: readonly RangePart[] }> {
   const { revision, itemsMax } = query
-  const parts: ReadPart[] = []
+  const parts: RangePart[] = []
   let slots: readonly PageSlot[] = []
   let scans = 0
   for (let rest = spanOf(query.range); !isEmptySpan(rest) && slots.length <= itemsMax;) {
     const itemsLeft = itemsMax - slots.length
-    const { span: first, records, loose } = ranges.nextPart(rest, revision, itemsLeft + 1)
-    const span = records === undefined && ++scans === SCANS_MAX ? rest : first
+    const next = ranges.nextPart(rest, revision, itemsLeft + 1)
+    const part = next.records === undefined && ++scans === SCANS_MAX ? { ...next, span: rest } : next
+    const { span, records, loose } = part
     if (records === undefined) {
       const scan = reader.state.scan(rangeOfSpan(span), false, revision)
       slots = slots.concat(await reader.slots({ ...query, itemsMax: itemsLeft }, scan, onFound))
     } else slots = slots.concat(merged(records, await lookUp(reader, loose, query, onFound)))
-    parts.push({ span, looseCount: records === undefined ? undefined : loose.length })
+    parts.push(part)
     rest = { from: span.to, to: rest.to }
   }
   return { slots, parts }
@@ -71,7 +66,7 @@ async function lookUp(
   onFound: (keys: readonly ScannedKey[]) => void,
 ): Promise<readonly RecordSlot[]> {
   if (names.length === 0) return []
-  const found = await reader.state.findAll(names)
+  const found = await reader.state.findAllAt(names, revision)
   const keys = names.flatMap((key, nth) => (found[nth] === undefined ? [] : [{ key, known: found[nth] }]))
   onFound(keys)
   const locations = await reader.locationsAt(keys, revision)
@@ -90,13 +85,13 @@ function merged(records: readonly KeyRecord[], others: readonly RecordSlot[]): r
   return slots.concat(others.slice(next))
 }
 
-function offer(ranges: RangeCache, fill: Fill, parts: readonly ReadPart[], { items, rest }: ListPage): void {
+function offer(ranges: RangeCache, fill: Fill, parts: readonly RangePart[], { items, rest }: ListPage): void {
   const listed = { from: fill.span.from, to: rest?.from ?? fill.span.to }
-  for (const { span: read, looseCount } of parts) {
-    if (looseCount === 0) continue
-    const span = overlapOf(read, listed)
+  for (const part of parts) {
+    if (!mayBeWorthStoring(part)) continue
+    const span = overlapOf(part.span, listed)
     const records: KeyRecord[] = []
     for (const item of items) if (item.kind === 'record' && isInSpan(span, item.record.key)) records.push(item.record)
-    ranges.store(fill, span, records, looseCount)
+    ranges.store(fill, { ...part, span }, records)
   }
 }

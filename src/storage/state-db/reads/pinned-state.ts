@@ -40,7 +40,7 @@ export interface PinnedSource extends Pick<ScanSource, 'chunks' | 'index' | 'pro
   /** Shared by all readers. It limits the calls for many records of unknown size. */
   readonly unsizedReads: ConcurrencyLimiter
   readonly shadowed: ShadowedHistories
-  readonly cache: Pick<Cache, 'recordOf'>
+  readonly cache: Pick<Cache, 'get' | 'recordOf'>
 }
 
 /** The location of a record, with the record itself if it is in memory. */
@@ -109,6 +109,20 @@ export class PinnedState {
         return bytes && { pointer: decodeStored(where, name, bytes, decodePointer), record: undefined }
       })
     })
+  }
+
+  /**
+   * Like `findAll`, for a reader of `revision`. It uses a cached pointer unless that is newer, in which case its record
+   * may be neither in the frozen layers nor on disk.
+   */
+  async findAllAt(keys: readonly KeyString[], revision: Revision): Promise<readonly (KnownKey | undefined)[]> {
+    const cached = keys.map((key) => {
+      const known = this.#source.cache.get(key, false)
+      return known?.pointer !== undefined && known.pointer.at.revision <= revision ? known : undefined
+    })
+    const others = await this.findAll(keys.filter((_key, nth) => cached[nth] === undefined))
+    let next = 0
+    return cached.map((known) => known ?? others[next++])
   }
 
   #inLayers(key: KeyString): KnownKey | undefined {

@@ -42,7 +42,9 @@ interface Block extends RingBlock {
   readonly since: Revision
   readonly loose: Set<KeyString>
   readonly recordCount: number
-  readonly ringBytes: number
+  /** The lookups of loose keys that listings have needed so far. */
+  lookups: number
+  ringBytes: number
   heapBytes: number
 }
 
@@ -53,6 +55,8 @@ export interface RangePart {
   readonly records: readonly KeyRecord[] | undefined
   /** The keys that must be looked up, in order. */
   readonly loose: readonly KeyString[]
+  /** The lookups that the part's blocks have needed so far. */
+  readonly lookups: number
 }
 
 /** A listing in progress whose result may be cached. */
@@ -121,19 +125,23 @@ export class RangeCache {
     const first = this.#blocks[at]
     if (first === undefined || first.from > rest.from || first.since > revision) {
       const to = first === undefined ? rest.to : first.from > rest.from ? first.from : first.to
-      return { span: overlapOf(rest, { from: '', to }), records: undefined, loose: [] }
+      return { span: overlapOf(rest, { from: '', to }), records: undefined, loose: [], lookups: 0 }
     }
     const records: KeyRecord[] = []
     const loose: KeyString[] = []
+    let lookups = 0
     let { from } = rest
     for (let block: Block | undefined = first; from < rest.to && records.length + loose.length < keysMax;) {
       if (block === undefined || block.from > from || block.since > revision) break
       const span = this.#read(block, overlapOf({ from, to: rest.to }, block), records, keysMax)
-      for (const key of block.loose) if (isInSpan(span, key)) loose.push(key)
+      const names = [...block.loose].filter((key) => isInSpan(span, key))
+      loose.push(...names)
+      block.lookups += names.length
+      lookups += block.lookups
       from = span.to
       block = this.#blocks[++at]
     }
-    return { span: { from: rest.from, to: from }, records, loose: loose.sort() }
+    return { span: { from: rest.from, to: from }, records, loose: loose.sort(), lookups }
   }
 
   /** Appends the block's records in `span` until there are `keysMax`. Returns the span that they cover. */
@@ -171,15 +179,16 @@ export class RangeCache {
   }
 
   /**
-   * Caches a span of a fill, unless that would gain little. `records` must be all of its records at the fill's
-   * revision, in order. `looseBefore` is the number of keys that were looked up, or undefined if the span was scanned.
+   * Caches a part that a fill has read, unless that would gain little. `records` must be all records of its span at the
+   * fill's revision, in order.
    */
-  store(fill: Fill, span: KeySpan, records: readonly KeyRecord[], looseBefore: number | undefined): void {
+  store(fill: Fill, read: RangePart, records: readonly KeyRecord[]): void {
+    const { span } = read
     if (!this.#fills.has(fill) || isEmptySpan(span)) return
     const loose = new Set([...fill.changed].filter((key) => isInSpan(span, key)))
     for (const { key, value } of records) if (value!.length > VALUE_BYTES_MAX) loose.add(key)
-    if (looseBefore === undefined ? !this.#admits() : !isWorthRebuilding(looseBefore - loose.size, records.length))
-      return
+    const savesLookups = read.loose.some((key) => isInSpan(span, key) && !loose.has(key))
+    if (!(read.records === undefined ? this.#admits() : savesLookups)) return
     if (!this.#vacate(span, fill.revision)) return
     const unchanged = loose.size === 0 ? records : records.filter(({ key }) => !loose.has(key))
     const blockBytes = Math.min(BLOCK_BYTES, this.#cacheBytesMax * BLOCK_SHARE)
@@ -231,13 +240,15 @@ export class RangeCache {
       since,
       loose: new Set(loose.map(copyOf)),
       recordCount,
-      ringBytes: bytes.length,
+      lookups: 0,
+      ringBytes: 0,
       heapBytes: loose.reduce((sum, key) => sum + nameBytesOf(key), BLOCK_OVERHEAD_BYTES + from.length + to.length),
       offset: undefined,
       onEvicted: () => this.#drop(block),
     }
     // This may evict other blocks, so the position is determined afterwards.
-    if (this.#cache.addBlock(block, bytes)) {
+    block.ringBytes = this.#cache.addBlock(block, bytes)
+    if (block.ringBytes > 0) {
       this.#blocks.splice(this.#firstEndingAbove(from), 0, block)
       this.#byUse.add(block)
       this.#ringBytes += block.ringBytes
@@ -289,5 +300,6 @@ const nameBytesOf = (key: KeyString): number => NAME_OVERHEAD_BYTES + key.length
 
 const isMostlyLoose = (loose: number, records: number): boolean => loose > LOOSE_SPARE + records / 2
 
-/** A lookup costs about as much as encoding ten records. */
-const isWorthRebuilding = (lookupsSaved: number, records: number): boolean => lookupsSaved > 2 + records / 10
+/** Blocks are rebuilt once their lookups have cost as much as that. A lookup costs as much as encoding ten records. */
+export const mayBeWorthStoring = ({ records, lookups }: RangePart): boolean =>
+  records === undefined || lookups > 2 + records.length / 10
