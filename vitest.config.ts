@@ -119,7 +119,7 @@ export default defineConfig(({ mode }) => {
     },
   }
   const isolated = {
-    plugins: [injectBug()],
+    plugins: [injectBug(), openPrivates('/src/testing/cluster.ts')],
     test: {
       name: 'isolated',
       ...select(ISOLATED),

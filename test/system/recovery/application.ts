@@ -11,6 +11,7 @@ import {
   type TransportRequest,
 } from '../../../src/client/connection/transport.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
+import type { Claim } from './auditor.ts'
 import type { StoreState } from './referee.ts'
 import { ELECTED_MS, type World } from './world.ts'
 
@@ -55,6 +56,7 @@ export class Application {
   readonly probes = new Map<string, Probe>()
   /** Each returns what is wrong with an object after a long outage, or undefined. */
   readonly outageProbes = new Map<string, () => string | undefined>()
+  readonly claims = new Map<string, Claim>()
   stoppedBy: Stop | undefined
   /** The kinds of object that have reported a problem other than a ListenerError. */
   readonly #reported = new Set<string>()

@@ -2,6 +2,7 @@
 import { quorateDriver } from '../../../src/client/adapters/unstorage.ts'
 import { ClientError, type Entry, type WatchEvent, type Watcher } from '../../../src/client/index.ts'
 import { ListenerError, type Application } from './application.ts'
+import { currentClaim } from './auditor.ts'
 import { DATA, ELECTION, TICK, differenceFrom } from './referee.ts'
 
 /** Once it has listed the entries, a watch may end only with COMPACTED. */
@@ -61,6 +62,10 @@ function mirror(app: Application): void {
     const load = () => copy.ready.then(() => true)
     if ((await (waitForCluster ? load() : app.attempt('mirror', load))) === undefined) return
     app.probes.set('mirror', (state) => (copy.isCurrent ? differenceFrom(state, DATA, copy) : `is ${copy.state}`))
+    app.claims.set(
+      'mirror',
+      currentClaim(copy, () => Number(copy.get(TICK)?.text() ?? 0)),
+    )
     app.expectReport('mirror', () => copy.isCurrent)
     await copy.ended
     if (app.isRunning) app.violate('saw its mirror end')
@@ -76,6 +81,10 @@ function settings(app: Application): void {
     const live = await (fallbackToDefaults ? open() : app.attempt('settings', open))
     if (live === undefined) return
     app.onClose(() => live.close())
+    app.claims.set(
+      'settings',
+      currentClaim(live, () => live.values.tick),
+    )
     app.expectReport('settings', () => live.isCurrent)
     live.onChange(faultyListener(app))
     app.probes.set('settings', ({ values }) => {

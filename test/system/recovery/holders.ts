@@ -1,9 +1,9 @@
 // The objects that hold something in the store: leases, registrations, locks, leadership, permits and read-write locks.
-import { ClientError, type Leadership } from '../../../src/client/index.ts'
+import { ClientError, type Leadership, type Registration } from '../../../src/client/index.ts'
 import type { Application } from './application.ts'
-import { ELECTION } from './referee.ts'
+import { registeredClaim } from './auditor.ts'
+import { ELECTION, MEMBERS, SHARED } from './referee.ts'
 
-export const MEMBERS = 'members/'
 export const LOCK = 'mutex'
 const PERMITS = 2
 
@@ -143,16 +143,40 @@ function lease(app: Application): void {
   })
 }
 
+/** Registers the application's name under a key. */
+function register(app: Application, kind: string, key: string): Registration {
+  const options = optionsOf(app)
+  const registered = app.client.keepRegistered(key, app.name, { ...options, ...app.reporting(kind) })
+  app.onClose(() => registered.close())
+  app.claims.set(kind, registeredClaim(app, registered, { key, ttlMs: options.ttlMs }))
+  app.expectReport(kind, () => registered.isRegistered)
+  app.run(kind, () => registered.ready)
+  return registered
+}
+
 function registration(app: Application): void {
   const key = MEMBERS + app.name
-  const registered = app.client.keepRegistered(key, 'up', { ...optionsOf(app), ...app.reporting('registration') })
-  app.onClose(() => registered.close())
+  const registered = register(app, 'registration', key)
   app.probes.set('registration', ({ values }) => {
     if (!values.has(key)) return 'has no key'
     return registered.isRegistered ? undefined : 'does not know that it is registered'
   })
-  app.expectReport('registration', () => registered.isRegistered)
-  app.run('registration', () => registered.ready)
+}
+
+/** Applications register the same key, as in overlapping deployments. In the end, one of them must keep it. */
+function overlappingRegistration(app: Application): void {
+  // A newcomer would write the key, and so hide that the others do not.
+  if (app.world.calm.aborted) return
+  const registered = register(app, 'shared registration', SHARED)
+  let previous: string | undefined
+  app.probes.set('shared registration', ({ values }) => {
+    const owner = values.get(SHARED)
+    const hasMoved = previous !== undefined && owner !== previous
+    previous = owner
+    if (owner === undefined) return 'has no key'
+    if (hasMoved) return `saw the key pass to ${owner}`
+    return registered.isRegistered === (owner === app.name) ? undefined : `is wrong about the key of ${owner}`
+  })
 }
 
 function lead(app: Application, { election }: Resources): void {
@@ -168,4 +192,5 @@ function lead(app: Application, { election }: Resources): void {
   app.expectReport('lead', () => leading.isLeader)
 }
 
-export const HOLDERS = [contenders, lease, registration, lead]
+export const HOLDERS = [contenders, lease, lead]
+export const REGISTRATIONS = [registration, overlappingRegistration]

@@ -2,6 +2,7 @@
 import type { Prng } from '../../../src/lib/prng.ts'
 import type { Who } from '../../../src/testing/index.ts'
 import type { Application } from './application.ts'
+import { eraseDisks, startNode } from './machines.ts'
 import type { World } from './world.ts'
 
 const NODE_FAULTS = ['kill', 'freeze', 'partition', 'isolate'] as const
@@ -48,6 +49,24 @@ export class Nemesis {
   /** Fails nodes until no majority is left. */
   async breakQuorum(): Promise<void> {
     while (this.#faulty.size * 2 < this.#nodes.length) await this.#fail(this.#pickNode(), this.#prng.pick(NODE_FAULTS))
+  }
+
+  /** Stops all nodes and erases their disks, like `docker compose down -v`. */
+  async destroy(): Promise<void> {
+    await this.repair()
+    for (const node of this.#nodes) await this.#fail(node, 'kill')
+    this.#world.note('fault', 'erase')
+    eraseDisks(this.#world)
+  }
+
+  /** Starts the nodes one by one, so that clients also reach nodes that do not know their cluster yet. */
+  async startAll(): Promise<void> {
+    for (const node of this.#nodes) {
+      await this.#world.pass(this.#prng.pick([0, this.#prng.below(3_000)]))
+      await startNode(this.#world, node)
+      this.#faulty.delete(node)
+    }
+    await this.repair()
   }
 
   async repair(): Promise<void> {

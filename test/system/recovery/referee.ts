@@ -1,5 +1,5 @@
 // Changes the data that the applications follow, and reads the state of the store to which they must converge.
-import { Client } from '../../../src/client/index.ts'
+import { Client, op } from '../../../src/client/index.ts'
 import type { Prng } from '../../../src/lib/prng.ts'
 import type { World } from './world.ts'
 
@@ -7,13 +7,18 @@ export const DATA = 'data/'
 /** Every change of the data increments this key. */
 export const TICK = `${DATA}tick`
 export const ELECTION = 'boss'
+/** The prefix of each application's own registration, and the key that they all register. */
+export const MEMBERS = 'members/'
+export const SHARED = 'instance'
+/** Nobody follows the keys with this prefix. It sorts after all others. */
+export const BULK = '~bulk/'
 /** The keys that the recipes read. */
 export const TIMEOUT = 'shop/timeout'
 export const PRICE = 'prices/apple'
 export const JOBS = 'queue/'
 
 export interface StoreState {
-  /** The values of all keys. */
+  /** The values of all keys, except the bulk. */
   readonly values: ReadonlyMap<string, string>
   /** When the latest change of the data was sent. */
   readonly changedAtMs: number
@@ -35,6 +40,11 @@ export class Referee {
     this.client = world.cluster.client()
   }
 
+  /** The last tick that was sent. */
+  get tick(): number {
+    return this.#tick
+  }
+
   /** Continues with a client that knows only the healthy nodes, so that the referee does not depend on recovery. */
   async avoid(node: string | undefined): Promise<void> {
     const old = this.client
@@ -52,6 +62,21 @@ export class Referee {
     await Promise.all([other, ...keys.map((name) => this.client.put(name, value))])
   }
 
+  /** Writes more to unrelated keys than the nodes keep in memory for their watches. */
+  async writeBulk(): Promise<void> {
+    const puts = Array.from({ length: 100 }, (_, nth) => op.put(BULK + nth, 'x'.repeat(2_000)))
+    for (let left = 25; left > 0; left--)
+      await this.client
+        .txn()
+        .then(...puts)
+        .commit()
+  }
+
+  /** Raises the revision with writes to an unrelated key. */
+  async raiseRevision(by: number): Promise<void> {
+    await Promise.all(Array.from({ length: by }, () => this.client.put('unrelated', '')))
+  }
+
   /** Compacts the whole history, so that a watch that has fallen behind cannot resume. */
   async compact(): Promise<void> {
     await this.client.get(TICK)
@@ -61,7 +86,7 @@ export class Referee {
   async read(): Promise<StoreState> {
     const { client } = this
     const [{ entries }, leases, leader] = await Promise.all([
-      client.page({ prefix: '' }),
+      client.page({ to: BULK }),
       client.leases(),
       client.election(ELECTION).leader(),
     ])

@@ -3,12 +3,14 @@ import { ClientError } from '../../../src/client/index.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import { testCluster } from '../../../src/testing/index.ts'
 import { Application, countSlots } from './application.ts'
+import { audit, Truth } from './auditor.ts'
 import { FOLLOWERS } from './followers.ts'
-import { HOLDERS, LOCK, MEMBERS, newResources } from './holders.ts'
+import { HOLDERS, LOCK, REGISTRATIONS, newResources } from './holders.ts'
+import { slowHistory } from './machines.ts'
 import { Nemesis } from './nemesis.ts'
 import { ORDERED, fillQueues } from './queues.ts'
 import { RECIPE_USERS, SERVICES, WINDOW_MS } from './recipes.ts'
-import { ELECTION, Referee, type StoreState } from './referee.ts'
+import { ELECTION, MEMBERS, Referee, SHARED, type StoreState } from './referee.ts'
 import { ELECTED_MS, RECOVERY_MS, World } from './world.ts'
 
 /** This many applications run from the start to the end. Others start and stop during the faults. */
@@ -19,6 +21,13 @@ const CHECK_EVERY_MS = 500
 const STAY_MS = 2_000
 /** Time for the cleanup that follows an abort. It is shorter than every TTL, so that expiry cannot hide a leak. */
 const CLEANUP_MS = 1_000
+
+/**
+ * The event that a run has besides the random faults. A re-created cluster forgets its locks and queues, so such a run
+ * has only followers and registrations.
+ */
+const EVENTS = ['re-creation', 'none', 'bulk'] as const
+type RunEvent = (typeof EVENTS)[number]
 
 export interface Outcome {
   readonly violations: readonly string[]
@@ -35,7 +44,8 @@ export async function runSeed(seed: string, onLine?: (line: string) => void): Pr
   using _slots = countSlots()
   using _warnings = captureWarnings(world)
   using _rejections = reportRejections(world)
-  const run = new Run(world, prng)
+  using _history = slowHistory(world)
+  using run = new Run(world, prng, EVENTS[Number(seed) % EVENTS.length]!)
   try {
     await run.injectFaults()
     await run.recover()
@@ -73,12 +83,22 @@ class Run {
   readonly #nemesis: Nemesis
   readonly #resources = newResources()
   readonly #apps: Application[] = []
+  readonly #event: RunEvent
+  readonly #truth: Truth
+  readonly #ended = new AbortController()
 
-  constructor(world: World, prng: Prng) {
+  constructor(world: World, prng: Prng, event: RunEvent) {
     this.#world = world
+    this.#event = event
+    this.#truth = new Truth(world)
     this.#prng = prng
     this.#referee = new Referee(world, prng.fork('referee'))
     this.#nemesis = new Nemesis(world, prng.fork('nemesis'))
+    void audit(world, this.#truth, this.#apps, this.#ended.signal)
+  }
+
+  [Symbol.dispose](): void {
+    this.#ended.abort()
   }
 
   get #running(): Application[] {
@@ -91,7 +111,8 @@ class Run {
     const app = new Application(this.#world, this.#prng.fork(name), name)
     this.#apps.push(app)
     const usesRecipes = this.#apps.length === 1 || this.#prng.chance(1, 2)
-    for (const open of [...FOLLOWERS, ...HOLDERS, ...(usesRecipes ? RECIPE_USERS : [])]) open(app, this.#resources)
+    const holders = this.#event === 're-creation' ? [] : [...HOLDERS, ...(usesRecipes ? RECIPE_USERS : [])]
+    for (const open of [...FOLLOWERS, ...REGISTRATIONS, ...holders]) open(app, this.#resources)
   }
 
   /** Starts or stops an application. */
@@ -106,10 +127,14 @@ class Run {
     const [world, prng] = [this.#world, this.#prng]
     await world.drive('the first change', this.#referee.change())
     while (this.#apps.length < PERMANENT) this.#start()
-    await fillQueues(world, this.#apps)
+    if (this.#event === 're-creation') await world.drive('the first writes', this.#referee.raiseRevision(300))
+    else await fillQueues(world, this.#apps)
     const steps = prng.between(6, 14)
     const outageStep = prng.chance(1, 3) ? prng.below(steps) : undefined
+    const eventStep = prng.pick([steps - 1, prng.below(steps)])
     for (let step = 0; step < steps; step++) {
+      if (step === eventStep && this.#event === 'bulk') await this.#writeBulk()
+      if (step === eventStep && this.#event === 're-creation') await this.#recreate()
       await (step === outageStep ? this.#nemesis.breakQuorum() : this.#nemesis.strike(this.#running))
       if (step === outageStep || prng.chance(1, 2)) this.#churn()
       this.#referee.change().catch(expectOutage)
@@ -118,6 +143,34 @@ class Run {
     }
     const faulty = await this.#nemesis.finish()
     this.#referee.avoid(faulty).catch(expectOutage)
+  }
+
+  /** The applications miss a change, which lies behind many changes of other keys. */
+  async #writeBulk(): Promise<void> {
+    const [world, referee] = [this.#world, this.#referee]
+    await this.#nemesis.repair()
+    world.note('fault', 'bulk')
+    for (const app of this.#running) await world.cluster.isolate(app.link)
+    await world.drive(
+      'the bulk writes',
+      referee
+        .writeBulk()
+        .then(() => referee.change())
+        .catch(expectOutage),
+    )
+    await this.#nemesis.repair()
+  }
+
+  /** The revision of the new cluster either stays below that of the old one, or passes it immediately. */
+  async #recreate(): Promise<void> {
+    await this.#nemesis.destroy()
+    this.#truth.reset(this.#referee.tick)
+    await this.#nemesis.startAll()
+    // The old client has a session that the new cluster does not know.
+    this.#referee.avoid(undefined).catch(expectOutage)
+    this.#referee.change().catch(expectOutage)
+    if (this.#prng.chance(1, 2)) this.#referee.raiseRevision(600).catch(expectOutage)
+    await this.#world.pass(this.#prng.pick([0, RECOVERY_MS]))
   }
 
   /** An object that cannot recover within the promised time must say so. */
@@ -155,7 +208,8 @@ class Run {
   }
 
   *#probe(state: StoreState): Generator<readonly [kind: string, who: string, problem: string | undefined]> {
-    const isListed = (name: string): boolean => state.values.has(MEMBERS + name) || state.values.has(SERVICES + name)
+    const isListed = (name: string): boolean =>
+      state.values.has(MEMBERS + name) || state.values.has(SERVICES + name) || state.values.get(SHARED) === name
     for (const { name, isRunning, probes } of this.#apps) {
       if (isRunning) for (const [kind, probe] of probes) yield [kind, name, probe(state)]
       else yield ['deregistration', name, isListed(name) ? 'left its key' : undefined]
