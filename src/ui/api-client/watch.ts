@@ -37,6 +37,7 @@ const PAUSE_MS = 1_000
 /** Watches the prefix until the signal is aborted. */
 export async function watch(prefix: UiKey, signal: AbortSignal, { onChanges, onState }: Listener): Promise<void> {
   let from: number | undefined
+  let store: string | null = null
   const take = (events: readonly WatchEvent[]): void => {
     const at = Date.now()
     onChanges(events.filter(({ event }) => event === 'put' || event === 'delete').map((event) => changeOf(event, at)))
@@ -53,6 +54,14 @@ export async function watch(prefix: UiKey, signal: AbortSignal, { onChanges, onS
       const position = from === undefined ? '' : `&revision=${from}`
       const headers = { Accept: 'application/x-ndjson' }
       const response = await request(`/v1/watch?prefix64=${toBase64url(prefix)}${position}`, { headers, signal })
+      // The revisions of a store that was created again are unrelated, so restart at its current one.
+      const isReplaced = from !== undefined && response.headers.get('quorate-store') !== store
+      store = response.headers.get('quorate-store')
+      if (isReplaced) {
+        from = undefined
+        await response.body?.cancel()
+        continue
+      }
       onState(true, '')
       for await (const events of linesOf<WatchEvent>(response)) take(events)
     } catch (error) {
