@@ -200,6 +200,18 @@ describe('a watch that is catching up', () => {
     }
   })
 
+  it('reaches the head although other keys are written faster than it reads', async () => {
+    const fixture = new WatchFixture()
+    const writeBulk = () => fixture.change(...Array.from({ length: PAGE }, () => ['data', 'v'.repeat(500)] as const))
+    for (let pages = 0; pages < 5; pages++) writeBulk()
+    const reader = fixture.watch({ range, fromRevision: 2 })
+    for (let turns = 0; reader.handle.reached() !== fixture.state.meta.revision; turns++) {
+      expect(turns).toBeLessThan(40)
+      for (let pages = 0; pages < 2; pages++) writeBulk()
+      await turn(fixture)
+    }
+  })
+
   it('does a limited amount of work in each turn, together with the others, and delays no live watch', async () => {
     const fixture = new WatchFixture()
     const live = await fixture.started({ range: rangeOfKey('live'), wantsPrevious: true })
@@ -220,6 +232,15 @@ describe('a watch that is catching up', () => {
       expect(delivered() - before).toBeLessThan(2_000)
     }
   })
+})
+
+it('watches that pause briefly keep up with any number of revisions in a turn', async () => {
+  const fixture = new WatchFixture()
+  const readers = await Promise.all(Array.from({ length: 10 }, () => fixture.started()))
+  for (const reader of readers) reader.isBusy = true
+  for (let at = 0; at < 1_000; at++) fixture.change(['a', 'v'])
+  for (const reader of readers) reader.resume()
+  expect(readers.map(({ arrays }) => arrays.length)).toEqual(readers.map(() => 1_000))
 })
 
 it('a watch with a heartbeat receives its position between events too', async () => {

@@ -9,6 +9,8 @@ import { type ChangePage, comparePositions, type HistorySpan, spanContains } fro
 
 /** The keys of a page are summarized as at most this many intervals. */
 const INTERVALS_MAX = 16
+/** The number of summaries that one call checks. */
+const SKIPPED_MAX = 32
 /** Approximate memory of a summary, and of one of its intervals without the keys. */
 const SUMMARY_BYTES = 256
 const INTERVAL_BYTES = 96
@@ -45,17 +47,24 @@ export class HistoryOutline {
 
   /** Returns a later position before which the range has certainly not changed, or undefined if none is known. */
   skip(range: KeyRange, from: RevisionId): RevisionId | undefined {
-    const summary = this.#summaries[this.#indexAt(from)]
-    if (summary === undefined || !spanContains(summary, from)) return undefined
-    const nearest = summary.intervals.find(([, last]) => last >= range.from)
-    const mayMatch = nearest !== undefined && (range.to === undefined || nearest[0] < range.to)
-    return mayMatch ? undefined : summary.end
+    const first = this.#indexAt(from)
+    let at = from
+    for (const summary of this.#summaries.slice(first, first + SKIPPED_MAX)) {
+      if (!spanContains(summary, at) || overlaps(summary.intervals, range)) break
+      at = summary.end
+    }
+    return at === from ? undefined : at
   }
 
   /** The index of the first summary that ends after this position. */
   #indexAt(at: RevisionId): number {
     return firstIndex(this.#summaries, ({ end }) => comparePositions(end, at) > 0)
   }
+}
+
+function overlaps(intervals: readonly Interval[], { from, to }: KeyRange): boolean {
+  const nearest = intervals.find(([, last]) => last >= from)
+  return nearest !== undefined && (to === undefined || nearest[0] < to)
 }
 
 /** Splits sorted keys between the neighbours that share the shortest prefixes. */

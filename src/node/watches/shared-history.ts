@@ -63,6 +63,14 @@ export class SharedHistory {
     this.#requests.delete(watch)
   }
 
+  /**
+   * Takes a page that leaves the window. Watches that are behind can then skip it, so they reach the head even if other
+   * keys are written faster than the history can be read.
+   */
+  onEvicted(page: ChangePage): void {
+    if (this.#isReading || this.#wasUsed) this.outline.add(page)
+  }
+
   /** Called when history was removed or replaced, because the pages may hold values that have been erased. */
   dropPages(): void {
     this.#recent = []

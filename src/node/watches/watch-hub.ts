@@ -61,7 +61,7 @@ export class WatchHub {
     this.#clock = clock
     this.#port = port
     this.#reads = reads
-    this.#window = new WatchWindow(limits)
+    this.#window = new WatchWindow(limits, (page) => this.#history.onEvicted(page))
     this.#pacer = new CatchUpPacer(clock)
     this.#history = new SharedHistory(port, this.#pacer)
     this.#lagBytesMax = limits.watcherLagBytesMax ?? LIMITS.watcherLagBytesMax

@@ -17,8 +17,10 @@ export class WatchWindow {
   #bytes = 0
   readonly #bytesMax: number
   readonly #revisionsMax: number
+  readonly #onEvicted: (page: ChangePage) => void
 
-  constructor(limits: Partial<WatchLimits> = {}) {
+  constructor(limits: Partial<WatchLimits>, onEvicted: (page: ChangePage) => void) {
+    this.#onEvicted = onEvicted
     this.#bytesMax = limits.watchWindowBytesMax ?? LIMITS.watchWindowBytesMax
     this.#revisionsMax = limits.watchWindowRevisionsMax ?? LIMITS.watchWindowRevisionsMax
   }
@@ -40,6 +42,7 @@ export class WatchWindow {
       const evicted = this.#pages.shift()!
       this.#bytes -= evicted.sizeBytes
       this.#base = evicted.end.revision - 1
+      this.#onEvicted(evicted)
     }
   }
 

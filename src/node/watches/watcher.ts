@@ -53,6 +53,8 @@ const FRESH_MS = 1_000
 /** What the pacer is charged for searching a page, and for passing a revision to the sink, in addition to its size. */
 const STEP_BYTES = 512
 const DELIVERY_BYTES = 2_048
+/** Enough for the small revisions of a full window. */
+const UNPACED_BYTES_MAX = LIMITS.watchWindowRevisionsMax * DELIVERY_BYTES
 
 /** The matching changes of a revision that spans several pages. */
 interface Collected {
@@ -96,10 +98,10 @@ export class NodeWatcher implements WatchHandle, GroupMember {
   #owesProgress = false
   #isCatchingUp = false
   /**
-   * True while a live watch reads the previous values of a new revision, or waits for memory. It is not paced, so it
-   * does not queue behind the watches that have fallen behind.
+   * The work that this watch would have done for new revisions if it had been live. That much is not paced, or a watch
+   * with many events would fall ever further behind after a short pause.
    */
-  #isNearlyLive = false
+  #unpacedBytes = 0
   /** Belongs to the revision after `#position`. It is kept only while `#catchUp` runs. */
   #collected: Collected | undefined
   /** The head in the latest progress notification, until the reader has received that revision. Otherwise 0. */
@@ -173,9 +175,10 @@ export class NodeWatcher implements WatchHandle, GroupMember {
       if (!this.group.wantsPrevious && this.#tryHold(sizeBytes)) return this.#deliver(applied, events)
       this.#position = Math.max(this.#position, revision - 1)
       this.#stage = 'catching-up'
-      this.#isNearlyLive = true
-      void this.#catchUp()
-    } else if (this.#stage === 'paused') {
+    }
+    this.#unpacedBytes = Math.min(this.#unpacedBytes + STEP_BYTES + DELIVERY_BYTES + sizeBytes, UNPACED_BYTES_MAX)
+    if (this.#stage === 'catching-up') void this.#catchUp()
+    else if (this.#stage === 'paused') {
       if (!this.#isBehind) this.#position = Math.max(this.#position, revision - 1)
       this.#isBehind = true
       this.#waitingBytes += sizeBytes
@@ -218,7 +221,7 @@ export class NodeWatcher implements WatchHandle, GroupMember {
   remind(): void {
     const isReported = this.#stage === 'catching-up' && this.#request.reportsCatchUp === true
     if (this.#stage !== 'live' && !isReported) return
-    const intervalMs = isReported && !this.#isNearlyLive ? CATCH_UP_PROGRESS_MS : PROGRESS_MS
+    const intervalMs = isReported ? CATCH_UP_PROGRESS_MS : PROGRESS_MS
     if (this.#source.nowMs - this.#sentAtMs >= intervalMs) this.#progress()
   }
 
@@ -324,6 +327,7 @@ export class NodeWatcher implements WatchHandle, GroupMember {
       while (this.#stage === 'catching-up') {
         if (this.#position >= this.#source.revision) {
           this.#stage = 'live'
+          this.#unpacedBytes = 0
           if (this.#owesProgress || this.#announcedHead > 0) this.#progress()
           break
         }
@@ -333,7 +337,7 @@ export class NodeWatcher implements WatchHandle, GroupMember {
     } catch (error) {
       this.#failWith(error)
     } finally {
-      this.#isCatchingUp = this.#isNearlyLive = false
+      this.#isCatchingUp = false
       this.#collected = undefined
       this.#request.memory?.release()
     }
@@ -343,11 +347,10 @@ export class NodeWatcher implements WatchHandle, GroupMember {
   #step(): Promise<void> | undefined {
     const { window, history, pacer } = this.#source
     if (this.#neededBytes > 0) return this.#waitForMemory()
-    if (pacer.isExhausted && !this.#isNearlyLive) return pacer.wait()
+    if (pacer.isExhausted && this.#unpacedBytes === 0) return pacer.wait()
     const at = this.#collected?.next ?? { revision: this.#position + 1, sub: this.#sub }
     const page = window.find(at) ?? history.find(at)
     if (page !== undefined) return this.#send(page.select(this.group, at))
-    this.#isNearlyLive = false
     const end = history.outline.skip(this.group.range, at)
     if (end !== undefined) return this.#send({ changes: [], end })
     return history.read(this, at).then((read) => {
@@ -414,7 +417,9 @@ export class NodeWatcher implements WatchHandle, GroupMember {
   }
 
   #spend(bytes: number): void {
-    if (!this.#isNearlyLive) this.#source.pacer.spend(bytes)
+    const unpaced = Math.min(bytes, this.#unpacedBytes)
+    this.#unpacedBytes -= unpaced
+    if (bytes > unpaced) this.#source.pacer.spend(bytes - unpaced)
   }
 
   #tryHold(bytes: number): boolean {

@@ -228,3 +228,12 @@ describe('a draining server', () => {
     await expect(connect()).rejects.toThrow('ECONNREFUSED')
   })
 })
+
+it('a node without a store ID does not serve a request for a store that has one', async () => {
+  const { app, node } = await openApp()
+  node.nodeInfo = () => ({ ...node.real.nodeInfo(), store: 'main' })
+  const put = (store) =>
+    app.server.inject({ method: 'PUT', url: '/v1/kv/a', payload: 'v', headers: { 'quorate-store': store } })
+  expectInjectedProblem(await put('main 1'), 503, 'NOT_READY')
+  expect((await put('main')).statusCode).toBe(201)
+})

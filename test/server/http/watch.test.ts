@@ -87,6 +87,14 @@ describe('the progress of a watch', () => {
   })
 })
 
+it('a long poll that times out while it searches the history reports how far it got', async () => {
+  const { app, node } = await openApp()
+  for (const key of ['a', 'b', 'c']) await app.server.inject({ method: 'PUT', url: `/v1/kv/${key}`, payload: 'v' })
+  node.watch = () => ({ reached: () => 3, cancel() {} })
+  const { statusCode, headers } = await app.server.inject('/v1/kv/missing?wait=10ms&after=1')
+  expect([statusCode, headers['quorate-revision']]).toEqual([204, '3'])
+})
+
 describe('a watch', () => {
   it('streams puts and deletes as server-sent events', async () => {
     const fixture = await listenApp()
