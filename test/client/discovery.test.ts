@@ -132,10 +132,11 @@ describe('replaced members', () => {
   })
 
   test.each([
-    ['within 30 s when an endpoint fails', ['a'], 30_000],
-    ['within 2 s when only one endpoint is left', ['a', 'b'], 2_000],
-  ])('are discovered %s', async (_, lost, ms) => {
-    const client = await following()
+    ['within 30 s when an endpoint fails', 'abc', ['a'], 30_000],
+    ['within 5 s when only one endpoint is left', 'abc', ['a', 'b'], 5_000],
+    ['within 5 s when all advertised endpoints have failed', 'c', ['a', 'b'], 5_000],
+  ])('are discovered %s', async (_, configured, lost, ms) => {
+    const client = await following({ endpoints: configured.split('').map(url) })
     join('d')
     await pass(2_000)
     for (const name of lost) leave(name)

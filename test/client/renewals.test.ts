@@ -148,6 +148,6 @@ test('streams that break together reconnect at different times', async () => {
   world.server.kill()
   await world.pass(100)
   expect(world.sent.length).toBeLessThan(mirrors.length / 2)
-  await world.pass(2_000)
+  await world.pass(3_000)
   expect([world.sent.length, mirrors.every(({ isCurrent }) => isCurrent)]).toEqual([mirrors.length, true])
 })

@@ -132,7 +132,8 @@ export async function* readChunks(supervisor: Supervisor, request: StreamRequest
       )
     request.onHead?.(stream)
     context.endpoints.up(endpoint)
-    supervisor.spreadNextRetry(Number(header(stream, RECONNECT_SPREAD_HEADER.toLowerCase())))
+    context.pace.observeCrowd(Number(header(stream, RECONNECT_SPREAD_HEADER.toLowerCase())))
+    supervisor.markStreaming()
     const chunks = body[Symbol.asyncIterator]()
     for (;;) {
       const waitMs = typeof silenceMsMax === 'number' ? silenceMsMax : silenceMsMax()

@@ -14,8 +14,10 @@ import { clusterRequest, readRequest, type ClientRequest } from './requests.ts'
 import type { TransportResponse } from './transport.ts'
 
 const LIMITS = {
-  /** Timeout for one request, unless the application's reads are slower. */
+  /** Timeout for verifying an address, unless the application's reads are slower. */
   timeoutMs: 2_000,
+  /** Timeout for the member list. Another node is asked after a third of it, which must be rare on a busy cluster. */
+  membersTimeoutMs: 9_000,
   /** Interval between checks while the cluster is healthy. */
   everyMs: 60_000,
   /**
@@ -25,8 +27,8 @@ const LIMITS = {
   spacingMs: 1_000,
   /** A check that is not urgent is delayed by up to this time. */
   spreadMs: 30_000,
-  /** The same for a client that has one working endpoint left. */
-  shortSpreadMs: 2_000,
+  /** The same for a client that has only one working endpoint left. */
+  shortSpreadMs: 5_000,
   /** Maximum interval between checks while no endpoint is reachable. */
   outageMs: 5_000,
 } as const
@@ -51,6 +53,8 @@ export class Discovery {
   /** Another check was requested while one was running. */
   #isCheckRequested = false
   #isChecking = false
+  /** No node responded to the last check. */
+  #hasFailed = false
   #isClosed = false
   #retryMs: number = LIMITS.spacingMs
 
@@ -75,19 +79,27 @@ export class Discovery {
     const nowMs = this.#context.clock.now()
     this.#lastMs ??= nowMs
     if (this.#isChecking) this.#isCheckRequested = true
-    else this.#schedule(Math.max(nowMs + this.#drawDelayMs(), this.#lastMs + LIMITS.spacingMs))
+    // The earliest of several draws would not be spread evenly.
+    else if ((this.#next?.atMs ?? Infinity) > nowMs + this.#spreadMs)
+      this.#schedule(Math.max(nowMs + this.#drawDelayMs(), this.#lastMs + LIMITS.spacingMs))
   }
 
-  /** Returns a random delay for the next check. It is the shorter, the more the client depends on the result. */
-  #drawDelayMs(): number {
-    const { endpoints, prng } = this.#context
+  /** The longest delay of the next check. It is the shorter, the more the client depends on the result. */
+  get #spreadMs(): number {
+    const { endpoints } = this.#context
     const { all, leaderName } = endpoints
     if (this.#members.length === 0 || (leaderName !== undefined && !this.#members.includes(leaderName))) return 0
     const working = all.filter(({ failuresInRow }) => failuresInRow === 0).length
+    if (working === 0 && !this.#isComplete) return 0
+    // If no node responded to the last check, calls find out just as well when that changes.
+    if (this.#hasFailed && this.#isComplete) return LIMITS.everyMs
     // A load balancer is often the only endpoint that a client can reach.
-    const hadOthers = all.length > 1 || this.#candidates.some((candidate) => this.#previouslyUsed.has(candidate))
-    if (working > 1 || !hadOthers) return prng.below(LIMITS.spreadMs)
-    return working === 0 ? 0 : prng.below(LIMITS.shortSpreadMs)
+    const isLast = working <= 1 && (all.length > 1 || !this.#isComplete)
+    return isLast ? LIMITS.shortSpreadMs : LIMITS.spreadMs
+  }
+
+  #drawDelayMs(): number {
+    return this.#context.prng.between(0, this.#spreadMs)
   }
 
   /** Schedules a check, unless an earlier one is already scheduled. */
@@ -121,7 +133,7 @@ export class Discovery {
       this.#schedule(nowMs + prng.between(LIMITS.everyMs * 0.8, LIMITS.everyMs))
     } else {
       const retryMsMax = endpoints.hasUntried(NONE, nowMs) ? LIMITS.everyMs : LIMITS.outageMs
-      this.#schedule(nowMs + Math.min(retryMsMax, Math.max(this.#retryMs, this.#drawDelayMs())))
+      this.#schedule(nowMs + Math.max(Math.min(retryMsMax, this.#retryMs), this.#drawDelayMs()))
       this.#retryMs = Math.min(retryMsMax, 2 * this.#retryMs)
     }
     if (this.#isCheckRequested) this.#checkSoon()
@@ -135,6 +147,7 @@ export class Discovery {
       this.#request(clusterRequest()),
       ...previouslyUsed.map((candidate) => this.#verify(candidate)),
     ])
+    this.#hasFailed = cluster === undefined
     if (cluster !== undefined) this.#applyMembership(cluster)
     if (endpoints.lacksLeader || this.#unreached().length > 0) await this.#nameEndpoints()
     // Verify addresses one at a time, for a limited time. A host name that does not resolve can block one of the few
@@ -144,10 +157,13 @@ export class Discovery {
       if (endpoints.isFull || clock.now() - startedMs >= LIMITS.timeoutMs) break
       await this.#verify(candidate)
     }
-    const isComplete = this.#candidates.every(
-      (candidate) => !this.#previouslyUsed.has(candidate) || endpoints.all.includes(candidate),
-    )
-    return cluster !== undefined && isComplete && !endpoints.lacksLeader
+    return cluster !== undefined && this.#isComplete && !endpoints.lacksLeader
+  }
+
+  /** False while an address that has failed must be verified before it is used again. */
+  get #isComplete(): boolean {
+    const { all } = this.#context.endpoints
+    return this.#candidates.every((candidate) => !this.#previouslyUsed.has(candidate) || all.includes(candidate))
   }
 
   #applyMembership({ clusterId, members }: ClusterStatus): void {
@@ -230,7 +246,10 @@ export class Discovery {
    */
   async #request<T>(request: ClientRequest<T>, only?: Endpoint): Promise<T | undefined> {
     if (this.#isClosed) return undefined
-    const timeout = Math.max(LIMITS.timeoutMs, this.#context.pace.patienceMs('read'))
+    const timeout = Math.max(
+      only === undefined ? LIMITS.membersTimeoutMs : LIMITS.timeoutMs,
+      this.#context.pace.patienceMs('read'),
+    )
     const settings = { timeout, signal: undefined, only, isProbe: true, usesHome: true }
     try {
       return await this.#run(new Call(this.#context, request, settings))

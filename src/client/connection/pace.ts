@@ -16,6 +16,8 @@ const PACE = {
   extendedMsMax: 30_000,
   /** Latency can raise the time that an attempt waits for a response up to this limit. */
   patienceMsMax: 10_000,
+  /** The most that a node can ask for as `crowdMs`. */
+  crowdMsMax: 5_000,
   /** A latency is forgotten after this time, so that it does not prolong the calls of a later outage. */
   memoryMs: 30_000,
   /** A quarter of 10 Mbit/s, because a write crosses a link to the leader, and then one to each follower. */
@@ -35,6 +37,7 @@ export class Pace {
   readonly #reads: Latency = { ms: 0, atMs: 0 }
   readonly #writes: Latency = { ms: 0, atMs: 0 }
   #extendedUntilMs = -Infinity
+  #crowdMs = 0
   /** The number of attempts that are waiting for DNS. */
   lookups = 0
   /** The size of the large requests in progress. */
@@ -63,6 +66,16 @@ export class Pace {
   /** How long a response may take before it is unusual, judging by recent responses. */
   patienceMs(kind: RequestKind): number {
     return Math.min(PACE.patienceMsMax, 2 * this.#recentMs(this.#latencyOf(kind)))
+  }
+
+  /** The time that a node needs if all of its clients reconnect. It is 0 unless the cluster has many clients. */
+  get crowdMs(): number {
+    return this.#crowdMs
+  }
+
+  /** Records a node's estimate, or NaN if it sent none. A node that has just started has yet to get its share. */
+  observeCrowd(ms: number): void {
+    this.#crowdMs = Math.max(ms > 0 ? Math.min(ms, PACE.crowdMsMax) : 0, Math.floor(this.#crowdMs / 2))
   }
 
   /** Records a successful response. One fast response erases the memory of slow ones. */

@@ -39,8 +39,8 @@ const RECOVERY = {
   attemptMsMax: 5_000,
   /** An attempt needs at least this much time before the deadline. */
   leftMsMin: 50,
-  /** The most that a node can ask a client to wait before it reconnects. */
-  spreadMsMax: 5_000,
+  /** While connections keep breaking or timing out, the retries of streams are spread over this multiple of the time. */
+  spreadFactorMax: 3,
 } as const
 
 export interface Failure {
@@ -100,7 +100,7 @@ export class Supervisor {
   /** The endpoints that have failed since the last backoff. */
   readonly #tried = new Set<Endpoint>()
   #pauses = 0
-  #spreadMs = 0
+  #isStreaming = false
   #failures = 0
   #lastError: unknown
   /** The codes of the errors that have been reported since the object was last stable. */
@@ -164,7 +164,8 @@ export class Supervisor {
     const { all } = context.endpoints
     const isPatient = (all.length === 1 && isLiteralAddress(all[0]!.origin)) || (this.#pauses > 0 && !this.#isStable)
     const usualMs = Math.min(isPatient ? longMs : shortMs, timeoutMs, RECOVERY.attemptMsMax)
-    const slowMs = Math.min(context.pace.patienceMs(kind), isExact ? timeoutMs : Infinity)
+    // A node that many clients are connecting to is busy, and another attempt would make that worse.
+    const slowMs = Math.min(Math.max(context.pace.patienceMs(kind), this.#crowdMs), isExact ? timeoutMs : Infinity)
     return Math.max(1, Math.min(Math.max(usualMs, slowMs), this.#leftMs))
   }
 
@@ -177,6 +178,10 @@ export class Supervisor {
     return this.#state === 'live' && this.context.clock.now() - this.#sinceMs >= RECOVERY.stableMs
   }
 
+  get #crowdMs(): number {
+    return this.#isStreaming ? this.context.pace.crowdMs : 0
+  }
+
   get #leftMs(): number {
     return (this.#options.deadline?.atMs ?? Infinity) - this.context.clock.now()
   }
@@ -187,9 +192,9 @@ export class Supervisor {
     return (this.#endpoint ??= endpoints.choose({ wantsLeader, tried: this.#tried, nowMs: clock.now() }))
   }
 
-  /** Delays the retry after the next failure by a random time of up to `ms`, because many others will retry too. */
-  spreadNextRetry(ms: number): void {
-    this.#spreadMs = ms > 0 ? Math.min(ms, RECOVERY.spreadMsMax) : 0
+  /** Records that the object reads a stream. Its retries are then spread out if the cluster has many clients. */
+  markStreaming(): void {
+    this.#isStreaming = true
   }
 
   /** Records that the object is up to date with a node that has a leader. */
@@ -341,10 +346,17 @@ export class Supervisor {
     if (verdict === 'report')
       this.degrade(error, `cannot recover ${this.#options.subject} until this error is resolved`)
     if (!isImmediate) this.#tried.clear()
-    const spreadMs = Math.floor(Math.min(this.#spreadMs, this.#leftMs / 2))
-    this.#spreadMs = 0
-    const waitMs = Math.max(pauseMs, spreadMs > 0 ? prng.below(spreadMs) : 0)
+    // A refused connection costs nobody much, and the time of this retry has already been drawn.
+    const isRefused = isImmediate && failure?.kind === 'not-sent'
+    const waitMs = isRefused ? 0 : Math.max(pauseMs, this.#drawSpreadMs(failure))
     if (waitMs > 0) await pause(this.context, waitMs, this.signal)
+  }
+
+  /** Silence may mean that the retries of the other clients overload the cluster, so it increases the delay. */
+  #drawSpreadMs(failure: AttemptFailure | undefined): number {
+    const factor = failure?.kind === 'broken' ? Math.min(this.#failures, RECOVERY.spreadFactorMax) : 1
+    const spreadMs = Math.floor(Math.min(factor * this.#crowdMs, this.#leftMs / 2))
+    return spreadMs > 0 ? this.context.prng.below(spreadMs) : 0
   }
 
   #recordFailure(error: unknown, failure: AttemptFailure | undefined): void {

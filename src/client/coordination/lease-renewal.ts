@@ -1,5 +1,6 @@
 // The requests that grant, renew and revoke a lease. Leases, waiters, registrations and candidates share them.
 import { RENEWAL_DELAY_MS_MAX } from '../../api/headers.ts'
+import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { AcceptedResult, ClientCore } from '../core.ts'
 import { pause } from '../connection/pause.ts'
 import { readRequest, type ClientRequest } from '../connection/requests.ts'
@@ -105,12 +106,18 @@ function requireLeader(response: TransportResponse): void {
   throw new ResponseError({ kind: 'NO_LEADER', code: 'NO_LEADER', outcome: 'not-applied', retryable: true, message })
 }
 
+/** A call opens another connection after a third of its timeout, which must not keep a crowded cluster overloaded. */
+async function checkLeader(core: ClientCore, { ttlMs }: LeaseTerm, signal: AbortSignal): Promise<void> {
+  const patientMs = Math.min(3 * core.context.pace.crowdMs, ttlMs)
+  await core.run(LEADER_CHECK, { signal, timeoutMs: patientMs > WIRE_LIMITS.timeoutMsDefault ? patientMs : undefined })
+}
+
 /** Renews a lease immediately, and records it in `term`. */
 export async function renew(core: ClientCore, supervisor: Supervisor, term: LeaseTerm): Promise<Renewal> {
   const { clock } = core.context
   // A client whose requests arrive but whose responses are lost must let its lease expire, or it would block a queue.
   // The check needs neither commit nor apply, so renewals continue while the cluster is stalled.
-  if (clock.now() >= validUntilMs(term)) await core.run(LEADER_CHECK, { signal: supervisor.signal })
+  if (clock.now() >= validUntilMs(term)) await checkLeader(core, term, supervisor.signal)
   return record(term, await RenewalBatcher.of(core).now(supervisor, term.id, validUntilMs(term)), clock.now())
 }
 

@@ -16,6 +16,9 @@ import type { ClientCore } from '../core.ts'
 /** With less time, the client could not leave a silent follower in time, so it uses the leader. */
 const HOME_LEFT_MS_MIN = 3_000
 
+/** A keep-alive is held only if its lease is valid for this many times as long. */
+const LEFT_PER_DELAY_MIN = 10
+
 const KEYS_HEADER = LEASE_KEYS_HEADER.toLowerCase()
 
 /** The next keep-alive of a lease. Times are on the client's clock. */
@@ -105,8 +108,8 @@ export class RenewalBatcher {
       batch.push(other)
     }
     // The application may have blocked the event loop.
-    const isOnTime = batch.every(({ sendAtMs }) => nowMs < sendAtMs + delayMs)
-    void this.#send(batch, isOnTime ? delayMs : 0, delayMs > 0)
+    const hasTime = batch.every(({ validUntilMs }) => validUntilMs - nowMs >= LEFT_PER_DELAY_MIN * delayMs)
+    void this.#send(batch, hasTime ? delayMs : 0, delayMs > 0)
   }
 
   /** Settles each renewal of the batch. Keep-alives are idempotent, so they need no session. */

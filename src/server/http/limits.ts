@@ -26,8 +26,8 @@ export const HTTP_LIMITS = {
   /** How long requests on established connections wait while a burst of new connections is accepted. */
   acceptBurstMsMax: 10,
   /** The clients of a node that fails spread their reconnections over this time per stream, up to the maximum. */
-  reconnectMsPerStream: 2,
-  reconnectSpreadMsMax: 4_000,
+  reconnectMsPerStream: 4,
+  reconnectSpreadMsMax: 5_000,
   /** The connection limit is re-evaluated after this many new connections. */
   acceptsPerCheck: 32,
   /** Maximum number of connections being sent OVERLOADED at one time. Any others are closed without a response. */
