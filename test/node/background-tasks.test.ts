@@ -15,7 +15,8 @@ afterEach(async () => {
 
 function list(name: string): CapturedResult<NodeListResult | QuorateError> {
   const heard = new CapturedResult<NodeListResult | QuorateError>()
-  const shape = { reverse: false, countOnly: false, separator: undefined, revision: undefined }
+  // A listing in ascending order could be served from the cache.
+  const shape = { reverse: true, countOnly: false, separator: undefined, revision: undefined }
   const request = { range: ALL_KEYS, limit: 10, ...shape }
   cluster.node(name).list(request, OPTIONS, (response) => heard.answers.push(response))
   return heard

@@ -54,5 +54,8 @@ export function keyOfJson({ key, key64 }: JsonObject): Key | undefined {
 
 export function valueOfJson({ value, value64 }: JsonObject): Uint8Array | undefined {
   if (typeof value === 'string') return Buffer.from(value, 'utf8')
-  return typeof value64 === 'string' ? fromBase64url(value64) : undefined
+  if (typeof value64 !== 'string') return undefined
+  // The decoder skips invalid characters. Comparing the length is much cheaper than encoding the bytes again.
+  const bytes = Buffer.from(value64, 'base64url')
+  return Math.ceil((bytes.length * 4) / 3) === value64.length ? bytes : undefined
 }

@@ -90,6 +90,17 @@ describe('the encoder of listings', () => {
     }
   })
 
+  it('matches JSON.stringify for binary values and for text of every length', () => {
+    const prng = new Prng(CASES)
+    for (let length = 0; length < 200; length++) {
+      const binary = Buffer.from(Array.from({ length }, () => prng.below(256)))
+      const text = Array.from({ length }, () =>
+        prng.pick(['a', 'é', '€', '😀', '\n', '\t', '\r', '"', '\u2028', '\ufeff']),
+      )
+      expectSame([entry({ value: binary }), entry({ value: Buffer.from(text.join('')) })])
+    }
+  })
+
   it('reserves enough for the longest numbers and for text in which every character is escaped', () => {
     const [text, number] = ['"'.repeat(1_000), Number.MAX_SAFE_INTEGER]
     for (const quotes of ['"', text]) {

@@ -1,5 +1,6 @@
 // Encodes the entries of a listing directly into bytes. The result equals that of `entryText`, which costs several
 // times as much, because it creates a dozen strings per entry that must then be joined and encoded.
+import { isUtf8 } from 'node:buffer'
 import type { KeyEntry } from '../../../api/command-results.ts'
 import { putLatin1 } from '../../../lib/bytes.ts'
 import { putIsoTime } from '../../../lib/iso-time.ts'
@@ -16,8 +17,18 @@ const QUOTE = 0x22
 const BACKSLASH = 0x5c
 const CLOSING_BRACE = 0x7d
 const ZERO = 0x30
-/** Returned instead of an offset if text is not printable ASCII. */
+/** Returned instead of an offset for a name that is not printable ASCII, or a value with a rare control character. */
 const NOT_PRINTABLE = -1
+
+/** The letters that follow the backslash for a tab, a line feed and a carriage return. */
+const SHORT_ESCAPES: Readonly<Record<number, number>> = { 0x09: 0x74, 0x0a: 0x6e, 0x0d: 0x72 }
+
+const DIGITS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_'
+/** The two base64url digits for each 12 bits, in little-endian order. */
+const DIGIT_PAIRS = Uint16Array.from(
+  { length: 4_096 },
+  (_, bits) => DIGITS.charCodeAt(bits >> 6) | (DIGITS.charCodeAt(bits & 0x3f) << 8),
+)
 
 /** ASCII text as little-endian words, which are faster to copy than bytes. */
 interface Constant {
@@ -33,6 +44,7 @@ function constantOf(text: string): Constant {
 
 const KEY = constantOf('{"key":"')
 const VALUE = constantOf('","value":"')
+const VALUE64 = constantOf('","value64":"')
 const CONTENT_TYPE = constantOf(',"contentType":"')
 const CREATE_REVISION = constantOf(',"createRevision":')
 const MOD_REVISION = constantOf(',"modRevision":')
@@ -58,7 +70,8 @@ export class ListingJson {
     this.#isWhole = !keysOnly && valueBytes === undefined
     const shownMax = keysOnly ? 0 : (valueBytes ?? Infinity)
     let size = 4 * FIXED_BYTES_MAX
-    for (const { key, value } of entries) size += FIXED_BYTES + key.length + Math.min(value.length, shownMax)
+    for (const { key, value } of entries)
+      size += FIXED_BYTES + key.length + (((Math.min(value.length, shownMax) * 4) / 3) | 0)
     this.#bytes = Buffer.allocUnsafe(size)
     this.#view = viewOf(this.#bytes)
   }
@@ -112,7 +125,7 @@ function putEntry(bytes: Buffer, view: DataView, start: number, entry: KeyEntry,
   const { contentType, lease, origin } = entry
   let at = putText(bytes, put(view, start, KEY), entry.key)
   if (at === NOT_PRINTABLE) return at
-  at = putValue(bytes, view, put(view, at, VALUE), entry.value)
+  at = putValue(bytes, view, at, entry.value)
   if (at === NOT_PRINTABLE) return at
   bytes[at++] = QUOTE
   at = putMember(bytes, view, at, CONTENT_TYPE, contentType)
@@ -162,19 +175,35 @@ function putText(bytes: Buffer, start: number, text: string): number {
 }
 
 /** Copies the value natively, and then copies it again from the first word that may need an escape. */
-function putValue(bytes: Buffer, view: DataView, start: number, value: Uint8Array): number {
+function putValue(bytes: Buffer, view: DataView, memberAt: number, value: Uint8Array): number {
   const { length } = value
+  const start = put(view, memberAt, VALUE)
   bytes.set(value, start)
   let nth = 0
   while (nth + 4 <= length && isPlainWord(view.getInt32(start + nth, true))) nth += 4
   let at = start + nth
-  for (; nth < length; nth++) {
+  for (let isText = false; nth < length; nth++) {
     const code = value[nth]!
-    if (code < 0x20 || code > 0x7e) return NOT_PRINTABLE
-    if (code === QUOTE || code === BACKSLASH) bytes[at++] = BACKSLASH
-    bytes[at++] = code
+    if (!isText && (code < 0x20 || code > 0x7f)) {
+      isText = isUtf8(value)
+      if (!isText) return putBase64url(view, put(view, memberAt, VALUE64), value)
+    }
+    if (code < 0x20 && SHORT_ESCAPES[code] === undefined) return NOT_PRINTABLE
+    if (code < 0x20 || code === QUOTE || code === BACKSLASH) bytes[at++] = BACKSLASH
+    bytes[at++] = code < 0x20 ? SHORT_ESCAPES[code]! : code
   }
   return at
+}
+
+/** May overwrite two bytes after the end. */
+function putBase64url(view: DataView, start: number, value: Uint8Array): number {
+  const { length } = value
+  for (let nth = 0, at = start; nth < length; nth += 3, at += 4) {
+    const bits =
+      (value[nth]! << 16) | (nth + 1 < length ? value[nth + 1]! << 8 : 0) | (nth + 2 < length ? value[nth + 2]! : 0)
+    view.setInt32(at, DIGIT_PAIRS[bits >> 12]! | (DIGIT_PAIRS[bits & 0xfff]! << 16), true)
+  }
+  return start + Math.ceil((length * 4) / 3)
 }
 
 /**
