@@ -33,7 +33,7 @@ test('the renewals of many clients reach the log in a few turns, through all nod
   await world.pass(15_000)
   const times = [...renewedAt.values()].flat()
   expect(times.length).toBeGreaterThanOrEqual(3 * leases.length)
-  expect(new Set(times).size).toBeLessThanOrEqual(15_000 / 500)
+  expect(new Set(times).size).toBeLessThanOrEqual(15_000 / 500 + 1)
   for (const endpoint of ENDPOINTS)
     expect(world.sent.filter((request) => request.endpoint === endpoint).length).toBeGreaterThan(times.length / 5)
 })
@@ -68,6 +68,8 @@ test('a client renews at one node until that node is silent', async () => {
 test('a renewal that the node still holds is dropped when its client disconnects', async () => {
   const { world, renewedAt, grant } = await open()
   const client = world.client()
+  // The node releases renewals at multiples of 500 ms.
+  await world.pass(600 - (world.clock.now() % 500))
   const [lease] = await grant(1, () => client)
   while (!world.sent.some(isRenewal)) await world.pass(50)
   await world.pass(100)

@@ -65,6 +65,7 @@ export async function slowWorld(seed = 'slow world') {
     onAssertionFailure: (error) => expect.unreachable(error.message),
     newLeaseId: () => '00000000000000aa',
     after: (delayMs, callback) => clock.after(delayMs, callback),
+    wallMs: () => clock.now(),
   })
   const http = new MemoryHttp({
     serverAt: () => server,

@@ -39,7 +39,7 @@ const RECOVERY = {
   attemptMsMax: 5_000,
   /** An attempt needs at least this much time before the deadline. */
   leftMsMin: 50,
-  /** While connections keep breaking or timing out, the retries of streams are spread over this multiple of the time. */
+  /** While connections keep breaking or timing out, streams spread their retries over this multiple of `crowdMs`. */
   spreadFactorMax: 3,
 } as const
 

@@ -64,7 +64,7 @@ export class MemoryServer {
     const { after = systemClock.after, wallMs = Date.now, newLeaseId = randomLeaseId } = options
     const nodeFor: NodeFor = options.nodeFor ?? ((credentials, caller) => node.nodeFor(credentials, caller))
     const responder = new Responder({ node, nodeFor, log, onAssertionFailure, budget: new MemoryBudget(after) })
-    this.#renewals = new RenewalGate(after)
+    this.#renewals = new RenewalGate(after, wallMs)
     const context = {
       responder,
       streams: this.#streams,

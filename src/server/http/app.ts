@@ -116,7 +116,7 @@ export function buildApp(options: HttpAppOptions): HttpApp {
   const context: HttpContext = {
     responder,
     streams,
-    renewals: new RenewalGate(systemClock.after),
+    renewals: new RenewalGate(systemClock.after, wallMs),
     meter,
     eventEncoders: createEventEncoders(),
     services: { ...options, gateway: protocolHandler },

@@ -28,6 +28,7 @@ export function simulatedServer(cluster: SimulatedCluster, prng: Prng, running: 
     },
     onAssertionFailure: (error) => world.violate(`an assertion failed in a request: ${error.message}`),
     newLeaseId: () => [prng.uint32() >>> 1, prng.uint32()].map((part) => part.toString(16).padStart(8, '0')).join(''),
+    wallMs: () => world.nowMs,
     after: (delayMs, callback) => {
       const planned = world.after(delayMs, callback)
       return { cancel: () => void (planned.callback = undefined) }

@@ -18,13 +18,15 @@ export function renewalDelayMs(headers: RequestHeaders, timeoutMs: number): numb
 
 export class RenewalGate {
   readonly #after: Timers['after']
+  readonly #wallMs: () => number
   /** Each occupies a connection, which bounds their number. */
   #held: (() => void)[] = []
   #timers: Timer[] = []
   #shortestMs = Infinity
 
-  constructor(after: Timers['after']) {
+  constructor(after: Timers['after'], wallMs: () => number) {
     this.#after = after
+    this.#wallMs = wallMs
   }
 
   /** Calls `propose` within `delayMs`. `propose` must not throw. */
@@ -32,7 +34,9 @@ export class RenewalGate {
     this.#held.push(propose)
     if (delayMs >= this.#shortestMs) return
     this.#shortestMs = delayMs
-    this.#timers.push(this.#after(delayMs, () => this.release()))
+    // Nodes whose clocks agree release at the same time, and share entries with each other too.
+    const untilBeatMs = delayMs - (this.#wallMs() % delayMs)
+    this.#timers.push(this.#after(untilBeatMs, () => this.release()))
   }
 
   /** Also call it before a shutdown, while the node still accepts writes. */
