@@ -33,6 +33,18 @@ function track(promise) {
 const tokensOf = ({ holder, queue }) => [holder, ...queue].map((entry) => entry?.token)
 
 describe('a mirror', () => {
+  test('reports a revision only once it has applied all of its changes', async () => {
+    const { client, pass } = await open({ nodes: 1 })
+    for (const key of ['a/1', 'a/2', 'a/3']) await client.put(key, '')
+    const mirror = client.mirror('a/')
+    await mirror.ready
+    const seen = []
+    mirror.onChange(() => seen.push(mirror.revision))
+    const { revision } = await client.deleteRange({ prefix: 'a/' })
+    await pass(1)
+    expect([...seen, mirror.revision]).toEqual([revision - 1, revision - 1, revision - 1, revision])
+  })
+
   test.each([
     ['partition', 10],
     ['freeze', 14],

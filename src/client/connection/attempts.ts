@@ -137,6 +137,7 @@ export async function* readChunks(supervisor: Supervisor, request: StreamRequest
     const chunks = body[Symbol.asyncIterator]()
     for (;;) {
       const waitMs = typeof silenceMsMax === 'number' ? silenceMsMax : silenceMsMax()
+      if (typeof silenceMsMax !== 'number') attempt.timeoutError = staleStream
       const chunk = await attempt.within(waitMs, () => chunks.next(), 'liveness-check')
       if (chunk.done === true) return
       yield chunk.value
@@ -203,19 +204,22 @@ const noResponse: TimeoutError = (cause, ms) => new ResponseError(failureOf(caus
 const silentStream: TimeoutError = (cause, ms) =>
   new TransportError('broken', `the node sent nothing for ${Math.round(ms)} ms`, cause)
 
+const staleStream: TimeoutError = (cause) =>
+  new TransportError('broken', `the stream was silent or behind the store for ${STREAM.silenceMsMax} ms`, cause)
+
 /** Cancels one request when a signal is aborted or the node stays silent. */
 class Attempt {
   readonly cancellation = new Cancellation()
   readonly progress: AttemptProgress
   readonly unlisten: () => void
+  timeoutError: TimeoutError
   readonly #supervisor: Supervisor
-  readonly #timeoutError: TimeoutError
 
   constructor(supervisor: Supervisor, signal: AbortSignal, timeoutError: TimeoutError) {
     if (signal.aborted) throw supervisor.cancellation()
     this.progress = new AttemptProgress(supervisor.context.pace)
     this.#supervisor = supervisor
-    this.#timeoutError = timeoutError
+    this.timeoutError = timeoutError
     this.unlisten = supervisor.context.abortListeners.add(signal, () => this.cancellation.cancel())
   }
 
@@ -237,7 +241,7 @@ class Attempt {
     try {
       return await step()
     } catch (error) {
-      throw isTimedOut ? this.#timeoutError(error, ms) : error
+      throw isTimedOut ? this.timeoutError(error, ms) : error
     } finally {
       timer.cancel()
     }

@@ -89,7 +89,7 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
     return this.#supervisor.state
   }
 
-  /** The store revision that the mirror reflects. 0 until it is ready. */
+  /** The last revision that the mirror has applied completely. 0 until it is ready. */
   get revision(): number {
     return this.#revision
   }
@@ -109,7 +109,7 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
     return this.#entries.has(keyString(key))
   }
 
-  /** Iterates in key byte order. */
+  /** Yields `[key, entry]` pairs in key byte order. */
   *[Symbol.iterator](): Generator<readonly [Key, Entry], void> {
     const keys = [...this.#entries.keys()].sort()
     for (const key of keys) {
@@ -149,7 +149,7 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
       { prefix, keysOnly, policy },
       {
         restart: () => void (listed = new Set()),
-        apply: (event) => {
+        apply: (event, isComplete) => {
           if (event.kind === 'sync') {
             for (const key of this.#entries.keys()) if (!listed!.has(key)) this.#change(key, undefined)
             listed = undefined
@@ -159,7 +159,7 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
             const entry = event.kind === 'put' ? event.entry : undefined
             if (!isSameEntry(this.#entries.get(key), entry)) this.#change(key, entry, event.key)
           }
-          if (listed === undefined) this.#revision = event.revision
+          if (listed === undefined && isComplete) this.#revision = event.revision
         },
       },
     )
