@@ -363,8 +363,9 @@ export class Client {
 
   /**
    * Writes a key with a lease, and keeps it in the store until the registration is closed or the process dies. Give
-   * each process its own key. It is written again if it expires or is deleted, but not while another writer's value
-   * replaces it.
+   * each process its own key. It is written again if it expires or is deleted, but not while another write replaces it.
+   * If several processes register one key, the last to start has it, and once it is gone, the first to notice. The
+   * registration keeps the process alive.
    */
   keepRegistered(key: Key, value: string | Uint8Array, options: RegistrationOptions = {}): Registration {
     return new Registration(this.#core, key, value, options)

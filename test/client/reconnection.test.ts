@@ -2,6 +2,7 @@
 import { PassThrough } from 'node:stream'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { Client } from '../../src/client/index.ts'
+import { setIssuer } from '../../src/client/errors/issuer.ts'
 import { FakeTransport, problemResponse } from '../support/fake-transport.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 
@@ -17,7 +18,7 @@ function open(...pages) {
   })
   const transport = new FakeTransport({
     [ENDPOINT]: ({ path }) => {
-      const next = /^\/v1\/(kv|history)/.test(path) ? pages.shift() : {}
+      const next = /^\/v1\/(kv|history|diff|revert)/.test(path) ? pages.shift() : {}
       return typeof next === 'function' ? next() : node.respond(next)
     },
   })
@@ -246,6 +247,31 @@ describe('in a store that was created again', () => {
     node.store = 'main 2'
     await node.disconnect()
     expect(seen).toEqual(['COMPACTED'])
+  })
+
+  test('diff does not continue with a page of it', async () => {
+    const last = { from: { revision: 1 }, to: { revision: 9 }, keys: [] }
+    const node = open({ ...last, cursor: 'next' }, () => ((node.store = 'main 2'), node.respond(last)))
+    await expect(node.client.diff({ prefix: '' }, { since: 1 })).rejects.toMatchObject({ code: 'COMPACTED' })
+  })
+
+  test('revert lets it reject the cursor', async () => {
+    const last = { revision: 9, to: { revision: 1 }, keys: [], skipped: [] }
+    const node = open({ ...last, cursor: 'next' }, last)
+    await node.client.revert({ prefix: '' }, { to: 1 })
+    expect(node.transport.requests.map(({ headers }) => headers['quorate-store'])).toEqual([undefined, 'main 1'])
+  })
+
+  test('a fenced write is not sent while it has no ID', async () => {
+    const node = open(page(9, []), page(1, []))
+    await node.client.page({ prefix: '' })
+    node.store = 'main'
+    await node.client.page({ prefix: '' })
+    const fence = setIssuer({ name: 'l', token: 1 }, { name: 'main', id: '1' })
+    const failure = node.client.put('k', 'v', { fence }).catch((error) => error)
+    await node.pass(6_000)
+    expect(await failure).toMatchObject({ code: 'NOT_READY', outcome: 'not-applied' })
+    expect(node.transport.requests.filter(({ method }) => method !== 'GET')).toEqual([])
   })
 
   test('lastRevision forgets a store whose ID was never known', async () => {

@@ -171,7 +171,9 @@ describe('connections', () => {
     await until('it is noticed', () => a!.transport.hello(b!.id) === undefined)
     await cluster.start(2, { self: { boot: 2 ** 48 - 1 } })
     await until('it is back', () => a!.transport.hello(b!.id)?.boot === 2 ** 48 - 1)
-    expect(a!.handlers.connections.filter((event) => event.startsWith('2'))).toEqual(['2 up', '2 down', '2 up'])
+    // The peer's own connection can deliver its hello before the connection to it is up.
+    const events = () => a!.handlers.connections.filter((event) => event.startsWith('2'))
+    await expect.poll(events).toEqual(['2 up', '2 down', '2 up'])
   })
 
   test("a connection to a peer's previous process is closed when the new process connects", async () => {

@@ -34,6 +34,8 @@ export const WORKLOADS: ReadonlyMap<string, Definition> = new Map([
 const GENERATOR = typeScriptProgram(new URL('../load/workloads/generator.ts', import.meta.url))
 /** How long to wait for the background work that earlier writes have caused. */
 const SETTLE_MS_MAX = 10_000
+/** At a few hundred operations a second, V8 needs this many times the length of a round to compile the hot code. */
+const WARM_UP_FACTOR = 6
 
 export const workloads: Part = {
   name: 'workloads',
@@ -118,7 +120,8 @@ async function measure(
   const baseline = contenders.baseline && trialOf(contenders.baseline)
   const trials = [ours, ...etcd, ...(baseline === undefined ? [] : [baseline])]
   try {
-    await comparison.run([{ name, trials }], { warmUpSeconds: seconds, hasLeadIn: true })
+    const warmUpSeconds = scenario === 'first-load' ? seconds : WARM_UP_FACTOR * seconds
+    await comparison.run([{ name, trials }], { warmUpSeconds, hasLeadIn: true })
   } finally {
     await Promise.all(trials.map((trial) => trial.stop()))
   }

@@ -53,7 +53,8 @@ export class Registration implements AsyncDisposable {
 
   /**
    * Whether the last renewal succeeded and found the key. A key that was deleted is written again at the next renewal,
-   * within a third of the TTL. If another writer has replaced it, this is false until that key is gone.
+   * within a third of the TTL. After any write without the registration's lease, this is false until that key is gone.
+   * Nodes before 0.6.0 do not report the key. Do not attach other keys to the lease, which would hide its absence.
    */
   get isRegistered(): boolean {
     return this.#supervisor.state === 'live' && this.#key === 'own'

@@ -131,6 +131,8 @@ function expectationOf(name: string, value: unknown): string | undefined {
     case 'timeoutMs':
       return durationExpectation(value, 1, WIRE_LIMITS.timeoutMsMax)
     case 'ttlMs':
+      if (typeof value === 'number' && value > WIRE_LIMITS.ttlMsMax)
+        return `at most ${WIRE_LIMITS.ttlMsMax} (milliseconds)`
       return isIntegerInRange(value, 1, WIRE_LIMITS.ttlMsMax) ? undefined : 'a positive integer (milliseconds)'
     case 'waitMs':
       return durationExpectation(value, 0, WIRE_LIMITS.waitMsMax)
