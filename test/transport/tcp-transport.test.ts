@@ -171,8 +171,9 @@ describe('connections', () => {
     await until('it is noticed', () => a!.transport.hello(b!.id) === undefined)
     await cluster.start(2, { self: { boot: 2 ** 48 - 1 } })
     await until('it is back', () => a!.transport.hello(b!.id)?.boot === 2 ** 48 - 1)
-    // The peer's own connection can deliver its hello before the connection to it is up.
-    const events = () => a!.handlers.connections.filter((event) => event.startsWith('2'))
+    // If the connection for appends closes first, that is reported as another `up`.
+    const events = () =>
+      a!.handlers.connections.filter((event) => event.startsWith('2')).filter((event, at, all) => event !== all[at - 1])
     await expect.poll(events).toEqual(['2 up', '2 down', '2 up'])
   })
 
