@@ -89,7 +89,10 @@ export interface HttpReply {
   readonly isQueued: boolean
   /** Bytes that have been written but not yet passed to the operating system. */
   readonly unsentBytes: number
-  /** The socket of a chunked response whose headers have been flushed. Framed chunks may be written to it directly. */
+  /**
+   * The socket of a chunked response, to which framed chunks may be written directly. Node's server must not offer it,
+   * because it buffers chunks itself, which a direct write would overtake.
+   */
   readonly chunkedSocket?: Socket | undefined
   /** Adds a header to whichever response is sent later. */
   setHeader(name: string, value: string): void

@@ -124,11 +124,6 @@ class NodeReply implements HttpReply {
     return this.#response.writableLength
   }
 
-  get chunkedSocket(): Socket | undefined {
-    const { socket, chunkedEncoding } = this.#response
-    return chunkedEncoding && socket instanceof Socket && socket.writable ? socket : undefined
-  }
-
   setHeader(name: string, value: string): void {
     this.#response.setHeader(name, value)
   }
