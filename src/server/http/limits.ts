@@ -25,6 +25,12 @@ export const HTTP_LIMITS = {
   backlog: 8_192,
   /** How long requests on established connections wait while a burst of new connections is accepted. */
   acceptBurstMsMax: 10,
+  /** If the accept queue has not been empty for this long, connections that their clients have closed are dropped. */
+  backloggedMs: 1_000,
+  /** It must also have held this many connections, or a single slow turn would count. */
+  backloggedAcceptsMin: 100,
+  /** Replaces `acceptBurstMsMax` in that state for new requests, but not for work that has already started. */
+  backloggedBurstMsMax: 100,
   /** The clients of a node that fails spread their reconnections over this time per stream, up to the maximum. */
   reconnectMsPerStream: 4,
   reconnectSpreadMsMax: 5_000,

@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { connect } from 'node:net'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { AcceptBurst } from '../../../src/server/http/connections/accept-burst.ts'
 import { systemClock } from '../../../src/system-clock.ts'
 import { listenApp } from './harness.ts'
@@ -55,4 +55,37 @@ test("new connections do not each wait for a slice of the node's work, which con
   expect(slices.join('')).toMatch(/^(ab)+$/)
   // With one connection per slice, this would be BURST.
   expect(slices.length / 2).toBeLessThan(BURST / 2)
+})
+
+test('a backlog needs many connections in consecutive turns for a long time, and ends with a quiet turn', async () => {
+  const now = vi.spyOn(performance, 'now').mockReturnValue(0)
+  onTestFinished(() => now.mockRestore())
+  const burst = new AcceptBurst()
+  const turn = () => new Promise(setImmediate)
+  const isBackloggedAfter = async (turns, turnMs) => {
+    for (let count = 0; count < turns; count++, await turn()) {
+      burst.onAccept()
+      now.mockReturnValue(performance.now() + turnMs)
+    }
+    const { isBacklogged } = burst
+    await turn()
+    expect([burst.isBacklogged, burst.isActive]).toEqual([false, false])
+    return isBacklogged
+  }
+  expect(await isBackloggedAfter(3, 2_000)).toBe(false)
+  expect(await isBackloggedAfter(300, 1)).toBe(false)
+  expect(await isBackloggedAfter(300, 5)).toBe(true)
+})
+
+test.each([
+  [false, 200],
+  [true, 404],
+])('with isBacklogged %s, a write whose client has already closed leads to status %i', async (isBacklogged, status) => {
+  const burst = new AcceptBurst()
+  vi.spyOn(burst, 'isBacklogged', 'get').mockReturnValue(isBacklogged)
+  const { port } = await listenApp({ burst })
+  const socket = connect(port, '127.0.0.1')
+  await once(socket, 'connect')
+  await once(socket.end('PUT /v1/kv/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\nx').resume(), 'close')
+  expect((await fetch(`http://127.0.0.1:${port}/v1/kv/a`)).status).toBe(status)
 })

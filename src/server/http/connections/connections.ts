@@ -96,6 +96,7 @@ export class ClientConnections {
   #allowed: number
   #pendingRejections = 0
   #warnedAtMs = -Infinity
+  #warnedOfBacklogAtMs = -Infinity
   #checking: NodeJS.Timeout | undefined
   #isClosing = false
   #onEmpty = (): void => {}
@@ -240,13 +241,41 @@ export class ClientConnections {
       this.#reject(socket)
       return
     }
-    const { acceptor } = this.#options
+    const { isBacklogged } = this.burst
+    if (isBacklogged) this.#warnOfBacklog()
+    const acceptor = this.#options.acceptor ?? (isBacklogged ? this.#ifStillOpen : undefined)
     if (acceptor === undefined) return this.#admit(socket, this.#serve)
     this.#track(socket, new PendingConnection(this.nextUse()))
     this.#receive(acceptor, socket, (admitted) => {
       if (admitted !== socket) this.#states.delete(socket)
       this.#admit(admitted, acceptor.isUnrestricted(admitted) ? this.#serve : (checked) => this.#serveUnknown(checked))
     })
+  }
+
+  /** Serving the clients that gave up in the accept queue would keep it full. TlsAcceptor drops those that use TLS. */
+  readonly #ifStillOpen: ConnectionAcceptor = {
+    isUnrestricted: () => true,
+    receive: (socket, admit) =>
+      peekBytes(socket, {
+        isEnough: () => true,
+        needsOpenClient: () => true,
+        onRequestTimeout: this.#options.onRequestTimeout,
+        onBytes: () => {
+          admit(socket)
+          socket.resume()
+        },
+      }),
+  }
+
+  #warnOfBacklog(): void {
+    const now = performance.now()
+    if (now - this.#warnedOfBacklogAtMs < HTTP_LIMITS.warningIntervalMs) return
+    this.#warnedOfBacklogAtMs = now
+    this.#options.log.warn(
+      { connections: this.size },
+      'clients connect faster than this node accepts them, so their calls may time out and their leases may expire. ' +
+        'If this persists, reuse clients, start fewer at a time, or give the node more CPU',
+    )
   }
 
   #receive(acceptor: ConnectionAcceptor, socket: Socket, admit: (socket: Socket) => void): void {
