@@ -9,6 +9,8 @@ import { startPausedNode } from '../support/observed-node.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 
 const STEP_MS = 50
+/** Like a full accept queue, a longer queue drops new requests. */
+const QUEUE_MS_MAX = 10_000
 export const ENDPOINTS = ['http://a:1', 'http://b:1', 'http://c:1']
 
 export async function slowWorld(seed = 'slow world') {
@@ -23,6 +25,8 @@ export async function slowWorld(seed = 'slow world') {
     /** While true, no write commits and no linearizable read finishes, although the node has a leader. */
     isStalled: false,
     roundTripMs: 0,
+    /** Requests wait in one queue and take this long each, even if their clients have given up. */
+    requestMs: 0,
     bytesPerMs: Infinity,
     /** The time at which names are resolved. */
     resolvedAtMs: 0,
@@ -77,7 +81,7 @@ export async function slowWorld(seed = 'slow world') {
       cancellation.onCancel = () => reject(new TransportError(kind, 'cancelled'))
       clock.after(untilMs - clock.now(), resolve)
     })
-  let linkFreeAtMs = 0
+  let [linkFreeAtMs, queueEmptyAtMs] = [0, 0]
   /** Small requests have their own connections, so they do not queue behind large ones. */
   async function upload(request: TransportRequest): Promise<void> {
     if (clock.now() < world.resolvedAtMs) {
@@ -86,7 +90,10 @@ export async function slowWorld(seed = 'slow world') {
     }
     world.onSend(request)
     world.sent.push(request)
-    if (world.isDropped(request)) await wait(request, clock.now() + 600_000, 'broken')
+    if (world.isDropped(request) || queueEmptyAtMs > clock.now() + QUEUE_MS_MAX)
+      await wait(request, clock.now() + 600_000, 'broken')
+    queueEmptyAtMs = Math.max(queueEmptyAtMs, clock.now()) + world.requestMs
+    if (world.requestMs > 0) await wait(request, queueEmptyAtMs, 'broken')
     if (request.body === undefined || request.body.length < 10_000) return
     linkFreeAtMs = Math.max(linkFreeAtMs, clock.now()) + request.body.length / world.bytesPerMs
     await wait(request, linkFreeAtMs, 'broken')
@@ -97,8 +104,8 @@ export async function slowWorld(seed = 'slow world') {
     close: async () => {},
   }
 
-  function client(options: Partial<ClientOptions> = {}): Client {
-    const ports = { transport, clock, prng: prng.fork('client') }
+  function client(options: Partial<ClientOptions> = {}, name = 'client'): Client {
+    const ports = { transport, clock, prng: prng.fork(name) }
     return new Client({ endpoints: ENDPOINTS, followAdvertised: false, ...options }, ports)
   }
 

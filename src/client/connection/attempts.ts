@@ -6,7 +6,7 @@ import { LineSplitter } from '../../lib/lines.ts'
 import { isObject, type JsonObject } from '../../lib/objects.ts'
 import { ClientError } from '../errors/client-error.ts'
 import { failureOf, recordResponseHeaders } from './call.ts'
-import { AttemptProgress } from './pace.ts'
+import { AttemptProgress, graceMs } from './pace.ts'
 import type { ClientRequest } from './requests.ts'
 import { header, parseJson, problem, ResponseError, unexpected, type AttemptFailure } from './responses.ts'
 import { isErrorCode, type RequestKind } from './retry-policy.ts'
@@ -126,7 +126,9 @@ export async function* readChunks(supervisor: Supervisor, request: StreamRequest
   } as const
   let stream: TransportStream | undefined
   try {
-    const opening = () => open({ ...message, cancellation, progress, isBackground, avoidsIdleConnection: true })
+    // During a long outage, a fleet would flood the remaining nodes with new connections.
+    const avoidsIdleConnection = supervisor.state !== 'degraded' || context.pace.crowdMs === 0
+    const opening = () => open({ ...message, cancellation, progress, isBackground, avoidsIdleConnection })
     stream = await attempt.within(headMsMax, opening, silentStream)
     const { status, headers, body } = stream
     recordResponseHeaders(context, endpoint, stream)
@@ -236,10 +238,18 @@ class Attempt {
     let isTimedOut = false
     const onTimeout = (): void => {
       isTimedOut = true
+      if (routine === undefined) this.#supervisor.context.pace.wasSilent(ms)
       this.progress.onOverdue?.()
       this.cancellation.cancel()
     }
-    const timer = this.#supervisor.context.clock.after(ms, onTimeout, routine)
+    const { clock } = this.#supervisor.context
+    const dueAtMs = clock.now() + ms
+    const onDue = (): void => {
+      const moreMs = this.#supervisor.isTimeLimited ? 0 : graceMs(clock.now() - dueAtMs)
+      if (moreMs === 0) onTimeout()
+      else timer = clock.after(moreMs, onTimeout)
+    }
+    let timer = clock.after(ms, routine === undefined ? onDue : onTimeout, routine)
     try {
       return await step()
     } catch (error) {

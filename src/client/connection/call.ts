@@ -12,7 +12,7 @@ import type { AbortListeners } from './abort-listeners.ts'
 import { ResponseError, nodeHeaders, storeRevision, type AttemptFailure } from './responses.ts'
 import { ClientError, isRetryableClientCode } from '../errors/client-error.ts'
 import type { Endpoint, Endpoints } from './endpoints.ts'
-import { AttemptProgress, Deadline, type Pace } from './pace.ts'
+import { AttemptProgress, Deadline, graceMs, type Pace } from './pace.ts'
 import type { ClientRequest } from './requests.ts'
 import { decide, isEndpointDown, backoffMs } from './retry-policy.ts'
 import type { RespondingStore } from './store-tracking.ts'
@@ -63,6 +63,8 @@ const ATTEMPT = {
    * states the exact outcome, then arrives before the client gives up.
    */
   marginMsMax: 250,
+  /** The longest backoff of a fleet's renewals. */
+  spreadMsMax: 3_000,
 } as const
 
 interface Attempt {
@@ -72,6 +74,7 @@ interface Attempt {
   readonly progress: AttemptProgress
   /** Another attempt was started because this one was silent. */
   isOverdue: boolean
+  hadGrace: boolean
   hasResponse: boolean
 }
 
@@ -127,7 +130,8 @@ export class Call<T> implements SlotHolder {
     this.#startedMs = context.clock.now()
     this.#deadline = timeout instanceof Deadline ? timeout : context.pace.deadline(timeout, this.#startedMs)
     const thirdMs = Math.min(this.#deadline.timeoutMs, this.#deadline.limitMs - this.#startedMs) / 3
-    this.#silenceMs = Math.max(ATTEMPT.silenceMsMin, Math.min(ATTEMPT.silenceMsMax, thirdMs))
+    const silenceMsMax = Math.max(ATTEMPT.silenceMsMax, context.pace.congestionMs)
+    this.#silenceMs = Math.max(ATTEMPT.silenceMsMin, Math.min(silenceMsMax, thirdMs))
   }
 
   async run(): Promise<T> {
@@ -165,6 +169,7 @@ export class Call<T> implements SlotHolder {
       cancellation: new Cancellation(),
       progress: new AttemptProgress(this.#context.pace),
       isOverdue: false,
+      hadGrace: false,
       hasResponse: false,
     }
     this.#tried.add(attempt.endpoint)
@@ -261,10 +266,18 @@ export class Call<T> implements SlotHolder {
     } else if (this.#settings.isProbe !== true) {
       // After a backoff, every endpoint may be tried again.
       this.#tried.clear()
-      const pauseMs = backoffMs(this.#pauses++, failure.retryAfterMs ?? 0, prng)
+      const pauseMs = Math.max(backoffMs(this.#pauses++, failure.retryAfterMs ?? 0, prng), this.#drawSpreadMs())
       if (pauseMs <= this.#deadline.leftMs - ATTEMPT.leftMsMin) this.#retryAtMs = nowMs + pauseMs
     }
     this.#schedule()
+  }
+
+  /** Spreads out the background requests of a fleet, which all fail together during an outage. */
+  #drawSpreadMs(): number {
+    const { pace, prng } = this.#context
+    if (this.#settings.usesHome !== true) return 0
+    const spreadMs = Math.floor(Math.min(this.#pauses * pace.crowdMs, ATTEMPT.spreadMsMax, this.#deadline.leftMs / 2))
+    return spreadMs > 0 ? prng.between(spreadMs >> 1, spreadMs) : 0
   }
 
   /** A failure that the client caused by cancelling the attempt says less than most others. */
@@ -287,8 +300,10 @@ export class Call<T> implements SlotHolder {
     const { endpoints, clock } = this.#context
     // Timers can fire a fraction of a millisecond early.
     const nowMs = Math.max(dueAtMs, clock.now())
+    this.#allowGrace(nowMs, graceMs(nowMs - dueAtMs))
     if (nowMs >= this.#deadline.atMs) {
       this.#isTimedOut = true
+      if (this.#open.length > 0) this.#context.pace.wasSilent(this.#open[0]!.progress.ageMs)
       return this.#stop()
     }
     if (nowMs >= this.#probeAtMs()) void this.#probeNode(this.#open[0]!.endpoint)
@@ -303,8 +318,17 @@ export class Call<T> implements SlotHolder {
     }
     if (!hasUntried) this.#tried.clear()
     silent.isOverdue = true
+    this.#context.pace.wasSilent(silent.progress.ageMs)
     silent.progress.onOverdue?.()
     this.#startAttempt()
+  }
+
+  /** Postpones the next attempt, but only once, so that a process that is always busy still leaves a frozen node. */
+  #allowGrace(nowMs: number, ms: number): void {
+    const attempt = this.#open.at(-1)
+    if (ms === 0 || attempt === undefined || attempt.hadGrace) return
+    attempt.hadGrace = true
+    this.#patientUntilMs = nowMs + Math.min(ms, this.#deadline.leftMs / 3)
   }
 
   #nextAttemptAtMs(): number {

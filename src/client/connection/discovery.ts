@@ -31,6 +31,8 @@ const LIMITS = {
   shortSpreadMs: 5_000,
   /** Maximum interval between checks while no endpoint is reachable. */
   outageMs: 5_000,
+  /** The assumed size of a cluster whose members are not known yet. */
+  usualMembers: 3,
 } as const
 
 type Run = <T>(call: Call<T>) => Promise<T>
@@ -88,6 +90,9 @@ export class Discovery {
   get #spreadMs(): number {
     const { endpoints } = this.#context
     const { all, leaderName } = endpoints
+    // A fleet that is starting, or waiting for a leader, would only add to the load.
+    const isWaiting = this.#members.length === 0 || leaderName === undefined
+    if (isWaiting && this.#context.pace.isBusy && this.#hasAllAddresses) return LIMITS.everyMs
     if (this.#members.length === 0 || (leaderName !== undefined && !this.#members.includes(leaderName))) return 0
     const working = all.filter(({ failuresInRow }) => failuresInRow === 0).length
     if (working === 0 && !this.#isComplete) return 0
@@ -96,6 +101,12 @@ export class Discovery {
     // A load balancer is often the only endpoint that a client can reach.
     const isLast = working <= 1 && (all.length > 1 || !this.#isComplete)
     return isLast ? LIMITS.shortSpreadMs : LIMITS.spreadMs
+  }
+
+  /** Whether the client appears to have an address for every member, so that a check is unlikely to find another. */
+  get #hasAllAddresses(): boolean {
+    const { all } = this.#context.endpoints
+    return this.#isComplete && all.length >= Math.max(this.#members.length, LIMITS.usualMembers)
   }
 
   #drawDelayMs(): number {
@@ -121,6 +132,7 @@ export class Discovery {
   async #check(): Promise<void> {
     const { clock, endpoints, prng } = this.#context
     this.#next = undefined
+    if (this.#isFutile) return this.#schedule(clock.now() + prng.between(LIMITS.spacingMs, LIMITS.outageMs))
     this.#lastMs = clock.now()
     this.#isCheckRequested = false
     this.#isChecking = true
@@ -137,6 +149,13 @@ export class Discovery {
       this.#retryMs = Math.min(retryMsMax, 2 * this.#retryMs)
     }
     if (this.#isCheckRequested) this.#checkSoon()
+  }
+
+  /** While calls find every address silent, a check would only add connections to a cluster that may be overloaded. */
+  get #isFutile(): boolean {
+    const { pace, endpoints } = this.#context
+    const isFailing = endpoints.all.every(({ failuresInRow }) => failuresInRow > 0)
+    return pace.congestionMs > 0 && isFailing && this.#unreached().length === 0
   }
 
   /** Updates the endpoints. Returns false if the check should be retried soon. */
@@ -247,7 +266,7 @@ export class Discovery {
   async #request<T>(request: ClientRequest<T>, only?: Endpoint): Promise<T | undefined> {
     if (this.#isClosed) return undefined
     const timeout = Math.max(
-      only === undefined ? LIMITS.membersTimeoutMs : LIMITS.timeoutMs,
+      only === undefined ? Math.max(LIMITS.membersTimeoutMs, 3 * this.#context.pace.congestionMs) : LIMITS.timeoutMs,
       this.#context.pace.patienceMs('read'),
     )
     const settings = { timeout, signal: undefined, only, isProbe: true, usesHome: true }

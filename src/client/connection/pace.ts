@@ -3,6 +3,10 @@
 // A timeout that the application has set is exact. The default timeout measures silence instead: it starts again
 // whenever slow work makes progress, up to a limit. A healthy cluster has no slow work and an unavailable one makes no
 // progress, so in both cases a call fails after five seconds.
+//
+// A cluster that thousands of clients are connecting to is silent too. Each retry opens another connection, so retries
+// at a fixed rate would keep it overloaded permanently. Background work therefore waits longer after each silent
+// attempt, as TCP does. See `congestionMs`.
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { RequestKind } from './retry-policy.ts'
 import type { ClientClock, RequestProgress } from './transport.ts'
@@ -16,6 +20,10 @@ const PACE = {
   extendedMsMax: 30_000,
   /** Latency can raise the time that an attempt waits for a response up to this limit. */
   patienceMsMax: 10_000,
+  /** The limit of `congestionMs`. Three silent attempts fit into the 20 s within which objects recover. */
+  congestionMsMax: 6_000,
+  /** A timer that is later than this shows that the process itself is busy. */
+  lateMs: 100,
   /** The most that a node can ask for as `crowdMs`. */
   crowdMsMax: 5_000,
   /** A latency is forgotten after this time, so that it does not prolong the calls of a later outage. */
@@ -23,6 +31,13 @@ const PACE = {
   /** A quarter of 10 Mbit/s, because a write crosses a link to the leader, and then one to each follower. */
   bulkBytesPerMs: 300,
 } as const
+
+/**
+ * Returns how much longer to wait for an attempt whose timer fired `lateMs` late. A busy process may not have sent the
+ * request or read the response yet, which takes several turns of its event loop. Another attempt would only add work.
+ */
+export const graceMs = (lateMs: number): number =>
+  lateMs > PACE.lateMs ? Math.min(PACE.congestionMsMax, Math.ceil(PACE.slowMs + 4 * lateMs)) : 0
 
 interface Latency {
   ms: number
@@ -38,6 +53,8 @@ export class Pace {
   readonly #writes: Latency = { ms: 0, atMs: 0 }
   #extendedUntilMs = -Infinity
   #crowdMs = 0
+  /** The total time of the silent attempts, which each fast response halves. */
+  readonly #congestion: Latency = { ms: 0, atMs: 0 }
   /** The number of attempts that are waiting for DNS. */
   lookups = 0
   /** The size of the large requests in progress. */
@@ -68,9 +85,25 @@ export class Pace {
     return Math.min(PACE.patienceMsMax, 2 * this.#recentMs(this.#latencyOf(kind)))
   }
 
+  /** The least time that background work waits for an attempt. It is 0 unless recent attempts were silent. */
+  get congestionMs(): number {
+    return this.#recentMs(this.#congestion)
+  }
+
+  /** Records that an attempt got no response within `waitedMs`. */
+  wasSilent(waitedMs: number): void {
+    this.#congestion.ms = Math.min(PACE.congestionMsMax, Math.ceil(this.congestionMs + waitedMs))
+    this.#congestion.atMs = this.clock.now()
+  }
+
   /** The time that a node needs if all of its clients reconnect. It is 0 unless the cluster has many clients. */
   get crowdMs(): number {
     return this.#crowdMs
+  }
+
+  /** Whether the cluster has many clients, or may be overloaded. */
+  get isBusy(): boolean {
+    return this.#crowdMs > 0 || this.congestionMs > 0
   }
 
   /** Records a node's estimate, or NaN if it sent none. A node that has just started has yet to get its share. */
@@ -83,6 +116,7 @@ export class Pace {
     const latency = this.#latencyOf(kind)
     latency.ms = Math.max(tookMs, Math.min(this.#recentMs(latency), 4 * tookMs))
     latency.atMs = this.clock.now()
+    if (tookMs <= PACE.slowMs) this.#congestion.ms >>= 1
     this.progressed(tookMs)
   }
 

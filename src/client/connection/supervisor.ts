@@ -8,7 +8,7 @@
 import { messageOf } from '../../lib/errors.ts'
 import { deferred } from '../../lib/deferred.ts'
 import { ClientError } from '../errors/client-error.ts'
-import type { RecoveryOptions } from '../options/options.ts'
+import type { CallOptions, RecoveryOptions } from '../options/options.ts'
 import { warn } from '../errors/warning.ts'
 import { failureOf, type CallContext } from './call.ts'
 import type { CallHost } from './call-host.ts'
@@ -101,6 +101,7 @@ export class Supervisor {
   readonly #tried = new Set<Endpoint>()
   #pauses = 0
   #isStreaming = false
+  #hasOutlastedTimeout = false
   #failures = 0
   #lastError: unknown
   /** The codes of the errors that have been reported since the object was last stable. */
@@ -165,8 +166,31 @@ export class Supervisor {
     const isPatient = (all.length === 1 && isLiteralAddress(all[0]!.origin)) || (this.#pauses > 0 && !this.#isStable)
     const usualMs = Math.min(isPatient ? longMs : shortMs, timeoutMs, RECOVERY.attemptMsMax)
     // A node that many clients are connecting to is busy, and another attempt would make that worse.
-    const slowMs = Math.min(Math.max(context.pace.patienceMs(kind), this.#crowdMs), isExact ? timeoutMs : Infinity)
+    const busyMs = Math.max(this.#crowdMs, this.#congestionMs)
+    const slowMs = Math.min(Math.max(context.pace.patienceMs(kind), busyMs), isExact ? timeoutMs : Infinity)
     return Math.max(1, Math.min(Math.max(usualMs, slowMs), this.#leftMs))
+  }
+
+  /** The options of a call within an attempt. A call opens another connection after a third of its timeout. */
+  get callOptions(): CallOptions {
+    const { isExact, leftMs } = this.newDeadline()
+    const mayWait = !isExact && this.#state !== 'live'
+    const patientMs = Math.floor(Math.min(3 * this.#congestionMs, this.#leftMs))
+    return { signal: this.signal, timeoutMs: mayWait && patientMs > leftMs ? patientMs : this.timeoutMs }
+  }
+
+  /** An object that is opening keeps to its timeout, unless its policy has chosen to retry beyond it. */
+  get #isPersistent(): boolean {
+    return this.#hasOutlastedTimeout || this.#hasBeenLive
+  }
+
+  get #congestionMs(): number {
+    return this.#isPersistent ? this.context.pace.congestionMs : 0
+  }
+
+  /** Whether an attempt must fail on time, because the application has set a limit or relies on the object's state. */
+  get isTimeLimited(): boolean {
+    return !this.#isPersistent || this.#state === 'live' || this.#leftMs < Infinity || this.newDeadline().isExact
   }
 
   /** Returns a deadline that is the object's timeout after `startMs`, or after the current time. */
@@ -341,6 +365,7 @@ export class Supervisor {
     const isOverdue = failure === undefined || timeout.leftMs <= (timeout.isExact ? pauseMs : 0)
     const verdict = policy({ error, isTransient: decision ? decision !== 'fail' : isOutage(error), isOverdue })
     if (verdict === 'end' || pauseMs + RECOVERY.leftMsMin > this.#leftMs) throw error
+    this.#hasOutlastedTimeout ||= isOverdue
     // The policy may have called `onProblem`, which may have closed the object.
     if (verdict === 'retry' && !this.signal.aborted)
       this.#reportTimer ??= inBackground(clock).after(RECOVERY.reportAfterMs, () => this.#reportDelay())
@@ -353,9 +378,13 @@ export class Supervisor {
     if (waitMs > 0) await pause(this.context, waitMs, this.signal)
   }
 
-  /** Silence may mean that the retries of the other clients overload the cluster, so it increases the delay. */
+  /**
+   * Silence may mean that the retries of the other clients overload the cluster, so it increases the delay. So does a
+   * long outage, after which renewals must go first.
+   */
   #drawSpreadMs(failure: AttemptFailure | undefined): number {
-    const factor = failure?.kind === 'broken' ? Math.min(this.#failures, RECOVERY.spreadFactorMax) : 1
+    const isLasting = failure?.kind === 'broken' || this.#state === 'degraded'
+    const factor = isLasting ? Math.min(this.#failures, RECOVERY.spreadFactorMax) : 1
     const spreadMs = Math.floor(Math.min(factor * this.#crowdMs, this.#leftMs / 2))
     return spreadMs > 0 ? this.context.prng.below(spreadMs) : 0
   }

@@ -11,6 +11,7 @@ import type { Socket } from 'node:net'
 import { buildConnector, errors, type Dispatcher } from 'undici'
 import { ConnectionPool, IdleConnections, type Connection } from './connection-pool.ts'
 import { HostAddresses, type AddressReport } from './host-addresses.ts'
+import { graceMs } from './pace.ts'
 import { clearTimeout, now, setTimeout } from './real-timers.ts'
 import { Slots } from './slots.ts'
 import type { ExpectedStore } from './store-tracking.ts'
@@ -153,9 +154,12 @@ function connector(
         if (result[0] === null) timeoutMs = Math.max(LIMITS.connectMsMin, 2 * (now() - startedMs))
         callback(...result)
       })
-      const timer = setTimeout(() => {
+      const giveUp = (): void => {
         timeoutMs = Math.min(LIMITS.connectMsMax, 2 * limitMs)
         socket.destroy(new errors.ConnectTimeoutError(`no connection within ${Math.round(limitMs)} ms`))
+      }
+      let timer = setTimeout(() => {
+        timer = setTimeout(giveUp, graceMs(now() - startedMs - limitMs)).unref()
       }, limitMs).unref()
       addresses.follow(socket)
     }
@@ -282,7 +286,10 @@ class Channel {
     if (request.progress !== undefined)
       request.progress.onOverdue = () => {
         report.overdue()
-        if (!connection.isRetired) this.replaceConnections()
+        if (connection.isRetired) return
+        this.replaceConnections()
+        // If it still delivers the response, it works, and a new one would have to wait in the node's accept queue.
+        connection.isRetired = false
       }
     return report
   }

@@ -1,7 +1,7 @@
 // The requests that grant, renew and revoke a lease. Leases, waiters, registrations and candidates share them.
 import { RENEWAL_DELAY_MS_MAX } from '../../api/headers.ts'
-import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { AcceptedResult, ClientCore } from '../core.ts'
+import { Call } from '../connection/call.ts'
 import { pause } from '../connection/pause.ts'
 import { readRequest, type ClientRequest } from '../connection/requests.ts'
 import { expectStatus, nodeHeaders, ResponseError } from '../connection/responses.ts'
@@ -111,10 +111,21 @@ function requireLeader(response: TransportResponse): void {
   throw new ResponseError({ kind: 'NO_LEADER', code: 'NO_LEADER', outcome: 'not-applied', retryable: true, message })
 }
 
-/** A call opens another connection after a third of its timeout, which must not keep a crowded cluster overloaded. */
-async function checkLeader(core: ClientCore, { ttlMs }: LeaseTerm, signal: AbortSignal): Promise<void> {
-  const patientMs = Math.min(3 * core.context.pace.crowdMs, ttlMs)
-  await core.run(LEADER_CHECK, { signal, timeoutMs: patientMs > WIRE_LIMITS.timeoutMsDefault ? patientMs : undefined })
+/**
+ * Returns the timeout of the requests for a lease that has lapsed, or undefined for the default. A call opens another
+ * connection after a third of its timeout, which must not keep a crowded cluster overloaded.
+ */
+function lapsedTimeoutMs({ context: { pace } }: ClientCore, { ttlMs }: LeaseTerm): number | undefined {
+  if (!pace.isBusy) return undefined
+  // After an outage, a lease has two thirds of its TTL left, which must be enough for three attempts.
+  const patientMs = Math.max(Math.floor(0.6 * Math.min(ttlMs, TTL_MS_DEFAULT)), Math.min(3 * pace.crowdMs, ttlMs))
+  return patientMs > pace.deadline(undefined).leftMs ? patientMs : undefined
+}
+
+async function checkLeader(core: ClientCore, term: LeaseTerm, signal: AbortSignal): Promise<void> {
+  core.assertOpen()
+  const settings = { signal, timeout: lapsedTimeoutMs(core, term), usesHome: core.context.pace.isBusy }
+  await core.track(new Call(core.context, LEADER_CHECK, settings))
 }
 
 /** Renews a lease immediately, and records it in `term`. */
@@ -122,8 +133,11 @@ export async function renew(core: ClientCore, supervisor: Supervisor, term: Leas
   const { clock } = core.context
   // A client whose requests arrive but whose responses are lost must let its lease expire, or it would block a queue.
   // The check needs neither commit nor apply, so renewals continue while the cluster is stalled.
-  const untilMs = validUntilMs(paced(term))
-  if (clock.now() >= untilMs) await checkLeader(core, paced(term), supervisor.signal)
+  let untilMs = validUntilMs(paced(term))
+  if (clock.now() >= untilMs) {
+    await checkLeader(core, paced(term), supervisor.signal)
+    untilMs = clock.now() + (lapsedTimeoutMs(core, paced(term)) ?? 0)
+  }
   return record(term, await RenewalBatcher.of(core).now(supervisor, term.id, untilMs), clock.now())
 }
 

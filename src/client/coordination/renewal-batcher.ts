@@ -72,7 +72,7 @@ export class RenewalBatcher {
     })
   }
 
-  /** Renews a lease immediately, at the leader. */
+  /** Renews a lease immediately. It uses the leader, unless a whole fleet might do the same. */
   async now(supervisor: Supervisor, lease: string, validUntilMs: number): Promise<Renewal> {
     const plan = { lease, sendAtMs: 0, delayMs: 0, validUntilMs }
     return (await this.#run(supervisor, plan, (pending) => void this.#send([pending], 0)))!
@@ -130,7 +130,7 @@ export class RenewalBatcher {
     })
     const headers = { ...request.headers, [RENEWAL_DELAY_HEADER.toLowerCase()]: String(delayMs) }
     const timeout = leftMs > 0 ? Math.min(WIRE_LIMITS.timeoutMsMax, Math.ceil(leftMs)) : undefined
-    const usesHome = isBackground && leftMs >= HOME_LEFT_MS_MIN
+    const usesHome = (isBackground || core.context.pace.isBusy) && leftMs >= HOME_LEFT_MS_MIN
     const call = new Call(core.context, { ...request, headers }, { timeout, signal: undefined, usesHome })
     let remaining = batch.length
     for (const pending of batch) pending.withdraw = () => void (--remaining === 0 && call.close())

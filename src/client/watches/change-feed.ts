@@ -204,13 +204,12 @@ export class ChangeFeed {
   /** Reads linearizably. `storeAt` is the store's revision at that time, even for a later page of a listing. */
   async #readPage(options: PageOptions): Promise<{ page: Page; storeAt: number }> {
     const { key, prefix, from, to } = this.#options
-    const { timeoutMs, signal } = this.#supervisor
     const request = pageRequest({ ...(key === undefined ? { prefix, from, to } : boundsOfKey(key)), ...options })
     const parse: ClientRequest<{ page: Page; storeAt: number }>['parse'] = (response, attempt) => ({
       page: request.parse(response, attempt),
       storeAt: storeRevision(response) ?? 0,
     })
-    const read = await this.#store.read(this.#core, { ...request, name: 'watch', parse }, { timeoutMs, signal })
+    const read = await this.#store.read(this.#core, { ...request, name: 'watch', parse }, this.#supervisor.callOptions)
     this.#hasResponse = true
     return read
   }
