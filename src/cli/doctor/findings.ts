@@ -49,7 +49,7 @@ export function diagnose(nodes: readonly NodeReport[], nowMs: number, catalog?: 
       problem(
         'no node responds',
         nodes.map(({ endpoint, failure }) => `${endpoint}: ${failure ?? 'no response'}`).join('; '),
-        'start the nodes, or select other nodes with --endpoints',
+        'start the nodes, or select other nodes with --endpoints; if they are running, they may be overloaded, so check their logs and CPU',
       ),
     ]
   const view = { nodes, answering, cluster: viewOfLeader(answering), nowMs, catalog }
