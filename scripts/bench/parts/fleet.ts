@@ -14,7 +14,7 @@ const RENEWAL_MS = 5_000
 const NOTES = [
   `The clients run in ${HOSTS} processes, with default settings. Each has one registration and one mirror. Memory is private memory, without mapped files.`,
   `A fault is observed for ${OBSERVED_MS_MIN / 1_000} s after writes resume, and for up to ${OBSERVED_MS_MAX / 1_000} s if a client has not recovered. A killed or frozen leader stays down meanwhile.`,
-  'Times count from the loss of a node, when a mirrored key is written. A rolling restart reports the worst of its three steps.',
+  'Times count from the loss of a node, when a mirrored key is written. A rolling restart reports the worst of its three steps. After an outage, times count from the start of the nodes.',
 ]
 
 interface Rows {

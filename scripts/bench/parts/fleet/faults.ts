@@ -65,11 +65,25 @@ const ROLLING_RESTART: FleetFault = {
   },
 }
 
+const OUTAGE_MS = 30_000
+
+const MAJORITY_LOST: FleetFault = {
+  name: `Two nodes down for ${OUTAGE_MS / 1_000} s`,
+  async inject(fleet, nodes) {
+    const lost = nodes.slice(0, 2)
+    for (const node of lost) node.process.signal(KILL.signal)
+    await pause(OUTAGE_MS)
+    await Promise.all(lost.map((node) => KILL.undo(node.process)))
+    return { changes: [await fleet.change()], writesMs: [], undo: async () => {} }
+  },
+}
+
 /** The keys are the values of `--fleet-faults`. */
 export const FLEET_FAULTS: ReadonlyMap<string, FleetFault> = new Map([
   ['kill', ofLeader(KILL)],
   ['freeze', ofLeader(STOP)],
   ['restart', ROLLING_RESTART],
+  ['outage', MAJORITY_LOST],
 ])
 
 export interface FaultEffect {
