@@ -11,6 +11,8 @@ const BUSY = 50
 /** More than Node's default backlog of 511, if the kernel allows it. */
 const BURST = process.platform === 'linux' ? Math.min(700, Number(readFileSync('/proc/sys/net/core/somaxconn'))) : 100
 
+const turn = () => new Promise(setImmediate)
+
 const ask = async (connection) => {
   connection.send('GET /v1/kv/a?consistency=stale HTTP/1.1\r\nHost: localhost\r\n\r\n')
   await connection.answer()
@@ -61,7 +63,6 @@ test('a backlog needs many connections in consecutive turns for a long time, and
   const now = vi.spyOn(performance, 'now').mockReturnValue(0)
   onTestFinished(() => now.mockRestore())
   const burst = new AcceptBurst()
-  const turn = () => new Promise(setImmediate)
   const isBackloggedAfter = async (turns, turnMs) => {
     for (let count = 0; count < turns; count++, await turn()) {
       burst.onAccept()
