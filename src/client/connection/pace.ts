@@ -11,7 +11,7 @@ import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { RequestKind } from './retry-policy.ts'
 import type { ClientClock, RequestProgress } from './transport.ts'
 
-const PACE = {
+export const PACE = {
   /** A request that has been running for longer than this is slow. */
   slowMs: 1_000,
   /** How soon a timeout that is waiting for DNS is checked again. */

@@ -14,7 +14,7 @@ import { failureOf, type CallContext } from './call.ts'
 import type { CallHost } from './call-host.ts'
 import { isLiteralAddress } from './endpoint-address.ts'
 import type { Endpoint } from './endpoints.ts'
-import type { Deadline } from './pace.ts'
+import { PACE, type Deadline } from './pace.ts'
 import { pause } from './pause.ts'
 import { ResponseError, type AttemptFailure } from './responses.ts'
 import { backoffMs, decide, isEndpointDown, type RequestKind } from './retry-policy.ts'
@@ -171,12 +171,13 @@ export class Supervisor {
     return Math.max(1, Math.min(Math.max(usualMs, slowMs), this.#leftMs))
   }
 
-  /** The options of a call within an attempt. A call opens another connection after a third of its timeout. */
+  /**
+   * The options of a call within an attempt. A call with a long timeout opens fewer connections. That timeout is exact,
+   * so it must allow as much as the default does for a slow response.
+   */
   get callOptions(): CallOptions {
-    const { isExact, leftMs } = this.newDeadline()
-    const mayWait = !isExact && this.#state !== 'live'
-    const patientMs = Math.floor(Math.min(3 * this.#congestionMs, this.#leftMs))
-    return { signal: this.signal, timeoutMs: mayWait && patientMs > leftMs ? patientMs : this.timeoutMs }
+    const mayWait = !this.isTimeLimited && this.#congestionMs >= PACE.congestionMsMax / 2
+    return { signal: this.signal, timeoutMs: mayWait ? PACE.extendedMsMax : this.timeoutMs }
   }
 
   /** An object that is opening keeps to its timeout, unless its policy has chosen to retry beyond it. */
