@@ -109,6 +109,8 @@ export interface NodePorts {
   readonly clock: Clock
   /** Returns the wall-clock time in Unix milliseconds. It is used for change metadata, never for expiry. */
   readonly wallMs: () => number
+  /** The total time for which the process was suspended. Needed if `timeStepMsMax` is too large to exclude it. */
+  readonly suspendedMs?: () => number
   readonly prng: Prng
   readonly log: RaftStorage
   readonly states: StateStorage

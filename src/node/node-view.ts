@@ -104,6 +104,20 @@ export class NodeView {
     return this.clusterClock.timeMs
   }
 
+  get estimatedTimeMs(): number {
+    return this.clusterClock.estimate(this.#driver.raft.term, this.#runningMs)
+  }
+
+  /** Adopts the cluster time of an entry or snapshot from the leader. */
+  receiveTime(timeMs: number): void {
+    this.clusterClock.received(timeMs, this.#runningMs)
+  }
+
+  /** The local time from which cluster time is counted. */
+  get #runningMs(): number {
+    return this.#ports.clock.now() - (this.#ports.suspendedMs?.() ?? 0)
+  }
+
   get term(): Term {
     return this.#driver.raft.term
   }
@@ -129,7 +143,7 @@ export class NodeView {
     const { term, lastIndex, isTransferring } = this.#driver.raft
     // A transfer rejects renewals, so it counts as an entry that is waiting.
     const awaitedIndex = Math.max(leaderLastIndex, isTransferring ? lastIndex + 1 : lastIndex)
-    const nowMs = this.#ports.clock.now()
+    const nowMs = this.#runningMs
     this.clusterClock.count(term, nowMs)
     this.clusterClock.observeLog(this.appliedIndex, awaitedIndex, nowMs)
   }
@@ -150,7 +164,7 @@ export class NodeView {
 
   resultOfPurgedRetry(command: ClientCommand): CommandResult | undefined {
     if (this.store.purges.lastIndex === 0) return undefined
-    const result = this.coordination.resultOfPurgedRetry(command, this.clusterClock.estimate(this.#ports.clock.now()))
+    const result = this.coordination.resultOfPurgedRetry(command, this.estimatedTimeMs)
     return result && { kind: 'replayed', revision: Math.max(this.revision, result.revision), result }
   }
 

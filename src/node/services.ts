@@ -111,7 +111,7 @@ export class NodeServices implements DriverListener {
 
   /** An estimate of the current cluster time. */
   get timeMs(): number {
-    return this.#view.clusterClock.estimate(this.#clock.now())
+    return this.#view.estimatedTimeMs
   }
 
   get auth(): AuthState {
@@ -183,13 +183,13 @@ export class NodeServices implements DriverListener {
   onRoleChange(role: string, hasLeader: boolean): void {
     if (role !== 'leader') this.writes.onFollowing()
     this.#expiry.onRoleChange()
-    if (!hasLeader) return
+    if (!hasLeader) return this.#view.clusterClock.lostLeader()
     this.writes.retry()
     this.reads.probe()
   }
 
   onInstalled(index: LogIndex): void {
-    this.#view.clusterClock.received(this.#view.appliedTimeMs, this.#clock.now())
+    this.#view.receiveTime(this.#view.appliedTimeMs)
     this.#history.onInstalled(this.#view.store)
     this.writes.onInstalled(index)
     this.audit?.onInstalled(index)
@@ -209,7 +209,7 @@ export class NodeServices implements DriverListener {
     const data = entries.findLast(({ kind }) => kind === 'normal')?.data
     const times = data && timesOf(data)
     if (times === undefined) return
-    this.#view.clusterClock.received(times.clusterTimeMs, this.#clock.now())
+    this.#view.receiveTime(times.clusterTimeMs)
     this.#view.wallClock.received(times.wallMs)
   }
 

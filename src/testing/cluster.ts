@@ -202,14 +202,25 @@ export class TestCluster implements AsyncDisposable {
   async advance(duration: Duration): Promise<void> {
     this.#assertOpen()
     const ms = millisecondsOf(duration)
-    // Node timers may fire late during a long advance. This saves CPU time and does not change the outcome.
+    // Node timers may fire late during a long advance. This saves CPU time. A leader without a majority needs
+    // punctual ticks, though, because it counts cluster time until it steps down.
     const stepMs = ms > 2_000 ? Math.max(20, ms / 100) : 0
     await this.#clock.advance(ms, {
       until: () => this.#isClosed,
-      stepMs,
+      stepMs: () => ([...this.#stores.values()].some((store) => store.#hasStrandedLeader()) ? 0 : stepMs),
       fakeTimers: fakeTimers(this.#tick),
       healthyLeader: () => this.#healthyLeaders(),
     })
+  }
+
+  /** Whether a running leader cannot reach a majority. */
+  #hasStrandedLeader(): boolean {
+    const members = [...this.#members.values()]
+    if (members.length === 1) return false
+    const hasMajority = members.filter(isConnected).length * 2 > members.length
+    return members
+      .filter((member) => !hasMajority || !isConnected(member))
+      .some(({ process, frozen }) => frozen === undefined && process?.node.status().role === 'leader')
   }
 
   /** Time is shared, so it can be skipped only while every store has a healthy leader. */

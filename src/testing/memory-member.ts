@@ -152,8 +152,10 @@ export class ProcessClock implements Clock {
   isDead = false
   /** Pending timers. */
   readonly timers = new Set<object>()
+  /** The total length of the suspensions that have ended. */
+  suspendedMs = 0
   readonly #clock: Clock
-  #suspended: (() => void)[] | undefined
+  #suspended: { readonly sinceMs: number; readonly due: (() => void)[] } | undefined
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -192,11 +194,13 @@ export class ProcessClock implements Clock {
   }
 
   suspend(): void {
-    this.#suspended ??= []
+    this.#suspended ??= { sinceMs: this.now(), due: [] }
   }
 
   continue(): void {
-    const due = this.#suspended ?? []
+    if (this.#suspended === undefined) return
+    const { sinceMs, due } = this.#suspended
+    this.suspendedMs += this.now() - sinceMs
     this.#suspended = undefined
     for (const callback of due) this.run(callback)
   }
@@ -205,6 +209,6 @@ export class ProcessClock implements Clock {
   run(callback: () => void): void {
     if (this.isDead) return
     if (this.#suspended === undefined) callback()
-    else this.#suspended.push(callback)
+    else this.#suspended.due.push(callback)
   }
 }

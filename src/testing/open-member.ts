@@ -102,6 +102,7 @@ export async function openMember(options: OpenMemberOptions): Promise<MemberProc
     {
       clock,
       wallMs: shared.wallMs,
+      suspendedMs: () => clock.suspendedMs,
       prng: new Prng(`${options.seed}/${self.name}/${boot}`),
       log,
       states,

@@ -54,8 +54,8 @@ interface ScheduledTimer extends VirtualTimerOptions {
 export interface AdvanceOptions {
   /** Stops the advance as soon as it returns true. */
   readonly until?: () => boolean
-  /** How late coarse timers may fire, in milliseconds. */
-  readonly stepMs?: number
+  /** Returns how late coarse timers may fire in the next step, in milliseconds. */
+  readonly stepMs?: () => number
   /** The test's fake timers, which advance together with this clock. */
   readonly fakeTimers?: FakeTimers | undefined
   /** Enables skipping of idle time. Returns the leader, or undefined while keep-alives may fail or be delayed. */
@@ -180,7 +180,7 @@ export class VirtualClock {
 
   /** Advances time as fast as possible. Returns true if `until` stopped it. */
   async advance(ms: number, options: AdvanceOptions = {}): Promise<boolean> {
-    const { until = () => false, stepMs = 0, fakeTimers, healthyLeader } = options
+    const { until = () => false, stepMs = () => 0, fakeTimers, healthyLeader } = options
     while (this.#isAdvancing) await turn()
     this.#isAdvancing = true
     const startMs = this.#nowMs
@@ -206,7 +206,7 @@ export class VirtualClock {
           // only after the leases have been renewed.
           await tickTo(this.#nowMs - 1)
           await this.#catchUp()
-        } else this.#nowMs = Math.min(this.#nextMs(stepMs), limitMs)
+        } else this.#nowMs = Math.min(this.#nextMs(stepMs()), limitMs)
         await tickTo(this.#nowMs)
         this.#fire()
         await this.settled()

@@ -15,8 +15,8 @@ const QUEUES = {
 }
 
 describe.each(Object.entries(QUEUES))('%s', (_, acquire) => {
-  async function open() {
-    const cluster = await testCluster({ seed: 1, realTime: false })
+  async function open(seed = 1) {
+    const cluster = await testCluster({ seed, realTime: false })
     onTestFinished(() => cluster.close())
     const pass = async (seconds) => {
       for (let second = 0; second < seconds; second++) await cluster.advance('1s')
@@ -73,8 +73,8 @@ describe.each(Object.entries(QUEUES))('%s', (_, acquire) => {
     expect([paused.held?.signal.aborted, live.held]).toEqual([false, undefined])
   })
 
-  test('an outage does not count as silence', async () => {
-    const { cluster, pass, join, first } = await open()
+  test.each([1, 2, 3, 4])('an outage does not count as silence (seed %i)', async (seed) => {
+    const { cluster, pass, join, first } = await open(seed)
     const [next, last] = [await join(), await join()]
     await cluster.isolate(next.client)
     await first.held.release()

@@ -60,9 +60,14 @@ describe('cluster time', () => {
   it('is estimated for display between two messages of the leader, but not without a leader', () => {
     const clock = new ClusterClock(300)
     clock.atLeast(1_000)
-    expect(clock.estimate(60_000)).toBe(1_000)
+    expect(clock.estimate(1, 60_000)).toBe(1_000)
     clock.count(1, 60_000)
-    expect([clock.estimate(60_040), clock.estimate(90_000), clock.timeMs]).toEqual([1_040, 1_300, 1_000])
+    expect([clock.estimate(1, 60_040), clock.estimate(1, 90_000), clock.timeMs]).toEqual([1_040, 1_300, 1_000])
+    expect(clock.estimate(2, 90_000)).toBe(1_000)
+    clock.lostLeader()
+    expect(clock.estimate(1, 90_000)).toBe(1_000)
+    clock.count(1, 90_000)
+    expect(clock.timeMs).toBe(1_000)
   })
 })
 

@@ -23,7 +23,7 @@ export interface ReadOnlyPort extends PinPort {
   readonly canServe: boolean
   readonly isBootstrapping: boolean
   readonly coordination: CoordinationState
-  readonly clusterClock: { estimate(nowMs: number): number }
+  readonly estimatedTimeMs: number
   betweenEntries(callback: (isComplete: boolean) => void): void
 }
 
@@ -165,7 +165,7 @@ export class ReadOnlyTxns implements TxnReader {
   async #renewSession({ txn: { dedup }, submit }: ReadOnlyCall): Promise<CommandResult | undefined> {
     if (dedup?.kind !== 'session') return undefined
     const session = this.#port.coordination.session(dedup.session)
-    const nowMs = this.#port.clusterClock.estimate(this.#clock.now())
+    const nowMs = this.#port.estimatedTimeMs
     if (session !== undefined && session.expiresAtMs - nowMs > session.ttlMs * (1 - RENEWAL_SHARE)) return undefined
     const result = await callNode<CommandResult>((done) =>
       submit({ op: 'session-keep-alive', session: dedup.session }, done),

@@ -19,7 +19,7 @@ const GRACE_MS_MIN = 500
 export class ClusterClock {
   readonly #stepMsMax: number
   #timeMs = 0
-  /** The term in which time was last counted. */
+  /** The term in which time was last counted, or 0 if its leader has been lost since. */
   #term: Term = 0
   #countedAtMs = 0
   readonly #backlog = new BacklogTimer()
@@ -36,11 +36,9 @@ export class ClusterClock {
     return Math.floor(this.#timeMs)
   }
 
-  /**
-   * Returns the cluster time plus the time since the last call to `count`. The result is never used to stamp entries.
-   */
-  estimate(nowMs: number): number {
-    return Math.floor(this.#timeMs + (this.#term === 0 ? 0 : this.#stepMs(nowMs)))
+  /** Returns the cluster time plus what `count` would add. The result is never used to stamp entries. */
+  estimate(term: Term, nowMs: number): number {
+    return Math.floor(this.#timeMs + (term !== 0 && term === this.#term ? this.#stepMs(nowMs) : 0))
   }
 
   /**
@@ -51,6 +49,11 @@ export class ClusterClock {
     if (term === this.#term) this.#timeMs += this.#stepMs(nowMs)
     this.#term = term
     this.#countedAtMs = nowMs
+  }
+
+  /** Excludes the time until the next call to `count`, even if the same leader returns. */
+  lostLeader(): void {
+    this.#term = 0
   }
 
   /** Call after `count`, so that the time of a stall is skipped before its end is noted. */

@@ -1,5 +1,5 @@
-// Presents leases and locks to callers. The remaining time of a lease is only an estimate for display. Log entries
-// alone decide what expires.
+// Presents leases and locks to callers. The remaining time of a lease is an estimate, from which clients also judge
+// whether a waiter is silent. Log entries alone decide what expires.
 import type { LeaseId } from '../../api/commands.ts'
 import type { CoordinationState } from '../../kv/index.ts'
 import type { NodeLeaseInfo, NodeLeaseSummary, CoordinationView } from '../facade.ts'
