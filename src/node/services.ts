@@ -22,7 +22,6 @@ import { SWEEP_MS, type DriverListener, type NodeDriver } from './driver/node-dr
 import type { DriverMetrics } from './driver/driver-metrics.ts'
 import type { NodeOptions, NodePorts } from './node-options.ts'
 import { NodeView, type WriteAdmission } from './node-view.ts'
-import type { Clock } from './ports.ts'
 import { Proposer } from './writes/proposer.ts'
 import { ReadOnlyTxns } from './reads/read-only-txns.ts'
 import { Reads } from './reads/reads.ts'
@@ -47,7 +46,6 @@ export class NodeServices implements DriverListener {
   readonly locks: Locks
   readonly proposer: Proposer
   readonly #readOnlyTxns: ReadOnlyTxns
-  readonly #clock: Clock
   readonly #raft: RaftNode
   readonly #metrics: DriverMetrics
   readonly #slowEntries: SlowEntryReporter | undefined
@@ -79,7 +77,6 @@ export class NodeServices implements DriverListener {
     const { clock, states } = ports
     const view = new NodeView(options, ports, driver, admission)
     const self = { id: options.self.id, boot: options.boot }
-    this.#clock = clock
     this.#raft = driver.raft
     this.#metrics = driver.measures
     const { entryObserver } = ports
