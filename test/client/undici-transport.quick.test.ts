@@ -45,6 +45,20 @@ const kindOf = async (attempt: Promise<unknown>): Promise<string> => {
 
 const ANSWER = 'HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n'
 
+test('a connection that delivers an overdue response is used again', async () => {
+  const transport = open()
+  const progress = { onOverdue: undefined, lookupStarted() {}, lookupEnded() {}, received() {} }
+  let connections = 0
+  const endpoint = await listen((socket) => {
+    connections++
+    socket.once('data', () => progress.onOverdue())
+    socket.on('data', () => socket.write(ANSWER))
+  })
+  const get = { endpoint, method: 'GET', path: '/version', headers: {}, body: undefined, progress }
+  for (let count = 0; count < 2; count++) await transport.send({ ...get, cancellation: new Cancellation() })
+  expect(connections).toBe(1)
+})
+
 test('a refused connection and an unknown host are not-sent', async () => {
   const transport = open()
   expect(await kindOf(put(transport, await refusedEndpoint()))).toBe('not-sent')

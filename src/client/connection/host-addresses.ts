@@ -59,6 +59,10 @@ export class HostAddresses {
     return this.#isResolvable
   }
 
+  get hasSeveral(): boolean {
+    return this.#queue.length > 1
+  }
+
   /** Describes the lookup that requests are waiting for, if it is slow. */
   get slowLookup(): string | undefined {
     return this.#name === undefined || this.#queue.length > 0 ? undefined : resolver.slowLookup(this.#name)
@@ -109,7 +113,7 @@ export class HostAddresses {
         sinceMs = now()
         silentMs = SILENT_MS.chunk
         if (turn === this.#turn) this.#respondedAtMs = sinceMs
-        if (this.#queue.length > 1 && isUnavailable(head)) this.#giveUp(turn)
+        if (this.hasSeveral && isUnavailable(head)) this.#giveUp(turn)
       },
       awaitChunk: () => void (sinceMs = now()),
       overdue: () => {
@@ -119,7 +123,7 @@ export class HostAddresses {
         if (progress !== undefined && this.#unresolved.delete(progress)) progress.lookupEnded(false)
         const isSilent = cancellation.isCancelled && now() - sinceMs >= silentMs && this.#respondedAtMs <= sinceMs
         // Even the only address is given up, because the name may have another one by now.
-        if (isSilent || (isConnectFailure && this.#queue.length > 1)) this.#giveUp(turn)
+        if (isSilent || (isConnectFailure && this.hasSeveral)) this.#giveUp(turn)
       },
     }
   }

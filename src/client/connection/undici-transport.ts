@@ -285,8 +285,9 @@ class Channel {
     const report = this.#target.addresses.begin(request)
     if (request.progress !== undefined)
       request.progress.onOverdue = () => {
+        const wasRetired = connection.isRetired
         report.overdue()
-        if (connection.isRetired) return
+        if (wasRetired || (connection.isRetired && this.#target.addresses.hasSeveral)) return
         this.replaceConnections()
         // If it still delivers the response, it works, and a new one would have to wait in the node's accept queue.
         connection.isRetired = false
