@@ -84,9 +84,10 @@ test.each([
 ])('with isBacklogged %s, a write whose client has already closed leads to status %i', async (isBacklogged, status) => {
   const burst = new AcceptBurst()
   vi.spyOn(burst, 'isBacklogged', 'get').mockReturnValue(isBacklogged)
-  const { port } = await listenApp({ burst })
+  const { port, logged } = await listenApp({ burst })
   const socket = connect(port, '127.0.0.1')
   await once(socket, 'connect')
   await once(socket.end('PUT /v1/kv/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\nx').resume(), 'close')
   expect((await fetch(`http://127.0.0.1:${port}/v1/kv/a`)).status).toBe(status)
+  expect(logged.filter(({ msg }) => msg.includes('connect faster'))).toHaveLength(isBacklogged ? 1 : 0)
 })

@@ -95,8 +95,7 @@ export class ClientConnections {
   #acceptedCount = 0
   #allowed: number
   #pendingRejections = 0
-  #warnedAtMs = -Infinity
-  #warnedOfBacklogAtMs = -Infinity
+  readonly #warnedAtMs = { limit: -Infinity, backlog: -Infinity }
   #checking: NodeJS.Timeout | undefined
   #isClosing = false
   #onEmpty = (): void => {}
@@ -228,7 +227,7 @@ export class ClientConnections {
 
   /** The only error that a listening server reports is running out of file descriptors. */
   #onAcceptError(error: Error): void {
-    this.#warn(error)
+    this.#warnOfLimit(error)
     this.#checkLimit()
   }
 
@@ -267,10 +266,15 @@ export class ClientConnections {
       }),
   }
 
-  #warnOfBacklog(): void {
+  #mayWarn(topic: 'limit' | 'backlog'): boolean {
     const now = performance.now()
-    if (now - this.#warnedOfBacklogAtMs < HTTP_LIMITS.warningIntervalMs) return
-    this.#warnedOfBacklogAtMs = now
+    if (now - this.#warnedAtMs[topic] < HTTP_LIMITS.warningIntervalMs) return false
+    this.#warnedAtMs[topic] = now
+    return true
+  }
+
+  #warnOfBacklog(): void {
+    if (!this.#mayWarn('backlog')) return
     this.#options.log.warn(
       { connections: this.size },
       'clients connect faster than this node accepts them, so their calls may time out and their leases may expire. ' +
@@ -322,7 +326,7 @@ export class ClientConnections {
    * triggers a scan.
    */
   #evictIdle(count: number): void {
-    this.#warn()
+    this.#warnOfLimit()
     const idle = [...this.#states].filter(([, states]) => states.isIdle)
     idle.sort(([, one], [, other]) => one.lastUse - other.lastUse)
     for (const [socket] of idle.slice(0, count + Math.floor(this.#allowed / HTTP_LIMITS.acceptsPerCheck))) {
@@ -344,10 +348,8 @@ export class ClientConnections {
     else this.#receive(acceptor, socket, reject)
   }
 
-  #warn(error?: Error): void {
-    const now = performance.now()
-    if (now - this.#warnedAtMs < HTTP_LIMITS.warningIntervalMs) return
-    this.#warnedAtMs = now
+  #warnOfLimit(error?: Error): void {
+    if (!this.#mayWarn('limit')) return
     this.#options.log.warn(
       { connections: this.size, allowed: this.#allowed, ...(error === undefined ? {} : { error: String(error) }) },
       'reached the client connection limit: closing idle connections, and rejecting new ones if none is idle. ' +
