@@ -3,7 +3,7 @@ import type { Outcome } from '../../api/errors.ts'
 import type { AttemptFailure } from '../connection/responses.ts'
 import type { CallContext } from '../connection/call.ts'
 import type { Deadline } from '../connection/pace.ts'
-import { ClientError, isRetryableClientCode } from '../errors/client-error.ts'
+import { ClientError, isRetryableClientCode, UNKNOWN_HINT } from '../errors/client-error.ts'
 import { decide, type RequestKind } from '../connection/retry-policy.ts'
 
 export interface PendingOptions {
@@ -25,8 +25,8 @@ export interface InFlightBatch {
   settled(): void
 }
 
+/** The start of UNKNOWN_HINT, and of the shorter hint of a cancelled call. */
 const HINT_START = '; it may or may not'
-const UNKNOWN_HINT = `${HINT_START} have been applied, and may still be; read the current state before retrying`
 
 /**
  * How long a call waits beyond the caller's deadline. The request itself fails at that deadline, and its error is more

@@ -10,7 +10,7 @@ import type { Prng } from '../../lib/prng.ts'
 import type { SlotHolder } from '../../lib/transient.ts'
 import type { AbortListeners } from './abort-listeners.ts'
 import { ResponseError, nodeHeaders, storeRevision, type AttemptFailure } from './responses.ts'
-import { ClientError, isRetryableClientCode } from '../errors/client-error.ts'
+import { ClientError, isRetryableClientCode, UNKNOWN_HINT } from '../errors/client-error.ts'
 import type { Endpoint, Endpoints } from './endpoints.ts'
 import { AttemptProgress, Deadline, graceMs, type Pace } from './pace.ts'
 import type { ClientRequest } from './requests.ts'
@@ -410,10 +410,7 @@ export class Call<T> implements SlotHolder {
   }
 
   #failed({ attempt: { endpoint }, failure }: FailedAttempt): ClientError {
-    const hint =
-      this.#outcome === 'unknown'
-        ? '; it may or may not have been applied, and may still be; read the current state before retrying'
-        : ''
+    const hint = this.#outcome === 'unknown' ? UNKNOWN_HINT : ''
     // Transport errors already name the endpoint.
     const where = failure.message.includes(endpoint.url) ? '' : `, last at ${endpoint.url}`
     return new ClientError(

@@ -7,7 +7,7 @@
 // Any state can change to `ended`, which is final and releases everything.
 import { messageOf } from '../../lib/errors.ts'
 import { deferred } from '../../lib/deferred.ts'
-import { ClientError } from '../errors/client-error.ts'
+import { ClientError, UNKNOWN_HINT } from '../errors/client-error.ts'
 import type { CallOptions, RecoveryOptions } from '../options/options.ts'
 import { warn } from '../errors/warning.ts'
 import { failureOf, type CallContext } from './call.ts'
@@ -306,7 +306,9 @@ export class Supervisor {
   /** Passes a problem to `onProblem`, or emits it as a process warning. */
   report(message: string, cause?: unknown): void {
     const { onProblem = warn } = this.#options
-    const problem = cause === undefined ? new Error(message) : new Error(`${message}: ${messageOf(cause)}`, { cause })
+    // The application has nothing to retry.
+    const reason = messageOf(cause).replace(UNKNOWN_HINT, '')
+    const problem = cause === undefined ? new Error(message) : new Error(`${message}: ${reason}`, { cause })
     guarded(
       () => onProblem(problem),
       (error) => {

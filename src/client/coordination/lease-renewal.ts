@@ -117,7 +117,8 @@ function requireLeader(response: TransportResponse): void {
  */
 function lapsedTimeoutMs({ context: { pace } }: ClientCore, { ttlMs }: LeaseTerm): number | undefined {
   if (!pace.isBusy) return undefined
-  // After an outage, a lease has two thirds of its TTL left, which must be enough for three attempts.
+  // After an outage, a lease has two thirds of its TTL left, which is enough for three attempts. In a large fleet,
+  // each attempt needs `crowdMs`, so only two may fit.
   const patientMs = Math.max(Math.floor(0.6 * Math.min(ttlMs, TTL_MS_DEFAULT)), Math.min(3 * pace.crowdMs, ttlMs))
   return patientMs > pace.deadline(undefined).leftMs ? patientMs : undefined
 }

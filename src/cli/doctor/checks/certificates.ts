@@ -14,7 +14,7 @@ function expiry(node: NodeReport, nowMs: number): Finding[] {
     problem(
       days < 0
         ? `the certificate of ${nameOf(node)} has expired`
-        : `the certificate of ${nameOf(node)} expires in ${days} days`,
+        : `the certificate of ${nameOf(node)} expires in ${days < 2 ? 'less than 2' : days} days`,
       'clients reject an expired certificate',
       'replace the certificate files; the node reloads them automatically',
     ),
