@@ -17,6 +17,8 @@ const HELP = `npx tsx scripts/release/save-fixtures.ts CHECKOUT
 
 Writes test/system/compatibility/VERSION with the built release in the folder CHECKOUT.
 `
+const RELATIVE_IMPORT = /(?:import |from |import\()"(\.[^"]+)"/g
+
 const [checkout] = argv.slice(2)
 if (checkout === undefined || checkout.startsWith('-')) {
   process.stdout.write(HELP)
@@ -43,10 +45,10 @@ async function keepPackage(): Promise<void> {
   await run('tar', ['-xzf', join(scratch, `quorate-${version}.tgz`), '-C', scratch])
   const select = async (...patterns: string[]): Promise<string[]> =>
     (await glob(patterns, { cwd: join(scratch, 'package') })).sort().map((file) => `package/${file}`)
-  // Of the library, the server needs only the relay and the preload script for stores, and the files that they import.
-  const library = new Set(await select('dist/bundle/{relay,preload}.js'))
+  // Tests need only the client, the relay and the preload script for stores, and the files that those import.
+  const library = new Set(await select('dist/bundle/{client,relay,preload}.js'))
   for (const file of library)
-    for (const [, path] of (await readFile(join(scratch, file), 'utf8')).matchAll(/(?:import|from) "(\..+)"/g))
+    for (const [, path] of (await readFile(join(scratch, file), 'utf8')).matchAll(RELATIVE_IMPORT))
       library.add(join(dirname(file), path!))
   await pack('package', scratch, ...(await select('package.json', 'LICENSE', 'dist/cli/**', '!**/*.map')), ...library)
   await pack('types', scratch, ...(await select('package.json', 'dist/**/*.d.ts')))

@@ -18,7 +18,7 @@ const RELEASED_OPERATIONS = {
     '7 lease-grant alone: dedup/16 lease ttlMs',
     '8 lease-keep-alive alone: dedup/16 lease',
     '9 lease-revoke alone: dedup/16 lease',
-    '10 lock alone: kind/1 dedup/16 name lease ttlMs waitMs owner value',
+    '10 lock alone: kind/1 mustClaim/2 dedup/16 name lease ttlMs waitMs owner value',
     '11 unlock alone: kind/1 onlyWaiting/2 dedup/16 name token',
     '12 proclaim alone: dedup/16 name token value',
     '13 session-open alone: session ttlMs',
@@ -41,6 +41,7 @@ const RELEASED_OPERATIONS = {
     '29 catalog alone: catalog',
   ],
   '7': [],
+  '8': ['30 lease-claim alone: lease'],
 }
 const RELEASED_LIMITS = {
   commandKeysMax: 50_000,
@@ -51,6 +52,8 @@ const RELEASED_LIMITS = {
   leasesMax: 100_000,
   lockQueueMax: 1000,
   sessionsMax: 10_000,
+  sessionsMaxV8: 100_000,
+  moreSessionsResultBytesMax: 201_326_592,
   sessionResultsMax: 1000,
   resultBytesMax: 16_384,
   resultsBytesMax: 268_435_456,
