@@ -7,8 +7,8 @@ import { machineOfMember } from '../api/stores.ts'
 import type { Logger } from '../node/ports.ts'
 import { nodeFileSystem } from '../storage/node-file-system.ts'
 import { readSmallFile } from '../storage/small-file.ts'
+import { listStoreIds, storeDirectory } from '../storage/store-paths.ts'
 import type { NodeConfig } from './config/index.ts'
-import { listStoreIds, storeDirectory } from '../stores/store-directory.ts'
 
 /** The list must fit into one control message. */
 const COPIES_MAX = 100

@@ -2,7 +2,7 @@
 import { format, parse } from 'node:path'
 import { storeMemberName, type StoreRow } from '../api/stores.ts'
 import type { InitialMember, NodeConfig } from '../server/config/index.ts'
-import { shift, shiftPeer, shiftUrl } from './ports.ts'
+import { shift, shiftPeer, shiftUrl } from '../server/catalog/ports.ts'
 import { nodeDirectory } from './store-directory.ts'
 
 export function childConfig(

@@ -9,7 +9,7 @@ import type { ProcessMemory } from '../server/memory-limit.ts'
 import type { RunningNode } from '../server/running-node.ts'
 import { startWith, type NodeNotice, type StartedNode } from '../server/start-node.ts'
 import type { SupervisorAction } from './decide.ts'
-import type { ChildReport, LeaderView } from './reports.ts'
+import type { ChildReport, LeaderView } from '../server/catalog/reports.ts'
 
 const CHANGE_TIMEOUT_MS = 5_000
 

@@ -5,7 +5,7 @@ import { forkChild } from '../subprocess/fork-child.ts'
 import { writeLogLine } from '../server/observability/logger.ts'
 import { PendingCalls, type CallRequest, type CallResponse } from './calls.ts'
 import type { ChildRequest, ChildSetup, MachineProcesses } from './child-control.ts'
-import type { ChildReport } from './reports.ts'
+import type { ChildReport } from '../server/catalog/reports.ts'
 
 const REPORT_TIMEOUT_MS = 1_500
 /** Half of Prometheus's default timeout, so that one hanging store does not fail the scrape of the others. */

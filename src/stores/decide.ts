@@ -1,6 +1,6 @@
 // Decides what a machine's supervisor does next for one store. The function is pure, so that it can be simulated.
 import { isLive, storeMemberName, type StoreRow } from '../api/stores.ts'
-import type { ChildReport, LeaderView } from './reports.ts'
+import type { ChildReport, LeaderView } from '../server/catalog/reports.ts'
 
 export interface RunningChild {
   /** Null while the node is starting or looking for its cluster. Undefined if the process does not respond. */

@@ -3,10 +3,10 @@
 import { isLive, MAIN_STORE, STORE_LIMITS } from '../api/stores.ts'
 import type { Logger } from '../node/ports.ts'
 import type { NodeConfig } from '../server/config/index.ts'
-import { planRestore, type CatalogView, type RestoredStore } from './catalog-changes.ts'
-import type { MainStore } from './main-store.ts'
+import { planRestore, type CatalogView, type RestoredStore } from '../server/catalog/catalog-changes.ts'
+import type { MainStore } from '../server/catalog/main-store.ts'
 import * as files from './store-directory.ts'
-import { observeStores, type ObservedStore } from './store-status.ts'
+import { observeStores, type ObservedStore } from '../server/catalog/store-status.ts'
 
 /** Returns why the restore must never take effect. `namesakes` are the stores with its name, the current one first. */
 export function rejectionOf(

@@ -5,7 +5,7 @@
 // A failed replica becomes `stopped` as soon as an operator changes its directory.
 import type { Child } from './child.ts'
 import type { StoreFacts } from './decide.ts'
-import type { ChildReport } from './reports.ts'
+import type { ChildReport } from '../server/catalog/reports.ts'
 
 const RESTART_DELAY_MS = { min: 250, max: 8_000 }
 /** The cause of a permanent failure can also be repaired elsewhere, for example by stopping a node of the same name. */

@@ -3,9 +3,9 @@
 // a store that fails later must not take `main` out of service.
 import { QuorateError } from '../api/errors.ts'
 import type { Logger } from '../node/ports.ts'
-import { ownRows } from './catalog-changes.ts'
-import type { MainStore } from './main-store.ts'
-import type { LocalStoreReport } from './reports.ts'
+import { ownRows } from '../server/catalog/catalog-changes.ts'
+import type { MainStore } from '../server/catalog/main-store.ts'
+import type { LocalStoreReport } from '../server/catalog/reports.ts'
 
 const PAUSE_MS = 500
 

@@ -1,6 +1,6 @@
 // Validates the names of a test cluster's additional stores, and adds those stores to the catalog of `main`.
 import { shardName, STORE_LIMITS, STORE_NAME, withoutShard, type StoreRow } from '../api/stores.ts'
-import type { MainStore } from '../stores/main-store.ts'
+import type { MainStore } from '../server/catalog/main-store.ts'
 
 const TIMEOUT_MS = 10_000
 

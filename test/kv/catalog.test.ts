@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import { STORES_VERSION } from '../../src/api/cluster-version.ts'
 import { decodeCatalog, EMPTY_CATALOG, encodeCatalog } from '../../src/api/stores.ts'
-import { withRows } from '../../src/stores/catalog-changes.ts'
+import { withRows } from '../../src/server/catalog/catalog-changes.ts'
 import { storeRow } from '../stores/rows.ts'
 import { tokenFor } from '../support/tokens.ts'
 import { Replica } from './replica.ts'

@@ -1,9 +1,9 @@
 // The plans for changing the catalog.
 import { expect, test } from 'vitest'
 import { encodeCatalog, STORE_LIMITS } from '../../src/api/stores.ts'
-import * as changes from '../../src/stores/catalog-changes.ts'
+import * as changes from '../../src/server/catalog/catalog-changes.ts'
 import { rejectionOf } from '../../src/stores/pending-restore.ts'
-import { mayRelayTo, shiftUrl } from '../../src/stores/ports.ts'
+import { mayRelayTo, shiftUrl } from '../../src/server/catalog/ports.ts'
 import { OWNER, storeRow, viewOf } from './rows.ts'
 
 const INHERITED = { owner: 'b'.repeat(16) }

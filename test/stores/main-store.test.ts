@@ -1,7 +1,7 @@
 // The timeout of the supervisor's own requests to `main`.
 import { expect, test } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
-import { MainStore } from '../../src/stores/main-store.ts'
+import { MainStore } from '../../src/server/catalog/main-store.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 
 test('grows until a slow read succeeds, and shrinks when reads are fast again', async () => {

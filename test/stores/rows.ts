@@ -1,6 +1,6 @@
 // Builds catalog rows and the reports of nodes for tests.
 import { EMPTY_CATALOG } from '../../src/api/stores.ts'
-import { withRows } from '../../src/stores/catalog-changes.ts'
+import { withRows } from '../../src/server/catalog/catalog-changes.ts'
 
 export const OWNER = 'a'.repeat(16)
 

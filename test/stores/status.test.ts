@@ -1,8 +1,8 @@
 // What the reports of the machines mean for a store's health, and for adopting it and enforcing accounts.
 import { describe, expect, test } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
-import { withRows } from '../../src/stores/catalog-changes.ts'
-import { StoreAdmin } from '../../src/stores/store-admin.ts'
+import { withRows } from '../../src/server/catalog/catalog-changes.ts'
+import { StoreAdmin } from '../../src/server/catalog/store-admin.ts'
 import { childReport, leaderReport, OWNER, storeRow, viewOf } from './rows.ts'
 
 const ROW = storeRow(1)

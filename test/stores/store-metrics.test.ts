@@ -1,6 +1,6 @@
 // Tests how the metrics of a machine's stores are merged.
 import { expect, it } from 'vitest'
-import { mergeStoreMetrics } from '../../src/stores/store-metrics.ts'
+import { mergeStoreMetrics } from '../../src/server/catalog/store-metrics.ts'
 
 const text =
   '# HELP keys Keys\n# TYPE keys gauge\nkeys 1\n\n# TYPE wait histogram\nwait_bucket{le="a b"} 2\nwait_sum 3\n'

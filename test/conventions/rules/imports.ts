@@ -192,15 +192,48 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
    * load them.
    */
   testing: {
-    inside: ['lib', 'api', 'kv', 'node', 'storage', 'client', 'server/embed', 'stores', 'version.ts'],
+    inside: ['lib', 'api', 'kv', 'node', 'storage', 'client', 'server/embed', 'server/catalog', 'version.ts'],
     types: ['raft/index.ts'],
     outside: ['node:process', 'node:perf_hooks', 'node:timers'],
   },
   /** Adapters for other libraries, which use only the public client. */
   'client/adapters': { inside: ['lib/brand.ts', 'lib/deferred.ts', 'client/index.ts'], outside: [] },
+  'server/catalog': {
+    inside: ['lib', 'api', 'server/config/addresses.ts', 'server/http/parsing/credentials.ts'],
+    types: [
+      'node/facade.ts',
+      'node/ports.ts',
+      'node/quorate-node.ts',
+      'server/config/index.ts',
+      'server/http/store-service.ts',
+    ],
+    outside: ['node:crypto', 'node:net'],
+  },
   /** The composition root, with embedding. */
-  server: EVERYTHING,
-  stores: EVERYTHING,
+  server: {
+    inside: [
+      'lib',
+      'api',
+      'raft',
+      'kv',
+      'node',
+      'storage',
+      'transport',
+      'backup',
+      'client',
+      'server',
+      'package-root.ts',
+      'system-clock.ts',
+      'version.ts',
+    ],
+    outside: ['*'],
+  },
+  /** Starts and supervises nodes, so the server must not depend on it. */
+  stores: {
+    inside: ['lib', 'api', 'storage', 'subprocess', 'server', 'transport/system-resolver.ts', 'package-root.ts'],
+    types: ['node/ports.ts', 'node/quorate-node.ts'],
+    outside: ['*'],
+  },
   restore: EVERYTHING,
   cli: EVERYTHING,
   /** Files directly in src, including the public entry point. */

@@ -1,8 +1,8 @@
 // The reports that a store's node sends to its supervisor, and that supervisors send to each other.
-import type { AuthMode } from '../api/auth.ts'
-import type { BackupStatus, ClusterStatus, MemberStatus } from '../api/json/status.ts'
-import type { StoreRow } from '../api/stores.ts'
-import type { Address } from '../server/config/index.ts'
+import type { AuthMode } from '../../api/auth.ts'
+import type { BackupStatus, ClusterStatus, MemberStatus } from '../../api/json/status.ts'
+import type { StoreRow } from '../../api/stores.ts'
+import type { Address } from '../config/index.ts'
 import type { MachineReservation } from './reservations.ts'
 
 /** Only what supervisors need, because the reports of all stores on a machine must fit into one control message. */

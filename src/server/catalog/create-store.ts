@@ -1,8 +1,8 @@
 // Validates a request for a new store, and chooses its machines and ports.
-import { MEMBER_NAME } from '../lib/identifiers.ts'
-import { STORES_VERSION } from '../api/cluster-version.ts'
-import { QuorateError } from '../api/errors.ts'
-import type { CreateStoreOptions } from '../api/json/stores.ts'
+import { MEMBER_NAME } from '../../lib/identifiers.ts'
+import { STORES_VERSION } from '../../api/cluster-version.ts'
+import { QuorateError } from '../../api/errors.ts'
+import type { CreateStoreOptions } from '../../api/json/stores.ts'
 import {
   isLive,
   MAIN_STORE,
@@ -12,7 +12,7 @@ import {
   storeMemberName,
   type StoreCatalog,
   type StoreRow,
-} from '../api/stores.ts'
+} from '../../api/stores.ts'
 import { leastLoaded, ownRows, rowsNamed, tooManyStores, type CatalogView } from './catalog-changes.ts'
 import type { MainStore } from './main-store.ts'
 import { shiftPeer } from './ports.ts'

@@ -1,7 +1,7 @@
 // Plans changes to the catalog. Each function is pure, returns the rows that change, and throws a QuorateError to
 // reject the change.
-import { QuorateError } from '../api/errors.ts'
-import { isLive, MAIN_STORE, STORE_LIMITS, withoutShard, type StoreCatalog, type StoreRow } from '../api/stores.ts'
+import { QuorateError } from '../../api/errors.ts'
+import { isLive, MAIN_STORE, STORE_LIMITS, withoutShard, type StoreCatalog, type StoreRow } from '../../api/stores.ts'
 
 export interface CatalogView {
   readonly catalog: StoreCatalog

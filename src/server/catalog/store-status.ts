@@ -1,7 +1,7 @@
 // Combines the catalog and the reports of the machines into the status of each store.
-import { QuorateError } from '../api/errors.ts'
-import type { StoreHealth, StoreList, StoreLocation, StoreStatus } from '../api/json/stores.ts'
-import { isLive, machineOfMember, storeMemberName, type StoreRow } from '../api/stores.ts'
+import { QuorateError } from '../../api/errors.ts'
+import type { StoreHealth, StoreList, StoreLocation, StoreStatus } from '../../api/json/stores.ts'
+import { isLive, machineOfMember, storeMemberName, type StoreRow } from '../../api/stores.ts'
 import { byStoreName, isNamed, notRegistered, type CatalogView } from './catalog-changes.ts'
 import type { ChildReport, LeaderView, LocalStoreReport } from './reports.ts'
 

@@ -1,7 +1,7 @@
 // Derives a store's addresses from those of a machine, and checks whether they are free.
 import { createServer } from 'node:net'
-import { formatAddress, isLoopback, isWildcard, parseAddress, type Address } from '../server/config/addresses.ts'
-import { listenHost } from '../lib/dual-stack.ts'
+import { formatAddress, isLoopback, isWildcard, parseAddress, type Address } from '../config/addresses.ts'
+import { listenHost } from '../../lib/dual-stack.ts'
 
 const PORT_MAX = 65_535
 
