@@ -85,6 +85,11 @@ it('verify checks all stores on request, and misses a shard', async () => {
       ok: false,
       missing: ['store events.0 has no backups'],
     })
+  expect(await run(['backup', 'verify', partial, '--store=events.1', '--quick'])).toMatchObject({ exitCode: 0 })
+})
+
+it.each(['events', 'events.0', 'events.1'])('verify accepts the intact backups of %s', async (store) => {
+  expect(await json('backup', 'verify', place, '--store', store, '--quick')).toMatchObject({ ok: true })
 })
 
 it('verify names the store of a file, and fails if it is not the expected one', async () => {

@@ -54,6 +54,9 @@ interface Selection {
   readonly noneText: string
 }
 
+export const isSelected = (store: string, { allStores, store: wanted = MAIN_STORE }: ArchiveCommandOptions): boolean =>
+  allStores === true || store === wanted || withoutShard(store) === wanted
+
 /**
  * Selects the clusters of a store, or of all its shards, whose id starts with `cluster`. A cluster without a readable
  * object counts as `main`, so that a plain `verify` reports the damage.
@@ -66,7 +69,7 @@ async function select(archive: Archive, options: ArchiveCommandOptions): Promise
       .map(async (cluster) => ({ cluster, store: (await archive.anyPreamble(cluster))?.store ?? MAIN_STORE })),
   )
   const clusters = all
-    .filter(({ store }) => options.allStores === true || store === wanted || withoutShard(store) === wanted)
+    .filter(({ store }) => isSelected(store, options))
     .sort((a, b) => a.store.localeCompare(b.store, 'en', { numeric: true }))
   const otherStores = [...new Set(all.filter((one) => !clusters.includes(one)).map(({ store }) => store))].sort()
   const ofStore = wanted === MAIN_STORE && otherStores.length === 0 ? '' : ` of store ${wanted}`

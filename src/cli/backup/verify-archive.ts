@@ -19,6 +19,7 @@ import { printable, writeJson } from '../shared/output.ts'
 import {
   coverageText,
   hasStores,
+  isSelected,
   printOthers,
   printWarnings,
   selectSome,
@@ -47,7 +48,7 @@ interface VerifyReport {
 export async function verifyArchive(io: DataIo, archive: Archive, options: VerifyOptions): Promise<boolean> {
   const selection = await selectSome(archive, options)
   const { clusters, otherStores } = selection
-  const missing = options.cluster === undefined ? missingShards(clusters) : []
+  const missing = options.cluster === undefined ? missingShards(clusters, options) : []
   const report: VerifyReport = { checked: 0, damaged: [], missing, warnings: [] }
   for (const one of clusters) await new ClusterVerification(archive, one, report).run(io, options)
   const { checked, damaged, warnings } = report
@@ -79,13 +80,15 @@ const withoutRepeatedName = (line: string): string => line.replace(/^(\S+): (?=\
 const section = (heading: string, lines: readonly string[]): string =>
   lines.length === 0 ? '' : `${heading}:\n${lines.map((line) => `  ${printable(line)}\n`).join('')}`
 
-/** Backups do not record the number of shards, so only shards below the highest one can be missed. */
-function missingShards(clusters: readonly ArchivedCluster[]): string[] {
+/** Backups do not record the number of shards, so only selected shards below the highest one can be missed. */
+function missingShards(clusters: readonly ArchivedCluster[], options: VerifyOptions): string[] {
   const stores = new Set(clusters.map(({ store }) => store))
   const expected = [...stores].flatMap((store) =>
     Array.from({ length: Number(store.split('.')[1] ?? 0) }, (_, shard) => shardName(withoutShard(store), shard)),
   )
-  return [...new Set(expected)].filter((store) => !stores.has(store)).map((store) => `store ${store} has no backups`)
+  return [...new Set(expected)]
+    .filter((store) => isSelected(store, options) && !stores.has(store))
+    .map((store) => `store ${store} has no backups`)
 }
 
 interface Listing {
