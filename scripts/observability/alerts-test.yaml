@@ -192,3 +192,23 @@ tests:
               summary: Requests keep failing with OVERLOADED at the limit leases.
               action: Run "quorate doctor", which gives the remedy for this limit.
       - { eval_time: 30m, alertname: QuorateLimitReached }
+
+  - name: states differ before the first scrape, after a restart, and much later
+    interval: 1m
+    input_series:
+      - { series: 'quorate_digest_checks_total{job="a",instance="n1",outcome="wrong"}', values: '1x50 2x20' }
+      - { series: 'process_start_time_seconds{job="a",instance="n1"}', values: '0x19 1190x51' }
+    alert_rule_test:
+      - &differ
+        eval_time: 1m
+        alertname: QuorateStatesDiffer
+        exp_alerts:
+          - exp_labels: { severity: page, job: a }
+            exp_annotations:
+              summary: The members hold different data.
+              action: The leader logs which member differs. It is repaired automatically if a majority agrees; see docs/operations/disaster-recovery.md.
+      - { eval_time: 15m, alertname: QuorateStatesDiffer }
+      - { <<: *differ, eval_time: 21m }
+      - { eval_time: 45m, alertname: QuorateStatesDiffer }
+      - { <<: *differ, eval_time: 53m }
+      - { eval_time: 65m, alertname: QuorateStatesDiffer }

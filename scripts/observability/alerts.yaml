@@ -98,7 +98,11 @@ groups:
           action: Run "quorate backup verify", and find out what deletes or changes objects at --backup-to.
 
       - alert: QuorateStatesDiffer
-        expr: sum by (job, store) (increase(quorate_digest_checks_total{outcome=~"wrong|undecided"}[10m])) > 0
+        # increase() misses a mismatch before the first scrape, so a process that has just started counts in full.
+        expr: >-
+          sum by (job, store) (
+          quorate_digest_checks_total{outcome=~"wrong|undecided"} and ignoring (outcome) time() - process_start_time_seconds < 600
+          or increase(quorate_digest_checks_total{outcome=~"wrong|undecided"}[10m])) > 0
         labels: { severity: page }
         annotations:
           summary: The members hold different data.

@@ -95,7 +95,7 @@ fi
 # --------------------------------------------------------------------------------------------------------------- the rules
 
 tenth='s/(for: |\[)(\d+)([mhd])/$1 . $2 * {m => 6, h => 360, d => 8640}->{$3} . "s"/ge'
-perl -pe "$tenth; s/for: 60480s/for: 30s/; s/> 3600/> 60/" "$root/scripts/observability/alerts.yaml" >alerts.yaml
+perl -pe "$tenth; s/for: 60480s/for: 30s/; s/> 3600/> 60/; s/< 600/< 60/" "$root/scripts/observability/alerts.yaml" >alerts.yaml
 cat >prometheus.yaml <<END
 global: { scrape_interval: 5s, evaluation_interval: 5s }
 rule_files: [alerts.yaml]

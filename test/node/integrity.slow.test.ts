@@ -62,6 +62,24 @@ describe('the consistency check', () => {
     expect(await clusterStatus()).toMatchObject({ difference: null })
   })
 
+  it('logs that the states are equal again only once the repaired member has been compared', async () => {
+    const lines = []
+    const record = (_, message) => lines.push(message)
+    cluster = await MemoryCluster.started(3, { logger: { debug() {}, info: record, warn: record, error: record } })
+    const announcements = () => lines.filter((line) => line.includes('equal again')).length
+    await cluster.must('n1', add('count'))
+    const wrong = cluster.followers[0]!
+    miscount(wrong, 'count')
+    await cluster.must('n1', add('count'))
+    await cluster.until(() => cluster.failures.has(wrong))
+    await cluster.advance(25_000)
+    expect(announcements()).toBe(0)
+    await startedAgain(wrong)
+    await cluster.until(() => isReady(wrong))
+    await cluster.advance(25_000)
+    expect(announcements()).toBe(1)
+  })
+
   it('repairs two of five members in sequence, even if one is the leader', async () => {
     cluster = await MemoryCluster.started(5)
     await cluster.must('n1', add('count'))

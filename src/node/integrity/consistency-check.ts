@@ -42,6 +42,8 @@ export class ConsistencyCheck {
   readonly #parts: ConsistencyCheckParts
   readonly counts: Record<Verdict['kind'], number> = { unknown: 0, equal: 0, wrong: 0, undecided: 0 }
   #report: ConsistencyReport | undefined
+  /** The latest mismatch in the log, until the log reports its end. */
+  #logged: StateMismatch | undefined
   #nextMs: number
   #isRunning = false
   /**
@@ -76,7 +78,10 @@ export class ConsistencyCheck {
   async #run(): Promise<void> {
     const { raft, roster, states } = this.#parts
     const { term } = raft
-    if (this.#report?.term !== term) this.#confirmed.clear()
+    if (this.#report?.term !== term) {
+      this.#confirmed.clear()
+      this.#logged = undefined
+    }
     const responses = await Promise.all(roster.others.map(async ({ id }) => [id, await this.#ask(id)] as const))
     if (!raft.isLeader || raft.term !== term) return
     const known = [[roster.self.id, stateDigests(states, raft)] as const, ...responses].filter(hasDigests)
@@ -92,7 +97,7 @@ export class ConsistencyCheck {
       difference,
       undecided: difference?.kind === 'undecided' ? (before?.undecided ?? 0) + 1 : 0,
     }
-    this.#logChange(before?.difference, difference)
+    this.#log(difference, known)
     const isWaiting = known.some(([, sums]) => sums.isWaiting)
     if (difference?.kind === 'wrong') this.#parts.onWrong(difference, isWaiting)
   }
@@ -141,13 +146,29 @@ export class ConsistencyCheck {
     for (const [id, { receivedIndex }] of present) this.#confirmed.set(id, receivedIndex)
   }
 
-  #logChange(before: StateMismatch | undefined, now: StateMismatch | undefined): void {
+  /** A mismatch ends only when its members have been compared again, not when one of them has no state to compare. */
+  #log(difference: StateMismatch | undefined, known: readonly MemberDigests[]): void {
     const { logger, roster } = this.#parts
-    const nameOf = (id: NodeId): string => roster.nameOf(id)
-    const text = now && describeMismatch(now, nameOf)
-    if (text === (before && describeMismatch(before, nameOf))) return
-    if (text === undefined) logger.info({}, 'the states of the members are equal again')
-    else logger.error({ index: now?.index }, text)
+    const describe = (mismatch: StateMismatch): string => describeMismatch(mismatch, (id) => roster.nameOf(id))
+    const logged = this.#logged
+    if (difference !== undefined) {
+      if (logged === undefined || describe(logged) !== describe(difference))
+        logger.error({ index: difference.index }, describe(difference))
+      this.#logged = difference
+    } else if (logged !== undefined && this.#isResolved(logged, new Map(known))) {
+      logger.info({}, 'the states of the members are equal again')
+      this.#logged = undefined
+    }
+  }
+
+  /** Whether the remaining members of a mismatch have this leader's digest, at its index or a later one. */
+  #isResolved(mismatch: StateMismatch, known: ReadonlyMap<NodeId, StateDigests>): boolean {
+    const { self, others } = this.#parts.roster
+    const own = new Map(known.get(self.id)?.states)
+    const involved = mismatch.kind === 'wrong' ? [...mismatch.wrong, ...mismatch.right] : mismatch.members
+    return others
+      .filter(({ id }) => involved.includes(id))
+      .every(({ id }) => known.get(id)?.states.some(([at, sum]) => at >= mismatch.index && own.get(at) === sum))
   }
 }
 
