@@ -2,7 +2,7 @@
 // the compiler itself. It is the only user of the compiler's unstable API, whose version package.json pins.
 //
 // The tag `@opaque` marks a type that its comment describes completely, so that its members are not listed.
-// `@internal` omits one member.
+// `@internal` omits one member or overload.
 import { relative, resolve, sep } from 'node:path'
 import * as ast from 'typescript/unstable/ast'
 import * as ts from 'typescript/unstable/sync'
@@ -75,7 +75,9 @@ const overloadsOf = (nodes: readonly ast.Node[]): Callable[] =>
 
 /** Formats a signature as in a declaration file, but keeps default values other than empty options. */
 function signatureOf(name: string, { typeParameters, parameters, type }: Callable): string {
-  const list = parameters.map((parameter) => parameter.getText().replace(/^(\w+)(: [^]+) = (?:\{\}|[A-Z_]+)$/, '$1?$2'))
+  const list = parameters
+    .filter((parameter) => parameter.name.getText() !== 'this')
+    .map((parameter) => parameter.getText().replace(/^(\w+)(: [^]+) = (?:\{\}|[A-Z_]+)$/, '$1?$2'))
   const head = name + (typeParameters ? `<${typeParameters.map((one) => one.getText()).join(', ')}>` : '')
   const tail = type ? `: ${type.getText()}` : ''
   const line = `${head}(${list.join(', ')})${tail}`
@@ -142,11 +144,11 @@ export class TypeReader {
   #members(type: ts.Type): ApiMember[] {
     let section: string | undefined
     return this.#checker.getPropertiesOfType(type).flatMap((symbol) => {
-      const nodes = nodesOf(symbol)
+      const nodes = nodesOf(symbol).filter((one) => !commentOf(one).includes('@internal'))
       const node = nodes[0] as ast.PropertyDeclaration | undefined
       if (node === undefined || /^(?:private|protected|override readonly name) /.test(node.getText())) return []
       const name = node.name.getText()
-      if (name.startsWith('#') || commentOf(node).includes('@internal')) return []
+      if (name.startsWith('#')) return []
       const isMethod = nodes.some((one) => ast.isMethodDeclaration(one) || ast.isMethodSignatureDeclaration(one))
       section = /\n\n *\/\/ (\w.*)\n\n/.exec(textBefore(node))?.[1] ?? section
       const { parent } = node

@@ -32,7 +32,7 @@ import { allLeases, leaseRequest, type LeaseInfo } from './coordination/lease-in
 import { countRequest, listEntries, pageRequest, rangeArguments, type Page } from './keys/listing.ts'
 import { acquire, type LockOptions } from './coordination/lock-queue.ts'
 import { Lock, lockInfoRequest, runLocked, type LockInfo } from './coordination/lock.ts'
-import { Mirror, mirrorArguments, type MirrorOptions } from './watches/mirror.ts'
+import { Mirror, mirrorArguments, type MirrorOptions, type Unchecked } from './watches/mirror.ts'
 import { expecting, openCore, storePorts, type ClientPorts } from './open-core.ts'
 import * as requests from './connection/requests.ts'
 import {
@@ -358,7 +358,10 @@ export class Client {
     return new Watcher(this.#core, options)
   }
 
+  /** For test doubles only; see {@link Unchecked}. @internal */
+  mirror(this: never, prefix: Unchecked, options?: MirrorOptions): Mirror
   /** Maintains an in-memory copy of all entries under a prefix: `mirror({ prefix: 'config/' })`. */
+  mirror(this: Unchecked, prefix: Key | (MirrorOptions & { readonly prefix: Key }), options?: MirrorOptions): Mirror
   mirror(prefix: Key | (MirrorOptions & { readonly prefix: Key }), options: MirrorOptions = {}): Mirror {
     return new Mirror(this.#core, ...mirrorArguments(prefix, options))
   }

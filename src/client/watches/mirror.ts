@@ -47,6 +47,14 @@ export interface MirrorUpdate extends MirrorChange {
 
 type MirrorListener = (change: MirrorUpdate) => unknown
 
+/**
+ * Lets test doubles of `onChange` and `mirror` compile, whichever released parameter type they assume. A double's
+ * parameter gets the union of its types in all overloads, so one overload makes it `any`. Callers are still checked,
+ * because `this: never` keeps them from that overload. The other overload's `this` keeps `never` out of the double.
+ */
+// oxlint-disable-next-line typescript/no-explicit-any -- no other type is both narrower and wider than a released one
+export type Unchecked = any
+
 interface HeldChange {
   readonly name: KeyString
   readonly key: Key
@@ -163,10 +171,13 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
     for (const [, entry] of this) yield entry
   }
 
+  /** For test doubles only; see {@link Unchecked}. @internal */
+  onChange(this: never, listener: Unchecked): () => void
   /**
    * Calls `listener` after each change, including once for each entry in the initial listing. If it throws or
    * rejects, the error goes to `onProblem`. Returns a function that removes the listener.
    */
+  onChange(this: Unchecked, listener: MirrorListener): () => void
   onChange(listener: MirrorListener): () => void {
     checkFunction(listener, 'the listener')
     this.#listeners.add(listener)

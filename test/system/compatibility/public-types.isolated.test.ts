@@ -35,15 +35,15 @@ beforeAll(async () => {
 afterAll(() => rm(join(folder, '..'), { recursive: true, force: true }))
 
 /** Returns the compiler's errors. One in the program starts with the name of its check instead of a line number. */
-async function compile(file: 'program.mts' | 'program.cts'): Promise<string> {
-  await writeFile(join(folder, file), program)
+async function compile(file: 'program.mts' | 'program.cts', text = program): Promise<string> {
+  await writeFile(join(folder, file), text)
   await writeFile(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions, files: [file] }))
   const args = [join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc'), '--pretty', 'false']
   const errors = await run(process.execPath, args, { cwd: folder, maxBuffer: Infinity }).then(
     () => '',
     (error) => error.stdout || String(error),
   )
-  const lines = program.split('\n')
+  const lines = text.split('\n')
   return errors
     .replaceAll(/^program\.[cm]ts\((\d+),\d+\)/gm, (_, line) => lines[line - 1].split(' ', 2)[1])
     .replaceAll(`${folder}/`, '')
@@ -51,6 +51,32 @@ async function compile(file: 'program.mts' | 'program.cts'): Promise<string> {
 
 test.each(['program.mts', 'program.cts'] as const)(`a %s for release ${LAST_RELEASE} compiles`, async (file) => {
   expect(await compile(file), 'make a new member optional, or put it on a subtype').toBe('')
+})
+
+test('test doubles of mirrors compile for each released signature, and callers are still checked', async () => {
+  const doubles = `
+import { Client, type Key, type Mirror, type MirrorChange, type MirrorUpdate } from 'quorate/client'
+declare const client: Client, change: MirrorChange
+const changeListeners: ((change: MirrorChange) => unknown)[] = []
+const updateListeners: ((change: MirrorUpdate) => unknown)[] = []
+const stop = () => {}
+const ofChanges: Pick<Mirror, 'onChange'> = { onChange: (listener) => (changeListeners.push(listener), stop) }
+const ofUpdates: Pick<Mirror, 'onChange'> = { onChange: (listener) => (updateListeners.push(listener), stop) }
+const eager: Pick<Mirror, 'onChange'> = { onChange: (listener) => (listener(change), stop) }
+const method: Pick<Mirror, 'onChange'> & { all: unknown[] } = { all: [], onChange(one) { this.all.push(one); return stop } }
+const ofKeys: Pick<Client, 'mirror'> = { mirror: (prefix, options) => client.mirror(Buffer.from(prefix), options) }
+const ofBoth: Pick<Client, 'mirror'> = { mirror: (it) => client.mirror(typeof it === 'object' && 'prefix' in it ? it.prefix : it) }
+const spread: Pick<Client, 'mirror'> = { mirror: (...args) => client.mirror(...args) }
+const bound: Pick<Client, 'mirror'> = { mirror: client.mirror.bind(client) }
+class Subclass extends Client { override mirror(prefix: Key) { return super.mirror(prefix) } }
+const derived: Parameters<Mirror['onChange']>[0] = ({ isComplete }): boolean => isComplete
+const mirror = client.mirror({ prefix: 'config/' })
+const unsubscribe = mirror.onChange(({ isComplete }): boolean => isComplete)
+// @ts-expect-error
+const misspelled = mirror.onChange(({ isCompleet }) => isCompleet)
+// @ts-expect-error
+const numbered = client.mirror(1)`
+  expect(await compile('program.mts', doubles)).toBe('')
 })
 
 test.each([
