@@ -11,10 +11,10 @@ jobs:
   check:
     runs-on: ubuntu-latest
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - name: Check the tag and the settings before anything is published
         env:
-          IS_CONFIGURED: ${{ vars.IMAGE_REGISTRY != '' && vars.IMAGE_NAME != '' && vars.REGISTRY_USER != '' && secrets.REGISTRY_TOKEN != '' && secrets.NPM_TOKEN != '' }}
+          IS_CONFIGURED: ${{ vars.IMAGE_REGISTRY != '' && vars.IMAGE_NAME != '' && vars.REGISTRY_USER != '' && secrets.REGISTRY_TOKEN != '' }}
         run: |
           version=$(jq --raw-output .version package.json)
           [[ $GITHUB_REF_NAME == "v$version" ]] || { echo "::error::package.json has version $version"; exit 1; }
@@ -24,38 +24,64 @@ jobs:
     needs: check
     uses: ./.github/workflows/test.yml
 
-  packages:
+  # The build runs the code of many dependencies, so it is a separate job without permission to publish.
+  pack:
     needs: test
     runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
+        with:
+          node-version: '24'
+          package-manager-cache: false
+      - run: npm ci
+      - name: Name this repository in the packages, as provenance requires
+        run: npm pkg set repository.type=git "repository.url=git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
+      - run: npm run pack:all -- packages
+      - uses: actions/upload-artifact@v7
+        with:
+          name: packages
+          path: packages
+
+  publish:
+    needs: pack
+    runs-on: ubuntu-latest
+    permissions:
+      # npm exchanges this job's identity for a short-lived token (trusted publishing).
+      id-token: write
     strategy:
       # Each package can be retried alone, because a version cannot be published twice.
       fail-fast: false
       matrix:
         package: [quorate, quorate-client]
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
           node-version: '24'
-      - run: npm ci
-      - run: npm run pack:all
+          package-manager-cache: false
+      - uses: actions/download-artifact@v8
+        with:
+          name: packages
       - name: Publish ${{ matrix.package }}
         env:
-          NPM_TOKEN: ${{ secrets.NPM_TOKEN }}
+          # A package can have a trusted publisher only once it exists.
+          FIRST_VERSION_TOKEN: ${{ secrets.NPM_FIRST_VERSION_TOKEN }}
           PACKAGE: ${{ matrix.package }}
         run: |
-          registry=$(npm config get registry)
-          npm config set "${registry#*:}:_authToken" "$NPM_TOKEN"
-          npm publish "./$PACKAGE-${GITHUB_REF_NAME#v}.tgz"
+          if [[ -n $FIRST_VERSION_TOKEN ]]; then
+            registry=$(npm config get registry)
+            npm config set "${registry#*:}:_authToken" "$FIRST_VERSION_TOKEN"
+          fi
+          npm publish --provenance --access public "./$PACKAGE-${GITHUB_REF_NAME#v}.tgz"
 
   image:
     needs: test
     runs-on: ubuntu-latest
     steps:
-      - uses: actions/checkout@v4
-      - uses: docker/setup-qemu-action@v3
-      - uses: docker/setup-buildx-action@v3
-      - uses: docker/login-action@v3
+      - uses: actions/checkout@v7
+      - uses: docker/setup-qemu-action@v4
+      - uses: docker/setup-buildx-action@v4
+      - uses: docker/login-action@v4
         with:
           registry: ${{ vars.IMAGE_REGISTRY }}
           username: ${{ vars.REGISTRY_USER }}

@@ -38,6 +38,7 @@ const clientManifest = {
   description: 'The client of the Quorate key-value store, without the server.',
   keywords: ['quorate', 'client', 'key-value'],
   license: manifest.license,
+  repository: manifest.repository,
   type: 'module',
   engines: manifest.engines,
   // `main` and `types` are for tools that do not read `exports`.
