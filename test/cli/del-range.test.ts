@@ -42,7 +42,7 @@ test('deletes a large range in batches and reports it', async () => {
   expect(stderr).toBe('too many keys for one revision; deleting them in batches\n')
   expect(stdout.toString()).toMatch(/^50001 keys deleted in 51 batches, the last at revision \d+\n$/)
   expect(await cluster.node.keys()).toEqual(['beside'])
-}, 240_000)
+})
 
 test('--batches splits a range that would fit into one command', async () => {
   await fill(TWO_BATCHES)

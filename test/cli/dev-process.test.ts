@@ -42,7 +42,7 @@ it('runs a cluster that survives a kill, restarts the node, and exits with 0 lea
   const pids = pidsIn(running.output())
   expect(pids).toHaveLength(4)
   expect(pids.filter(isAlive)).toEqual([])
-}, 60_000)
+})
 
 it('runs a store with HTTPS and prefixed log lines, restarts it with its node, and stops it', async () => {
   const basePort = (await claimBlock()) + 1
@@ -62,7 +62,7 @@ it('runs a store with HTTPS and prefixed log lines, restarts it with its node, a
   const { pid: second } = await orders.status()
   running.child.kill('SIGINT')
   expect([await running.exitCode, isAlive(second)]).toEqual([0, false])
-}, 120_000)
+})
 
 it('children shut down when their parent is killed', async () => {
   running = quorate(['dev', '--nodes=1', `--data-dir=${directory}`, `--base-port=${await freeBasePort(1)}`])
@@ -83,7 +83,7 @@ it('exits with its nodes when its output is closed', async () => {
   expect(await new Promise((resolve) => shell.once('exit', resolve))).toBe(0)
   const [pid] = pidsIn(output)
   expect(isAlive(pid!)).toBe(false)
-}, 40_000)
+})
 
 it('grows and shrinks the cluster without losing data when the number of nodes changes', async () => {
   const basePort = await freeBasePort(3)
@@ -104,4 +104,4 @@ it('grows and shrinks the cluster without losing data when the number of nodes c
     running.child.kill('SIGTERM')
     expect(await running.exitCode).toBe(0)
   }
-}, 120_000)
+})

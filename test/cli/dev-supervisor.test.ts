@@ -55,7 +55,7 @@ it('restarts a child that dies, and reports it', async () => {
   await vi.waitFor(() => expect(pids(output())).toHaveLength(3), 20_000)
   supervisor!.stop()
   expect(await supervisor!.ended).toBe(0)
-}, 60_000)
+})
 
 it('does not restart a child that reports a permanent failure', async () => {
   const { output } = run('process.exit(7)', { nodes: 1, restart: true })

@@ -31,7 +31,7 @@ beforeAll(async () => {
   await run(['put', 'a', 'text', '--endpoints', endpoint])
   await run(['export', '--output', file('export'), '--endpoints', endpoint])
   await run(['backup', file('backup'), '--endpoints', endpoint])
-}, 60_000)
+})
 afterAll(async () => {
   await node?.close()
   rmSync(directory, { recursive: true, force: true })

@@ -84,7 +84,7 @@ describe('a command under a lock', () => {
     // The client notices on its next keep-alive.
     expect(await ended).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('lock lost was lost') })
     expect(pids.filter(runs)).toEqual([])
-  }, 20_000)
+  })
 
   test('is killed by a second signal, but not by a duplicate of the first', async () => {
     const { ended, signal } = underLock('twice', `trap '' TERM; ${WORK}`)
@@ -107,7 +107,7 @@ describe('a command under a lock', () => {
     await cluster.node.expireLease((await holder('both'))!.lease)
     expect(await ended).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('lock both was lost') })
     expect(runs(worker!)).toBe(false)
-  }, 20_000)
+  })
 
   test('can run again with a higher token after a termination', async () => {
     const tokens = []
@@ -128,7 +128,7 @@ describe('a command under a lock', () => {
     expect(leader.token).toBe(token)
     await cluster.node.expireLease(leader.lease)
     expect(await ended).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('election chief was lost') })
-  }, 20_000)
+  })
 
   test('may leave background processes if it exits normally', async () => {
     const { ended } = underLock('left', 'sleep 100 & echo $! >> $PIDS; exit 3')
@@ -145,7 +145,7 @@ describe('a command under a lock', () => {
     const [worker] = await pidsOf(1)
     running.child.kill('SIGKILL')
     await vi.waitFor(() => expect(runs(worker!)).toBe(false), { timeout: 10_000 })
-  }, 40_000)
+  })
 
   test('still succeeds if the lock cannot be released', async () => {
     const gone = await ModelCluster.start()
@@ -175,7 +175,7 @@ describe.skipIf(!hasTerminals)('on a terminal', () => {
     await running.until(/some words[^]*some words/)
     type('9\n')
     expect(await running.exitCode).toBe(9)
-  }, 40_000)
+  })
 
   test('Ctrl-C goes to the command, which may keep running', async () => {
     const { type, running } = onTerminal('kept', "trap 'echo again' INT; echo ready; read a; read b; exit 8")
@@ -185,7 +185,7 @@ describe.skipIf(!hasTerminals)('on a terminal', () => {
     expect(await holder('kept')).toBeDefined()
     type('a\nb\n')
     expect(await running.exitCode).toBe(8)
-  }, 40_000)
+  })
 
   test('Ctrl-C terminates a command and its background processes', async () => {
     const { type, running } = onTerminal('left', `PIDS=${directory}/pids; ${WORK}`)
@@ -194,7 +194,7 @@ describe.skipIf(!hasTerminals)('on a terminal', () => {
     expect(await running.exitCode).toBe(130)
     expect(runs(worker!)).toBe(false)
     expect(await holder('left')).toBeUndefined()
-  }, 40_000)
+  })
 
   test('a command and its background processes are terminated when quorate is killed', async () => {
     // When the session leader exits, the other processes on the terminal receive SIGHUP.
@@ -202,7 +202,7 @@ describe.skipIf(!hasTerminals)('on a terminal', () => {
     const [worker] = await pidsOf(1)
     process.kill(listProcesses().find(({ parent }) => parent === running.child.pid)!.pid, 'SIGKILL')
     await vi.waitFor(() => expect(runs(worker!)).toBe(false), { timeout: 20_000 })
-  }, 40_000)
+  })
 })
 
 describe('without a command', () => {

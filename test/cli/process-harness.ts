@@ -19,7 +19,7 @@ function command(): readonly string[] {
 }
 
 const COMMAND = command()
-const START_MS = 25_000
+const START_MS = 120_000
 
 export interface RunningCli {
   readonly child: ChildProcess

@@ -22,7 +22,7 @@ beforeAll(async () => {
     'ballast-size': '0',
   }
   node = await startNode(loadConfig({ flags, env: {} }).config, pino({ level: 'silent' }))
-}, 60_000)
+})
 afterAll(async () => {
   await node?.close()
   rmSync(directory, { recursive: true, force: true })

@@ -171,7 +171,6 @@ describe('when the output is closed', () => {
       const shell = spawn('sh', ['-c', watch], { stdio: ['ignore', 'ignore', 'inherit'] })
       expect(await new Promise((resolve) => shell.once('exit', resolve))).toBe(0)
     },
-    40_000,
   )
 })
 
@@ -194,5 +193,4 @@ test.runIf(process.platform === 'linux')(
     })
     await rm(directory, { recursive: true })
   },
-  40_000,
 )

@@ -15,7 +15,7 @@ beforeAll(async () => {
     await (await fetch(`${url}/v1/batch`, { method: 'POST', headers, body })).arrayBuffer()
   }
   client = new Client({ endpoints: url, timeoutMs: 20_000 })
-}, 60_000)
+})
 afterAll(() => client.close())
 
 test('an ordinary write is not sent without a session', async () => {

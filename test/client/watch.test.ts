@@ -89,7 +89,7 @@ describe('a watch', () => {
     const events = await take(client.watch({ prefix: 'a/', revision: 2 }), expected.length)
     expect(events, seed).toEqual(expected)
     expect(cluster.requests.filter(({ path }) => path.startsWith('/v1/watch')).length, seed).toBeGreaterThan(1)
-  }, 20_000)
+  })
 
   test('fails with COMPACTED, initially or later, if its history is compacted', async () => {
     await client.put('k', 'v')

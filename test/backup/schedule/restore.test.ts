@@ -80,7 +80,7 @@ it('restores any revision, including those inside a log entry', async () => {
     })
   }
   expect((await restored(archive)).content).toEqual(source.model.at(-1).content)
-}, 120_000)
+})
 
 it('restores any point in time, including times between entries', async () => {
   const source = await TestSource.open()
@@ -103,7 +103,7 @@ it('restores any point in time, including times between entries', async () => {
     code: 'NO_BACKUP',
     message: expect.stringContaining('the oldest is from'),
   })
-}, 60_000)
+})
 
 it('tolerates two concurrent writers and intermittent service failures', async () => {
   const prng = new Prng('two')
@@ -133,7 +133,7 @@ it('tolerates two concurrent writers and intermittent service failures', async (
   // The second writer needs no base backup if it finds the first writer's.
   expect([1, 2]).toContain((await archive.bases(CLUSTER)).length)
   expect((await restored(archive)).content).toEqual(source.model.at(-1).content)
-}, 60_000)
+})
 
 it('takes a new base backup if the log was compacted before it was archived', async () => {
   const source = await TestSource.open()
@@ -147,7 +147,7 @@ it('takes a new base backup if the log was compacted before it was archived', as
   archivistOf(source, archive)
   await expect.poll(async () => (await archive.bases(CLUSTER)).length, patient).toBe(2)
   expect((await restored(archive)).content).toEqual({ a: '1', b: '4' })
-}, 60_000)
+})
 
 it('skips a damaged base backup and replays the log from the previous one', async () => {
   const source = await TestSource.open()
@@ -164,7 +164,7 @@ it('skips a damaged base backup and replays the log from the previous one', asyn
   const onDamage = vi.fn()
   expect((await restored(archive, {}, onDamage)).content).toEqual({ a: '2' })
   expect(onDamage).toHaveBeenCalledWith(expect.objectContaining({ code: 'DAMAGED' }))
-}, 60_000)
+})
 
 it('skips a base backup with valid checksums but an invalid state', async () => {
   const source = await TestSource.open()
@@ -184,7 +184,7 @@ it('skips a base backup with valid checksums but an invalid state', async () => 
   expect(onDamage).toHaveBeenCalledWith(
     expect.objectContaining({ message: expect.stringMatching(/^\S+base-0+2-\S+: .*damaged before it was saved/) }),
   )
-}, 60_000)
+})
 
 it('restores the writes that precede a damaged log segment', async () => {
   const source = await TestSource.open()
@@ -212,7 +212,7 @@ it('restores the writes that precede a damaged log segment', async () => {
 
   const withoutKey = new Archive(new DirectoryBackend(folder), undefined)
   await expect(restored(withoutKey)).rejects.toMatchObject({ code: 'KEY_NEEDED' })
-}, 60_000)
+})
 
 it('detects a flipped bit in any byte before writing anything', async () => {
   const source = await TestSource.open()
@@ -243,7 +243,7 @@ it('detects a flipped bit in any byte before writing anything', async () => {
     writeFileSync(path, content)
   }
   expect((await planRestore(archive, CLUSTER, {}, () => {})).logs.length).toBe(1)
-}, 120_000)
+})
 
 it('finds a revision beyond log segments that do not record their own', async () => {
   const source = await TestSource.open()
@@ -264,7 +264,7 @@ it('finds a revision beyond log segments that do not record their own', async ()
   }
   const { reached, content } = await restored(archive, { revision: source.model[3].revision })
   expect([reached.revision, content]).toEqual([source.model[3].revision, { a: '4' }])
-}, 60_000)
+})
 
 it('rejects a log segment of a newer cluster version without calling it damaged', async () => {
   const source = await TestSource.open()
@@ -332,4 +332,4 @@ it('stores a large state in small chunks', async () => {
   // Keeps the content out of the failure message.
   const { content } = await restored(archive)
   expect(isDeepStrictEqual(content, source.model.at(-1).content)).toBe(true)
-}, 60_000)
+})

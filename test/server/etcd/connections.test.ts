@@ -221,7 +221,7 @@ it('ends a half-closed watch stream once it has no watch left', async () => {
   open.stream.close(constants.NGHTTP2_CANCEL)
 })
 
-it('serves an Unlock behind more waiters than the initial limit on calls', { timeout: 60_000 }, async () => {
+it('serves an Unlock behind more waiters than the initial limit on calls', async () => {
   const client = node.open()
   const name = bytes('crowded')
   const { key } = await client.call('v3lockpb.Lock/Lock', { name })
@@ -231,30 +231,26 @@ it('serves an Unlock behind more waiters than the initial limit on calls', { tim
   client.close()
 })
 
-it(
-  'rejects streams above the limit of a connection, and still serves its other calls',
-  { timeout: 60_000 },
-  async () => {
-    const client = node.open({}, { maxSessionMemory: 100 })
-    const streams = []
-    while (streams.length < 5_001) {
-      // The client of Node.js 24 fails its own session once it has queued 5,000 frames, so let it send them.
-      if (streams.length % 500 === 0) await client.call('KV/Put', { key: bytes('works') })
-      streams.push(client.stream('Watch/Watch'))
-    }
-    expect(await streams.at(-1).result).toMatchObject({
-      code: 8,
-      limit: 'etcd-streams',
-      message: expect.stringContaining('too many streams'),
-    })
-    const { ID } = await client.call('Lease/LeaseGrant', { TTL: 600 })
-    const renewals = client.stream('Lease/LeaseKeepAlive')
-    renewals.send({ ID })
-    expect(await Promise.race([renewals.next(), renewals.result])).toMatchObject({ TTL: 600 })
-    await client.call('KV/Put', { key: bytes('works') })
-    client.close()
-  },
-)
+it('rejects streams above the limit of a connection, and still serves its other calls', async () => {
+  const client = node.open({}, { maxSessionMemory: 100 })
+  const streams = []
+  while (streams.length < 5_001) {
+    // The client of Node.js 24 fails its own session once it has queued 5,000 frames, so let it send them.
+    if (streams.length % 500 === 0) await client.call('KV/Put', { key: bytes('works') })
+    streams.push(client.stream('Watch/Watch'))
+  }
+  expect(await streams.at(-1).result).toMatchObject({
+    code: 8,
+    limit: 'etcd-streams',
+    message: expect.stringContaining('too many streams'),
+  })
+  const { ID } = await client.call('Lease/LeaseGrant', { TTL: 600 })
+  const renewals = client.stream('Lease/LeaseKeepAlive')
+  renewals.send({ ID })
+  expect(await Promise.race([renewals.next(), renewals.result])).toMatchObject({ TTL: 600 })
+  await client.call('KV/Put', { key: bytes('works') })
+  client.close()
+})
 
 it('keeps the calls of a responsive client after a GOAWAY', async () => {
   // The interval between pings becomes a millisecond. The time allowed for their acknowledgement stays long.

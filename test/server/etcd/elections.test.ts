@@ -173,7 +173,7 @@ it('serves a long queue in order of arrival', async () => {
     expect(calls.filter((other) => other.isAnswered())).toHaveLength(at + 1)
     await unlock(key)
   }
-}, 60_000)
+})
 
 it('sends observers the large values that the queue does not keep in memory', async () => {
   const name = bytes('large')

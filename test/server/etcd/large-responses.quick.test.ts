@@ -124,4 +124,4 @@ it('disconnects stalled readers for a large read, and serves small requests mean
   expect(numbersOf([Buffer.from(await large.arrayBuffer())])).toEqual([3])
   await expect.poll(() => stalled.some(({ stream }) => stream.closed), { timeout: 30_000 }).toBe(true)
   greedy.close()
-}, 60_000)
+})

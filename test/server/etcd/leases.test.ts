@@ -68,4 +68,4 @@ it('responds to every renewal of a long backlog in order, with few log entries',
   expect(stream.heard.map(({ ID }) => ID)).toEqual(sent)
   expect(stream.heard.every(({ TTL }) => TTL === 600)).toBe(true)
   expect((await index()) - before).toBeLessThan(100)
-}, 60_000)
+})

@@ -76,4 +76,4 @@ it('resumes watches on a restarted node that has no leader and does not know the
     expect(await stream.next()).toMatchObject({ created: true, canceled: false })
     expect((await stream.next()).events).toMatchObject([{ kv: { value: bytes('missed') } }])
   }
-}, 120_000)
+})

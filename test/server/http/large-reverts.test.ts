@@ -39,7 +39,7 @@ async function changedStore() {
   return { store, post, postAs, to, seen, valueOf }
 }
 
-describe('a revert with more keys than one request checks', { timeout: 60_000 }, () => {
+describe('a revert with more keys than one request checks', () => {
   it('is checked in several requests, and then writes each key once', async () => {
     const { post, to, seen, valueOf } = await changedStore()
     const except = [nameOf(1), nameOf(MANY - 2)]

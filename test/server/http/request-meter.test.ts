@@ -1,5 +1,5 @@
 // Request counters and latency on the fast path and on Node's server, and the reporting of slow requests.
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { BATCH_MEDIA_TYPE, encodeBatchRequest } from '../../../src/api/codec/batch-codec.ts'
 import { QuorateError } from '../../../src/api/errors.ts'
 import { eventually, expectInjectedProblem, listenApp, openApp } from './harness.ts'
@@ -85,12 +85,15 @@ describe('the meter', () => {
     const reports = []
     const { ask, node } = await measuredApp({ slowMs: 30, isTracing: false, report: (one) => void reports.push(one) })
     const traceparent = '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01'
+    let nowMs = 1_000
+    const clock = vi.spyOn(performance, 'now').mockImplementation(() => nowMs)
+    onTestFinished(() => clock.mockRestore())
     await ask('PUT /v1/kv/users/anna', [], 'x')
     for (const path of ['users/anna', 'anna']) {
       node.isHolding = true
       const response = ask(`PUT /v1/kv/${path}`, [`traceparent: ${traceparent}`], 'x')
       await eventually(() => node.held).toBe(1)
-      await new Promise((resolve) => setTimeout(resolve, 40))
+      nowMs += 30
       node.release()
       await response
     }
@@ -98,7 +101,7 @@ describe('the meter', () => {
       { route: '/v1/kv/{key}', method: 'PUT', code: 'OK', keyBytes: 10, prefix: 'users/', traceparent },
       { keyBytes: 4, prefix: undefined },
     ])
-    expect(reports[0].endedAtMs - reports[0].startedAtMs).toBeGreaterThanOrEqual(30)
+    expect(reports[0].endedAtMs - reports[0].startedAtMs).toBe(30)
   })
 })
 

@@ -99,7 +99,6 @@ describe('the audit log', () => {
         promisify(execFile)(process.execPath, flags, { timeout: 20_000, killSignal: 'SIGKILL' }),
       ).resolves.toBeDefined()
     },
-    30_000,
   )
 
   it('resumes after the disk was full and reports the number of dropped lines', async () => {

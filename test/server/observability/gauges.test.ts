@@ -10,7 +10,7 @@ const eventually = { timeout: 25_000, interval: 250 }
 test('the size of the state includes the last write, which is not in a table yet', async () => {
   await fetch(`${url}/v1/kv/large`, { method: 'PUT', body: 'x'.repeat(100_000) })
   await expect.poll(() => read('quorate_state_bytes'), eventually).toBeGreaterThan(100_000)
-}, 30_000)
+})
 
 test('an expired lock is counted, but an expired key is not', async () => {
   expect((await fetch(`${url}/v1/kv/brief?ttl=100ms`, { method: 'PUT', body: 'x' })).ok).toBe(true)
@@ -18,4 +18,4 @@ test('an expired lock is counted, but an expired key is not', async () => {
   expect((await fetch(`${url}/v1/locks/job`, { method: 'POST', headers, body: '{"ttl":"100ms"}' })).ok).toBe(true)
   await expect.poll(() => read('quorate_leases'), eventually).toBe(0)
   expect(await read('quorate_recent_expired_locks')).toBe(1)
-}, 30_000)
+})

@@ -98,7 +98,7 @@ it('a killed node leaves no partial backup, and a cluster that lost its disks is
   await rm(node.dataDir, { recursive: true })
   await start('--found-empty').ready()
   expect((await node.http('GET', '/v1/kv/after')).status).toBe(404)
-}, 180_000)
+})
 
 it('a node that has moved and lost its disk does not bootstrap an empty cluster', async () => {
   cluster = await RealCluster.create({ nodes: 1 })
@@ -114,7 +114,7 @@ it('a node that has moved and lost its disk does not bootstrap an empty cluster'
   expect(await node.start(moved).exit()).toBe(1)
   expect(node.output).toContain('has backups of an earlier cluster')
   await node.start([...moved, '--cluster-token', 'another']).ready()
-}, 120_000)
+})
 
 it('a hung backup drive blocks neither requests nor shutdown', async () => {
   const place = temporaryDirectory()

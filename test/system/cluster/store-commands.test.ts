@@ -18,7 +18,7 @@ beforeAll(async () => {
   writeFileSync(file('secret'), 'a-secret-that-the-nodes-share-0123456789')
   const flags = ['--admin-token-file', file('main'), '--peer-secret-file', file('secret')]
   cluster = await StoreCluster.start({ nodes: 4, flags, token: TOKEN })
-}, 120_000)
+})
 
 afterAll(async () => {
   await cluster.close()
@@ -56,7 +56,7 @@ test('create returns a store that can be used immediately, and only with its own
   expect((await quorate('main', 'get a')).exitCode).toBe(3)
   expect((await quorate('main', 'get a --store missing')).exitCode).toBe(3)
   expect((await quorate('main', 'store create orders')).exitCode).toBe(1)
-}, 120_000)
+})
 
 test('commands with their own clients and endpoints use the store', async () => {
   writeFileSync(file('export.jsonl'), await succeed('orders', 'export --store orders'))
@@ -70,7 +70,7 @@ test('commands with their own clients and endpoints use the store', async () => 
   await succeed('main', 'status --check')
   await succeed('main', 'status --check --store orders')
   expect(await succeed('main', 'upgrade status')).toMatch(/^orders +\d+ +-$/m)
-}, 120_000)
+})
 
 test('one new token works on all shards, also after a rescue', async () => {
   writeFileSync(file('events'), await succeed('main', 'store create events --shards 2 --on n1'))
@@ -87,7 +87,7 @@ test('one new token works on all shards, also after a rescue', async () => {
   writeFileSync(file('rescued'), await succeed('lost', rescue))
   for (const shard of ['events.0', 'events.1'])
     expect(await succeed('rescued', `auth self --store ${shard}`)).toBe('admin: admin\n')
-}, 120_000)
+})
 
 test('balance prints a plan, and moves the stores only with --apply', async () => {
   const plan = await succeed('main', 'store balance')
@@ -96,7 +96,7 @@ test('balance prints a plan, and moves the stores only with --apply', async () =
   expect(await succeed('main', 'store balance')).toBe('no move would improve the balance\n')
   expect(await succeed('main', 'store move orders n3 n4')).toMatch(/on n1, n2, n4\n$/)
   expect(await succeed('orders', 'get a --store orders')).toBe('1')
-}, 180_000)
+})
 
 test('restore --wait returns when every machine serves the restored data, also to an open client', async () => {
   await using client = new Client({ endpoints: endpoints(), timeoutMs: 30_000 })
@@ -114,7 +114,7 @@ test('restore --wait returns when every machine serves the restored data, also t
     expect((await call('GET', `${url}/v1/kv/a`, { token })).text).toBe('1')
   expect((await orders.get('a'))?.text()).toBe('1')
   await orders.put('b', '1')
-}, 180_000)
+})
 
 test('doctor reports an open store, and drop deletes it only after confirmation', async () => {
   await succeed('events', 'auth mode permissive --store events')
@@ -125,7 +125,7 @@ test('doctor reports an open store, and drop deletes it only after confirmation'
     'dropped events.0, events.1\n',
   )
   expect(await succeed('main', 'store list')).not.toContain('events')
-}, 120_000)
+})
 
 test('member replace --wait returns when the stores of the lost machine are healthy again', async () => {
   await cluster.kill('n2')
@@ -134,11 +134,11 @@ test('member replace --wait returns when the stores of the lost machine are heal
   await succeed('main', 'member demote n3')
   expect(await succeed('main', 'member replace n2 --by n3 --wait')).toContain('healthy stores: orders')
   expect((await cluster.list()).stores).toMatchObject([{ health: 'healthy', machines: ['n1', 'n3', 'n4'] }])
-}, 180_000)
+})
 
 test('a store can be opened while main has no majority', async () => {
   await succeed('main', `store create single --on n1 --output ${file('single')}`)
   await Promise.all(['n3', 'n4'].map((name) => cluster.kill(name)))
   await succeed('single', 'put a 1 --store single')
   expect((await quorate('main', 'store list')).stderr).toContain('main has no majority')
-}, 120_000)
+})

@@ -48,7 +48,7 @@ beforeAll(async () => {
   const local = portOf(urlOf(staging, 1_000))
   main = await forward(local, urlOf(staging))
   orders = await forward(local + 100, urlOf(staging, 100))
-}, 120_000)
+})
 
 afterAll(async () => {
   for (const forwarded of [main, orders]) forwarded?.close()

@@ -22,4 +22,4 @@ it("the etcd API keeps etcd's guarantees under faults", async () => {
   // Only about one seed in eight compacts a watch.
   const faults = ['partition', 'restart', ...(SEEDS.length > 8 ? ['etcd-watch-compacted'] : [])]
   expect(Object.keys(counts)).toEqual(expect.arrayContaining([...exercised, ...faults]))
-}, 120_000)
+})
