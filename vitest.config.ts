@@ -1,4 +1,4 @@
-// Runs the tests in consecutive groups: unit tests, mutation tests and real clusters. Unit tests use every core,
+// Runs the tests in consecutive groups: unit tests and simulations, mutation tests, and real clusters. Unit tests use every core,
 // because vitest's default of one fewer would halve a small machine. Cluster tests mostly wait, but only two files run
 // at a time, so that they do not delay each other's elections.
 //
@@ -15,7 +15,15 @@ import { injectBug } from './test/system/mutation/inject.ts'
 
 const CORES = availableParallelism()
 /** Timeouts only detect hangs, so they are generous enough for a slow, busy machine. */
-const TIMEOUTS = { testTimeout: 240_000, hookTimeout: 120_000, expect: { poll: { timeout: 30_000 } } }
+const COMMON = {
+  testTimeout: 240_000,
+  hookTimeout: 120_000,
+  expect: { poll: { timeout: 30_000 } },
+  // Transformed modules are kept in node_modules for later runs, such as those of the mutations.
+  experimental: { fsModuleCache: true },
+}
+/** .ci/run gives these projects only the CPU time that the cluster tests leave idle. */
+const LOW_PRIORITY = { ...COMMON, testTimeout: 1_200_000 }
 const find = (patterns: string[], ignore: string[] = []): string[] =>
   globSync(patterns, { cwd: import.meta.dirname, ignore })
 const SETUP = ['test/support/fast-check.setup.ts', 'test/support/strict-budget.setup.ts']
@@ -40,18 +48,20 @@ const QUICK = find(
 /** `quick` and `rest` each run some of the cases in these files (test/support/cases.ts). */
 const SPLIT = find(['test/system/simulation/{,etcd/}seeds.test.ts'])
 
+/** A mutation run executes a single file, in the project `unit`. */
+const unlessMutated = (patterns: string[]): string[] => (given['QUORATE_MUTATION'] === undefined ? patterns : [])
+/** These run on simulated time, so the machine's load cannot affect them. */
+const SIMULATED = unlessMutated(
+  under('system/crash-sweep', 'system/linearizability', 'system/recovery', 'system/restore', 'system/simulation'),
+)
 /**
  * Unit test files that get their own process, because they start processes or replace globals. The others share
- * processes, which avoids reloading the sources. A mutation run executes a single file and needs no isolation.
+ * processes, which avoids reloading the sources.
  */
-const ISOLATED =
-  given['QUORATE_MUTATION'] === undefined
-    ? [
-        ...under('backup/schedule', 'cli', 'server/embed', 'server/etcd', 'stores/scripted', 'testing'),
-        ...under('system/crash-sweep', 'system/recovery', 'system/restore', 'system/simulation'),
-        tagged('isolated'),
-      ]
-    : []
+const ISOLATED = unlessMutated([
+  ...under('backup/schedule', 'cli', 'server/embed', 'server/etcd', 'stores/scripted', 'testing'),
+  tagged('isolated'),
+])
 
 /** These start a dozen processes each, so they run after the other cluster tests, and each campaign runs alone. */
 const STORES = 'test/system/cluster/store*.test.ts'
@@ -72,32 +82,31 @@ export default defineConfig(({ mode }) => {
       name: 'unit',
       ...select(
         ['test/**/*.test.ts'],
-        ['test/system/cluster/**', 'test/raft/exploration/**', 'test/system/mutation/detection.test.ts', ...ISOLATED],
+        [
+          'test/system/cluster/**',
+          'test/raft/exploration/**',
+          'test/system/mutation/detection.test.ts',
+          ...ISOLATED,
+          ...SIMULATED,
+        ],
       ),
       setupFiles: SETUP,
       isolate: false,
       maxWorkers: CORES,
-      ...TIMEOUTS,
+      ...COMMON,
     },
   }
-  const isolated = {
+  const isolated = (name: string, files: { include: string[] }, options: typeof COMMON) => ({
     plugins: [injectBug(), openPrivates('/src/testing/cluster.ts')],
-    test: {
-      name: 'isolated',
-      ...select(ISOLATED),
-      maxWorkers: CORES,
-      ...TIMEOUTS,
-      setupFiles: SETUP,
-      env: { QUORATE_TESTS: mode },
-    },
-  }
+    test: { name, ...files, maxWorkers: CORES, ...options, setupFiles: SETUP, env: { QUORATE_TESTS: mode } },
+  })
   const exploration = {
     plugins: [injectBug(), openPrivates('/src/raft/', '/test/raft/support/')],
     test: {
       name: 'exploration',
       ...select(under('raft/exploration')),
       maxWorkers: CORES,
-      ...TIMEOUTS,
+      ...LOW_PRIORITY,
     },
   }
   const mutations = {
@@ -106,6 +115,7 @@ export default defineConfig(({ mode }) => {
       ...select(['test/system/mutation/detection.test.ts']),
       maxConcurrency: CORES,
       sequence: { groupOrder: 1 },
+      ...LOW_PRIORITY,
     },
   }
   const withProcesses = (name: string, groupOrder: number, maxWorkers: number, files: { include: string[] }) => ({
@@ -116,7 +126,7 @@ export default defineConfig(({ mode }) => {
       // Built files need no transformation.
       server: { deps: { external: [/\/dist\/.*\.js$/] } },
       sequence: { groupOrder },
-      ...TIMEOUTS,
+      ...COMMON,
     },
   })
   const clusters = [
@@ -128,9 +138,14 @@ export default defineConfig(({ mode }) => {
     test: {
       reporters: RESULTS === undefined ? ['default'] : ['default', new Results(RESULTS, RESULTS_LABEL)],
       sequence: { sequencer: LongFirst },
-      projects: [units, exploration, isolated, mutations, ...clusters].filter(
-        (project) => project.test.include.length > 0,
-      ),
+      projects: [
+        units,
+        exploration,
+        isolated('isolated', select(ISOLATED, SIMULATED), COMMON),
+        isolated('simulation', select(SIMULATED), LOW_PRIORITY),
+        mutations,
+        ...clusters,
+      ].filter((project) => project.test.include.length > 0),
     },
   }
 })

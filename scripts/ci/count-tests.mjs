@@ -1,12 +1,22 @@
-// Prints the summary of .ci/run: the twenty slowest files, the failures, and `N passed, N failed` as the last line. A
-// test that ran in both parts counts once. Exits with an error if any test failed or none ran.
+// Prints the summary of .ci/run: the time of each group, the twenty slowest files, the failures, and
+// `N passed, N failed` as the last line. A test that ran in two groups counts once. Exits with an error if any group or
+// test failed, or if no test ran.
 //
-// Usage: node scripts/ci/count-tests.mjs RESULTS_FILE EXIT_CODE...
+// Usage: node scripts/ci/count-tests.mjs RESULTS_FILE GROUPS_FILE
+// Each line of GROUPS_FILE has an exit code; the elapsed, user and system time in seconds; and a name.
 import { readFileSync } from 'node:fs'
 import process from 'node:process'
 
-const [file, ...statuses] = process.argv.slice(2)
-const lines = readFileSync(file, 'utf8').split('\n').filter(Boolean).map(JSON.parse)
+const [results, groups] = process.argv.slice(2).map((file) => readFileSync(file, 'utf8').split('\n').filter(Boolean))
+const lines = results.map(JSON.parse)
+
+const failedGroups = []
+for (const group of groups) {
+  const [status, elapsed, user, system, ...words] = group.split(' ')
+  const cpu = String(Number(user) + Number(system))
+  process.stdout.write(`${elapsed.padStart(7)} s  ${cpu.padStart(5)} s of CPU time  ${words.join(' ')}\n`)
+  if (status !== '0') failedGroups.push(words.join(' '))
+}
 
 const tookMs = new Map()
 const passed = new Set()
@@ -33,11 +43,9 @@ for (const [name, ms] of slowest) process.stdout.write(`${(ms / 1_000).toFixed(1
 for (const { file: name, failed: tests, reasons = [] } of lines)
   if (tests.length > 0) process.stdout.write(`FAILED ${name}: ${tests.join('; ')}\n${indented(reasons)}`)
 
-let failures = failed.size
-if (failures === 0 && (passed.size === 0 || statuses.some((status) => status !== '0'))) {
-  process.stderr.write(`A step before or after the tests failed (exit codes ${statuses.join(', ')}); see above.\n`)
-  failures = 1
-}
+for (const name of failedGroups) process.stdout.write(`FAILED group: ${name}\n`)
+
+const failures = failed.size || (passed.size === 0 || failedGroups.length > 0 ? 1 : 0)
 process.stdout.write(`${passed.size} passed, ${failures} failed\n`)
 process.exitCode = failures === 0 ? 0 : 1
 

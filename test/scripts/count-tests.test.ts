@@ -8,7 +8,10 @@ import { expect, test } from 'vitest'
 function count(lines, ...statuses) {
   const file = join(mkdtempSync(join(tmpdir(), 'quorate-results-')), 'results')
   writeFileSync(file, lines.map((line) => `${JSON.stringify(line)}\n`).join(''))
-  const { stdout, status } = spawnSync('node', ['scripts/ci/count-tests.mjs', file, ...statuses], { encoding: 'utf8' })
+  writeFileSync(`${file}.groups`, statuses.map((code, at) => `${code} 60 70 5 group ${at + 1}\n`).join(''))
+  const { stdout, status } = spawnSync('node', ['scripts/ci/count-tests.mjs', file, `${file}.groups`], {
+    encoding: 'utf8',
+  })
   return { lines: stdout.trimEnd().split('\n'), status }
 }
 
@@ -16,8 +19,11 @@ const quick = { file: 'a', ms: 1_000, passed: ['one', 'shared', 'twins', 'twins'
 
 test('a test of both parts counts once, tests of one name each, and the slowest file comes first', () => {
   const rest = { file: 'a', ms: 2_000, passed: ['shared', 'other'], failed: [] }
-  const { lines, status } = count([{ ...quick, file: 'b' }, quick, rest], 0, 0)
-  expect([lines.map((line) => line.trim()), status]).toEqual([['3.0 s  a', '1.0 s  b', '9 passed, 0 failed'], 0])
+  const { lines, status } = count([{ ...quick, file: 'b' }, quick, rest], 0)
+  expect([lines.map((line) => line.trim()), status]).toEqual([
+    ['60 s     75 s of CPU time  group 1', '3.0 s  a', '1.0 s  b', '9 passed, 0 failed'],
+    0,
+  ])
 })
 
 test('what fails in one part has failed', () => {
@@ -31,10 +37,18 @@ test('the end names what failed and why', () => {
     0,
     1,
   )
-  expect(lines.slice(-5)).toEqual(['FAILED b: twins; two', '  1 is not', '  2', '  late', '4 passed, 2 failed'])
+  expect(lines.slice(-6)).toEqual([
+    'FAILED b: twins; two',
+    '  1 is not',
+    '  2',
+    '  late',
+    'FAILED group: group 2',
+    '4 passed, 2 failed',
+  ])
 })
 
 test('a run without tests has failed, and so has one whose checks fail', () => {
-  expect(count([], 0, 0)).toEqual({ lines: ['0 passed, 1 failed'], status: 1 })
-  expect(count([quick], 1, 0)).toMatchObject({ lines: [expect.anything(), '4 passed, 1 failed'], status: 1 })
+  expect(count([])).toEqual({ lines: ['0 passed, 1 failed'], status: 1 })
+  const { lines, status } = count([quick], 1, 0)
+  expect([lines.slice(-2), status]).toEqual([['FAILED group: group 1', '4 passed, 1 failed'], 1])
 })

@@ -3,7 +3,8 @@
 import type { Plugin } from 'vitest/config'
 
 export const openPrivates = (...folders: readonly string[]): Plugin => ({
-  name: 'open-privates',
+  // The name is a part of the key under which vitest caches a transformed module.
+  name: `open-privates ${folders.join(' ')}`,
   enforce: 'pre',
   transform(code, id) {
     if (!folders.some((folder) => id.includes(folder))) return undefined

@@ -1,18 +1,21 @@
 // Packs the two packages, and installs them into projects as users do.
 import { execFile } from 'node:child_process'
-import { copyFile } from 'node:fs/promises'
+import { copyFile, cp } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import { VERSION } from '../../src/version.ts'
 
 const run = promisify(execFile)
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 
-/** Writes the tarballs to a directory, and returns their paths. */
+/** Writes the tarballs to a directory, and returns their paths. QUORATE_PACKAGES names tarballs that are ready. */
 export async function pack(directory: string): Promise<{ server: string; client: string }> {
-  const { stdout } = await run(process.execPath, ['scripts/build/packages.mjs', directory], { cwd: ROOT })
-  const [server, client] = stdout.trim().split('\n')
-  return { server: server!, client: client! }
+  const packed = process.env['QUORATE_PACKAGES']
+  if (packed === undefined) await run(process.execPath, ['scripts/build/packages.mjs', directory], { cwd: ROOT })
+  else await cp(packed, directory, { recursive: true })
+  const pathOf = (name: string): string => join(directory, `${name}-${VERSION}.tgz`)
+  return { server: pathOf('quorate'), client: pathOf('quorate-client') }
 }
 
 /** Dependencies have the versions in package-lock.json, and come from npm's cache if possible. */

@@ -157,24 +157,20 @@ function chosen(operations: number): readonly number[] {
 }
 
 describe('a crash at any operation preserves all guarantees', () => {
-  test.each(LIVES.map((life) => [life.name, life] as const))(
-    '%s',
-    async (_, life) => {
-      const operations = await operationsOf(life)
-      expect(operations).toBeGreaterThan(40)
-      let [planned, twice] = [0, 0]
-      for (const at of chosen(operations)) {
-        for (const [what, how] of crashesAt(at)) {
-          if (how.again !== undefined) planned++
-          try {
-            if ((await crash(life, how)) && how.again !== undefined) twice++
-          } catch (error) {
-            throw new Error(`SEED=${SEED} SWEEP_AT=${at}, ${what}: ${(error as Error).message}`, { cause: error })
-          }
+  test.each(LIVES.map((life) => [life.name, life] as const))('%s', async (_, life) => {
+    const operations = await operationsOf(life)
+    expect(operations).toBeGreaterThan(40)
+    let [planned, twice] = [0, 0]
+    for (const at of chosen(operations)) {
+      for (const [what, how] of crashesAt(at)) {
+        if (how.again !== undefined) planned++
+        try {
+          if ((await crash(life, how)) && how.again !== undefined) twice++
+        } catch (error) {
+          throw new Error(`SEED=${SEED} SWEEP_AT=${at}, ${what}: ${(error as Error).message}`, { cause: error })
         }
       }
-      expect(twice).toBeGreaterThanOrEqual(Math.floor(planned / 3))
-    },
-    600_000,
-  )
+    }
+    expect(twice).toBeGreaterThanOrEqual(Math.floor(planned / 3))
+  })
 })

@@ -22,7 +22,7 @@ describe('mutation tests', () => {
     } finally {
       own.close()
     }
-  }, 150_000)
+  })
 
   test.concurrent('the simulation detects a non-durable vote, and passes without the mutation', async () => {
     const bug = BUGS.find(({ id }) => id === 'E1a')!
@@ -34,7 +34,7 @@ describe('mutation tests', () => {
     } finally {
       control.close()
     }
-  }, 150_000)
+  })
 
   test.concurrent.each(STARRED.map((bug) => [bug.id, bug.what, bug] as const))(
     '%s (%s) is caught',
@@ -42,6 +42,5 @@ describe('mutation tests', () => {
       const { result, evidence } = await runners.run(bug, bug.suites[0]!)
       if (result !== 'caught') throw new Error(`${result}: ${evidence}`)
     },
-    150_000,
   )
 })

@@ -15,11 +15,16 @@ export function applyPatch(text: string, { file, find, replace }: Patch): string
 export function injectBug(id: string | undefined = env['QUORATE_MUTATION']): Plugin {
   const bug = BUGS.find((candidate) => candidate.id === id)
   if (id !== undefined && id !== '' && bug === undefined) throw new Error(`there is no mutation ${id}`)
+  const patchesOf = (path: string): Patch[] =>
+    bug?.patches.filter(({ file }) => path.split('?')[0]!.endsWith(`/${file}`)) ?? []
   return {
     name: 'inject-mutation',
     enforce: 'pre',
+    // A mutated module must neither come from the cache of transformed modules nor enter it.
+    configureVitest: ({ experimental_defineCacheKeyGenerator: defineKey }) =>
+      defineKey(({ id: path }) => (patchesOf(path).length === 0 ? undefined : false)),
     transform(code, path) {
-      const patches = bug?.patches.filter(({ file }) => path.split('?')[0]!.endsWith(`/${file}`)) ?? []
+      const patches = patchesOf(path)
       if (patches.length === 0) return undefined
       return { code: patches.reduce(applyPatch, code), map: null }
     },

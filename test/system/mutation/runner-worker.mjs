@@ -20,6 +20,9 @@ async function runSuite({ id, suite, narrowedTo }) {
     pool: 'threads',
     isolate: false,
     bail: 1,
+    // The parent detects a hang, so that a slow run cannot count as a detection.
+    testTimeout: 0,
+    hookTimeout: 0,
     reporters: [{}],
     ...(narrowedTo === undefined ? {} : { testNamePattern: narrowedTo }),
   })

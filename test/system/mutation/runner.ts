@@ -5,8 +5,11 @@ import type { Bug } from './bug.ts'
 
 const WORKER = fileURLToPath(new URL('runner-worker.mjs', import.meta.url))
 
-/** A suite that takes longer has hung. That would be noticed in practice, but does not count as detection. */
-const PATIENCE_MS = 120_000
+/**
+ * A suite that takes longer has hung. That would be noticed in practice, but does not count as detection. CI runs the
+ * mutations at low priority, where they can wait for minutes.
+ */
+const PATIENCE_MS = 600_000
 /** Workers are replaced periodically, because vitest leaks memory with each run. */
 const RUNS_MAX = 12
 /** The tail of a worker's output may explain why it exited. */
