@@ -4,10 +4,11 @@ import { readdir } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import type { PreviousCopy } from '../api/json/purge.ts'
 import { machineOfMember } from '../api/stores.ts'
+import { HEX_ID } from '../lib/identifiers.ts'
 import type { Logger } from '../node/ports.ts'
+import { STORES_DIRECTORY } from '../storage/data-directory.ts'
 import { nodeFileSystem } from '../storage/node-file-system.ts'
 import { readSmallFile } from '../storage/small-file.ts'
-import { listStoreIds, storeDirectory } from '../storage/store-paths.ts'
 import type { NodeConfig } from './config/index.ts'
 
 /** The list must fit into one control message. */
@@ -21,14 +22,15 @@ export async function findPreviousCopies(
 ): Promise<PreviousCopy[]> {
   const machine = store === undefined ? name : machineOfMember(store, name)
   // The node of a store runs in `stores/<id>/node`.
-  const root = resolve(dataDir, store === undefined ? '.' : '../../..')
+  const root = resolve(dataDir, store === undefined ? '.' : '../../..', STORES_DIRECTORY)
   const unreadable = (error: NodeJS.ErrnoException): never[] => {
     if (error.code !== 'ENOENT') logger.warn({ error: error.message }, 'cannot list the previous copies of stores')
     return []
   }
   const copies: PreviousCopy[] = []
-  for (const id of await listStoreIds(root).catch(unreadable)) {
-    const directory = storeDirectory(root, id)
+  for (const id of await readdir(root).catch(unreadable)) {
+    if (!HEX_ID.test(id)) continue
+    const directory = join(root, id)
     for (const entry of await readdir(directory).catch(unreadable)) {
       if (!entry.startsWith('previous-')) continue
       const path = join(directory, entry)

@@ -4,12 +4,13 @@
 // - `previous-<time>`: earlier data directories, which only dropping the store deletes
 import { readdir, rename, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
+import { HEX_ID } from '../lib/identifiers.ts'
 import { checkStoreRow, type StoreRow } from '../api/stores.ts'
+import { STORES_DIRECTORY } from '../storage/data-directory.ts'
 import { inspectDirectory } from '../storage/directory-state.ts'
 import { makeDirectories } from '../storage/make-directories.ts'
 import { nodeFileSystem } from '../storage/node-file-system.ts'
 import { readSmallFile, replaceSmallFile } from '../storage/small-file.ts'
-import { listStoreIds, storeDirectory } from '../storage/store-paths.ts'
 import type { RestoredStore } from '../server/catalog/catalog-changes.ts'
 import type { StoreFacts } from './decide.ts'
 
@@ -21,6 +22,7 @@ export type StoreRecord =
   /** The directory was restored, and the catalog does not know it yet. */
   | { readonly restored: RestoredStore }
 
+export const storeDirectory = (dataDir: string, id: string): string => join(dataDir, STORES_DIRECTORY, id)
 const recordPath = (dataDir: string, id: string): string => join(storeDirectory(dataDir, id), 'store.json')
 
 export const nodeDirectory = (dataDir: string, id: string): string => join(storeDirectory(dataDir, id), 'node')
@@ -28,6 +30,11 @@ export const nodeDirectory = (dataDir: string, id: string): string => join(store
 const exists = async (path: string): Promise<boolean> => (await nodeFileSystem.stat(path)) !== undefined
 
 export const hasFiles = (dataDir: string, id: string): Promise<boolean> => exists(storeDirectory(dataDir, id))
+
+export async function listStoreIds(dataDir: string): Promise<string[]> {
+  const path = join(dataDir, STORES_DIRECTORY)
+  return (await exists(path)) ? (await readdir(path)).filter((name) => HEX_ID.test(name)) : []
+}
 
 /** Returns undefined if there is no record. Throws if it is corrupt. */
 export async function readRecord(dataDir: string, id: string): Promise<StoreRecord | undefined> {

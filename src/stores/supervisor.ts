@@ -12,7 +12,7 @@ import { Relay } from './relay.ts'
 import type { LocalStoreReport, MachineRequest, PortQuery } from '../server/catalog/reports.ts'
 import { Reservations } from '../server/catalog/reservations.ts'
 import { StartupCheck } from './startup-check.ts'
-import { listStoreIds } from '../storage/store-paths.ts'
+import { listStoreIds } from './store-directory.ts'
 import { StoreRunner, type RunnerContext } from './store-runner.ts'
 
 /** The interval of the startup check, and between requests for a missing address. */

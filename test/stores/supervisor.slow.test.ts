@@ -4,8 +4,13 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { systemClock } from '../../src/system-clock.ts'
 import { MainStore } from '../../src/server/catalog/main-store.ts'
-import { inspectStore, markRestored, nodeDirectory, writeRecord } from '../../src/stores/store-directory.ts'
-import { storeDirectory } from '../../src/storage/store-paths.ts'
+import {
+  inspectStore,
+  markRestored,
+  nodeDirectory,
+  storeDirectory,
+  writeRecord,
+} from '../../src/stores/store-directory.ts'
 import { StoreAdmin } from '../../src/server/catalog/store-admin.ts'
 import { observeStores, statusOf } from '../../src/server/catalog/store-status.ts'
 import { StoreSupervisor } from '../../src/stores/supervisor.ts'
