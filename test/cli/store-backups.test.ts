@@ -85,7 +85,7 @@ it('verify checks all stores on request, and misses a shard', async () => {
       ok: false,
       missing: ['store events.0 has no backups'],
     })
-  expect(await run(['backup', 'verify', partial, '--store=events.1', '--quick'])).toMatchObject({ exitCode: 0 })
+  expect(await json('backup', 'verify', partial, '--store=events.1', '--quick')).toMatchObject({ ok: true })
 })
 
 it.each(['events', 'events.0', 'events.1'])('verify accepts the intact backups of %s', async (store) => {
