@@ -78,7 +78,7 @@ test('advances the fake timers of the test without skipping any', async () => {
   const renewal = setInterval(() => {
     renewals++
     void client.put('alive', String(renewals), { ttlMs: 15_000 })
-  })
+  }, 10_000)
   await cluster.advance('10s')
   const watch = client.watch({ key: 'alive' })
   const ends = []
