@@ -138,7 +138,7 @@ test('many requests share a bounded number of sockets', async () => {
   const answers = Promise.all(requests)
   const timer = setInterval(() => {
     for (const socket of waiting.splice(0)) socket.write(ANSWER)
-  })
+  }, 5)
   expect((await answers).every(({ status }) => status === 200)).toBe(true)
   clearInterval(timer)
   expect(sockets).toBeLessThanOrEqual(64)

@@ -39,6 +39,7 @@ it('a child that dies is restarted, its store fails over, and no other process r
   await makesProgress(load)
   await load.stop()
   await cluster.waitFor('first', ({ nodes }) => nodes.length === 3 && nodes.every(({ pid }) => pid !== victim.pid))
+  await cluster.ready('first')
   expect(await load.contradictions([cluster.url(first, leader)])).toEqual([])
   expect(pidsOf({})).toEqual(expect.arrayContaining(others))
 })
