@@ -1,6 +1,6 @@
-// Runs the tests in consecutive groups: unit tests and simulations, mutation tests, and real clusters. Unit tests use every core,
-// because vitest's default of one fewer would halve a small machine. Cluster tests mostly wait, but only two files run
-// at a time, so that they do not delay each other's elections.
+// Runs the tests in consecutive groups: unit tests and simulations, mutation tests, and real clusters. Unit tests use
+// every core, because vitest's default of one fewer would halve a small machine. Cluster tests mostly wait, but only two
+// files run at a time, so that they do not delay each other's elections.
 //
 // The mode `quick` is `npm test`, `rest` is its complement, and any other mode runs everything. QUORATE_MUTATION=id
 // injects that bug into the sources, and QUORATE_RESULTS=file records the result of each test.
