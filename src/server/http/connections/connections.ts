@@ -135,7 +135,7 @@ export class ClientConnections {
     containServer(listener, this.#options.abort)
     await new Promise<void>((resolve, reject) => {
       listener.once('error', reject)
-      listener.listen({ host, port, backlog: HTTP_LIMITS.backlog }, resolve)
+      listener.listen({ host, port, exclusive: true, backlog: HTTP_LIMITS.backlog }, resolve)
     })
     listener.on('error', (error) => this.#onAcceptError(error))
     this.#listeners.push(listener)
