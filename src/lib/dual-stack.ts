@@ -5,10 +5,14 @@
 export const isIPv6Wildcard = (host: string): boolean => host.includes(':') && /^[0:]+$/.test(host)
 
 /**
- * Returns the `host` option for `listen`. With an empty host, Node.js listens on `::`, or on `0.0.0.0` if the system
- * has no IPv6. Fastify would replace an undefined host with `localhost`.
+ * Returns the options for every call of `listen`.
+ * - With an empty host, Node.js listens on `::`, or on `0.0.0.0` if the system has no IPv6. Fastify would replace an
+ *   undefined host with `localhost`.
+ * - Without `exclusive`, the workers of `node:cluster` share a port, even port 0. One address would then lead to several
+ *   independent nodes.
  */
-export const listenHost = (host: string): string => (isIPv6Wildcard(host) ? '' : host)
+export const listenOptions = (host: string, port: number) =>
+  ({ host: isIPv6Wildcard(host) ? '' : host, port, exclusive: true }) as const
 
 /** A socket on `::` reports the IPv4 address 10.0.0.1 as `::ffff:10.0.0.1`. This returns the IPv4 form. */
 export const unmapped = (address: string): string => address.replace(/^::ffff:(?=\d+\.)/i, '')

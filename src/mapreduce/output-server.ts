@@ -10,7 +10,7 @@ import { JobError } from './job-error.ts'
 import type { LocalOutputs } from './local-outputs.ts'
 import type { PoolState } from './pool-state.ts'
 import { endOf, runsOf, type SortedRun } from './run-file.ts'
-import { listenHost } from '../lib/dual-stack.ts'
+import { listenOptions } from '../lib/dual-stack.ts'
 
 export interface OutputListenAddress {
   readonly host: string
@@ -49,7 +49,7 @@ export async function serveOutputs(state: PoolState, listen: OutputListenAddress
     return reply.type('application/octet-stream').header('content-length', length).send(Readable.from(bytes))
   })
   try {
-    await app.listen({ host: listenHost(listen.host), port: listen.port })
+    await app.listen(listenOptions(listen.host, listen.port))
   } catch (error) {
     throw new JobError(`cannot start the server for map outputs: ${messageOf(error)}`)
   }

@@ -1,7 +1,7 @@
 // Derives a store's addresses from those of a machine, and checks whether they are free.
 import { createServer } from 'node:net'
 import { formatAddress, isLoopback, isWildcard, parseAddress, type Address } from '../server/config/addresses.ts'
-import { listenHost } from '../lib/dual-stack.ts'
+import { listenOptions } from '../lib/dual-stack.ts'
 
 const PORT_MAX = 65_535
 
@@ -35,6 +35,6 @@ export function portProblem({ host, port }: Address): Promise<string | undefined
     server.once('error', (error: NodeJS.ErrnoException) =>
       resolve(error.code === 'EADDRINUSE' ? `port ${port} is in use` : `port ${port} is unusable (${error.message})`),
     )
-    server.listen({ host: listenHost(host), port }, () => server.close(() => resolve(undefined)))
+    server.listen(listenOptions(host, port), () => server.close(() => resolve(undefined)))
   })
 }

@@ -8,7 +8,7 @@ import { sharedLookup, systemResolver } from '../transport/system-resolver.ts'
 import type { Address } from '../server/config/addresses.ts'
 import { respondTo, type CallRequest } from './calls.ts'
 import { requireTls } from './relay-tls.ts'
-import { listenHost } from '../lib/dual-stack.ts'
+import { listenOptions } from '../lib/dual-stack.ts'
 
 const CONNECT_TIMEOUT_MS = 1_000
 /** The last target gets more time, because all targets may only be slow. */
@@ -134,11 +134,10 @@ async function handle(request: RelayRequest): Promise<void> {
     const server = createServer({ ...SOCKET, pauseOnConnect: !requiresTls }, (client) => accept(listener, client))
     const listener: Listener = { server, targets: route.targets, turn: 0 }
     // A node always binds 127.0.0.1 for `localhost`, whereas the resolver may return only ::1.
-    const host = route.listen.host === 'localhost' ? '127.0.0.1' : listenHost(route.listen.host)
+    const host = route.listen.host === 'localhost' ? '127.0.0.1' : route.listen.host
+    const options = { ...listenOptions(host, route.listen.port), backlog: HTTP_LIMITS.backlog }
     // Later errors concern a single incoming connection, and the server keeps listening.
-    await new Promise<void>((resolve, reject) =>
-      server.on('error', reject).listen({ host, port: route.listen.port, backlog: HTTP_LIMITS.backlog }, resolve),
-    )
+    await new Promise<void>((resolve, reject) => server.on('error', reject).listen(options, resolve))
     listeners.set(id, listener)
   } else known.targets = route.targets
 }

@@ -7,7 +7,7 @@ import { track, type TransportEnvironment } from './environment.ts'
 import type { Channel } from './handshake-codec.ts'
 import { acceptSocket } from './encryption.ts'
 import { CalleeHandshake, unknownSecret } from './handshake.ts'
-import { hostAndPort, listenHost, unmapped } from '../lib/dual-stack.ts'
+import { hostAndPort, listenOptions, unmapped } from '../lib/dual-stack.ts'
 
 export interface InboundConnection {
   readonly connection: PeerConnection
@@ -52,7 +52,7 @@ export class PeerServer {
       const onError = (error: Error): void =>
         reject(new Error(`cannot listen for peers on ${hostAndPort(host, port)}: ${error.message}`, { cause: error }))
       this.#server.once('error', onError)
-      this.#server.listen({ host: listenHost(host), port }, () => {
+      this.#server.listen(listenOptions(host, port), () => {
         this.#server.off('error', onError)
         // An accept error, such as too many open files, does not stop the server.
         this.#server.on('error', (error) =>

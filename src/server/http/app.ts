@@ -31,7 +31,7 @@ import { RequestMeter, RequestRecord, type RequestObserver } from './responses/r
 import { StreamRegistry } from './connections/streams.ts'
 import { authorityOf } from './parsing/target.ts'
 import { routeOf } from './routes.ts'
-import { listenHost } from '../../lib/dual-stack.ts'
+import { listenOptions } from '../../lib/dual-stack.ts'
 
 export interface HttpAppOptions extends HttpServices {
   readonly node: NodeWithValues
@@ -202,8 +202,7 @@ async function listenOn(
   log: FastifyBaseLogger,
 ): Promise<void> {
   await server.listen({
-    host: host === 'localhost' ? '127.0.0.1' : listenHost(host),
-    port,
+    ...listenOptions(host === 'localhost' ? '127.0.0.1' : host, port),
     backlog: HTTP_LIMITS.backlog,
   })
   if (host !== 'localhost') return

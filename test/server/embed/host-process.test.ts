@@ -1,6 +1,8 @@
 // The library leaves its application's process alone: collector, allocator, globals, handlers and loader.
 import { execFile } from 'node:child_process'
+import { once } from 'node:events'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -50,6 +52,22 @@ test('no entry point changes anything process-wide, with every feature enabled',
     signal,
   })
   expect(JSON.parse(stdout)).toEqual(REGISTRIES)
+})
+
+test('the workers of node:cluster do not share the port of a node', async ({ signal }) => {
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-host-'))
+  onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
+  const probe = createServer()
+  await once(probe.listen(0, '127.0.0.1'), 'listening')
+  const peer = `127.0.0.1:${probe.address().port}`
+  await once(probe.close(), 'close')
+  const application = fileURLToPath(new URL('./cluster-mode-worker.mjs', import.meta.url))
+  const { stdout } = await run(process.execPath, [application, directory, peer], { signal })
+  const { first, anyPort, clientPort, peerPorts } = JSON.parse(stdout)
+  const inUse = { error: expect.stringContaining('EADDRINUSE') }
+  expect(new Set([first.port, anyPort.port, undefined]).size).toBe(3)
+  expect(clientPort).toEqual(inUse)
+  expect(peerPorts).toEqual([{}, inUse])
 })
 
 test('log lines that are buffered at exit are still written', async () => {
