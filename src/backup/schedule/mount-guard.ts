@@ -55,7 +55,7 @@ export class MountGuard {
   }
 
   async #expectedMounts(directory: string, remembered: string): Promise<ExpectedMount[]> {
-    const configured = await configuredMounts(this.#system)
+    const configured = await configuredMounts(this.#directory, this.#system)
     const expected: ExpectedMount[] = configured.map(({ point, file, subvolume }) => ({
       point,
       subvolume,

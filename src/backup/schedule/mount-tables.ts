@@ -1,6 +1,6 @@
 // Reads which drives a Linux system has mounted, and which it is configured to mount.
 import { promises as fs } from 'node:fs'
-import { join, relative } from 'node:path'
+import { isAbsolute, join, relative, resolve } from 'node:path'
 
 export interface MountFiles {
   readonly mounts: string
@@ -44,10 +44,8 @@ export const isWithin = (path: string, directory: string): boolean =>
   directory === '/' || `${path}/`.startsWith(`${directory}/`)
 
 /** Returns the mounts that a lookup of `path` crosses, outermost first. Empty if the system has no mount table. */
-export async function mountsAbove(path: string, { mounts }: MountFiles): Promise<VisibleMount[]> {
-  const rows = rowsOf(await textOf(mounts)).flatMap(([id = '', parent = '', device = '', root = '', point]) =>
-    point === undefined ? [] : [{ id, parent, device, root: unescapePath(root), point: unescapePath(point) }],
-  )
+export async function mountsAbove(path: string, system: MountFiles): Promise<VisibleMount[]> {
+  const rows = await mountRows(system)
   // Of two mounts with the same parent, the one with the shorter path hides the other.
   const above = rows.filter(({ point }) => isWithin(path, point)).toSorted((a, b) => a.point.length - b.point.length)
   const ids = new Set(rows.map(({ id }) => id))
@@ -66,23 +64,58 @@ export async function mountsAbove(path: string, { mounts }: MountFiles): Promise
   }))
 }
 
+const mountRows = async ({ mounts }: MountFiles): Promise<MountRow[]> =>
+  rowsOf(await textOf(mounts)).flatMap(([id = '', parent = '', device = '', root = '', point]) =>
+    point === undefined ? [] : [{ id, parent, device, root: unescapePath(root), point: unescapePath(point) }],
+  )
+
 const isSelfBind = ({ device, root, point }: MountRow, outer: MountRow | undefined): boolean =>
   device === outer?.device && root === join(outer.root, relative(outer.point, point))
 
-/** Returns the mounts that the system sets up when it boots. */
-export const configuredMounts = async ({ table, units }: MountFiles): Promise<ConfiguredMount[]> => [
-  ...(await tableMounts(table)),
-  ...(await unitMounts(units)),
-]
+/**
+ * Returns the mounts that the system sets up when it boots. Like `mount`, it follows symbolic links in their paths, but
+ * only on the drives that a lookup of `directory` enters. Any other drive could hang, or be mounted on demand.
+ */
+export async function configuredMounts(directory: string, system: MountFiles): Promise<ConfiguredMount[]> {
+  const entered = new Set<string>()
+  await followLinks(resolve(directory), (path) => {
+    entered.add(path)
+    return true
+  })
+  const points = new Set((await mountRows(system)).map(({ point }) => point))
+  const mayEnter = (path: string): boolean => entered.has(path) || !points.has(path)
+  const listed = [...(await tableMounts(system.table)), ...(await unitMounts(system.units))]
+  return Promise.all(listed.map(async (mount) => ({ ...mount, point: await followLinks(mount.point, mayEnter) })))
+}
+
+/** Linux follows no more links in one lookup. */
+const LINKS_MAX = 40
+
+/** Like `realpath`, but the path need not exist, and the part below a directory that may not be entered is kept. */
+async function followLinks(path: string, mayEnter: (path: string) => boolean): Promise<string> {
+  const names = path.split('/')
+  let resolved = '/'
+  for (let links = 0; names.length > 0 && links <= LINKS_MAX;) {
+    const next = join(resolved, names.shift()!)
+    if (!mayEnter(next)) return join(next, ...names)
+    const target = await fs.readlink(next).catch(() => undefined)
+    if (target === undefined) resolved = next
+    else {
+      links++
+      names.unshift(...target.split('/'))
+      if (isAbsolute(target)) resolved = '/'
+    }
+  }
+  return join(resolved, ...names)
+}
 
 async function tableMounts(file: string): Promise<ConfiguredMount[]> {
   return rowsOf(await textOf(file)).flatMap(([device = '#', point, , list = '']) => {
     const options = list.split(',')
-    if (device.startsWith('#') || point === undefined || device === point || options.includes('noauto')) return []
+    if (device.startsWith('#') || point?.startsWith('/') !== true || device === point || options.includes('noauto'))
+      return []
     const subvolume = options.find((option) => option.startsWith('subvol='))?.replace(/^subvol=\/?/, '/')
-    return [
-      { point: unescapePath(point).replace(/(?<=.)\/$/, ''), file, subvolume: subvolume && unescapePath(subvolume) },
-    ]
+    return [{ point: unescapePath(point), file, subvolume: subvolume && unescapePath(subvolume) }]
   })
 }
 

@@ -57,6 +57,46 @@ it('detects an unmounted drive that was mounted earlier, even after a restart', 
   await new MountGuard(folder, undefined, system).check()
 })
 
+it.each([
+  ['a link to the mount point', 'link', { link: 'my nas' }],
+  ['a link above the mount point', 'mnt/my nas', { mnt: '.' }],
+  ['a chain of relative and absolute links', 'a/my nas/', { a: 'b/..', b: '^/my nas' }],
+])('follows %s in fstab and in units', async (_, listed, links) => {
+  const { root, folder, system, mount } = machine()
+  for (const [name, target] of Object.entries(links)) symlinkSync(target.replace('^', root), join(root, name))
+  const point = `${root}/${listed}`
+  const check = (directory) => new MountGuard(join(directory, 'quorate'), undefined, system).check()
+  const expectGuarded = async () => {
+    for (const directory of [point, folder]) {
+      mount(false)
+      await expect(check(directory)).rejects.toMatchObject(unmounted)
+      mount(true)
+      await check(directory)
+    }
+  }
+  writeFileSync(system.table, `server:/a ${point.replaceAll(' ', String.raw`\040`)} nfs4 defaults 0 0\n`)
+  await expectGuarded()
+  rmSync(system.table)
+  const unit = join(point, '.')
+    .slice(1)
+    .replaceAll('-', String.raw`\x2d`)
+    .replaceAll('/', '-')
+  mkdirSync(join(system.units, 'remote-fs.target.wants'), { recursive: true })
+  writeFileSync(join(system.units, 'remote-fs.target.wants', `${unit}.mount`), '')
+  await expectGuarded()
+})
+
+it('reads links only on the drives that lead to the directory, and survives a loop', async () => {
+  const { root, folder, system, mounts } = machine()
+  mkdirSync(join(root, 'other'))
+  symlinkSync(folder, join(root, 'other/nas'))
+  symlinkSync('loop', join(root, 'loop'))
+  mounts('30 22 0:50 / ^/other')
+  writeFileSync(system.table, `a:/a ${root}/other/nas nfs4 defaults\nb:/b ${root}/loop nfs4 defaults\n`)
+  await new MountGuard(folder, undefined, system).check()
+  await expect(new MountGuard(join(root, 'other/nas'), undefined, system).check()).rejects.toMatchObject(unmounted)
+})
+
 it('assumes that the drive is mounted if the system has no mount table', async () => {
   const { folder, system, table } = machine()
   rmSync(system.mounts)
