@@ -21,7 +21,8 @@ const tooMany = (what: string, remedy: string): Limit => ({
 })
 
 const SPREAD = 'spread the clients over more nodes'
-const MORE_MEMORY = 'give the nodes more memory'
+/** A node reads its memory limit only when it starts. */
+const MORE_MEMORY = 'restart the nodes with more memory'
 
 export const OVERLOAD_LIMITS = {
   // ------------------------------------------------------------------------------------------------------------ a node
@@ -54,19 +55,17 @@ export const OVERLOAD_LIMITS = {
   'container-memory': {
     what: 'large requests while memory is short',
     detail:
-      'This node is close to the memory limit of its container. Retry later or on another node, or raise the limit.',
+      'This node is close to the memory limit of its container. Retry later or on another node, or raise the limit and restart the node.',
     remedy: MORE_MEMORY,
   },
   'long-keys': {
     what: 'long keys while memory is short',
-    detail:
-      'A node is close to its memory limit, and cannot store keys longer than 512 bytes. Retry later, or give the nodes more memory.',
+    detail: `A node is close to its memory limit, and cannot store keys longer than 512 bytes. Retry later, or ${MORE_MEMORY}.`,
     remedy: MORE_MEMORY,
   },
   'table-memory': {
     what: 'memory for leases, locks and sessions',
-    detail:
-      'The store has too many leases, locks or sessions for the memory of its nodes. Retry later, or give the nodes more memory.',
+    detail: `The store has too many leases, locks or sessions for the memory of its nodes. Retry later, or ${MORE_MEMORY}.`,
     remedy: `use fewer leases and keys with a TTL, or ${MORE_MEMORY}`,
   },
 

@@ -44,7 +44,7 @@ export const shuttingDown = (outcome: Outcome = 'not-applied'): QuorateError =>
 export const tablesFull = (what: string): QuorateError =>
   overloaded(
     'table-memory',
-    `The store has too many ${what} for the memory of its nodes. Retry later, or give the nodes more memory.`,
+    `The store has too many ${what} for the memory of its nodes. Retry later, or restart the nodes with more memory.`,
   )
 
 export const stateUnreadable = (cause?: unknown): QuorateError =>
