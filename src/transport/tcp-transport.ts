@@ -26,6 +26,7 @@ import { checkIdentity, type VersionRange } from './handshake-codec.ts'
 import { PROTOCOL_VERSIONS } from './handshake.ts'
 import { TRANSPORT_LIMITS, type TransportLimits } from './limits.ts'
 import { rejectFrame } from './link-codec.ts'
+import { loopbackWarnings, resolveMembers } from './loopback-peers.ts'
 import { introduce, fence } from './discovery.ts'
 import { decodeMessage } from './message-codec.ts'
 import { PeerServer, type InboundConnection, type ListenAddress } from './peer-server.ts'
@@ -112,11 +113,16 @@ export class TcpTransport implements PeerTransport {
     this.#started = { environment, server, peers: new Map() }
     const listening = server.listen(this.#options.listen)
     // If the listening address is a host name too, the lookups run concurrently.
-    for (const { peer } of this.#members.values()) void environment.resolver.prepare(parseAddress(peer).host)
+    const resolving = resolveMembers(environment.resolver, [...this.#members.values()])
     await listening
     // `close` was called while `listen` was resolving the host name, so it could not close the server.
     if (this.#isClosed) return server.close()
     this.setMembers([...this.#members.values()])
+    const own = { listen: this.#options.listen, bound: this.address.host, peer: this.#options.self.peer }
+    void resolving.then((members) => {
+      if (this.#isClosed) return
+      for (const warning of loopbackWarnings(own, members)) environment.logger.warn({}, warning)
+    })
   }
 
   setMembers(members: readonly MemberInfo[]): void {
