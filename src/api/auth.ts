@@ -166,7 +166,8 @@ function checkChange(value: unknown): AuthChange {
       return { kind, name, account: account === null ? null : checkAccount(account) }
     }
     case 'token':
-      check(isHexId(id), `invalid token id: ${JSON.stringify(id)}`)
+      // The value is not quoted, because it may be the token.
+      check(isHexId(id), 'invalid token id: expected the 16 hexadecimal digits of the id, not the token itself')
       return { kind, id, token: token === null ? null : checkToken(token) }
     default:
       throw new DecodeError(`unknown kind of change: ${JSON.stringify(kind)}`)

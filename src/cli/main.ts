@@ -6,6 +6,7 @@ import { registerBackupCommands } from './backup/backup-commands.ts'
 import { registerDataCommands } from './data-commands.ts'
 import { registerDev } from './dev/dev.ts'
 import { withPathParsers } from './shared/data-options.ts'
+import { formatUsageErrors } from './shared/usage-errors.ts'
 import { exitWithNpmShell } from './npm-shell.ts'
 import { registerMapReduce } from './mapreduce/mapreduce-commands.ts'
 import { registerServe } from './serve/serve.ts'
@@ -59,24 +60,13 @@ function wantsJson(argv: readonly string[]): boolean {
   return argv.slice(0, end < 0 ? argv.length : end).includes('--json')
 }
 
-function writeErrorJson(text: string, write: (text: string) => void): void {
-  const message = text.trim().replace(/^error: /, '')
-  write(`${JSON.stringify({ error: { code: 'BAD_PARAMETER', message, outcome: 'not-applied', retryable: false } })}\n`)
-}
-
-/** Reports usage errors as a JSON object, like all other errors under --json. */
-export function reportAsJson(command: Command): void {
-  command.configureOutput({ outputError: writeErrorJson }).showHelpAfterError(false)
-  command.commands.forEach(reportAsJson)
-}
-
 /** Runs the command in `argv`, which excludes the Node.js executable and the script. Sets `process.exitCode`. */
 export async function main(argv: readonly string[]): Promise<void> {
   // When running from source, the TypeScript loader already maps stack traces.
   if (!import.meta.filename.endsWith('.ts')) enableSourceMaps()
   exitWithNpmShell()
   const program = buildProgram()
-  if (wantsJson(argv)) reportAsJson(program)
+  formatUsageErrors(program, wantsJson(argv))
   // Without a listener, `quorate --help | head -1` could end with a stack trace. Data commands report write errors
   // themselves.
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {

@@ -5,6 +5,7 @@ import type { CommandResult } from '../api/command-results.ts'
 import { isCoordination } from '../api/operations/table.ts'
 import { present } from '../lib/assert.ts'
 import type { Prng } from '../lib/prng.ts'
+import { withoutSecrets } from '../lib/secrets.ts'
 import { TransientSet } from '../lib/transient.ts'
 import { ResponseError } from './connection/responses.ts'
 import { batchRequest, checkCommand, parseCommandOutcomes, failureOfItem } from './calls/batch-request.ts'
@@ -312,7 +313,10 @@ export class ClientCore implements CallHost {
     const url = endpointUrl(text)
     const endpoint = this.context.endpoints.all.find((candidate) => candidate.url === url)
     if (endpoint === undefined)
-      throw argumentError('BAD_PARAMETER', `${text} is not an endpoint of this client; see client.endpoints`)
+      throw argumentError(
+        'BAD_PARAMETER',
+        `${withoutSecrets(text)} is not an endpoint of this client; see client.endpoints`,
+      )
     return endpoint
   }
 }

@@ -3,11 +3,11 @@ import { Readable } from 'node:stream'
 import { Command, CommanderError } from 'commander'
 import { registerBackupCommands } from '../../src/cli/backup/backup-commands.ts'
 import { registerDataCommands } from '../../src/cli/data-commands.ts'
-import { reportAsJson } from '../../src/cli/main.ts'
 import { registerMapReduce } from '../../src/cli/mapreduce/mapreduce-commands.ts'
 import type { DataIo, OutputStream } from '../../src/cli/shared/data-io.ts'
 import { withPathParsers } from '../../src/cli/shared/data-options.ts'
 import type { StopSignal } from '../../src/cli/shared/signals.ts'
+import { formatUsageErrors } from '../../src/cli/shared/usage-errors.ts'
 
 export interface Run {
   readonly stdout: Buffer
@@ -67,7 +67,7 @@ export async function run(args: readonly string[], options: RunOptions = {}): Pr
   }
   try {
     const program = programFor(io, (text) => (stderr += text))
-    if (args.includes('--json')) reportAsJson(program)
+    formatUsageErrors(program, args.includes('--json'))
     await program.parseAsync([...args], { from: 'user' })
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error

@@ -1,8 +1,9 @@
 // Tests the help output, and that invalid usage is explained and exits with 2.
 import { CommanderError, type Command } from 'commander'
 import { describe, expect, it } from 'vitest'
-import { buildProgram, reportAsJson } from '../../src/cli/main.ts'
+import { buildProgram } from '../../src/cli/main.ts'
 import { SETTING_NAMES } from '../../src/server/config/settings.ts'
+import { formatUsageErrors } from '../../src/cli/shared/usage-errors.ts'
 
 interface Run {
   readonly output: string
@@ -82,7 +83,7 @@ describe('invalid usage', () => {
 
   it('is reported as one JSON object with --json', async () => {
     const program = buildProgram()
-    reportAsJson(program)
+    formatUsageErrors(program, true)
     let output = ''
     const put = program.commands.find((command) => command.name() === 'put')
     put!.configureOutput({ writeErr: (text) => (output += text) })

@@ -1,4 +1,5 @@
 // Selects the service that issues temporary credentials for a role, from the standard AWS variables. It does no I/O.
+import { withoutSecrets } from '../../lib/secrets.ts'
 import { ArchiveError } from '../format/errors.ts'
 import { awsDomain } from './s3-address.ts'
 
@@ -54,7 +55,9 @@ function stsUrl(variable: ReadVariable, bucketRegion: string): string {
   const region = variable('AWS_REGION', 'AWS_DEFAULT_REGION') ?? bucketRegion
   const url = variable('AWS_ENDPOINT_URL_STS', 'AWS_ENDPOINT_URL') ?? `https://sts.${region}.${awsDomain(region)}`
   if (isWebUrl(url)) return url
-  throw invalid(`the STS endpoint ${url} must be a URL such as https://sts.example.com; set AWS_ENDPOINT_URL_STS`)
+  throw invalid(
+    `the STS endpoint ${withoutSecrets(url)} must be a URL such as https://sts.example.com; set AWS_ENDPOINT_URL_STS`,
+  )
 }
 
 /** The path identifies the task to the agent, so no message may contain it. */

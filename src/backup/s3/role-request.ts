@@ -1,6 +1,7 @@
 // Requests temporary credentials from their issuer. No error contains a token or any part of the credentials.
-import { promises as fs } from 'node:fs'
 import { messageOf } from '../../lib/errors.ts'
+import { withoutToken } from '../../lib/secrets.ts'
+import { readSecretFile } from '../../secret-files.ts'
 import { ArchiveError } from '../format/errors.ts'
 import { request } from './http-request.ts'
 import type { RoleIssuer } from './role-issuer.ts'
@@ -14,6 +15,14 @@ export interface IssuedCredentials {
 }
 
 const REASON_LENGTH_MAX = 300
+/** The agent of EKS Pod Identity reports a denial with status 400, which it also uses for transient failures. */
+const DENIAL = /AccessDenied|does not have permissions/
+
+const DENIAL_ADVICE: Readonly<Record<RoleIssuer['kind'], string>> = {
+  'web identity': "check the role's trust policy",
+  container:
+    "check the role's trust policy. On EKS, it must allow sts:AssumeRole and sts:TagSession for pods.eks.amazonaws.com",
+}
 
 /** Rejects with NO_KEYS if a retry may succeed, and with PLACE_FAILED if the issuer denies access. */
 export async function requestCredentials(issuer: RoleIssuer, signal?: AbortSignal): Promise<IssuedCredentials> {
@@ -22,13 +31,13 @@ export async function requestCredentials(issuer: RoleIssuer, signal?: AbortSigna
     const token = await readToken(issuer)
     const response = await send(issuer, token, signal)
     if (response.status === 200) return credentialsOf(response)
-    isDenied = response.status === 403
+    isDenied = response.status === 403 || (response.status === 400 && DENIAL.test(response.body.toString()))
     throw new Error(rejectionOf(response, token))
   } catch (error) {
     const role = issuer.kind === 'web identity' ? ` for ${issuer.roleArn}` : ''
     // If all addresses of a host fail, the error has only a code.
     const reason = messageOf(error) || (error as NodeJS.ErrnoException).code
-    const advice = isDenied ? "; check the role's trust policy" : ''
+    const advice = isDenied ? `; ${DENIAL_ADVICE[issuer.kind]}` : ''
     throw new ArchiveError(
       isDenied ? 'PLACE_FAILED' : 'NO_KEYS',
       `cannot get ${issuer.kind} credentials${role} from ${new URL(issuer.url).origin}: ${reason}${advice}`,
@@ -40,10 +49,13 @@ export async function requestCredentials(issuer: RoleIssuer, signal?: AbortSigna
 /** The file is read for every request, because the platform rotates the token. */
 async function readToken(issuer: RoleIssuer): Promise<string | undefined> {
   if (issuer.tokenFile === undefined) return issuer.kind === 'container' ? issuer.token : undefined
-  const token = (await fs.readFile(issuer.tokenFile, 'utf8')).trim()
+  const token = (await readSecretFile(issuer.tokenFile).catch(unreadableToken)).toString().trim()
   if (token === '') throw new Error(`the token file ${issuer.tokenFile} is empty`)
   return token
 }
+
+const unreadableToken = (error: unknown): Promise<never> =>
+  Promise.reject(new Error(`the token file cannot be read: ${messageOf(error)}`))
 
 async function send(issuer: RoleIssuer, token: string | undefined, signal?: AbortSignal): Promise<S3Response> {
   const call =
@@ -95,13 +107,10 @@ function credentialsOf(response: S3Response): IssuedCredentials {
   return { keys: { ...keys, sessionToken }, lifetimeMs }
 }
 
-/** An issuer or a proxy may quote the request, so the token is removed. */
 function rejectionOf({ status, body }: S3Response, token: string | undefined): string {
   const text = body.toString().trim()
   const fields = [fieldOf(text, 'Code', 'code'), fieldOf(text, 'Message', 'message')]
   const plain = /^[<{]/.test(text) ? undefined : text.split('\n')[0]
-  let reason = [`status ${status}`, ...fields, plain].filter(Boolean).join(', ')
-  for (const secret of token === undefined ? [] : [token, encodeURIComponent(token)])
-    reason = reason.replaceAll(secret, '[token]')
-  return reason.slice(0, REASON_LENGTH_MAX)
+  const reason = [`status ${status}`, ...fields, plain].filter(Boolean).join(', ')
+  return withoutToken(reason, token).slice(0, REASON_LENGTH_MAX)
 }

@@ -1,4 +1,5 @@
 // Resolves the URL of a bucket, in path style or virtual-hosted style, and follows redirects.
+import { withoutSecrets } from '../../lib/secrets.ts'
 import { ArchiveError } from '../format/errors.ts'
 import { regionOf, textsOf, type S3Response } from './s3-response.ts'
 
@@ -17,7 +18,7 @@ export function parseBucketUrl(url: string): { readonly bucket: string; readonly
   if (bucket === undefined)
     throw new ArchiveError(
       'BAD_PLACE',
-      `${url} must be s3://BUCKET or s3://BUCKET/PREFIX. A bucket name consists of at least 3 letters, digits, dots, hyphens or underscores`,
+      `${withoutSecrets(url)} must be s3://BUCKET or s3://BUCKET/PREFIX. A bucket name consists of at least 3 letters, digits, dots, hyphens or underscores`,
     )
   return { bucket, prefix: prefix === '' ? '' : `${prefix.replace(/\/+$/, '')}/` }
 }
@@ -34,7 +35,10 @@ export const awsDomain = (region: string): string => PARTITION_DOMAINS[region.sp
 export function bucketAddress(bucket: string, region: string, endpoint: string | undefined): BucketAddress {
   if (endpoint === undefined) return { url: `https://s3.${region}.${awsDomain(region)}/${bucket}`, region }
   if (!/^https?:\/\//.test(endpoint) || !URL.canParse(endpoint))
-    throw new ArchiveError('BAD_PLACE', `the endpoint ${endpoint} must be a URL such as https://s3.example.com`)
+    throw new ArchiveError(
+      'BAD_PLACE',
+      `the endpoint ${withoutSecrets(endpoint)} must be a URL such as https://s3.example.com`,
+    )
   const url = endpoint.replace(/\/+$/, '')
   const isOfBucket = new URL(url).hostname.startsWith(`${bucket.toLowerCase()}.`) || url.endsWith(`/${bucket}`)
   return { url: isOfBucket ? url : `${url}/${bucket}`, region }

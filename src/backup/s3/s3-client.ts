@@ -2,6 +2,7 @@
 // the bucket's address, the server's time, and required server-side encryption.
 import { createHash } from 'node:crypto'
 import { AwsV4Signer } from 'aws4fetch'
+import { withoutToken } from '../../lib/secrets.ts'
 import { ArchiveError } from '../format/errors.ts'
 import { sleep } from '../../lib/timers.ts'
 import { systemClock } from '../../system-clock.ts'
@@ -146,7 +147,14 @@ export class S3Client {
 
   async #keys(rejected?: S3Credentials): Promise<S3Credentials> {
     const { keys } = this.#options
-    return typeof keys === 'function' ? keys(rejected) : keys
+    const found = typeof keys === 'function' ? await keys(rejected) : keys
+    // The error for an invalid header value would quote it.
+    if (!/^[ -~]*$/.test(found.accessKeyId + (found.sessionToken ?? '')))
+      throw new ArchiveError(
+        'NO_KEYS',
+        'the S3 access key id and session token must each be one line of ASCII characters',
+      )
+    return found
   }
 
   async #send(
@@ -184,7 +192,9 @@ export class S3Client {
       throw certificateError(error, url.origin) ?? error
     })
     const { statusCode: status, headers } = response
-    return { sent, response: { status, headers, body: Buffer.from(await response.body.arrayBuffer()) } }
+    const bytes = Buffer.from(await response.body.arrayBuffer())
+    const content = status < 400 ? bytes : Buffer.from(withoutToken(bytes.toString(), sent.keys.sessionToken))
+    return { sent, response: { status, headers, body: content } }
   }
 
   #warnOfClockSkew(response: S3Response): void {

@@ -1,6 +1,6 @@
 // Reads credentials from the standard AWS environment variables or credentials file.
-import { promises as fs } from 'node:fs'
 import { join } from 'node:path'
+import { isEvidentPath, readSecretFile } from '../../secret-files.ts'
 import { ArchiveError } from '../format/errors.ts'
 import type { S3Credentials } from './s3-client.ts'
 
@@ -21,14 +21,16 @@ export async function staticCredentials(env: Environment): Promise<S3Credentials
   const given = ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY', 'AWS_SESSION_TOKEN'].map((name) => env[name]?.trim())
   const keys = complete(given[0], given[1], given[2])
   if (keys !== undefined) return keys
-  const file = env['AWS_SHARED_CREDENTIALS_FILE'] || join(env['HOME'] || '/', '.aws', 'credentials')
+  const named = env['AWS_SHARED_CREDENTIALS_FILE']
+  const file = named || join(env['HOME'] || '/', '.aws', 'credentials')
   const profile = env['AWS_PROFILE'] || 'default'
   let text: string
   try {
-    text = await fs.readFile(file, 'utf8')
+    text = (await readSecretFile(file)).toString()
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException
-    if (code === 'ENOENT') return notFound(file, 'does not exist')
+    const shown = file !== named || isEvidentPath(file) ? file : 'the file named by AWS_SHARED_CREDENTIALS_FILE'
+    if (code === 'ENOENT') return notFound(shown, 'does not exist')
     return new ArchiveError('NO_KEYS', `the S3 credentials file cannot be read: ${message}`, { cause: error })
   }
   return parseCredentials(text, profile) ?? notFound(file, `has no credentials for the profile ${profile}`)

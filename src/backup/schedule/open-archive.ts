@@ -1,5 +1,7 @@
 // Opens an archive from settings or command-line arguments.
-import { promises as fs } from 'node:fs'
+import { messageOf } from '../../lib/errors.ts'
+import { hasCredentials, withoutSecrets } from '../../lib/secrets.ts'
+import { readSecretFile } from '../../secret-files.ts'
 import { ArchiveError } from '../format/errors.ts'
 import { Archive } from './archive.ts'
 import { DirectoryBackend } from './directory-backend.ts'
@@ -27,6 +29,11 @@ export const isBucket = (backend: string): boolean => backend.startsWith('s3://'
 
 export async function openArchive(options: OpenArchiveOptions): Promise<Archive> {
   const { to, keyFile, signal, writer = '', driveFile } = options
+  if (hasCredentials(to))
+    throw new ArchiveError(
+      'BAD_PLACE',
+      `${withoutSecrets(to)} must be a directory or s3://BUCKET/PREFIX, without credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY instead`,
+    )
   const directory = (): ArchiveBackend =>
     signal === undefined ? new DirectoryBackend(to) : new SubprocessBackend(to, { signal, writer, driveFile })
   const backend = isBucket(to) ? await bucketBackend(options) : directory()
@@ -45,7 +52,12 @@ export const readKeyFiles = (files: OpenArchiveOptions['keyFile']): Promise<Buff
   Promise.all([files ?? []].flat().map(readKeyFile))
 
 async function readKeyFile(file: string): Promise<Buffer> {
-  const key = await fs.readFile(file)
+  const key = await readSecretFile(file).catch((error: unknown) => {
+    const { code } = error as NodeJS.ErrnoException
+    throw Object.assign(new Error(`the backup key file cannot be read: ${messageOf(error)}`, { cause: error }), {
+      code,
+    })
+  })
   if (key.length >= KEY_BYTES_MIN) return key
   throw new ArchiveError(
     'BAD_KEY',

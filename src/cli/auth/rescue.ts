@@ -1,7 +1,7 @@
 // `quorate auth rescue`: creates an admin token, authenticating with the peer secret. Only the token's hash is sent to
 // the node.
 import { randomBytes } from 'node:crypto'
-import { readFileSync } from 'node:fs'
+import { readSecretFileSync } from '../../secret-files.ts'
 import { systemClock } from '../../system-clock.ts'
 import { messageOf } from '../../lib/errors.ts'
 import { credentialsOf, newToken } from '../../server/http/parsing/credentials.ts'
@@ -65,7 +65,7 @@ const peerOf = (peer: string, offset: number): string =>
   peer.replace(/(?<=:)\d+$/, (port) => `${Number(port) + offset}`)
 
 function readSecret(file: string): string {
-  const secret = readFileSync(file, 'utf8').trim()
+  const secret = readSecretFileSync(file).toString().trim()
   if (secret === '') throw new Error(`${file} is empty; it must contain the peer secret`)
   return secret
 }

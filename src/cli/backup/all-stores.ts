@@ -3,11 +3,13 @@ import { promises as fs } from 'node:fs'
 import { join } from 'node:path'
 import { MAIN_STORE, withoutShard } from '../../api/stores.ts'
 import { isBucket } from '../../backup/schedule/open-archive.ts'
+import { messageOf } from '../../lib/errors.ts'
+import { secretFileError } from '../../secret-files.ts'
 import type { DataIo } from '../shared/data-io.ts'
 import { storeNames } from '../shared/omitted-stores.ts'
 import { CommandFailure, EXIT } from '../shared/output.ts'
 import { runCommand } from '../shared/run-command.ts'
-import { backup, toCommandFailure, type BackupOptions } from './backup.ts'
+import { backup, type BackupOptions } from './backup.ts'
 
 /** A store that fails does not keep the others from being saved. The exit code is that of the first failure. */
 export const backupAllStores = (io: DataIo, target: string, options: BackupOptions): Promise<void> =>
@@ -38,7 +40,14 @@ export const backupAllStores = (io: DataIo, target: string, options: BackupOptio
 /** A store without a file in --store-tokens gets the command's own token. Shards can share the file of their store. */
 async function findTokens({ storeTokens, tokenFile }: BackupOptions): Promise<(store: string) => string | undefined> {
   if (storeTokens === undefined) return () => tokenFile
-  const files = await fs.readdir(storeTokens).catch((error: unknown) => Promise.reject(toCommandFailure(error)))
+  const files = await fs.readdir(storeTokens).catch((error: unknown) => {
+    const reason = messageOf(secretFileError(storeTokens, error))
+    throw new CommandFailure(
+      (error as NodeJS.ErrnoException).code!,
+      EXIT.notApplied,
+      `--store-tokens cannot be read: ${reason}`,
+    )
+  })
   return (store) => {
     const file = [`${store}.token`, `${withoutShard(store)}.token`].find((name) => files.includes(name))
     return file === undefined || store === MAIN_STORE ? tokenFile : join(storeTokens, file)

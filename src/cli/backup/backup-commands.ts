@@ -2,6 +2,7 @@
 import { Option, type Command } from 'commander'
 import { processIo, type DataIo } from '../shared/data-io.ts'
 import { storeName, withCommonOptions, withConnectionOptions } from '../shared/data-options.ts'
+import { location } from '../shared/usage-errors.ts'
 import type { ArchiveCommandOptions } from './archive.ts'
 import type { BackupOptions } from './backup.ts'
 import type { RecoverOptions } from './recover.ts'
@@ -66,7 +67,7 @@ export function registerBackupCommands(program: Command, io: DataIo = processIo(
     .description('Saves the entire state of one store, by default main, or of all stores.')
   const create = command
     .command('create', { isDefault: true, hidden: true })
-    .argument('<TARGET>', 'a file, a directory, s3://BUCKET/PREFIX, or - for standard output')
+    .argument('<TARGET>', 'a file, a directory, s3://BUCKET/PREFIX, or - for standard output', location)
     .option('--key-file <FILE>', 'encrypt the backup with the key in this file')
     .addOption(
       new Option(
@@ -90,7 +91,7 @@ export function registerBackupCommands(program: Command, io: DataIo = processIo(
     .description(
       'Lists the scheduled backups in a directory or bucket, and the latest point that can be restored. It needs no key. To find corruption, use verify.',
     )
-    .argument('<PLACE>', 'the directory or bucket given to quorate serve --backup-to')
+    .argument('<PLACE>', 'the directory or bucket given to quorate serve --backup-to', location)
     .option('--store <NAME>', 'list the backups of this store, with all its shards (default: main)', storeName)
     .addOption(keyFilesOption('accepted as by verify and restore, but not needed'))
     .option('--json', 'print one JSON object')
@@ -103,7 +104,11 @@ export function registerBackupCommands(program: Command, io: DataIo = processIo(
     .description(
       'Verifies the checksums of a backup file, or of all scheduled backups in a directory or bucket, and restores the latest state into a temporary directory.',
     )
-    .argument('<SOURCE>', 'a backup file, which may be gzipped, or a directory or bucket of scheduled backups')
+    .argument(
+      '<SOURCE>',
+      'a backup file, which may be gzipped, or a directory or bucket of scheduled backups',
+      location,
+    )
     .option('--store <NAME>', 'verify the backups of this store, with all its shards (default: main)', storeName)
     .addOption(
       new Option('--all-stores', 'verify the scheduled backups of every store; conflicts with --store').conflicts(
@@ -170,6 +175,7 @@ function registerRestore(program: Command, io: DataIo): void {
     .argument(
       '<SOURCE>',
       'a backup file, a directory or bucket of scheduled backups, or the data directory of a stopped node',
+      location,
     )
     .requiredOption('--data-dir <DIR>', 'the new data directory; must be empty or not exist, except with --store')
     .requiredOption('--name <NAME>', 'the name of the node that will use it')

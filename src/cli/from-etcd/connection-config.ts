@@ -1,5 +1,5 @@
 // Builds the etcd connection settings from the command's options, and explains connection errors in terms of its flags.
-import { readFileSync } from 'node:fs'
+import { readSecretFileSync } from '../../secret-files.ts'
 import { messageOf } from '../../lib/errors.ts'
 import { adviceByCode } from '../../client/connection/tls-advice.ts'
 import { CommandFailure, EXIT } from '../shared/output.ts'
@@ -60,14 +60,14 @@ function userOf({ etcdUser, etcdPasswordFile }: EtcdOptions): EtcdUser | undefin
   if (variable !== undefined && variable !== '') return { name: etcdUser, password: variable }
   const colon = etcdUser.indexOf(':')
   if (colon < 0)
-    throw usageError(`the password of ${etcdUser} is missing; set --etcd-password-file or ETCDCTL_PASSWORD`)
+    throw usageError('the password of --etcd-user is missing; set --etcd-password-file or ETCDCTL_PASSWORD')
   return { name: etcdUser.slice(0, colon), password: etcdUser.slice(colon + 1) }
 }
 
 /** Strips byte order marks, because OpenSSL silently ignores a certificate that follows one. */
 function contentOf(path: string, flag: string): string {
   try {
-    return readFileSync(path, 'utf8').replaceAll('\ufeff', '')
+    return readSecretFileSync(path).toString().replaceAll('\ufeff', '')
   } catch (error) {
     throw usageError(`${flag} cannot be read: ${messageOf(error)}`)
   }

@@ -13,6 +13,7 @@ import {
 import { withEtcdOptions, type EtcdOptions } from '../from-etcd/etcd-options.ts'
 import type { ExportOptions } from './export.ts'
 import type { ImportOptions } from './import.ts'
+import { location } from '../shared/usage-errors.ts'
 
 const EXPORT_HELP = `
 Without a range, all keys are exported. Each line is one JSON entry, and the last line is the trailer
@@ -52,7 +53,7 @@ export function registerImport(program: Command, io: DataIo): void {
     .command('import')
     .summary('import keys from a file or a running etcd')
     .description('Imports keys from a file or from a running etcd.')
-    .argument('[FILE]', 'the file to import, or - to read standard input')
+    .argument('[FILE]', 'the file to import, or - to read standard input', location)
     .addOption(ifAbsentOption())
     .addOption(new Option('--prefix <TEXT>', 'import only keys with this prefix').conflicts('fromPrefix'))
     .option('--from-prefix <TEXT>', 'import only keys with this prefix, and replace it with --to-prefix')

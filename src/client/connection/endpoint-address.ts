@@ -1,4 +1,5 @@
 // Parses the base URLs of nodes. A URL may include the path under which a gateway serves the HTTP API.
+import { withoutSecrets } from '../../lib/secrets.ts'
 import { argumentError } from '../errors/client-error.ts'
 
 /** Normalizes the `endpoints` option. Throws a ClientError that names the first invalid URL. */
@@ -6,10 +7,13 @@ export function parseEndpoints(endpoints: string | readonly string[]): string[] 
   const texts = typeof endpoints === 'string' ? endpoints.split(',') : endpoints
   if (!Array.isArray(texts) || texts.length === 0)
     throw argumentError('BAD_PARAMETER', 'the option endpoints needs at least one URL, such as http://127.0.0.1:7700')
-  const urls = texts.map((text: string) => {
+  const urls = texts.map((text: string, index) => {
     const read = readEndpoint(text)
     if ('url' in read) return read.url
-    throw argumentError('BAD_PARAMETER', `${JSON.stringify(text)} is not an endpoint: ${read.fault}`)
+    // A password may contain commas, so the text may be the start of one.
+    const rest = texts.slice(index).join(',')
+    const [shown, fault] = rest.includes('@') ? [rest, HAS_CREDENTIALS] : [String(text), read.fault]
+    throw argumentError('BAD_PARAMETER', `${JSON.stringify(withoutSecrets(shown))} is not an endpoint: ${fault}`)
   })
   return [...new Set(urls)]
 }
@@ -36,6 +40,7 @@ export function withPortOffset(url: string, offset: number): string {
 
 const PORT_MAX = 65_535
 const EXPECTED = 'expected a URL such as http://127.0.0.1:7700'
+const HAS_CREDENTIALS = `it contains a user name or password; ${EXPECTED}`
 /** Matches `host:port` without a scheme. `URL` would parse `localhost:` as the scheme. */
 const HOST_AND_PORT = /^(?:[\w.-]+|\[[\da-f:.]+\]):\d+(?:\/|$)/i
 
@@ -45,7 +50,7 @@ function readEndpoint(text: string): { readonly url: string } | { readonly fault
   if (!URL.canParse(trimmed)) return { fault: EXPECTED }
   const url = new URL(trimmed)
   if (url.protocol !== 'http:' && url.protocol !== 'https:') return { fault: EXPECTED }
-  if (url.username !== '' || url.password !== '') return { fault: `it contains a user name or password; ${EXPECTED}` }
+  if (url.username !== '' || url.password !== '') return { fault: HAS_CREDENTIALS }
   // `URL` drops a trailing ? or #, so check the original text.
   if (/[?#]/.test(trimmed)) return { fault: `it contains ? or #; ${EXPECTED}` }
   return { url: url.origin + url.pathname.replace(/\/+$/, '') }

@@ -1,7 +1,7 @@
 // Adds the bearer token to requests. A token file is reloaded periodically, and immediately when a node rejects the
 // token, so that the token can be rotated without a restart.
-import { readFileSync } from 'node:fs'
 import { messageOf } from '../../lib/errors.ts'
+import { readSecretFileSync } from '../../secret-files.ts'
 import { argumentError } from '../errors/client-error.ts'
 import type { ClientOptions } from '../options/options.ts'
 import type { Transport, TransportRequest, TransportResponse, TransportStream } from './transport.ts'
@@ -101,7 +101,7 @@ class TokenFile implements TokenSource {
   #read(): string {
     let text: string
     try {
-      text = readFileSync(this.#path, 'utf8')
+      text = readSecretFileSync(this.#path).toString()
     } catch (error) {
       throw argumentError('BAD_PARAMETER', `the token file cannot be read: ${messageOf(error)}`)
     }

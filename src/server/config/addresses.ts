@@ -2,6 +2,7 @@
 import { BlockList, isIP, isIPv6 } from 'node:net'
 import { hostAndPort, isIPv6Wildcard } from '../../lib/dual-stack.ts'
 import { MEMBER_NAME } from '../../lib/identifiers.ts'
+import { withoutSecrets } from '../../lib/secrets.ts'
 
 export interface Address {
   /** The host without brackets. */
@@ -164,5 +165,5 @@ function parseMember(text: string): InitialMember {
   }
 }
 
-/** Quotes the text and escapes control characters. */
-const quote = (text: string): string => JSON.stringify(text)
+/** Quotes the text without any secret, and escapes control characters. */
+const quote = (text: string): string => JSON.stringify(withoutSecrets(text))

@@ -1,7 +1,7 @@
 // Reads the initial admin token. The node keeps only its hash.
 import { createHash } from 'node:crypto'
-import { readFileSync } from 'node:fs'
 import { messageOf } from '../../lib/errors.ts'
+import { readSecretFileSync } from '../../secret-files.ts'
 
 /** A shorter token could be brute-forced from its hash, which is included in backups. */
 const CHARACTERS_MIN = 32
@@ -10,9 +10,9 @@ const CHARACTERS_MIN = 32
 export function readAdminToken(path: string): { readonly hash: string } | { readonly problem: string } {
   let token: string
   try {
-    token = readFileSync(path, 'utf8').trim()
+    token = readSecretFileSync(path).toString().trim()
   } catch (error) {
-    return { problem: `--admin-token-file: ${path} cannot be read: ${messageOf(error)}` }
+    return { problem: `--admin-token-file cannot be read: ${messageOf(error)}` }
   }
   if (token.length < CHARACTERS_MIN || !/^[!-~]+$/.test(token))
     return {

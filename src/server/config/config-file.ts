@@ -1,7 +1,7 @@
 // Reads the config file, a JSON object of settings.
-import { readFileSync } from 'node:fs'
 import { messageOf } from '../../lib/errors.ts'
 import { countMembers, scanJson } from '../../lib/json-members.ts'
+import { isEvidentPath, readSecretFileSync } from '../../secret-files.ts'
 import { decodeFileText, FileTextError } from './file-text.ts'
 import { SETTING_NAMES, type ConfigInput } from './settings.ts'
 import { pathOf } from './raw-values.ts'
@@ -21,12 +21,12 @@ export function readConfigFile({ flags, env }: ConfigInput): ConfigFile | undefi
   const typed = flag ?? env['QUORATE_CONFIG']
   if (typed === undefined || (flag === undefined && typed === '')) return undefined
   const path = pathOf(typed)
-  const source = `${flag === undefined ? 'QUORATE_CONFIG' : '--config'}: ${path}`
+  const source = `${flag === undefined ? 'QUORATE_CONFIG' : '--config'}${isEvidentPath(path) ? `: ${path}` : ''}`
   const invalid = (reason: string): ConfigFile => ({ path, settings: {}, problem: `${source} ${reason}`, warnings: [] })
   let text = ''
   let document: unknown
   try {
-    text = decodeFileText(readFileSync(path))
+    text = decodeFileText(readSecretFileSync(path))
     document = JSON.parse(text)
   } catch (error) {
     if (error instanceof FileTextError) return invalid(error.message)
@@ -37,12 +37,19 @@ export function readConfigFile({ flags, env }: ConfigInput): ConfigFile | undefi
   return { path, settings: document as Record<string, unknown>, warnings: duplicateWarnings(path, text, document) }
 }
 
-/** Returns the parser's message on one line, adding the line number that Node.js 20 omits. */
+/** For an unexpected token, V8 gives no position, but quotes the text from 10 characters before it. */
+const EXCERPT = /^(?:Unexpected token '(.+?)', )?(\.\.\.)?"(.*)"(?:\.\.\.)? is not valid JSON$/s
+const EXCERPT_LEAD = 10
+
+/** Returns the parser's message with a line number, and without its excerpt, which could be part of a secret. */
 function reasonOf(error: unknown, text: string): string {
-  const reason = messageOf(error).replaceAll(/\s+/g, ' ')
+  const reason = messageOf(error)
+  const lineAt = (position: number): string => `(line ${text.slice(0, position).split(/\r\n|\r|\n/).length})`
+  const [, token = '', isCut, excerpt] = EXCERPT.exec(reason) ?? []
+  if (excerpt !== undefined)
+    return `Unexpected token ${lineAt(text.indexOf(excerpt) + (isCut ? EXCERPT_LEAD : excerpt.indexOf(token)))}`
   const position = / at position (\d+)$/.exec(reason)?.[1]
-  if (position === undefined) return reason
-  return `${reason} (line ${text.slice(0, Number(position)).split(/\r\n|\r|\n/).length})`
+  return position === undefined ? reason : `${reason} ${lineAt(Number(position))}`
 }
 
 /** Warns about duplicate settings, because JSON.parse silently keeps the last one. */

@@ -282,7 +282,9 @@ class Checks {
       return parse(value)
     } catch (error) {
       if (!(error instanceof AddressError)) throw error
-      this.problem(`${this.#settings.sourceOf(name)} ${error.message}`.replace(' : ', ': '))
+      // The parser may have split a password, and quoted a part that is no longer recognizable as one.
+      const reason = value.includes('@') ? 'must not contain a user name or password' : error.message
+      this.problem(`${this.#settings.sourceOf(name)} ${reason}`.replace(' : ', ': '))
       return undefined
     }
   }

@@ -1,7 +1,7 @@
 // Reads the secret shared by all nodes from an environment variable or a file. There is no flag for it, because other
 // users can see a process's arguments.
-import { readFileSync } from 'node:fs'
 import { messageOf } from '../../lib/errors.ts'
+import { readSecretFileSync } from '../../secret-files.ts'
 import { encodingOf } from './file-text.ts'
 import type { MergedSettings } from './sources.ts'
 import type { ConfigInput } from './settings.ts'
@@ -29,7 +29,6 @@ const CHARACTERS_MAX = 1_024
 
 const VARIABLE = 'QUORATE_PEER_SECRET'
 const FILE_VARIABLE = 'QUORATE_PEER_SECRET_FILE'
-const ALSO_VARIABLES: ReadonlySet<string> = new Set(['QUORATE_OTHER_PEER_SECRET_FILE', 'QUORATE_PEER_SECRET_ALSO'])
 
 /** Reads the secret and, if configured, the second accepted secret. */
 export function readPeerSecrets(settings: MergedSettings, env: ConfigInput['env']): PeerSecret {
@@ -65,12 +64,9 @@ function readPeerSecret(settings: MergedSettings, env: ConfigInput['env']): Peer
 function readSecretFile(path: string, from: string): PeerSecret {
   let bytes: Buffer
   try {
-    bytes = readFileSync(path)
+    bytes = readSecretFileSync(path)
   } catch (error) {
-    // Do not print the path: the variable may contain the secret itself by mistake.
-    if (ALSO_VARIABLES.has(from))
-      return invalid(`${from} must be the path of a file that can be read (${(error as NodeJS.ErrnoException).code})`)
-    return invalid(`${from}: ${path} cannot be read: ${messageOf(error)}`)
+    return invalid(`${from} cannot be read: ${messageOf(error)}`)
   }
   const source = `${from} (${path})`
   const found = checked(secretOf(bytes), source)

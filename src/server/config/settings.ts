@@ -1,6 +1,7 @@
 // Defines all node settings in one JSON Schema, from which flags, environment variables, config file keys, validation
 // and help are derived. The schema is plain data, so that showing help does not load a validator.
 import { MEMBER_NAME } from '../../lib/identifiers.ts'
+import type { SecretKind } from '../../lib/secrets.ts'
 
 const KiB = 1024
 const MiB = 1024 * KiB
@@ -21,6 +22,8 @@ export type SettingKind = 'text' | 'path' | 'number' | 'size' | 'milliseconds' |
 /** Additional schema keywords, used for help and error messages. */
 export interface Setting {
   readonly kind: SettingKind
+  /** Set if the value can carry a secret. */
+  readonly secret?: SecretKind
   /** The help section that lists the setting. */
   readonly group: 'common' | 'tls' | 'backup' | 'advanced'
   readonly placeholder: string
@@ -105,6 +108,7 @@ export const SETTINGS_SCHEMA = {
     advertise: {
       type: 'string',
       kind: 'text',
+      secret: 'url',
       group: 'common',
       placeholder: 'URL',
       description: 'base URL at which clients reach this node',
@@ -114,6 +118,7 @@ export const SETTINGS_SCHEMA = {
       type: 'string',
       minLength: 1,
       kind: 'path',
+      secret: 'file',
       group: 'common',
       placeholder: 'PATH',
       description:
@@ -130,6 +135,7 @@ export const SETTINGS_SCHEMA = {
     'allowed-origins': {
       type: 'string',
       kind: 'text',
+      secret: 'url',
       group: 'common',
       placeholder: 'URL,...',
       description: 'additional origins from which browsers may use this node, such as https://app.example',
@@ -156,6 +162,7 @@ export const SETTINGS_SCHEMA = {
       type: 'string',
       maxLength: 256,
       kind: 'text',
+      secret: 'value',
       group: 'common',
       placeholder: 'TEXT',
       description: 'distinguishes clusters bootstrapped with the same names and addresses',
@@ -166,6 +173,7 @@ export const SETTINGS_SCHEMA = {
       type: 'string',
       minLength: 1,
       kind: 'path',
+      secret: 'file',
       group: 'common',
       placeholder: 'PATH',
       description:
@@ -176,6 +184,7 @@ export const SETTINGS_SCHEMA = {
       formerly: 'peer-secret-also',
       minLength: 1,
       kind: 'path',
+      secret: 'file',
       group: 'common',
       placeholder: 'PATH',
       description: 'file with a second secret to accept from peers while the secret is being rotated',
@@ -212,6 +221,7 @@ export const SETTINGS_SCHEMA = {
       type: 'string',
       minLength: 1,
       kind: 'path',
+      secret: 'file',
       group: 'tls',
       placeholder: 'FILE',
       description:
@@ -222,6 +232,7 @@ export const SETTINGS_SCHEMA = {
       type: 'string',
       minLength: 1,
       kind: 'path',
+      secret: 'file',
       group: 'tls',
       placeholder: 'FILE',
       description: 'PEM file with the private key, without a passphrase',
@@ -230,6 +241,7 @@ export const SETTINGS_SCHEMA = {
       type: 'string',
       minLength: 1,
       kind: 'path',
+      secret: 'file',
       group: 'tls',
       placeholder: 'FILE',
       description: 'require a client certificate from a CA in this file for HTTPS requests, except health checks',
@@ -257,6 +269,7 @@ export const SETTINGS_SCHEMA = {
       type: 'string',
       minLength: 1,
       kind: 'path',
+      secret: 'url',
       group: 'backup',
       placeholder: 'PLACE',
       description:
@@ -297,6 +310,7 @@ export const SETTINGS_SCHEMA = {
       type: 'string',
       minLength: 1,
       kind: 'path',
+      secret: 'file',
       group: 'backup',
       placeholder: 'PATH',
       description: 'encrypt backups with the key in this file, which must be identical on every node',
@@ -314,6 +328,7 @@ export const SETTINGS_SCHEMA = {
       type: 'string',
       minLength: 1,
       kind: 'text',
+      secret: 'url',
       group: 'backup',
       placeholder: 'URL',
       description: 'URL of the S3-compatible service',

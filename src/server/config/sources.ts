@@ -2,6 +2,8 @@
 // the source of the value: the flag, the variable, or the key and file.
 import { Ajv } from 'ajv'
 import { unreachable } from '../../lib/assert.ts'
+import { hasCredentials, HIDDEN, withoutSecrets } from '../../lib/secrets.ts'
+import { isEvidentPath } from '../../secret-files.ts'
 import { readConfigFile } from './config-file.ts'
 import {
   SETTINGS_SCHEMA,
@@ -118,7 +120,7 @@ function convert(given: ReadonlyMap<SettingName, SourcedValue>, problems: string
       continue
     }
     const converted = name === VERBATIM ? found : fromText(setting, found.value)
-    if ('problem' in converted) problems.push(`${found.source} ${converted.problem}, not ${show(found.value)}`)
+    if ('problem' in converted) problems.push(`${found.source} ${converted.problem}, not ${show(found.value, setting)}`)
     else values[name] = converted.value
   }
   check(values)
@@ -130,7 +132,7 @@ function convert(given: ReadonlyMap<SettingName, SourcedValue>, problems: string
     named.add(name)
     const source = given.get(name)?.source ?? `--${name}`
     const requirement = explain(settingOf(name), keyword, params)
-    problems.push(`${source} ${requirement}, not ${show(given.get(name)?.value)}`)
+    problems.push(`${source} ${requirement}, not ${show(given.get(name)?.value, settingOf(name))}`)
     delete values[name]
   }
   return values
@@ -193,14 +195,17 @@ function explain(setting: Setting, keyword: string, params: Readonly<Record<stri
 function verbatimWarnings(given: ReadonlyMap<SettingName, SourcedValue>): string[] {
   const { value, source } = given.get(VERBATIM) ?? {}
   if (typeof value !== 'string' || value === unquoted(value)) return []
-  return [`${source} has surrounding whitespace or quotes, which are kept as part of the value: ${show(value)}`]
+  const shown = JSON.stringify(value.replace(unquoted(value), HIDDEN))
+  return [`${source} has surrounding whitespace or quotes, which are kept as part of the value: ${shown}`]
 }
 
-/** Warns about unusual paths. Secret files are skipped, because their variables may contain the secret by mistake. */
+/** Warns about unusual paths. The warning quotes the path, so a value that may be a secret gets none. */
 function pathWarnings(given: ReadonlyMap<SettingName, SourcedValue>): string[] {
   return [...given].flatMap(([name, { value, source }]) => {
-    const isShown = settingOf(name).kind === 'path' && !name.endsWith('peer-secret-file')
-    const warning = isShown && typeof value === 'string' ? pathWarning(value) : undefined
+    const { kind, secret } = settingOf(name)
+    if (kind !== 'path' || typeof value !== 'string') return []
+    const isShown = secret === 'file' ? isEvidentPath(value) : !hasCredentials(unquoted(value))
+    const warning = isShown ? pathWarning(value) : undefined
     return warning === undefined ? [] : [`${source} ${warning}`]
   })
 }
@@ -209,7 +214,7 @@ function pathWarnings(given: ReadonlyMap<SettingName, SourcedValue>): string[] {
 function timesWithoutUnit(given: ReadonlyMap<SettingName, SourcedValue>): string[] {
   return [...given]
     .filter(([name, { value }]) => settingOf(name).kind === 'duration' && typeof value === 'number' && value !== 0)
-    .map(([, { value, source }]) => `${source} is ${show(value)} milliseconds; add a unit, such as "1h"`)
+    .map(([, { value, source }]) => `${source} is ${JSON.stringify(value)} milliseconds; add a unit, such as "1h"`)
 }
 
 /** Unknown variables are only warnings, because another release may use them and platforms inject their own. */
@@ -234,4 +239,9 @@ function suggestion(key: string): string {
   return near === undefined ? '' : `; did you mean "${near}"?`
 }
 
-const show = (value: unknown): string => JSON.stringify(value) ?? 'nothing'
+/** Quotes an invalid value. The members of an object or an array could be secrets. */
+function show(value: unknown, { secret }: Setting): string {
+  if (typeof value === 'object' && value !== null) return Array.isArray(value) ? 'an array' : 'an object'
+  if (typeof value === 'string') return JSON.stringify(value && withoutSecrets(value, secret))
+  return secret === undefined ? (JSON.stringify(value) ?? 'nothing') : `a value of type ${typeof value}`
+}

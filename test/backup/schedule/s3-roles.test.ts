@@ -109,6 +109,21 @@ describe.each(['web identity', 'container'] as const)('with %s credentials', (ki
   })
 
   test.each([
+    ['[id]: (AccessDeniedException): Unauthorized Exception!, fault: client', 'PLACE_FAILED', 1],
+    ['EKS does not have permissions to assume the associated role.', 'PLACE_FAILED', 1],
+    ['{"Code":"AccessDeniedException","Message":"no"}', 'PLACE_FAILED', 1],
+    ['<Error><Code>Throttling</Code></Error>', 'NO_KEYS', 6],
+    ['[id]: (ExpiredTokenException): the token has expired', 'NO_KEYS', 6],
+  ])('status 400 with %s is %s, after %i requests', async (body, code, requests) => {
+    const { issuer, open, issue } = await setup()
+    issuer.fault = (_, response) => (response.writeHead(400).end(body), 'served')
+    const { message } = await (await open()).put('a', CONTENT).catch((thrown) => thrown)
+    expect(issuer.requests).toBe(requests)
+    expect(message.includes("check the role's trust policy")).toBe(code === 'PLACE_FAILED')
+    await expect(issue()).rejects.toMatchObject({ code })
+  })
+
+  test.each([
     '{"SecretAccessKey":"hidden"',
     '{"AccessKeyId":"a","SecretAccessKey":"hidden","Token":"hidden","Expiration":"hidden"}',
     '{"AccessKeyId":"a","SecretAccessKey":"hidden","Token":"hidden","Expiration":"2001-01-01T00:00:00Z"}',

@@ -105,12 +105,13 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
       'storage/node-file-system.ts',
       'subprocess/fork-child.ts',
       'package-root.ts',
+      'secret-files.ts',
     ],
     types: ['node/facade.ts', 'api/json/status.ts'],
     outside: ['node:child_process', 'node:crypto', 'node:fs', 'node:path', 'node:url'],
   },
   'backup/s3': {
-    inside: ['lib', 'backup/format/errors.ts', 'package-root.ts', 'system-clock.ts'],
+    inside: ['lib', 'backup/format/errors.ts', 'package-root.ts', 'secret-files.ts', 'system-clock.ts'],
     types: ['backup/schedule/backend.ts'],
     outside: ['aws4fetch', 'undici', 'node:crypto', 'node:fs', 'node:path'],
   },
@@ -148,9 +149,12 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
     ],
     outside: ['node:crypto', 'node:http2', 'node:net'],
   },
-  'server/tls': { inside: ['lib'], outside: ['pino', 'node:crypto', 'node:fs/promises', 'node:net', 'node:tls'] },
+  'server/tls': {
+    inside: ['lib', 'secret-files.ts'],
+    outside: ['pino', 'node:crypto', 'node:fs/promises', 'node:net', 'node:tls'],
+  },
   client: {
-    inside: ['lib', 'api'],
+    inside: ['lib', 'api', 'secret-files.ts'],
     outside: ['undici', 'node:dns', 'node:fs', 'node:net', 'node:os', 'node:perf_hooks', 'node:timers', 'node:tls'],
   },
   /** An application that accesses the store only through the public client. */
@@ -178,7 +182,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
     outside: ['pino', 'pino-pretty', 'prom-client', 'node:diagnostics_channel', 'node:fs', 'node:stream'],
   },
   'server/config': {
-    inside: ['lib', 'node/ports.ts'],
+    inside: ['lib', 'node/ports.ts', 'secret-files.ts'],
     outside: ['ajv', 'node:fs', 'node:net', 'node:os', 'node:path', 'node:crypto'],
   },
   /** Runs in the browser and uses only the HTTP API. */

@@ -289,7 +289,7 @@ describe('the peer secret', () => {
       expect.stringMatching(/^QUORATE_PEER_SECRET: the secret is empty/),
     ])
     expect(problems(() => load({ 'peer-secret-file': join(folder, 'none') }))).toEqual([
-      expect.stringMatching(/^--peer-secret-file: .*none cannot be read: ENOENT/),
+      expect.stringMatching(/^--peer-secret-file cannot be read: ENOENT.*none/),
     ])
     const { warnings } = load(EXPOSED, { QUORATE_PEER_SECRET: 'hunter2' })
     expect(warnings).toEqual([expect.stringMatching(/^QUORATE_PEER_SECRET: the secret has fewer than 16 characters/)])
@@ -315,7 +315,7 @@ describe('the peer secret', () => {
     ])
     // The variable mistakenly contains the secret itself.
     expect(problems(() => load({}, { ...env, QUORATE_PEER_SECRET_ALSO: SECRET }))).toEqual([
-      'QUORATE_PEER_SECRET_ALSO must be the path of a file that can be read (ENOENT)',
+      expect.stringMatching(/^QUORATE_PEER_SECRET_ALSO cannot be read: ENOENT: .* not shown/),
     ])
   })
 
