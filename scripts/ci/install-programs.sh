@@ -8,7 +8,7 @@ PATH=$PATH:/usr/sbin:$1/bin
 # missing PROGRAM=PACKAGE...: prints the packages whose programs are not installed.
 missing() { for pair; do command -v "${pair%=*}" >/dev/null || echo "${pair#*=}"; done; }
 
-conda=$(missing helm=kubernetes-helm actionlint=actionlint weed=seaweedfs)
+conda=$(missing helm=kubernetes-helm actionlint=actionlint weed=seaweedfs etcdctl=etcd)
 if [[ -n $conda ]]; then
   [[ -d $1/conda-meta ]] && verb=install || verb=create
   xargs micromamba "$verb" -q -y -p "$1" --override-channels -c conda-forge <<<"$conda"

@@ -124,10 +124,11 @@ serve small/n1 18730 $troubled "${options[@]}"; first=$pid
 serve n2 18740 $troubled "${options[@]}"; second=$pid
 dist=$work/wrong serve n3 18750 $troubled "${options[@]}"; third=$pid
 
-# Data from an older release whose backups never start, and a certificate that expires in five days.
+# Data from an older release whose backups never start, and a certificate that has expired.
 mkdir old && tar -xzf "$root/test/system/compatibility/0.1.0/one-killed.tgz" -C old
 serve old/n1 18760 n1=127.0.0.1:18761 --cluster-token released --history-age 8760h --log-segment-size 4MiB --backup-to "$work/missing"
-openssl req -x509 -newkey rsa:2048 -nodes -days 5 -subj /CN=localhost -keyout key.pem -out cert.pem 2>/dev/null
+openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=localhost -keyout key.pem -out new.pem 2>/dev/null
+openssl x509 -in new.pem -signkey key.pem -days 0 -out cert.pem
 serve certificate 18770 certificate=127.0.0.1:18771 --tls-cert cert.pem --tls-key key.pem
 
 for port in 18730 18740; do ready "http://127.0.0.1:$port"; done

@@ -9,7 +9,7 @@ import { openEtcd } from './etcd/index.ts'
 import { ETCD_VERSION } from './etcd/version.ts'
 import { buildApp, type HttpApp, type HttpAppOptions } from './http/app.ts'
 import type { AcceptBurst } from './http/connections/accept-burst.ts'
-import { commonNameOf } from './http/connections/client-certificate.ts'
+import { loginOf } from './http/connections/certificate-login.ts'
 import { TrustedProxies } from './http/connections/trusted-proxies.ts'
 import type { StoreService } from './http/store-service.ts'
 import { assert } from '../lib/assert.ts'
@@ -51,7 +51,7 @@ function metricsOf(
           requests: meter.counts,
           rejections: meter.rejections,
           backup: scheduler && backup && { ...scheduler.reached, everyMs: backup.everyMs },
-          certificates: certificates === undefined ? [] : [{ use: 'http', expiresAtMs: certificates.expiresAtMs }],
+          certificates: certificates?.expiries ?? [],
           cacheBytesMax,
           memoryLimitBytes: memory.limit.availableBytes(),
           budget,
@@ -69,8 +69,8 @@ export function appOf(
 ): HttpApp {
   const { advertise, listen, allowedOrigins = [], tls } = config
   const { scheduler, certificates, reports, clock, burst, memory, stores, isStore } = dependencies
-  const certifiedOf = (connection: unknown) => {
-    const commonName = tls?.clientAccount === 'common-name' ? commonNameOf(connection) : undefined
+  const certifiedOf = (connection: object | undefined) => {
+    const commonName = loginOf(connection)?.name
     return commonName === undefined ? undefined : { commonName }
   }
   const proxies = config.trustedProxies && new TrustedProxies(config.trustedProxies)
@@ -99,7 +99,9 @@ export function appOf(
     tls: certificates && {
       mode: tls?.mode ?? 'accept',
       needsClientCertificate: tls?.clientCaFile !== undefined,
+      logsInByCertificate: tls?.clientAccount === 'common-name',
       credentials: certificates.credentials,
+      trackClient: (sent) => certificates.trackClient(sent),
     },
   })
   if (certificates !== undefined) certificates.onChange = (credentials) => app.useCredentials(credentials)

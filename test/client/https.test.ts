@@ -121,7 +121,7 @@ describe('a client with https endpoints', () => {
       [{ ca: '/nowhere/ca.pem' }, 'tls.ca cannot be read: ENOENT'],
       [{ ca: key }, 'tls.ca does not contain a PEM certificate'],
       [{ cert }, 'tls.cert and tls.key must be set together'],
-      [{ cert, key: issue().key }, 'are invalid'],
+      [{ cert, key: issue().key }, 'tls.key does not contain the key of the certificate in tls.cert'],
       [{ certificate: cert }, 'the option tls must be'],
     ] as const)
       expect(() => new Client({ endpoints, tls })).toThrow(reason)

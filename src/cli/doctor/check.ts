@@ -1,6 +1,7 @@
 // The input and output types of the `doctor` checks. Each file in checks/ detects one kind of problem, and findings.ts
 // lists them. Checks are pure functions; doctor.ts queries the nodes.
 import type { ClusterStatus, NodeStatus, StoreStatus } from '../../client/index.ts'
+import type { Validity } from '../../tls/validity.ts'
 import type { MetricSamples } from './samples.ts'
 
 /** Everything that was collected from one endpoint. `quorate support bundle` serializes it. */
@@ -58,6 +59,12 @@ export interface DiagnosisInput {
   readonly nowMs: number
   /** Undefined if the cluster has no stores. */
   readonly catalog?: CatalogReport | undefined
+  readonly ownCertificates?: readonly OwnCertificate[] | undefined
+}
+
+/** A certificate that the command itself was given. */
+export interface OwnCertificate extends Validity {
+  readonly name: string
 }
 
 export type DoctorCheck = (view: DiagnosisInput) => readonly Finding[]

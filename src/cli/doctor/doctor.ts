@@ -11,6 +11,7 @@ import { isMain, openClient, runCommand, type CommandContext } from '../shared/r
 import { storesOf } from '../stores/store-health.ts'
 import { diagnose, isAnyReachable } from './findings.ts'
 import { isSameEndpoint, type CatalogReport, type Finding, type NodeReport, type MissingSection } from './check.ts'
+import { ownCertificatesOf } from './own-certificates.ts'
 import { MetricSamples } from './samples.ts'
 import { verifyAdvertised } from './verify-advertised.ts'
 
@@ -18,7 +19,7 @@ export const doctor = (io: DataIo, options: CommonOptions): Promise<void> =>
   runCommand(io, options, async (context) => {
     const [, reports] = await gatherTwice(context, options, SAMPLE_INTERVAL_MS)
     const catalog = await gatherCatalog(context, reports)
-    const findings = diagnose(reports, Date.now(), catalog)
+    const findings = diagnose(reports, Date.now(), catalog, ownCertificatesOf(options))
     if (options.json === true) await writeJson(io, findings)
     else await write(io.stdout, describe(findings, reports, catalog))
     if (options.json !== true && findings.length > 0 && !isMain(options)) await write(io.stderr, storeHint(options))

@@ -2,22 +2,20 @@
 import { readFileSync } from 'node:fs'
 import { messageOf } from '../../lib/errors.ts'
 import { adviceByCode } from '../../client/connection/tls-advice.ts'
+import { ClientTls } from '../../client/connection/tls.ts'
 import { CommandFailure, EXIT } from '../shared/output.ts'
 import type { EtcdOptions } from './etcd-options.ts'
 
 export interface EtcdConnectionConfig {
   /** For example `http://127.0.0.1:2379`. */
   readonly endpoints: readonly string[]
-  readonly tls: EtcdTls
+  readonly tls: ClientTls
   readonly user: EtcdUser | undefined
   /** How long to retry while no member responds. */
   readonly timeoutMs: number
   /** Whether to retry even if no member has responded yet. */
   readonly waitsForFirstContact: boolean
 }
-
-/** PEM-encoded contents, not paths. */
-export type EtcdTls = Readonly<Partial<Record<'ca' | 'cert' | 'key', string>>>
 
 export interface EtcdUser {
   readonly name: string
@@ -36,13 +34,12 @@ export const connectionConfigOf = (
   waitsForFirstContact: isPatient,
 })
 
-function tlsOf({ etcdCa, etcdCert, etcdKey }: EtcdOptions): EtcdTls {
-  if ((etcdCert === undefined) !== (etcdKey === undefined))
-    throw usageError('--etcd-cert and --etcd-key must be used together')
-  return {
-    ...(etcdCa === undefined ? {} : { ca: contentOf(etcdCa, '--etcd-ca') }),
-    ...(etcdCert === undefined ? {} : { cert: contentOf(etcdCert, '--etcd-cert') }),
-    ...(etcdKey === undefined ? {} : { key: contentOf(etcdKey, '--etcd-key') }),
+function tlsOf({ etcdCa: ca, etcdCert: cert, etcdKey: key }: EtcdOptions): ClientTls {
+  if ((cert === undefined) !== (key === undefined)) throw usageError('--etcd-cert and --etcd-key must be used together')
+  try {
+    return new ClientTls({ ca, cert, key }, '--etcd-')
+  } catch (error) {
+    throw usageError(messageOf(error))
   }
 }
 
@@ -64,7 +61,7 @@ function userOf({ etcdUser, etcdPasswordFile }: EtcdOptions): EtcdUser | undefin
   return { name: etcdUser.slice(0, colon), password: etcdUser.slice(colon + 1) }
 }
 
-/** Strips byte order marks, because OpenSSL silently ignores a certificate that follows one. */
+/** Strips the byte-order mark that Windows editors write. */
 function contentOf(path: string, flag: string): string {
   try {
     return readFileSync(path, 'utf8').replaceAll('\ufeff', '')

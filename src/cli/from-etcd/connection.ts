@@ -130,7 +130,7 @@ export class EtcdConnection {
   async #connect(): Promise<ClientHttp2Session> {
     const { endpoints, tls, user } = this.#config
     const session = connect(endpoints[this.#endpointIndex]!, {
-      ...tls,
+      secureContext: tls.material()?.context,
       maxSessionMemory: SESSION_MEMORY,
       settings: { initialWindowSize: WINDOW_BYTES, enablePush: false },
     })

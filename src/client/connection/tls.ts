@@ -1,13 +1,12 @@
 // Loads the client's CA, certificate and key, and opens TLS connections with them.
-import { readFileSync } from 'node:fs'
-import { createSecureContext, type SecureContext } from 'node:tls'
+import type { SecureContext } from 'node:tls'
 import type { buildConnector } from 'undici'
-import { messageOf } from '../../lib/errors.ts'
+import { nameOfCertificate, parseMaterial, PEM_ROLES, type PemInputs, type TlsMaterial } from '../../tls/material.ts'
+import { isPemPath, PemError, readPem } from '../../tls/pem.ts'
+import { expiresSoon, validityOf, validityProblem, type Validity } from '../../tls/validity.ts'
 import { argumentError } from '../errors/client-error.ts'
+import { warn } from '../errors/warning.ts'
 import type { TlsClientOptions } from '../options/options.ts'
-
-const NAMES = ['ca', 'cert', 'key'] as const
-type Pems = Readonly<Partial<Record<(typeof NAMES)[number], string>>>
 
 /** Minimum interval between reloads of the files. */
 const READ_MS = 1_000
@@ -17,19 +16,39 @@ export type Connect = buildConnector.connector
 /** The TLS configuration of a client. It is validated before undici is loaded. */
 export class ClientTls {
   readonly #options: TlsClientOptions
+  readonly #prefix: string
   readonly #hasFiles: boolean
   /** Errors that occurred before a connection was established. */
   readonly #failures = new WeakSet()
-  #pems: Pems
-  #context: SecureContext | undefined
+  #inputs: PemInputs
+  /** Undefined if the Node.js defaults apply. */
+  #material: TlsMaterial | undefined
+  /** Of the client certificate that new connections use, and of the first to expire that an open one may have. */
+  #current: Validity | undefined
+  #oldest: Validity | undefined
+  /** Why the last reload failed. */
+  #rejection: string | undefined
   #readAtMs = performance.now()
 
-  /** Throws a ClientError if a file is unreadable or the PEM data is invalid. */
-  constructor(options: TlsClientOptions) {
+  /** Throws a ClientError if a file is unreadable or the PEM data is invalid. Messages name the options with `prefix`. */
+  constructor(options: TlsClientOptions, prefix = 'tls.') {
     this.#options = options
-    this.#hasFiles = NAMES.some((name) => isPath(options[name]))
-    this.#pems = readPems(options)
-    this.#context = contextOf(this.#pems)
+    this.#prefix = prefix
+    this.#hasFiles = PEM_ROLES.some((role) => isPemPath(options[role]))
+    if ((options.cert === undefined) !== (options.key === undefined))
+      throw argumentError('BAD_PARAMETER', `${prefix}cert and ${prefix}key must be set together`)
+    try {
+      this.#inputs = readInputs(options, prefix)
+      if (Object.keys(this.#inputs).length > 0) this.#use(parseMaterial(this.#inputs))
+    } catch (error) {
+      throw error instanceof PemError ? argumentError('BAD_PARAMETER', error.message) : error
+    }
+  }
+
+  /** Returns the certificates for a new connection. */
+  material(): TlsMaterial | undefined {
+    this.#refresh()
+    return this.#material
   }
 
   /**
@@ -37,11 +56,10 @@ export class ClientTls {
    * context.
    */
   connector(build: (context: SecureContext | undefined) => Connect): Connect {
-    let context = this.#context
-    let connect = build(context)
+    let material = this.#material
+    let connect = build(material?.context)
     return (target, callback) => {
-      this.#refresh()
-      if (context !== this.#context) connect = build((context = this.#context))
+      if (this.material() !== material) connect = build((material = this.#material)?.context)
       connect(target, (...result) => {
         if (result[0] !== null) this.#failures.add(result[0])
         callback(...result)
@@ -55,54 +73,71 @@ export class ClientTls {
   }
 
   /**
-   * Reloads the files. During a rotation they may be missing or mismatched; the previous certificates then stay in use.
+   * Returns true once if the client certificate of the open connections expires soon and has been renewed. The caller
+   * must then replace them. Until then they stay, because they work, whereas the nodes may not accept the new one yet.
    */
+  takeRenewal(): boolean {
+    if (this.#oldest === undefined || !this.#hasFiles || !expiresSoon(this.#oldest, Date.now())) return false
+    this.#refresh()
+    if (this.#current === undefined || this.#current.expiresAtMs <= this.#oldest.expiresAtMs) return false
+    this.#oldest = this.#current
+    return true
+  }
+
+  #use(material: TlsMaterial): void {
+    const [certificate] = material.chain
+    this.#material = material
+    this.#current = certificate && validityOf(certificate)
+    if ((this.#current?.expiresAtMs ?? Infinity) < (this.#oldest?.expiresAtMs ?? Infinity)) this.#oldest = this.#current
+    const problem = certificate && validityProblem(certificate, Date.now())
+    if (problem !== undefined) warnOnce(`the certificate in ${this.#prefix}cert ${problem}`)
+    for (const message of [...material.faults, ...material.warnings]) warnOnce(message)
+  }
+
+  /** Reloads the files. If they are unusable, the previous certificates stay in use, and the next reload tries again. */
   #refresh(): void {
     const now = performance.now()
     if (!this.#hasFiles || now - this.#readAtMs < READ_MS) return
     this.#readAtMs = now
+    const previousRejection = this.#rejection
+    this.#rejection = undefined
     try {
-      const pems = readPems(this.#options)
-      if (NAMES.every((name) => pems[name] === this.#pems[name])) return
-      this.#context = contextOf(pems)
-      this.#pems = pems
-    } catch {
-      // The next connection tries again.
+      const inputs = readInputs(this.#options, this.#prefix)
+      if (PEM_ROLES.every((role) => inputs[role]?.text === this.#inputs[role]?.text)) return
+      const material = parseMaterial(inputs)
+      const problem = identityProblem(material)
+      if (problem !== undefined && this.#material !== undefined && identityProblem(this.#material) === undefined)
+        throw new PemError(problem)
+      this.#use(material)
+      this.#inputs = inputs
+    } catch (error) {
+      if (!(error instanceof PemError)) throw error
+      this.#rejection = error.message
+      // Files are replaced one at a time, so only a problem that persists is worth a warning.
+      if (error.message === previousRejection)
+        warnOnce(`ignoring the changed certificate files and keeping the previous ones: ${error.message}`)
     }
   }
 }
 
-const isPath = (value: string | Uint8Array | undefined): value is string =>
-  typeof value === 'string' && !value.includes('-----BEGIN')
-
-function readPems(options: TlsClientOptions): Pems {
-  return Object.fromEntries(
-    NAMES.flatMap((name) => {
-      const value = options[name]
-      if (value === undefined) return []
-      if (!isPath(value)) return [[name, withoutBom(value)]]
-      try {
-        return [[name, withoutBom(readFileSync(value))]]
-      } catch (error) {
-        throw argumentError('BAD_PARAMETER', `tls.${name} cannot be read: ${messageOf(error)}`)
-      }
-    }),
-  )
+function readInputs(options: TlsClientOptions, prefix: string): PemInputs {
+  const given = PEM_ROLES.filter((role) => options[role] !== undefined)
+  return Object.fromEntries(given.map((role) => [role, readPem(prefix + role, options[role]!)]))
 }
 
-/** OpenSSL silently skips a certificate that follows a byte-order mark. */
-const withoutBom = (text: string | Uint8Array): string => Buffer.from(text).toString('utf8').replaceAll('\ufeff', '')
+/** Returns why a node would reject the client certificate now. An expired CA may be bypassed by one that it trusts. */
+function identityProblem({ chain }: TlsMaterial): string | undefined {
+  const nowMs = Date.now()
+  const certificate = chain.find((each) => validityOf(each).startsAtMs > nowMs) ?? chain[0]
+  if (certificate === undefined) return 'they do not contain a client certificate and its key'
+  const problem = validityProblem(certificate, nowMs)
+  return problem && `the certificate ${nameOfCertificate(certificate)} ${problem}`
+}
 
-/** Returns undefined if the Node.js defaults apply. */
-function contextOf(pems: Pems): SecureContext | undefined {
-  if (NAMES.every((name) => pems[name] === undefined)) return undefined
-  if ((pems.cert === undefined) !== (pems.key === undefined))
-    throw argumentError('BAD_PARAMETER', 'tls.cert and tls.key must be set together')
-  if (pems.ca?.includes('-----BEGIN CERTIFICATE-----') === false)
-    throw argumentError('BAD_PARAMETER', 'tls.ca does not contain a PEM certificate')
-  try {
-    return createSecureContext(pems)
-  } catch (error) {
-    throw argumentError('BAD_PARAMETER', `the certificates in the option tls are invalid: ${messageOf(error)}`)
-  }
+/** An application may create many clients with the same options. */
+const warned = new Set<string>()
+
+function warnOnce(message: string): void {
+  if (!warned.has(message)) warn(message)
+  warned.add(message)
 }

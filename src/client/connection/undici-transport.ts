@@ -77,6 +77,7 @@ export class UndiciTransport implements Transport {
   }
 
   #pools(endpoint: string): EndpointPools {
+    if (this.#tls.takeRenewal()) for (const each of this.#allPools.values()) each.retireConnections()
     let pools = this.#allPools.get(endpoint)
     if (pools === undefined)
       this.#allPools.set(endpoint, (pools = new EndpointPools(endpoint, this.#tls, this.#store, this.#idle)))
@@ -128,6 +129,10 @@ class EndpointPools {
 
   get #all(): Channel[] {
     return [this.batches, this.calls, this.#background].filter((channel) => channel !== undefined)
+  }
+
+  retireConnections(): void {
+    for (const { connections } of this.#all) connections.retireAll()
   }
 
   async close(): Promise<void> {

@@ -1,5 +1,6 @@
 // A gRPC connection: an HTTP/2 session with its limits, keep-alive pings and graceful shutdown.
 import {
+  constants,
   performServerHandshake,
   type IncomingHttpHeaders,
   type ServerHttp2Session,
@@ -35,6 +36,8 @@ export const CALLS_STEP = 1_000
 export const STREAMS_MAX = WATCHES_MAX
 /** Further streams for lease renewals only, so that waiters cannot cost a holder its lock. */
 export const KEEP_ALIVE_RESERVE = 1_000
+/** Clients that have a token also call these methods without it. */
+const ANONYMOUS_METHOD = /^\/(?:etcdserverpb\.Auth\/Authenticate$|grpc\.health\.)/
 const SETTINGS = {
   ...RESET_LIMITS,
   // The unit is megabytes. Node.js rejects new streams above this limit, but the memory budget runs out first.
@@ -42,6 +45,13 @@ const SETTINGS = {
   maxHeaderListPairs: 64,
   settings: { initialWindowSize: STREAM_WINDOW_BYTES, maxConcurrentStreams: CALLS_STEP, maxHeaderListSize: 16_384 },
 }
+
+/** Returns undefined for a call that needs no account. */
+const hasToken = (headers: IncomingHttpHeaders): boolean | undefined =>
+  ANONYMOUS_METHOD.test(headers[':path'] ?? '') ? undefined : (headers['token'] ?? headers['authorization']) !== undefined
+
+/** gRPC clients retry a refused stream on another connection, because it was not processed. */
+const refuse = (stream: ServerHttp2Stream): void => stream.on('error', () => {}).close(constants.NGHTTP2_REFUSED_STREAM)
 
 export class GrpcConnection {
   readonly store: EtcdServer
@@ -51,6 +61,7 @@ export class GrpcConnection {
   readonly rejection: QuorateError | undefined
   /** Logs an unexpected exception and closes the connection. */
   readonly abort: FaultHandler
+  readonly login: ProtocolConnection['login']
   readonly #host: ProtocolHost
   readonly #visit: ProtocolConnection
   readonly #socket: Socket
@@ -71,6 +82,7 @@ export class GrpcConnection {
     this.#visit = visit
     this.rejection = visit.rejection
     this.abort = visit.abort
+    this.login = visit.login
     // Otherwise the session would stay open after the client has closed its side.
     socket.allowHalfOpen = false
     this.#session = performServerHandshake(socket, SETTINGS)
@@ -79,6 +91,7 @@ export class GrpcConnection {
     this.#session.setLocalWindowSize(CONNECTION_WINDOW_BYTES)
     this.#session.on('error', () => {})
     this.#session.on('stream', (stream, headers) => this.#accept(stream, headers))
+    if (this.login !== undefined) this.login.onRetire = () => this.#session.close()
     this.#pinging = this.#after(FIRST_PING_MS, () => this.#ping())
     this.#session.on('close', () => clearTimeout(this.#pinging))
   }
@@ -89,6 +102,7 @@ export class GrpcConnection {
 
   #accept(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
     containEvents(stream, this.abort)
+    if (this.login?.admit(hasToken(headers)) === false) return refuse(stream)
     this.#openCount++
     this.#visit.used()
     const call = serveCall(this, stream, headers)

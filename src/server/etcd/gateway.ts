@@ -95,6 +95,9 @@ class GatewayCall implements StreamWriter<object> {
         isFinite,
         onGone: () => this.#close(),
         onShutdown: () => this.end(ETCD.stopped()),
+        onLoginExpired: () => {
+          if (method.isOpenEnded === true && !isFinite) this.end(ETCD.loginExpired())
+        },
       })
       for (const request of requests) if (!this.#isOver) handler.take(request)
       // As in etcd, any other stream stays open even if all of its watches are cancelled.

@@ -1,5 +1,6 @@
 // One gRPC call: reads the request messages, and writes the responses and the final status.
 import { constants, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2'
+import type { ProtocolConnection } from '../http/protocol-handler.ts'
 import { SLICE_BYTES } from '../budget/limits.ts'
 import { type MemoryBudget, Reservation } from '../budget/memory-budget.ts'
 import { writePieces, type ResponsePieces } from '../budget/output.ts'
@@ -43,6 +44,7 @@ export interface CallOwner {
   readonly budget: MemoryBudget
   readonly rejection: Error | undefined
   readonly abort: (error: unknown) => void
+  readonly login: ProtocolConnection['login']
   begin(name: string, headers: IncomingHttpHeaders, memory: Reservation): CallState
   /** Throws if the connection has too many long-lived calls. */
   register(stream: StreamWriter<object>, isKeepAlive: boolean): () => void
@@ -251,8 +253,11 @@ class GrpcCall implements StreamWriter<object>, OpenCall {
     stream.on('end', () => {
       if (!this.#isOver) handler.ended()
     })
+    const login = method.isOpenEnded === true && !this.#state.hasToken ? this.#connection.login : undefined
+    const ignoreExpiry = login?.onExpiry(() => this.end(ETCD.loginExpired()))
     this.#onClosed = () => {
       forget()
+      ignoreExpiry?.()
       unneeded()
       handler.closed()
     }

@@ -39,6 +39,8 @@ export interface StreamMethod extends Messages {
   readonly isFinite?: boolean
   /** The method may use the streams that a connection reserves for lease renewals. */
   readonly isKeepAlive?: boolean
+  /** The call continues for as long as the client likes, so it must end when the client's certificate expires. */
+  readonly isOpenEnded?: boolean
 }
 
 export type RpcMethod = UnaryMethod | StreamMethod
@@ -95,6 +97,7 @@ const LEASE: Readonly<Record<string, RpcMethod>> = {
     ...stream('lease/keepalive', m.LeaseRequest, m.LeaseKeepAliveResponse, (writer) => new KeepAliveStream(writer)),
     isFinite: true,
     isKeepAlive: true,
+    isOpenEnded: true,
     isWrite: true,
   },
   LeaseTimeToLive: unary(
@@ -170,7 +173,7 @@ const AUTH: Readonly<Record<string, RpcMethod>> = {
 const SERVICES: Readonly<Record<string, Readonly<Record<string, RpcMethod>>>> = {
   'etcdserverpb.KV': KV,
   'etcdserverpb.Watch': {
-    Watch: stream('watch', m.EtcdWatchRequest, m.WatchResponse, (writer) => new EtcdWatchStream(writer)),
+    Watch: { ...stream('watch', m.EtcdWatchRequest, m.WatchResponse, (writer) => new EtcdWatchStream(writer)), isOpenEnded: true },
   },
   'etcdserverpb.Lease': LEASE,
   'etcdserverpb.Cluster': CLUSTER,
@@ -188,7 +191,7 @@ const SERVICES: Readonly<Record<string, Readonly<Record<string, RpcMethod>>>> = 
     Campaign: writing(blocking('election/campaign', m.CampaignRequest, m.CampaignResponse, elections.campaign)),
     Proclaim: writing(unary('election/proclaim', m.ProclaimRequest, m.HeaderResponse, elections.proclaim)),
     Leader: unary('election/leader', m.LeaderRequest, m.LeaderResponse, elections.leader),
-    Observe: stream('election/observe', m.LeaderRequest, m.LeaderResponse, elections.observe),
+    Observe: { ...stream('election/observe', m.LeaderRequest, m.LeaderResponse, elections.observe), isOpenEnded: true },
     Resign: writing(unary('election/resign', m.ResignRequest, m.HeaderResponse, elections.resign)),
   },
 }

@@ -58,6 +58,7 @@ export const ETCD = {
   timedOut: status(CODE.unavailable, 'request timed out'),
   leaderFailed: status(CODE.unavailable, 'request timed out, possibly due to previous leader failure'),
   stopped: status(CODE.unavailable, 'server stopped'),
+  loginExpired: status(CODE.unavailable, 'the client certificate of this connection has expired; reconnect'),
   busy: (limit?: LimitName) => new GrpcError(CODE.resourceExhausted, 'etcdserver: too many requests', limit),
   authOff: status(CODE.failedPrecondition, 'authentication is not enabled'),
   authFailed: status(CODE.invalidArgument, 'authentication failed, invalid user ID or password'),

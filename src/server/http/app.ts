@@ -11,6 +11,7 @@ import { assert, type AssertionError } from '../../lib/assert.ts'
 import type { NodeWithValues } from '../../node/facade.ts'
 import type { HttpContext, HttpServices } from './context.ts'
 import { AcceptBurst } from './connections/accept-burst.ts'
+import { loginOf } from './connections/certificate-login.ts'
 import { ClientConnections, type TrackedConnection } from './connections/connections.ts'
 import { TrackedResponse } from './connections/tracked-response.ts'
 import { randomLeaseId } from './coordination/leases.ts'
@@ -120,6 +121,7 @@ export function buildApp(options: HttpAppOptions): HttpApp {
     endStreams: (count) => streams.drain(count),
     acceptor,
     onRequestTimeout,
+    onLoginExpired: (socket) => protocolErrors.onLoginExpired(socket),
     abort,
     serveHttp2: protocolHandler && ((socket) => connect(protocolHandler, socket, connections, acceptor)),
   })
@@ -189,6 +191,7 @@ const connect = (
 ): TrackedConnection =>
   protocolHandler.connect(socket, {
     rejection: acceptor?.rejectionOf(socket),
+    login: loginOf(socket),
     localUrl: localUrl(socket),
     used: () => connections.used(socket),
     abort: (error) => connections.abort(socket, error),

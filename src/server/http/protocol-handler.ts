@@ -7,6 +7,7 @@ import type { MemoryBudget, Reservation } from '../budget/memory-budget.ts'
 import type { ResponseOutput, ResponsePieces } from '../budget/output.ts'
 import type { Caller, TokenCredentials, NodeWithValues } from '../../node/facade.ts'
 import type { RequestRecord } from './responses/request-meter.ts'
+import type { CertificateLogin } from './connections/certificate-login.ts'
 import type { TrackedConnection } from './connections/connections.ts'
 import type { StoreService } from './store-service.ts'
 
@@ -38,6 +39,8 @@ export interface ProtocolHost {
 export interface ProtocolConnection {
   /** Set if all calls on this connection must be rejected because it lacks TLS or a client certificate. */
   readonly rejection: QuorateError | undefined
+  /** Set if calls without a token log in with the client certificate. */
+  readonly login?: CertificateLogin | undefined
   /** The local URL to which the client connected. */
   readonly localUrl: string
   /** Marks the connection as recently used. Call it for every request. */
@@ -54,6 +57,8 @@ export interface GatewayStreamEvents {
   readonly onGone: () => void
   /** The server is shutting down, and the stream must end. */
   readonly onShutdown: () => void
+  /** The client certificate with which the request logged in has expired. */
+  readonly onLoginExpired: () => void
 }
 
 /** A gateway request and its response, which is either one document or a stream of lines. */

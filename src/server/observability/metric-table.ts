@@ -25,6 +25,7 @@ export interface CertificateMetrics {
   /** What the certificate is used for, such as `http`. */
   readonly use: string
   /** Unix milliseconds. */
+  readonly startsAtMs: number
   readonly expiresAtMs: number
 }
 
@@ -231,9 +232,16 @@ export const GAUGES: readonly MetricDefinition<number>[] = [
   },
   {
     name: 'quorate_tls_certificate_expiry_timestamp_seconds',
-    help: 'Expiry time of a certificate of this node.',
+    help: 'Expiry time of the certificate of this node (http), its CAs (http-chain), and the CAs of clients (client-ca). Of several CAs, it shows the most urgent that is not superseded.',
     labels: ['use'],
     read: ({ certificates }) => certificates.map(({ use, expiresAtMs }) => [seconds(expiresAtMs), { use }]),
+  },
+  {
+    name: 'quorate_tls_certificate_lifetime_seconds',
+    help: 'Length of the validity period of the same certificates.',
+    labels: ['use'],
+    read: ({ certificates }) =>
+      certificates.map(({ use, startsAtMs, expiresAtMs }) => [seconds(expiresAtMs - startsAtMs), { use }]),
   },
 ]
 

@@ -1,18 +1,19 @@
-// Loads a node's certificate, key and client CA from files. Changed files are reloaded without a restart, provided that
-// they are complete, match each other and have not expired.
-import { createHash, createPrivateKey, X509Certificate } from 'node:crypto'
-import { readFile } from 'node:fs/promises'
-import { createSecureContext } from 'node:tls'
+// Loads a node's certificate, key and client CA from files, and reports their expiry. Changed files are reloaded
+// without a restart, as soon as they are complete, match each other and are valid.
+import { createHash, type X509Certificate } from 'node:crypto'
 import type { Logger } from 'pino'
-import { messageOf } from '../../lib/errors.ts'
-
-/** PEM text, as passed to `tls.createSecureContext`. */
-export interface TlsCredentials {
-  readonly cert: string
-  readonly key: string
-  /** The CAs trusted for client certificates. */
-  readonly ca?: string | undefined
-}
+import { nameOfCertificate, parseMaterial, type TlsCredentials, type TlsMaterial } from '../../tls/material.ts'
+import { PemError, readPemFile, type PemInput } from '../../tls/pem.ts'
+import {
+  currentAuthorities,
+  expiresSoon,
+  issuersOf,
+  mostUrgent,
+  validityOf,
+  validityProblem,
+  type Validity,
+} from '../../tls/validity.ts'
+import { ClientIssuers } from './client-issuers.ts'
 
 export interface CertificateFiles {
   readonly certFile: string
@@ -22,16 +23,25 @@ export interface CertificateFiles {
 
 export interface CertificateOptions {
   readonly logger: Pick<Logger, 'info' | 'warn' | 'error'>
-  /** Polling interval. */
+  /** The longest polling interval. */
   readonly everyMs?: number
-  /** Delay between seeing a change and the read that confirms it. */
+  /** The longest delay between seeing a change and the read that confirms it. */
   readonly confirmMs?: number
+}
+
+/** The node's certificate, the CAs that have issued it, or the CAs of client certificates. */
+export type CertificateUse = 'http' | 'http-chain' | 'client-ca'
+
+export interface CertificateExpiry extends Validity {
+  readonly use: CertificateUse
+  readonly certificate: X509Certificate
 }
 
 const EVERY_MS = 10_000
 const CONFIRM_MS = 1_000
-/** A warning is logged when less than this fraction of a certificate's lifetime remains. */
-const RENEWAL_FRACTION = 1 / 10
+/** Close to an expiry, the files are read at this fraction of the remaining time, so that a late renewal is in time. */
+const POLL_FRACTION = 1 / 10
+const POLL_MS_MIN = 250
 
 /** The certificate files are unusable, so the node cannot start. */
 export class CertificateError extends Error {
@@ -40,9 +50,8 @@ export class CertificateError extends Error {
 }
 
 interface FileSnapshot {
-  readonly credentials?: TlsCredentials
-  /** Why a file could not be read. */
-  readonly fault?: string
+  /** Throws a PemError if the files are unreadable or unusable. */
+  parse(): TlsMaterial
   /**
    * Hash of the contents. Modification times are unreliable, because Kubernetes updates secrets by swapping symbolic
    * links.
@@ -53,26 +62,31 @@ interface FileSnapshot {
 export class Certificates {
   readonly #files: CertificateFiles
   readonly #options: CertificateOptions
-  #credentials: TlsCredentials
-  #leaf: X509Certificate
-  /** The fingerprint of the files as last read, and that of the files that were last accepted or rejected. */
+  readonly #clients = new ClientIssuers()
+  #material: TlsMaterial
+  #authorities: readonly X509Certificate[]
+  /** The fingerprint of the files as last read, and that of the files in use. */
   #read: string
-  #handled: string
+  #loaded: string
+  /** Why the files were last rejected. They are tried again at each poll, but each reason is logged once. */
+  #rejection: string | undefined
+  /** The expiry messages that applied at the last poll. */
+  #warned: readonly string[] = []
   #timer: NodeJS.Timeout | undefined
   #isClosed = false
-  #warned: 'nothing' | 'late' | 'expired' = 'nothing'
   /** Called with each new set of credentials. */
   onChange: ((credentials: TlsCredentials) => void) | undefined
 
-  private constructor(files: CertificateFiles, options: CertificateOptions, credentials: TlsCredentials, read: string) {
+  private constructor(files: CertificateFiles, options: CertificateOptions, snapshot: FileSnapshot) {
     this.#files = files
     this.#options = options
-    this.#credentials = credentials
-    this.#leaf = new X509Certificate(credentials.cert)
-    this.#read = read
-    this.#handled = read
+    this.#material = snapshot.parse()
+    this.#authorities = currentAuthorities(this.#material.authorities)
+    this.#read = snapshot.fingerprint
+    this.#loaded = snapshot.fingerprint
+    for (const warning of this.#material.warnings) options.logger.warn(warning)
     this.#warnOfExpiry()
-    this.#schedule(options.everyMs ?? EVERY_MS)
+    this.#schedule(false)
   }
 
   /**
@@ -80,25 +94,41 @@ export class Certificates {
    * an error in the log: the cluster still needs the node, and it will pick up a renewed certificate.
    */
   static async open(files: CertificateFiles, options: CertificateOptions): Promise<Certificates> {
-    const { credentials, fault, fingerprint } = await readAll(files)
-    if (credentials === undefined) throw new CertificateError(fault)
-    const problem = validate(credentials, files)
-    if (problem !== undefined) throw new CertificateError(problem)
-    return new Certificates(files, options, credentials, fingerprint)
+    const snapshot = await readAll(files)
+    try {
+      return new Certificates(files, options, snapshot)
+    } catch (error) {
+      throw error instanceof PemError ? new CertificateError(error.message) : error
+    }
   }
 
   get credentials(): TlsCredentials {
-    return this.#credentials
+    return this.#material.credentials
   }
 
-  /** Expiry of the certificate in use, in Unix milliseconds. */
-  get expiresAtMs(): number {
-    return Date.parse(this.#leaf.validTo)
+  /** For each use that applies, the certificate whose expiry is the most urgent. `http` is first. */
+  get expiries(): CertificateExpiry[] {
+    const { chain, authorities } = this.#material
+    const uses: readonly (readonly [CertificateUse, readonly X509Certificate[]])[] = [
+      ['http', chain.slice(0, 1)],
+      ['http-chain', issuersOf(chain[0]!, [...chain, ...authorities])],
+      ['client-ca', [...this.#authorities, ...this.#clients.inUse(authorities)]],
+    ]
+    return uses.flatMap(([use, certificates]) => {
+      const certificate = mostUrgent(certificates, Date.now())
+      return certificate === undefined ? [] : [{ use, certificate, ...validityOf(certificate) }]
+    })
   }
 
-  /** Reads the files now, and validates them again even if they were rejected before. */
+  /** Records the certificates that a verified client has sent. Call the returned function when it disconnects. */
+  trackClient(sent: readonly X509Certificate[]): () => void {
+    return this.#clients.add(sent, this.#material.authorities)
+  }
+
+  /** Reads the files now, and logs the result even if they have not changed. */
   reload(): void {
-    this.#handled = ''
+    this.#loaded = ''
+    this.#rejection = undefined
     void this.#check()
   }
 
@@ -107,7 +137,12 @@ export class Certificates {
     clearTimeout(this.#timer)
   }
 
-  #schedule(delayMs: number): void {
+  #schedule(isConfirming: boolean): void {
+    const { everyMs = EVERY_MS, confirmMs = CONFIRM_MS } = this.#options
+    const nowMs = Date.now()
+    // The distance also counts after the expiry, so that polling slows down again if no renewal comes.
+    const distanceMs = Math.min(...this.expiries.map(({ expiresAtMs }) => Math.abs(expiresAtMs - nowMs)))
+    const delayMs = Math.min(isConfirming ? confirmMs : everyMs, Math.max(POLL_MS_MIN, distanceMs * POLL_FRACTION))
     clearTimeout(this.#timer)
     if (!this.#isClosed) this.#timer = setTimeout(() => void this.#check(), delayMs).unref()
   }
@@ -117,111 +152,92 @@ export class Certificates {
    * reads agree.
    */
   async #check(): Promise<void> {
-    const { everyMs = EVERY_MS, confirmMs = CONFIRM_MS } = this.#options
     const snapshot = await readAll(this.#files)
     const isConfirmed = snapshot.fingerprint === this.#read
     this.#read = snapshot.fingerprint
-    if (snapshot.fingerprint !== this.#handled && isConfirmed) this.#applyChange(snapshot)
+    if (!isConfirmed) this.#rejection = undefined
+    else if (snapshot.fingerprint !== this.#loaded) this.#tryChange(snapshot)
     this.#warnOfExpiry()
-    this.#schedule(this.#read === this.#handled ? everyMs : confirmMs)
+    this.#schedule(!isConfirmed)
   }
 
-  #applyChange({ credentials, fault, fingerprint }: FileSnapshot): void {
-    this.#handled = fingerprint
+  #tryChange(snapshot: FileSnapshot): void {
     const { logger } = this.#options
-    const problem =
-      credentials === undefined ? fault : (validate(credentials, this.#files) ?? validityProblem(credentials))
-    if (credentials === undefined || problem !== undefined) {
-      logger.error(`ignoring the changed certificate files and keeping the previous certificate: ${problem}`)
+    try {
+      this.#material = checkValidity(snapshot.parse())
+    } catch (error) {
+      if (!(error instanceof PemError)) throw error
+      if (error.message !== this.#rejection)
+        logger.error(`ignoring the changed certificate files and keeping the previous certificate: ${error.message}`)
+      this.#rejection = error.message
       return
     }
-    this.#credentials = credentials
-    this.#leaf = new X509Certificate(credentials.cert)
-    this.#warned = 'nothing'
+    const { credentials, chain, authorities, warnings } = this.#material
+    this.#authorities = currentAuthorities(authorities)
+    this.#loaded = snapshot.fingerprint
     this.onChange?.(credentials)
-    logger.info({ validTo: this.#leaf.validTo }, 'reloaded the certificate files; new connections use them')
+    logger.info({ validTo: chain[0]!.validTo }, 'reloaded the certificate files; new connections use them')
+    for (const warning of warnings) logger.warn(warning)
   }
 
-  /** Logs once when the certificate in use is about to expire, and once when it has expired. */
+  /** Logs once when a certificate is about to expire, and once when it has expired. */
   #warnOfExpiry(): void {
-    const { validFrom, validTo } = this.#leaf
-    const leftMs = Date.parse(validTo) - Date.now()
-    const { certFile } = this.#files
-    if (leftMs <= 0 && this.#warned !== 'expired') {
-      this.#warned = 'expired'
-      this.#options.logger.error(
-        { validTo },
-        `the certificate in ${certFile} has expired, so clients reject it; renew it`,
-      )
-    } else if (
-      leftMs > 0 &&
-      leftMs < RENEWAL_FRACTION * (Date.parse(validTo) - Date.parse(validFrom)) &&
-      this.#warned === 'nothing'
-    ) {
-      this.#warned = 'late'
-      this.#options.logger.warn({ validTo }, `the certificate in ${certFile} expires soon; renew it`)
-    }
+    const nowMs = Date.now()
+    const notices = this.expiries.flatMap((expiry) => noticeOf(expiry, this.#files, nowMs) ?? [])
+    for (const { level, validTo, text } of notices)
+      if (!this.#warned.includes(validTo + text)) this.#options.logger[level]({ validTo }, text)
+    this.#warned = notices.map(({ validTo, text }) => validTo + text)
   }
+}
+
+function noticeOf(expiry: CertificateExpiry, { certFile, clientCaFile }: CertificateFiles, nowMs: number) {
+  const { use, certificate, startsAtMs, expiresAtMs } = expiry
+  const { validFrom, validTo } = certificate
+  const subject = {
+    http: `the certificate in ${certFile}`,
+    'http-chain': `the CA ${nameOfCertificate(certificate)} of the certificate in ${certFile}`,
+    'client-ca': `the client CA ${nameOfCertificate(certificate)}, trusted through ${clientCaFile},`,
+  }[use]
+  const effect = use === 'client-ca' ? 'so its clients are rejected' : 'so clients reject it'
+  if (expiresAtMs <= nowMs)
+    return { level: 'error', validTo, text: `${subject} has expired, ${effect}; renew it` } as const
+  if (startsAtMs > nowMs)
+    return { level: 'warn', validTo, text: `${subject} is not valid until ${validFrom}; check the clock` } as const
+  if (!expiresSoon(expiry, nowMs)) return undefined
+  return { level: 'warn', validTo, text: `${subject} expires soon; renew it` } as const
 }
 
 async function readAll({ certFile, keyFile, clientCaFile }: CertificateFiles): Promise<FileSnapshot> {
-  const paths = [certFile, keyFile, ...(clientCaFile === undefined ? [] : [clientCaFile])]
+  let inputs: readonly [PemInput, PemInput, PemInput | undefined]
   try {
-    const [cert = '', key = '', ca] = await Promise.all(paths.map(readPem))
-    const fingerprint = createHash('sha256')
-      .update(JSON.stringify([cert, key, ca]))
-      .digest('hex')
-    return { credentials: { cert, key, ca }, fingerprint }
+    inputs = [
+      await readPemFile('--tls-cert', certFile),
+      await readPemFile('--tls-key', keyFile),
+      clientCaFile === undefined ? undefined : await readPemFile('--tls-client-ca', clientCaFile),
+    ]
   } catch (error) {
-    const fault = `a file cannot be read: ${messageOf(error)}`
-    return { fault, fingerprint: fault }
+    const parse = (): never => {
+      throw error
+    }
+    return { parse, fingerprint: String(error) }
   }
+  const [cert, key, ca] = inputs
+  const parse = (): TlsMaterial => {
+    const material = parseMaterial({ cert, key, ca })
+    if (material.faults.length > 0) throw new PemError(material.faults.join('; '))
+    return material
+  }
+  return { parse, fingerprint: createHash('sha256').update(JSON.stringify(inputs)).digest('hex') }
 }
 
-/** Strips byte-order marks, because OpenSSL silently skips a certificate that follows one. */
-const readPem = async (path: string): Promise<string> =>
-  (await readFile(path, 'latin1')).replaceAll('\u00ef\u00bb\u00bf', '')
-
-const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g
-/** Matches the start of any PEM block, even a truncated one, except keys and parameters, which may share the file. */
-const BLOCK_START = /-----BEGIN(?! [A-Z ]*(?:PRIVATE KEY|PARAMETERS)-----)/g
-
-/** Parses the certificates in PEM text. Returns undefined if there are none or any is incomplete. */
-export function certificatesIn(text: string): readonly X509Certificate[] | undefined {
-  const blocks = text.match(CERTIFICATE) ?? []
-  // OpenSSL would ignore a truncated final certificate.
-  if (blocks.length === 0 || blocks.length !== text.match(BLOCK_START)?.length) return undefined
-  try {
-    return blocks.map((block) => new X509Certificate(block))
-  } catch {
-    return undefined
+/** An expired CA in the chain is only logged, because clients may know another path to their root. */
+function checkValidity(material: TlsMaterial): TlsMaterial {
+  const nowMs = Date.now()
+  for (const [at, certificate] of material.chain.entries()) {
+    const isEarly = validityOf(certificate).startsAtMs > nowMs
+    const problem = at === 0 || isEarly ? validityProblem(certificate, nowMs) : undefined
+    const subject = at === 0 ? 'the certificate' : `the CA ${nameOfCertificate(certificate)}`
+    if (problem !== undefined) throw new PemError(`${subject} ${problem}${isEarly ? ', and will be loaded then' : ''}`)
   }
-}
-
-/** Returns why the credentials are unusable, or undefined if they are valid. */
-function validate({ cert, key, ca }: TlsCredentials, files: CertificateFiles): string | undefined {
-  const { certFile, keyFile, clientCaFile } = files
-  const expected = 'PEM certificates, each from BEGIN CERTIFICATE to END CERTIFICATE'
-  const [leaf] = certificatesIn(cert) ?? []
-  if (leaf === undefined) return `${certFile} is incomplete: it must contain ${expected}`
-  if (ca !== undefined && certificatesIn(ca) === undefined)
-    return `${clientCaFile} is incomplete: it must contain ${expected}`
-  try {
-    if (!leaf.checkPrivateKey(createPrivateKey(key)))
-      return `${keyFile} does not contain the key of the certificate in ${certFile}`
-  } catch {
-    return `${keyFile} does not contain a PEM private key without a passphrase`
-  }
-  try {
-    createSecureContext({ cert, key, ca })
-  } catch (error) {
-    return `${certFile} cannot be used: ${messageOf(error)}`
-  }
-  return undefined
-}
-
-function validityProblem({ cert }: TlsCredentials): string | undefined {
-  const { validFrom, validTo } = new X509Certificate(cert)
-  if (Date.parse(validTo) <= Date.now()) return `the certificate expired at ${validTo}`
-  return Date.parse(validFrom) > Date.now() ? `the certificate is not valid until ${validFrom}` : undefined
+  return material
 }

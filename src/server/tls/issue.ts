@@ -95,8 +95,8 @@ interface Issuer {
   readonly keyId: Uint8Array
 }
 
-/** Without an issuer, builds a self-signed CA certificate. */
-function build({ name, hosts, from, to }: CertificateSubject, issuer: Issuer | undefined) {
+/** Without an issuer, the certificate is self-signed. */
+function build({ name, hosts, from, to }: CertificateSubject, issuer: Issuer | undefined, isAuthority: boolean) {
   const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
   const keyInfo = publicKey.export({ type: 'spki', format: 'der' })
   const keyId = createHash('sha1').update(keyInfo).digest()
@@ -104,7 +104,6 @@ function build({ name, hosts, from, to }: CertificateSubject, issuer: Issuer | u
   const serial = randomBytes(16)
   // The serial number must be positive, and DER forbids a leading zero byte.
   serial[0] = (serial[0]! & 0x3f) | 0x40
-  const isAuthority = issuer === undefined
   const usage = der(TAG.sequence, ...[OID.serverAuth, OID.clientAuth].map(oid))
   const extensions = [
     extension(
@@ -144,14 +143,16 @@ export class CertificateAuthority {
   readonly cert: string
   readonly #issuer: Issuer
 
-  constructor(name: string) {
-    const { cert, privateKey, keyId } = build({ name }, undefined)
+  /** With a `parent`, it is an intermediate CA. */
+  constructor(name: string, options: Pick<CertificateSubject, 'from' | 'to'> & { parent?: CertificateAuthority } = {}) {
+    const { parent, ...dates } = options
+    const { cert, privateKey, keyId } = build({ name, ...dates }, parent && parent.#issuer, true)
     this.cert = cert
     this.#issuer = { name, key: privateKey, keyId }
   }
 
   issue(subject: CertificateSubject): KeyedCertificate {
-    const { cert, privateKey } = build(subject, this.#issuer)
+    const { cert, privateKey } = build(subject, this.#issuer, false)
     return { cert, key: privateKey.export({ type: 'pkcs8', format: 'pem' }) as string }
   }
 }

@@ -82,6 +82,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
     types: ['raft/index.ts'],
     outside: ['msgpackr', 'node:dns', 'node:net', 'node:tls', 'node:crypto'],
   },
+  tls: { inside: ['lib'], outside: ['node:crypto', 'node:fs', 'node:fs/promises', 'node:tls', 'node:util'] },
   subprocess: {
     inside: ['lib', 'package-root.ts'],
     outside: [
@@ -125,7 +126,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
     outside: [],
   },
   'server/http': {
-    inside: ['lib', 'api', 'backup/format', 'revert', 'server/budget', 'system-clock.ts'],
+    inside: ['lib', 'api', 'backup/format', 'revert', 'server/budget', 'system-clock.ts', 'tls/verification.ts'],
     types: ['node/facade.ts'],
     outside: [
       'fastify',
@@ -148,9 +149,9 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
     ],
     outside: ['node:crypto', 'node:http2', 'node:net'],
   },
-  'server/tls': { inside: ['lib'], outside: ['pino', 'node:crypto', 'node:fs/promises', 'node:net', 'node:tls'] },
+  'server/tls': { inside: ['lib', 'tls'], outside: ['pino', 'node:crypto', 'node:net'] },
   client: {
-    inside: ['lib', 'api'],
+    inside: ['lib', 'api', 'tls'],
     outside: ['undici', 'node:dns', 'node:fs', 'node:net', 'node:os', 'node:perf_hooks', 'node:timers', 'node:tls'],
   },
   /** An application that accesses the store only through the public client. */

@@ -6,7 +6,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { connect, createServer, type TLSSocket } from 'node:tls'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { CertificateError, Certificates, type TlsCredentials } from '../../../src/server/tls/certificates.ts'
+import { CertificateError, Certificates } from '../../../src/server/tls/certificates.ts'
+import type { TlsCredentials } from '../../../src/tls/material.ts'
 import { CertificateAuthority, DAY_MS } from '../../../src/server/tls/issue.ts'
 
 const authority = new CertificateAuthority('Test')
@@ -90,7 +91,7 @@ describe('changed files', () => {
       expect(lines.at(-1)).toMatch(reason)
     }
     rmSync(files.keyFile)
-    await eventually(() => lines.at(-1)).toMatch(/a file cannot be read: ENOENT/)
+    await eventually(() => lines.at(-1)).toMatch(/--tls-key cannot be read: ENOENT.*key\.pem/)
     expect([certificates.credentials.cert, used]).toEqual([first.cert, []])
     const count = lines.length
     write({ key, ca: authority.cert })
@@ -156,7 +157,7 @@ describe('an expired certificate', () => {
     write({ ...issue('first', past), ca: authority.cert })
     const { lines, certificates } = await watched(files)
     expect(lines).toEqual([expect.stringMatching(/^error: .*cert\.pem has expired/)])
-    expect(certificates.expiresAtMs).toBe(Math.floor(past.to.getTime() / 1_000) * 1_000)
+    expect(certificates.expiries[0].expiresAtMs).toBe(Math.floor(past.to.getTime() / 1_000) * 1_000)
     write(issue('second', { from: new Date(Date.now() - 20 * DAY_MS), to: new Date(Date.now() + DAY_MS) }))
     await eventually(() => lines).toHaveLength(3)
     expect(lines.toSorted()).toMatchObject(

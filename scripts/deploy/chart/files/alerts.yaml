@@ -105,8 +105,9 @@ groups:
           action: The leader logs which member differs. It is repaired automatically if a majority agrees; see docs/operations/disaster-recovery.md.
 
       - alert: QuorateCertificateExpires
-        expr: quorate_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
-        for: 1h
+        # Less than 14 days and less than a sixth of the lifetime remain. Older releases do not export the lifetime.
+        expr: quorate_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400 unless quorate_tls_certificate_expiry_timestamp_seconds - time() >= quorate_tls_certificate_lifetime_seconds / 6
+        for: 1m
         labels: { severity: warning }
         annotations:
           summary: The certificate for {{ $labels.use }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.

@@ -1,22 +1,48 @@
-// Detects node certificates that have expired or expire soon.
+// Detects certificates and CAs that have expired or expire soon: those of the nodes, and those given to this command.
+import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../../lib/duration.ts'
+import { expiresSoon, type Validity } from '../../../tls/validity.ts'
 import { nameOf, problem, type DoctorCheck, type Finding, type NodeReport } from '../check.ts'
 
-export const certificates: DoctorCheck = ({ answering, nowMs }) => answering.flatMap((node) => expiry(node, nowMs))
+export const certificates: DoctorCheck = ({ answering, ownCertificates = [], nowMs }) => [
+  ...answering.flatMap((node) => ofNode(node, nowMs)),
+  ...ownCertificates.flatMap(({ name, ...validity }) =>
+    expiry(name, validity, nowMs, 'clients that use this file cannot connect after it expires', 'replace the file'),
+  ),
+]
 
-const CERTIFICATE_DAYS = 14
+const RELOADS = 'the node reloads them automatically'
+const NODE_IS_REJECTED = ['clients reject an expired certificate', `replace the certificate files; ${RELOADS}`] as const
 
-function expiry(node: NodeReport, nowMs: number): Finding[] {
-  const expiresAt = node.samples?.one('quorate_tls_certificate_expiry_timestamp_seconds')
-  if (expiresAt === undefined) return []
-  const days = Math.floor((expiresAt - nowMs / 1_000) / 86_400)
-  if (days > CERTIFICATE_DAYS) return []
-  return [
-    problem(
-      days < 0
-        ? `the certificate of ${nameOf(node)} has expired`
-        : `the certificate of ${nameOf(node)} expires in ${days < 2 ? 'less than 2' : days} days`,
-      'clients reject an expired certificate',
-      'replace the certificate files; the node reloads them automatically',
-    ),
-  ]
+/** By the label `use`: what expires, why that matters, and the remedy. */
+const USES: Readonly<Record<string, readonly [string, string, string]>> = {
+  http: ['the certificate of', ...NODE_IS_REJECTED],
+  'http-chain': ['a CA in the certificate chain of', ...NODE_IS_REJECTED],
+  'client-ca': [
+    'a CA of the clients of',
+    'the node rejects client certificates from an expired CA',
+    `renew the CA that the node's log names, and replace the files that contain it; ${RELOADS}`,
+  ],
+}
+
+function ofNode(node: NodeReport, nowMs: number): Finding[] {
+  const lifetimes = node.samples?.all('quorate_tls_certificate_lifetime_seconds') ?? []
+  return (node.samples?.all('quorate_tls_certificate_expiry_timestamp_seconds') ?? []).flatMap(({ labels, value }) => {
+    // Older releases do not export the lifetime.
+    const lifetime = lifetimes.find((each) => each.labels['use'] === labels['use'])?.value ?? Infinity
+    const validity = { startsAtMs: 1_000 * (value - lifetime), expiresAtMs: 1_000 * value }
+    const [what, why, remedy] = USES[labels['use'] ?? 'http'] ?? USES['http']!
+    return expiry(`${what} ${nameOf(node)}`, validity, nowMs, why, remedy)
+  })
+}
+
+function expiry(subject: string, validity: Validity, nowMs: number, why: string, remedy: string): Finding[] {
+  if (!expiresSoon(validity, nowMs)) return []
+  const leftMs = validity.expiresAtMs - nowMs
+  return [problem(leftMs <= 0 ? `${subject} has expired` : `${subject} expires in ${roughly(leftMs)}`, why, remedy)]
+}
+
+function roughly(ms: number): string {
+  if (ms >= 2 * DAY_MS) return `${Math.floor(ms / DAY_MS)} days`
+  if (ms >= 2 * HOUR_MS) return `${Math.floor(ms / HOUR_MS)} hours`
+  return ms >= 2 * MINUTE_MS ? `${Math.floor(ms / MINUTE_MS)} minutes` : 'less than 2 minutes'
 }

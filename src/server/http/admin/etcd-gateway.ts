@@ -72,8 +72,8 @@ class HttpExchange implements GatewayExchange {
     this.#context.responder.jsonStream(this.#reply, 200, json)
   }
 
-  listen({ isFinite, onGone, onShutdown }: GatewayStreamEvents): void {
-    this.#registration = this.#context.streams.register(this.#request, { onGone, onDrain: onShutdown })
+  listen({ isFinite, onGone, onShutdown, onLoginExpired }: GatewayStreamEvents): void {
+    this.#registration = this.#context.streams.register(this.#request, { onGone, onDrain: onShutdown, onLoginExpired })
     if (!isFinite) allowIdle(this.#reply)
   }
 

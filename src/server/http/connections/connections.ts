@@ -6,6 +6,7 @@ import type { FastifyBaseLogger } from 'fastify'
 import { containEvents } from '../../../lib/contain.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import type { AcceptBurst } from './accept-burst.ts'
+import { loginOf } from './certificate-login.ts'
 import { containServer, type AbortConnection } from './faults.ts'
 import { closeLingering } from './lingering-close.ts'
 import { peekBytes, isHttp2Preface } from './protocol-detection.ts'
@@ -39,6 +40,8 @@ export interface ClientConnectionsOptions {
   readonly serveHttp2?: ((socket: Socket) => TrackedConnection) | undefined
   /** Rejects a connection that sent no request before the timeout. */
   readonly onRequestTimeout: (socket: Socket) => void
+  /** Closes an idle HTTP/1.1 connection whose client certificate has expired. */
+  readonly onLoginExpired: (socket: Socket) => void
   /** Receives every exception thrown by an event listener of a connection. */
   readonly abort: AbortConnection
 }
@@ -247,8 +250,16 @@ export class ClientConnections {
     this.#track(socket, new PendingConnection(this.nextUse()))
     this.#receive(acceptor, socket, (admitted) => {
       if (admitted !== socket) this.#states.delete(socket)
+      loginOf(admitted)?.onExpiry(() => this.#closeIfIdle(admitted))
       this.#admit(admitted, acceptor.isUnrestricted(admitted) ? this.#serve : (checked) => this.#serveUnknown(checked))
     })
+  }
+
+  /** A busy connection closes after its response, and a protocol handler closes its own connections. */
+  #closeIfIdle(socket: Socket): void {
+    const states = this.#states.get(socket)
+    if (states?.isIdle !== true || states.drain !== undefined || !socket.writable) return
+    if (loginOf(socket)?.usesToken === false) this.#options.onLoginExpired(socket)
   }
 
   /** Serving the clients that gave up in the accept queue would keep it full. TlsAcceptor drops those that use TLS. */

@@ -2,7 +2,7 @@
 // test/server/http/node-internals.quick.test.ts fails if one disappears or changes its meaning.
 import type { Server, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import type { TLSSocket } from 'node:tls'
+import type { SecureContext, Server as TlsServer, TLSSocket } from 'node:tls'
 
 /** By default, Node drops the pending responses when a client half-closes its connection. */
 export function respondAfterHalfClose(server: Server): void {
@@ -20,6 +20,12 @@ export function stayOpenAfter(response: ServerResponse, socket: Socket): void {
 export const isPausedByNode = (socket: Socket): boolean => Reflect.get(socket, '_paused') === true
 
 export const tcpSocketOf = (socket: TLSSocket): Socket | undefined => Reflect.get(socket, '_parent')
+
+/** A TLS server does not pass the option `allowPartialTrustChain` to its secure context. */
+export function allowPartialTrustChain(server: TlsServer): void {
+  const { context } = Reflect.get(server, '_sharedCreds') as SecureContext
+  ;(context as { setAllowPartialTrustChain(): void }).setAllowPartialTrustChain()
+}
 
 /** True while the `exit` listeners run. One that is added then is never called. */
 export const isProcessExiting = (): boolean => Reflect.get(process, '_exiting') === true

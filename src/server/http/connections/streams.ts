@@ -4,6 +4,7 @@ import { overloaded } from '../../../api/overload.ts'
 import { QuorateError } from '../../../api/errors.ts'
 import { RECONNECT_SPREAD_HEADER, REQUIRE_LEADER_HEADER } from '../../../api/headers.ts'
 import type { NodeInfo } from '../../../node/facade.ts'
+import { hasToken, loginOf } from './certificate-login.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import { isTrue } from '../parsing/query.ts'
 import { microtask } from '../../../lib/microtask.ts'
@@ -40,22 +41,25 @@ export class StreamRegistry {
 
   /**
    * Registers a stream until `leave` is called. `onGone` is called when the client disconnects. `onDrain` is called
-   * when the stream must end because of a shutdown or the connection limit.
+   * when the stream must end because of a shutdown or the connection limit, and by default also when the client
+   * certificate with which it logged in expires.
    */
   register(
     request: HttpRequest,
-    handlers: { readonly onGone: () => void; readonly onDrain: () => void },
+    handlers: { readonly onGone: () => void; readonly onDrain: () => void; readonly onLoginExpired?: () => void },
   ): StreamRegistration {
     const { connection } = request
     const count = this.#counts.get(connection) ?? 0
     if (count >= HTTP_LIMITS.streamsPerConnectionMax) throw overloaded('http-streams')
     this.#counts.set(connection, count + 1)
     request.record.isWaiting = true
-    const { onGone, onDrain } = handlers
+    const { onGone, onDrain, onLoginExpired = onDrain } = handlers
+    const ignoreExpiry = hasToken(request.headers) ? undefined : loginOf(connection)?.onExpiry(onLoginExpired)
     let isOver = false
     const leave = (): void => {
       if (isOver) return
       isOver = true
+      ignoreExpiry?.()
       this.#streams.delete(onDrain)
       this.#counts.set(connection, (this.#counts.get(connection) ?? 1) - 1)
       connection.removeListener('close', gone)

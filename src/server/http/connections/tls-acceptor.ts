@@ -1,15 +1,17 @@
 // Serves HTTPS and plain HTTP on one port, distinguishing them by the first byte of a connection. It also decides which
 // requests require HTTPS or a client certificate. The TLS handshake itself requires no certificate, so that health
 // checks work without one.
+import { constants, randomBytes, type X509Certificate } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { Server as TlsServer, type SecureContextOptions, type TLSSocket } from 'node:tls'
 import type { FastifyBaseLogger } from 'fastify'
 import { QuorateError } from '../../../api/errors.ts'
 import { HTTP_LIMITS } from '../limits.ts'
-import { certificateProblem } from './client-certificate.ts'
+import { CertificateLogin, hasToken, LOGIN_EXPIRED, loginOf } from './certificate-login.ts'
+import { certificateProblem, certificatesSentOn } from './client-certificate.ts'
 import type { ClientConnectionsOptions } from './connections.ts'
 import { containServer } from './faults.ts'
-import { tcpSocketOf } from './node-internals.ts'
+import { allowPartialTrustChain, tcpSocketOf } from './node-internals.ts'
 import { peekBytes } from './protocol-detection.ts'
 import { httpsRequired, PROBES, TLS_HANDSHAKE } from './tls-policy.ts'
 import type { HttpConnection, HttpReply, HttpRequest } from '../exchange.ts'
@@ -20,9 +22,14 @@ export interface HttpsOptions {
   readonly mode: 'accept' | 'require'
   /** If true, HTTPS requests require a client certificate issued by `credentials.ca`. */
   readonly needsClientCertificate: boolean
+  /** If true, a request without a token logs in with the client certificate. */
+  readonly logsInByCertificate?: boolean
   readonly credentials: SecureContextOptions
+  /** Receives the certificates that a verified client has sent. The result is called when its connection closes. */
+  readonly trackClient?: (sent: readonly X509Certificate[]) => () => void
 }
 
+const TICKET_KEY_BYTES = 48
 const PROBE = /^\S+ \/(?:livez|readyz|health)\b/
 const PROBE_BYTES = 16
 const OPEN_TO_ALL = new Set([...PROBES, '/version'])
@@ -43,6 +50,7 @@ export class TlsAcceptor {
   readonly #onRequestTimeout: (socket: Socket) => void
   /** The callbacks of handshakes in progress, keyed by the underlying TCP socket. */
   readonly #admissions = new WeakMap<Socket, (socket: Socket) => void>()
+  readonly #abort: ClientConnectionsOptions['abort']
   /** Connections that have presented a valid certificate. They remain trusted until they close. */
   readonly #certified = new WeakSet<HttpConnection>()
   #reportedAtMs = -Infinity
@@ -58,8 +66,8 @@ export class TlsAcceptor {
     this.#options = options
     this.#log = log
     this.#onRequestTimeout = onRequestTimeout
+    this.#abort = abort
     this.#tls = new TlsServer({
-      ...options.credentials,
       requestCert: options.needsClientCertificate,
       rejectUnauthorized: false,
       handshakeTimeout: HTTP_LIMITS.headersTimeoutMs,
@@ -67,6 +75,7 @@ export class TlsAcceptor {
       // HTTP/2 serves only gRPC. The connection preface decides what is served, whichever protocol was selected.
       ALPNProtocols: ['http/1.1', 'http/1.0', 'h2'],
     })
+    this.useCredentials(options.credentials)
     containServer(this.#tls, abort)
     this.#tls.on('secureConnection', (socket) => this.#secured(socket))
     this.#tls.on('tlsClientError', (error, socket) => {
@@ -77,7 +86,10 @@ export class TlsAcceptor {
 
   /** Sets the credentials for new connections. Existing connections keep their certificate. */
   useCredentials(credentials: SecureContextOptions): void {
-    this.#tls.setSecureContext(credentials)
+    // A resumed session would log in with the certificate of its first handshake, although the client has a new one.
+    const secureOptions = this.#options.logsInByCertificate === true ? constants.SSL_OP_NO_TICKET : undefined
+    this.#tls.setSecureContext({ ...credentials, secureOptions })
+    if (credentials.allowPartialTrustChain === true) allowPartialTrustChain(this.#tls)
   }
 
   /**
@@ -118,7 +130,17 @@ export class TlsAcceptor {
       return socket
     }
     socket.allowHalfOpen = true
+    if (this.#options.needsClientCertificate) this.#certify(socket)
     admit(socket)
+  }
+
+  #certify(socket: TLSSocket): void {
+    const { logsInByCertificate = false, trackClient } = this.#options
+    const sent = certificatesSentOn(socket)
+    if (certificateProblem(socket, sent[0]) !== undefined) return
+    this.#certified.add(socket)
+    if (trackClient !== undefined) socket.once('close', trackClient(sent))
+    if (logsInByCertificate) CertificateLogin.begin(socket, sent[0]!, (error) => this.#abort(socket, error))
   }
 
   /**
@@ -151,14 +173,13 @@ export class TlsAcceptor {
   isUnrestricted(socket: HttpConnection): boolean {
     const { mode, needsClientCertificate } = this.#options
     if (!isEncrypted(socket)) return mode === 'accept'
-    if (!needsClientCertificate || this.#certified.has(socket)) return true
-    if (certificateProblem(socket as TLSSocket) !== undefined) return false
-    this.#certified.add(socket)
-    return true
+    return !needsClientCertificate || this.#certified.has(socket)
   }
 
   /** Throws if the request requires HTTPS or a client certificate that the connection lacks. */
-  check({ connection, route }: HttpRequest, reply: HttpReply): void {
+  check({ connection, route, headers }: HttpRequest, reply: HttpReply): void {
+    if (loginOf(connection)?.admit(OPEN_TO_ALL.has(route) ? undefined : hasToken(headers)) === false)
+      throw new QuorateError('REQUEST_TIMEOUT', LOGIN_EXPIRED)
     if (this.isUnrestricted(connection)) return
     if ((isEncrypted(connection) ? OPEN_TO_ALL : PROBES).has(route)) return
     // Close the connection, so that the client can reconnect with a certificate.
@@ -171,10 +192,11 @@ export class TlsAcceptor {
   rejectionOf(socket: HttpConnection): QuorateError | undefined {
     if (this.isUnrestricted(socket)) return undefined
     if (!isEncrypted(socket)) return httpsRequired()
-    const rejection = certificateProblem(socket as TLSSocket)
+    const certificate = (socket as TLSSocket).getPeerX509Certificate()
+    const rejection = certificateProblem(socket as TLSSocket, certificate)
+    // A resumed session would repeat this result after the certificate has become valid or has been renewed.
+    if (certificate !== undefined) this.#tls.setTicketKeys(randomBytes(TICKET_KEY_BYTES))
     // This error is not retryable, because trying another node would not give the client a certificate.
-    return rejection === undefined
-      ? undefined
-      : new QuorateError('FORBIDDEN', rejection, { details: { needs: 'client-certificate' } })
+    return new QuorateError('FORBIDDEN', rejection ?? LOGIN_EXPIRED, { details: { needs: 'client-certificate' } })
   }
 }

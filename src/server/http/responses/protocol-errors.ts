@@ -4,6 +4,8 @@
 import { overloaded } from '../../../api/overload.ts'
 import { STATUS_CODES, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
+import { LOGIN_EXPIRED } from '../connections/certificate-login.ts'
+import { closeLingering } from '../connections/lingering-close.ts'
 import { stayOpenAfter } from '../connections/node-internals.ts'
 import { responseOf } from '../connections/tracked-response.ts'
 import { ALL_METHODS } from '../exchange.ts'
@@ -98,6 +100,15 @@ export class ProtocolErrors {
   /** Rejects a connection that sent no complete request before the timeout. */
   onRequestTimeout(socket: Socket): void {
     this.#reject(socket, problem('REQUEST_TIMEOUT', TIMEOUT_DETAIL), [])
+  }
+
+  /**
+   * Closes an idle connection whose client certificate has expired. If a request is already on its way, the client takes
+   * this error as its response, and knows that it was not applied.
+   */
+  onLoginExpired(socket: Socket): void {
+    this.#reject(socket, problem('REQUEST_TIMEOUT', LOGIN_EXPIRED), [])
+    closeLingering(socket, HTTP_LIMITS.lingerMs)
   }
 
   /** Rejects a request whose client half-closed the connection before sending all of it. */

@@ -9,6 +9,7 @@ import { ValueAccess, type BudgetHost } from '../../budget/values.ts'
 import { AssertionError } from '../../../lib/assert.ts'
 import type { FaultHandler } from '../../../lib/contain.ts'
 import type { Caller, TokenCredentials, NodeFacade, NodeWithValues, Done } from '../../../node/facade.ts'
+import { loginOf } from '../connections/certificate-login.ts'
 import { abortResponse } from '../connections/connections.ts'
 import { responseOf } from '../connections/tracked-response.ts'
 import type { ForwardedFor } from '../connections/trusted-proxies.ts'
@@ -172,6 +173,7 @@ export class Responder {
       return
     }
     if (body !== undefined) headers.push('Content-Length', String(body.length))
+    if (loginOf(reply.request.connection)?.isRetired === true) closeAfter(headers)
     if (!reply.destroyed) reply.send(status, headers, reply.request.method === 'HEAD' ? undefined : body)
     this.memory.ended(reply)
   }
@@ -181,6 +183,7 @@ export class Responder {
     const memory = this.memory.of(reply)
     reply.request.record.responded()
     if (reply.destroyed) return memory.close()
+    if (loginOf(reply.request.connection)?.isRetired === true) closeAfter(headers)
     reply.writeHead(status, headers)
     const send = async (): Promise<void> => {
       if (await writePieces(memory, reply, body)) this.end(reply)
@@ -210,6 +213,8 @@ export class Responder {
     headers.push('Content-Type', streamTypeOf(type), 'Cache-Control', 'no-store', 'X-Content-Type-Options', 'nosniff')
     // nginx would otherwise hold the events back until its buffer is full.
     headers.push('X-Accel-Buffering', 'no')
+    // The stream ends when the certificate expires, and it is then too late to announce the end of the connection.
+    if (loginOf(reply.request.connection)?.usesToken === false) closeAfter(headers)
     reply.request.record.responded()
     reply.writeHead(200, headers)
     reply.flushHeaders()
@@ -301,6 +306,10 @@ export class Responder {
       this.fail(request, reply, error)
     }
   }
+}
+
+function closeAfter(headers: FlatHeaders): void {
+  if (!headers.includes('Connection')) headers.push('Connection', 'close')
 }
 
 const canStream = ({ request }: HttpReply): boolean => request.method !== 'HEAD'

@@ -10,7 +10,7 @@ export const HTTPS_BUGS: readonly Bug[] = [
     patches: [
       {
         file: 'src/server/http/connections/tls-acceptor.ts',
-        find: 'if (!needsClientCertificate || this.#certified.has(socket)) return true',
+        find: 'return !needsClientCertificate || this.#certified.has(socket)',
         replace: 'return true',
       },
     ],
@@ -36,8 +36,8 @@ export const HTTPS_BUGS: readonly Bug[] = [
     patches: [
       {
         file: 'src/server/tls/certificates.ts',
-        find: ' || blocks.length !== text.match(BLOCK_START)?.length',
-        replace: '',
+        find: 'material.faults.length > 0',
+        replace: 'false',
       },
     ],
     suites: ['test/server/tls/certificates.test.ts'],
