@@ -82,6 +82,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
     types: ['raft/index.ts'],
     outside: ['msgpackr', 'node:dns', 'node:net', 'node:tls', 'node:crypto'],
   },
+  tls: { inside: ['lib'], outside: ['node:crypto', 'node:fs', 'node:fs/promises', 'node:tls', 'node:util'] },
   subprocess: {
     inside: ['lib', 'package-root.ts'],
     outside: [
@@ -126,7 +127,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
     outside: [],
   },
   'server/http': {
-    inside: ['lib', 'api', 'backup/format', 'revert', 'server/budget', 'system-clock.ts'],
+    inside: ['lib', 'api', 'backup/format', 'revert', 'server/budget', 'system-clock.ts', 'tls/verification.ts'],
     types: ['node/facade.ts'],
     outside: [
       'fastify',
@@ -149,12 +150,9 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
     ],
     outside: ['node:crypto', 'node:http2', 'node:net'],
   },
-  'server/tls': {
-    inside: ['lib', 'secret-files.ts'],
-    outside: ['pino', 'node:crypto', 'node:fs/promises', 'node:net', 'node:tls'],
-  },
+  'server/tls': { inside: ['lib', 'tls'], outside: ['pino', 'node:crypto', 'node:net'] },
   client: {
-    inside: ['lib', 'api', 'secret-files.ts'],
+    inside: ['lib', 'api', 'tls', 'secret-files.ts'],
     outside: ['undici', 'node:dns', 'node:fs', 'node:net', 'node:os', 'node:perf_hooks', 'node:timers', 'node:tls'],
   },
   /** An application that accesses the store only through the public client. */
@@ -196,15 +194,48 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
    * load them.
    */
   testing: {
-    inside: ['lib', 'api', 'kv', 'node', 'storage', 'client', 'server/embed', 'stores', 'version.ts'],
+    inside: ['lib', 'api', 'kv', 'node', 'storage', 'client', 'server/embed', 'server/catalog', 'version.ts'],
     types: ['raft/index.ts'],
     outside: ['node:process', 'node:perf_hooks', 'node:timers'],
   },
   /** Adapters for other libraries, which use only the public client. */
   'client/adapters': { inside: ['lib/brand.ts', 'lib/deferred.ts', 'client/index.ts'], outside: [] },
+  'server/catalog': {
+    inside: ['lib', 'api', 'server/config/addresses.ts', 'server/http/parsing/credentials.ts'],
+    types: [
+      'node/facade.ts',
+      'node/ports.ts',
+      'node/quorate-node.ts',
+      'server/config/index.ts',
+      'server/http/store-service.ts',
+    ],
+    outside: ['node:crypto', 'node:net'],
+  },
   /** The composition root, with embedding. */
-  server: EVERYTHING,
-  stores: EVERYTHING,
+  server: {
+    inside: [
+      'lib',
+      'api',
+      'raft',
+      'kv',
+      'node',
+      'storage',
+      'transport',
+      'backup',
+      'client',
+      'server',
+      'package-root.ts',
+      'system-clock.ts',
+      'version.ts',
+    ],
+    outside: ['*'],
+  },
+  /** Starts and supervises nodes, so the server must not depend on it. */
+  stores: {
+    inside: ['lib', 'api', 'storage', 'subprocess', 'server', 'transport/system-resolver.ts', 'package-root.ts'],
+    types: ['node/ports.ts', 'node/quorate-node.ts'],
+    outside: ['*'],
+  },
   restore: EVERYTHING,
   cli: EVERYTHING,
   /** Files directly in src, including the public entry point. */
