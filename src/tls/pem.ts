@@ -3,6 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { getSystemErrorMap } from 'node:util'
+import { isEvidentPath } from '../secret-files.ts'
 
 /** An input is unusable. The message names the input and says what is wrong with it. */
 export class PemError extends Error {
@@ -25,8 +26,6 @@ export interface PemBlock {
 }
 
 const BEGIN = '-----BEGIN'
-/** No encoding of a private key is shorter. The shortest is 32 bytes in base64. */
-const KEY_LENGTH_MIN = 43
 
 /** Undoes base64, in which Kubernetes and CI systems show PEM files. */
 function unwrapped(text: string): string {
@@ -66,15 +65,11 @@ export async function readPemFile(name: string, path: string): Promise<PemInput>
   }
 }
 
-/** Neither base64 nor hexadecimal contains a dot, so a single line that ends in a file extension is not a key. */
-const isSafeToShow = (path: string): boolean =>
-  !/\p{Cc}|-----/u.test(path) && (path.length < KEY_LENGTH_MIN || /\.[a-z]{2,6}$/i.test(path))
-
 /** Does not use the message of `error`, or keep it as the cause, because it contains the path. */
 function unreadable(name: string, path: string, error: unknown): PemError {
   const { code, errno = 0 } = error as NodeJS.ErrnoException
   const reason = getSystemErrorMap().get(errno)?.join(': ') ?? code
-  const subject = isSafeToShow(path)
+  const subject = isEvidentPath(path)
     ? `'${path}'`
     : `and the value is not PEM text, which starts with ${BEGIN}. It is not shown, because it may be a private key`
   return new PemError(`${name} cannot be read: ${reason}, ${subject}`)
