@@ -40,6 +40,11 @@ export interface ConfiguredMount {
   readonly subvolume?: string | undefined
 }
 
+/** Its paths may contain symbolic links. */
+interface ListedMount extends ConfiguredMount {
+  readonly device?: string
+}
+
 export const isWithin = (path: string, directory: string): boolean =>
   directory === '/' || `${path}/`.startsWith(`${directory}/`)
 
@@ -84,8 +89,14 @@ export async function configuredMounts(directory: string, system: MountFiles): P
   })
   const points = new Set((await mountRows(system)).map(({ point }) => point))
   const mayEnter = (path: string): boolean => entered.has(path) || !points.has(path)
-  const listed = [...(await tableMounts(system.table)), ...(await unitMounts(system.units))]
-  return Promise.all(listed.map(async (mount) => ({ ...mount, point: await followLinks(mount.point, mayEnter) })))
+  const listed: ListedMount[] = [...(await tableMounts(system.table)), ...(await unitMounts(system.units))]
+  const found: ConfiguredMount[] = []
+  for (const { device, ...mount } of listed) {
+    const point = await followLinks(mount.point, mayEnter)
+    const isBoundOntoItself = device?.startsWith('/') === true && (await followLinks(device, mayEnter)) === point
+    if (!isBoundOntoItself) found.push({ ...mount, point })
+  }
+  return found
 }
 
 /** Linux follows no more links in one lookup. */
@@ -109,13 +120,19 @@ async function followLinks(path: string, mayEnter: (path: string) => boolean): P
   return join(resolved, ...names)
 }
 
-async function tableMounts(file: string): Promise<ConfiguredMount[]> {
+async function tableMounts(file: string): Promise<ListedMount[]> {
   return rowsOf(await textOf(file)).flatMap(([device = '#', point, , list = '']) => {
     const options = list.split(',')
-    if (device.startsWith('#') || point?.startsWith('/') !== true || device === point || options.includes('noauto'))
-      return []
+    if (device.startsWith('#') || point?.startsWith('/') !== true || options.includes('noauto')) return []
     const subvolume = options.find((option) => option.startsWith('subvol='))?.replace(/^subvol=\/?/, '/')
-    return [{ point: unescapePath(point), file, subvolume: subvolume && unescapePath(subvolume) }]
+    return [
+      {
+        device: unescapePath(device),
+        point: unescapePath(point),
+        file,
+        subvolume: subvolume && unescapePath(subvolume),
+      },
+    ]
   })
 }
 

@@ -42,7 +42,7 @@ const withoutQuotedSecrets = (text: string): string =>
     )
     .replace(
       UNKNOWN_WORD,
-      (_, before: string, word: string) => `${before}${withoutSecrets(word).replace(/=.+/s, `=${HIDDEN}`)}'`,
+      (_, before: string, word: string) => `${before}${withoutSecrets(word.replace(/(?<=^-[\w-]+=).+/s, HIDDEN))}'`,
     )
 
 /** Under --json, usage errors are a JSON object, like all other errors. */

@@ -86,6 +86,14 @@ it.each([
   await expectGuarded()
 })
 
+it('accepts a directory that fstab binds onto itself through a link', async () => {
+  const { root, folder, escaped, system, mounts } = machine()
+  symlinkSync(folder, join(root, 'link'))
+  mounts('30 22 8:1 @ @')
+  writeFileSync(system.table, `${escaped} ${root}/link none bind\n`)
+  await expect(new MountGuard(folder, undefined, system).check()).resolves.toBeUndefined()
+})
+
 it('reads links only on the drives that lead to the directory, and survives a loop', async () => {
   const { root, folder, system, mounts } = machine()
   mkdirSync(join(root, 'other'))

@@ -82,7 +82,10 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
     types: ['raft/index.ts'],
     outside: ['msgpackr', 'node:dns', 'node:net', 'node:tls', 'node:crypto'],
   },
-  tls: { inside: ['lib', 'secret-files.ts'], outside: ['node:crypto', 'node:fs', 'node:fs/promises', 'node:tls', 'node:util'] },
+  tls: {
+    inside: ['lib', 'secret-files.ts'],
+    outside: ['node:crypto', 'node:fs', 'node:fs/promises', 'node:tls', 'node:util'],
+  },
   subprocess: {
     inside: ['lib', 'package-root.ts'],
     outside: [

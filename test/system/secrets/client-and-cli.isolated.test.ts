@@ -156,7 +156,7 @@ describe('the CLI', () => {
     for (const args of [
       ['get', 'key', `--token=${TOKEN.value}`],
       ['get', 'key', '--token', TOKEN.value],
-      [`--password=${TOKEN.value}`, 'get', 'key'],
+      [`--password=p@${TOKEN.value}`, 'get', 'key'],
       ['auth', 'revoke', TOKEN.value],
     ])
       expect(await expectSilent(TOKEN, args)).toBe(2)

@@ -68,7 +68,10 @@ test('every setting whose name suggests a secret is marked', () => {
   expect(SETTING_NAMES.filter((name) => SUSPICIOUS_NAME.test(name) && !settingOf(name).secret)).toEqual([])
 })
 
-test.each(SETTING_NAMES)('reading %s from a flag, a variable or a file repeats no secret', (name) => {
+/** Any text is a valid path, so the path settings without a mark are left out. */
+const PARSED = SETTING_NAMES.filter((name) => settingOf(name).kind !== 'path' || settingOf(name).secret)
+
+test.each(PARSED)('reading %s from a flag, a variable or a file repeats no secret', (name) => {
   const { secret, formerly, kind } = settingOf(name)
   const flags = settingsWithout(name, 'http://127.0.0.1:1')
   const anywhere = kind === 'path' ? [] : [PRIVATE_KEY, ...urlSamples('127.0.0.1:1')]
@@ -101,7 +104,7 @@ test('the config file and the peer secret variable repeat no secret', () => {
 
 test('an error still names a mistyped path, and the line of a syntax error', () => {
   const flags = settingsWithout('peer-secret-file', 'http://127.0.0.1:1')
-  for (const path of [join(files.directory, 'absent/secret'), './absent'])
+  for (const path of [join(files.directory, 'absent/secret'), './absent', 'absent.txt'])
     expect(load({ flags: { ...flags, 'peer-secret-file': path }, env: {} }).message).toContain(path)
   const config = files.write('config', '{\n  "name": "n1",\n  "tls":\n require,\n  "upgrade": "auto"\n}')
   expect(load({ flags: { ...flags, config }, env: {} }).message).toMatch(/Unexpected token \(line 4\)$/)
