@@ -215,7 +215,7 @@ describe('an error names its source and the remedy', () => {
   it('rejects a value of the wrong type in the file', () => {
     const config = file({ 'cluster-token': 7, 'cache-size': true, 'heartbeat-ms': 1.5 })
     expect(problems(() => load({ config }))).toEqual([
-      expect.stringMatching(/^"cluster-token" in .* must be a string, not 7$/),
+      expect.stringMatching(/^"cluster-token" in .* must be a string, not a value of type number$/),
       expect.stringMatching(/^"heartbeat-ms" in .* must be a whole number.*, not 1\.5$/),
       expect.stringMatching(/^"cache-size" in .* must be a whole number, or a string with a unit, not true$/),
     ])

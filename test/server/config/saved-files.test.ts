@@ -99,7 +99,7 @@ describe('variables from a file with Windows line endings', () => {
     const { config, warnings } = load(flags, { ...env, QUORATE_DATA_DIR: 'd\r', QUORATE_CLUSTER_TOKEN: 't\r' })
     expect(config).toMatchObject({ dataDir: 'd', clusterToken: 't\r' })
     expect(warnings).toEqual([
-      'QUORATE_CLUSTER_TOKEN has surrounding whitespace or quotes, which are kept as part of the value: "t\\r"',
+      'QUORATE_CLUSTER_TOKEN has surrounding whitespace or quotes, which are kept as part of the value: "***\\r"',
     ])
   })
 })
