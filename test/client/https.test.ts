@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { describe, expect, it, onTestFinished } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { Client, type TlsClientOptions } from '../../src/client/index.ts'
 import { CertificateAuthority, DAY_MS } from '../../src/server/tls/issue.ts'
 import { listenApp } from '../server/http/harness.ts'
@@ -102,7 +102,7 @@ describe('a client with https endpoints', () => {
       writeFileSync(key, issued.key)
     }
     write(authority)
-    const client = open(`https://127.0.0.1:${port}`, { ca: authority.cert, cert, key }, 300)
+    const client = open(`https://127.0.0.1:${port}`, { ca: authority.cert, cert, key }, 60_000)
     // The call fails immediately, because a retry cannot supply a certificate.
     expect(await failureOf(client)).toMatchObject({
       code: 'FORBIDDEN',
@@ -112,6 +112,30 @@ describe('a client with https endpoints', () => {
     })
     write(clients)
     await expect.poll(() => failureOf(client), { timeout: 20_000 }).toBeUndefined()
+  })
+
+  it('replaces its connections when their certificate expires soon and a valid renewal is in the files', async () => {
+    const connected: string[] = []
+    const trackClient = ([{ subject }]) => {
+      connected.push(subject)
+      return { issuersExpireAtMs: Infinity, release: () => {} }
+    }
+    const credentials = { ...issue(), ca: clients.cert }
+    const { port } = await serve({ needsClientCertificate: true, credentials, trackClient })
+    const folder = mkdtempSync(join(tmpdir(), 'quorate-https-'))
+    onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
+    const file = join(folder, 'app.pem')
+    const write = (name, dates) => writeFileSync(file, Object.values(clients.issue({ name, ...dates })).join(''))
+    const warnings = vi.spyOn(process, 'emitWarning').mockReturnValue()
+    onTestFinished(() => warnings.mockRestore())
+    write('old', { from: new Date(Date.now() - 30 * DAY_MS), to: new Date(Date.now() + DAY_MS) })
+    const client = open(`https://127.0.0.1:${port}`, { ca: authority.cert, cert: file, key: file }, 60_000)
+    const afterWrite = (look) => expect.poll(() => client.put('a', 'x').then(look))
+    await client.put('a', 'x')
+    write('early', { from: new Date(Date.now() + 3_600_000) })
+    await afterWrite(() => String(warnings.mock.calls)).toMatch(/keeping the previous ones: .*is not valid until/)
+    write('new', {})
+    await afterWrite(() => [...new Set(connected)]).toEqual(['CN=old', 'CN=new'])
   })
 
   it('rejects invalid TLS options', () => {

@@ -13,7 +13,7 @@ import {
   validityProblem,
   type Validity,
 } from '../../tls/validity.ts'
-import { ClientIssuers } from './client-issuers.ts'
+import { ClientIssuers, type TrackedClient } from './client-issuers.ts'
 
 export interface CertificateFiles {
   readonly certFile: string
@@ -120,8 +120,8 @@ export class Certificates {
     })
   }
 
-  /** Records the certificates that a verified client has sent. Call the returned function when it disconnects. */
-  trackClient(sent: readonly X509Certificate[]): () => void {
+  /** Records the certificates that a verified client has sent. */
+  trackClient(sent: readonly X509Certificate[]): TrackedClient {
     return this.#clients.add(sent, this.#material.authorities)
   }
 

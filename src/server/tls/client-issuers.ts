@@ -9,21 +9,30 @@ interface IssuerUse {
   connections: number
 }
 
+export interface TrackedClient {
+  /** When the first of the client's CAs expires, in Unix milliseconds. */
+  readonly issuersExpireAtMs: number
+  /** Call this when the connection closes. */
+  readonly release: () => void
+}
+
 export class ClientIssuers {
   /** By the fingerprints of the issuers, so that the cost of a scrape does not grow with the number of clients. */
   readonly #uses = new Map<string, IssuerUse>()
 
-  /** Records a verified client. Call the returned function when its connection closes. */
-  add(sent: readonly X509Certificate[], trusted: readonly X509Certificate[]): () => void {
-    const key = pathOf(sent, trusted)
-      .map(({ fingerprint256 }) => fingerprint256)
-      .join()
+  /** Records a verified client. */
+  add(sent: readonly X509Certificate[], trusted: readonly X509Certificate[]): TrackedClient {
+    const issuers = pathOf(sent, trusted)
+    const key = issuers.map(({ fingerprint256 }) => fingerprint256).join()
     const use = this.#uses.get(key) ?? { sent, connections: 0 }
     this.#uses.set(key, use)
     use.connections++
-    return () => {
+    // If one has expired, OpenSSL has verified the client by another path.
+    const expiries = issuers.map(({ validTo }) => Date.parse(validTo)).filter((timeMs) => timeMs > Date.now())
+    const release = (): void => {
       if (--use.connections === 0) this.#uses.delete(key)
     }
+    return { issuersExpireAtMs: Math.min(...expiries), release }
   }
 
   /** `trusted` may have changed since the clients connected, for example because a CA was renewed. */

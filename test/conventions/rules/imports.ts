@@ -127,7 +127,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
   },
   'server/http': {
     inside: ['lib', 'api', 'backup/format', 'revert', 'server/budget', 'system-clock.ts', 'tls/verification.ts'],
-    types: ['node/facade.ts'],
+    types: ['node/facade.ts', 'server/tls/client-issuers.ts'],
     outside: [
       'fastify',
       '@fastify/*',

@@ -4,9 +4,10 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { connect, Socket } from 'node:net'
 import { text } from 'node:stream/consumers'
-import { TLSSocket } from 'node:tls'
+import { Server as TlsServer, TLSSocket } from 'node:tls'
 import { expect, it, onTestFinished } from 'vitest'
 import {
+  allowPartialTrustChain,
   isPausedByNode,
   respondAfterHalfClose,
   stayOpenAfter,
@@ -63,6 +64,10 @@ it('_parent is the socket that a TLS socket wraps', () => {
   const secure = new TLSSocket(socket, { isServer: true })
   onTestFinished(() => void secure.destroy())
   expect(tcpSocketOf(secure)).toBe(socket)
+})
+
+it('_sharedCreds is the secure context of a TLS server, which can accept a partial chain', () => {
+  expect(() => allowPartialTrustChain(new TlsServer({ ca: [] }))).not.toThrow()
 })
 
 it('_exiting lets the logger write the lines of an exit listener', () => {

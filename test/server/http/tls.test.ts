@@ -182,6 +182,14 @@ describe('with a client CA', () => {
       )
     })
 
+    it('a rejected certificate is verified again on the next connection', async () => {
+      const { port } = await appWith(tls)
+      const early = { ...trust, ...clients.issue({ name: 'app', from: new Date(Date.now() + 3_600_000) }), maxVersion }
+      const { status, session } = await openedWith(port, early)
+      expect(status).toBe(403)
+      expect((await openTls(port, { ...early, session })).socket.isSessionReused()).toBe(false)
+    })
+
     it('new certificates and a new client CA apply to new connections, including resumed sessions', async () => {
       const { port, app } = await appWith(tls)
       const client = { ...trust, ...clients.issue({ name: 'app' }), maxVersion }

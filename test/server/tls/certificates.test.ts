@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { connect, createServer, type TLSSocket } from 'node:tls'
-import { describe, expect, it, onTestFinished } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { CertificateError, Certificates } from '../../../src/server/tls/certificates.ts'
 import type { TlsCredentials } from '../../../src/tls/material.ts'
 import { CertificateAuthority, DAY_MS } from '../../../src/server/tls/issue.ts'
@@ -136,6 +136,22 @@ it('byte-order marks and Windows line endings make no difference', async () => {
     expect(authorized).toBe(true)
     socket.destroy()
   }
+})
+
+it.each(['certificate', 'CA'])('a renewal whose %s is not valid yet is loaded once it is', async (early) => {
+  const { files, write } = folder()
+  write({ ...issue('first'), ca: authority.cert })
+  const { lines, used } = await watched(files)
+  const from = new Date(Date.now() + 3_600_000)
+  const issuing = new CertificateAuthority('Issuing', { parent: authority, ...(early === 'CA' && { from }) })
+  const { cert, key } = issuing.issue({ name: 'second', ...(early === 'certificate' && { from }) })
+  write({ cert: cert + issuing.cert, key })
+  await eventually(() => lines.at(-1)).toMatch(/is not valid until .*, and will be loaded then/)
+  expect(used).toEqual([])
+  vi.useFakeTimers({ now: from, toFake: ['Date'] })
+  onTestFinished(() => void vi.useRealTimers())
+  await eventually(() => used).toEqual([cert + issuing.cert])
+  expect(lines.filter((line) => line.includes('not valid until'))).toHaveLength(1)
 })
 
 describe('an expired certificate', () => {

@@ -40,10 +40,10 @@ export class CertificateLogin {
   #hasArrivedInTime = true
 
   /** Registers the login of a verified certificate, unless it has no common name or several. */
-  static begin(socket: Socket, certificate: X509Certificate, onFault: FaultHandler): void {
+  static begin(socket: Socket, certificate: X509Certificate, expiresAtMs: number, onFault: FaultHandler): void {
     const name: unknown = certificate.toLegacyObject().subject?.CN
     if (typeof name !== 'string') return
-    const login = new CertificateLogin(name, Date.parse(certificate.validTo), onFault)
+    const login = new CertificateLogin(name, expiresAtMs, onFault)
     logins.set(socket, login)
     socket.once('close', () => clearTimeout(login.#timer))
   }

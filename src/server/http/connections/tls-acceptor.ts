@@ -6,6 +6,7 @@ import type { Socket } from 'node:net'
 import { Server as TlsServer, type SecureContextOptions, type TLSSocket } from 'node:tls'
 import type { FastifyBaseLogger } from 'fastify'
 import { QuorateError } from '../../../api/errors.ts'
+import type { TrackedClient } from '../../tls/client-issuers.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import { CertificateLogin, hasToken, LOGIN_EXPIRED, loginOf } from './certificate-login.ts'
 import { certificateProblem, certificatesSentOn } from './client-certificate.ts'
@@ -25,8 +26,8 @@ export interface HttpsOptions {
   /** If true, a request without a token logs in with the client certificate. */
   readonly logsInByCertificate?: boolean
   readonly credentials: SecureContextOptions
-  /** Receives the certificates that a verified client has sent. The result is called when its connection closes. */
-  readonly trackClient?: (sent: readonly X509Certificate[]) => () => void
+  /** Receives the certificates that a verified client has sent. */
+  readonly trackClient?: (sent: readonly X509Certificate[]) => TrackedClient
 }
 
 const TICKET_KEY_BYTES = 48
@@ -139,8 +140,11 @@ export class TlsAcceptor {
     const sent = certificatesSentOn(socket)
     if (certificateProblem(socket, sent[0]) !== undefined) return
     this.#certified.add(socket)
-    if (trackClient !== undefined) socket.once('close', trackClient(sent))
-    if (logsInByCertificate) CertificateLogin.begin(socket, sent[0]!, (error) => this.#abort(socket, error))
+    const tracked = trackClient?.(sent)
+    if (tracked !== undefined) socket.once('close', tracked.release)
+    if (!logsInByCertificate) return
+    const expiresAtMs = Math.min(Date.parse(sent[0]!.validTo), tracked?.issuersExpireAtMs ?? Infinity)
+    CertificateLogin.begin(socket, sent[0]!, expiresAtMs, (error) => this.#abort(socket, error))
   }
 
   /**
