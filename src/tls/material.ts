@@ -73,7 +73,10 @@ function parseIdentity(cert: PemInput, key: PemInput, findings: Findings) {
   }
   const others = parsed.filter((each) => each !== leaf)
   return {
-    credentials: { cert: joined([leaf, ...others]), key: privateKey.export({ type: 'pkcs8', format: 'pem' }) as string },
+    credentials: {
+      cert: joined([leaf, ...others]),
+      key: privateKey.export({ type: 'pkcs8', format: 'pem' }) as string,
+    },
     chain: [leaf.certificate, ...issuersOf(leaf.certificate, withoutPem(others))],
   }
 }

@@ -68,7 +68,8 @@ export function currentAuthorities(bundle: readonly X509Certificate[]): X509Cert
   const paths = bundle.map((certificate) => [certificate, ...issuersOf(certificate, bundle)])
   const isParent = (certificate: X509Certificate): boolean =>
     paths.some(([child, parent]) => parent !== undefined && child !== certificate && child!.checkIssued(certificate))
-  const endOf = (path: readonly X509Certificate[]): number => Math.min(...path.map(({ validTo }) => Date.parse(validTo)))
+  const endOf = (path: readonly X509Certificate[]): number =>
+    Math.min(...path.map(({ validTo }) => Date.parse(validTo)))
   const issuing = paths.filter(([certificate]) => !isParent(certificate!))
   return issuing.sort((one, other) => endOf(one) - endOf(other)).at(-1) ?? []
 }

@@ -128,7 +128,9 @@ it('an expiry is near in the last sixth of the lifetime, and at most 14 days ahe
 
 it('the current CAs of a bundle omit the superseded ones', () => {
   const to = new Date(Date.now() + DAY_MS)
-  const [oldRoot, oldIssuing] = [{ to }, { to, parent: root }].map((options) => new CertificateAuthority('Old', options))
+  const [oldRoot, oldIssuing] = [{ to }, { to, parent: root }].map(
+    (options) => new CertificateAuthority('Old', options),
+  )
   const underOldRoot = new CertificateAuthority('Under', { parent: oldRoot })
   const current = (...bundle) =>
     currentAuthorities(bundle.map(({ cert }) => new X509Certificate(cert))).map(({ subject }) => subject.slice(3))

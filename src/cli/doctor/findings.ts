@@ -1,6 +1,13 @@
 // Runs all `doctor` checks on the node reports. To add a check, create a file in checks/ and add it to CHECKS.
 import type { ClusterStatus } from '../../client/index.ts'
-import { problem, type CatalogReport, type DoctorCheck, type Finding, type NodeReport, type OwnCertificate } from './check.ts'
+import {
+  problem,
+  type CatalogReport,
+  type DoctorCheck,
+  type Finding,
+  type NodeReport,
+  type OwnCertificate,
+} from './check.ts'
 import { access } from './checks/access.ts'
 import { backups } from './checks/backups.ts'
 import { certificates } from './checks/certificates.ts'
@@ -42,7 +49,12 @@ const CHECKS: readonly DoctorCheck[] = [
   stores,
 ]
 
-export function diagnose(nodes: readonly NodeReport[], nowMs: number, catalog?: CatalogReport, ownCertificates?: readonly OwnCertificate[]): readonly Finding[] {
+export function diagnose(
+  nodes: readonly NodeReport[],
+  nowMs: number,
+  catalog?: CatalogReport,
+  ownCertificates?: readonly OwnCertificate[],
+): readonly Finding[] {
   const answering = nodes.filter(({ status }) => status !== undefined)
   if (!isAnyReachable(nodes))
     return [

@@ -8,6 +8,9 @@ import type { OwnCertificate } from './check.ts'
 export function ownCertificatesOf({ ca, cert, key }: CommonOptions): OwnCertificate[] {
   const { chain = [], authorities = [] } = new ClientTls({ ca, cert, key }).material() ?? {}
   return Object.entries({ '--cert': chain, '--ca': currentAuthorities(authorities) }).flatMap(([flag, certificates]) =>
-    certificates.map((each) => ({ name: `the certificate ${nameOfCertificate(each)} in ${flag}`, ...validityOf(each) })),
+    certificates.map((each) => ({
+      name: `the certificate ${nameOfCertificate(each)} in ${flag}`,
+      ...validityOf(each),
+    })),
   )
 }

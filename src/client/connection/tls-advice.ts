@@ -1,7 +1,8 @@
 // Explains common TLS failures and how to fix them. Health checks also load this module, so keep its imports small.
 import { UNTRUSTED_HINTS } from '../../tls/verification.ts'
 
-const UNKNOWN_CA = 'its certificate is signed by an untrusted CA. Pass the CA certificate with the option tls.ca, or with --ca in the CLI'
+const UNKNOWN_CA =
+  'its certificate is signed by an untrusted CA. Pass the CA certificate with the option tls.ca, or with --ca in the CLI'
 const NO_TLS = 'this port does not use TLS. Use http://, or start the node with --tls-cert'
 
 /** Error codes for a port that does not use TLS. */

@@ -48,7 +48,9 @@ const SETTINGS = {
 
 /** Returns undefined for a call that needs no account. */
 const hasToken = (headers: IncomingHttpHeaders): boolean | undefined =>
-  ANONYMOUS_METHOD.test(headers[':path'] ?? '') ? undefined : (headers['token'] ?? headers['authorization']) !== undefined
+  ANONYMOUS_METHOD.test(headers[':path'] ?? '')
+    ? undefined
+    : (headers['token'] ?? headers['authorization']) !== undefined
 
 /** gRPC clients retry a refused stream on another connection, because it was not processed. */
 const refuse = (stream: ServerHttp2Stream): void => stream.on('error', () => {}).close(constants.NGHTTP2_REFUSED_STREAM)

@@ -173,7 +173,10 @@ const AUTH: Readonly<Record<string, RpcMethod>> = {
 const SERVICES: Readonly<Record<string, Readonly<Record<string, RpcMethod>>>> = {
   'etcdserverpb.KV': KV,
   'etcdserverpb.Watch': {
-    Watch: { ...stream('watch', m.EtcdWatchRequest, m.WatchResponse, (writer) => new EtcdWatchStream(writer)), isOpenEnded: true },
+    Watch: {
+      ...stream('watch', m.EtcdWatchRequest, m.WatchResponse, (writer) => new EtcdWatchStream(writer)),
+      isOpenEnded: true,
+    },
   },
   'etcdserverpb.Lease': LEASE,
   'etcdserverpb.Cluster': CLUSTER,

@@ -39,7 +39,10 @@ it.each([
     await using client = new Client({ endpoints: `https://127.0.0.1:${port}`, tls: ofClient, sessions: false })
     // A client retries a failed handshake until its timeout.
     const timeoutMs = message === undefined || needsClientCertificate ? 60_000 : 200
-    return await client.get('a', { timeoutMs }).then(() => undefined, (error) => error.message)
+    return await client.get('a', { timeoutMs }).then(
+      () => undefined,
+      (error) => error.message,
+    )
   }
   const expected = message && expect.stringContaining(message)
   await expect.poll(() => failureOf(identity, { ca }, false)).toEqual(expected)
@@ -47,18 +50,28 @@ it.each([
 })
 
 it('the metrics, the log and doctor cover the chain and the client CAs in use, but not a superseded CA', async () => {
-  const closeToExpiry = (name, days, parent?) => new CertificateAuthority(name, { parent, from: inDays(-300), to: inDays(days) })
-  const [serverCa, oldRoot, sentByClient] = [closeToExpiry('Servers', 9.5, root), closeToExpiry('Old', 3.5), closeToExpiry('Sent', 5.5, root)]
+  const closeToExpiry = (name, days, parent?) =>
+    new CertificateAuthority(name, { parent, from: inDays(-300), to: inDays(days) })
+  const [serverCa, oldRoot, sentByClient] = [
+    closeToExpiry('Servers', 9.5, root),
+    closeToExpiry('Old', 3.5),
+    closeToExpiry('Sent', 5.5, root),
+  ]
   const own = withChain(serverCa, { from: inDays(-0.01), to: inDays(6) })
   const { port, url, file, logged, asAdmin } = await startTlsNode(own, oldRoot.cert + root.cert)
   const daysLeft = async () =>
-    [...(await (await asAdmin('/metrics')).text()).matchAll(/^quorate_tls_\w+_timestamp_seconds\{use="(.+)"\} (.+)$/gm)].map(
-      ([, use, seconds]) => `${use} ${Math.floor((1_000 * Number(seconds) - Date.now()) / DAY_MS)}`,
-    )
+    [
+      ...(await (await asAdmin('/metrics')).text()).matchAll(
+        /^quorate_tls_\w+_timestamp_seconds\{use="(.+)"\} (.+)$/gm,
+      ),
+    ].map(([, use, seconds]) => `${use} ${Math.floor((1_000 * Number(seconds) - Date.now()) / DAY_MS)}`)
   expect(await daysLeft()).toEqual(['http 5', 'http-chain 9', 'client-ca 364'])
   expect(logged.filter((line) => line.includes('expires soon'))).toEqual([expect.stringContaining('CN=Servers')])
 
-  for (const [issuer, days] of [[oldRoot, 3], [sentByClient, 5]]) {
+  for (const [issuer, days] of [
+    [oldRoot, 3],
+    [sentByClient, 5],
+  ]) {
     const { connection } = await openTls(port, { ca: root.cert, ...withChain(issuer) })
     await expect.poll(daysLeft).toContain(`client-ca ${days}`)
     connection.close()
@@ -66,9 +79,20 @@ it('the metrics, the log and doctor cover the chain and the client CAs in use, b
   }
 
   const { cert, key } = withChain(sentByClient)
-  const files = ['--ca', file('trusted', oldRoot.cert + root.cert), '--cert', file('own', cert), '--key', file('own-key', key)]
+  const files = [
+    '--ca',
+    file('trusted', oldRoot.cert + root.cert),
+    '--cert',
+    file('own', cert),
+    '--key',
+    file('own-key', key),
+  ]
   const { stdout } = await run(['doctor', '--endpoints', url, '--json', '--timeout', '60s', ...files])
-  expect(JSON.parse(stdout).map(({ what }) => what).filter((what) => what.includes('expires'))).toEqual([
+  expect(
+    JSON.parse(stdout)
+      .map(({ what }) => what)
+      .filter((what) => what.includes('expires')),
+  ).toEqual([
     'a CA in the certificate chain of n1 expires in 9 days',
     'a CA of the clients of n1 expires in 5 days',
     'the certificate "CN=Sent" in --cert expires in 5 days',

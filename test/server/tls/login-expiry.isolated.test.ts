@@ -23,7 +23,9 @@ async function start() {
     const { connection } = await openTls(node.port, tls)
     const send = (path, headers = '') => connection.send(`GET ${path} HTTP/1.1\r\nHost: 127.0.0.1\r\n${headers}\r\n`)
     const post = (path, body) =>
-      connection.send(`POST ${path} HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: ${body.length}\r\nContent-Type: application/json\r\n\r\n${body}`)
+      connection.send(
+        `POST ${path} HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: ${body.length}\r\nContent-Type: application/json\r\n\r\n${body}`,
+      )
     const ask = async (path, headers?) => {
       send(path, headers)
       const response = await connection.answer()

@@ -107,9 +107,16 @@ it('no call, lock, registration or watch event is lost', async (context) => {
   // etcdctl reads its CAs only once.
   issuer.write('all-roots.pem', first.root.cert + second.root.cert)
   const { path } = issuer
-  const files = { 'tls-cert': 'node.pem', 'tls-key': 'node.key', 'tls-client-ca': 'issuers.pem', 'admin-token-file': 'token' }
+  const files = {
+    'tls-cert': 'node.pem',
+    'tls-key': 'node.key',
+    'tls-client-ca': 'issuers.pem',
+    'admin-token-file': 'token',
+  }
   const flags = Object.entries(files).flatMap(([flag, name]) => [`--${flag}`, path(name)])
-  const cluster = await RealCluster.start({ flags: [...flags, '--tls', 'require', '--tls-client-account', 'common-name', '--election-timeout-ms', '3000'] })
+  const cluster = await RealCluster.start({
+    flags: [...flags, '--tls', 'require', '--tls-client-account', 'common-name', '--election-timeout-ms', '3000'],
+  })
   onTestFinished(() => cluster.close())
   const endpoints = cluster.urls.map((url) => url.replace('http:', 'https:'))
   const tls = { ca: path('roots.pem'), cert: path('admin.pem'), key: path('admin.key') }
@@ -136,7 +143,14 @@ it('no call, lock, registration or watch event is lost', async (context) => {
     for (const name of ['stdout', 'stderr']) child[name].on('data', (chunk) => (running[name] += chunk))
     return running
   }
-  const destination = ['--dest-cacert', path('all-roots.pem'), '--dest-cert', path('admin.both'), '--dest-key', path('admin.both')]
+  const destination = [
+    '--dest-cacert',
+    path('all-roots.pem'),
+    '--dest-cert',
+    path('admin.both'),
+    '--dest-key',
+    path('admin.both'),
+  ]
   // It watches one prefix and writes to another, and exits at the first failed call.
   const mirror = go('make-mirror', '--prefix', 'data/', '--dest-prefix', 'copy/', ...destination, endpoints[0])
   const holder = go('lock', '--ttl', '10', 'go-lock')
@@ -156,8 +170,12 @@ it('no call, lock, registration or watch event is lost', async (context) => {
 
   const written = (await Promise.all(checks.map((check) => check()))).flat()
   expect(problems).toEqual([])
-  const stopped = () => [mirror, holder, waiter].filter(({ child }) => child.exitCode !== null).map(({ stderr }) => stderr)
-  await until('etcdctl has copied every key', async () => stopped().length > 0 || (await observer.count({ prefix: 'copy/' })) === written.length)
+  const stopped = () =>
+    [mirror, holder, waiter].filter(({ child }) => child.exitCode !== null).map(({ stderr }) => stderr)
+  await until(
+    'etcdctl has copied every key',
+    async () => stopped().length > 0 || (await observer.count({ prefix: 'copy/' })) === written.length,
+  )
   expect([stopped(), waiter.stdout]).toEqual([[], ''])
   holder.child.kill('SIGINT')
   await until('the other etcdctl gets the lock', () => waiter.stdout.includes('go-lock/'))

@@ -100,7 +100,8 @@ export class CertificateLogin {
   #onTimer(): void {
     const nowMs = Date.now()
     if (this.isRetired) this.onRetire?.()
-    if (nowMs < this.#expiresAtMs) return this.#wakeAt(nowMs < this.#retiresAtMs ? this.#retiresAtMs : this.#expiresAtMs)
+    if (nowMs < this.#expiresAtMs)
+      return this.#wakeAt(nowMs < this.#retiresAtMs ? this.#retiresAtMs : this.#expiresAtMs)
     for (const listener of this.#expiryListeners) {
       this.#expiryListeners.delete(listener)
       listener()
