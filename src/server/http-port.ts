@@ -61,6 +61,11 @@ function metricsOf(
   }
 }
 
+function certifiedOf(connection: object | undefined): { readonly commonName: string } | undefined {
+  const commonName = loginOf(connection)?.name
+  return commonName === undefined ? undefined : { commonName }
+}
+
 export function appOf(
   config: NodeConfig,
   node: QuorateNode,
@@ -69,10 +74,6 @@ export function appOf(
 ): HttpApp {
   const { advertise, listen, allowedOrigins = [], tls } = config
   const { scheduler, certificates, reports, clock, burst, memory, stores, isStore } = dependencies
-  const certifiedOf = (connection: object | undefined) => {
-    const commonName = loginOf(connection)?.name
-    return commonName === undefined ? undefined : { commonName }
-  }
   const proxies = config.trustedProxies && new TrustedProxies(config.trustedProxies)
   const budget = new MemoryBudget(undefined, BUDGET_LIMITS, memory.isShort)
   const app = buildApp({

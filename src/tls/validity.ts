@@ -60,6 +60,8 @@ export function mostUrgent(certificates: readonly X509Certificate[], nowMs: numb
   return sorted.find((certificate) => expiresSoon(validityOf(certificate), nowMs)) ?? sorted[0]
 }
 
+const endOf = (path: readonly X509Certificate[]): number => Math.min(...path.map(({ validTo }) => Date.parse(validTo)))
+
 /**
  * Returns the CAs of a bundle on which its newest issuing CA depends, including that CA. The others may have been
  * superseded, which only their use can disprove.
@@ -68,8 +70,6 @@ export function currentAuthorities(bundle: readonly X509Certificate[]): X509Cert
   const paths = bundle.map((certificate) => [certificate, ...issuersOf(certificate, bundle)])
   const isParent = (certificate: X509Certificate): boolean =>
     paths.some(([child, parent]) => parent !== undefined && child !== certificate && child!.checkIssued(certificate))
-  const endOf = (path: readonly X509Certificate[]): number =>
-    Math.min(...path.map(({ validTo }) => Date.parse(validTo)))
   const issuing = paths.filter(([certificate]) => !isParent(certificate!))
   return issuing.sort((one, other) => endOf(one) - endOf(other)).at(-1) ?? []
 }

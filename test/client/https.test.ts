@@ -133,7 +133,9 @@ describe('a client with https endpoints', () => {
     const afterWrite = (look) => expect.poll(() => client.put('a', 'x').then(look))
     await client.put('a', 'x')
     write('early', { from: new Date(Date.now() + 3_600_000) })
-    await afterWrite(() => String(warnings.mock.calls)).toMatch(/keeping the previous ones: .*is not valid until/)
+    await afterWrite(() => JSON.stringify(warnings.mock.calls)).toMatch(
+      /keeping the previous ones: .*is not valid until/,
+    )
     write('new', {})
     await afterWrite(() => [...new Set(connected)]).toEqual(['CN=old', 'CN=new'])
   })

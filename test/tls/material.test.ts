@@ -120,11 +120,15 @@ it('no message repeats a part of a key, however it is mangled and wherever it is
   expect(failures).toBeGreaterThan(450)
 })
 
+const isNear = (days, left) => expiresSoon({ startsAtMs: 0, expiresAtMs: days * DAY_MS }, (days - left) * DAY_MS)
+
 it('an expiry is near in the last sixth of the lifetime, and at most 14 days ahead', () => {
-  const isNear = (days, left) => expiresSoon({ startsAtMs: 0, expiresAtMs: days * DAY_MS }, (days - left) * DAY_MS)
   expect([isNear(6, 1.01), isNear(365, 14.01)]).toEqual([false, false])
   expect([isNear(6, 0.99), isNear(365, 13.99), isNear(6, -1)]).toEqual([true, true, true])
 })
+
+const current = (...bundle) =>
+  currentAuthorities(bundle.map(({ cert }) => new X509Certificate(cert))).map(({ subject }) => subject.slice(3))
 
 it('the current CAs of a bundle omit the superseded ones', () => {
   const to = new Date(Date.now() + DAY_MS)
@@ -132,8 +136,6 @@ it('the current CAs of a bundle omit the superseded ones', () => {
     (options) => new CertificateAuthority('Old', options),
   )
   const underOldRoot = new CertificateAuthority('Under', { parent: oldRoot })
-  const current = (...bundle) =>
-    currentAuthorities(bundle.map(({ cert }) => new X509Certificate(cert))).map(({ subject }) => subject.slice(3))
   expect(current(oldRoot, root)).toEqual(['Root'])
   expect(current(root, oldIssuing)).toEqual(['Old', 'Root'])
   expect(current(root, issuing, oldIssuing)).toEqual(['Issuing', 'Root'])

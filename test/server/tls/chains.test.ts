@@ -71,7 +71,7 @@ it('the metrics, the log and doctor cover the chain and the client CAs in use, b
   for (const [issuer, days] of [
     [oldRoot, 3],
     [sentByClient, 5],
-  ]) {
+  ] as const) {
     const { connection } = await openTls(port, { ca: root.cert, ...withChain(issuer) })
     await expect.poll(daysLeft).toContain(`client-ca ${days}`)
     connection.close()

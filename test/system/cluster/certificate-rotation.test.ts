@@ -1,7 +1,8 @@
 // Rotates short-lived certificates and their CA under applications that log in with them. Nothing may fail. The
 // applications use this client, the client of the last release, and etcd's Go client in the form of etcdctl.
 import { spawn } from 'node:child_process'
-import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { X509Certificate } from 'node:crypto'
+import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -15,7 +16,7 @@ import { unpackRelease } from '../../support/releases.ts'
 /** Renewals are frequent, so that a stall of the machine must last for most of a lifetime to make one late. */
 const [LIFETIME_MS, RENEWAL_MS] = [12_000, 2_000]
 const TOKEN = 'a1'.repeat(32)
-const TTL_MS = 10_000
+const TTL_MS = 15_000
 
 function newHierarchy(name) {
   const root = new CertificateAuthority(`${name} root`)
@@ -64,17 +65,18 @@ async function startApplication(Type, name, options, problems) {
   const watching = (async () => {
     for await (const event of watcher) if (event.kind === 'put') seen.push(event.key)
   })().catch(onProblem)
-  let isStopped = false
+  const stopping = new AbortController()
   const writing = (async () => {
-    while (!isStopped) {
+    while (!stopping.signal.aborted) {
       written.push(`data/${name}/${written.length}`)
       await writer.put(written.at(-1), 'x').catch(onProblem)
       await new Promise((resolve) => setTimeout(resolve, 20))
     }
   })()
   return async () => {
-    isStopped = true
+    stopping.abort()
     await writing
+    expect(problems).toEqual([])
     await expect.poll(() => seen).toEqual(written)
     await watcher.close()
     await watching
@@ -124,13 +126,21 @@ it('no call, lock, registration or watch event is lost', async (context) => {
   await using observer = new Client(options)
   await until('the administrator exists', () => observer.put('ready', '').catch(() => undefined))
 
-  const reloads = () => cluster.nodes.map(({ output }) => output.split('reloaded the certificate files').length - 1)
-  /** A node's next reload may have read the files before this call, so it waits for two. */
-  const reloaded = (before = reloads()) =>
-    until('the nodes reload their files', () => reloads().every((count, at) => count >= before[at] + 2))
+  const loadedAll = () => {
+    const validTo = new X509Certificate(readFileSync(path('node.pem'))).validTo
+    return cluster.nodes.every(({ output }) => output.includes(`"validTo":"${validTo}"`))
+  }
+  /** Resolves when the nodes have loaded a certificate that was issued after this call, and so the other files too. */
+  const reloaded = (before = issuer.expiresAtMs) => until('the nodes reload their files', () => loadedUntilMs > before)
   const expired = (atMs = issuer.expiresAtMs) => until('the certificates expire', () => Date.now() > atMs, 100)
   issuer.renew(LIFETIME_MS)
-  const renewing = setInterval(() => issuer.renew(LIFETIME_MS), RENEWAL_MS)
+  let loadedUntilMs = 0
+  // A node loads files only once they have stopped changing, so each renewal waits for the previous one.
+  const renewing = setInterval(() => {
+    if (!loadedAll()) return
+    loadedUntilMs = issuer.expiresAtMs
+    if (Date.now() >= loadedUntilMs - LIFETIME_MS + RENEWAL_MS) issuer.renew(LIFETIME_MS)
+  }, 100)
   onTestFinished(() => clearInterval(renewing))
   for (const node of cluster.nodes) node.signal('SIGHUP')
 
@@ -153,9 +163,9 @@ it('no call, lock, registration or watch event is lost', async (context) => {
   ]
   // It watches one prefix and writes to another, and exits at the first failed call.
   const mirror = go('make-mirror', '--prefix', 'data/', '--dest-prefix', 'copy/', ...destination, endpoints[0])
-  const holder = go('lock', '--ttl', '10', 'go-lock')
+  const holder = go('lock', '--ttl', String(TTL_MS / 1_000), 'go-lock')
   await until('etcdctl holds its lock', () => holder.stdout.includes('go-lock/'))
-  const waiter = go('lock', '--ttl', '10', 'go-lock')
+  const waiter = go('lock', '--ttl', String(TTL_MS / 1_000), 'go-lock')
   const checks = await Promise.all([
     startApplication(Client, 'current', options, problems),
     startApplication(released.Client, 'released', options, problems),
