@@ -5,12 +5,17 @@ import { existsSync, promises as fs, readFileSync } from 'node:fs'
 const EXTENSION = /\.(?:pem|crt|cer|key|json|txt|token|secret)$/
 const FIRST_DIRECTORY = /^[/\\]*[^/\\]+[/\\]/
 
+/** A directory may have been put in front of a secret. */
+const containsSecret = (text: string): boolean =>
+  /\n|-----|[\da-f]{32}/.test(text) ||
+  (text.match(/[\w+/]{40,}/g) ?? []).some((run) => /[A-Z]/.test(run) && /\d/.test(run))
+
 /**
  * Whether the text has a usual extension, names something that exists, or starts with a directory that does. Slashes
  * alone prove nothing, because base64 contains them.
  */
 export const isEvidentPath = (text: string): boolean =>
-  !/\n|-----/.test(text) && (EXTENSION.test(text) || existsSync(FIRST_DIRECTORY.exec(text)?.[0] ?? text))
+  !containsSecret(text) && (EXTENSION.test(text) || existsSync(FIRST_DIRECTORY.exec(text)?.[0] ?? text))
 
 /** Returns the error to throw if `path` cannot be opened. It keeps the code of the system's error. */
 export function secretFileError(path: string, error: unknown): unknown {

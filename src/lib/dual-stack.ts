@@ -8,8 +8,8 @@ export const isIPv6Wildcard = (host: string): boolean => host.includes(':') && /
  * Returns the options for every call of `listen`.
  * - With an empty host, Node.js listens on `::`, or on `0.0.0.0` if the system has no IPv6. Fastify would replace an
  *   undefined host with `localhost`.
- * - Without `exclusive`, the workers of `node:cluster` share a port, even port 0. One address would then lead to several
- *   independent nodes.
+ * - Without `exclusive`, the workers of `node:cluster` share a port, even port 0. One address would then lead to
+ *   several independent nodes.
  */
 export const listenOptions = (host: string, port: number) =>
   ({ host: isIPv6Wildcard(host) ? '' : host, port, exclusive: true }) as const

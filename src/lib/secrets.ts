@@ -1,7 +1,7 @@
 // Keeps secrets out of messages that quote the user's input. src/secret-files.ts does the same for unreadable files.
 
 /**
- * Marks a setting, option or variable that can carry a secret. test/system/secrets generates its cases from these marks.
+ * Marks a setting, option or variable that can carry a secret. The marks generate test/system/secrets.
  * - `value`: the secret itself.
  * - `file`: the path of a file that may contain a secret. Users pass the content by mistake, so the file must be read
  *   through src/secret-files.ts.
@@ -11,7 +11,7 @@ export type SecretKind = 'value' | 'file' | 'url'
 
 export const HIDDEN = '***'
 
-/** Whether the text is a URL with a user or a signed query. A password may contain any character, so `URL` cannot tell. */
+/** Whether the text is a URL with a user or a signed query. `URL` cannot parse every password. */
 export const hasCredentials = (text: string): boolean =>
   /^[a-z][\w+.-]*:\/\/[^/@:]*(?::.*)?@|^https?:\/\/.*\?/is.test(text)
 

@@ -1,5 +1,5 @@
-// Detects a loopback peer address in a cluster that spans several machines. The usual cause is a line in /etc/hosts that
-// maps the machine's own name to 127.0.1.1. It is only a warning, because a local proxy may forward the connections.
+// Detects a loopback peer address in a cluster that spans several machines. The usual cause is a line in /etc/hosts
+// that maps the machine's name to 127.0.1.1. It is only a warning, because a local proxy may forward the connections.
 import { isIP } from 'node:net'
 import { hostAndPort, unmapped } from '../lib/dual-stack.ts'
 import type { HostResolver, Resolution } from '../lib/host-resolver.ts'

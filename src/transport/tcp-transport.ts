@@ -26,7 +26,7 @@ import { checkIdentity, type VersionRange } from './handshake-codec.ts'
 import { PROTOCOL_VERSIONS } from './handshake.ts'
 import { TRANSPORT_LIMITS, type TransportLimits } from './limits.ts'
 import { rejectFrame } from './link-codec.ts'
-import { loopbackWarnings, resolveMembers } from './loopback-peers.ts'
+import { loopbackWarnings, resolveMembers, type ResolvedMember } from './loopback-peers.ts'
 import { introduce, fence } from './discovery.ts'
 import { decodeMessage } from './message-codec.ts'
 import { PeerServer, type InboundConnection, type ListenAddress } from './peer-server.ts'
@@ -119,10 +119,10 @@ export class TcpTransport implements PeerTransport {
     if (this.#isClosed) return server.close()
     this.setMembers([...this.#members.values()])
     const own = { listen: this.#options.listen, bound: this.address.host, peer: this.#options.self.peer }
-    void resolving.then((members) => {
-      if (this.#isClosed) return
-      for (const warning of loopbackWarnings(own, members)) environment.logger.warn({}, warning)
-    })
+    const warn = (members: readonly ResolvedMember[]): void => {
+      if (!this.#isClosed) for (const warning of loopbackWarnings(own, members)) environment.logger.warn({}, warning)
+    }
+    void resolving.then(warn)
   }
 
   setMembers(members: readonly MemberInfo[]): void {

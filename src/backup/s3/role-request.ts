@@ -54,8 +54,9 @@ async function readToken(issuer: RoleIssuer): Promise<string | undefined> {
   return token
 }
 
-const unreadableToken = (error: unknown): Promise<never> =>
-  Promise.reject(new Error(`the token file cannot be read: ${messageOf(error)}`))
+function unreadableToken(error: unknown): never {
+  throw new Error(`the token file cannot be read: ${messageOf(error)}`)
+}
 
 async function send(issuer: RoleIssuer, token: string | undefined, signal?: AbortSignal): Promise<S3Response> {
   const call =

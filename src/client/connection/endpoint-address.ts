@@ -7,7 +7,7 @@ export function parseEndpoints(endpoints: string | readonly string[]): string[] 
   const texts = typeof endpoints === 'string' ? endpoints.split(',') : endpoints
   if (!Array.isArray(texts) || texts.length === 0)
     throw argumentError('BAD_PARAMETER', 'the option endpoints needs at least one URL, such as http://127.0.0.1:7700')
-  const urls = texts.map((text: string, index) => {
+  const urls = texts.map((text: unknown, index) => {
     const read = readEndpoint(text)
     if ('url' in read) return read.url
     // A password may contain commas, so the text may be the start of one.
@@ -44,7 +44,7 @@ const HAS_CREDENTIALS = `it contains a user name or password; ${EXPECTED}`
 /** Matches `host:port` without a scheme. `URL` would parse `localhost:` as the scheme. */
 const HOST_AND_PORT = /^(?:[\w.-]+|\[[\da-f:.]+\]):\d+(?:\/|$)/i
 
-function readEndpoint(text: string): { readonly url: string } | { readonly fault: string } {
+function readEndpoint(text: unknown): { readonly url: string } | { readonly fault: string } {
   const given = typeof text === 'string' ? text.trim() : ''
   const trimmed = HOST_AND_PORT.test(given) ? `http://${given}` : given
   if (!URL.canParse(trimmed)) return { fault: EXPECTED }

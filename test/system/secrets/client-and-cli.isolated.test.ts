@@ -24,14 +24,20 @@ beforeAll(async () => {
 })
 afterAll(() => node.close())
 
-describe('the client', () => {
-  async function failureWith(options, use = (client) => client.get('key')) {
-    let client
-    const error = await failureOf(() => use((client = new Client({ endpoints: host, ...options }))))
-    await client?.close()
-    return [error, client]
-  }
+async function failureWith(options, use = (client) => client.get('key')) {
+  let client
+  const error = await failureOf(() => use((client = new Client({ endpoints: host, ...options }))))
+  await client?.close()
+  return [error, client]
+}
 
+async function expectSilent(sample, args) {
+  const { stdout, stderr, exitCode } = await run(args)
+  expectHidden(sample, stdout.toString(), stderr)
+  return exitCode
+}
+
+describe('the client', () => {
   test('marks every option whose name suggests a secret', () => {
     expect([...ALLOWED.client].filter((name) => SUSPICIOUS_NAME.test(name) && !(name in SECRET_OPTIONS))).toEqual([])
   })
@@ -73,7 +79,7 @@ describe('the CLI', () => {
   const OPTIONS = [...COMMANDS].flatMap(([command, { options }]) => options.map((option) => ({ command, option })))
 
   const absent = join(files.directory, 'absent')
-  /** Arguments with which each command gets as far as using its secrets. All addresses are those of the test's servers. */
+  /** Arguments with which each command gets as far as using its secrets. They name only the test's own servers. */
   const ARGUMENTS = {
     get: () => ['key'],
     'auth rescue': () => ['--peer', host, '--peer-secret-file', absent],
@@ -112,12 +118,6 @@ describe('the CLI', () => {
   })
   afterEach(() => vi.unstubAllEnvs())
 
-  async function expectSilent(sample, args) {
-    const { stdout, stderr, exitCode } = await run(args)
-    expectHidden(sample, stdout.toString(), stderr)
-    return exitCode
-  }
-
   /** Without its flag, so that a variable takes effect. */
   const argumentsOf = (command, flag) =>
     [...command.split(' '), ...ARGUMENTS[command]()].filter((word, at, all) => ![word, all[at - 1]].includes(flag))
@@ -125,8 +125,8 @@ describe('the CLI', () => {
   test('marks every flag whose name suggests a secret, and has a case for each', () => {
     const suspicious = OPTIONS.filter(({ option }) => option.required && SUSPICIOUS_NAME.test(option.long))
     expect(suspicious.map(({ option }) => option.long).filter((flag) => !(flag in SECRET_INPUTS))).toEqual([])
-    const tested = OPTIONS.filter(({ command }) => command in ARGUMENTS).map(({ option }) => option.long)
-    expect(Object.keys(SECRET_INPUTS).filter((name) => name.startsWith('--') && !tested.includes(name))).toEqual([])
+    const tested = new Set(OPTIONS.filter(({ command }) => command in ARGUMENTS).map(({ option }) => option.long))
+    expect(Object.keys(SECRET_INPUTS).filter((name) => name.startsWith('--') && !tested.has(name))).toEqual([])
   })
 
   const cases = OPTIONS.filter(({ command, option }) => command in ARGUMENTS && option.long in SECRET_INPUTS)

@@ -149,14 +149,15 @@ describe.each(MARKED)('with a secret in %s', (name, kind) => {
   })
 })
 
+/** Like some proxies, the service quotes the request in its error. */
+function quote({ headers }, response) {
+  response.writeHead(403).end(`bad ${headers['x-amz-security-token']}`)
+  return 'served'
+}
+
 test.each(Object.entries(SECRET_VARIABLES))('a failed request to a bucket does not repeat %s', async (name, kind) => {
   const s3 = await MockS3.start()
   const issuer = await MockIssuer.start(s3)
-  // Like some proxies, the service quotes the request in its error.
-  const quote = ({ headers }, response) => (
-    response.writeHead(403).end(`bad ${headers['x-amz-security-token']}`),
-    'served'
-  )
   const role = /CONTAINER/.test(name) ? 'container' : /WEB_IDENTITY|STS/.test(name) ? 'web identity' : undefined
   const credentials = role ? issuer.variables(role) : /CREDENTIALS_FILE/.test(name) ? {} : { ...AWS_KEYS }
   delete credentials[`${name}_FILE`]

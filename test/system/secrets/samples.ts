@@ -36,6 +36,7 @@ const CONTENTS: readonly Sample[] = [
   { form: 'a key with escaped line breaks', value: issued.key.replaceAll('\n', '\\n'), secret: keyBody },
   whole('a key in base64', Buffer.from(issued.key).toString('base64')),
   whole('base64 that starts with a slash', `/Qx7/${digest('slash', 'base64')}`),
+  { ...TOKEN, form: 'a token after a directory', value: `./${TOKEN.value}` },
   whole('a password with shell characters', `~Zq$Vw${digest('shell', 'hex').slice(0, 12)}`),
   whole('a quoted token', `"${digest('quoted', 'hex')}"\r`),
   whole('two lines', `${digest('first', 'hex')}\n${digest('second', 'hex')}`),
