@@ -1,4 +1,4 @@
-// Tests that every PEM input is either understood or explained, that no message repeats a key, and whom a CA file trusts.
+// Tests that every PEM input is either understood or explained, and that no message repeats a key.
 import { createPrivateKey, generateKeyPairSync, X509Certificate } from 'node:crypto'
 import { inspect } from 'node:util'
 import { describe, expect, it } from 'vitest'

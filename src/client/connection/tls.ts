@@ -30,7 +30,7 @@ export class ClientTls {
   #rejection: string | undefined
   #readAtMs = performance.now()
 
-  /** Throws a ClientError if a file is unreadable or the PEM data is invalid. Messages name the options with `prefix`. */
+  /** Throws a ClientError if an input is unreadable or invalid. Messages name the options with `prefix`. */
   constructor(options: TlsClientOptions, prefix = 'tls.') {
     this.#options = options
     this.#prefix = prefix
@@ -94,7 +94,7 @@ export class ClientTls {
     for (const message of [...material.faults, ...material.warnings]) warnOnce(message)
   }
 
-  /** Reloads the files. If they are unusable, the previous certificates stay in use, and the next reload tries again. */
+  /** Reloads the files. If they are unusable, the previous certificates stay in use until the next reload. */
   #refresh(): void {
     const now = performance.now()
     if (!this.#hasFiles || now - this.#readAtMs < READ_MS) return

@@ -103,7 +103,7 @@ export class ProtocolErrors {
   }
 
   /**
-   * Closes an idle connection whose client certificate has expired. If a request is already on its way, the client takes
+   * Closes an idle connection whose client certificate has expired. If a request is already in flight, the client takes
    * this error as its response, and knows that it was not applied.
    */
   onLoginExpired(socket: Socket): void {
