@@ -5,8 +5,9 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { connect, createServer, type TLSSocket } from 'node:tls'
-import { describe, expect, it, onTestFinished } from 'vitest'
-import { CertificateError, Certificates, type TlsCredentials } from '../../../src/server/tls/certificates.ts'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { CertificateError, Certificates } from '../../../src/server/tls/certificates.ts'
+import type { TlsCredentials } from '../../../src/tls/material.ts'
 import { CertificateAuthority, DAY_MS } from '../../../src/server/tls/issue.ts'
 
 const authority = new CertificateAuthority('Test')
@@ -90,7 +91,7 @@ describe('changed files', () => {
       expect(lines.at(-1)).toMatch(reason)
     }
     rmSync(files.keyFile)
-    await eventually(() => lines.at(-1)).toMatch(/a file cannot be read: ENOENT/)
+    await eventually(() => lines.at(-1)).toMatch(/--tls-key cannot be read: ENOENT.*key\.pem/)
     expect([certificates.credentials.cert, used]).toEqual([first.cert, []])
     const count = lines.length
     write({ key, ca: authority.cert })
@@ -137,6 +138,22 @@ it('byte-order marks and Windows line endings make no difference', async () => {
   }
 })
 
+it.each(['certificate', 'CA'])('a renewal whose %s is not valid yet is loaded once it is', async (early) => {
+  const { files, write } = folder()
+  write({ ...issue('first'), ca: authority.cert })
+  const { lines, used } = await watched(files)
+  const from = new Date(Date.now() + 3_600_000)
+  const issuing = new CertificateAuthority('Issuing', { parent: authority, ...(early === 'CA' && { from }) })
+  const { cert, key } = issuing.issue({ name: 'second', ...(early === 'certificate' && { from }) })
+  write({ cert: cert + issuing.cert, key })
+  await eventually(() => lines.at(-1)).toMatch(/is not valid until .*, and will be loaded then/)
+  expect(used).toEqual([])
+  vi.useFakeTimers({ now: from, toFake: ['Date'] })
+  onTestFinished(() => void vi.useRealTimers())
+  await eventually(() => used).toEqual([cert + issuing.cert])
+  expect(lines.filter((line) => line.includes('not valid until'))).toHaveLength(1)
+})
+
 describe('an expired certificate', () => {
   const past = { from: new Date(Date.now() - 3 * DAY_MS), to: new Date(Date.now() - DAY_MS) }
 
@@ -156,7 +173,7 @@ describe('an expired certificate', () => {
     write({ ...issue('first', past), ca: authority.cert })
     const { lines, certificates } = await watched(files)
     expect(lines).toEqual([expect.stringMatching(/^error: .*cert\.pem has expired/)])
-    expect(certificates.expiresAtMs).toBe(Math.floor(past.to.getTime() / 1_000) * 1_000)
+    expect(certificates.expiries[0].expiresAtMs).toBe(Math.floor(past.to.getTime() / 1_000) * 1_000)
     write(issue('second', { from: new Date(Date.now() - 20 * DAY_MS), to: new Date(Date.now() + DAY_MS) }))
     await eventually(() => lines).toHaveLength(3)
     expect(lines.toSorted()).toMatchObject(
