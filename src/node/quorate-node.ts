@@ -38,9 +38,14 @@ import type { WriteAuthor } from './writes/pending-write.ts'
 import { lowMembers, SpaceGuard, spaceRejection } from './writes/space-guard.ts'
 import { changeInProgress } from './members/describe-change.ts'
 import { statusOf } from './status.ts'
-import { LowSpaceTransfer } from './cluster/low-space-transfer.ts'
+import { AutomaticTransfer, type LeaderFault } from './cluster/automatic-transfer.ts'
 
 export type { NodeOptions, NodePorts } from './node-options.ts'
+
+const TRANSFER_MESSAGES: Readonly<Record<LeaderFault, string>> = {
+  'low-space': 'free disk space is below the reserve: transferring leadership to a member with more space',
+  'stalled-state': 'this node is stalled: transferring leadership to a member that makes progress',
+}
 
 export class QuorateNode implements facade.NodeOperations {
   readonly #options: NodeOptions
@@ -51,13 +56,14 @@ export class QuorateNode implements facade.NodeOperations {
   readonly #cluster: ClusterServices
   readonly #space: SpaceGuard
   readonly #health: HealthMonitor
-  readonly #lowSpaceTransfer: LowSpaceTransfer
+  readonly #automaticTransfer: AutomaticTransfer
   readonly #accessControl: AccessControl
   readonly #failed: Deferred<Error> = deferred()
   readonly #startedMs: number
   #leaderName: string | undefined
   #sweepTimer: Timer | undefined
   #closing: Promise<void> | undefined
+  #hasFailed = false
   /** Called after the catalog of stores has changed. */
   onCatalogChange = (): void => {}
 
@@ -103,7 +109,7 @@ export class QuorateNode implements facade.NodeOperations {
         onReconfigured: () => transport.review(),
         onSweep: () => this.#sweep(),
         // Defer the call, because the state may fail while this constructor is still running.
-        onFailure: (error) => queueMicrotask(() => void this.#fail(error)),
+        onFailure: (error) => queueMicrotask(() => void this.#onFailure(error)),
       },
     )
     const savedTimeMs = recoverTimeMs(ports.timeStore?.recovered, recovery.init)
@@ -118,6 +124,7 @@ export class QuorateNode implements facade.NodeOperations {
       writes: this.#services.writes,
       isPurgedRetry: (command) => this.#services.isPurgedRetry(command),
       isStalled: (peer) => this.#health.isPeerStalled(peer),
+      isProgressing: () => this.#health.isProgressing,
       rejection: (command) => this.#rejection(command),
     })
     this.#accessControl = new AccessControl(this.#services, {
@@ -130,14 +137,14 @@ export class QuorateNode implements facade.NodeOperations {
     const { reads } = this.#services
     this.#health = new HealthMonitor({ ...ports, driver: this.#driver, roster: this.#roster, reads })
     this.#space = new SpaceGuard(ports.diskSpace, clock, options.spaceReserveBytes, logger)
-    this.#lowSpaceTransfer = new LowSpaceTransfer(clock, {
+    this.#automaticTransfer = new AutomaticTransfer(clock, {
       raft: this.#driver.raft,
+      driver: this.#driver,
+      transport,
       space: this.#space,
-      onOffered: (to) => {
-        logger.info(
-          { to: this.#roster.nameOf(to) },
-          'free disk space is below the reserve: transferring leadership to a member with more space',
-        )
+      health: this.#health,
+      onOffered: (to, fault) => {
+        logger.info({ to: this.#roster.nameOf(to) }, TRANSFER_MESSAGES[fault])
         this.#driver.requestTurn()
       },
     })
@@ -146,6 +153,11 @@ export class QuorateNode implements facade.NodeOperations {
   /** Resolves with the reason when a failure stops this node. Never rejects. */
   get failed(): Promise<Error> {
     return this.#failed.promise
+  }
+
+  /** Stops this node because of a fault that was detected outside it. */
+  fail(error: Error): void {
+    this.#driver.fail(error)
   }
 
   /** Opens the peer port, and registers with the other members if necessary. The node becomes active after that. */
@@ -329,7 +341,7 @@ export class QuorateNode implements facade.NodeOperations {
       progress: this.#health.stall?.reason ?? 'ok',
       disk: this.#space.level === 'enough' ? 'ok' : 'free space is below the reserve',
       accounts: this.#services.awaitsAdministrator ? 'the first administrator is being created' : 'ok',
-      shutdown: this.#closing !== undefined ? 'this node is shutting down' : 'ok',
+      shutdown: this.#shutdownCheck(),
     }
     return { ok: Object.values(checks).every((check) => check === 'ok'), checks }
   }
@@ -369,6 +381,11 @@ export class QuorateNode implements facade.NodeOperations {
     if (failures.length > 0) throw failures[0]
   }
 
+  #shutdownCheck(): string {
+    if (this.#closing !== undefined) return 'this node is shutting down'
+    return this.#hasFailed ? 'this node has stopped after a failure' : 'ok'
+  }
+
   #stateCheck(): string {
     if (this.#ports.states.isDistrusted) return 'the state is wrong: restarting to receive a snapshot'
     if (this.#driver.raft.standing === 'stateless') return 'no usable state; waiting for a snapshot from the leader'
@@ -387,7 +404,7 @@ export class QuorateNode implements facade.NodeOperations {
   #sweep(): void {
     this.#services.sweep()
     this.#health.sweep()
-    if (this.#driver.isActive) this.#lowSpaceTransfer.check()
+    void this.#automaticTransfer.check()
     this.#cluster.sweep()
     this.#accessControl.sweep()
   }
@@ -402,7 +419,8 @@ export class QuorateNode implements facade.NodeOperations {
     })
   }
 
-  async #fail(error: Error): Promise<void> {
+  async #onFailure(error: Error): Promise<void> {
+    this.#hasFailed = true
     this.#sweepWhileInactive()
     this.#failed.resolve(await this.#cluster.integrity.repair.afterFailure(error))
   }
@@ -444,7 +462,7 @@ export class QuorateNode implements facade.NodeOperations {
     return spaceRejection(command, {
       level,
       isQuorumLow: !raft.hasQuorumSpace,
-      isTransferExpected: this.#lowSpaceTransfer.isExpected,
+      isTransferExpected: this.#automaticTransfer.isExpected,
       lowMembers: () => lowMembers(raft.status().peers, level, this.#roster),
     })
   }

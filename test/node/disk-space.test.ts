@@ -3,7 +3,7 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
 import type { RaftStatus } from '../../src/raft/index.ts'
 import type { SpaceLevel } from '../../src/node/writes/space-guard.ts'
-import { memberWithSpace, LowSpaceTransfer } from '../../src/node/cluster/low-space-transfer.ts'
+import { AutomaticTransfer, memberWithSpace } from '../../src/node/cluster/automatic-transfer.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 
@@ -185,7 +185,14 @@ class Bench {
     learnersNext: [],
     autoLeave: false,
   }
-  readonly handover = new LowSpaceTransfer(this.clock, { raft: this, space: this.space, onOffered: () => {} })
+  readonly handover = new AutomaticTransfer(this.clock, {
+    raft: this,
+    transport: { control: () => Promise.resolve({ isProgressing: true }) },
+    space: this.space,
+    health: { isStateStalled: false },
+    driver: { isActive: true },
+    onOffered: () => {},
+  })
 
   status(): RaftStatus {
     return { peers: this.peers, commitIndex: 9 } as unknown as RaftStatus
@@ -196,10 +203,10 @@ class Bench {
     return { kind: 'accepted', to: to ?? '' }
   }
 
-  advance(ms: number): void {
+  async advance(ms: number): Promise<void> {
     for (let passed = 0; passed < ms; passed += 50) {
       this.clock.advance(50)
-      this.handover.check()
+      await this.handover.check()
     }
   }
 }
@@ -217,31 +224,31 @@ describe('the target of a low-space transfer', () => {
     expect(chosen(peer('2', { matchIndex: 8 }), peer('3', { isActive: false }), peer('4'))).toBe(undefined)
   })
 
-  it('is chosen only after members on the same disk have had time to report the shortage', () => {
+  it('is chosen only after members on the same disk have had time to report the shortage', async () => {
     const fixture = new Bench()
-    fixture.advance(950)
+    await fixture.advance(950)
     expect(fixture.asked).toEqual([])
-    fixture.advance(50)
+    await fixture.advance(50)
     expect(fixture.asked).toEqual(['2'])
   })
 
-  it('is retried only after a delay and after the others, but immediately in a new term', () => {
+  it('is retried only after a delay and after the others, but immediately in a new term', async () => {
     const fixture = new Bench()
-    fixture.advance(10_900)
+    await fixture.advance(10_900)
     expect(fixture.asked).toEqual(['2'])
-    fixture.advance(200)
+    await fixture.advance(200)
     expect(fixture.asked).toEqual(['2', '3'])
     fixture.term = 2
-    fixture.advance(50)
+    await fixture.advance(50)
     expect(fixture.asked).toEqual(['2', '3', '2'])
   })
 
-  it('is expected for only a few seconds in each term', () => {
+  it('is expected for only a few seconds in each term', async () => {
     const fixture = new Bench()
     expect(fixture.handover.isExpected).toBe(true)
-    fixture.advance(3_000)
+    await fixture.advance(3_000)
     expect(fixture.handover.isExpected).toBe(true)
-    fixture.advance(100)
+    await fixture.advance(100)
     expect(fixture.handover.isExpected).toBe(false)
     fixture.term = 2
     expect(fixture.handover.isExpected).toBe(true)

@@ -223,6 +223,111 @@ describe('every node stays ready', () => {
   })
 })
 
+describe('leadership', () => {
+  const termOf = (name) => cluster.node(name).status().term
+
+  /** Makes a member respond like a release that does not report its progress. */
+  function hideProgress(name) {
+    const { control } = cluster.node(name).$cluster
+    const handle = control.handle.bind(control)
+    vi.spyOn(control, 'handle').mockImplementation(async (from, kind, body) => {
+      const response = await handle(from, kind, body)
+      return kind === 'state-sums' ? { ...response, isProgressing: undefined } : response
+    })
+  }
+
+  it.each(['state', 'apply'])('moves once if only the leader hangs (%s), and leases expire again', async (fault) => {
+    const { leader, follower } = await start(3, { isNew: true })
+    const term = termOf(leader)
+    const lease = '00000000000000a1'
+    await cluster.must(follower, { op: 'lease-grant', lease, ttlMs: 3_000 })
+    expect(cluster.node(follower).leaseTtlMs(lease)).toBeGreaterThan(0)
+    const end = FAULTS[fault](leader)
+    await changesUnderLoad(follower, STALL_MS - 500)
+    expect(cluster.leader).toBe(leader)
+    await changesUnderLoad(follower, 2_000)
+    expect(cluster.followers).toContain(leader)
+    await cluster.until(() => cluster.node(follower).leaseTtlMs(lease) === undefined, 4_000)
+    await cluster.mustPut(follower, 'k', 'second')
+    end()
+    await expectRecovery()
+    expect(termOf(leader)).toBe(term + 1)
+  })
+
+  it.each(['state', 'apply'])('stays if all nodes hang within a few seconds (%s)', async (fault) => {
+    const { leader, follower, other } = await start()
+    const term = termOf(leader)
+    const ends = []
+    for (const name of [leader, follower, other]) {
+      ends.push(FAULTS[fault](name))
+      await changesUnderLoad(follower, 1_500)
+    }
+    await changesUnderLoad(follower, 2 * STALL_MS)
+    expect(names().map(termOf)).toEqual([term, term, term])
+    for (const end of ends) end()
+  })
+
+  it('stays with a leader whose state database only pauses', async () => {
+    const { leader, follower } = await start()
+    const term = termOf(leader)
+    for (let pause = 0; pause < 2; pause++) {
+      const end = FAULTS.state(leader)
+      await changesUnderLoad(follower, STALL_MS - 2_000)
+      end()
+      await cluster.advance(500)
+    }
+    expect([cluster.leader, termOf(leader)]).toEqual([leader, term])
+  })
+
+  it('passes over a follower that hangs too', async () => {
+    const { leader } = await start(5)
+    const term = termOf(leader)
+    const [hung, ...healthy] = cluster.followers
+    for (const name of [leader, hung]) FAULTS.state(name)
+    await changesUnderLoad(healthy[0], STALL_MS + 2_000)
+    expect(healthy).toContain(cluster.leader)
+    expect(termOf(leader)).toBe(term + 1)
+  })
+
+  it('leaves a stalled follower immediately if it becomes the leader', async () => {
+    const { leader, follower, other } = await start()
+    FAULTS.state(follower)
+    await changesUnderLoad(leader, STALL_MS + 1_000)
+    const term = termOf(leader)
+    await cluster.settled(cluster.node(leader).transferLeadership(follower))
+    await cluster.until(() => [leader, other].includes(cluster.leader) && termOf(leader) === term + 2, 1_000)
+  })
+
+  it('does not alternate between a stalled node and nodes that are low on disk space', async () => {
+    const { leader, follower, other } = await start()
+    const term = termOf(leader)
+    FAULTS.state(leader)
+    for (const name of [follower, other]) cluster.disk(name).freeBytes = 700
+    cluster.put(leader, 'k', 'second')
+    await cluster.advance(2 * STALL_MS)
+    expect([follower, other]).toContain(cluster.leader)
+    expect(termOf(leader)).toBe(term + 1)
+  })
+
+  it('moves to a member of an earlier release, but only if no member confirms its progress', async () => {
+    const { leader, follower, other } = await start()
+    hideProgress(follower)
+    FAULTS.state(leader)
+    await changesUnderLoad(follower, STALL_MS + 2_000)
+    expect(cluster.leader).toBe(other)
+    FAULTS.state(other)
+    await changesUnderLoad(follower, STALL_MS + 2_000)
+    expect(cluster.leader).toBe(follower)
+  })
+})
+
+it('a node that has stopped after a failure is not ready', async () => {
+  const { leader } = await start(1)
+  cluster.node(leader).fail(new Error('the disk is gone'))
+  await cluster.settled(cluster.node(leader).failed)
+  expect(readiness(leader)).toMatchObject({ ok: false, checks: { shutdown: 'this node has stopped after a failure' } })
+})
+
 it('a write that waits for earlier ones on a node that is behind does not fail with NO_LEADER', async () => {
   const { leader, follower, other } = await start(3, { isNew: true })
   const end = FAULTS.apply(follower)

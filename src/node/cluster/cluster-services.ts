@@ -45,6 +45,7 @@ export interface ClusterServicesParts {
   readonly rejection: (command: ClientCommand) => QuorateError | undefined
   readonly isPurgedRetry: (command: ClientCommand) => boolean
   readonly isStalled: ControlParts['isStalled']
+  readonly isProgressing: ControlParts['isProgressing']
 }
 
 export class ClusterServices {
@@ -111,6 +112,7 @@ export class ClusterServices {
       eraser: this.#eraser,
       isFormed: () => this.#registration.isDone && this.memberCheck === 'ok',
       isStalled: parts.isStalled,
+      isProgressing: parts.isProgressing,
       rescue: (hash, createdAtMs) => this.#rescue(hash, createdAtMs),
       onDeclaredLost: (reason) => this.#declaredLost(reason),
     })

@@ -21,7 +21,7 @@ import { LIMITS } from '../limits.ts'
 import type { ControlKind, PeerHello } from '../ports.ts'
 import { MemberRequests, parseJoinRequest, parseMemberRequest } from './member-requests.ts'
 import { registerIncarnation } from './registration.ts'
-import { memberWithSpace } from './low-space-transfer.ts'
+import { memberWithSpace } from './automatic-transfer.ts'
 import type { Upgrade } from './upgrade.ts'
 
 const REQUEST_TIMEOUT_MS = 2_000
@@ -55,6 +55,8 @@ export interface ControlParts {
   /** Whether this node is a full member of a running cluster. */
   readonly isFormed: () => boolean
   readonly isStalled: ClusterViewSource['isStalled']
+  /** Whether this node could take over from a leader with a fault. */
+  readonly isProgressing: () => boolean
   /** Creates an admin token with the given hash. */
   readonly rescue: (hash: string, createdAtMs: number) => Promise<void>
   /** Called when an operator has declared this node's cluster lost. */
@@ -74,6 +76,7 @@ export class ControlPlane {
   readonly #members: MemberRequests
   readonly #backupAssignment: BackupAssignment
   readonly #isStalled: ControlParts['isStalled']
+  readonly #isProgressing: ControlParts['isProgressing']
   readonly #rescue: ControlParts['rescue']
   readonly #onDeclaredLost: ControlParts['onDeclaredLost']
   readonly #onRoleChange = new Set<() => void>()
@@ -88,6 +91,7 @@ export class ControlPlane {
     this.#integrity = parts.integrity
     this.#eraser = parts.eraser
     this.#isStalled = parts.isStalled
+    this.#isProgressing = parts.isProgressing
     this.#rescue = parts.rescue
     this.#onDeclaredLost = parts.onDeclaredLost
     this.#backupAssignment = new BackupAssignment(ports.clock, options.self, () => parts.roster.others)
@@ -208,7 +212,7 @@ export class ControlPlane {
         return this.#respond(() => this.changeMembers(order, timeoutMs))
       }
       case 'state-sums':
-        return stateDigests(this.#ports.states, this.#driver.raft)
+        return { ...stateDigests(this.#ports.states, this.#driver.raft), isProgressing: this.#isProgressing() }
       case 'distrust':
         return this.#integrity.repair.onDistrust(from, body)
       case 'purge-progress':

@@ -6,7 +6,7 @@ import type { Logger, PeerTransport } from '../ports.ts'
 import { ProgressMeter, type ProgressSources } from './progress-meter.ts'
 import { SlowPartLog } from './slow-part-log.ts'
 import { slowParts, type PeerFacts, type SlowPart } from './slow-parts.ts'
-import { decideStall, STALL_MS, type Stall } from './stall.ts'
+import { decideStall, isProgressing, isStateStall, STALL_MS, type Stall } from './stall.ts'
 
 export interface HealthSources extends ProgressSources {
   readonly transport: Pick<PeerTransport, 'roundTripMs' | 'connectionProblem'>
@@ -19,6 +19,7 @@ export class HealthMonitor {
   readonly #meter: ProgressMeter
   readonly #slowLog: SlowPartLog
   #stall: Stall | undefined
+  #isProgressing = false
   #slow: readonly SlowPart[] = []
 
   constructor(sources: HealthSources) {
@@ -29,6 +30,15 @@ export class HealthMonitor {
 
   get stall(): Stall | undefined {
     return this.#stall
+  }
+
+  get isStateStalled(): boolean {
+    return this.#stall !== undefined && isStateStall(this.#stall)
+  }
+
+  /** Whether this node has caught up and keeps up, so that it could take over from a leader with a fault. */
+  get isProgressing(): boolean {
+    return this.#isProgressing
   }
 
   /** Whether this node leads, and the peer responds without storing entries. */
@@ -43,11 +53,12 @@ export class HealthMonitor {
 
   /** Also call it before the node is active, because a connection problem may be what delays its start. */
   sweep(): void {
-    const { clock, driver, logger } = this.#sources
+    const { clock, driver, reads, logger } = this.#sources
     const facts = this.#meter.sample()
     // One long sync may be a pause of this process.
     this.#slow = slowParts(facts, Math.min(...driver.measures.recentSyncsMs), this.#peers())
     this.#slowLog.note(this.#slow, clock.now())
+    this.#isProgressing = driver.isActive && reads.freshAtMs !== undefined && isProgressing(facts)
     const wasStalled = this.#stall !== undefined
     const stall = decideStall(facts, wasStalled)
     this.#stall = stall

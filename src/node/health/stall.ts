@@ -54,6 +54,16 @@ export function decideStall(facts: ProgressFacts, wasStalled: boolean): Stall | 
   return cause && { cause, reason: describeWait(facts, cause) }
 }
 
+/** Whether the node cannot keep its state current, although its log works. Another member could then lead instead. */
+export const isStateStall = ({ cause }: Stall): boolean => cause === 'state' || cause === 'apply' || cause === 'behind'
+
+/**
+ * Whether this node would do better than a stalled leader. The limit is well below STALL_MS, so that a node whose disk
+ * hung shortly after the leader's does not qualify.
+ */
+export const isProgressing = ({ waitedMs }: ProgressFacts): boolean =>
+  Math.max(waitedMs.log, waitedMs.state, waitedMs.apply, waitedMs.behind) < RECOVERED_MS
+
 function weightedMs({ role, waitedMs }: ProgressFacts, cause: StallCause): number {
   // The lack of a leader has its own readiness check.
   if (role === 'leaderless' && (cause === 'unconfirmed' || cause === 'behind' || cause === 'commit')) return 0

@@ -4,6 +4,7 @@ import type { Bug, Patch } from '../bug.ts'
 const src = (file: string, find: string, replace: string): Patch => ({ file: `src/${file}`, find, replace })
 
 const SLOW_SEEDS = 'test/system/simulation/slow/seeds.test.ts'
+const HEALTH = 'test/node/health.test.ts'
 const CORE = 'test/raft/slowness.test.ts'
 
 export const SLOWNESS_BUGS: readonly Bug[] = [
@@ -43,5 +44,19 @@ export const SLOWNESS_BUGS: readonly Bug[] = [
     what: 'a node whose disk hangs stays ready',
     patches: [src('node/health/health-monitor.ts', '    this.#stall = stall\n', '')],
     suites: [SLOW_SEEDS],
+  },
+  {
+    id: 'N8',
+    what: 'a leader whose state database hangs remains the leader',
+    patches: [src('node/cluster/automatic-transfer.ts', '!(isLow || health.isStateStalled)', '!isLow')],
+    suites: [HEALTH],
+    narrowedTo: 'moves once',
+  },
+  {
+    id: 'N9',
+    what: 'leadership moves from node to node while all of them hang',
+    patches: [src('node/health/health-monitor.ts', ' && isProgressing(facts)', '')],
+    suites: [HEALTH],
+    narrowedTo: 'stays if all nodes hang',
   },
 ]

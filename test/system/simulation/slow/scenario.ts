@@ -19,6 +19,8 @@ const ELECT_WITHIN_MS = 15_000
 const RECOVER_WITHIN_MS = 60_000
 const EXPIRY_LATE_MS_MAX = 6_000
 const UNREADY_WITHIN_MS = 15_000
+/** The stall must be detected, and the transfer needs several syncs. */
+const REPLACED_WITHIN_MS = 20_000
 const LOOK_EVERY_MS = 100
 
 const MAY_FAIL: Expectation = { timeoutMs: WIRE_LIMITS.timeoutMsDefault, measure: undefined }
@@ -214,7 +216,12 @@ export class SlowRun {
       if (part === 'disk') member.disk.hangsUntilMs = startMs + stallMs
       else member.applyHangsUntilMs = startMs + stallMs
     }
+    // A leader whose apply hangs is replaced by a member that makes progress, but not by one that hangs too.
+    const mustResign = part === 'apply' && victims.length === 1 && victims[0] === leader
+    if (part === 'apply' && victims === this.#core) this.#stableTerm = this.#cluster.observer.ledTerm
     await this.#watch(stallMs, () => {
+      if (mustResign && this.#leader === leader && world.nowMs - startMs > REPLACED_WITHIN_MS)
+        this.#violate(`${leader.name} still leads ${REPLACED_WITHIN_MS} ms after its apply hung`)
       const ready = part === 'disk' ? victims.find(isReady) : undefined
       const hungMs = world.nowMs - startMs
       if (ready === undefined || hungMs >= stallMs) return false
@@ -223,6 +230,7 @@ export class SlowRun {
         this.#violate(`${ready.name} is ready ${UNREADY_WITHIN_MS} ms after its disk hung`)
       return false
     })
+    this.#stableTerm = undefined
   }
 
   /** The leader restarts only if the others are no majority. */
