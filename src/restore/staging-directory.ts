@@ -14,7 +14,7 @@ import { type DataDirectory, openDataDirectory, STORES_DIRECTORY } from '../stor
 import { findForeignFile } from '../storage/directory-lock.ts'
 import { DataDirectoryError } from '../storage/errors.ts'
 import { writeIdentity } from '../storage/identity-file.ts'
-import { makeDirectories } from '../storage/make-directories.ts'
+import { makeDurableDirectories } from '../storage/make-directories.ts'
 import { nodeFileSystem } from '../storage/node-file-system.ts'
 import { openStateStorage, prepareLevelDb } from '../storage/state-db/index.ts'
 import { openRaftLog } from '../storage/wal/open-raft-log.ts'
@@ -75,7 +75,7 @@ export class StagingDirectory {
   /** Rejects if the destination is not empty. Removes the remains of an interrupted restore. */
   static async open(destination: RestoreDestination): Promise<StagingDirectory> {
     const { dataDir, name, peer, logger, lostClusters = [] } = destination
-    const created = makeDirectories(dataDir, 0o700)
+    const created = await makeDurableDirectories(dataDir, 0o700)
     await clear(dataDir)
     const member = { id: randomId(), name, peer }
     try {
@@ -195,7 +195,7 @@ async function clear(path: string): Promise<void> {
   // A crash may have interrupted the final move. Without `identity`, whatever was moved is a leftover.
   const isOurs = names.includes(STAGING)
   const leftovers = isOurs ? [STAGING, ...CONTENT] : []
-  const known = new Set(['lost+found', STORES_DIRECTORY, ...leftovers])
+  const known = new Set([STORES_DIRECTORY, ...leftovers])
   const foreign = await findForeignFile(nodeFileSystem, path, (name) => known.has(name))
   if (foreign !== undefined)
     throw new DataDirectoryError(
@@ -211,7 +211,27 @@ async function remove(dataDir: string, created: readonly string[]): Promise<void
   for (const path of created.toReversed()) if ((await fs.readdir(path)).length === 0) await fs.rmdir(path)
 }
 
+/** Makes a directory and everything in it durable. A state that was copied from another directory is not yet. */
+async function syncTree(path: string): Promise<void> {
+  for (const entry of await fs.readdir(path, { withFileTypes: true })) {
+    if (entry.isDirectory()) await syncTree(`${path}/${entry.name}`)
+    else await syncFile(`${path}/${entry.name}`)
+  }
+  await nodeFileSystem.syncDirectory(path)
+}
+
+async function syncFile(path: string): Promise<void> {
+  // Copies of read-only files are read-only too. Only Windows needs write access for a sync.
+  const file = await fs.open(path, process.platform === 'win32' ? 'r+' : 'r')
+  try {
+    await file.datasync()
+  } finally {
+    await file.close()
+  }
+}
+
 async function publish(path: string): Promise<void> {
+  await syncTree(`${path}/${STAGING}/groups`)
   for (const name of CONTENT) {
     await fs.rename(`${path}/${STAGING}/${name}`, `${path}/${name}`)
     await nodeFileSystem.syncDirectory(path)

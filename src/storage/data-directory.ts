@@ -9,7 +9,7 @@ import { DAMAGE_ADVICE, DataDirectoryError } from './errors.ts'
 import type { FileSystem } from './file-system.ts'
 import { readIdentity, writeIdentity, type ExpectedIdentity, type DirectoryIdentity } from './identity-file.ts'
 import { createIncarnations, openIncarnations } from './incarnation-registry.ts'
-import { makeDirectories } from './make-directories.ts'
+import { makeDurableDirectories } from './make-directories.ts'
 import { nodeFileSystem } from './node-file-system.ts'
 import { ConcurrencyLimiter } from '../lib/concurrency-limiter.ts'
 import { asError, messageOf } from '../lib/errors.ts'
@@ -67,9 +67,7 @@ export const STORES_DIRECTORY = 'stores'
 
 const BALLAST_BYTES = 64 * 1024 * 1024
 
-/**
- * Files that an interrupted initialisation may leave, in addition to the lock files. Mount points have `lost+found`.
- */
+/** Files that an interrupted initialisation may leave, in addition to the lock files. */
 const INITIALISATION_FILES = new Set([
   'incarnations',
   'incarnations.tmp',
@@ -79,7 +77,6 @@ const INITIALISATION_FILES = new Set([
   'ballast',
   'ballast.tmp',
   'groups',
-  'lost+found',
 ])
 
 const cryptoRandom = (bytes: number): Uint8Array => globalThis.crypto.getRandomValues(new Uint8Array(bytes))
@@ -222,7 +219,7 @@ async function checkNoForeignFiles(fileSystem: FileSystem, path: string): Promis
 
 async function ensureDirectory(path: string): Promise<void> {
   try {
-    makeDirectories(path, 0o700)
+    await makeDurableDirectories(path, 0o700)
     await fs.promises.access(path, fs.constants.R_OK | fs.constants.W_OK | fs.constants.X_OK)
   } catch (error) {
     throw translateError(path, error)

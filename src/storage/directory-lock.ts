@@ -8,17 +8,30 @@ import { Level } from 'level'
 
 import { DataDirectoryError } from './errors.ts'
 import type { FileSystem } from './file-system.ts'
+import { explainLockFailure } from './leveldb-lock-error.ts'
 
 /** File names of an empty LevelDB database. */
 export const LOCK_FILES = /^(?:CURRENT|LOCK|LOG|LOG\.old|MANIFEST-\d+|\d+\.(?:log|dbtmp))$/
+
+/** What file systems, file managers and version control put into a directory that is otherwise empty. */
+const HARMLESS_FILES = new Set([
+  'lost+found',
+  '.snapshot',
+  '.snapshots',
+  '.zfs',
+  '.DS_Store',
+  '.gitkeep',
+  '.keep',
+  '.gitignore',
+])
 
 /** Lock files held by this process. POSIX locks do not exclude the process that already holds them. */
 const ownLocks = new Set<string>()
 
 /**
  * Searches a directory without an `identity` file, and returns the name of the first file that Quorate did not create.
- * The lock files and the names that `isKnown` accepts are ignored. Quorate never writes to the lock database, so a
- * non-empty database belongs to another application.
+ * The lock files, HARMLESS_FILES and the names that `isKnown` accepts are ignored. Quorate never writes to the lock
+ * database, so a non-empty database belongs to another application.
  */
 export async function findForeignFile(
   fileSystem: FileSystem,
@@ -26,7 +39,7 @@ export async function findForeignFile(
   isKnown: (name: string) => boolean,
 ): Promise<string | undefined> {
   for (const name of await fileSystem.readDirectory(path)) {
-    if (isKnown(name)) continue
+    if (HARMLESS_FILES.has(name) || isKnown(name)) continue
     const isEmpty = async (): Promise<boolean> => (await fileSystem.stat(`${path}/${name}`))?.sizeBytes === 0
     if (!LOCK_FILES.test(name) || (name.endsWith('.log') && !(await isEmpty()))) return name
   }
@@ -57,8 +70,11 @@ export async function lockDirectory(
   throw new DataDirectoryError('NOT_WRITABLE', `${path} cannot be locked: ${failure.message}`, failure)
 }
 
-/** Returns the lock or the reason for the failure. Throws if another process holds the lock. */
-async function tryLock(path: string): Promise<DirectoryLock | Error> {
+/**
+ * Returns the lock or the reason for the failure. Throws if another process holds the lock, or if the file system has
+ * no locks. Those errors name `dataDir`.
+ */
+async function tryLock(path: string, dataDir = path): Promise<DirectoryLock | Error> {
   const database = new Level(path, { keyEncoding: 'view', valueEncoding: 'view' })
   try {
     await database.open()
@@ -72,8 +88,9 @@ async function tryLock(path: string): Promise<DirectoryLock | Error> {
     }
   } catch (error) {
     const cause = (error as Error).cause as (Error & { code?: string }) | undefined
-    if (cause?.code === 'LEVEL_LOCKED') throw lockedError(path, error)
-    return cause ?? (error as Error)
+    if (cause?.code !== 'LEVEL_LOCKED') return cause ?? (error as Error)
+    const failure = explainLockFailure(dataDir, cause.message)
+    throw failure === undefined ? lockedError(dataDir, error) : new DataDirectoryError('NOT_WRITABLE', failure, error)
   }
 }
 
@@ -100,12 +117,8 @@ export async function lockReadOnly(path: string, scratch: string): Promise<Direc
   // Closing any descriptor of the file would release the lock that this process already holds.
   if (ownLocks.has(fileId(file))) throw lockedError(path)
   await symlink(file, `${scratch}/LOCK`)
-  try {
-    const lock = await tryLock(scratch)
-    return lock instanceof Error ? undefined : lock
-  } catch (error) {
-    throw lockedError(path, error)
-  }
+  const lock = await tryLock(scratch, path)
+  return lock instanceof Error ? undefined : lock
 }
 
 async function removeDatabase(fileSystem: FileSystem, path: string): Promise<void> {

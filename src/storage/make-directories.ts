@@ -2,6 +2,7 @@
 // directory whose parent exists, as it does under /proc.
 import { mkdirSync, statSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
+import { nodeFileSystem } from './node-file-system.ts'
 
 /**
  * Returns the directories that it created, outermost first, and propagates system errors. It is synchronous because it
@@ -18,6 +19,18 @@ export function makeDirectories(path: string, mode: number): readonly string[] {
   // The path is a file. Let mkdir report the error.
   if (!statSync(path).isDirectory()) mkdirSync(path, { mode })
   return missing
+}
+
+/** Like `makeDirectories`, but the new directories also survive a power failure. */
+export async function makeDurableDirectories(path: string, mode: number): Promise<readonly string[]> {
+  const created = makeDirectories(path, mode)
+  for (const directory of created) {
+    await nodeFileSystem.syncDirectory(dirname(directory)).catch((error: NodeJS.ErrnoException) => {
+      // A parent may be writable without being readable, and then cannot be opened for a sync.
+      if (error.code !== 'EACCES') throw error
+    })
+  }
+  return created
 }
 
 /** Tolerates another process creating the directory concurrently. */

@@ -8,7 +8,7 @@ import { HEX_ID } from '../lib/identifiers.ts'
 import { checkStoreRow, type StoreRow } from '../api/stores.ts'
 import { STORES_DIRECTORY } from '../storage/data-directory.ts'
 import { inspectDirectory } from '../storage/directory-state.ts'
-import { makeDirectories } from '../storage/make-directories.ts'
+import { makeDurableDirectories } from '../storage/make-directories.ts'
 import { nodeFileSystem } from '../storage/node-file-system.ts'
 import { readSmallFile, replaceSmallFile } from '../storage/small-file.ts'
 import type { RestoredStore } from './catalog-changes.ts'
@@ -58,7 +58,7 @@ export async function readStoreDirectories(
 }
 
 export async function writeRecord(dataDir: string, id: string, record: StoreRecord): Promise<void> {
-  makeDirectories(storeDirectory(dataDir, id), 0o700)
+  await makeDurableDirectories(storeDirectory(dataDir, id), 0o700)
   await replaceSmallFile(nodeFileSystem, recordPath(dataDir, id), { format: RECORD_FORMAT, ...record })
 }
 

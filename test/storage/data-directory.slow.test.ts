@@ -155,6 +155,17 @@ describe('completeness', () => {
     expect(fs.readdirSync(root)).toEqual(['holiday.jpg'])
   })
 
+  test('accepts what a file system or version control puts into an empty directory, but no other hidden file', async () => {
+    fs.mkdirSync(file('.snapshot/hourly.0'), { recursive: true })
+    fs.mkdirSync(file('lost+found'))
+    fs.writeFileSync(file('.gitkeep'), '')
+    fs.writeFileSync(file('.bashrc'), '')
+    await expect(open()).rejects.toThrow('it contains .bashrc')
+    fs.rmSync(file('.bashrc'))
+    expect((await open()).isNew).toBe(true)
+    expect(fs.readdirSync(root)).toEqual(expect.arrayContaining(['.gitkeep', '.snapshot']))
+  })
+
   test('reports a path that is not and cannot become a directory as not writable', async () => {
     fs.writeFileSync(root, '')
     await expect(open()).rejects.toMatchObject({ code: 'NOT_WRITABLE' })
