@@ -11,19 +11,22 @@ const PERMANENT_FAILURES: ReadonlySet<unknown> = new Set([
   'CANNOT_APPLY',
 ])
 
-/** Whether the failure would recur with the same configuration and directory. */
-export const isPermanentFailure = (error: unknown): boolean => PERMANENT_FAILURES.has(codeOf(error))
+type RejoinSettings = Pick<NodeConfig, 'whenLost' | 'initialCluster'>
+
+/** A node that bootstrapped a single-node cluster cannot rejoin. Without its data, it would serve an empty store. */
+const mayRejoin = ({ whenLost, initialCluster }: RejoinSettings): boolean =>
+  whenLost === 'rejoin' && initialCluster.length !== 1
+
+/** Whether a service manager should leave the node stopped, because another start would fail or hide a loss of data. */
+export const isPermanentFailure = (error: unknown, settings: RejoinSettings): boolean =>
+  PERMANENT_FAILURES.has(codeOf(error)) || (codeOf(error) === 'FILES_LOST' && !mayRejoin(settings))
 
 /**
  * Whether a node that has stopped itself must be started again in this process, to join its cluster or replace its
- * state. A node that bootstrapped a single-node cluster is not, because it would serve an empty store.
+ * state.
  */
-export const shouldRestart = (
-  error: Error,
-  { whenLost, initialCluster }: Pick<NodeConfig, 'whenLost' | 'initialCluster'>,
-): boolean =>
-  codeOf(error) === 'START_AGAIN' ||
-  (codeOf(error) === 'LOST_DATA' && whenLost === 'rejoin' && initialCluster.length !== 1)
+export const shouldRestart = (error: Error, settings: RejoinSettings): boolean =>
+  codeOf(error) === 'START_AGAIN' || (codeOf(error) === 'LOST_DATA' && mayRejoin(settings))
 
 /** The code of an expected system or Quorate error. Errors caused by bugs have none. */
 export function codeOf(error: unknown): string | undefined {

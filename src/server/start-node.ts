@@ -35,6 +35,7 @@ import { AuditFile } from './observability/audit-file.ts'
 import { openTimeFile } from '../storage/time-file.ts'
 import { openAmnesiaFlag } from '../storage/amnesia-flag.ts'
 import type { DataDirectory } from '../storage/data-directory.ts'
+import { FileMonitor } from '../storage/file-monitor.ts'
 import { nodeFileSystem } from '../storage/node-file-system.ts'
 import { eraseRetired } from '../storage/erase-retired.ts'
 import { openStateStorage, prepareLevelDb, openFileShare, staggeredBufferSize } from '../storage/state-db/index.ts'
@@ -139,7 +140,7 @@ async function start(
   const burst = new AcceptBurst()
   const clock = burst.yielding(systemClock)
   const opening = openStorage(config, directory, { clock, logger }, closers)
-  const { states, log, amnesia, timeStore } = await awaitDisk(opening, 'the state and the log', logger)
+  const { states, log, amnesia, timeStore, monitor } = await awaitDisk(opening, 'the state and the log', logger)
   memory.releaseCache = () => states.current.releaseCache()
   const { incarnations: registry, starts, diskSpace } = directory
   const hello = peerHelloOf(identity.self, identity.boot, identity.url, directory)
@@ -175,6 +176,7 @@ async function start(
     ...files,
   })
   closers.push(() => node.close())
+  monitor.start((error) => node.fail(error))
 
   const scheduler = await backupSchedulerOf(config, identity, node, logger)
   const http = hasHttp ? await loadModule(import('./http-port.ts')) : undefined
@@ -197,8 +199,8 @@ async function start(
     metrics: async () => app?.metrics(),
     httpAddress: store === undefined ? app && http?.addressOf(app) : config.listen,
     peerAddress: transport instanceof TcpTransport ? transport.address : undefined,
-    failed: node.failed,
-    ...controlsOf({ app, certificates, scheduler, node, audit, directory }),
+    failed: node.failed.then((error) => monitor.explain(error)),
+    ...controlsOf({ app, certificates, scheduler, node, audit, directory, monitor }),
   }
 }
 
@@ -209,6 +211,7 @@ interface Parts {
   readonly node: QuorateNode
   readonly audit: AuditFile | undefined
   readonly directory: DataDirectory
+  readonly monitor: FileMonitor
 }
 
 const controlsOf = (parts: Parts): Pick<StartedNode, 'notify' | 'close'> => ({
@@ -222,13 +225,14 @@ function notify({ app, certificates, audit }: Parts, notice: NodeNotice): void {
   certificates?.reload()
 }
 
-async function closeAll({ app, certificates, scheduler, node, audit, directory }: Parts): Promise<void> {
+async function closeAll({ app, certificates, scheduler, node, audit, directory, monitor }: Parts): Promise<void> {
   await app?.drain()
   certificates?.close()
   await scheduler?.close()
   try {
     await node.close()
   } finally {
+    monitor.stop()
     await app?.server.close()
     await audit?.close()
     await directory.close()
@@ -321,7 +325,13 @@ async function openStorage(
   { clock, logger }: { readonly clock: Clock; readonly logger: PinoLogger },
   closers: Closers,
 ) {
-  const { groupPath } = directory
+  const { path, groupPath } = directory
+  const monitor = new FileMonitor(path, systemClock, logger)
+  closers.push(async () => monitor.stop())
+  // The lock file stands for the directory as a whole.
+  await monitor.addOpenFile(join(path, 'LOCK'))
+  for (const file of [join(path, 'identity'), join(path, 'incarnations'), join(groupPath, 'pointer')])
+    monitor.addRequiredFile(file)
   const { members, nodeId, joined } = directory.identity
   // A joining member starts with an empty configuration and receives its state from the leader.
   const configuration = bootstrapConfiguration(joined === undefined ? members : [])
@@ -340,11 +350,12 @@ async function openStorage(
       ...staggeredBufferSize(Math.max(0, voters.indexOf(nodeId))),
       ...openFileShare(fileShares(openFilesLimit()).data),
       ...(await prepareLevelDb(groupPath, logger)),
+      onOpen: (database) => monitor.addDatabase(database),
     },
   })
   closers.push(() => states.current.close())
   const log = await openRaftLog({
-    fileSystem: nodeFileSystem,
+    fileSystem: monitor.fileSystem,
     directory: join(groupPath, 'log'),
     votePath: join(groupPath, 'vote'),
     keepFrom: states.isWaiting ? 'uncommitted' : states.current.meta.index + 1,
@@ -356,7 +367,7 @@ async function openStorage(
   closers.push(() => log.close())
   const amnesia = await openAmnesiaFlag(nodeFileSystem, join(groupPath, 'amnesia'))
   const timeStore = await openTimeFile(nodeFileSystem, join(groupPath, 'time'), logger)
-  return { states, log, amnesia, timeStore }
+  return { states, log, amnesia, timeStore, monitor }
 }
 
 type Identity = Pick<

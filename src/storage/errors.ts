@@ -61,6 +61,7 @@ export class DataDirectoryError extends Error {
     | 'NOT_WRITABLE'
     | 'NOT_EMPTY'
     | 'DISK_FULL'
+    | 'FILES_LOST'
 
   constructor(code: DataDirectoryError['code'], message: string, cause?: unknown) {
     super(message, { cause })

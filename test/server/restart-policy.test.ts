@@ -9,9 +9,13 @@ test.each([
   ['LOST_DATA', 'rejoin', 1, { restarts: false, isPermanent: true }],
   ['LOST_DATA', 'stop', 3, { restarts: false, isPermanent: true }],
   ['REMOVED', 'rejoin', 3, { restarts: false, isPermanent: true }],
+  ['FILES_LOST', 'stop', 3, { restarts: false, isPermanent: true }],
+  ['FILES_LOST', 'rejoin', 1, { restarts: false, isPermanent: true }],
+  ['FILES_LOST', 'rejoin', 3, { restarts: false, isPermanent: false }],
   ['ENOSPC', 'rejoin', 3, { restarts: false, isPermanent: false }],
 ])('%s with --when-lost %s and %i initial members: %o', (code, whenLost, length, expected) => {
   const error = new Error('the node failed', { cause: Object.assign(new Error(code), { code }) })
-  const restarts = shouldRestart(error, { whenLost, initialCluster: Array.from({ length }) })
-  expect({ restarts, isPermanent: isPermanentFailure(error) }).toEqual(expected)
+  const settings = { whenLost, initialCluster: Array.from({ length }) }
+  const restarts = shouldRestart(error, settings)
+  expect({ restarts, isPermanent: isPermanentFailure(error, settings) }).toEqual(expected)
 })

@@ -172,7 +172,7 @@ class Lifecycle {
       nodeLog.log.info({ code }, `${config.name} is no longer a member: stopped`)
     // System, disk and data directory errors have a code. Their stack trace is not useful, so it is omitted.
     else nodeLog.log.fatal(code === undefined ? { err: error } : { code }, message)
-    this.#exit(isPermanentFailure(error) ? EXIT_PERMANENT_FAILURE : 1)
+    this.#exit(isPermanentFailure(error, config) ? EXIT_PERMANENT_FAILURE : 1)
   }
 
   #exit(code: number): void {

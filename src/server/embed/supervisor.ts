@@ -3,7 +3,7 @@
 import { systemClock } from '../../system-clock.ts'
 import type { NodeConfig } from '../config/index.ts'
 import { deferred, type Deferred } from '../../lib/deferred.ts'
-import { shouldRestart } from '../restart-policy.ts'
+import { codeOf, shouldRestart } from '../restart-policy.ts'
 import { startWith, type ListeningAddress, type OpenPorts, type StartedNode } from '../start-node.ts'
 import { VERSION } from '../../version.ts'
 import { MemoryServer } from './memory-server.ts'
@@ -66,7 +66,10 @@ export class InProcessSupervisor {
     this.#server?.kill()
     this.#server = undefined
     if (this.#closing !== undefined) return
-    if (!shouldRestart(error, this.#config)) return this.#failed.resolve(error)
+    if (!shouldRestart(error, this.#config)) {
+      this.#log.error({ code: codeOf(error) }, `${this.#config.name} had to stop: ${error.message}`)
+      return this.#failed.resolve(error)
+    }
     this.#log.info({ reason: error.message }, 'restarting the node')
     this.#restarting = started
       .close()

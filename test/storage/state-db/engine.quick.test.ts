@@ -193,6 +193,14 @@ describe.each(STORES)('the engine %s', (_name, makeStore) => {
   })
 })
 
+it('a state is blank if a power failure has emptied the manifest with which LevelDB created it', async () => {
+  const store = await STORES[0][1]()
+  await fs.mkdir(store.describe(1), { recursive: true })
+  await fs.writeFile(`${store.describe(1)}/MANIFEST-000001`, '')
+  await fs.writeFile(`${store.describe(1)}/CURRENT`, 'MANIFEST-000001\n')
+  expect(await store.isBlank(1)).toBe(true)
+})
+
 const tableSizes = (count: number): number[] =>
   Array.from({ length: count }, (_, place) => staggeredBufferSize(place).mainBufferSize)
 

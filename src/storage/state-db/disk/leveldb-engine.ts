@@ -5,6 +5,7 @@ import type { ClassicLevel } from 'classic-level'
 import { Level } from 'level'
 import { FileSystemError } from '../../errors.ts'
 import { directoryOf, type FileSystem } from '../../file-system.ts'
+import { explainLockFailure } from '../../leveldb-lock-error.ts'
 import {
   bytesOfRows,
   ROWS_BYTES,
@@ -19,6 +20,7 @@ import {
 import { StateCorruptionError, StateDirectoryError } from '../format/errors.ts'
 import { copyDatabase } from './leveldb-copy.ts'
 import { withCorruptFile } from './leveldb-corruption.ts'
+import { currentManifest } from './leveldb-manifest.ts'
 import { FIRST_PARTITION, PartitionedEngine, type PartitionStore } from './partitioned-engine.ts'
 import { ReopeningEngine } from './reopening-engine.ts'
 
@@ -43,6 +45,8 @@ export interface LevelDbOptions {
   readonly maxOpenFiles: number
   readonly maxFileSize: number
   readonly blockSize: number
+  /** Called when a database has been opened. The function that it returns is called before the database is closed. */
+  readonly onOpen?: (directory: string) => () => void
 }
 
 export const LEVELDB_DEFAULTS: LevelDbOptions = {
@@ -99,6 +103,12 @@ const idleMs = (): number => performance.nodeTiming.idleTime
 /** Disk space that must remain free if a distrusted state is kept for analysis. */
 const FREE_BYTES_MIN = 1024 * MiB
 
+/**
+ * The manifest with which LevelDB creates a database. It is never synced, so it may be empty after a power failure.
+ * Opening replaces it with a synced one before any write is accepted, and that step completes the creation.
+ */
+const UNSYNCED_MANIFEST = 'MANIFEST-000001'
+
 type Database = ClassicLevel<Buffer, Buffer>
 
 /** Returns keys as strings. The bounds of a range need not be UTF-8, so they are passed to the binding as bytes. */
@@ -145,10 +155,12 @@ async function logBytesIn(directory: string): Promise<number> {
 class LevelDbEngine implements Engine {
   readonly #db: Database
   readonly #where: string
+  readonly #onClose: (() => void) | undefined
   #logBytes = 0
 
-  constructor(db: Database, where: string) {
+  constructor(db: Database, where: string, onClose: (() => void) | undefined) {
     this.#db = db
+    this.#onClose = onClose
     this.#where = where
   }
 
@@ -219,6 +231,7 @@ class LevelDbEngine implements Engine {
   }
 
   async close(): Promise<void> {
+    this.#onClose?.()
     await this.#db.close()
   }
 }
@@ -269,6 +282,8 @@ class LevelDbPartitions implements PartitionStore {
     await removeFolder(unfinished)
     if (hasDatabase(name)) await (await openDatabase(unfinished, 'new', this.#options)).close()
     else await this.#fileSystem.makeDirectory(unfinished)
+    // LevelDB does not sync the directory after it has switched to a synced manifest.
+    if (hasDatabase(name)) await this.#fileSystem.syncDirectory(unfinished)
     await this.#fileSystem.rename(unfinished, this.#pathOf(name))
     await this.#fileSystem.syncDirectory(this.#folder)
   }
@@ -344,7 +359,9 @@ export class LevelDbStore implements EngineStore {
 
   /** The main database is created last, so a state without it is incomplete. */
   async isBlank(number: number): Promise<boolean> {
-    return (await this.#fileSystem.stat(`${this.describe(number)}/CURRENT`)) === undefined
+    const where = this.describe(number)
+    if ((await this.#fileSystem.stat(`${where}/CURRENT`)) === undefined) return true
+    return (await currentManifest(where)) === UNSYNCED_MANIFEST
   }
 
   async open(number: number, mode: 'existing' | 'new'): Promise<StateEngine> {
@@ -372,7 +389,8 @@ export class LevelDbStore implements EngineStore {
 
   async sync(number: number): Promise<void> {
     await this.#partitionsOf(number).sync()
-    for (const directory of [this.describe(number), this.#directory]) await this.#fileSystem.syncDirectory(directory)
+    for (const directory of [this.describe(number), this.#directory, directoryOf(this.#directory)])
+      await this.#fileSystem.syncDirectory(directory)
   }
 
   async setAside(number: number): Promise<string | undefined> {
@@ -425,7 +443,11 @@ async function openMainDatabase(
   })
 }
 
-export async function openDatabase(where: string, mode: 'existing' | 'new', options: DatabaseOptions): Promise<Engine> {
+export async function openDatabase(
+  where: string,
+  mode: 'existing' | 'new',
+  { onOpen, ...options }: DatabaseOptions,
+): Promise<Engine> {
   // The object is a ClassicLevel, but the types of `level` omit some of its methods.
   const db = new Level<Buffer, Buffer>(where, {
     keyEncoding: 'buffer',
@@ -436,7 +458,7 @@ export async function openDatabase(where: string, mode: 'existing' | 'new', opti
   } catch (error) {
     throw await openError(where, error)
   }
-  return new LevelDbEngine(db, where)
+  return new LevelDbEngine(db, where, onOpen?.(where))
 }
 
 async function sizeOf(folder: string): Promise<number> {
@@ -460,6 +482,8 @@ async function openError(where: string, error: unknown): Promise<unknown> {
   const cause = error instanceof Error ? (error.cause ?? error) : error
   const { code, message } = cause as { code?: string; message?: string }
   if (code === 'LEVEL_LOCKED') {
+    const failure = explainLockFailure(where, message ?? '')
+    if (failure !== undefined) return new StateDirectoryError('UNREADABLE', failure, error)
     return new StateDirectoryError('LOCKED', `the state in ${where} is in use by another process`, error)
   }
   if (code === 'LEVEL_CORRUPTION') return await withCorruptFile(where, cause)

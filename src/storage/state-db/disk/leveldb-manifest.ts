@@ -12,10 +12,43 @@ export interface ManifestVersion {
   readonly tables: ReadonlyMap<string, number>
 }
 
+/** The file name of the manifest in use. */
+export const currentManifest = async (where: string): Promise<string> =>
+  (await fs.readFile(`${where}/CURRENT`, 'latin1')).trim()
+
 export async function readVersion(where: string): Promise<ManifestVersion> {
-  const manifest = (await fs.readFile(`${where}/CURRENT`, 'latin1')).trim()
+  const manifest = await currentManifest(where)
   const edits = await fs.readFile(`${where}/${manifest}`)
-  return { manifest, edits, tables: tablesOf(edits) }
+  const tables = new Map<string, number>()
+  applyEdits(edits, 0, tables)
+  return { manifest, edits, tables }
+}
+
+/** Follows the manifest of an open database. It grows with every compaction, so each part is read only once. */
+export class ManifestReader {
+  readonly #path: string
+  readonly #tables = new Map<string, number>()
+  /** The end of the last complete record that was read. */
+  #offset = 0
+
+  constructor(path: string) {
+    this.#path = path
+  }
+
+  /** Returns the SSTables of the latest version. The next call updates the same map. */
+  async readTables(): Promise<ReadonlyMap<string, number>> {
+    const { size } = await fs.stat(this.#path)
+    if (size <= this.#offset) return this.#tables
+    const file = await fs.open(this.#path)
+    try {
+      const added = Buffer.alloc(size - this.#offset)
+      const { bytesRead } = await file.read(added, 0, added.length, this.#offset)
+      this.#offset += applyEdits(added.subarray(0, bytesRead), this.#offset, this.#tables)
+    } finally {
+      await file.close()
+    }
+    return this.#tables
+  }
 }
 
 const tableName = (number: number): string => `${String(number).padStart(6, '0')}.ldb`
@@ -26,11 +59,14 @@ const HEADER_BYTES = 7
 const FULL = 1
 const LAST = 4
 
-/** Reassembles log records from their fragments. Ignores an incomplete record at the end. */
-function* logRecords(bytes: Buffer): Generator<Buffer> {
+/**
+ * Reassembles log records from their fragments, and yields each with the position of its end in `bytes`. Ignores an
+ * incomplete record at the end. `offset` is the position of `bytes` in the file.
+ */
+function* logRecords(bytes: Buffer, offset: number): Generator<readonly [record: Buffer, end: number]> {
   let parts: Buffer[] = []
   for (let at = 0; at + HEADER_BYTES <= bytes.length;) {
-    const left = BLOCK_BYTES - (at % BLOCK_BYTES)
+    const left = BLOCK_BYTES - ((offset + at) % BLOCK_BYTES)
     if (left < HEADER_BYTES) {
       at += left
       continue
@@ -40,7 +76,7 @@ function* logRecords(bytes: Buffer): Generator<Buffer> {
     parts.push(bytes.subarray(at + HEADER_BYTES, end))
     const type = bytes[at + 6]
     if (type === FULL || type === LAST) {
-      yield Buffer.concat(parts)
+      yield [Buffer.concat(parts), end]
       parts = []
     }
     at = end
@@ -58,14 +94,15 @@ const TAG = {
   lastLog: 9,
 } as const
 
-/** Returns the SSTables of the latest version, with their sizes in bytes. */
-function tablesOf(manifest: Buffer): ReadonlyMap<string, number> {
-  const tables = new Map<string, number>()
-  for (const edit of logRecords(manifest)) {
+/** Applies the part of a manifest that starts at `offset` to `tables`. Returns the number of bytes that it used. */
+function applyEdits(bytes: Buffer, offset: number, tables: Map<string, number>): number {
+  let used = 0
+  for (const [edit, end] of logRecords(bytes, offset)) {
     const reader = new ByteReader(edit)
     while (reader.remaining > 0) readChange(reader, tables)
+    used = end
   }
-  return tables
+  return used
 }
 
 function readChange(reader: ByteReader, tables: Map<string, number>): void {

@@ -12,6 +12,8 @@ const CRASH = 'test/storage/wal/crash.slow.test.ts'
 const CORRUPTION = 'test/storage/wal/corruption.test.ts'
 const STATE = 'test/storage/state-db/state-storage.quick.test.ts'
 const SNAPSHOT = 'test/storage/state-db/snapshot.test.ts'
+const MONITOR = 'test/storage/file-monitor.test.ts'
+const REAL_FILES = 'it has no real files and no LevelDB'
 const SWEEP = 'test/system/crash-sweep/sweep.test.ts'
 
 export const STORAGE_BUGS: readonly Bug[] = [
@@ -246,5 +248,35 @@ export const STORAGE_BUGS: readonly Bug[] = [
       state('history/history-walk.ts', 'let next = 0; next < dropped.count', 'let next = 1; next < dropped.count'),
     ],
     suites: ['test/storage/state-db/two-databases.quick.test.ts'],
+  },
+  {
+    id: 'D18a',
+    what: 'a node keeps acknowledging writes after its directory was replaced by a copy',
+    patches: [
+      {
+        file: 'src/storage/file-monitor.ts',
+        find: 'now.dev !== opened.dev || now.ino !== opened.ino',
+        replace: 'false',
+      },
+    ],
+    suites: [MONITOR],
+    narrowedTo: 'an open file',
+    beyondSimulation: REAL_FILES,
+  },
+  {
+    id: 'D18b',
+    what: 'a database whose SSTables were deleted counts as complete',
+    patches: [state('disk/leveldb-files.ts', 'absent.find((name) => after.has(name))', 'undefined')],
+    suites: [MONITOR],
+    narrowedTo: 'has lost its SSTables',
+    beyondSimulation: REAL_FILES,
+  },
+  {
+    id: 'D19',
+    what: 'a state whose first manifest was never synced counts as created',
+    patches: [state('disk/leveldb-engine.ts', '(await currentManifest(where)) === UNSYNCED_MANIFEST', 'false')],
+    suites: ['test/storage/state-db/engine.quick.test.ts'],
+    narrowedTo: 'power failure',
+    beyondSimulation: REAL_FILES,
   },
 ]

@@ -1,0 +1,177 @@
+// Detects that files of a running node were deleted, moved or replaced. Writes to an open file succeed even if no path
+// leads to it any more, so the node would otherwise acknowledge writes that its next start cannot find.
+//
+// The monitor polls, because a check before each acknowledgement would slow down every write, and change notifications
+// report neither a renamed parent directory nor a new mount.
+import { promises as fs, type BigIntStats } from 'node:fs'
+import { resolve } from 'node:path'
+import { messageOf } from '../lib/errors.ts'
+import { sleep, type Timers } from '../lib/timers.ts'
+import type { Logger } from '../node/ports.ts'
+import { DataDirectoryError } from './errors.ts'
+import type { FileHandle, FileSystem, OpenOptions } from './file-system.ts'
+import { NodeFileSystem } from './node-file-system.ts'
+import { DatabaseFiles } from './state-db/disk/leveldb-files.ts'
+import { StateCorruptionError } from './state-db/format/errors.ts'
+
+const FILES_EVERY_MS = 500
+/** A database may have thousands of files. Its recent writes are also in the log, so their loss is less urgent. */
+const DATABASES_EVERY_MS = 5_000
+/** How long the report of another failure may wait for a disk that hangs. */
+const EXPLAIN_WITHIN_MS = 1_000
+
+/** ESTALE means that another client of a network file system has deleted the file. */
+const GONE: ReadonlySet<unknown> = new Set(['ENOENT', 'ENOTDIR', 'ESTALE'])
+
+interface MonitoredFile {
+  readonly path: string
+  /** Undefined for a file that the node itself replaces, which only has to exist. */
+  readonly opened: BigIntStats | undefined
+}
+
+/** The local file system, which reports the files that are open for writing. */
+class ReportingFileSystem extends NodeFileSystem {
+  readonly #onOpen: (path: string) => Promise<() => void>
+
+  /** `onOpen` resolves with a function that is called before the file is closed. */
+  constructor(onOpen: (path: string) => Promise<() => void>) {
+    super()
+    this.#onOpen = onOpen
+  }
+
+  override async open(path: string, options: OpenOptions): Promise<FileHandle> {
+    const handle = await super.open(path, options)
+    if (options.mode !== 'update') return handle
+    const close = handle.close.bind(handle)
+    try {
+      const onClose = await this.#onOpen(path)
+      handle.close = () => {
+        onClose()
+        return close()
+      }
+      return handle
+    } catch (error) {
+      await close()
+      throw error
+    }
+  }
+}
+
+export class FileMonitor {
+  /** Files that are opened for updates through this file system are monitored until they are closed. */
+  readonly fileSystem: FileSystem = new ReportingFileSystem((path) => this.addOpenFile(path))
+  readonly #directory: string
+  readonly #timers: Timers
+  readonly #logger: Logger
+  readonly #files = new Set<MonitoredFile>()
+  readonly #databases = new Set<DatabaseFiles>()
+  readonly #stopped = new AbortController()
+
+  /** `directory` is the data directory, for use in messages. */
+  constructor(directory: string, timers: Timers, logger: Logger) {
+    this.#directory = directory
+    this.#timers = timers
+    this.#logger = logger
+  }
+
+  /**
+   * Requires that the path keeps leading to this file, and that the file does not shrink. The caller must hold it open,
+   * so that its inode number is not reused. Resolves with a function that ends the requirement.
+   */
+  async addOpenFile(path: string): Promise<() => void> {
+    const file = { path: resolve(path), opened: await fs.stat(path, { bigint: true }) }
+    this.#files.add(file)
+    return () => void this.#files.delete(file)
+  }
+
+  /** Requires that a file exists at this path. */
+  addRequiredFile(path: string): void {
+    this.#files.add({ path: resolve(path), opened: undefined })
+  }
+
+  /** Requires that an open LevelDB database has all its files. Returns a function that ends the requirement. */
+  addDatabase(path: string): () => void {
+    const database = new DatabaseFiles(resolve(path))
+    this.#databases.add(database)
+    return () => void this.#databases.delete(database)
+  }
+
+  /** Polls until `stop`. Databases have their own loop, so that one that hangs does not delay the other checks. */
+  start(onLoss: (error: Error) => void): void {
+    void this.#poll(FILES_EVERY_MS, () => this.#findLostFile(), onLoss)
+    void this.#poll(DATABASES_EVERY_MS, () => this.#findIncompleteDatabase(), onLoss)
+  }
+
+  stop(): void {
+    this.#stopped.abort()
+  }
+
+  /** Returns the loss of a file if there is one, because it is the likely cause of `failure`. Never rejects. */
+  async explain(failure: Error): Promise<Error> {
+    if (this.#stopped.signal.aborted) return failure
+    const done = new AbortController()
+    const loss = await Promise.race([
+      this.#attempt(() => this.#findLostFile()),
+      sleep(this.#timers, EXPLAIN_WITHIN_MS, done.signal),
+    ])
+    done.abort()
+    return loss ?? failure
+  }
+
+  async #poll(everyMs: number, find: () => Promise<Error | undefined>, onLoss: (error: Error) => void): Promise<void> {
+    const { signal } = this.#stopped
+    for (;;) {
+      await sleep(this.#timers, everyMs, signal)
+      const loss = signal.aborted ? undefined : await this.#attempt(find)
+      if (signal.aborted) return
+      if (loss !== undefined) return onLoss(loss)
+    }
+  }
+
+  /** Other errors, such as a lack of file descriptors, do not show that anything is lost. */
+  async #attempt(find: () => Promise<Error | undefined>): Promise<Error | undefined> {
+    try {
+      return await find()
+    } catch (error) {
+      this.#logger.warn({ error: messageOf(error) }, 'failed to check the files in the data directory')
+      return undefined
+    }
+  }
+
+  async #findLostFile(): Promise<Error | undefined> {
+    for (const file of this.#files) {
+      const change = await changeOf(file)
+      // The node may have closed and removed the file during the check.
+      if (change !== undefined && this.#files.has(file)) return lostFile(this.#directory, `${file.path} ${change}`)
+    }
+    return undefined
+  }
+
+  async #findIncompleteDatabase(): Promise<Error | undefined> {
+    for (const database of this.#databases) {
+      const loss = await database.findLoss()
+      if (loss !== undefined && this.#databases.has(database)) return new StateCorruptionError(database.path, loss)
+    }
+    return undefined
+  }
+}
+
+async function changeOf({ path, opened }: MonitoredFile): Promise<string | undefined> {
+  try {
+    const now = await fs.stat(path, { bigint: true })
+    if (opened === undefined) return undefined
+    if (now.dev !== opened.dev || now.ino !== opened.ino) return 'was replaced'
+    return now.size < opened.size ? 'was truncated' : undefined
+  } catch (error) {
+    if (GONE.has((error as NodeJS.ErrnoException).code)) return 'was deleted or moved'
+    throw error
+  }
+}
+
+const lostFile = (directory: string, what: string): DataDirectoryError =>
+  new DataDirectoryError(
+    'FILES_LOST',
+    `${what} while this node was running, so new writes would not survive a restart. Find out what changed ${directory}, ` +
+      'such as a cleanup job or an unmounted disk. If the directory was only moved, move it back and start the node. ' +
+      'Otherwise run "quorate member replace NAME" on any machine, or restore a single-node cluster from a backup',
+  )
