@@ -223,19 +223,19 @@ describe('every node stays ready', () => {
   })
 })
 
+const termOf = (name) => cluster.node(name).status().term
+
+/** Makes a member respond like a release that does not report its progress. */
+function hideProgress(name) {
+  const { control } = cluster.node(name).$cluster
+  const handle = control.handle.bind(control)
+  vi.spyOn(control, 'handle').mockImplementation(async (from, kind, body) => {
+    const response = await handle(from, kind, body)
+    return kind === 'state-sums' ? { ...response, isProgressing: undefined } : response
+  })
+}
+
 describe('leadership', () => {
-  const termOf = (name) => cluster.node(name).status().term
-
-  /** Makes a member respond like a release that does not report its progress. */
-  function hideProgress(name) {
-    const { control } = cluster.node(name).$cluster
-    const handle = control.handle.bind(control)
-    vi.spyOn(control, 'handle').mockImplementation(async (from, kind, body) => {
-      const response = await handle(from, kind, body)
-      return kind === 'state-sums' ? { ...response, isProgressing: undefined } : response
-    })
-  }
-
   it.each(['state', 'apply'])('moves once if only the leader hangs (%s), and leases expire again', async (fault) => {
     const { leader, follower } = await start(3, { isNew: true })
     const term = termOf(leader)

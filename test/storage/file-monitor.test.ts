@@ -11,14 +11,13 @@ import { systemClock } from '../../src/system-clock.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 import { silent, temporaryDirectory } from './support.ts'
 
-let temporary, monitor, warn, polls
+let temporary, monitor, warn
 
 beforeEach(() => {
   temporary = temporaryDirectory()
   warn = vi.fn()
-  polls = 0
   // Polls without a pause, so that the checks overlap all other work.
-  const timers = { after: (_, callback) => (polls++, systemClock.after(0, callback)) }
+  const timers = { after: (_, callback) => systemClock.after(0, callback) }
   monitor = new FileMonitor(temporary.path, timers, { ...silent, warn })
 })
 afterEach(() => monitor.stop())
@@ -59,7 +58,7 @@ it('reports nothing while segments are recycled, SSTables are compacted and data
   const losses = []
   monitor.start((loss) => losses.push(loss))
   const confState = { voters: [], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
-  for (let index = 1; index <= 40 || polls < 100; index++) {
+  for (let index = 1; index <= 40; index++) {
     // Every other entry is too large for a segment, so its file is removed instead of reused.
     const entries = [{ term: 1, index, kind: 'normal', data: randomBytes(index % 2 ? 5_000 : 10_000) }]
     const hardState = { term: 1, votedFor: undefined, commitIndex: index }

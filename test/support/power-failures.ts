@@ -45,7 +45,8 @@ export class PowerFailures {
       entriesOf(inode).flatMap(({ inode: child, isDirectory, name }): DiskImage => {
         const path = prefix + name
         if (!isDirectory) return [[path, contents.get(child) ?? 'empty']]
-        return [[path, 'directory'], ...imageOf(child, entriesOf, `${path}/`)]
+        const self: DiskImage = [[path, 'directory']]
+        return self.concat(imageOf(child, entriesOf, `${path}/`))
       })
     const steps = fs
       .readFileSync(join(this.#recording, 'journal'), 'utf8')

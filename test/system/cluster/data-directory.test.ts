@@ -85,6 +85,10 @@ it('a node starts after a power failure at any operation of its first start', as
   )
 })
 
+const isPublished = (image) => image.some(([path]) => path === 'new/data/identity')
+const isBeingPublished = (image) => image.some(([path]) => path === 'new/data/groups')
+const withoutStaging = (image) => image.filter(([path]) => !path.includes('/restoring/'))
+
 it('a power failure leaves a restore either complete or repeatable', async (context) => {
   const failures = new PowerFailures(folder, compilerFor(context))
   const source = join(folder, 'source')
@@ -92,12 +96,9 @@ it('a power failure leaves a restore either complete or repeatable', async (cont
   for (const value of ['first', 'restored']) await replaceValue(source, value)
   await quorate(restoreArgs(source, join(failures.root, 'new/data')), failures.env)
   const { steps } = failures
-  const isPublished = (image) => image.some(([path]) => path === 'new/data/identity')
-  const isBeingPublished = (image) => image.some(([path]) => path === 'new/data/groups')
   expect(steps.at(-1).every(isPublished)).toBe(true)
-  // Until then, everything is in the staging directory, which the next restore deletes.
+  // In earlier images, everything is in the staging directory, which the next restore deletes.
   const images = distinct(steps.flat().filter(isBeingPublished))
-  const withoutStaging = (image) => image.filter(([path]) => !path.includes('/restoring/'))
   await checkImages(failures, images.filter(isPublished).map(withoutStaging), async (dataDir) =>
     expect(await replaceValue(dataDir, 'second')).toBe('restored'),
   )

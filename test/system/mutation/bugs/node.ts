@@ -239,7 +239,7 @@ export const NODE_BUGS: readonly Bug[] = [
     id: 'D8c',
     what: 'a leader that is low on disk space keeps leading, and rejects writes that others could store',
     isStarred: true,
-    patches: [src('node/quorate-node.ts', '    if (this.#driver.isActive) this.#lowSpaceTransfer.check()\n', '')],
+    patches: [src('node/quorate-node.ts', '    void this.#automaticTransfer.check()\n', '')],
     suites: ['test/node/disk-space.test.ts'],
   },
 ]
