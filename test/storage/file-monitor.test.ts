@@ -22,9 +22,6 @@ beforeEach(() => {
 })
 afterEach(() => monitor.stop())
 
-/** Resolves with the first loss. */
-const start = () => new Promise((resolve) => monitor.start(resolve))
-
 async function openState() {
   const options = { ...LEVELDB_DEFAULTS, mainBufferSize: 64 * 1024, onOpen: (path) => monitor.addDatabase(path) }
   const store = new LevelDbStore(`${temporary.path}/state`, nodeFileSystem, options)
@@ -98,7 +95,9 @@ it.each([
   await vi.waitUntil(async () => (await readVersion(where)).tables.size > 0, 60_000)
   await vi.waitUntil(() => fs.readdirSync(where).filter((name) => name.endsWith('.log')).length === 1, 60_000)
   lose(where)
-  expect(await start()).toMatchObject({ code: 'STATE_CORRUPTION', message: expect.stringMatching(message) })
+  let loss
+  monitor.start((error) => (loss = error))
+  await expect.poll(() => loss).toMatchObject({ code: 'STATE_CORRUPTION', message: expect.stringMatching(message) })
 })
 
 it.each([
