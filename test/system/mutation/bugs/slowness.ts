@@ -50,7 +50,7 @@ export const SLOWNESS_BUGS: readonly Bug[] = [
     what: 'a leader whose state database hangs remains the leader',
     patches: [src('node/cluster/automatic-transfer.ts', '!(isLow || health.isStateStalled)', '!isLow')],
     suites: [HEALTH],
-    narrowedTo: 'moves once',
+    narrowedTo: 'leaves a stalled follower',
   },
   {
     id: 'N9',
