@@ -177,6 +177,7 @@ export class Model {
   #inOneRevision<T>(perform: () => T): T {
     this.#isInTxn = true
     this.#subs = 0
+    this.#decided.clear()
     const result = perform()
     this.#isInTxn = false
     return result

@@ -7,8 +7,14 @@ import { expectPassed } from './expect-passed.ts'
 import { runSeed } from './run-seed.ts'
 import { addCounts } from './situations.ts'
 
-/** `npm test` runs the first two. Seed 82 replaces a member whose damaged log does not prevent a restart. */
-const SEEDS = [...seedsOr(24), ...(IS_SEED_GIVEN ? [] : [82])].filter((_, at) => isWanted(at < 2))
+/**
+ * - Seed 82 replaces a member whose damaged log does not prevent a restart.
+ * - In seed 3507844800, the comparison of a read-only transaction changes its outcome during the call.
+ */
+const REGRESSIONS = IS_SEED_GIVEN ? [] : [82, 3_507_844_800]
+
+/** `npm test` runs the first two. */
+const SEEDS = [...seedsOr(24), ...REGRESSIONS].filter((_, at) => isWanted(at < 2))
 
 /** Seeds that concentrate on membership changes. `npm test` runs the first. */
 const CHANGES = seedsOr(24).filter((_, at) => isWanted(at === 0))
