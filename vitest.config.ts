@@ -9,6 +9,7 @@ import { availableParallelism } from 'node:os'
 import { argv, env as given } from 'node:process'
 import { defineConfig } from 'vitest/config'
 import { Results } from './scripts/ci/test-results.ts'
+import { WAIT_MS } from './test/support/deadline.ts'
 import { LongFirst } from './test/support/long-first.ts'
 import { openPrivates } from './test/support/open-privates.ts'
 import { injectBug } from './test/system/mutation/inject.ts'
@@ -18,12 +19,12 @@ const CORES = availableParallelism()
 const COMMON = {
   testTimeout: 240_000,
   hookTimeout: 120_000,
-  expect: { poll: { timeout: 30_000 } },
+  expect: { poll: { timeout: WAIT_MS } },
   // Transformed modules are kept in node_modules for later runs, such as those of the mutations.
   experimental: { fsModuleCache: true },
 }
 /** .ci/run gives these projects only the CPU time that the cluster tests leave idle. */
-const LOW_PRIORITY = { ...COMMON, testTimeout: 1_200_000 }
+const LOW_PRIORITY = { ...COMMON, testTimeout: 1_200_000, hookTimeout: 1_200_000 }
 const find = (patterns: string[], ignore: string[] = []): string[] =>
   globSync(patterns, { cwd: import.meta.dirname, ignore })
 const SETUP = ['test/support/fast-check.setup.ts', 'test/support/strict-budget.setup.ts']
@@ -50,18 +51,22 @@ const SPLIT = find(['test/system/simulation/{,etcd/}seeds.test.ts'])
 
 /** A mutation run executes a single file, in the project `unit`. */
 const unlessMutated = (patterns: string[]): string[] => (given['QUORATE_MUTATION'] === undefined ? patterns : [])
-/** These run on simulated time, so the machine's load cannot affect them. */
+/** The core runs on simulated time or waits without a deadline, so the machine's load cannot affect its tests. */
+const CORE = unlessMutated(under('api', 'kv', 'lib', 'node', 'raft', 'storage'))
 const SIMULATED = unlessMutated(
   under('system/crash-sweep', 'system/linearizability', 'system/recovery', 'system/restore', 'system/simulation'),
 )
 /**
- * Unit test files that get their own process, because they start processes or replace globals. The others share
- * processes, which avoids reloading the sources.
+ * Unit test files that get their own process, because they replace globals or modules. The others share processes,
+ * which avoids reloading the sources.
  */
 const ISOLATED = unlessMutated([
-  ...under('backup/schedule', 'cli', 'server/embed', 'server/etcd', 'stores/scripted', 'testing'),
+  ...under('backup/schedule', 'server/embed', 'stores/scripted', 'testing'),
   tagged('isolated'),
 ])
+const ISOLATED_CORE = find(CORE, find(CORE, ISOLATED))
+/** Other projects run these. */
+const SEPARATE = ['test/system/cluster/**', 'test/raft/exploration/**', 'test/system/mutation/detection.test.ts']
 
 /** These start a dozen processes each, so they run after the other cluster tests, and each campaign runs alone. */
 const STORES = 'test/system/cluster/store*.test.ts'
@@ -76,26 +81,10 @@ export default defineConfig(({ mode }) => {
       (file) => SPLIT.includes(file) || (QUICK.includes(file) ? !isRest : !isQuick),
     ),
   })
-  const units = {
+  const shared = (name: string, files: { include: string[] }, options: typeof COMMON) => ({
     plugins: [injectBug(), openPrivates('/src/node/')],
-    test: {
-      name: 'unit',
-      ...select(
-        ['test/**/*.test.ts'],
-        [
-          'test/system/cluster/**',
-          'test/raft/exploration/**',
-          'test/system/mutation/detection.test.ts',
-          ...ISOLATED,
-          ...SIMULATED,
-        ],
-      ),
-      setupFiles: SETUP,
-      isolate: false,
-      maxWorkers: CORES,
-      ...COMMON,
-    },
-  }
+    test: { name, ...files, setupFiles: SETUP, isolate: false, maxWorkers: CORES, ...options },
+  })
   const isolated = (name: string, files: { include: string[] }, options: typeof COMMON) => ({
     plugins: [injectBug(), openPrivates('/src/testing/cluster.ts')],
     test: { name, ...files, maxWorkers: CORES, ...options, setupFiles: SETUP, env: { QUORATE_TESTS: mode } },
@@ -139,10 +128,11 @@ export default defineConfig(({ mode }) => {
       reporters: RESULTS === undefined ? ['default'] : ['default', new Results(RESULTS, RESULTS_LABEL)],
       sequence: { sequencer: LongFirst },
       projects: [
-        units,
+        shared('unit', select(['test/**/*.test.ts'], [...SEPARATE, ...ISOLATED, ...SIMULATED, ...CORE]), COMMON),
+        shared('core', select(CORE, [...SEPARATE, ...ISOLATED]), LOW_PRIORITY),
         exploration,
-        isolated('isolated', select(ISOLATED, SIMULATED), COMMON),
-        isolated('simulation', select(SIMULATED), LOW_PRIORITY),
+        isolated('isolated', select(ISOLATED, [...SIMULATED, ...CORE]), COMMON),
+        isolated('simulation', select([...SIMULATED, ...ISOLATED_CORE]), LOW_PRIORITY),
         mutations,
         ...clusters,
       ].filter((project) => project.test.include.length > 0),

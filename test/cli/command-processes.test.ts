@@ -1,10 +1,11 @@
 // Tests finding and terminating the processes of a command, as a process group and as a process tree.
 import { spawn, type ChildProcess } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { afterEach, expect, test, vi } from 'vitest'
+import { afterEach, expect, test } from 'vitest'
 import { processGroup, processTree, type CommandProcesses } from '../../src/cli/locks/command-processes.ts'
 import { listProcesses, processesOfPs, treeOf } from '../../src/cli/locks/process-table.ts'
 import { Terminator } from '../../src/cli/locks/terminator.ts'
+import { waitFor } from '../support/wait-for.ts'
 
 let shell: ChildProcess | undefined
 afterEach(() => {
@@ -17,7 +18,7 @@ async function started(script: string, { detached, count }: { detached: boolean;
   shell = spawn('sh', ['-c', script], { detached, stdio: ['ignore', 'pipe', 'ignore'] })
   shell.stdout!.on('data', (chunk: Buffer) => (output += chunk.toString()))
   const pids = (): number[] => [shell!.pid!, ...output.split('\n').slice(0, -1).map(Number)]
-  await vi.waitFor(() => expect(pids()).toHaveLength(count + 1), { timeout: 20_000 })
+  await waitFor(() => expect(pids()).toHaveLength(count + 1))
   return pids()
 }
 
@@ -29,7 +30,7 @@ test('a signal to a group reaches orphaned processes', async () => {
   const group = processGroup(pids[0]!)
   expect(group.isAnyAlive()).toBe(true)
   group.send('SIGTERM')
-  await vi.waitFor(() => expect(group.isAnyAlive()).toBe(false), { timeout: 20_000 })
+  await waitFor(() => expect(group.isAnyAlive()).toBe(false))
   expect(running(pids)).toEqual([])
 })
 
@@ -38,22 +39,22 @@ test('a tree keeps track of processes whose parent has exited', async () => {
   const tree = processTree(pids[0]!, 'no such mark')
   tree.refresh()
   process.kill(pids[0]!, 'SIGKILL')
-  await vi.waitFor(() => expect(running(pids)).toHaveLength(2), { timeout: 20_000 })
+  await waitFor(() => expect(running(pids)).toHaveLength(2))
   expect(tree.isAnyAlive()).toBe(true)
   tree.send('SIGTERM')
-  await vi.waitFor(() => expect(tree.isAnyAlive()).toBe(false), { timeout: 20_000 })
+  await waitFor(() => expect(tree.isAnyAlive()).toBe(false))
   expect(running(pids)).toEqual([])
 })
 
 test.runIf(existsSync('/proc/self/environ'))('a tree finds already orphaned processes by their marker', async () => {
   const pids = await started('MARK=a-mark; export MARK; sleep 100 & echo $!; wait', { detached: false, count: 1 })
   process.kill(pids[0]!, 'SIGKILL')
-  await vi.waitFor(() => expect(running(pids)).toHaveLength(1), { timeout: 20_000 })
+  await waitFor(() => expect(running(pids)).toHaveLength(1))
   expect(processTree(pids[0]!, 'another mark').isAnyAlive()).toBe(false)
   const tree = processTree(pids[0]!, 'a-mark')
   expect(tree.isAnyAlive()).toBe(true)
   tree.send('SIGTERM')
-  await vi.waitFor(() => expect(tree.isAnyAlive()).toBe(false), { timeout: 20_000 })
+  await waitFor(() => expect(tree.isAnyAlive()).toBe(false))
 })
 
 test('ps and /proc agree', () => {

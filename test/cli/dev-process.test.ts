@@ -4,10 +4,11 @@ import { spawn } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { afterEach, beforeEach, expect, it } from 'vitest'
 import { Client } from '../../src/client/index.ts'
 import { claimBlock, until } from '../support/real-cluster.ts'
 import { commandLine, freeBasePort, isAlive, quorate, type RunningCli } from './process-harness.ts'
+import { waitFor } from '../support/wait-for.ts'
 
 let directory = ''
 let running: RunningCli | undefined
@@ -33,7 +34,7 @@ it('runs a cluster that survives a kill, restarts the node, and exits with 0 lea
   process.kill(victim!, 'SIGKILL')
   await running.until(new RegExp(`n1\\| pid ${victim} was terminated by SIGKILL; restarting it in 2 s`))
   expect(await (await fetch(`http://127.0.0.1:${basePort + 10}/v1/kv/a`)).text()).toBe('one')
-  await vi.waitFor(() => expect(running!.output().match(/n1\|.* serves http/g)).toHaveLength(2), 25_000)
+  await waitFor(() => expect(running!.output().match(/n1\|.* serves http/g)).toHaveLength(2))
   expect(await (await fetch(`http://127.0.0.1:${basePort}/v1/kv/a`)).text()).toBe('one')
 
   running.child.kill('SIGINT')
@@ -69,7 +70,7 @@ it('children shut down when their parent is killed', async () => {
   await running.until(/Quorate is ready: one node is up, n1 is the leader/)
   const [pid] = pidsIn(running.output())
   running.child.kill('SIGKILL')
-  await vi.waitFor(() => expect(isAlive(pid!)).toBe(false), 15_000)
+  await waitFor(() => expect(isAlive(pid!)).toBe(false))
 })
 
 it('exits with its nodes when its output is closed', async () => {

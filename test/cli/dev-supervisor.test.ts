@@ -1,8 +1,9 @@
 // Tests how `quorate dev` restarts and stops its children, using small scripts in place of nodes.
 import { PassThrough } from 'node:stream'
-import { afterEach, expect, it, vi } from 'vitest'
+import { afterEach, expect, it } from 'vitest'
 import { DevSupervisor } from '../../src/cli/dev/dev-supervisor.ts'
 import { planNodes } from '../../src/cli/dev/dev-plan.ts'
+import { waitFor } from '../support/wait-for.ts'
 
 let supervisor: DevSupervisor | undefined
 afterEach(() => supervisor?.kill())
@@ -34,25 +35,22 @@ const pids = (output: string): number[] => [...output.matchAll(/\| pid (\d+)$/gm
 
 it('prints each pid, signals each child once, and exits with 0', async () => {
   const { output } = run(WELL_BEHAVED, { nodes: 2, restart: true })
-  await vi.waitFor(() => expect(output().match(/\| up$/gm)).toHaveLength(2), 20_000)
+  await waitFor(() => expect(output().match(/\| up$/gm)).toHaveLength(2))
   expect(pids(output())).toHaveLength(2)
   supervisor!.stop()
   supervisor!.stop()
   expect(await supervisor!.ended).toBe(0)
-  await vi.waitFor(() => expect(output().match(/\| signals 1$/gm)).toHaveLength(2))
+  await waitFor(() => expect(output().match(/\| signals 1$/gm)).toHaveLength(2))
 })
 
 it('restarts a child that dies, and reports it', async () => {
   const { output } = run(WELL_BEHAVED, { nodes: 1, restart: true })
-  await vi.waitFor(() => expect(output()).toMatch(/\| up$/m), 20_000)
+  await waitFor(() => expect(output()).toMatch(/\| up$/m))
   process.kill(pids(output())[0]!, 'SIGKILL')
-  await vi.waitFor(
-    () => expect(output()).toMatch(/n1\| pid \d+ was terminated by SIGKILL; restarting it in 2 s/),
-    20_000,
-  )
-  await vi.waitFor(() => expect(pids(output())).toHaveLength(2), 20_000)
+  await waitFor(() => expect(output()).toMatch(/n1\| pid \d+ was terminated by SIGKILL; restarting it in 2 s/))
+  await waitFor(() => expect(pids(output())).toHaveLength(2))
   process.kill(pids(output())[1]!, 'SIGKILL')
-  await vi.waitFor(() => expect(pids(output())).toHaveLength(3), 20_000)
+  await waitFor(() => expect(pids(output())).toHaveLength(3))
   supervisor!.stop()
   expect(await supervisor!.ended).toBe(0)
 })
@@ -67,7 +65,7 @@ it('does not restart a child that reports a permanent failure', async () => {
 
 it('stops immediately while a restart is pending', async () => {
   const { output } = run('process.exit(3)', { nodes: 1, restart: true })
-  await vi.waitFor(() => expect(output()).toMatch(/exited with code 3; restarting it/), 20_000)
+  await waitFor(() => expect(output()).toMatch(/exited with code 3; restarting it/))
   supervisor!.stop()
   expect(await supervisor!.ended).toBe(0)
 })
@@ -80,7 +78,7 @@ it('exits with 1 after the last child dies if restarts are disabled', async () =
 
 it('runs each child in its own process group, so that a terminal cannot signal it twice', async () => {
   const { output } = run(`${WELL_BEHAVED}; console.log('channel ' + process.connected)`, { nodes: 1, restart: false })
-  await vi.waitFor(() => expect(output()).toMatch(/\| channel true$/m), 20_000)
+  await waitFor(() => expect(output()).toMatch(/\| channel true$/m))
   const [pid] = pids(output())
   expect(() => process.kill(-pid!, 0)).not.toThrow()
 })

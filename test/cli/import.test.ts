@@ -281,7 +281,7 @@ describe('an import that stops early', () => {
     stdin.push(many)
     let interrupt
     const running = quorate(['import', '-'], { stdin, onReady: (callback) => (interrupt = callback) })
-    await expect.poll(() => client.count(), { timeout: 30_000 }).toBe(500)
+    await expect.poll(() => client.count()).toBe(500)
     interrupt()
     expect(await running).toMatchObject({
       exitCode: 130,

@@ -2,12 +2,13 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest'
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { listProcesses } from '../../src/cli/locks/process-table.ts'
 import type { StopSignal } from '../../src/cli/shared/signals.ts'
 import { ModelCluster } from '../client/model-cluster.ts'
 import { run, type Run } from './data-harness.ts'
 import { hasTerminals, quorate, quorateOnTerminal, type TerminalSession } from './process-harness.ts'
+import { waitFor } from '../support/wait-for.ts'
 
 let cluster: ModelCluster
 let directory = ''
@@ -25,14 +26,11 @@ const runs = (pid: number): boolean => listProcesses().some((process) => process
 
 /** Waits until the script has written `count` complete lines to its file, and returns the process ids. */
 const pidsOf = (count: number): Promise<number[]> =>
-  vi.waitFor(
-    () => {
-      const pids = readFileSync(join(directory, 'pids'), 'utf8').split('\n').slice(0, -1).map(Number)
-      expect(pids).toHaveLength(count)
-      return pids
-    },
-    { timeout: 20_000 },
-  )
+  waitFor(() => {
+    const pids = readFileSync(join(directory, 'pids'), 'utf8').split('\n').slice(0, -1).map(Number)
+    expect(pids).toHaveLength(count)
+    return pids
+  })
 
 const nothing = (): void => {}
 
@@ -144,7 +142,7 @@ describe('a command under a lock', () => {
     const running = quorate(['lock', 'killed', '--ttl', '3s', '--endpoints', endpoints, '--', 'sh', '-c', script])
     const [worker] = await pidsOf(1)
     running.child.kill('SIGKILL')
-    await vi.waitFor(() => expect(runs(worker!)).toBe(false), { timeout: 10_000 })
+    await waitFor(() => expect(runs(worker!)).toBe(false))
   })
 
   test('still succeeds if the lock cannot be released', async () => {
@@ -201,7 +199,7 @@ describe.skipIf(!hasTerminals)('on a terminal', () => {
     const { running } = onTerminal('orphaned', `trap '' HUP; PIDS=${directory}/pids; ${WORK}`)
     const [worker] = await pidsOf(1)
     process.kill(listProcesses().find(({ parent }) => parent === running.child.pid)!.pid, 'SIGKILL')
-    await vi.waitFor(() => expect(runs(worker!)).toBe(false), { timeout: 20_000 })
+    await waitFor(() => expect(runs(worker!)).toBe(false))
   })
 })
 

@@ -4,9 +4,9 @@ import { spawn, type ChildProcess } from 'node:child_process'
 import { existsSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { vi } from 'vitest'
 import { DevError, checkPorts, planNodes } from '../../src/cli/dev/dev-plan.ts'
 import { shellQuote } from '../../src/cli/shared/shell-quote.ts'
+import { waitFor } from '../support/wait-for.ts'
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 
@@ -19,7 +19,6 @@ function command(): readonly string[] {
 }
 
 const COMMAND = command()
-const START_MS = 120_000
 
 export interface RunningCli {
   readonly child: ChildProcess
@@ -71,14 +70,11 @@ function run([file, ...args]: readonly string[], { stdin, env }: Surroundings): 
     child.once('close', resolve)
   })
   const until = (pattern: RegExp): Promise<RegExpExecArray> =>
-    vi.waitFor(
-      () => {
-        const match = pattern.exec(output)
-        if (match === null) throw new Error(`nothing matches ${String(pattern)} in:\n${output}`)
-        return match
-      },
-      { timeout: START_MS, interval: 20 },
-    )
+    waitFor(() => {
+      const match = pattern.exec(output)
+      if (match === null) throw new Error(`nothing matches ${String(pattern)} in:\n${output}`)
+      return match
+    })
   return { child, exitCode, output: () => output, until }
 }
 

@@ -34,7 +34,7 @@ async function quorate(...args) {
 }
 const json = async (...args) => JSON.parse((await quorate(...args, '--json')).stdout)
 
-test('purge warns about a key without a version, and about a prefix', { timeout: 120_000 }, async () => {
+test('purge warns about a key without a version, and about a prefix', async () => {
   await quorate('put', 'p/secret', 'x')
   await quorate('del', 'p/secret')
   const real = await quorate('purge', 'p/secret')
@@ -48,7 +48,7 @@ test('purge warns about a key without a version, and about a prefix', { timeout:
   expect(prefix.stdout).not.toContain('can no longer be read')
 })
 
-test('revert warns about entries of --except that cannot match', { timeout: 120_000 }, async () => {
+test('revert warns about entries of --except that cannot match', async () => {
   const { revision } = await json('put', 'e/sub/a', '1')
   const args = ['--to', `r${revision}`, '--dry-run', '--except', 'cache/', 'e/', 'e/sub', 'e/sub/a', 'e/sub/cache/']
   const { exitCode, stderr } = await quorate('revert', 'e/sub/', ...args)
@@ -57,7 +57,7 @@ test('revert warns about entries of --except that cannot match', { timeout: 120_
   expect((await json('revert', 'e/sub/a', ...args)).exceptOutsideRange).toEqual(['cache/', 'e/sub', 'e/sub/cache/'])
 })
 
-test('a revert that needs a purged value suggests --except', { timeout: 120_000 }, async () => {
+test('a revert that needs a purged value suggests --except', async () => {
   const { revision } = await json('put', 'r/secret', 'old')
   await quorate('put', 'r/secret', 'new')
   expect(await json('purge', 'r/secret')).toMatchObject({ versionFound: true, warnings: [] })
@@ -66,7 +66,7 @@ test('a revert that needs a purged value suggests --except', { timeout: 120_000 
   expect(stderr).toMatch(/\nhint: choose a later --to, or exclude .* with --except\n$/)
 })
 
-test('revert warns if it falls back to batches after a timeout', { timeout: 120_000 }, async () => {
+test('revert warns if it falls back to batches after a timeout', async () => {
   const { revision } = await json('put', 't/a', 'old')
   await quorate('put', 't/a', 'new')
   const args = ['revert', 't/', '--to', `r${revision}`]

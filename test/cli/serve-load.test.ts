@@ -67,9 +67,7 @@ it('SIGTERM responds to every request, and no client delays the exit', async () 
   stalled.pause().write('GET /v1/kv/large HTTP/1.1\r\nHost: localhost\r\n\r\n'.repeat(8))
   const writers = Array.from({ length: 16 }, (_, at) => writeUntilRefused(port, `w/${at}`))
   // By now, all clients are writing continuously.
-  await expect
-    .poll(async () => (await fetch(`http://127.0.0.1:${port}/v1/kv/w/15`)).status, { timeout: 20_000 })
-    .toBe(200)
+  await expect.poll(async () => (await fetch(`http://127.0.0.1:${port}/v1/kv/w/15`)).status).toBe(200)
   running.child.kill('SIGTERM')
   for (const statuses of await Promise.all(writers)) {
     expect(statuses[0]).toBe(201)

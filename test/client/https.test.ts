@@ -111,7 +111,7 @@ describe('a client with https endpoints', () => {
       details: { needs: 'client-certificate' },
     })
     write(clients)
-    await expect.poll(() => failureOf(client), { timeout: 20_000 }).toBeUndefined()
+    await expect.poll(() => failureOf(client)).toBeUndefined()
   })
 
   it('replaces its connections when their certificate expires soon and a valid renewal is in the files', async () => {

@@ -191,7 +191,7 @@ describe('watches, leases and locks', () => {
 
   test('a client can have 300 on one endpoint, and each sees the change', async () => {
     const watchers = Array.from({ length: 300 }, () => client.watch({ key: 'flag', timeoutMs: 60_000 }))
-    await expect.poll(() => openWatches(cluster), { timeout: 50_000 }).toBe(300)
+    await expect.poll(() => openWatches(cluster)).toBe(300)
     const heard = Promise.all(watchers.map((watcher) => watcher.next()))
     await client.put('flag', 'on')
     expect((await heard).every(({ value }) => value?.kind === 'put')).toBe(true)
@@ -201,7 +201,7 @@ describe('watches, leases and locks', () => {
     await using busy = cluster.client({ endpoints: cluster.endpoints.slice(0, 1), inflightMax: 1, waitingMax: 1_000 })
     const held = await busy.lock('deploy')
     const waiting = Array.from({ length: 80 }, () => busy.lock('deploy').then((lock) => lock.release()))
-    await expect.poll(async () => (await cluster.node.lock('deploy')).queue.length, { timeout: 50_000 }).toBe(80)
+    await expect.poll(async () => (await cluster.node.lock('deploy')).queue.length).toBe(80)
     await busy.put('k', 'v')
     await held.release()
     await Promise.all(waiting)
@@ -232,9 +232,9 @@ test('a lease is kept alive while all call connections are busy', async () => {
   const endpoints = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
   await using client = new Client({ endpoints, timeoutMs: 30_000, inflightMax: 200, waitingMax: 1_000 })
   const calls = Array.from({ length: 300 }, () => codeOf(client.count()))
-  await expect.poll(() => paths.length, { timeout: 50_000 }).toBe(64)
+  await expect.poll(() => paths.length).toBe(64)
   const keeping = codeOf(client.keepLeaseAlive('1234567890abcdef'))
-  await expect.poll(() => paths.at(-1), { timeout: 50_000 }).toBe('/v1/batch')
+  await expect.poll(() => paths.at(-1)).toBe('/v1/batch')
   await client.close()
   expect(await keeping).toBe('CLOSED')
   expect(new Set(await Promise.all(calls))).toEqual(new Set(['CLOSED']))

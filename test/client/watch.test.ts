@@ -214,8 +214,8 @@ test('a mirror survives an outage while it is listing again', async () => {
   }
   cluster.node.watches.at(-1)!.sink.onCompacted(9)
   // More attempts than one call makes before its timeout.
-  await Promise.race([mirror.ended, expect.poll(() => lost, { timeout: 30_000 }).toBeGreaterThan(25)])
+  await Promise.race([mirror.ended, expect.poll(() => lost).toBeGreaterThan(25)])
   cluster.fate = fate
   await client.put('a/2', 'new')
-  await expect.poll(() => mirror.has('a/2'), { timeout: 30_000 }).toBe(true)
+  await expect.poll(() => mirror.has('a/2')).toBe(true)
 })

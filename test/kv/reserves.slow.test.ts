@@ -19,7 +19,7 @@ const outcomes = (replica: Replica, commands: Command[]): string[] =>
   replica.entry(commands).map((result) => (result.kind === 'refused' ? result.reason : result.kind))
 const byKey = (key: string) => ({ dedup: { kind: 'key', key, fingerprint: id(1) } as const })
 
-describe('reserves', { timeout: 120_000 }, () => {
+describe('reserves', () => {
   test('keys with a TTL leave room for locks, elections and granted leases, up to their reserves', () => {
     const replica = new Replica()
     replica.do(raise(LIMITS_VERSION - 1))

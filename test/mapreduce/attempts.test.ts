@@ -55,7 +55,7 @@ test('aborting a finished attempt does not affect the next one in the same threa
   const first = new AbortController()
   await run('one', first.signal)
   const second = run('two', never)
-  await expect.poll(() => existsSync(join(folder, 'begun')), { timeout: 20_000 }).toBe(true)
+  await expect.poll(() => existsSync(join(folder, 'begun'))).toBe(true)
   first.abort()
   writeFileSync(join(folder, 'go'), '')
   await second
@@ -74,6 +74,6 @@ test("a job's thread is reused for further tasks and terminated when the job end
   await run('one', never)
   expect(threads).toHaveLength(1)
   attempts.keep(new Set(['another']))
-  await expect.poll(() => threads[0].threadId, { timeout: 20_000 }).toBe(-1)
+  await expect.poll(() => threads[0].threadId).toBe(-1)
   await attempts.end()
 })

@@ -74,6 +74,14 @@ describe('cluster time', () => {
 describe('the summary of a lease', () => {
   const lease = '0000000000000001'
 
+  /** The mean CPU time of a call, in microseconds. */
+  function cpuTimeOf(calls: number, call: () => void): number {
+    const before = process.cpuUsage()
+    for (let done = 0; done < calls; done++) call()
+    const { user, system } = process.cpuUsage(before)
+    return (user + system) / calls
+  }
+
   it('does not read all of its keys', () => {
     const rows = new Map([
       [leaseRow(lease), encodeLease({ ttlMs: 100, expiresAtMs: 500, isPrivate: false, account: '' })],
@@ -87,11 +95,14 @@ describe('the summary of a lease', () => {
     expect(coordinationView(coordination, 100).leases('', 100)).toEqual([
       { lease, account: '', ttlMs: 100, remainingMs: 400, keyCount: 50_000 },
     ])
-    const startMs = performance.now()
-    for (let asked = 0; asked < 1_000; asked++) remainingOf(coordination, lease, 100)
-    for (let asked = 0; asked < 1_000; asked++) coordinationView(coordination, 100).leases('', 100)
-    expect(performance.now() - startMs).toBeLessThan(4_000)
-    expect(coordinationView(coordination, 100).lease(lease)!.keys).toHaveLength(50_000)
+    const summaryUs = cpuTimeOf(1_000, () => {
+      remainingOf(coordination, lease, 100)
+      coordinationView(coordination, 100).leases('', 100)
+    })
+    const listingUs = cpuTimeOf(10, () =>
+      expect(coordinationView(coordination, 100).lease(lease)!.keys.length).toBe(50_000),
+    )
+    expect(summaryUs).toBeLessThan(listingUs / 4)
   })
 })
 

@@ -62,7 +62,7 @@ const put = (node, value) =>
     ({ ok }) => ok,
     () => false,
   )
-const works = { timeout: 40_000, interval: 100 }
+const works = { interval: 100 }
 
 /** Creates a three-node cluster with some data, then stops it. */
 async function lostCluster(more = {}) {

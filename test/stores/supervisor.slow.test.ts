@@ -233,7 +233,7 @@ test('a node that has failed permanently is started again as soon as its directo
   await expect.poll(report).toMatchObject([{ pid: null, problem: expect.stringContaining(`move ${path} away`) }])
   expect(startedAtMs).toHaveLength(1)
   await rename(path, join(dataDir, 'away'))
-  await expect.poll(() => startedAtMs, { timeout: 30_000 }).toHaveLength(2)
+  await expect.poll(() => startedAtMs).toHaveLength(2)
 })
 
 /** A node that reports the fields in the file `report.json` beside its program. */

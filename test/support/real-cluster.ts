@@ -10,6 +10,7 @@ import { request } from 'undici'
 import { assert } from '../../src/lib/assert.ts'
 import type { NodeStatus } from '../../src/api/json/status.ts'
 import { childEnvironment } from '../../src/cli/dev/dev-plan.ts'
+import { WAIT_MS } from './deadline.ts'
 import { openPorts } from './leak-check.ts'
 import { type Running, startLocally } from './local-node.ts'
 
@@ -19,8 +20,6 @@ export const BIN = fileURLToPath(new URL('../../dist/cli/quorate.cjs', import.me
 export const LOCAL = 'local'
 /** Holds a node's data directory. Its child processes inherit the variable, which identifies them even as orphans. */
 export const NODE_VARIABLE = 'TEST_NODE_DIRECTORY'
-/** The timeout for any wait. It is generous, because machines are shared. */
-const WAIT_MS = 60_000
 /** Faster polling would take CPU time from the node that is starting. */
 const READY_PAUSE_MS = 100
 

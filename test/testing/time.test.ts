@@ -1,6 +1,7 @@
 // The time of a test cluster: real time, `advance`, and the test's fake timers.
 import { afterEach, expect, test, vi } from 'vitest'
 import { testCluster } from '../../src/testing/index.ts'
+import { waitFor } from '../support/wait-for.ts'
 
 afterEach(() => vi.useRealTimers())
 
@@ -112,7 +113,7 @@ test('follows real time, except while the process is blocked', async () => {
   const endMs = performance.now() + 2_000
   while (performance.now() < endMs);
   expect(await client.get('long')).toBeDefined()
-  await vi.waitFor(async () => expect(await client.get('short')).toBeUndefined(), 5_000)
+  await waitFor(async () => expect(await client.get('short')).toBeUndefined())
 })
 
 test('rejects invalid durations', async () => {

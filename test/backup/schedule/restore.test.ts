@@ -22,7 +22,7 @@ import { contentOf, quiet, temporaryDirectory, TestSource } from './test-source.
 const CLUSTER = '00000000000000aa-a1'
 const DAY_MS = 86_400_000
 const KEY = Buffer.from('a key of at least 16 bytes')
-const patient = { timeout: 30_000, interval: 5 }
+const patient = { interval: 5 }
 
 function archivistOf(source, archive, schedule = {}) {
   const times = { everyMs: DAY_MS, logEveryMs: 5, keepMs: DAY_MS, ...schedule }

@@ -99,7 +99,7 @@ test('a store shared by two namespaces warns and rejects clear(), but one Keyv m
   expect([await users.get('42'), await sessions.get('42')]).toEqual(['user', 'session'])
 })
 
-test('clear() deletes more keys than fit into one revision', { timeout: 120_000 }, async () => {
+test('clear() deletes more keys than fit into one revision', async () => {
   for (let part = 0; part < 401; part++) {
     const steps = Array.from({ length: 125 }, (_, at) => op.put(`many/${part}-${at}`, ''))
     await client

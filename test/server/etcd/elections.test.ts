@@ -29,7 +29,7 @@ function begin(name, request) {
 }
 const lock = (name, lease) => begin('v3lockpb.Lock/Lock', { name: bytes(name), lease })
 const unlock = (key) => etcd.call('v3lockpb.Lock/Unlock', { key })
-const queued = (prefix, count) => expect.poll(async () => (await keys(prefix)).length, { timeout: 20_000 }).toBe(count)
+const queued = (prefix, count) => expect.poll(async () => (await keys(prefix)).length).toBe(count)
 
 it('grants a lock in the order in which the keys were created', async () => {
   const leases = [await grant(), await grant()]
@@ -80,11 +80,11 @@ it('keeps the key of a retry when the first call with that lease ends', async ()
   const first = lock('retry', lease)
   await queued('retry/', 2)
   const second = lock('retry', lease)
-  await expect.poll(() => versions('retry/'), { timeout: 20_000 }).toContain(2)
+  await expect.poll(() => versions('retry/')).toContain(2)
   const submit = vi.spyOn(Writes.prototype, 'submit')
   onTestFinished(() => submit.mockRestore())
   first.stream.close()
-  await expect.poll(() => submit, { timeout: 20_000 }).toHaveBeenCalled()
+  await expect.poll(() => submit).toHaveBeenCalled()
   await unlock(key)
   expect(await second.result).toMatchObject({ code: 0 })
   expect(await keys('retry/')).toHaveLength(1)
@@ -100,12 +100,12 @@ it.each([
   const submit = vi.spyOn(Writes.prototype, 'submit').mockImplementationOnce(() => {})
   onTestFinished(() => submit.mockRestore())
   const delayed = lock(name, lease)
-  await expect.poll(() => submit, { timeout: 20_000 }).toHaveBeenCalledOnce()
+  await expect.poll(() => submit).toHaveBeenCalledOnce()
   await new Promise((resolve) => delayed.stream.once('close', resolve).close(constants.NGHTTP2_CANCEL))
   // A later call on the connection shows that the node has received the cancellation.
   await keys(name)
   submit.mock.contexts[0].submit(...submit.mock.calls[0])
-  await expect.poll(() => submit, { timeout: 20_000 }).toHaveBeenCalledTimes(3)
+  await expect.poll(() => submit).toHaveBeenCalledTimes(3)
   // This write is applied after the removal.
   await grant()
   expect(await keys(`${name}/`)).toEqual([String(holder.key)])

@@ -16,7 +16,7 @@ const inject = (prototype, method, message) =>
   })
 
 async function expectContained(message) {
-  await expect.poll(() => JSON.stringify(node.logged), { timeout: 20_000 }).toContain(message)
+  await expect.poll(() => JSON.stringify(node.logged)).toContain(message)
   expect((await other.call('KV/Put', { key })).header.revision).toBeGreaterThan(1)
 }
 
@@ -24,7 +24,7 @@ it('closes a gRPC connection whose stream handler throws', async () => {
   inject(EtcdServer.prototype, 'nodeFor', 'injected into a new stream')
   const client = node.open()
   await expect(client.call('KV/Range', { key })).rejects.toThrow()
-  await expect.poll(() => client.session.destroyed, { timeout: 20_000 }).toBe(true)
+  await expect.poll(() => client.session.destroyed).toBe(true)
   await expectContained('injected into a new stream')
 })
 

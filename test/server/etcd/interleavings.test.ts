@@ -6,7 +6,6 @@ import { Listings } from '../../../src/node/reads/listings.ts'
 import { bytes, openNode, texts, under } from './harness.ts'
 
 const MiB = 1_048_576
-const POLL = { timeout: 20_000 }
 // A small budget, so that a few values exceed it.
 Object.assign(BUDGET_LIMITS, { bytesMax: MiB })
 const etcd = (await openNode()).open()
@@ -57,15 +56,15 @@ it('releases the memory that a watch has waited for', async () => {
   const others = new Reservation(budget, { disconnect: () => {} })
   others.charge(BUDGET_LIMITS.bytesMax + BUDGET_LIMITS.smallHeadroomBytes)
   const call = await openWatch({ key: bytes('waited'), start_revision: revision })
-  await expect.poll(() => budget.waitingCount, POLL).toBe(1)
+  await expect.poll(() => budget.waitingCount).toBe(1)
   others.close()
   expect((await call.next()).events).toMatchObject([{ kv: { mod_revision: revision } }])
-  await expect.poll(() => budget.usedBytes, POLL).toBe(0)
+  await expect.poll(() => budget.usedBytes).toBe(0)
 })
 
 it('delivers a revision whose events exceed the whole budget', async () => {
   for (let nth = 0; nth < 4; nth++) await put(`large/${nth}`, 'x'.repeat(300_000))
   const call = await openWatch({ ...under('large/'), prev_kv: true })
   await etcd.call('KV/DeleteRange', under('large/'))
-  await expect.poll(() => call.heard[0]?.events.length, POLL).toBe(4)
+  await expect.poll(() => call.heard[0]?.events.length).toBe(4)
 })

@@ -122,6 +122,6 @@ it('disconnects stalled readers for a large read, and serves small requests mean
   await greedy.call('KV/Put', { key: bytes('small'), value: bytes('1'), prev_kv: true })
   const large = await fetch(url(`/v1/kv/${keyOf(3)}?timeout=60s`))
   expect(numbersOf([Buffer.from(await large.arrayBuffer())])).toEqual([3])
-  await expect.poll(() => stalled.some(({ stream }) => stream.closed), { timeout: 30_000 }).toBe(true)
+  await expect.poll(() => stalled.some(({ stream }) => stream.closed)).toBe(true)
   greedy.close()
 })

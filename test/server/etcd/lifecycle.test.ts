@@ -37,7 +37,7 @@ async function play(prng: Prng, port: number, { chunks }: Script): Promise<void>
   else socket.destroy()
 }
 
-it(`survives ${CASES} interrupted requests (SEED=${SEED})`, { timeout: 60_000 + 20 * CASES }, async () => {
+it(`survives ${CASES} interrupted requests (SEED=${SEED})`, { timeout: 240_000 + 20 * CASES }, async () => {
   const probe = createServer().listen(0, '127.0.0.1')
   await once(probe, 'listening')
   const peerPort = probe.address().port

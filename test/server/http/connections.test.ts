@@ -104,14 +104,11 @@ describe('the connection limit', () => {
     expect(logged.filter((line) => String(line['msg']).includes('client connection limit'))).toHaveLength(1)
     connectionsMax = 8
     await expect
-      .poll(
-        async () => {
-          const connection = await connect()
-          connection.send(get('a', WAYS[0][1]))
-          return (await connection.answer()).status
-        },
-        { timeout: 20_000 },
-      )
+      .poll(async () => {
+        const connection = await connect()
+        connection.send(get('a', WAYS[0][1]))
+        return (await connection.answer()).status
+      })
       .toBe(200)
   })
 
@@ -125,7 +122,7 @@ describe('the connection limit', () => {
     const told = (await Promise.all(clients.map((client) => client.closed()))).filter((bytes) => bytes.length > 0)
     expect(told.length).toBeGreaterThan(0)
     for (const client of clients) client.close()
-    await expect.poll(async () => (await (await open()).closed()).length, { timeout: 20_000 }).toBeGreaterThan(0)
+    await expect.poll(async () => (await (await open()).closed()).length).toBeGreaterThan(0)
   })
 })
 

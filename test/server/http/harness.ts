@@ -104,13 +104,12 @@ export async function compactAt(node: ObservedNode, revision: number): Promise<v
   expect(await node.apply({ op: 'compact', revision })).toEqual({ kind: 'compacted', revision })
 }
 
-/** Polls for a condition, with a timeout that is generous enough for a loaded machine. */
-export const eventually = <T>(look: () => T) => expect.poll(look, { timeout: 20_000, interval: 5 })
+/** Polls for a condition more often than the default. */
+export const eventually = <T>(look: () => T) => expect.poll(look, { interval: 5 })
 
-/** Polls the server's connection count, with the same timeout. */
+/** Polls the server's connection count. */
 export const connectionsOf = ({ app }: TestApp) =>
   expect.poll(() => new Promise((resolve) => app.server.server.getConnections((_, count) => resolve(count))), {
-    timeout: 20_000,
     interval: 5,
   })
 

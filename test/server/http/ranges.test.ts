@@ -296,7 +296,7 @@ describe('a streamed listing', () => {
           taken = fixture.node.pagesTaken
           return isStill
         },
-        { timeout: 20_000, interval: 300 },
+        { interval: 300 },
       )
       .toBe(true)
     expect(taken).toBeLessThan(60)

@@ -108,13 +108,13 @@ it('a gRPC write counts as timed out if its client resets it near the deadline, 
     call.send({ key: bytes('a') })
     call.end()
   }
-  await expect.poll(() => hung.mock.calls.length, { timeout: 20_000 }).toBe(2)
+  await expect.poll(() => hung.mock.calls.length).toBe(2)
   early.stream.close(constants.NGHTTP2_CANCEL)
-  await expect.poll(counts, { timeout: 20_000 }).toEqual(['"OK"} 1'])
+  await expect.poll(counts).toEqual(['"OK"} 1'])
   const now = systemClock.now.bind(systemClock)
   vi.spyOn(systemClock, 'now').mockImplementation(() => now() + 27_000)
   late.stream.close(constants.NGHTTP2_CANCEL)
-  await expect.poll(counts, { timeout: 20_000 }).toEqual(['"OK"} 1', '"TIMEOUT"} 1'])
+  await expect.poll(counts).toEqual(['"OK"} 1', '"TIMEOUT"} 1'])
 })
 
 it('metrics contain no keys, and a single node omits peer metrics', () => {

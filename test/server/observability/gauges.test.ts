@@ -5,7 +5,7 @@ import { openNode } from '../etcd/harness.ts'
 
 const url = `http://127.0.0.1:${(await openNode()).port}`
 const read = async (name) => new MetricSamples(await (await fetch(`${url}/metrics`)).text()).one(name)
-const eventually = { timeout: 25_000, interval: 250 }
+const eventually = { interval: 250 }
 
 test('the size of the state includes the last write, which is not in a table yet', async () => {
   await fetch(`${url}/v1/kv/large`, { method: 'PUT', body: 'x'.repeat(100_000) })

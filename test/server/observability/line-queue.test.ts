@@ -151,7 +151,7 @@ describe.runIf(process.platform === 'linux')('the process log', () => {
       const reader = kind === 'pipe' ? pipe : child.stderr
       let text = ''
       reader.on('data', (part) => (text += part))
-      await expect.poll(() => text, { timeout: 20_000 }).toMatch(/log lines were dropped/)
+      await expect.poll(() => text).toMatch(/log lines were dropped/)
       const end = new Promise((resolve) => reader.once('end', resolve))
       child.stdin.end('end')
       await end

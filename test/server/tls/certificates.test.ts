@@ -38,7 +38,7 @@ async function watched(files: Parameters<typeof Certificates.open>[0], everyMs =
   return { certificates, lines, used }
 }
 
-const eventually = <T>(look: () => T) => expect.poll(look, { timeout: 20_000, interval: 5 })
+const eventually = <T>(look: () => T) => expect.poll(look, { interval: 5 })
 
 describe('changed files', () => {
   it('are loaded on request, without waiting for the next poll', async () => {

@@ -51,7 +51,7 @@ async function startInstance(name: string, env: object) {
     () => `${name} logs its URL: ${log}`,
     () => /listening at (http:[^"]+)"/.exec(log)?.[1],
   )
-  const poll = (path: string) => expect.poll(async () => (await fetch(url + path)).json(), { timeout: 60_000 })
+  const poll = (path: string) => expect.poll(async () => (await fetch(url + path)).json())
   return { url, stop, poll }
 }
 

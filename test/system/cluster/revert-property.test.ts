@@ -106,12 +106,12 @@ test(`keys and settings read as they did then, seed ${SEED}`, { timeout: 600_000
     if (code !== undefined) continue
     expect(await contents(prefix), prefix).toEqual(keys)
     expect(await settingsNow(), prefix).toEqual(values)
-    await expect.poll(() => running.values, { timeout: 30_000 }).toEqual(values)
+    await expect.poll(() => running.values).toEqual(values)
     expect((await client.revert({ prefix }, { to })).keys, prefix).toEqual([])
   }
 })
 
-test('a large folder needs the option batches, and resumes after an interruption', { timeout: 120_000 }, async () => {
+test('a large folder needs the option batches, and resumes after an interruption', async () => {
   const range = { prefix: 'large/' }
   await fill('large/', 1_200)
   const to = (await client.deleteRange(range)).revision - 1
@@ -129,7 +129,7 @@ test('a large folder needs the option batches, and resumes after an interruption
   expect(await client.count(range)).toBe(1_200)
 })
 
-test('large values are split by size', { timeout: 120_000 }, async () => {
+test('large values are split by size', async () => {
   for (let nth = 0; nth < 5; nth++) await client.put(`heavy/${nth}`, Buffer.alloc(1_048_576, nth))
   const to = (await client.deleteRange({ prefix: 'heavy/' })).revision - 1
   expect(await client.revert({ prefix: 'heavy/' }, { to, batches: true })).toMatchObject({ transactions: 3 })

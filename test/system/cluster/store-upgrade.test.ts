@@ -5,10 +5,19 @@ import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest'
 import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
 import { BIN } from '../../support/real-cluster.ts'
-import { RELEASES, contentOf, run, savedContent, unpackData, unpackRelease } from '../../support/releases.ts'
+import {
+  RELEASES,
+  contentOf,
+  isUpgradeTested,
+  run,
+  savedContent,
+  unpackData,
+  unpackRelease,
+} from '../../support/releases.ts'
 import { callWhenAvailable, StoreCluster } from '../../support/store-cluster.ts'
 
 const RELEASES_WITH_STORES = RELEASES.slice(RELEASES.indexOf('0.4.0'))
+const UPGRADED = RELEASES_WITH_STORES.filter(isUpgradeTested)
 
 let folder: string
 let cluster: StoreCluster
@@ -31,7 +40,7 @@ async function replace(names: readonly string[], bin: string): Promise<void> {
 const versionOf = async (store): Promise<number> =>
   (await callWhenAvailable('GET', `${cluster.url(store, 'n1')}/v1/cluster`)).json.clusterVersion
 
-it.each(RELEASES_WITH_STORES)('stores of %s keep their version, can roll back, and follow main', async (release) => {
+it.each(UPGRADED)('stores of %s keep their version, can roll back, and follow main', async (release) => {
   const oldBin = await unpackRelease(release, await mkdtemp(join(folder, 'package-')))
   cluster = await StoreCluster.start({ bin: oldBin })
   const orders = await cluster.createStore('orders')

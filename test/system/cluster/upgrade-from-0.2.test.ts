@@ -4,10 +4,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest'
 import { BIN, RealCluster, until } from '../../support/real-cluster.ts'
-import { contentOf, savedContent, unpackData, unpackRelease } from '../../support/releases.ts'
+import { contentOf, isUpgradeTested, savedContent, unpackData, unpackRelease } from '../../support/releases.ts'
 import { WriteLoad } from '../../support/write-load.ts'
 
 const RELEASE = '0.2.0'
+const UPGRADED = [RELEASE].filter(isUpgradeTested)
 
 let folder
 let oldBin
@@ -29,7 +30,7 @@ const versionOf = async (node) => JSON.parse((await node.http('GET', '/v1/cluste
 const note = (node) => node.http('PUT', '/v1/kv/noted?note=why', 'x')
 const changes = async (node) => JSON.parse((await node.http('GET', '/v1/history?key=named')).text).changes
 
-it('members of both releases serve together, and can roll back until the upgrade is finished', async () => {
+it.each(UPGRADED)('members of %s and this release serve together, and can roll back', async () => {
   cluster = await RealCluster.start({ bin: oldBin })
   const [n1, n2, n3] = cluster.nodes
   await until('the new cluster of 0.2.0 works as version 4', async () => (await versionOf(n1)) === 4)

@@ -7,7 +7,14 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
 import { Client } from '../../../src/client/index.ts'
 import { BIN, RealCluster, until } from '../../support/real-cluster.ts'
-import { RELEASES, contentOf, savedContent, unpackData, unpackRelease } from '../../support/releases.ts'
+import {
+  RELEASES,
+  contentOf,
+  isUpgradeTested,
+  savedContent,
+  unpackData,
+  unpackRelease,
+} from '../../support/releases.ts'
 import { callWhenAvailable } from '../../support/store-cluster.ts'
 import { WriteLoad } from '../../support/write-load.ts'
 
@@ -30,6 +37,7 @@ const versionOf = async (node) => (await callWhenAvailable('GET', `${node.url}/v
 const finish = (node) => callWhenAvailable('POST', `${node.url}/v1/cluster/version`, { body: {} })
 
 describe.each(RELEASES.slice(RELEASES.indexOf('0.3.0')))('release %s', (release) => {
+  const upgraded = [release].filter(isUpgradeTested)
   let folder
   let oldBin
   beforeAll(async () => {
@@ -38,7 +46,7 @@ describe.each(RELEASES.slice(RELEASES.indexOf('0.3.0')))('release %s', (release)
   })
   afterAll(() => rm(folder, { recursive: true, force: true }))
 
-  it('serves together with this release under either leader, and can return until the version is raised', async () => {
+  it.each(upgraded)('serves together with this release, and can return until the version is raised', async () => {
     cluster = await RealCluster.start({ bin: oldBin })
     const [n1, n2, n3] = cluster.nodes
     await until('the new cluster has raised its version', async () => (await versionOf(n1)) > 1)
@@ -83,7 +91,7 @@ describe.each(RELEASES.slice(RELEASES.indexOf('0.3.0')))('release %s', (release)
     }
   })
 
-  it('serves waiters with a long TTL before, during and after the upgrade', async () => {
+  it.each(upgraded)('serves waiters with a long TTL before, during and after the upgrade', async () => {
     cluster = await RealCluster.start({ bin: oldBin, nodes: 1 })
     const [node] = cluster.nodes
     await until('the new cluster has raised its version', async () => (await versionOf(node)) > 1)

@@ -5,10 +5,11 @@ import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
 import { BIN, RealCluster, until } from '../../support/real-cluster.ts'
-import { contentOf, run, savedContent, unpackData, unpackRelease } from '../../support/releases.ts'
+import { contentOf, isUpgradeTested, run, savedContent, unpackData, unpackRelease } from '../../support/releases.ts'
 import { WriteLoad } from '../../support/write-load.ts'
 
 const RELEASE = '0.1.0'
+const UPGRADED = [RELEASE].filter(isUpgradeTested)
 
 let folder
 let oldBin
@@ -71,7 +72,7 @@ const conflict = (detail) => ({ status: 409, code: 'CONFLICT', detail: expect.st
 
 const SMALL_LOG = ['--log-segment-size', '4MiB', '--log-retain-size', '4MiB', '--log-retain-entries', '500']
 
-it('members of both releases serve together under either leader, rotate their secret, and can all roll back', async () => {
+it.each(UPGRADED)('members of %s and this release serve together, rotate their secret, and roll back', async () => {
   cluster = await RealCluster.start({ bin: oldBin, flags: [...SMALL_LOG, ...secret('earlier')] })
   const [n1, n2, n3] = cluster.nodes
   const load = new WriteLoad(cluster.urls, 2, 10)

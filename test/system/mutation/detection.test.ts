@@ -1,13 +1,12 @@
-// Checks that each starred mutation is detected by its fastest suite. QUORATE_MUTATION_SHARD=2/3 runs the second third
-// of them. test/system/mutation/README.md explains how to run all mutations against all their suites.
-import { env } from 'node:process'
+// Checks that each starred mutation is detected by its fastest suite. test/system/mutation/README.md explains how to
+// run all mutations against all their suites.
 import { afterAll, describe, expect, test } from 'vitest'
+import { shardOf } from '../../support/cases.ts'
 import { BUGS } from './bugs.ts'
 import { MutationRunners } from './runner.ts'
 import { Control, detectBySimulation } from './simulation.ts'
 
-const [part = 1, parts = 1] = (env['QUORATE_MUTATION_SHARD'] ?? '').split('/').filter(Boolean).map(Number)
-const STARRED = BUGS.filter(({ isStarred }) => isStarred === true).filter((_, at) => at % parts === part - 1)
+const STARRED = shardOf(BUGS.filter(({ isStarred }) => isStarred === true))
 
 const runners = new MutationRunners()
 afterAll(() => runners.close())

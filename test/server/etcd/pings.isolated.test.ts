@@ -24,7 +24,7 @@ it('waits for the acknowledgement of a ping for as long as data flows', async ()
   socket.write(Buffer.concat([Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'), EMPTY_SETTINGS]))
   let received = Buffer.alloc(0)
   socket.on('data', (chunk) => (received = Buffer.concat([received, chunk])))
-  const arrivalOf = (hex) => expect.poll(() => received.includes(hex, 0, 'hex'), { timeout: 20_000 }).toBe(true)
+  const arrivalOf = (hex) => expect.poll(() => received.includes(hex, 0, 'hex')).toBe(true)
   const ping = async (payload) => {
     socket.write(Buffer.from(`${PING}${payload}`, 'hex'))
     await arrivalOf(`${PING_ACK}${payload}`)

@@ -45,7 +45,7 @@ const request = (value) => frame(METHODS.get(PUT).request, { key: bytes('a'), va
 it('detects a fragmented HTTP/2 preface, and still serves HTTP/1.1 requests with the same first letter', async () => {
   const client = converse(...PREFACE.split(''), SETTINGS)
   await client.sent
-  await expect.poll(() => client.socket.bytesRead, { timeout: 20_000 }).toBeGreaterThan(8)
+  await expect.poll(() => client.socket.bytesRead).toBeGreaterThan(8)
   client.socket.destroy()
   const body = 'x'
   const put = converse(
@@ -159,7 +159,7 @@ it('limits the watches of a connection, and releases those of a closed stream', 
   expect(await other.next()).toMatchObject({ created: true, canceled: false })
   call.stream.close(constants.NGHTTP2_CANCEL)
   call = greedy.stream('Watch/Watch')
-  await expect.poll(() => last(1), { timeout: 20_000 }).toMatchObject({ created: true, canceled: false })
+  await expect.poll(() => last(1)).toMatchObject({ created: true, canceled: false })
   greedy.close()
 })
 

@@ -15,6 +15,7 @@ import { put } from '../kv/replica.ts'
 import { refusedEndpoint } from '../support/scripted-node.ts'
 import { run, type Run, type RunOptions } from './data-harness.ts'
 import { commandLine } from './process-harness.ts'
+import { waitFor } from '../support/wait-for.ts'
 
 let cluster: ModelCluster
 beforeAll(async () => {
@@ -148,7 +149,7 @@ describe('when the output is closed', () => {
     ]) {
       let leave = nothing
       const ended = quorate(args, { onRead: (callback) => (leave = callback) })
-      await vi.waitFor(() => expect(leave).not.toBe(nothing))
+      await waitFor(() => expect(leave).not.toBe(nothing))
       leave()
       expect(await ended).toMatchObject({ exitCode: 0, stderr: '' })
     }

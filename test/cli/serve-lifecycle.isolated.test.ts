@@ -11,6 +11,7 @@ import {
 import { SAME_SIGNAL_MS } from '../../src/cli/shared/signals.ts'
 import { deferred, type Deferred } from '../../src/lib/deferred.ts'
 import { createLogger } from '../../src/server/observability/logger.ts'
+import { waitFor } from '../support/wait-for.ts'
 
 class FakeProcess extends EventEmitter {
   readonly pid = 4711
@@ -75,7 +76,7 @@ function scene(channel: 'none' | 'open' | 'closed' = 'none', settings: object = 
           return closed.promise
         },
       })
-      await vi.waitFor(() => expect(lines).toHaveLength(1))
+      await waitFor(() => expect(lines).toHaveLength(1))
     },
   }
   superviseNode({
@@ -92,7 +93,7 @@ function scene(channel: 'none' | 'open' | 'closed' = 'none', settings: object = 
   return self
 }
 
-const exited = (host: FakeProcess): Promise<unknown> => vi.waitFor(() => expect(host.exits).not.toEqual([]))
+const exited = (host: FakeProcess): Promise<unknown> => waitFor(() => expect(host.exits).not.toEqual([]))
 
 it('logs its name and addresses in one line', async () => {
   const { lines, begin } = scene()
@@ -214,7 +215,7 @@ it.each([
   const it = scene('none', { whenLost: 'rejoin', initialCluster })
   await it.begin()
   it.failed.resolve(Object.assign(new Error('it lost its data'), { code: 'LOST_DATA' }))
-  await vi.waitFor(() => expect(it.lines).toHaveLength(2))
+  await waitFor(() => expect(it.lines).toHaveLength(2))
   expect([it.host.exits, it.calls]).toEqual([exits, calls])
 })
 
