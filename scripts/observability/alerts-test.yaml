@@ -212,3 +212,11 @@ tests:
       - { eval_time: 45m, alertname: QuorateStatesDiffer }
       - { <<: *differ, eval_time: 53m }
       - { eval_time: 65m, alertname: QuorateStatesDiffer }
+
+  - name: a restart does not hide that states differed
+    interval: 1m
+    input_series:
+      - { series: 'quorate_digest_checks_total{job="a",instance="n1",outcome="wrong"}', values: '0x20 1 1 0x10' }
+      - { series: 'process_start_time_seconds{job="a",instance="n1"}', values: '0x22 1350x10' }
+    alert_rule_test:
+      - { <<: *differ, eval_time: 25m }

@@ -101,7 +101,7 @@ groups:
         # increase() misses a mismatch before the first scrape, so a process that has just started counts in full.
         expr: >-
           sum by (job, store) (
-          quorate_digest_checks_total{outcome=~"wrong|undecided"} and ignoring (outcome) time() - process_start_time_seconds < 600
+          quorate_digest_checks_total{outcome=~"wrong|undecided"} > 0 and ignoring (outcome) time() - process_start_time_seconds < 600
           or increase(quorate_digest_checks_total{outcome=~"wrong|undecided"}[10m])) > 0
         labels: { severity: page }
         annotations:
