@@ -6,6 +6,7 @@ import type { StoreList } from '../api/json/stores.ts'
 import { randomBytes } from 'node:crypto'
 import { join, resolve } from 'node:path'
 import type { Logger as PinoLogger } from 'pino'
+import { withAbsolutePaths } from './config/absolute-paths.ts'
 import { completeConfig, peerSecrets, tokenMark, type PartialNodeConfig, type NodeConfig } from './config/index.ts'
 import { findJoinTarget, retireUnusableDirectory } from './bootstrap.ts'
 import { BackupScheduler } from '../backup/schedule/scheduler.ts'
@@ -94,7 +95,8 @@ type Closers = (() => Promise<void>)[]
 
 /** Starts a node. Rejects with a descriptive error if the data directory, a port or the disk is unusable. */
 export async function startNode(given: PartialNodeConfig, logger: PinoLogger): Promise<RunningNode> {
-  const { failed, close, httpAddress, peerAddress } = await startWith(completeConfig(given), logger, OPEN)
+  const config = withAbsolutePaths(completeConfig(given))
+  const { failed, close, httpAddress, peerAddress } = await startWith(config, logger, OPEN)
   assert(httpAddress !== undefined && peerAddress !== undefined, 'the ports are open')
   return { failed, close, httpAddress, peerAddress }
 }

@@ -1,5 +1,6 @@
 // Adds the bearer token to requests. A token file is reloaded periodically, and immediately when a node rejects the
 // token, so that the token can be rotated without a restart.
+import { resolve } from 'node:path'
 import { messageOf } from '../../lib/errors.ts'
 import { readSecretFileSync } from '../../secret-files.ts'
 import { argumentError } from '../errors/client-error.ts'
@@ -80,8 +81,9 @@ class TokenFile implements TokenSource {
   #readAtMs = performance.now()
 
   constructor(path: string) {
-    this.#path = path
-    this.#token = this.#read()
+    this.#token = readToken(path)
+    // The application may change its working directory before a reload.
+    this.#path = resolve(path)
   }
 
   current(): string {
@@ -91,22 +93,22 @@ class TokenFile implements TokenSource {
   latest(): string {
     this.#readAtMs = performance.now()
     try {
-      this.#token = this.#read()
+      this.#token = readToken(this.#path)
     } catch {
       // The file is being replaced. Keep using the previous token.
     }
     return this.#token
   }
+}
 
-  #read(): string {
-    let text: string
-    try {
-      text = readSecretFileSync(this.#path).toString()
-    } catch (error) {
-      throw argumentError('BAD_PARAMETER', `the token file cannot be read: ${messageOf(error)}`)
-    }
-    return checked(text.replace(/^\ufeff/, '').trim(), `the file ${this.#path}`)
+function readToken(path: string): string {
+  let text: string
+  try {
+    text = readSecretFileSync(path).toString()
+  } catch (error) {
+    throw argumentError('BAD_PARAMETER', `the token file cannot be read: ${messageOf(error)}`)
   }
+  return checked(text.replace(/^\ufeff/, '').trim(), `the file ${path}`)
 }
 
 /** Checks that the token is a valid header value. The error message must not include the token. */

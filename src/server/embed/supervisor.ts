@@ -1,6 +1,7 @@
 // Runs an embedded node in the current thread. Restarts it whenever `quorate serve` would, and connects clients to it
 // without sockets.
 import { systemClock } from '../../system-clock.ts'
+import { withAbsolutePaths } from '../config/absolute-paths.ts'
 import type { NodeConfig } from '../config/index.ts'
 import { deferred, type Deferred } from '../../lib/deferred.ts'
 import { codeOf, shouldRestart } from '../restart-policy.ts'
@@ -22,7 +23,7 @@ export class InProcessSupervisor {
   #closing: Promise<void> | undefined
 
   constructor(config: NodeConfig, log: Log, ports: OpenPorts) {
-    this.#config = config
+    this.#config = withAbsolutePaths(config)
     this.#log = log
     this.#ports = ports
   }

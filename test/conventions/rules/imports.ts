@@ -156,7 +156,17 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
   'server/tls': { inside: ['lib', 'tls'], outside: ['pino', 'node:crypto', 'node:net'] },
   client: {
     inside: ['lib', 'api', 'tls', 'secret-files.ts'],
-    outside: ['undici', 'node:dns', 'node:fs', 'node:net', 'node:os', 'node:perf_hooks', 'node:timers', 'node:tls'],
+    outside: [
+      'undici',
+      'node:dns',
+      'node:fs',
+      'node:net',
+      'node:os',
+      'node:path',
+      'node:perf_hooks',
+      'node:timers',
+      'node:tls',
+    ],
   },
   /** An application that accesses the store only through the public client. */
   mapreduce: {
