@@ -1,4 +1,5 @@
 // Loads the client's CA, certificate and key, and opens TLS connections with them.
+import { resolve } from 'node:path'
 import type { SecureContext } from 'node:tls'
 import type { buildConnector } from 'undici'
 import { nameOfCertificate, parseMaterial, PEM_ROLES, type PemInputs, type TlsMaterial } from '../../tls/material.ts'
@@ -26,15 +27,14 @@ export class ClientTls {
   /** Of the client certificate that new connections use, and of the first to expire that an open one may have. */
   #current: Validity | undefined
   #oldest: Validity | undefined
+  #renewAtMs: number | undefined
   /** Why the last reload failed. */
   #rejection: string | undefined
   #readAtMs = performance.now()
 
   /** Throws a ClientError if an input is unreadable or invalid. Messages name the options with `prefix`. */
   constructor(options: TlsClientOptions, prefix = 'tls.') {
-    this.#options = options
     this.#prefix = prefix
-    this.#hasFiles = PEM_ROLES.some((role) => isPemPath(options[role]))
     if ((options.cert === undefined) !== (options.key === undefined))
       throw argumentError('BAD_PARAMETER', `${prefix}cert and ${prefix}key must be set together`)
     try {
@@ -43,6 +43,10 @@ export class ClientTls {
     } catch (error) {
       throw error instanceof PemError ? argumentError('BAD_PARAMETER', error.message) : error
     }
+    // The application may change its working directory before a reload.
+    const paths = PEM_ROLES.filter((role) => isPemPath(options[role]))
+    this.#options = { ...options, ...Object.fromEntries(paths.map((role) => [role, resolve(options[role] as string)])) }
+    this.#hasFiles = paths.length > 0
   }
 
   /** Returns the certificates for a new connection. */
@@ -75,11 +79,17 @@ export class ClientTls {
   /**
    * Returns true once if the client certificate of the open connections expires soon and has been renewed. The caller
    * must then replace them. Until then they stay, because they work, whereas the nodes may not accept the new one yet.
+   * A fleet may share one certificate, so each client chooses a random point in the first half of the remaining time.
    */
   takeRenewal(): boolean {
-    if (this.#oldest === undefined || !this.#hasFiles || !expiresSoon(this.#oldest, Date.now())) return false
+    if (this.#oldest === undefined || !this.#hasFiles) return false
+    const nowMs = Date.now()
+    if (!expiresSoon(this.#oldest, nowMs)) return false
     this.#refresh()
     if (this.#current === undefined || this.#current.expiresAtMs <= this.#oldest.expiresAtMs) return false
+    this.#renewAtMs ??= nowMs + (Math.random() * (this.#oldest.expiresAtMs - nowMs)) / 2
+    if (nowMs < this.#renewAtMs) return false
+    this.#renewAtMs = undefined
     this.#oldest = this.#current
     return true
   }

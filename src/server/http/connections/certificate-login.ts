@@ -12,7 +12,8 @@ import type { IncomingHttpHeaders } from 'node:http'
 import type { Socket } from 'node:net'
 import { contained, type FaultHandler } from '../../../lib/contain.ts'
 
-const RETIREMENT_LEAD_MS_MAX = 10_000
+/** A fleet may share one certificate, so this is also the time over which its handshakes are spread. */
+const RETIREMENT_LEAD_MS_MAX = 120_000
 /** Timers do not follow the wall clock, so a long wait is divided. */
 const WAIT_MS_MAX = 60_000
 
