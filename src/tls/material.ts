@@ -89,8 +89,13 @@ function parseTrust(ca: PemInput, findings: Findings) {
   const parsed = certificatesOf(ca, findings)
   if (blocksOf(ca).some(({ label }) => isKey(label)))
     findings.warnings.push(`${ca.name} contains a private key, which is ignored. Remove it`)
-  if (parsed.some(({ certificate, pem }) => isSelfSigned(certificate) || pem.startsWith('-----BEGIN TRUSTED')))
+  if (parsed.some(isRoot)) {
+    for (const certificate of withoutRoot(parsed))
+      findings.warnings.push(
+        `${ca.name} contains the intermediate CA ${nameOfCertificate(certificate)} without its root, and another root. Add the missing root, or that CA is not trusted`,
+      )
     return { credentials: { ca: joined(parsed) }, authorities: withoutPem(parsed) }
+  }
   const anchors = parsed.filter(({ certificate }) => certificate.ca)
   for (const { certificate } of parsed.filter((each) => !anchors.includes(each)))
     findings.warnings.push(
@@ -98,6 +103,18 @@ function parseTrust(ca: PemInput, findings: Findings) {
     )
   if (anchors.length === 0) return { credentials: { ca: joined(parsed) }, authorities: [] }
   return { credentials: { ca: joined(anchors), allowPartialTrustChain: true }, authorities: withoutPem(anchors) }
+}
+
+const isRoot = ({ certificate, pem }: ParsedCertificate): boolean =>
+  isSelfSigned(certificate) || pem.startsWith('-----BEGIN TRUSTED')
+
+/** The CAs that lead to no root in the bundle. A cross-signed copy of a root has that root's subject. */
+function withoutRoot(parsed: readonly ParsedCertificate[]): X509Certificate[] {
+  const all = withoutPem(parsed)
+  const roots = new Set(withoutPem(parsed.filter(isRoot)).map(({ subject }) => subject))
+  const isAnchored = (certificate: X509Certificate): boolean =>
+    roots.has(certificate.subject) || issuersOf(certificate, all).some(({ subject }) => roots.has(subject))
+  return all.filter((certificate) => certificate.ca && !isAnchored(certificate))
 }
 
 const joined = (parsed: readonly ParsedCertificate[]): string => parsed.map(({ pem }) => pem).join('')

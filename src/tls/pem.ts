@@ -46,6 +46,7 @@ function textOf(content: string | Uint8Array): string {
 
 /** Reads PEM text, or the file that `value` names. Throws a {@link PemError}. */
 export function readPem(name: string, value: string | Uint8Array): PemInput {
+  if (typeof value === 'string' && value.trim() === '') throw new PemError(`${name} is empty; pass PEM text or a path`)
   if (typeof value !== 'string' || !isPemPath(value)) return { name, text: textOf(value) }
   try {
     return { name, text: textOf(readFileSync(value)) }

@@ -44,6 +44,14 @@ it('understands one file with the key and the chain in any order', () => {
   expect(parse({ cert: all, key: all })).toMatchObject({ credentials: { cert: given.cert }, faults: [], warnings: [] })
 })
 
+it('warns if another root ends the trust in an intermediate', () => {
+  const other = new CertificateAuthority('Other')
+  expect(parse({ ca: issuing.cert + other.cert }).warnings).toEqual([
+    expect.stringMatching(/Issuing.* without its root/),
+  ])
+  for (const ca of [issuing.cert, issuing.cert + other.cert + root.cert]) expect(parse({ ca }).warnings).toEqual([])
+})
+
 describe('names the problem', () => {
   const encrypted = (type) =>
     createPrivateKey(leaf.key).export({ type, format: 'pem', cipher: 'aes-256-cbc', passphrase: 'secret' })
@@ -57,6 +65,7 @@ describe('names the problem', () => {
     [{ cert: leaf.key }, 'cert does not contain a PEM certificate: its first block is PRIVATE KEY'],
     [{ ca: new X509Certificate(root.cert).raw }, 'it is binary'],
     [{ ca: Buffer.alloc(0) }, 'it is empty'],
+    [{ ca: '' }, 'ca is empty'],
     [{ ca: root.cert.slice(0, 200) }, 'ca is incomplete: PEM block 1 is truncated or damaged'],
     [{ ca: '/nowhere/ca.pem' }, "ca cannot be read: ENOENT: no such file or directory, '/nowhere/ca.pem'"],
     [{ ca: bodyOf(root.cert) }, 'the value is not PEM text'],

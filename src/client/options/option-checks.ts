@@ -258,7 +258,9 @@ function expectationOf(name: string, value: unknown): string | undefined {
 function objectExpectation(name: 'fence' | 'signal' | 'tls', value: unknown): string | undefined {
   if (name === 'fence') return isFence(value) ? undefined : 'a Lock or { name, token }'
   if (name === 'signal') return value instanceof AbortSignal ? undefined : 'an AbortSignal'
-  return isTls(value) ? undefined : 'an object with ca, cert and key, each PEM text or a file path'
+  return isTls(value)
+    ? undefined
+    : 'an object with ca, cert and key, each PEM text or a file path; join several certificates into one text'
 }
 
 /** The HTTP API accepts numbers of up to 15 digits. */
