@@ -172,6 +172,6 @@ const lostFile = (directory: string, what: string): DataDirectoryError =>
   new DataDirectoryError(
     'FILES_LOST',
     `${what} while this node was running, so new writes would not survive a restart. Find out what changed ${directory}, ` +
-      'such as a cleanup job or an unmounted disk. If the directory was only moved, move it back and start the node. ' +
-      'Otherwise run "quorate member replace NAME" on any machine, or restore a single-node cluster from a backup',
+      'such as a cleanup job or an unmounted disk. Move back whatever was moved. If the data is still there, start the node ' +
+      'again. If it is gone, replace this member, or restore a backup; see docs/operations/disaster-recovery.md',
   )

@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { QuorateError } from '../../src/api/errors.ts'
 import type { RaftStatus } from '../../src/raft/index.ts'
-import type { SpaceLevel } from '../../src/node/writes/space-guard.ts'
+import { SpaceGuard, type SpaceLevel } from '../../src/node/writes/space-guard.ts'
 import { AutomaticTransfer, memberWithSpace } from '../../src/node/cluster/automatic-transfer.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
@@ -24,6 +24,14 @@ const free = (bytes: number, ...names: string[]): void => {
   for (const name of names) cluster.disk(name).freeBytes = bytes
 }
 const allNames = (): string[] => [...cluster.nodes.keys()]
+
+it('logs once that the free space cannot be read', async () => {
+  const errors: string[] = []
+  const disk = { freeBytes: () => Promise.reject(new Error('ENOENT')) }
+  const guard = new SpaceGuard(disk, new VirtualClock(), 1_000, { error: (_, message) => errors.push(message) })
+  for (let checks = 0; checks < 3; checks++) await guard.start(() => {})
+  expect(errors).toEqual(['failed to read the free disk space'])
+})
 
 describe('a leader that is low on disk space', () => {
   it.each([LOW, CRITICAL])(

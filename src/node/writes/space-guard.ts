@@ -26,6 +26,7 @@ export class SpaceGuard {
   readonly #reserveBytes: number
   readonly #log: Logger
   #freeBytes: number | undefined
+  #isFailing = false
   #level: SpaceLevel = 'enough'
   #sinceMs = -Infinity
   #timer: Timer | undefined
@@ -68,6 +69,7 @@ export class SpaceGuard {
     try {
       const freeBytes = await this.#disk.freeBytes()
       this.#freeBytes = freeBytes
+      this.#isFailing = false
       const level =
         freeBytes >= this.#reserveBytes ? 'enough' : freeBytes >= this.#reserveBytes / 2 ? 'low' : 'critical'
       if (level === this.#level) return
@@ -78,7 +80,8 @@ export class SpaceGuard {
       else this.#log.warn(report, LEVEL_WARNINGS[level])
       onChange(level)
     } catch (error) {
-      this.#log.error({ error: String(error) }, 'failed to read the free disk space')
+      if (!this.#isFailing) this.#log.error({ error: String(error) }, 'failed to read the free disk space')
+      this.#isFailing = true
     }
   }
 }
