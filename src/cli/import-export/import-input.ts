@@ -5,6 +5,7 @@ import { InputError, type EntryReader, type ImportedEntry, type InputEnd } from 
 import { FlatReader } from './import-flat.ts'
 import { membersOf } from './import-json.ts'
 import { ENTRY_MEMBERS, JsonLinesReader } from './import-lines.ts'
+import { firstStatement, otherFormatOf, SUPPORTED_FORMATS } from './import-other-formats.ts'
 
 /** The number of bytes inspected to detect the format. It allows for whitespace added by an editor. */
 const SNIFF_BYTES_MAX = 4_096
@@ -73,6 +74,13 @@ const ETCD_MARK = /^(?:"header"\{|"kvs"\[)$/
 function readerOf(head: string, mustDecide: boolean): EntryReader | undefined {
   const first = head.trimStart()[0]
   if (first === undefined) return undefined
+  // An array of entries continues with an object or ends, unlike the heading of a section.
+  if (first !== '{' && !/^\s*\[\s*[{\]]/.test(head)) {
+    const statement = firstStatement(head, mustDecide)
+    if (statement === undefined && !mustDecide) return undefined
+    const format = otherFormatOf(statement ?? '')
+    if (format !== undefined) throw new InputError(`this looks like ${format}, but ${SUPPORTED_FORMATS}`)
+  }
   if (first === '[') return new ArrayReader()
   if (first !== '{') return new JsonLinesReader()
   const members = membersOf(head)

@@ -9,6 +9,7 @@ import { asBuffer } from '../../lib/bytes.ts'
 import { LineSplitter } from '../../lib/lines.ts'
 import { InputError, type EntryReader, type ImportedEntry, type InputEnd } from './import-entry.ts'
 import { findDuplicateMember, duplicateText, syntaxErrorOffset, membersOf } from './import-json.ts'
+import { SUPPORTED_FORMATS } from './import-other-formats.ts'
 
 /** The limit allows for the largest key and value with every byte escaped as \u0000, plus the other fields. */
 const LINE_BYTES_MAX = 8 * WIRE_LIMITS.valueBytesMax
@@ -102,7 +103,8 @@ export class JsonLinesReader implements EntryReader {
     } catch {
       const bytes = Buffer.from(line)
       const column = bytes.subarray(0, syntaxErrorOffset(bytes)).toString('utf8').length + 1
-      throw new InputError(`line ${this.#line}, column ${column}: invalid JSON`)
+      const formats = this.#isEmpty && !line.trimStart().startsWith('{') ? `; ${SUPPORTED_FORMATS}` : ''
+      throw new InputError(`line ${this.#line}, column ${column}: invalid JSON${formats}`)
     }
     if (!isObject(document)) throw this.#lineError('expected a JSON object')
     const duplicate = findDuplicateMember(line, Object.keys(document).length)
