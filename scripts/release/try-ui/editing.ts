@@ -27,11 +27,28 @@ export const EDITING: Steps = {
   async 'compares earlier values and reverts to one, with a note'(session) {
     await session.button('History').click()
     await session.page.getByLabel('Note').fill('as it was')
-    await session.button('Revert to this value').click()
+    await session.page.getByRole('button', { name: /^Revert to r\d+$/ }).click()
+    await session.page.getByRole('dialog').getByRole('button', { name: 'Revert' }).click()
     await session.hasValue('values/json', ODD_JSON)
     await session.sees(/^changed .* by web page$/)
     await session.button('History').click()
     await session.page.getByRole('option', { name: 'as it was' }).waitFor()
+  },
+
+  async 'reverts to the selected value, after a confirmation'(session) {
+    const { client, page } = session
+    await client.put('selected', 'first')
+    const { revision } = await client.put('selected', 'second')
+    for (const value of ['third', 'fourth']) await client.put('selected', value)
+    await session.open('#/keys/?key=selected')
+    await session.button('History').click()
+    await page.getByRole('option', { name: 'second' }).click()
+    await session.button(`Revert to r${revision}`).click()
+    await session.button('Cancel').click()
+    assert.equal(await session.value('selected'), 'fourth')
+    await session.button(`Revert to r${revision}`).click()
+    await page.getByRole('dialog').getByRole('button', { name: 'Revert' }).click()
+    await session.hasValue('selected', 'second')
   },
 
   async 'shows the history of a folder, and reverts it except for one key'(session) {

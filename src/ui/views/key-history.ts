@@ -4,11 +4,11 @@ import { messageOf } from '../../lib/errors.ts'
 import { Editor } from '../components/editor.ts'
 import { html } from '../components/html.ts'
 import { List } from '../components/list.ts'
-import { notify } from '../components/notifications.ts'
+import { confirmAction, notify } from '../components/notifications.ts'
 import { decodeText } from '../model/bytes.ts'
 import { comparable } from '../model/json-text.ts'
 import { languageOf } from '../model/language.ts'
-import type { UiKey } from '../model/key-names.ts'
+import { labelOf, type UiKey } from '../model/key-names.ts'
 import type { TimelineChange } from '../model/history.ts'
 import { shortSize } from '../model/format.ts'
 import { readKey, saveKey, type LoadedKey } from '../api-client/keys.ts'
@@ -26,10 +26,10 @@ export function KeyHistory({ name, entry, onReverted }: Props) {
   const { changes, isLoading, failure, loadMore } = useHistory({ name, isKey: true }, now)
   const [revision, choose] = useState<number>()
   useEffect(() => choose(undefined), [now])
-  // As in the history of a folder, selecting a change shows the state before it.
-  const chosen = changes.find((change) => change.revision === revision) ?? changes[0]
-  // Retained versions can have gaps. Use the next older row, so that the version before a gap remains reachable.
-  const previous = chosen && (changes[changes.indexOf(chosen) + 1]?.revision ?? chosen.revision - 1)
+  const chosen =
+    changes.find((change) => change.revision === revision) ??
+    changes.find((change) => !change.isDeletion && change.revision !== now) ??
+    changes[0]
   return html`
     <${UpgradeNotice} />
     <div class="history">
@@ -58,9 +58,9 @@ export function KeyHistory({ name, entry, onReverted }: Props) {
         />
       </div>
       ${
-        previous === undefined
+        chosen === undefined
           ? html`<p class="empty">${isLoading ? '' : 'There is no earlier value to compare with.'}</p>`
-          : html`<${Comparison} name=${name} entry=${entry} revision=${previous} onReverted=${onReverted} />`
+          : html`<${Comparison} name=${name} entry=${entry} revision=${chosen.revision} onReverted=${onReverted} />`
       }
     </div>
   `
@@ -90,9 +90,13 @@ function Comparison({ name, entry, revision, onReverted }: ComparisonProps) {
   const read = useValueAt(name, revision)
   if (read === undefined) return html`<p class="empty">Loading …</p>`
   const { earlier, failure } = read
-  if (earlier === undefined) return html`<p class="empty">${failure || 'The key did not exist before this change.'}</p>`
+  if (earlier === undefined)
+    return html`<p class="empty">${failure || 'This change deleted the key. Select a value to revert to.'}</p>`
+  const action = `Revert to r${earlier.revision}`
   const revert = async (note: string): Promise<void> => {
     const { value, contentType } = earlier
+    const text = `The key ${labelOf(name)} gets the selected value, which it had at revision ${earlier.revision}.`
+    if (!(await confirmAction({ title: `${action}?`, text, action }))) return
     try {
       await saveKey(name, { value, contentType, replaces: entry?.revision ?? 0, note }, () => {})
       notify(`Reverted to the value of r${earlier.revision}`)
@@ -107,9 +111,9 @@ function Comparison({ name, entry, revision, onReverted }: ComparisonProps) {
     <div class="comparison">
       <div class="strip">
         <span
-          >${isNow ? 'This is the current value.' : entry === undefined ? 'The key is currently deleted.' : `Current value → value before this change (r${earlier.revision})`}</span
+          >${isNow ? 'This is the current value.' : entry === undefined ? 'The key is currently deleted.' : `Current value → selected value (r${earlier.revision})`}</span
         >
-        ${!isNow && html`<${RevertForm} text="Revert to this value" onRevert=${revert} />`}
+        ${!isNow && html`<${RevertForm} text=${action} onRevert=${revert} />`}
       </div>
       <${Texts}
         name=${name}
