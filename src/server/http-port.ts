@@ -50,6 +50,7 @@ function metricsOf(
           node: await node.stats(),
           requests: meter.counts,
           rejections: meter.rejections,
+          batchItems: meter.batchItems,
           backup: scheduler && backup && { ...scheduler.reached, everyMs: backup.everyMs },
           certificates: certificates?.expiries ?? [],
           cacheBytesMax,

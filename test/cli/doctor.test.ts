@@ -375,6 +375,13 @@ const busyNode = (cpuSeconds, syncs) => ({
 })
 const rowAfter = (before, now) => rowOf(now, countsOf(before, 0), countsOf(now, 2_000))
 
+it('top counts the items of batches, or the batches of an older node', () => {
+  const batches = 'quorate_http_requests_total{route="/v1/batch",method="POST",code="OK"} 2'
+  const items = 'quorate_batch_items_total{access="read"} 30\nquorate_batch_items_total{access="write"} 7'
+  expect(countsOf({ samples: new MetricSamples(`${batches}\n${items}`) }, 0)).toMatchObject({ reads: 30, writes: 7 })
+  expect(countsOf({ samples: new MetricSamples(batches) }, 0)).toMatchObject({ reads: 0, writes: 2 })
+})
+
 it('top shows no rates for a node that has just restarted', () => {
   expect(rowAfter(busyNode(100, 50), busyNode(101, 51)).slice(5, 7)).toEqual(['0.0 ms', '50 %'])
   expect(rowAfter(busyNode(100, 50), busyNode(1, 5)).slice(5, 7)).toEqual([null, null])

@@ -49,6 +49,11 @@ const reading = (at, revision, metrics) => ({
   },
 })
 
+const scrape = (count) =>
+  parseMetrics(`quorate_http_requests_total{method="POST",route="/v1/batch"} ${count}
+quorate_batch_items_total{access="read"} ${10 * count}
+quorate_batch_items_total{access="write"} ${4 * count}`)
+
 describe('a chart', () => {
   it('has one line per name, with gaps for missing data', () => {
     const shown = Object.fromEntries(
@@ -69,7 +74,7 @@ describe('a chart', () => {
         [12, 14],
       ],
     })
-    expect(shown['Requests to this node']).toBeUndefined()
+    expect(shown['Calls to this node']).toBeUndefined()
   })
 
   it('of metrics starts with the first available data', () => {
@@ -79,13 +84,16 @@ describe('a chart', () => {
     )
     const series = seriesOf(CHARTS[1], [reading(10, 5), reading(12, 5, requests), reading(14, 5, more)])
     expect(series).toEqual({
-      names: ['reads', 'writes', 'batches'],
+      names: ['reads', 'writes'],
       data: [
         [12, 14],
         [null, 2],
         [null, 0.5],
-        [null, 0],
       ],
     })
+  })
+
+  it('of calls counts the items of batches instead of the batches', () => {
+    expect(seriesOf(CHARTS[1], [reading(10, 5, scrape(1)), reading(12, 5, scrape(3))]).data).toEqual([[12], [10], [4]])
   })
 })

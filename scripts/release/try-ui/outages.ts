@@ -1,5 +1,6 @@
 // Steps that inspect the cluster while members fail.
 import assert from 'node:assert/strict'
+import { Client } from '../../../src/client/index.ts'
 import { until } from '../../../test/support/real-cluster.ts'
 import type { Steps } from './session.ts'
 
@@ -40,6 +41,12 @@ export const OUTAGES: Steps = {
     await session.sees(/^worker/)
     await session.open('#/figures/')
     await session.page.locator('figure canvas').nth(3).waitFor()
+    await using client = new Client({ endpoints: session.cluster.node('n1').url, followAdvertised: false })
+    const legend = session.page.locator('figcaption', { hasText: 'Calls to this node' })
+    await until('the rates include the calls in batches', async () => {
+      await Promise.all(Array.from({ length: 100 }, () => [client.get('rate'), client.delete('rate')]).flat())
+      return /reads\s*[1-9][\d,]+\/s\s*writes\s*[1-9][\d,]+\/s/.test((await legend.textContent()) ?? '')
+    })
   },
 
   async 'works without a quorum, and says so'(session) {

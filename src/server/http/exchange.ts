@@ -65,6 +65,7 @@ export interface RequestRecorder {
   timing: RequestTiming | undefined
   /** Counts a rejection by `limit`, if there is one. A batch or a stream can have several. */
   countRejection(limit: LimitName | undefined): void
+  countBatchItem(access: 'read' | 'write'): void
   /** Counts a POST request as a read. Call it at most once. */
   markAsRead(): void
   /** Restarts the timer once the body is complete, so that upload time is not measured. */

@@ -4,7 +4,7 @@ import type { Histogram } from '../../lib/histogram.ts'
 import { RECENT_MINUTES } from '../../lib/recent-values.ts'
 import { LIMIT_NAMES } from '../../api/overload.ts'
 import type { NodeStats } from '../../node/metrics.ts'
-import type { RejectionCounts, RouteCounts } from '../http/responses/request-meter.ts'
+import type { BatchItemCounts, RejectionCounts, RouteCounts } from '../http/responses/request-meter.ts'
 
 /**
  * Progress of scheduled backups. Timestamps are in Unix milliseconds, and undefined until this node knows of a backup.
@@ -33,6 +33,7 @@ export interface MetricsInput {
   readonly node: NodeStats
   readonly requests: readonly RouteCounts[]
   readonly rejections: RejectionCounts
+  readonly batchItems: BatchItemCounts
   /** Undefined if scheduled backups are not configured. */
   readonly backup: BackupMetrics | undefined
   readonly certificates: readonly CertificateMetrics[]
@@ -263,6 +264,12 @@ export const COUNTERS: readonly MetricDefinition<number>[] = [
           { route, method, ...(isRead && { access: 'read' }), code },
         ]),
       ),
+  },
+  {
+    name: 'quorate_batch_items_total',
+    help: 'Completed items of requests to /v1/batch, in which the TypeScript client combines its calls. Every command counts as a write.',
+    labels: ['access'],
+    read: ({ batchItems }) => by('access', batchItems),
   },
   {
     name: 'quorate_rejections_total',

@@ -25,7 +25,7 @@ interface ChartSpec {
 
 type Labels = Readonly<Record<string, string>>
 
-/** The TypeScript client combines reads and writes in batches, so batches are charted separately. */
+/** The TypeScript client combines reads and writes in batches. Latency is known only for a whole batch. */
 const isBatch = ({ route }: Labels): boolean => route === '/v1/batch'
 const isSafe = ({ method = '', access }: Labels): boolean => /^(?:GET|HEAD)$/.test(method) || access === 'read'
 const isRead = (labels: Labels): boolean =>
@@ -41,6 +41,13 @@ const fromMetrics =
     return lines.length === 0 ? undefined : lines
   }
 
+/** The rate of single requests, plus that of the matching items of batches. */
+function callRate(span: Parameters<typeof rate>[0], isSingle: typeof isRead, access: 'read' | 'write'): number | null {
+  const single = rate(span, 'quorate_http_requests_total', isSingle)
+  const batched = rate(span, 'quorate_batch_items_total', (labels) => labels['access'] === access)
+  return single === null ? null : single + (batched ?? 0)
+}
+
 const DURATION = 'quorate_http_request_duration_seconds'
 const STAGE = 'quorate_write_stage_seconds'
 
@@ -53,12 +60,11 @@ export const CHARTS: readonly ChartSpec[] = [
     ],
   },
   {
-    title: 'Requests to this node',
+    title: 'Calls to this node',
     unit: 'per second',
     take: fromMetrics((span) => [
-      ['reads', rate(span, 'quorate_http_requests_total', isRead)],
-      ['writes', rate(span, 'quorate_http_requests_total', isWrite)],
-      ['batches', rate(span, 'quorate_http_requests_total', isBatch)],
+      ['reads', callRate(span, isRead, 'read')],
+      ['writes', callRate(span, isWrite, 'write')],
     ]),
   },
   {

@@ -110,7 +110,12 @@ function execute(
     request.record.timing = timing
     const failure = results.find(({ kind }) => kind === 'error')
     if (failure?.kind === 'error') request.record.code = failure.code
-    for (const item of results) request.record.countRejection(limitOfItem(item))
+    for (let at = 0; at < results.length; at++) {
+      const result = results[at]!
+      request.record.countRejection(limitOfItem(result))
+      // The client sends an omitted read again.
+      if (result.kind !== 'left-out') request.record.countBatchItem(items[at]!.op === 'read' ? 'read' : 'write')
+    }
     const sent =
       failure === undefined || request.headers.accept === BATCH_WITH_LIMITS ? results : results.map(withoutLimit)
     responder.guarded(request, reply, () => sendResults(responder, request, reply, sent, revision, headersOf(results)))

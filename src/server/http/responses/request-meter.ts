@@ -27,6 +27,9 @@ export interface RouteCounts {
 /** The rejections that clients have received, by limit. `lastAtMs` comes from `performance.now()`. */
 export type RejectionCounts = Map<LimitName, { readonly count: number; readonly lastAtMs: number }>
 
+/** The reads and commands of all batches. */
+export type BatchItemCounts = Record<'read' | 'write', number>
+
 /** A completed request, as reported to the observer. */
 export interface CompletedRequest {
   readonly route: string
@@ -64,6 +67,7 @@ export class RequestMeter {
   /** Counters for every route and method requested so far. */
   readonly counts: RouteCounts[] = []
   readonly rejections: RejectionCounts = new Map()
+  readonly batchItems: BatchItemCounts = { read: 0, write: 0 }
   readonly #byRoute = new Map<string, Map<string, RouteCounts>>()
 
   constructor(observer: RequestObserver = NO_OBSERVER) {
@@ -132,6 +136,10 @@ export class RequestRecord implements RequestRecorder {
 
   countRejection(limit: LimitName | undefined): void {
     if (limit !== undefined) this.#meter.countRejection(limit)
+  }
+
+  countBatchItem(access: keyof BatchItemCounts): void {
+    this.#meter.batchItems[access]++
   }
 
   markAsRead(): void {
