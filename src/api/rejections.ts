@@ -136,3 +136,10 @@ export function errorOfRejection(reason: RejectionReason): QuorateError {
   const { code, detail, limit } = REJECTIONS[reason]
   return limit === undefined ? new QuorateError(code, detail) : overloaded(limit)
 }
+
+/** Like the detail of `locked`, but names the lock and, if it is known, the owner of its holder. */
+export function lockedDetail(kind: 'lock' | 'election', name: string, owner: string | undefined): string {
+  const holder = owner === undefined || owner === '' ? 'another client' : JSON.stringify(owner)
+  const held = `The ${kind} ${JSON.stringify(name)} is ${kind === 'lock' ? 'held' : 'led'} by ${holder}`
+  return `${held}, and did not become free within the wait time.`
+}

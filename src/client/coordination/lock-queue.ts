@@ -4,20 +4,21 @@ import { WAIT_WHILE_RENEWED_MS, type LockCommand, type LockKind } from '../../ap
 import type { CommandResult } from '../../api/command-results.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { EMPTY_BYTES } from '../../lib/bytes.ts'
-import { isObject, isCount } from '../../lib/objects.ts'
+import { isObject, isCount, type JsonObject } from '../../lib/objects.ts'
 import type { SequenceTicket } from '../sessions/session-writer.ts'
 import { commandRequest, type ClientCore } from '../core.ts'
 import { awaitSharedAttempt, sendOnce } from '../connection/attempts.ts'
 import { pause } from '../connection/pause.ts'
 import { readRequest, type ClientRequest } from '../connection/requests.ts'
 import { successfulJson } from '../connection/responses.ts'
-import { attemptFailureOf, type Supervisor } from '../connection/supervisor.ts'
+import { attemptFailureOf, hasCode, type Supervisor } from '../connection/supervisor.ts'
 import type { TransportResponse } from '../connection/transport.ts'
 import { argumentError, ClientError } from '../errors/client-error.ts'
 import { keyString, keyText, nameTarget, type Key } from '../entries/keys.ts'
-import type { RecoveryOptions } from '../options/options.ts'
+import type { CallOptions, RecoveryOptions } from '../options/options.ts'
 import { randomId } from '../sessions/random-id.ts'
-import { isRejection, rejectionError, unexpectedResultError } from '../errors/result-errors.ts'
+import { lockedDetail, REJECTIONS } from '../../api/rejections.ts'
+import { asClause, isRejection, rejectionError, unexpectedResultError } from '../errors/result-errors.ts'
 import type { Lease } from './lease.ts'
 import { outlastsSilence, waitInQueue, type QueueProtocol, type WaiterEntry } from './waiter.ts'
 
@@ -37,7 +38,7 @@ export interface LockOptions extends RecoveryOptions {
   readonly owner?: string | undefined
   /**
    * Timeout for each request in milliseconds (1 to 60,000). It does not limit the wait: during an outage, the call
-   * retries for `waitMs` plus this time. Default: the client's `timeoutMs`.
+   * retries for `waitMs` plus this time. Default: the client's `timeoutMs`, whose own default can grow to 30 s.
    */
   readonly timeoutMs?: number | undefined
   /** Aborts the wait, which rejects with ABORTED within a second. It does not release an acquired lock. */
@@ -45,6 +46,8 @@ export interface LockOptions extends RecoveryOptions {
 }
 
 const OWNER_BYTES_MAX = 200
+/** The longest that LOCKED is delayed to name the holder. */
+const HOLDER_MS_MAX = 1_000
 
 const POLL = {
   /** The length of one long poll. It bounds the time to notice a silent node, and trips no proxy's timeout. */
@@ -74,11 +77,44 @@ export async function acquire(core: ClientCore, queue: LockIdentity, options: Qu
   const untilMs = core.context.clock.now() + (options.waitMs ?? WIRE_LIMITS.waitMsMax)
   const deadline = core.context.pace.deadline(options.timeoutMs, untilMs)
   const protocol = new LockProtocol(core, queue, options, untilMs)
-  const { turn, lease } = await waitInQueue(core, protocol, { ...options, deadline }).finally(() =>
-    protocol.releaseTicket(undefined),
+  try {
+    const { turn, lease } = await waitInQueue(core, protocol, { ...options, deadline }).finally(() =>
+      protocol.releaseTicket(undefined),
+    )
+    core.releases.setToken(lease, turn)
+    return { token: turn, lease }
+  } catch (error) {
+    if (!hasCode(error, 'LOCKED')) throw error
+    const timeoutMs = Math.floor(Math.min(HOLDER_MS_MAX, deadline.leftMs))
+    // An unknown outcome means that the cluster has stopped responding.
+    const canRead = error.outcome === 'not-applied' && timeoutMs > 0
+    const owner = canRead ? await readOwner(core, queue, { timeoutMs, signal: options.signal }) : undefined
+    throw withHolder(core, error, queue, owner)
+  }
+}
+
+/** Resolves with undefined if the lock has been released meanwhile, or cannot be read. */
+async function readOwner(core: ClientCore, queue: LockIdentity, options: CallOptions): Promise<string | undefined> {
+  // The holder only improves the message, so a failure to read it must not replace LOCKED.
+  const head = await core.run(readRequest('lock', pathOf(queue), headOf), options).catch(() => undefined)
+  return typeof head?.['owner'] === 'string' ? head['owner'] : undefined
+}
+
+function headOf(response: TransportResponse): JsonObject | undefined {
+  const { holder, leader } = successfulJson(response)
+  const head = holder ?? leader
+  return isObject(head) ? head : undefined
+}
+
+function withHolder(core: ClientCore, error: ClientError, { kind, name }: LockIdentity, owner?: string): ClientError {
+  const { code, outcome, retryable, status, details, attempts } = error
+  const isOwn = kind === 'lock' && owner?.startsWith(`${core.context.processName}/`) === true
+  const hint = isOwn ? '; the holder is this process, and locks are not reentrant' : ''
+  const message = error.message.replace(
+    asClause(REJECTIONS.locked.detail),
+    () => asClause(lockedDetail(kind, keyText(name), owner)) + hint,
   )
-  core.releases.setToken(lease, turn)
-  return { token: turn, lease }
+  return new ClientError(code, message, { outcome, retryable, status, details, attempts })
 }
 
 const codeOf = (error: unknown): string | undefined =>
@@ -224,9 +260,8 @@ class LockProtocol implements QueueProtocol<number> {
   #pollRequest(lease: string, query: readonly string[]): ClientRequest<number | undefined> {
     const parse = (response: TransportResponse): number | undefined => {
       if (response.status === 204) return undefined
-      const { holder, leader } = successfulJson(response)
-      const head = holder ?? leader
-      return isObject(head) && head['lease'] === lease && isCount(head['token']) ? head['token'] : undefined
+      const head = headOf(response)
+      return head?.['lease'] === lease && isCount(head['token']) ? head['token'] : undefined
     }
     return readRequest(this.name, this.#path, parse, { query })
   }

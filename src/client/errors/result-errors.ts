@@ -20,7 +20,8 @@ export const isRejection = (result: CommandResult | undefined, reason: Rejection
   result?.kind === 'refused' && result.reason === reason
 
 /** Lowercases a sentence and drops its period, so that it can follow a colon. */
-const asClause = (sentence: string): string => sentence.charAt(0).toLowerCase() + sentence.slice(1).replace(/\.$/, '')
+export const asClause = (sentence: string): string =>
+  sentence.charAt(0).toLowerCase() + sentence.slice(1).replace(/\.$/, '')
 
 export function preconditionError(name: string, currentRevision: number, attempts: number): ClientError {
   const found = currentRevision === 0 ? 'the key does not exist' : `the key is at revision ${currentRevision}`

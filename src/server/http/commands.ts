@@ -74,13 +74,15 @@ export function handleOutcome(
   reply: HttpReply,
   outcome: CommandResult | QuorateError,
   onResult: ResultHandler,
+  onRejection?: (result: Extract<CommandResult, { kind: 'refused' }>, extra: FlatHeaders) => void,
 ): void {
   responder.guarded(request, reply, () => {
     if (isQuorateError(outcome)) throw outcome
     const isReplayed = outcome.kind === 'replayed'
     const result = isReplayed ? outcome.result : outcome
     const extra = isReplayed ? REPLAYED : NONE
-    if (result.kind === 'refused') sendRejection(responder, reply, result, extra)
+    if (result.kind === 'refused' && onRejection !== undefined) onRejection(result, extra)
+    else if (result.kind === 'refused') sendRejection(responder, reply, result, extra)
     else if (result.kind === 'precondition-failed')
       sendPreconditionFailed(
         responder,

@@ -40,7 +40,10 @@ describe('a lock', () => {
     for (const result of [rejected, { ...held, isHeld: false }]) {
       fixture.node.script = () => result
       const response = await post(fixture, '/v1/locks/a', { ttl: 1, wait: 1 })
-      expect(expectInjectedProblem(response, 423, 'LOCKED').outcome).toBe('not-applied')
+      expect(expectInjectedProblem(response, 423, 'LOCKED')).toMatchObject({
+        outcome: 'not-applied',
+        detail: expect.stringMatching(/^The lock ".+" is held by /),
+      })
     }
     fixture.node.script = () => ({ kind: 'refused', revision: 3, reason: 'queue-full' })
     expectInjectedProblem(await post(fixture, '/v1/locks/a', { ttl: 1 }), 429, 'OVERLOADED')

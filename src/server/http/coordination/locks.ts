@@ -1,9 +1,10 @@
 // Lock and election routes. Both use the same mechanism to acquire, read and release; an election also carries a value.
 import type { LockKind } from '../../../api/commands.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
-import { EMPTY_BYTES } from '../../../lib/bytes.ts'
+import { lockedDetail } from '../../../api/rejections.ts'
+import { EMPTY_BYTES, keyToBytes } from '../../../lib/bytes.ts'
 import type { CoordinationView, LockSummary } from '../../../node/facade.ts'
-import { handleOutcome, unexpected, submit } from '../commands.ts'
+import { handleOutcome, unexpected, submit, type ResultHandler } from '../commands.ts'
 import type { EndpointCall } from '../context.ts'
 import { endpoint, jsonBody, type HttpEndpoint } from '../endpoint.ts'
 import { EVENT_STREAM, NDJSON } from '../parsing/accept.ts'
@@ -15,10 +16,16 @@ import { inspect, PAGED_READ, pageSizeOf } from './inspection.ts'
 import { observeElection } from './observe.ts'
 import { dedupOf } from '../parsing/idempotency.ts'
 import { flag, timeoutMs, token, type QueryParameters } from '../parsing/query.ts'
-import { readOptions } from '../parsing/read-options.ts'
-import { rejectionProblem } from '../responses/rejections.ts'
+import { DEFAULT_READ, readOptions } from '../parsing/read-options.ts'
+import type { FlatHeaders } from '../exchange.ts'
+import { problem } from '../responses/problems.ts'
+import { sendRejection } from '../responses/rejections.ts'
+import { isQuorateError } from '../responses/responder.ts'
 import { allowIdle, EVENT_STREAM_HEADERS } from '../connections/streams.ts'
 import { turnPollEndpoint } from './turn-poll.ts'
+
+/** The longest that LOCKED is delayed to name the holder. */
+const HOLDER_MS_MAX = 1_000
 
 const TOKEN = { ...param.integer('The fencing token returned by POST'), check: token }
 
@@ -159,13 +166,31 @@ function acquire(call: EndpointCall, kind: LockKind, body: QueueRequest): void {
   let waiting: { abandon(): void } | undefined
   waiting = responder.nodeFor(request).acquire(command, timeoutMs(query), (outcome) => {
     connection.removeListener('close', abandon)
-    handleOutcome(responder, request, reply, outcome, (result, extra) => {
+    const onResult: ResultHandler = (result, extra) => {
       if (result.kind !== 'lock') throw unexpected(result, command.op)
       if (result.isHeld)
         responder.json(reply, 200, { token: result.token, lease: result.lease }, result.revision, extra)
-      else responder.problem(reply, rejectionProblem('locked'), result.revision, extra)
+      else sendLocked(call, kind, result.revision, extra)
+    }
+    handleOutcome(responder, request, reply, outcome, onResult, (result, extra) => {
+      if (result.reason === 'locked') sendLocked(call, kind, result.revision, extra)
+      else sendRejection(responder, reply, result, extra)
     })
   })
+}
+
+/** Reads the holder with the caller's permissions. If that fails, the error names only the lock. */
+function sendLocked(call: EndpointCall, kind: LockKind, revision: number, extra: FlatHeaders): void {
+  const { responder, request, reply, subject: name, query } = call
+  const options = { ...DEFAULT_READ, timeoutMs: Math.min(HOLDER_MS_MAX, timeoutMs(query)) }
+  const ownerIn = (view: CoordinationView): string | undefined => view.lock(kind, name).holder?.owner
+  responder.nodeFor(request).inspect(options, ownerIn, (outcome) =>
+    responder.guarded(request, reply, () => {
+      const owner = isQuorateError(outcome) ? undefined : outcome.found
+      const detail = lockedDetail(kind, keyToBytes(name).toString(), owner)
+      responder.problem(reply, problem('LOCKED', detail), Math.max(revision, responder.node.nodeInfo().revision), extra)
+    }),
+  )
 }
 
 /** The cursor is the fencing token of the last holder listed. Each page reflects the state at the time it is read. */
