@@ -393,7 +393,7 @@ const CANCELLED = new Error('the request was cancelled')
 function joined(chunks: readonly Uint8Array[]): Uint8Array {
   let size = 0
   for (const chunk of chunks) size += chunk.length
-  const result = new Uint8Array(size)
+  const result = Buffer.allocUnsafeSlow(size)
   let at = 0
   for (const chunk of chunks) {
     result.set(chunk, at)
