@@ -69,14 +69,20 @@ import type {
   ScanOptions,
   StoreOptions,
 } from './options/options.ts'
+import { checkScope } from './options/scope-check.ts'
 import { Counter } from './keys/counter.ts'
 import { ReadWriteLock } from './coordination/read-write-lock.ts'
-import { Registration, type RegistrationOptions } from './coordination/registration.ts'
+import {
+  KeptRegistration,
+  type Registration,
+  type RegistrationOptions,
+  type UpdatableRegistration,
+} from './coordination/registration.ts'
 import { Semaphore } from './coordination/semaphore.ts'
 import { type Defaults, Settings, type SettingsOptions } from './settings/settings.ts'
 import type { AddResult, DeleteRangeResult } from './keys/results.ts'
 import { Scan } from './keys/scan.ts'
-import { runTransaction, type Transaction, type TransactionOptions } from './transactions/transaction.ts'
+import { runOptimisticTransaction, type Transaction, type TransactionOptions } from './transactions/transaction.ts'
 import { op } from './transactions/txn-steps.ts'
 import { Txn } from './transactions/txn.ts'
 import { Watcher, type WatchOptions } from './watches/watch.ts'
@@ -86,6 +92,9 @@ import type { SchemaOutput, StandardSchema } from './options/schema.ts'
 import { ConnectionEvents, type ClientEvents, type ClientListener } from './cluster/connection-events.ts'
 import { isBranded } from '../lib/brand.ts'
 import { withoutUndefined } from '../lib/objects.ts'
+
+/** An undefined argument stands for a prefix that is missing, unlike an omitted one. */
+const absentRange = ({ length }: IArguments): RangeOptions => (length === 0 ? {} : { prefix: undefined })
 
 /** The clients of a sharded store. */
 export type Shards = ShardSet<Client>
@@ -253,7 +262,10 @@ export class Client {
    * applies to each. Throws COMPACTED if that revision is compacted meanwhile. Options in `overrides` take precedence.
    */
   list(options?: ListOptions, overrides?: ListOptions): AsyncGenerator<Entry, void, undefined>
-  list(range: Key | ListOptions = {}, others: ListOptions = {}): AsyncGenerator<Entry, void, undefined> {
+  list(
+    range: Key | ListOptions = absentRange(arguments),
+    others: ListOptions = {},
+  ): AsyncGenerator<Entry, void, undefined> {
     return listEntries(this.#core, rangeArguments('list', range, others))
   }
 
@@ -268,6 +280,7 @@ export class Client {
   /** Reads one page of a range. Pass the returned `cursor` to read the next page. */
   async page(options: PageOptions = {}): Promise<Page> {
     checkOptions(options, ALLOWED.page)
+    checkScope(options)
     return this.#core.run(pageRequest(options), options)
   }
 
@@ -275,7 +288,10 @@ export class Client {
   count(range?: Key | CountOptions, options?: Omit<CountOptions, keyof RangeOptions>): Promise<number>
   /** Without a range, it counts all keys. */
   count(options?: CountOptions): Promise<number>
-  async count(range: Key | CountOptions = {}, options: CountOptions | number = {}): Promise<number> {
+  async count(
+    range: Key | CountOptions = absentRange(arguments),
+    options: CountOptions | number = {},
+  ): Promise<number> {
     // As a callback of `Array.map`, the method receives an index.
     const merged = rangeArguments('count', range, typeof options === 'number' ? {} : options)
     return this.#core.run(countRequest(merged), merged)
@@ -344,7 +360,7 @@ export class Client {
     body: (transaction: Transaction) => Promise<T> | T,
     options: TransactionOptions = {},
   ): Promise<T> {
-    return runTransaction(this.#core, body, options)
+    return runOptimisticTransaction(this.#core, body, options)
   }
 
   // Watches and settings
@@ -385,10 +401,26 @@ export class Client {
    * Writes a key with a lease, and keeps it in the store until the registration is closed or the process dies. Give
    * each process its own key. It is written again if it expires or is deleted, but not while another write replaces it.
    * If several processes register one key, the last to start has it, and once it is gone, the first to notice. The
-   * registration keeps the process alive.
+   * registration keeps the process alive. A process warning reports each time that a missing key is written again.
    */
+  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters
+  keepRegistered<R extends UpdatableRegistration = UpdatableRegistration>(
+    key: Key,
+    value: string | Uint8Array,
+    options?: RegistrationOptions,
+  ): R
+  /**
+   * Lets overrides and test doubles return a plain `Registration`. TypeScript ignores type parameters when it compares
+   * overloaded methods, and takes `ReturnType` from the last overload. Calls match the first one. @internal
+   */
+  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters
+  keepRegistered<R extends UpdatableRegistration = UpdatableRegistration>(
+    key: Key,
+    value: string | Uint8Array,
+    options?: RegistrationOptions,
+  ): R | Registration
   keepRegistered(key: Key, value: string | Uint8Array, options: RegistrationOptions = {}): Registration {
-    return new Registration(this.#core, key, value, options)
+    return new KeptRegistration(this.#core, key, value, options)
   }
 
   /** Lists all leases in the store, including those of other clients. */
@@ -415,7 +447,10 @@ export class Client {
     return writes.revokeLease(this.#core, checkLeaseId(id), options)
   }
 
-  /** Acquires a lock. Waiters are served in FIFO order. Rejects with LOCKED after `waitMs`. */
+  /**
+   * Acquires a lock. Waiters are served in FIFO order. Rejects with LOCKED after `waitMs`. Locks are not
+   * reentrant: a holder that acquires its lock again waits for itself.
+   */
   async lock(name: Key, options: LockOptions = {}): Promise<Lock> {
     checkOptions(options, ALLOWED.lock)
     keyString(name)

@@ -51,7 +51,7 @@ describe('ranges', () => {
     expect(next.entries.map(({ key }) => key)).toEqual(['c d', 'é'])
     expect(next.cursor).toBeUndefined()
     const [entry] = (await client.page({ prefix: 'a/', limit: 1, keysOnly: true })).entries
-    expect(entry).toMatchObject({ key: 'a/1', version: 1, value: new Uint8Array(0) })
+    expect(entry).toMatchObject({ key: 'a/1', version: 1, value: Buffer.alloc(0) })
     expect(await client.count({ prefix: 'a/' })).toBe(3)
     expect(await client.count()).toBe(6)
   })

@@ -1,69 +1,120 @@
 // A key that exists as long as its process runs. Each renewal reports whether the lease still has its key. If not, the
 // key is written again, unless another writer has taken it over.
-import type { Condition, PutCommand } from '../../api/commands.ts'
+//
+// Renewals and updates share one write at a time, which stores the latest value. After the first, each write is
+// conditional on the key's revision, so neither a late duplicate nor an update can replace a newer key.
+import type { PutCommand } from '../../api/commands.ts'
+import { deferred } from '../../lib/deferred.ts'
 import type { ClientCore } from '../core.ts'
+import { leaseRequest } from './lease-info.ts'
 import { discardLease, grant, newTerm, renew, renewWhenDue, whileHeld, type LeaseTerm } from './lease-renewal.ts'
 import { hasCode, retryAll, retryTransient, Supervisor, type ErrorPolicy } from '../connection/supervisor.ts'
-import { putCommand } from '../options/commands.ts'
-import { keyText, type Key } from '../entries/keys.ts'
+import { putCommand, valueBytes } from '../options/commands.ts'
+import { keyString, keyText, type Key } from '../entries/keys.ts'
+import { ClientError } from '../errors/client-error.ts'
+import { warn } from '../errors/warning.ts'
 import { ALLOWED, checkOptions } from '../options/option-checks.ts'
-import type { RecoveryOptions } from '../options/options.ts'
+import type { CallOptions, RecoveryOptions } from '../options/options.ts'
 
 export interface RegistrationOptions extends RecoveryOptions {
   /** How long the key outlives a process that has died, in milliseconds. Default: 15,000. */
   readonly ttlMs?: number | undefined
 }
 
-const REPLACED =
-  'was replaced by another writer, and is written again when that key is gone; give each process its own key'
-
-const IF_ABSENT: Condition = { kind: 'revision', revision: 0 }
-
 /** A registered key. It is deleted when the registration is closed, its `signal` is aborted or the client is closed. */
-export class Registration implements AsyncDisposable {
-  readonly #core: ClientCore
-  readonly #supervisor: Supervisor
-  readonly #subject: string
-  readonly #ended: Promise<void>
-  readonly #put: PutCommand
-  #term: LeaseTerm | undefined
-  #isGranted = false
-  /** `missing` includes a key whose write has failed, and may have been applied. */
-  #key: 'missing' | 'own' | 'replaced' = 'missing'
-
-  constructor(core: ClientCore, key: Key, value: string | Uint8Array, options: RegistrationOptions) {
-    checkOptions(options, ALLOWED.line)
-    this.#put = putCommand(key, value, {})
-    this.#core = core
-    this.#subject = `the registration of ${JSON.stringify(keyText(key))}`
-    const clock = whileHeld(core.context.clock)
-    const supervisor = new Supervisor(core, { ...options, name: 'keepRegistered', subject: this.#subject, clock })
-    this.#supervisor = supervisor
-    this.#ended = this.#run(supervisor.run(() => this.#attempt(options.ttlMs), this.#policy))
-    core.finishBeforeClosing(this.#ended)
-  }
-
+export interface Registration extends AsyncDisposable {
   /**
    * Resolves when the key has been written, however long the cluster is unavailable. Rejects if the first write fails
    * for another reason, such as a missing permission; the registration has then ended.
    */
-  get ready(): Promise<void> {
-    return this.#supervisor.ready
-  }
-
+  readonly ready: Promise<void>
   /**
    * Whether the last renewal succeeded and found the key. It can take 90% of the TTL to notice an outage. A key that
    * was deleted is written again at the next renewal, within a third of the TTL. After any write without the
    * registration's lease, this is false until that key is gone. Do not attach other keys to the lease, which would hide
    * its absence.
    */
+  readonly isRegistered: boolean
+  /**
+   * Deletes the key, unless it was replaced. During an outage, it reports a problem and resolves within `timeoutMs`.
+   */
+  close(): Promise<void>
+  [Symbol.asyncDispose](): Promise<void>
+}
+
+/** The result of `keepRegistered`. */
+export interface UpdatableRegistration extends Registration {
+  /**
+   * Changes the value, and resolves when the key has it or that of a later call. Writes the key again if it is missing.
+   * Rejects with PRECONDITION_FAILED if another writer has replaced the key, and like `put` during an outage. In both
+   * cases the registration keeps the value, and writes it as soon as a renewal finds that it can.
+   */
+  update(value: string | Uint8Array): Promise<void>
+}
+
+const REPLACED =
+  'was replaced by another writer, and is written again when that key is gone; give each process its own key, and change its value with update()'
+const RESTORED =
+  'was missing from the store and has been written again; its key was deleted, or it expired because the process was blocked or disconnected for longer than ttlMs'
+
+export class KeptRegistration implements UpdatableRegistration {
+  readonly #core: ClientCore
+  readonly #supervisor: Supervisor
+  readonly #subject: string
+  readonly #ttlMs: number | undefined
+  readonly #ended: Promise<void>
+  /** The latest value. */
+  #put: PutCommand
+  /** The number of updates so far, and the number of those that are known to be stored or superseded. */
+  #updates = 0
+  #storedUpdates = 0
+  #term: LeaseTerm | undefined
+  #isGranted = false
+  /** `missing` includes a key whose write has failed, and may have been applied. */
+  #key: 'missing' | 'own' | 'replaced' = 'missing'
+  /** The last known revision of the registration's own key. Undefined until a write has succeeded. */
+  #revision: number | undefined
+  #writing: Promise<void> | undefined
+  /** Ends the wait for the next renewal. */
+  #wake: (() => void) | undefined
+
+  constructor(core: ClientCore, key: Key, value: string | Uint8Array, options: RegistrationOptions) {
+    checkOptions(options, ALLOWED.line)
+    this.#put = putCommand(key, value, {})
+    this.#core = core
+    this.#ttlMs = options.ttlMs
+    this.#subject = `the registration of ${JSON.stringify(keyText(key))}`
+    const clock = whileHeld(core.context.clock)
+    const supervisor = new Supervisor(core, { ...options, name: 'keepRegistered', subject: this.#subject, clock })
+    this.#supervisor = supervisor
+    this.#ended = this.#run(supervisor.run(() => this.#attempt(), this.#policy))
+    core.finishBeforeClosing(this.#ended)
+  }
+
+  get ready(): Promise<void> {
+    return this.#supervisor.ready
+  }
+
   get isRegistered(): boolean {
     return this.#supervisor.state === 'live' && this.#key === 'own'
   }
 
-  /**
-   * Deletes the key, unless it was replaced. During an outage, it reports a problem and resolves within `timeoutMs`.
-   */
+  async update(value: string | Uint8Array): Promise<void> {
+    // The bytes are copied, because they may be written again long after the call.
+    this.#put = { ...this.#put, value: Buffer.from(valueBytes(value)) }
+    const update = ++this.#updates
+    while (this.#storedUpdates < update) {
+      await this.#write().catch((error: unknown) => {
+        if (!hasCode(error, 'LEASE_NOT_FOUND')) throw error
+        return this.#write()
+      })
+      if (this.#key === 'replaced' && this.#storedUpdates < update) {
+        const message = `update failed: ${this.#subject} ${REPLACED}`
+        throw new ClientError('PRECONDITION_FAILED', message, { outcome: 'not-applied', retryable: false })
+      }
+    }
+  }
+
   async close(): Promise<void> {
     this.#supervisor.close()
     await this.#ended
@@ -73,49 +124,116 @@ export class Registration implements AsyncDisposable {
     await this.close()
   }
 
-  async #attempt(ttlMs: number | undefined): Promise<never> {
-    const [core, supervisor] = [this.#core, this.#supervisor]
-    const term = (this.#term ??= newTerm(core, ttlMs))
+  async #attempt(): Promise<never> {
     for (;;) {
-      const { lapses } = term
-      let hasKey: boolean | undefined = false
-      if (this.#isGranted && supervisor.hasBeenLive) {
-        const renewing = this.#key === 'missing' ? renew : renewWhenDue
-        hasKey = (await renewing(core, supervisor, term)).hasKeys
-      } else {
-        await grant(core, term, supervisor.callOptions)
-        this.#isGranted = true
-      }
-      if (hasKey === true) this.#key = 'own'
-      // An older node does not report the key. After a lapse, the lease may exist without it.
-      else if (hasKey === false || this.#key !== 'own' || term.lapses !== lapses) await this.#write(term, hasKey)
-      supervisor.markLive()
+      if (this.#isGranted && this.#supervisor.hasBeenLive) await this.#renew(this.#term!)
+      else await this.#write()
+      this.#supervisor.markLive()
     }
+  }
+
+  async #renew(term: LeaseTerm): Promise<void> {
+    const { lapses } = term
+    const woken = deferred<void>()
+    this.#wake = woken.resolve
+    const renewing = (this.#key === 'missing' ? renew : renewWhenDue)(this.#core, this.#supervisor, term)
+    const renewal = await Promise.race([renewing, woken.promise]).catch((error: unknown) => this.#fail(term, error))
+    // An update has found that the lease is gone, and grants another one.
+    if (renewal === undefined || term !== this.#term) return this.#write()
+    // The write in progress finds out more recently than the renewal whether the key exists.
+    if (this.#writing !== undefined) return
+    const { hasKeys } = renewal
+    if (hasKeys === true && this.#key === 'missing') this.#markOwn(undefined)
+    // An older node does not report the key. After a lapse, the lease may exist without it.
+    else if (!(hasKeys ?? term.lapses === lapses)) this.#markMissing()
+    if (this.#key !== 'own') return this.#write()
+    // The caller of `update` has received the error of this write before. Renewals must not wait for its retries.
+    if (this.#storedUpdates < this.#updates) this.#write().catch(() => {})
+  }
+
+  /** Starts a write, or joins the one in progress. */
+  #write(): Promise<void> {
+    if (this.#supervisor.signal.aborted) return Promise.reject(this.#supervisor.cancellation())
+    const term = (this.#term ??= newTerm(this.#core, this.#ttlMs))
+    return (this.#writing ??= this.#grantAndPut(term)
+      .catch((error: unknown) => this.#fail(term, error))
+      .finally(() => (this.#writing = undefined)))
+  }
+
+  async #grantAndPut(term: LeaseTerm): Promise<void> {
+    if (this.#isGranted && this.#supervisor.hasBeenLive) return this.#putLatest(term)
+    await this.#call((options) => grant(this.#core, term, options))
+    this.#isGranted = true
+    await this.#putLatest(term)
+    this.#supervisor.markLive()
   }
 
   /** Only the first write replaces an existing key, so that two processes never fight over it. */
-  async #write({ id: lease }: LeaseTerm, hasKey: false | undefined): Promise<void> {
-    const { callOptions, hasBeenLive } = this.#supervisor
-    if (this.#key === 'own') this.#key = 'missing'
-    const command = { ...this.#put, lease, ...(hasBeenLive && { condition: IF_ABSENT }) }
-    try {
-      // The write uses the session, because a late duplicate could attach the key to an earlier lease.
-      await this.#core.write(command, { name: 'put', ...callOptions })
-      this.#key = 'own'
-    } catch (error) {
-      if (!hasCode(error, 'PRECONDITION_FAILED')) throw error
-      if (this.#key === 'replaced') return
-      this.#key = hasKey === undefined ? 'own' : 'replaced'
-      if (this.#key === 'replaced') this.#supervisor.report(`${this.#subject} ${REPLACED}`)
+  async #putLatest({ id: lease }: LeaseTerm): Promise<void> {
+    for (;;) {
+      const updates = this.#updates
+      const revision = this.#key === 'own' ? this.#revision! : 0
+      const condition = this.#revision === undefined ? this.#put.condition : ({ kind: 'revision', revision } as const)
+      const command = { ...this.#put, lease, condition }
+      let current: number
+      try {
+        // The write uses the session, because a late duplicate could attach the key to an earlier lease.
+        const result = await this.#call((options) => this.#core.write(command, { name: 'put', ...options }))
+        this.#storedUpdates = updates
+        return this.#markOwn(result.revision)
+      } catch (error) {
+        if (!hasCode(error, 'PRECONDITION_FAILED')) throw error
+        current = Number(error.details['currentRevision'])
+      }
+      if (current === 0) {
+        this.#markMissing()
+        continue
+      }
+      // The key may be the result of a write whose response was lost. Reading the lease needs no permission on the key.
+      const { keys } = await this.#call((options) => this.#core.run(leaseRequest(lease), options))
+      if (!keys.some((key) => keyString(key) === command.key)) return this.#markReplaced()
+      this.#markOwn(current)
+      if (this.#storedUpdates === this.#updates) return
     }
   }
 
+  #call<T>(make: (options: CallOptions) => Promise<T>): Promise<T> {
+    return make(this.#supervisor.callOptions)
+  }
+
+  /** `revision` is undefined if only a renewal has found the key. */
+  #markOwn(revision: number | undefined): void {
+    // Applications use `onProblem` to exit, which would be wrong now that the key is back.
+    if (this.#key === 'missing' && this.#revision !== undefined && revision !== this.#revision)
+      warn(`${this.#subject} ${RESTORED}`)
+    this.#key = 'own'
+    this.#revision = revision ?? this.#revision
+  }
+
+  #markMissing(): void {
+    if (this.#key === 'own') this.#key = 'missing'
+  }
+
+  #markReplaced(): void {
+    if (this.#key === 'replaced') return
+    this.#key = 'replaced'
+    this.#supervisor.report(`${this.#subject} ${REPLACED}`)
+  }
+
+  /** Throws the error of a request under `term`. If the lease is gone, the next write grants another one. */
+  #fail(term: LeaseTerm, error: unknown): never {
+    if (hasCode(error, 'LEASE_NOT_FOUND') && term === this.#term) {
+      this.#term = undefined
+      this.#isGranted = false
+      this.#markMissing()
+      this.#wake?.()
+    }
+    throw error
+  }
+
   readonly #policy: ErrorPolicy = (failure) => {
-    if (!hasCode(failure.error, 'LEASE_NOT_FOUND'))
-      return (this.#supervisor.hasBeenLive ? retryAll : retryTransient)(failure)
-    this.#term = undefined
-    this.#isGranted = false
-    return 'retry'
+    if (hasCode(failure.error, 'LEASE_NOT_FOUND')) return 'retry'
+    return (this.#supervisor.hasBeenLive ? retryAll : retryTransient)(failure)
   }
 
   async #run(registering: Promise<never>): Promise<void> {

@@ -1,7 +1,9 @@
 // The entries that reads return: a key with its value and metadata.
 import type { KeyEntry } from '../../api/command-results.ts'
 import { keyOfString, keyText, type Key } from './keys.ts'
+import { OMITTED_VALUE } from './placeholders.ts'
 import { isBranded } from '../../lib/brand.ts'
+import { asBuffer } from '../../lib/bytes.ts'
 
 /** The properties of a new `Entry`, without `keyText`. @opaque */
 export interface EntryFacts {
@@ -35,7 +37,7 @@ export class Entry implements EntryFacts {
   readonly key: Key
   /** The key as a string. Invalid UTF-8 appears as U+FFFD, so use `key` instead in further calls. */
   readonly keyText: string
-  /** The raw bytes. Decode them with `text()` or `json()`. */
+  /** The raw bytes, in a `Buffer`. Decode them with `text()` or `json()`. */
   readonly value: Uint8Array
   /** The media type set by the write. Default: `application/octet-stream`. */
   readonly contentType: string
@@ -62,7 +64,8 @@ export class Entry implements EntryFacts {
   constructor(facts: EntryFacts) {
     this.key = facts.key
     this.keyText = keyText(facts.key)
-    this.value = facts.value
+    // A test double in JavaScript may have any value.
+    this.value = ArrayBuffer.isView(facts.value) ? asBuffer(facts.value) : facts.value
     this.contentType = facts.contentType
     this.revision = facts.revision
     this.createRevision = facts.createRevision
@@ -76,7 +79,7 @@ export class Entry implements EntryFacts {
 
   /** Decodes the value as UTF-8. Throws a TypeError if it is not valid UTF-8. */
   text(): string {
-    return decodeText(this.value)
+    return this.value === OMITTED_VALUE ? OMITTED_VALUE.toString() : decodeText(this.value)
   }
 
   /** Parses the value as JSON. Throws a SyntaxError if it is not valid JSON. */

@@ -16,6 +16,7 @@ import { boundString, isKey, keyString, keyText, type Key } from '../entries/key
 import { momentText, type Moment } from '../options/moment.ts'
 import { ALLOWED, checkOptions } from '../options/option-checks.ts'
 import type { DiffOptions, HistoryOptions, RangeOptions, RevertOptions } from '../options/options.ts'
+import { checkScope } from '../options/scope-check.ts'
 import { keyParameter, rangeQuery } from '../keys/listing.ts'
 
 /**
@@ -243,7 +244,10 @@ function singleOf(keys: PastKeys): Key | undefined {
 
 function keysQuery(keys: PastKeys): string[] {
   const key = singleOf(keys)
-  if (key === undefined) return rangeQuery(keys as RangeOptions)
+  if (key === undefined) {
+    checkScope(keys as RangeOptions)
+    return rangeQuery(keys as RangeOptions)
+  }
   keyString(key)
   return [keyParameter('key', key)]
 }

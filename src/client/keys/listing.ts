@@ -11,6 +11,8 @@ import { boundString, isKey, type Key } from '../entries/keys.ts'
 import { freshness, readRequest, type ClientRequest } from '../connection/requests.ts'
 import { ALLOWED, checkOptions } from '../options/option-checks.ts'
 import type { CountOptions, ListOptions, PageOptions, RangeOptions } from '../options/options.ts'
+import { checkScope } from '../options/scope-check.ts'
+import { omitValues } from '../entries/placeholders.ts'
 import { CursorStore } from '../connection/store-tracking.ts'
 import type { TransportResponse } from '../connection/transport.ts'
 
@@ -30,6 +32,7 @@ export function rangeArguments(method: 'list' | 'count', range: Key | ListOption
   const options = isKey(range) ? { prefix: range } : range
   checkOptions(options, ALLOWED[method])
   checkOptions(others, isKey(range) ? ALLOWED[`${method}Prefix`] : ALLOWED[method])
+  checkScope(options, others)
   const overrides = withoutUndefined(others)
   return Object.keys(overrides).length === 0 ? options : { ...options, ...overrides }
 }
@@ -49,7 +52,12 @@ export function pageRequest(options: PageOptions): ClientRequest<Page> {
   if (keysOnly === true) query.push('keysOnly')
   if (revision !== undefined) query.push(`revision=${revision}`)
   query.push(...freshness(options))
-  return readRequest('list', '/v1/kv', (response) => parsePage(response, keysOnly === true), {
+  const parse = (response: TransportResponse): Page => {
+    const page = parsePage(response, keysOnly === true)
+    if (keysOnly === true) omitValues(page.entries)
+    return page
+  }
+  return readRequest('list', '/v1/kv', parse, {
     query,
     headers: HEADERS,
   })

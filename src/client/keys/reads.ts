@@ -13,7 +13,9 @@ export function get(core: ClientCore, key: Key, options: GetOptions): Promise<Ge
   core.checks.accessed()
   // The batch endpoint does not support historical reads.
   const isHistorical = options.revision !== undefined || options.at !== undefined
-  return isHistorical ? core.run(getRequest(key, options), options) : core.get(key, options)
+  if (isHistorical) return core.run(getRequest(key, options), options)
+  core.checks.read(key)
+  return core.get(key, options)
 }
 
 export async function getJson(core: ClientCore, key: Key, options: Partial<GetJsonOptions>): Promise<unknown> {
@@ -31,6 +33,7 @@ export async function getMany(
   if (!isArray) throw argumentError('BAD_PARAMETER', 'getMany takes an array of keys')
   // Validate every key first, so that an invalid one cannot leave earlier reads running without a handler.
   for (const key of keys) keyString(key)
+  if (options.revision === undefined) for (const key of keys) core.checks.read(key)
 
   const deadline = core.context.pace.deadline(options.timeoutMs)
   const readAll = chunkedReader(core, options.timeoutMs, deadline)

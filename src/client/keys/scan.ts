@@ -11,6 +11,7 @@ import { keyString } from '../entries/keys.ts'
 import { keyParameter, rangeQuery } from './listing.ts'
 import { ALLOWED, checkOptions } from '../options/option-checks.ts'
 import type { ScanOptions } from '../options/options.ts'
+import { checkScope } from '../options/scope-check.ts'
 import { readDocuments } from '../connection/attempts.ts'
 import { CursorStore, storeReplaced } from '../connection/store-tracking.ts'
 import { retryUntilTimeout, Supervisor } from '../connection/supervisor.ts'
@@ -29,6 +30,7 @@ export class Scan implements AsyncIterable<Entry> {
 
   constructor(core: ClientCore, options: ScanOptions) {
     checkOptions(options, ALLOWED.scan)
+    checkScope(options)
     rangeOf(options)
     this.#core = core
     this.#options = options

@@ -75,7 +75,9 @@ export async function deleteRange(
   core.checks.surplus('deleteRange', surplus)
   core.checks.options(options, ALLOWED.deleteRange)
   core.checks.bounds(options)
-  return deleteRangeResult(await writeAsIssued(core, deleteRangeCommand(options), 'deleteRange', options))
+  const command = deleteRangeCommand(options)
+  core.checks.bypass.writtenByClient(command.range)
+  return deleteRangeResult(await writeAsIssued(core, command, 'deleteRange', options))
 }
 
 /** Resolves with the number of deleted keys. */

@@ -13,6 +13,7 @@ import { WIRE_LIMITS } from '../../api/limits.ts'
 import { rangeOfPrefix } from '../../api/ranges.ts'
 import { argumentError } from '../errors/client-error.ts'
 import { boundString, keyString, LONE_SURROGATE, type Key } from '../entries/keys.ts'
+import { checkEmptyValue } from '../entries/placeholders.ts'
 import { checkConditions, checkLifetime, leaseIdOf } from './option-checks.ts'
 import type {
   DeleteOptions,
@@ -121,6 +122,7 @@ export function valueBytes(value: string | Uint8Array): Uint8Array {
       `a value must be a string or a Uint8Array, not ${typeof value}; use putJson for JSON`,
     )
   }
+  if (bytes.length === 0) checkEmptyValue(value)
   if (bytes.length > WIRE_LIMITS.valueBytesMax)
     throw argumentError(
       'VALUE_TOO_LARGE',

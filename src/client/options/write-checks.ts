@@ -6,7 +6,8 @@ import { microtask } from '../../lib/microtask.ts'
 import { Entry } from '../entries/entry.ts'
 import { keyString, keyText, type Key } from '../entries/keys.ts'
 import { argumentError } from '../errors/client-error.ts'
-import { reportMisuse } from '../errors/misuse.ts'
+import { reportMisuse, warnOfMisuse } from '../errors/misuse.ts'
+import { BypassCheck } from './bypass-check.ts'
 import { checkConditions, checkOptions, NO_OPTIONS } from './option-checks.ts'
 import type { FenceOption, Lifetime, RangeOptions, WriteConditions } from './options.ts'
 
@@ -14,6 +15,7 @@ type Protections = WriteConditions & { readonly fence?: FenceOption | undefined 
 
 export class WriteChecks {
   readonly isStrict: boolean
+  readonly bypass = new BypassCheck()
   /** The ranges of the watches that have just been opened, and whose `ready` has not been read. */
   readonly #unready = new Set<KeyRange>()
   #isInTransaction = false
@@ -36,6 +38,7 @@ export class WriteChecks {
   ofKey<O extends Protections>(key: Key, options: O, allowed: ReadonlySet<string>): O {
     this.options(options, allowed)
     if (this.#unready.size > 0) this.written(keyString(key))
+    if (this.bypass.isActive && checkConditions(options) === 0) this.bypass.writtenByClient(keyString(key))
     if (options === NO_OPTIONS || !('ifUnchanged' in options)) return options
     checkConditions(options)
     const { ifUnchanged: entry, ...others } = options
@@ -66,7 +69,12 @@ export class WriteChecks {
 
   /** Called when the client itself gets or writes a key. */
   accessed(): void {
-    if (this.#isInTransaction) reportMisuse(this, 'BYPASSED_TRANSACTION')
+    if (this.#isInTransaction) warnOfMisuse('BYPASSED_TRANSACTION')
+  }
+
+  /** Called when the client itself reads the current value of a key. */
+  read(key: Key): void {
+    if (this.bypass.isActive) this.bypass.readByClient(keyString(key))
   }
 
   /** Checks a put that replaces an entry which the caller has read. */
@@ -88,7 +96,7 @@ export class WriteChecks {
   }
 
   written(key: KeyString): void {
-    for (const range of this.#unready) if (isInRange(range, key)) reportMisuse(this, 'WATCH_NOT_READY')
+    for (const range of this.#unready) if (isInRange(range, key)) warnOfMisuse('WATCH_NOT_READY')
   }
 }
 
@@ -106,5 +114,6 @@ export function revisionAsRead(key: Key, entry: Entry | undefined): number {
       'BAD_PARAMETER',
       `the condition on ${JSON.stringify(keyText(key))} has the entry of another key, ${JSON.stringify(entry.keyText)}`,
     )
+  if (entry.revision === 0) warnOfMisuse('UNCOMMITTED_ENTRY')
   return entry.revision
 }

@@ -135,6 +135,8 @@ export interface StoredSetting {
   readonly revision: number
   /** The account or client that wrote it, if known. */
   readonly by: string | undefined
+  /** The value of the key, which may hold a whole group. Undefined if it is not valid UTF-8. */
+  readonly text: string | undefined
   /** The possible interpretations of the stored text, most likely first. Empty if it cannot be parsed. */
   readonly candidates: readonly unknown[]
 }
@@ -148,8 +150,9 @@ export function storedSetting(
   for (const [depth, key] of keys.entries()) {
     const entry = entries.get(key)
     if (entry === undefined || entry.revision <= (latest?.revision ?? 0)) continue
-    const readings = candidatesWithin(textIn(entry), path.slice(path.length - depth))
-    if (readings !== undefined) latest = { key, revision: entry.revision, by: entry.modifiedBy, candidates: readings }
+    const text = textIn(entry)
+    const candidates = candidatesWithin(text, path.slice(path.length - depth))
+    if (candidates !== undefined) latest = { key, revision: entry.revision, by: entry.modifiedBy, text, candidates }
   }
   return latest
 }

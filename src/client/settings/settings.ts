@@ -16,6 +16,8 @@ import {
 } from '../connection/supervisor.ts'
 import { inBackground } from '../connection/transport.ts'
 import { ClientError, argumentError } from '../errors/client-error.ts'
+import { warnOfMisuse } from '../errors/misuse.ts'
+import { warn } from '../errors/warning.ts'
 import type { Entry } from '../entries/entry.ts'
 import { putCommand } from '../options/commands.ts'
 import { checkedJsonText } from '../options/json-text.ts'
@@ -36,6 +38,7 @@ import {
   type SettingValues,
   type StoredSetting,
 } from './setting-values.ts'
+import { hasRoundedInteger } from './inexact-integers.ts'
 import { UnknownSettings } from './unknown-settings.ts'
 
 /** Maximum number of consecutive invalid values to skip when searching the history for the last valid one. */
@@ -168,6 +171,7 @@ export class Settings<D extends object> implements AsyncDisposable {
     checkOptions(options, ALLOWED.noted)
     const changed = changesIn(this.#group, changes)
     if (changed.length === 0) return
+    if (!this.isLoaded && this.#isCopyOfValues(changed)) warnOfMisuse('UNLOADED_SETTINGS')
     for (const [, value] of changed) if (value !== undefined) checkedJsonText(this.#core.checks, value)
     const deadline = this.#core.context.pace.deadline(options.timeoutMs)
     const puts = changed.map(async ([setting, value]) =>
@@ -196,6 +200,12 @@ export class Settings<D extends object> implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close()
+  }
+
+  /** Whether the changes name every setting and leave some as they are, like `{ ...values, timeout: 45 }`. */
+  #isCopyOfValues(changed: ReturnType<typeof changesIn>): boolean {
+    const isKept = ([setting, value]: (typeof changed)[number]): boolean => this.#states.get(setting)?.value === value
+    return changed.length === this.#settings.length && changed.some(isKept)
   }
 
   /** Resolves when `values` reaches the revision, or at `endMs` at the latest. */
@@ -302,10 +312,13 @@ export class Settings<D extends object> implements AsyncDisposable {
   async #stateOf(setting: SettingDefinition, entries: ReadonlyMap<string, Entry>, isListed: boolean): Promise<State> {
     const known = this.#states.get(setting)
     const stored = storedSetting(setting, entries)
-    const source = stored && JSON.stringify(stored)
+    const source = stored && JSON.stringify({ ...stored, text: undefined })
     if (known !== undefined && known.source === source) return known
     const found = await firstValid(setting, stored?.candidates ?? [undefined])
-    if ('value' in found) return { ...kept(found, known), source }
+    if ('value' in found) {
+      warnIfRounded(setting, stored, found)
+      return { ...kept(found, known), source }
+    }
     const valid = isListed ? await this.#lastValid(setting, stored) : known
     const problem =
       stored === undefined
@@ -341,6 +354,14 @@ export class Settings<D extends object> implements AsyncDisposable {
     const fallback = await firstValid(setting, [undefined])
     return 'value' in fallback ? fallback : undefined
   }
+}
+
+/** The value stays in use, so this is not a problem for `onProblem`, which may exit. */
+function warnIfRounded({ keys }: SettingDefinition, stored: StoredSetting | undefined, found: ParsedSetting): void {
+  if (!hasRoundedInteger(stored?.text ?? '', found.candidate)) return
+  warn(
+    `the setting ${keys[0]} has an integer that a number cannot hold exactly, so it was rounded; store it as a JSON string, in quotes, and give the setting a string as its default`,
+  )
 }
 
 /** Reuses the previous value if it is equal, so that applications can detect changes with `===`. */

@@ -7,6 +7,7 @@ import type { KeyString } from '../../lib/bytes.ts'
 import { requiredNumber } from '../connection/responses.ts'
 import { argumentError, ClientError } from '../errors/client-error.ts'
 import { deleteCommand, fenceOf, putCommand } from '../options/commands.ts'
+import { TRANSACTION_FRAME } from '../options/bypass-check.ts'
 import { checkedJsonText } from '../options/json-text.ts'
 import { reportMisuse } from '../errors/misuse.ts'
 import { unexpectedResultError } from '../errors/result-errors.ts'
@@ -49,6 +50,8 @@ const requiredRevision = (response: TransportResponse): number => requiredNumber
 
 /** Commits a transaction at most once. It is not a method, so that applications do not see it. */
 let finish: (transaction: Transaction) => Promise<boolean>
+/** Tells a transaction that its function has returned or thrown. */
+let leave: (transaction: Transaction) => void
 
 /**
  * The argument passed to a transaction function. Writes are buffered, and applied atomically after the function
@@ -64,17 +67,23 @@ export class Transaction {
   readonly #store = new CursorStore()
   #first: Promise<Reading> | undefined
   #pendingReads = 0
+  #isRunning = true
   readonly #commitOptions: Pick<TransactionOptions, 'fence' | 'note'>
   #committed: Promise<boolean> | undefined
 
   static {
     finish = (transaction) => transaction.#commitOnce()
+    leave = (transaction) => {
+      if (transaction.#isRunning) transaction.#core.checks.bypass.attemptEnded(transaction.#read.keys())
+      transaction.#isRunning = false
+    }
   }
 
   constructor(core: ClientCore, { timeoutMs, signal, fence, note }: TransactionOptions) {
     this.#core = core
     this.#options = { timeoutMs, signal }
     this.#commitOptions = { fence, note }
+    core.checks.bypass.attemptStarted()
   }
 
   /**
@@ -101,6 +110,7 @@ export class Transaction {
     const reading = this.#fetch(key, first === undefined ? undefined : (await first).revision)
     this.#first ??= reading
     const { entry } = await reading
+    if (this.#isRunning && !this.#read.has(name)) this.#core.checks.bypass.readInTransaction(name)
     this.#read.set(name, { revision: entry?.revision ?? 0, entry })
     return entry
   }
@@ -156,6 +166,7 @@ export class Transaction {
   #write(operation: PutCommand | DeleteCommand, entry: Entry | undefined): void {
     if (this.#committed !== undefined) reportMisuse(this.#core.checks, 'LATE_WRITE')
     this.#core.checks.written(operation.key)
+    if (!this.#read.has(operation.key)) this.#core.checks.bypass.writtenInTransaction(operation.key)
     this.#writes.set(operation.key, { operation, entry })
   }
 
@@ -211,7 +222,7 @@ const PUT_OPTIONS = new Set(['ttlMs', 'lease', 'contentType'])
  * Calls the function until its transaction commits, with a backoff between attempts. Resolves with the function's
  * result.
  */
-export async function runTransaction<T>(
+export async function runOptimisticTransaction<T>(
   core: ClientCore,
   body: (transaction: Transaction) => Promise<T> | T,
   options: TransactionOptions,
@@ -225,8 +236,10 @@ export async function runTransaction<T>(
       const result = core.checks.inTransaction(() => body(transaction))
       // A synchronous function commits immediately, so that later writes cannot overtake it.
       const value = isThenable(result) ? await result : result
+      leave(transaction)
       if (await finish(transaction)) return value
     } catch (error) {
+      leave(transaction)
       // The revision of the first read was compacted, or the store was replaced. Retry, as after a conflict.
       if (!(error instanceof ClientError) || error.code !== 'COMPACTED') throw error
     }
@@ -237,3 +250,6 @@ export async function runTransaction<T>(
     await pause(core.context, backoffMs(attempt - 1, 0, core.context.prng), signal)
   }
 }
+
+// A minifier may rename the function.
+Object.defineProperty(runOptimisticTransaction, 'name', { value: TRANSACTION_FRAME })

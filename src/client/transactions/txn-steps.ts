@@ -15,11 +15,13 @@ import type { DeleteResult, PutResult } from '../connection/responses.ts'
 import { argumentError } from '../errors/client-error.ts'
 import { addCommand, deleteCommand, deleteRangeCommand, putCommand, rangeOf, valueBytes } from '../options/commands.ts'
 import { jsonText, lossIn } from '../options/json-text.ts'
+import { checkScope } from '../options/scope-check.ts'
 import type { Misuse } from '../errors/misuse.ts'
 import { hasUndefinedBound, revisionAsRead } from '../options/write-checks.ts'
 import { unexpectedResultError } from '../errors/result-errors.ts'
 import { entryOfResult, type Entry } from '../entries/entry.ts'
 import { isKey, keyString, type Key } from '../entries/keys.ts'
+import { omitValues } from '../entries/placeholders.ts'
 import { checkJsonOptions, committedJsonOf } from '../keys/json-values.ts'
 import type { StandardSchema, WithOutput } from '../options/schema.ts'
 import { ALLOWED, checkOptions, leaseIdOf } from '../options/option-checks.ts'
@@ -140,6 +142,7 @@ export const op = {
   /** Reads up to `limit` entries from a range. */
   range(options: TxnRangeOptions): TxnStep<RangeAnswer> {
     checkOptions(options, TXN_ALLOWED.range)
+    checkScope(options)
     const { limit = WIRE_LIMITS.pageEntriesDefault, reverse = false, keysOnly = false } = options
     if (limit > WIRE_LIMITS.pageEntriesMax)
       throw argumentError(
@@ -150,7 +153,9 @@ export const op = {
       operation: { op: 'get', range: rangeOf(options), limit, reverse, keysOnly, countOnly: false },
       read(result) {
         if (result.kind !== 'range') throw unexpectedResultError('range', result)
-        return rangeResult(result)
+        const range = rangeResult(result)
+        if (keysOnly) omitValues(range.entries)
+        return range
       },
     }
   },
@@ -159,6 +164,7 @@ export const op = {
   count(keys: Key | RangeOptions): TxnStep<number> {
     const options = isKey(keys) ? { prefix: keys } : keys
     checkOptions(options, TXN_ALLOWED.bounds)
+    checkScope(options)
     const range = rangeOf(options)
     return {
       operation: { op: 'get', range, limit: 0, reverse: false, keysOnly: false, countOnly: true },
@@ -224,6 +230,7 @@ export function when(keys: Key | RangeOptions): EntryComparison {
 function comparedRange(keys: RangeOptions): KeyRange {
   const { prefix, from, to } = isObject(keys) ? keys : ({} as RangeOptions)
   checkOptions((prefix ?? from ?? to) === undefined ? keys : { prefix, from, to }, TXN_ALLOWED.bounds)
+  checkScope(keys)
   return rangeOf(keys)
 }
 

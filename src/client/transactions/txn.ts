@@ -110,7 +110,11 @@ export class Txn<Then extends Steps = readonly [], Else extends Steps = readonly
     const { checks } = this.#core
     checks.options(options, ALLOWED.commit)
     const command: TxnCommand = { ...this.#command(), ...fenceOf(options.fence) }
-    for (const operation of command.success) if ('key' in operation) checks.written(operation.key)
+    for (const operation of command.success) {
+      if (!('key' in operation)) continue
+      checks.written(operation.key)
+      if (command.compares.length === 0) checks.bypass.writtenByClient(operation.key)
+    }
     const result = await writeAsIssued(this.#core, command, 'txn', options, this.#leases())
     if (result.kind !== 'txn') throw unexpectedResultError('txn', result)
     return this.#outcome(result)

@@ -13,6 +13,7 @@ import {
   type RecoveryState,
 } from '../connection/supervisor.ts'
 import type { Entry } from '../entries/entry.ts'
+import { omitValues } from '../entries/placeholders.ts'
 import { argumentError } from '../errors/client-error.ts'
 import { ALLOWED, checkFunction, checkOptions } from '../options/option-checks.ts'
 import type { RecoveryOptions } from '../options/options.ts'
@@ -218,6 +219,7 @@ export class Mirror implements Iterable<readonly [Key, Entry]> {
             const name = keyString(event.key)
             listed?.add(name)
             const entry = event.kind === 'put' ? event.entry : undefined
+            if (keysOnly === true && entry !== undefined) omitValues([entry])
             if (!isSameEntry(this.#entries.get(name), entry)) this.#held.set(name, { name, key: event.key, entry })
           }
           if (listed === undefined && isComplete) this.#complete(event.revision)

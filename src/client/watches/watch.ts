@@ -7,6 +7,7 @@ import { rangeOf } from '../options/commands.ts'
 import { keyString, keyText, type Key } from '../entries/keys.ts'
 import { ALLOWED, checkOptions } from '../options/option-checks.ts'
 import type { RangeOptions, RecoveryOptions } from '../options/options.ts'
+import { checkScope } from '../options/scope-check.ts'
 import { ChangeFeed, type WatchEvent } from './change-feed.ts'
 
 export interface WatchOptions extends RangeOptions, RecoveryOptions {
@@ -49,6 +50,7 @@ export class Watcher implements AsyncIterableIterator<WatchEvent> {
 
   constructor(core: ClientCore, options: WatchOptions) {
     checkOptions(options, ALLOWED.watch)
+    checkScope(options)
     const { key, revision, initial } = options
     const range = rangeOf(options)
     if (key !== undefined && (range.from !== '' || range.to !== undefined))
