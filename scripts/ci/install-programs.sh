@@ -22,6 +22,13 @@ if [[ ! -e $1/bin/redocly || ! -e $1/bin/openapi-typescript ]]; then
   ln -sf ../openapi/node_modules/.bin/{redocly,openapi-typescript} "$1/bin"
 fi
 
+# Each of these packages depends on the executable for this platform. Its install script would only move it.
+if [[ ! -e $1/bin/bun || ! -e $1/bin/deno ]]; then
+  npm install --prefix "$1/runtimes" --ignore-scripts --no-audit --no-fund --loglevel=error bun@1.5.0 deno@2.9.6
+  mkdir -p "$1/bin"
+  (cd "$1/bin" && ln -sf ../runtimes/node_modules/{@oven/bun-*/bin/bun,@deno/*/deno} .)
+fi
+
 debian=$(missing nginx=nginx haproxy=haproxy logrotate=logrotate systemd-analyze=systemd python3=python3)
 if [[ -n $debian ]]; then
   apt=(env DEBIAN_FRONTEND=noninteractive apt-get -qq -o DPkg::Lock::Timeout=120)
