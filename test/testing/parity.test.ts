@@ -37,9 +37,11 @@ function noteMembers(object) {
   for (let one = Object.getPrototypeOf(object); one !== null; one = Object.getPrototypeOf(one)) {
     const { name } = one.constructor
     if (name in globalThis) return
-    for (const key of Reflect.ownKeys(one))
-      if (typeof key === 'string' ? key !== 'constructor' : Symbol.keyFor(key) === undefined)
-        members.add(`${name}.${typeof key === 'string' ? key : key.description}`)
+    for (const key of Reflect.ownKeys(one)) {
+      const symbol = Object.getOwnPropertyNames(Symbol).find((known) => Symbol[known] === key)
+      if (typeof key === 'string' && key !== 'constructor') members.add(`${name}.${key}`)
+      else if (symbol !== undefined) members.add(`${name}.Symbol.${symbol}`)
+    }
   }
 }
 
@@ -91,7 +93,11 @@ async function observe(endpoints, mode, name, call) {
   overwriteValues(outcome)
   noteMembers(client)
   for (const part of [client.auth, client.stores, client.txn()]) noteMembers(part)
-  return { result, stored: describeValue((await observer.page({ prefix })).entries) }
+  const stored = describeValue((await observer.page({ prefix })).entries)
+  // A lease that expired during a later case would change its revisions. Closing may already have revoked it.
+  await client.close()
+  await Promise.allSettled((await observer.leases()).map(({ id }) => observer.revokeLease(id)))
+  return { result, stored }
 }
 
 const ALL = Object.entries(CASES).flatMap(([owner, cases]) =>
