@@ -1,5 +1,6 @@
 // Streams a backup from one node. An interrupted backup cannot resume on another node, because each node produces
 // different bytes.
+import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { ClientCore } from '../core.ts'
 import { readChunks } from '../connection/attempts.ts'
 import { retryUntilTimeout, Supervisor } from '../connection/supervisor.ts'
@@ -13,7 +14,8 @@ export async function* readBackup(core: ClientCore, options: CallOptions): Async
   const supervisor = new Supervisor(core, { ...options, name: 'backup' })
   const request = {
     path: '/v1/backup',
-    query: [`timeout=${Math.ceil(supervisor.newDeadline().leftMs)}ms`],
+    // A rounding error can put the remaining time just above the longest timeout.
+    query: [`timeout=${Math.min(Math.ceil(supervisor.newDeadline().leftMs), WIRE_LIMITS.timeoutMsMax)}ms`],
     headMsMax: SILENCE_MS_MAX,
     silenceMsMax: SILENCE_MS_MAX,
     onHead: () => supervisor.markLive(),
