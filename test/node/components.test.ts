@@ -71,16 +71,16 @@ describe('cluster time', () => {
   })
 })
 
+/** The mean CPU time of a call, in microseconds. */
+function cpuTimeOf(calls: number, call: () => void): number {
+  const before = process.cpuUsage()
+  for (let done = 0; done < calls; done++) call()
+  const { user, system } = process.cpuUsage(before)
+  return (user + system) / calls
+}
+
 describe('the summary of a lease', () => {
   const lease = '0000000000000001'
-
-  /** The mean CPU time of a call, in microseconds. */
-  function cpuTimeOf(calls: number, call: () => void): number {
-    const before = process.cpuUsage()
-    for (let done = 0; done < calls; done++) call()
-    const { user, system } = process.cpuUsage(before)
-    return (user + system) / calls
-  }
 
   it('does not read all of its keys', () => {
     const rows = new Map([
