@@ -3,6 +3,7 @@ import { existsSync, realpathSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
 import { stderr } from 'node:process'
 import type { Logger as PinoLogger } from 'pino'
+import { withAbsolutePaths } from '../config/absolute-paths.ts'
 import {
   ConfigError,
   type PartialNodeConfig,
@@ -88,10 +89,12 @@ async function acquire(options: EmbedOptions): Promise<EmbeddedNode> {
   }
 }
 
-async function open(options: EmbedOptions, { config, warnings }: LoadedConfig): Promise<NodeSupervisor> {
+async function open(options: EmbedOptions, { config: loaded, warnings }: LoadedConfig): Promise<NodeSupervisor> {
+  // The application may change its working directory before the node has started.
+  const config = withAbsolutePaths(loaded)
   const logger = (options.logger ?? defaultLogger(config)) as PinoLogger
   for (const warning of warnings) logger.warn({}, warning)
-  if (options.thread === 'worker') return WorkerSupervisor.start(options, logger)
+  if (options.thread === 'worker') return WorkerSupervisor.start({ ...options, dataDir: config.dataDir }, logger)
   const hasPeers = options.cluster !== undefined || options.join !== undefined
   const hasHttp = typeof options.listen === 'string' || options.settings?.['listen'] !== undefined
   const { InProcessSupervisor } = await loadModule(import('./supervisor.ts'))

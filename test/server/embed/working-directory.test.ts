@@ -19,8 +19,9 @@ test('a node keeps writing into its own directory', async () => {
   const dataDir = join(process.cwd(), 'data')
   const value = Buffer.alloc(1_000_000, 'x')
   {
-    await using node = await startNode({ dataDir: 'data' })
+    const starting = startNode({ dataDir: 'data' })
     moveOn()
+    await using node = await starting
     // These writes need further log segments.
     for (let nth = 0; nth < 12; nth++) await node.client({ timeoutMs: 60_000 }).put(`key/${nth}`, value)
   }
