@@ -400,8 +400,9 @@ export class Client {
   /**
    * Writes a key with a lease, and keeps it in the store until the registration is closed or the process dies. Give
    * each process its own key. It is written again if it expires or is deleted, but not while another write replaces it.
-   * If several processes register one key, the last to start has it, and once it is gone, the first to notice. The
-   * registration keeps the process alive. A process warning reports each time that a missing key is written again.
+   * If several processes register one key, the last to start takes it over. When that key is gone, any of the others
+   * may write it. The registration keeps the process alive. A process warning reports each time that a missing key is
+   * written again.
    */
   // oxlint-disable-next-line typescript/no-unnecessary-type-parameters
   keepRegistered<R extends UpdatableRegistration = UpdatableRegistration>(
@@ -448,8 +449,8 @@ export class Client {
   }
 
   /**
-   * Acquires a lock. Waiters are served in FIFO order. Rejects with LOCKED after `waitMs`. Locks are not
-   * reentrant: a holder that acquires its lock again waits for itself.
+   * Acquires a lock. Waiters are served in FIFO order. Rejects with LOCKED after `waitMs`, and one further read
+   * that names the holder. Locks are not reentrant: a holder that acquires its lock again waits for itself.
    */
   async lock(name: Key, options: LockOptions = {}): Promise<Lock> {
     checkOptions(options, ALLOWED.lock)

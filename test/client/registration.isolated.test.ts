@@ -23,6 +23,13 @@ async function register(owner = client) {
   await registration.ready
   return registration
 }
+/** Creates a client that may write the key but not read it, so that the nodes hide its revision. */
+async function writeOnlyClient(options) {
+  const roles = { writer: { grants: [{ prefix: 'me', allow: ['write'] }] } }
+  other = cluster.client({ token: (await other.auth.init()).token })
+  await other.auth.change({ mode: 'enforce', roles, accounts: { web: { roles: ['writer'] } } })
+  return cluster.client({ ...options, token: (await other.auth.createToken('web')).token })
+}
 const stored = async () => (await other.get('me'))?.text()
 const revoke = async () => Promise.all((await other.leases()).map(({ lease, id = lease }) => other.revokeLease(id)))
 const MISSING = [expect.stringContaining('"me" was missing')]
@@ -80,6 +87,19 @@ it('an update whose response is lost is not mistaken for another writer', async 
   expect([await stored(), warnings, problems]).toEqual(['third', [], []])
 })
 
+it('an account that may not read the key can update it after a deletion or a lost response', async () => {
+  const registration = await register(await writeOnlyClient({ sessions: false }))
+  await other.delete('me')
+  await registration.update('second')
+  cluster.loseNextAnswer()
+  await expect(registration.update('third')).rejects.toMatchObject({ outcome: 'unknown' })
+  await registration.update('fourth')
+  expect([await stored(), problems]).toEqual(['fourth', []])
+  await other.put('me', 'foreign')
+  await expect(registration.update('fifth')).rejects.toMatchObject({ code: 'PRECONDITION_FAILED' })
+  expect(await stored()).toBe('foreign')
+})
+
 it('closing ends an update, and leaves no key or lease', async () => {
   const registration = await register()
   await Promise.all([
@@ -90,9 +110,10 @@ it('closing ends an update, and leaves no key or lease', async () => {
   expect([await stored(), await other.leases()]).toEqual([undefined, []])
 })
 
-it.each([1, 2, 3, 4, 5, 6])('the latest value survives random faults with seed %d', async (seed) => {
+it.each([1, 2, 3, 4, 5, 6, 7, 8, 9, 10])('the latest value survives random faults with seed %d', async (seed) => {
   const prng = new Prng(String(seed))
-  const owner = cluster.client({ sessions: seed % 2 === 0 })
+  const options = { sessions: seed % 2 === 0 }
+  const owner = seed > 6 ? await writeOnlyClient(options) : cluster.client(options)
   const registration = await register(owner)
   let latest = 'first'
   const faults = [

@@ -13,6 +13,7 @@ import { putCommand, valueBytes } from '../options/commands.ts'
 import { keyString, keyText, type Key } from '../entries/keys.ts'
 import { ClientError } from '../errors/client-error.ts'
 import { warn } from '../errors/warning.ts'
+import { revokeLease } from '../keys/writes.ts'
 import { ALLOWED, checkOptions } from '../options/option-checks.ts'
 import type { CallOptions, RecoveryOptions } from '../options/options.ts'
 
@@ -175,7 +176,8 @@ export class KeptRegistration implements UpdatableRegistration {
       const revision = this.#key === 'own' ? this.#revision! : 0
       const condition = this.#revision === undefined ? this.#put.condition : ({ kind: 'revision', revision } as const)
       const command = { ...this.#put, lease, condition }
-      let current: number
+      // A node hides the current revision from an account that may not read the key.
+      let current: number | undefined
       try {
         // The write uses the session, because a late duplicate could attach the key to an earlier lease.
         const result = await this.#call((options) => this.#core.write(command, { name: 'put', ...options }))
@@ -183,18 +185,23 @@ export class KeptRegistration implements UpdatableRegistration {
         return this.#markOwn(result.revision)
       } catch (error) {
         if (!hasCode(error, 'PRECONDITION_FAILED')) throw error
-        current = Number(error.details['currentRevision'])
+        current = error.details['currentRevision'] as number | undefined
       }
-      if (current === 0) {
-        this.#markMissing()
-        continue
-      }
-      // The key may be the result of a write whose response was lost. Reading the lease needs no permission on the key.
-      const { keys } = await this.#call((options) => this.#core.run(leaseRequest(lease), options))
-      if (!keys.some((key) => keyString(key) === command.key)) return this.#markReplaced()
-      this.#markOwn(current)
-      if (this.#storedUpdates === this.#updates) return
+      // The key may be the result of a write whose response was lost.
+      if (current !== 0 && (await this.#isAttached(lease))) {
+        this.#markOwn(current)
+        if (this.#storedUpdates === this.#updates) return
+        // Without the revision, the only safe way to replace the key is to delete it through its lease.
+        if (current === undefined) await this.#call((options) => revokeLease(this.#core, lease, options))
+      } else if (current === 0 || (current === undefined && revision !== 0)) this.#markMissing()
+      else return this.#markReplaced()
     }
+  }
+
+  /** Reading the lease needs no permission on the key. */
+  async #isAttached(lease: string): Promise<boolean> {
+    const { keys } = await this.#call((options) => this.#core.run(leaseRequest(lease), options))
+    return keys.some((key) => keyString(key) === this.#put.key)
   }
 
   #call<T>(make: (options: CallOptions) => Promise<T>): Promise<T> {
