@@ -128,6 +128,9 @@ describe('a client with https endpoints', () => {
     const write = (name, dates) => writeFileSync(file, Object.values(clients.issue({ name, ...dates })).join(''))
     const warnings = vi.spyOn(process, 'emitWarning').mockReturnValue()
     onTestFinished(() => warnings.mockRestore())
+    // The client chooses a random point in the remaining validity of its certificate. This selects the first.
+    const random = vi.spyOn(Math, 'random').mockReturnValue(0)
+    onTestFinished(() => random.mockRestore())
     write('old', { from: new Date(Date.now() - 30 * DAY_MS), to: new Date(Date.now() + DAY_MS) })
     const client = open(`https://127.0.0.1:${port}`, { ca: authority.cert, cert: file, key: file }, 60_000)
     const afterWrite = (look) => expect.poll(() => client.put('a', 'x').then(look))
