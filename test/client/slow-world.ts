@@ -6,6 +6,7 @@ import { Prng } from '../../src/lib/prng.ts'
 import { MemoryHttp } from '../../src/server/embed/memory-http.ts'
 import { MemoryServer } from '../../src/server/embed/memory-server.ts'
 import { startPausedNode } from '../support/observed-node.ts'
+import { RequestLog } from '../support/request-log.ts'
 import { VirtualClock } from '../support/virtual-clock.ts'
 
 const STEP_MS = 50
@@ -17,6 +18,7 @@ export async function slowWorld(seed = 'slow world') {
   const node = await startPausedNode()
   const clock = new VirtualClock()
   const prng = new Prng(seed)
+  const log = new RequestLog()
   const world = {
     node,
     clock,
@@ -105,7 +107,7 @@ export async function slowWorld(seed = 'slow world') {
   }
 
   function client(options: Partial<ClientOptions> = {}, name = 'client'): Client {
-    const ports = { transport, clock, prng: prng.fork(name) }
+    const ports = { transport: log.observe(name, clock, transport), clock, prng: prng.fork(name) }
     return new Client({ endpoints: ENDPOINTS, followAdvertised: false, ...options }, ports)
   }
 

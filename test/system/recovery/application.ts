@@ -78,7 +78,8 @@ export class Application {
     const clock = this.#countTimers(ports.clock)
     slotsByClock.set(clock, this.#slots)
     const options = { endpoints, readFrom: prng.pick(['leader', 'any'] as const) }
-    this.client = new Client(options, { ...ports, clock, transport: this.#observe(ports.transport), processName: name })
+    const transport = world.requests.observe(name, clock, this.#observe(ports.transport))
+    this.client = new Client(options, { ...ports, clock, transport, processName: name })
   }
 
   /** The signal that the application passes to the library. */

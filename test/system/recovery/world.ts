@@ -3,6 +3,7 @@ import { setMaxListeners } from 'node:events'
 import { memoryPorts } from '../../../src/client/connection/memory-endpoints.ts'
 import type { ClientClock } from '../../../src/client/connection/transport.ts'
 import type { TestCluster } from '../../../src/testing/index.ts'
+import { RequestLog } from '../../support/request-log.ts'
 import { Trace } from '../simulation/trace.ts'
 
 /** The promised time from the last fault until every object is current. */
@@ -15,6 +16,7 @@ const SLICE_MS = 2_000
 export class World {
   readonly cluster: TestCluster
   readonly trace = new Trace()
+  readonly requests = new RequestLog()
   readonly violations: string[] = []
   /** The time of the last fault. Infinity until the faults have ended. */
   lastFaultMs = Infinity
