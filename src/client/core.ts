@@ -95,7 +95,7 @@ export class ClientCore implements CallHost {
   /** Runs a request, queueing it while `inflightMax` calls are in flight. Requests with `isApart` bypass the limit. */
   async run<T>(request: ClientRequest<T>, options: CallOptions, endpoint?: string): Promise<T> {
     const only = endpoint === undefined ? undefined : this.#endpoint(endpoint)
-    const timeout = this.context.pace.deadline(options.timeoutMs, undefined, request.extraMs)
+    const timeout = this.context.timing.deadline(options.timeoutMs, undefined, request.extraMs)
     const settings = { timeout, signal: options.signal, only }
     this.assertOpen()
     if (request.isApart === true) return this.track(new Call(this.context, request, settings))
@@ -223,7 +223,7 @@ export class ClientCore implements CallHost {
    * is `unknown` if the response is lost.
    */
   async #writeCoordination(command: ClientCommand, options: WriteCallOptions): Promise<WriteOutcome> {
-    const deadline = this.context.pace.deadline(options.timeoutMs)
+    const deadline = this.context.timing.deadline(options.timeoutMs)
     const written = await this.#enqueueWrite(command, options)
     if (!isRejection(written.result, 'too-many-sessions')) return written
     return this.writeWithoutSession(command, { ...options, timeoutMs: deadline.stepMs, kind: 'write' })
@@ -277,7 +277,7 @@ export class ClientCore implements CallHost {
     const attempts = { count: 0 }
     const request = commandRequest(command, { name, kind: 'repeatable', attempts, isUrgent: true })
     // The timeout determines when a silent node is left, which must happen within the time that `close` waits.
-    const deadline = this.context.pace.deadline(timeoutMs)
+    const deadline = this.context.timing.deadline(timeoutMs)
     const timeout = this.#isClosed ? Math.min(deadline.timeoutMs, FINISH_MS_MAX) : deadline
     const call = new Call(this.context, request, { timeout, signal: undefined })
     if (this.closed.aborted) call.close()

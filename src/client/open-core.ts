@@ -6,7 +6,7 @@ import { ClientCore } from './core.ts'
 import { Discovery } from './connection/discovery.ts'
 import { parseEndpoints } from './connection/endpoint-address.ts'
 import { Endpoints } from './connection/endpoints.ts'
-import { Pace } from './connection/pace.ts'
+import { Timing } from './connection/timing.ts'
 import { DEFAULTS, type ClientOptions } from './options/options.ts'
 import { SessionWriter } from './sessions/session-writer.ts'
 import { RespondingStore, type ExpectedStore } from './connection/store-tracking.ts'
@@ -43,11 +43,12 @@ export function openCore(options: ClientOptions, given: ClientPorts, client: obj
   const prng = ports.prng ?? new Prng(randomSeed())
   const clock = ports.clock ?? SYSTEM_CLOCK
   const expected = EXPECTED_STORES.get(given)
+  const pauses = prng.fork('pauses')
   const context = {
     transport: withToken(ports.transport ?? new LazyTransport(options.tls, expected), options),
     clock,
-    pace: new Pace(clock, options.timeoutMs),
-    prng: prng.fork('pauses'),
+    timing: new Timing(clock, pauses, options.timeoutMs),
+    prng: pauses,
     endpoints: new Endpoints(urls, prng.fork('endpoints'), () => clock.now()),
     readFrom: options.readFrom ?? DEFAULTS.readFrom,
     processName: ports.processName ?? processName(),

@@ -1,7 +1,7 @@
 // Tests that a lease's TTL counts from its request, and that a retried write's timeout counts from the original call.
 import { expect, test } from 'vitest'
 import { decodeBatchRequest, encodeBatchResponse } from '../../src/api/codec/batch-codec.ts'
-import { Pace } from '../../src/client/connection/pace.ts'
+import { Timing } from '../../src/client/connection/timing.ts'
 import { writeInTwoPhases } from '../../src/client/sessions/large-results.ts'
 import { Client } from '../../src/client/index.ts'
 import { Prng } from '../../src/lib/prng.ts'
@@ -44,7 +44,7 @@ test('a write retried after contention gets only the remaining time', async () =
     await new Promise<void>((resolve) => void clock.after(1_000, resolve))
   }
   const writer = {
-    context: { clock, pace: new Pace(clock, 5_000), prng: new Prng('again') },
+    context: { clock, timing: new Timing(clock, new Prng('timing'), 5_000), prng: new Prng('again') },
     writeWithoutSession: async (_command: unknown, options: object) => {
       await answered(options)
       return { result: { kind: 'txn', revision: 1, succeeded: true, results: [absent] }, attempts: 1 }

@@ -2,7 +2,8 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { ERRORS, type ErrorCode } from '../../src/api/errors.ts'
 import { Client, ClientError } from '../../src/client/index.ts'
-import { decide, BACKOFF, backoffMs } from '../../src/client/connection/retry-policy.ts'
+import { decide } from '../../src/client/connection/retry-policy.ts'
+import { BACKOFF, backoffMs } from '../../src/client/connection/timing.ts'
 import { Prng } from '../../src/lib/prng.ts'
 import {
   cut,

@@ -5,7 +5,7 @@
 // it is applied once even if an earlier attempt of the whole batch reached a node.
 import { Call } from '../connection/call.ts'
 import type { CallHost } from '../connection/call-host.ts'
-import { Deadline } from '../connection/pace.ts'
+import { Deadline } from '../connection/deadline.ts'
 import type { ClientRequest } from '../connection/requests.ts'
 import { ClientError } from '../errors/client-error.ts'
 import { isWaiting, type InFlightBatch, type PendingCall } from './pending-call.ts'

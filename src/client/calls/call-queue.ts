@@ -22,7 +22,7 @@ interface QueuedCall {
 }
 
 export class CallQueue {
-  readonly #context: Pick<CallContext, 'clock' | 'pace' | 'abortListeners'>
+  readonly #context: Pick<CallContext, 'clock' | 'timing' | 'abortListeners'>
   readonly #limits: CallQueueLimits
   readonly #inflight: () => number
   /** The queued calls, in arrival order. */
@@ -30,7 +30,7 @@ export class CallQueue {
   readonly #deadlines: Deadlines<Waiter>
 
   constructor(
-    context: Pick<CallContext, 'clock' | 'pace' | 'abortListeners'>,
+    context: Pick<CallContext, 'clock' | 'timing' | 'abortListeners'>,
     limits: CallQueueLimits,
     /** Returns the number of calls in flight. */
     inflight: () => number,
@@ -48,7 +48,7 @@ export class CallQueue {
 
   /** Queues a call. Rejects with OVERLOADED if `waitingMax` calls are waiting. */
   wait<T>(name: string, { timeoutMs, signal }: CallOptions, begin: Begin<T>): Promise<T> {
-    const { clock, pace, abortListeners } = this.#context
+    const { clock, timing, abortListeners } = this.#context
     const { inflightMax, waitingMax } = this.#limits
     if (this.#waiting.size >= waitingMax) {
       const waiting = waitingMax === 0 ? 'the queue is disabled' : `${waitingMax} are queued`
@@ -56,7 +56,7 @@ export class CallQueue {
       return Promise.reject(new ClientError('OVERLOADED', message, { outcome: 'not-applied', retryable: true }))
     }
     const calledAtMs = clock.now()
-    const deadline = pace.deadline(timeoutMs, calledAtMs)
+    const deadline = timing.deadline(timeoutMs, calledAtMs)
     return new Promise((resolve, reject) => {
       const end = (why: EndOfWait): void => {
         this.#leave(waiter)

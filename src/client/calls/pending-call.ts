@@ -2,7 +2,7 @@
 import type { Outcome } from '../../api/errors.ts'
 import type { AttemptFailure } from '../connection/responses.ts'
 import type { CallContext } from '../connection/call.ts'
-import type { Deadline } from '../connection/pace.ts'
+import type { Deadline } from '../connection/deadline.ts'
 import { ClientError, isRetryableClientCode, UNKNOWN_HINT } from '../errors/client-error.ts'
 import { decide, type RequestKind } from '../connection/retry-policy.ts'
 
@@ -53,7 +53,7 @@ export abstract class PendingCall<T> {
     this.name = name
     this.#calledAtMs = calledAtMs ?? context.clock.now()
     this.#signal = signal
-    this.deadline = context.pace.deadline(timeoutMs, this.#calledAtMs)
+    this.deadline = context.timing.deadline(timeoutMs, this.#calledAtMs)
     this.promise = new Promise((resolve, reject) => {
       this.#resolve = resolve
       this.#reject = reject

@@ -19,9 +19,9 @@ export async function findStores(
   { name, isSharded }: { readonly name: string; readonly isSharded: boolean },
   { timeoutMs, signal }: CallOptions,
 ): Promise<readonly ExpectedStore[]> {
-  const { pace, endpoints, store } = core.context
+  const { timing, endpoints, store } = core.context
   const stores = new ClientStores(core)
-  const deadline = pace.deadline(timeoutMs)
+  const deadline = timing.deadline(timeoutMs)
   do {
     const locations = locationsOf(await stores.locate(name, { timeoutMs: deadline.stepMs, signal }))
     checkSharding(name, locations, isSharded)

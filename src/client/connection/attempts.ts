@@ -1,12 +1,12 @@
 // The attempts of a supervised object: one request or one stream, at the node that the supervisor selects. An attempt
-// fails if the node stays silent, and is never retried here. It reports to Pace, so that the next one gets more time if
+// fails if the node stays silent, and is never retried here. It reports to Timing, so that the next one gets more time if
 // the cluster is slow.
 import { RECONNECT_SPREAD_HEADER, REQUIRE_LEADER_HEADER } from '../../api/headers.ts'
 import { LineSplitter } from '../../lib/lines.ts'
 import { isObject, type JsonObject } from '../../lib/objects.ts'
 import { ClientError } from '../errors/client-error.ts'
 import { failureOf, recordResponseHeaders } from './call.ts'
-import { AttemptProgress, graceMs } from './pace.ts'
+import { AttemptProgress } from './attempt-progress.ts'
 import type { ClientRequest } from './requests.ts'
 import { header, parseJson, problem, ResponseError, unexpected, type AttemptFailure } from './responses.ts'
 import { isErrorCode, type RequestKind } from './retry-policy.ts'
@@ -29,13 +29,9 @@ export interface SendOptions {
   readonly signal?: AbortSignal
 }
 
-/** Four round trips on a slow link: for the TCP and TLS handshakes, the request, and forwarding to the leader. */
-const MARGIN_MS = 600
-
 /** The node's timeout is shorter than the attempt's, so that its response, which states the reason, arrives first. */
 export function timeoutParameter(supervisor: Supervisor, kind: RequestKind = 'read'): string {
-  const attemptMs = supervisor.attemptMs(kind)
-  return `timeout=${Math.ceil(attemptMs - Math.min(MARGIN_MS, attemptMs / 3))}ms`
+  return `timeout=${supervisor.context.timing.objectNodeTimeoutMs(supervisor.attemptMs(kind))}ms`
 }
 
 /** Sends a request once. */
@@ -71,7 +67,7 @@ export async function sendOnce<T>(
     )
     recordResponseHeaders(context, endpoint, response)
     const value = request.parse(response, 0)
-    if (waitMs === 0) context.pace.responded(kind, progress.ageMs)
+    if (waitMs === 0) context.timing.responded(kind, progress.ageMs)
     context.endpoints.up(endpoint)
     return value
   } catch (error) {
@@ -126,8 +122,7 @@ export async function* readChunks(supervisor: Supervisor, request: StreamRequest
   } as const
   let stream: TransportStream | undefined
   try {
-    // During a long outage, a fleet would flood the remaining nodes with new connections.
-    const avoidsIdleConnection = supervisor.state !== 'degraded' || context.pace.crowdMs === 0
+    const avoidsIdleConnection = !context.timing.mayReuseIdleConnection(supervisor)
     const opening = () => open({ ...message, cancellation, progress, isBackground, avoidsIdleConnection })
     stream = await attempt.within(headMsMax, opening, silentStream)
     const { status, headers, body } = stream
@@ -138,7 +133,7 @@ export async function* readChunks(supervisor: Supervisor, request: StreamRequest
       )
     request.onHead?.(stream)
     context.endpoints.up(endpoint)
-    context.pace.observeCrowd(Number(header(stream, RECONNECT_SPREAD_HEADER.toLowerCase())))
+    context.timing.streamOpened(Number(header(stream, RECONNECT_SPREAD_HEADER.toLowerCase())))
     supervisor.markStreaming()
     const chunks = body[Symbol.asyncIterator]()
     const timeoutError = typeof silenceMsMax === 'number' ? silentStream : staleStream
@@ -222,15 +217,15 @@ class Attempt {
 
   constructor(supervisor: Supervisor, signal: AbortSignal) {
     if (signal.aborted) throw supervisor.cancellation()
-    this.progress = new AttemptProgress(supervisor.context.pace)
+    this.progress = new AttemptProgress(supervisor.context.timing)
     this.#supervisor = supervisor
     this.unlisten = supervisor.context.abortListeners.add(signal, () => this.cancellation.cancel())
   }
 
   recordFailure(kind: RequestKind, error: unknown): void {
-    const { pace, endpoints } = this.#supervisor.context
+    const { timing, endpoints } = this.#supervisor.context
     if (error instanceof ResponseError && error.failure.kind === 'TIMEOUT' && endpoints.leaderName !== undefined)
-      pace.timedOut(kind, this.progress.ageMs)
+      timing.timedOut(kind, this.progress.ageMs)
   }
 
   /** Cancels the request if `step` takes longer than `ms`. */
@@ -238,14 +233,14 @@ class Attempt {
     let isTimedOut = false
     const onTimeout = (): void => {
       isTimedOut = true
-      if (routine === undefined) this.#supervisor.context.pace.wasSilent(ms)
+      if (routine === undefined) this.#supervisor.context.timing.wasSilent(ms)
       this.progress.onOverdue?.()
       this.cancellation.cancel()
     }
     const { clock } = this.#supervisor.context
     const dueAtMs = clock.now() + ms
     const onDue = (): void => {
-      const moreMs = this.#supervisor.isTimeLimited ? 0 : graceMs(clock.now() - dueAtMs)
+      const moreMs = this.#supervisor.context.timing.objectGraceMs(this.#supervisor, clock.now() - dueAtMs)
       if (moreMs === 0) onTimeout()
       else timer = clock.after(moreMs, onTimeout)
     }

@@ -5,16 +5,17 @@
 // attempt is therefore never cancelled. If the request is safe to retry, another attempt starts beside it, and the
 // first successful response wins.
 import type { Outcome } from '../../api/errors.ts'
-import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { Prng } from '../../lib/prng.ts'
 import type { SlotHolder } from '../../lib/transient.ts'
 import type { AbortListeners } from './abort-listeners.ts'
 import { ResponseError, nodeHeaders, storeRevision, type AttemptFailure } from './responses.ts'
 import { ClientError, isRetryableClientCode, UNKNOWN_HINT } from '../errors/client-error.ts'
 import type { Endpoint, Endpoints } from './endpoints.ts'
-import { AttemptProgress, Deadline, graceMs, type Pace } from './pace.ts'
+import { AttemptProgress } from './attempt-progress.ts'
+import type { Deadline } from './deadline.ts'
+import { backoffMs, hasTimeFor, LARGE_REQUEST, type CallPlan, type Timing } from './timing.ts'
 import type { ClientRequest } from './requests.ts'
-import { decide, isEndpointDown, backoffMs } from './retry-policy.ts'
+import { decide, isEndpointDown } from './retry-policy.ts'
 import type { RespondingStore } from './store-tracking.ts'
 import { Cancellation, TransportError, type ClientClock, type Transport, type TransportResponse } from './transport.ts'
 
@@ -22,7 +23,7 @@ import { Cancellation, TransportError, type ClientClock, type Transport, type Tr
 export interface CallContext {
   readonly transport: Transport
   readonly clock: ClientClock
-  readonly pace: Pace
+  readonly timing: Timing
   readonly prng: Prng
   readonly endpoints: Endpoints
   readonly readFrom: 'leader' | 'any'
@@ -46,26 +47,6 @@ export interface CallSettings {
   /** Starts at the client's node for background requests, instead of the leader. */
   readonly usesHome?: boolean | undefined
 }
-
-const ATTEMPT = {
-  /** Bounds on the silence after which another attempt starts, which is a third of the call's timeout. */
-  silenceMsMin: 500,
-  silenceMsMax: 5_000,
-  /** From this size, a needless copy of the request would slow down a thin link. */
-  bulkBytesMin: 65_536,
-  /**
-   * Minimum time that must remain after a backoff. Otherwise the deadline could cut off the next attempt and turn a
-   * `not-applied` write into an `unknown` one.
-   */
-  leftMsMin: 50,
-  /**
-   * The timeout sent to the node is shorter than the remaining time by up to this margin. The node's response, which
-   * states the exact outcome, then arrives before the client gives up.
-   */
-  marginMsMax: 250,
-  /** The longest backoff of a fleet's renewals. */
-  spreadMsMax: 3_000,
-} as const
 
 interface Attempt {
   readonly index: number
@@ -94,10 +75,7 @@ export class Call<T> implements SlotHolder {
   readonly #context: CallContext
   readonly #request: ClientRequest<T>
   readonly #settings: CallSettings
-  readonly #startedMs: number
-  readonly #deadline: Deadline
-  /** The silence after which another attempt starts, unless recent responses were slower. */
-  readonly #silenceMs: number
+  readonly #plan: CallPlan
   readonly #tried = new Set<Endpoint>()
   /** The attempts in progress, oldest first. */
   #open: Attempt[] = []
@@ -123,15 +101,10 @@ export class Call<T> implements SlotHolder {
   #resolve: ((ending: Ending<unknown>) => void) | undefined
 
   constructor(context: CallContext, request: ClientRequest<T>, settings: CallSettings) {
-    const { timeout } = settings
     this.#context = context
     this.#request = request
     this.#settings = settings
-    this.#startedMs = context.clock.now()
-    this.#deadline = timeout instanceof Deadline ? timeout : context.pace.deadline(timeout, this.#startedMs)
-    const thirdMs = Math.min(this.#deadline.timeoutMs, this.#deadline.limitMs - this.#startedMs) / 3
-    const silenceMsMax = Math.max(ATTEMPT.silenceMsMax, context.pace.congestionMs)
-    this.#silenceMs = Math.max(ATTEMPT.silenceMsMin, Math.min(silenceMsMax, thirdMs))
+    this.#plan = context.timing.planCall(request.kind, settings.timeout)
   }
 
   async run(): Promise<T> {
@@ -167,7 +140,7 @@ export class Call<T> implements SlotHolder {
       index: this.#attempts++,
       endpoint: this.#settings.only ?? this.#chooseEndpoint(),
       cancellation: new Cancellation(),
-      progress: new AttemptProgress(this.#context.pace),
+      progress: new AttemptProgress(this.#context.timing),
       isOverdue: false,
       hadGrace: false,
       hasResponse: false,
@@ -187,7 +160,7 @@ export class Call<T> implements SlotHolder {
   }
 
   async #run(attempt: Attempt): Promise<void> {
-    const { endpoints, pace } = this.#context
+    const { endpoints, timing } = this.#context
     const { endpoint, index } = attempt
     const { isProbe } = this.#settings
     let value: T
@@ -203,7 +176,7 @@ export class Call<T> implements SlotHolder {
       return
     }
     if (isProbe !== true) {
-      pace.responded(this.#request.kind, attempt.progress.ageMs)
+      timing.responded(this.#request.kind, attempt.progress.ageMs)
       endpoints.up(endpoint)
       for (const other of this.#open)
         if (other.index < index && other.endpoint !== endpoint) this.#recordHealth(other, silence(other))
@@ -214,11 +187,11 @@ export class Call<T> implements SlotHolder {
   #send({ endpoint, index, cancellation, progress }: Attempt): Promise<TransportResponse> {
     const { method, headers, isApart } = this.#request
     const body = this.#request.body?.(index)
-    if (index === 0 && body !== undefined && body.length >= ATTEMPT.bulkBytesMin) {
+    if (index === 0 && body !== undefined && body.length >= LARGE_REQUEST.bytesMin) {
       this.#bulkBytes = body.length
-      this.#context.pace.bulkStarted(body.length)
+      this.#context.timing.uploadStarted(body.length)
     }
-    const path = endpoint.basePath + this.#target(Math.max(1, this.#deadline.leftMs))
+    const path = endpoint.basePath + this.#target()
     return this.#context.transport.send({
       endpoint: endpoint.origin,
       method,
@@ -239,7 +212,7 @@ export class Call<T> implements SlotHolder {
   }
 
   #onFailure(attempt: Attempt, error: unknown): void {
-    const { endpoints, clock, prng, pace } = this.#context
+    const { endpoints, clock, prng, timing } = this.#context
     const { kind } = this.#request
     const isLatest = attempt.index === this.#attempts - 1
     const failure = failureOf(error, this.#isTimedOut ? attempt.progress.ageMs : undefined)
@@ -256,28 +229,22 @@ export class Call<T> implements SlotHolder {
     if (decision === 'fail') return this.#stop()
     // A read may time out because it waits for a revision that does not exist.
     if (failure.kind === 'TIMEOUT' && kind !== 'read' && endpoints.leaderName !== undefined)
-      pace.timedOut(kind, attempt.progress.ageMs)
+      timing.timedOut(kind, attempt.progress.ageMs)
     // A later attempt has already replaced this one.
     if (!isLatest) return this.#schedule()
     const nowMs = clock.now()
     this.#retryAtMs = Infinity
     if (decision === 'elsewhere' && endpoints.hasUntried(this.#tried, nowMs)) {
-      if (this.#deadline.leftMs > 0) return this.#startAttempt()
+      if (this.#plan.deadline.leftMs > 0) return this.#startAttempt()
     } else if (this.#settings.isProbe !== true) {
       // After a backoff, every endpoint may be tried again.
       this.#tried.clear()
-      const pauseMs = Math.max(backoffMs(this.#pauses++, failure.retryAfterMs ?? 0, prng), this.#drawSpreadMs())
-      if (pauseMs <= this.#deadline.leftMs - ATTEMPT.leftMsMin) this.#retryAtMs = nowMs + pauseMs
+      let pauseMs = backoffMs(this.#pauses++, failure.retryAfterMs ?? 0, prng)
+      if (this.#settings.usesHome === true)
+        pauseMs = Math.max(pauseMs, timing.backgroundPauseMs(this.#plan, this.#pauses))
+      if (hasTimeFor(pauseMs, this.#plan.deadline.leftMs)) this.#retryAtMs = nowMs + pauseMs
     }
     this.#schedule()
-  }
-
-  /** Spreads out the background requests of a fleet, which all fail together during an outage. */
-  #drawSpreadMs(): number {
-    const { pace, prng } = this.#context
-    if (this.#settings.usesHome !== true) return 0
-    const spreadMs = Math.floor(Math.min(this.#pauses * pace.crowdMs, ATTEMPT.spreadMsMax, this.#deadline.leftMs / 2))
-    return spreadMs > 0 ? prng.between(spreadMs >> 1, spreadMs) : 0
   }
 
   /** A failure that the client caused by cancelling the attempt says less than most others. */
@@ -291,7 +258,7 @@ export class Call<T> implements SlotHolder {
     if (this.#state !== 'running') return
     if (this.#retryAtMs === Infinity && this.#open.length === 0) return this.#stop()
     const { clock } = this.#context
-    const atMs = Math.min(this.#deadline.atMs, this.#nextAttemptAtMs(), this.#probeAtMs())
+    const atMs = Math.min(this.#plan.deadline.atMs, this.#nextAttemptAtMs(), this.#probeAtMs())
     this.#timer?.cancel()
     this.#timer = clock.after(Math.max(0, atMs - clock.now()), () => this.#onTimer(atMs))
   }
@@ -300,10 +267,10 @@ export class Call<T> implements SlotHolder {
     const { endpoints, clock } = this.#context
     // Timers can fire a fraction of a millisecond early.
     const nowMs = Math.max(dueAtMs, clock.now())
-    this.#allowGrace(nowMs, graceMs(nowMs - dueAtMs))
-    if (nowMs >= this.#deadline.atMs) {
+    this.#allowGrace(nowMs, this.#context.timing.callGraceMs(this.#plan, nowMs - dueAtMs))
+    if (nowMs >= this.#plan.deadline.atMs) {
       this.#isTimedOut = true
-      if (this.#open.length > 0) this.#context.pace.wasSilent(this.#open[0]!.progress.ageMs)
+      if (this.#open.length > 0) this.#context.timing.wasSilent(this.#open[0]!.progress.ageMs)
       return this.#stop()
     }
     if (nowMs >= this.#probeAtMs()) void this.#probeNode(this.#open[0]!.endpoint)
@@ -312,13 +279,13 @@ export class Call<T> implements SlotHolder {
     const silent = this.#open.at(-1)!
     const hasUntried = endpoints.hasUntried(this.#tried, nowMs)
     const isPointless = !hasUntried && (this.#settings.isProbe === true || silent.progress.isWaitingForDns)
-    if (isPointless || this.#deadline.leftMs < ATTEMPT.leftMsMin) {
-      this.#patientUntilMs = nowMs + this.#silenceMs
+    if (isPointless || !hasTimeFor(0, this.#plan.deadline.leftMs)) {
+      this.#patientUntilMs = nowMs + this.#plan.silenceMs
       return this.#schedule()
     }
     if (!hasUntried) this.#tried.clear()
     silent.isOverdue = true
-    this.#context.pace.wasSilent(silent.progress.ageMs)
+    this.#context.timing.wasSilent(silent.progress.ageMs)
     silent.progress.onOverdue?.()
     this.#startAttempt()
   }
@@ -326,9 +293,9 @@ export class Call<T> implements SlotHolder {
   /** Postpones the next attempt, but only once, so that a process that is always busy still leaves a frozen node. */
   #allowGrace(nowMs: number, ms: number): void {
     const attempt = this.#open.at(-1)
-    if (ms === 0 || attempt === undefined || attempt.hadGrace) return
+    if (ms <= 0 || attempt === undefined || attempt.hadGrace) return
     attempt.hadGrace = true
-    this.#patientUntilMs = nowMs + Math.min(ms, this.#deadline.leftMs / 3)
+    this.#patientUntilMs = nowMs + ms
   }
 
   #nextAttemptAtMs(): number {
@@ -336,22 +303,14 @@ export class Call<T> implements SlotHolder {
     if (!this.#isRepeatable) return Infinity
     let heardAtMs = -Infinity
     for (const { progress } of this.#open) heardAtMs = Math.max(heardAtMs, progress.heardAtMs)
-    const usualMs = Math.min(this.#context.pace.patienceMs(this.#request.kind), this.#halfMs)
-    // The probe used another connection, so that of the large request may still have been dropped.
-    const bulkUntilMs = this.#isNodeAlive ? (this.#startedMs + this.#deadline.atMs) / 2 : 0
-    return Math.max(this.#patientUntilMs, bulkUntilMs, heardAtMs + Math.max(this.#silenceMs, usualMs))
-  }
-
-  /** However slow the cluster seems, half of the time remains for a second attempt. */
-  get #halfMs(): number {
-    return (this.#deadline.limitMs - this.#startedMs) / 2
+    return Math.max(this.#patientUntilMs, this.#context.timing.hedgeAtMs(this.#plan, heardAtMs, this.#isNodeAlive))
   }
 
   #probeAtMs(): number {
     const first = this.#open[0]
     if (this.#bulkBytes === 0 || this.#probe !== undefined || !this.#isRepeatable || first === undefined)
       return Infinity
-    return first.progress.heardAtMs + this.#silenceMs / 4
+    return this.#context.timing.probeAtMs(this.#plan, first.progress.heardAtMs)
   }
 
   /** A large request is not sent again soon if its node responds to a small one, and has a leader. */
@@ -383,7 +342,7 @@ export class Call<T> implements SlotHolder {
     if (this.#state === 'ended') return
     this.#state = 'ended'
     this.#cancelAll()
-    this.#context.pace.bulkEnded(this.#bulkBytes)
+    this.#context.timing.uploadEnded(this.#bulkBytes)
     this.#resolve?.(ending)
   }
 
@@ -394,12 +353,10 @@ export class Call<T> implements SlotHolder {
     for (const { cancellation, hasResponse } of this.#open) if (!hasResponse) cancellation.cancel()
   }
 
-  #target(budgetMs: number): string {
+  #target(): string {
     const { path, query, takesTimeout } = this.#request
     if (!takesTimeout) return query.length === 0 ? path : `${path}?${query.join('&')}`
-    const marginMs = Math.min(ATTEMPT.marginMsMax, budgetMs / 10)
-    const timeoutMs = Math.max(1, Math.min(WIRE_LIMITS.timeoutMsMax, Math.floor(budgetMs - marginMs)))
-    return `${path}?${[...query, `timeout=${timeoutMs}ms`].join('&')}`
+    return `${path}?${[...query, `timeout=${this.#context.timing.callNodeTimeoutMs(this.#plan)}ms`].join('&')}`
   }
 
   #recordHealth({ endpoint }: Attempt, failure: AttemptFailure): void {
@@ -440,7 +397,7 @@ export class Call<T> implements SlotHolder {
   }
 
   #attemptSummary(): string {
-    const elapsedMs = Math.round(this.#context.clock.now() - this.#startedMs)
+    const elapsedMs = Math.round(this.#context.clock.now() - this.#plan.startedMs)
     return `${this.#attempts} ${this.#attempts === 1 ? 'attempt' : 'attempts'} in ${elapsedMs} ms`
   }
 }

@@ -11,29 +11,11 @@ import { Call, type CallContext } from './call.ts'
 import { endpointUrl } from './endpoint-address.ts'
 import { newEndpoint, type Endpoint } from './endpoints.ts'
 import { clusterRequest, readRequest, type ClientRequest } from './requests.ts'
+import { DISCOVERY, type DiscoveryNeed } from './timing.ts'
 import type { TransportResponse } from './transport.ts'
 
-const LIMITS = {
-  /** Timeout for verifying an address, unless the application's reads are slower. */
-  timeoutMs: 2_000,
-  /** Timeout for the member list. Another node is asked after a third of it, which must be rare on a busy cluster. */
-  membersTimeoutMs: 9_000,
-  /** Interval between checks while the cluster is healthy. */
-  everyMs: 60_000,
-  /**
-   * Minimum interval between checks. It also delays the first check, so that short-lived processes exit without running
-   * a check.
-   */
-  spacingMs: 1_000,
-  /** A check that is not urgent is delayed by up to this time. */
-  spreadMs: 30_000,
-  /** The same for a client that has only one working endpoint left. */
-  shortSpreadMs: 5_000,
-  /** Maximum interval between checks while no endpoint is reachable. */
-  outageMs: 5_000,
-  /** The assumed size of a cluster whose members are not known yet. */
-  usualMembers: 3,
-} as const
+/** The assumed size of a cluster whose members are not known yet. */
+const USUAL_MEMBERS = 3
 
 type Run = <T>(call: Call<T>) => Promise<T>
 
@@ -58,7 +40,7 @@ export class Discovery {
   /** No node responded to the last check. */
   #hasFailed = false
   #isClosed = false
-  #retryMs: number = LIMITS.spacingMs
+  #retryMs: number = DISCOVERY.spacingMs
 
   /**
    * With `mustVerify`, an address is used only after the expected node has responded there. `mustEncrypt` is set if all
@@ -83,30 +65,25 @@ export class Discovery {
     if (this.#isChecking) this.#isCheckRequested = true
     // The earliest of several draws would not be spread evenly.
     else if ((this.#next?.atMs ?? Infinity) > nowMs + this.#spreadMs)
-      this.#schedule(Math.max(nowMs + this.#drawDelayMs(), this.#lastMs + LIMITS.spacingMs))
+      this.#schedule(Math.max(nowMs + this.#drawDelayMs(), this.#lastMs + DISCOVERY.spacingMs))
   }
 
-  /** The longest delay of the next check. It is the shorter, the more the client depends on the result. */
   get #spreadMs(): number {
-    const { endpoints } = this.#context
-    const { all, leaderName } = endpoints
-    // A fleet that is starting, or waiting for a leader, would only add to the load.
-    const isWaiting = this.#members.length === 0 || leaderName === undefined
-    if (isWaiting && this.#context.pace.isBusy && this.#hasAllAddresses) return LIMITS.everyMs
-    if (this.#members.length === 0 || (leaderName !== undefined && !this.#members.includes(leaderName))) return 0
-    const working = all.filter(({ failuresInRow }) => failuresInRow === 0).length
-    if (working === 0 && !this.#isComplete) return 0
-    // If no node responded to the last check, calls find out just as well when that changes.
-    if (this.#hasFailed && this.#isComplete) return LIMITS.everyMs
-    // A load balancer is often the only endpoint that a client can reach.
-    const isLast = working <= 1 && (all.length > 1 || !this.#isComplete)
-    return isLast ? LIMITS.shortSpreadMs : LIMITS.spreadMs
+    return this.#context.timing.discoverySpreadMs(this.#need)
   }
 
-  /** Whether the client appears to have an address for every member, so that a check is unlikely to find another. */
-  get #hasAllAddresses(): boolean {
-    const { all } = this.#context.endpoints
-    return this.#isComplete && all.length >= Math.max(this.#members.length, LIMITS.usualMembers)
+  get #need(): DiscoveryNeed {
+    const { all, leaderName } = this.#context.endpoints
+    const leader = leaderName === undefined ? 'none' : this.#members.includes(leaderName) ? 'member' : 'unlisted'
+    return {
+      knowsMembers: this.#members.length > 0,
+      leader,
+      endpoints: all.length,
+      workingEndpoints: all.filter(({ failuresInRow }) => failuresInRow === 0).length,
+      hasUnverified: !this.#isComplete,
+      hasAllAddresses: this.#isComplete && all.length >= Math.max(this.#members.length, USUAL_MEMBERS),
+      hasFailed: this.#hasFailed,
+    }
   }
 
   #drawDelayMs(): number {
@@ -130,9 +107,10 @@ export class Discovery {
   }
 
   async #check(): Promise<void> {
-    const { clock, endpoints, prng } = this.#context
+    const { clock, endpoints, prng, timing } = this.#context
     this.#next = undefined
-    if (this.#isFutile) return this.#schedule(clock.now() + prng.between(LIMITS.spacingMs, LIMITS.outageMs))
+    if (timing.postponesDiscovery(this.#need, this.#unreached().length > 0))
+      return this.#schedule(clock.now() + prng.between(DISCOVERY.spacingMs, DISCOVERY.outageMs))
     this.#lastMs = clock.now()
     this.#isCheckRequested = false
     this.#isChecking = true
@@ -140,22 +118,15 @@ export class Discovery {
     this.#isChecking = false
     const nowMs = clock.now()
     if (isSettled) {
-      this.#retryMs = LIMITS.spacingMs
+      this.#retryMs = DISCOVERY.spacingMs
       // Jitter spreads out the checks of clients that started at the same time.
-      this.#schedule(nowMs + prng.between(LIMITS.everyMs * 0.8, LIMITS.everyMs))
+      this.#schedule(nowMs + prng.between(DISCOVERY.everyMs * 0.8, DISCOVERY.everyMs))
     } else {
-      const retryMsMax = endpoints.hasUntried(NONE, nowMs) ? LIMITS.everyMs : LIMITS.outageMs
+      const retryMsMax = endpoints.hasUntried(NONE, nowMs) ? DISCOVERY.everyMs : DISCOVERY.outageMs
       this.#schedule(nowMs + Math.max(Math.min(retryMsMax, this.#retryMs), this.#drawDelayMs()))
       this.#retryMs = Math.min(retryMsMax, 2 * this.#retryMs)
     }
     if (this.#isCheckRequested) this.#checkSoon()
-  }
-
-  /** While calls find every address silent, a check would only add connections to a cluster that may be overloaded. */
-  get #isFutile(): boolean {
-    const { pace, endpoints } = this.#context
-    const isFailing = endpoints.all.every(({ failuresInRow }) => failuresInRow > 0)
-    return pace.congestionMs > 0 && isFailing && this.#unreached().length === 0
   }
 
   /** Updates the endpoints. Returns false if the check should be retried soon. */
@@ -173,7 +144,7 @@ export class Discovery {
     // DNS threads that the whole process shares.
     const startedMs = clock.now()
     for (const candidate of this.#unreached()) {
-      if (endpoints.isFull || clock.now() - startedMs >= LIMITS.timeoutMs) break
+      if (endpoints.isFull || clock.now() - startedMs >= DISCOVERY.verifyMs) break
       await this.#verify(candidate)
     }
     return cluster !== undefined && this.#isComplete && !endpoints.lacksLeader
@@ -265,10 +236,7 @@ export class Discovery {
    */
   async #request<T>(request: ClientRequest<T>, only?: Endpoint): Promise<T | undefined> {
     if (this.#isClosed) return undefined
-    const timeout = Math.max(
-      only === undefined ? Math.max(LIMITS.membersTimeoutMs, 3 * this.#context.pace.congestionMs) : LIMITS.timeoutMs,
-      this.#context.pace.patienceMs('read'),
-    )
+    const timeout = this.#context.timing.discoveryTimeoutMs(only === undefined ? 'members' : 'identity')
     const settings = { timeout, signal: undefined, only, isProbe: true, usesHome: true }
     try {
       return await this.#run(new Call(this.#context, request, settings))

@@ -3,6 +3,7 @@
 import { assert } from '../../lib/assert.ts'
 import type { Prng } from '../../lib/prng.ts'
 import { splitEndpoint } from './endpoint-address.ts'
+import { ejectionMs, LEADERLESS_EJECTION_MS_MAX } from './timing.ts'
 
 export interface Endpoint {
   /** For example http://127.0.0.1:7700 or http://gateway/store. */
@@ -36,14 +37,6 @@ export interface NodeHeaders {
 const LIMITS = {
   /** Advertised addresses beyond this number are ignored. */
   endpointsMax: 64,
-  /** Bounds on how long a failed endpoint is avoided. The time doubles with each consecutive failure. */
-  downMsMin: 100,
-  downMsMax: 5_000,
-  /**
-   * The upper bound for an endpoint that is not associated with a member. Its machine may be permanently gone, and each
-   * attempt may cost a full timeout.
-   */
-  unnamedDownMsMax: 60_000,
   /** For this long after a node has named the leader, other nodes that know of none are ignored. */
   leaderConfirmedMs: 3_000,
 } as const
@@ -202,12 +195,9 @@ export class Endpoints {
 
   /** Marks the endpoint as failed. */
   down(endpoint: Endpoint, nowMs: number, reason: string): void {
-    const max = endpoint.name === undefined ? LIMITS.unnamedDownMsMax : LIMITS.downMsMax
-    const ceiling = Math.min(max, LIMITS.downMsMin * 2 ** Math.min(endpoint.failuresInRow, 16))
-    endpoint.failuresInRow++
+    endpoint.downUntilMs = nowMs + ejectionMs(endpoint.failuresInRow++, endpoint.name !== undefined, this.#prng)
+    endpoint.retryAtMs = nowMs + LEADERLESS_EJECTION_MS_MAX
     if (endpoint === this.#home) this.leaveHome()
-    endpoint.downUntilMs = nowMs + this.#prng.between(ceiling / 2, ceiling)
-    endpoint.retryAtMs = nowMs + LIMITS.downMsMax
     if (endpoint.isProvisional) this.remove(endpoint)
     if (endpoint.failuresInRow === 1 || endpoint.isProvisional) this.onChange?.()
     if (this.#connection?.isConnected === false) return

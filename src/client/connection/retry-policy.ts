@@ -1,7 +1,6 @@
 // Decides whether to retry a failed attempt, based on the failure and the kind of request. A write is retried only if
 // it was definitely not applied, or if a session guarantees that it is applied at most once.
 import { ERRORS, type ErrorCode, type Outcome } from '../../api/errors.ts'
-import type { Prng } from '../../lib/prng.ts'
 import type { TransportFailure } from './transport.ts'
 
 /**
@@ -116,18 +115,3 @@ const DOWN: ReadonlySet<FailureKind> = new Set<FailureKind>([
 
 /** Returns whether the failure is specific to the endpoint, so that other calls should avoid it for a while. */
 export const isEndpointDown = (failure: FailureKind): boolean => DOWN.has(failure)
-
-export const BACKOFF = {
-  /** The initial backoff, about one round trip in a healthy cluster. */
-  msMin: 20,
-  /** The maximum backoff. While the cluster is down, each call sends about one request per second. */
-  msMax: 1_000,
-} as const
-
-/** Returns an exponential backoff with jitter. It is never shorter than the node's `retryAfterMs`. */
-export function backoffMs(pausesBefore: number, retryAfterMs: number, prng: Prng): number {
-  const ceiling = Math.min(BACKOFF.msMax, BACKOFF.msMin * 2 ** Math.min(pausesBefore, 16))
-  const drawn = prng.between(Math.ceil(ceiling / 2), ceiling)
-  // Add jitter to `retryAfterMs` too, because the node sends the same value to all clients.
-  return retryAfterMs > 0 ? Math.max(drawn, retryAfterMs + prng.below(Math.ceil(retryAfterMs / 4) + 1)) : drawn
-}

@@ -14,10 +14,11 @@ import { failureOf, type CallContext } from './call.ts'
 import type { CallHost } from './call-host.ts'
 import { isLiteralAddress } from './endpoint-address.ts'
 import type { Endpoint } from './endpoints.ts'
-import { PACE, type Deadline } from './pace.ts'
+import type { Deadline } from './deadline.ts'
 import { pause } from './pause.ts'
 import { ResponseError, type AttemptFailure } from './responses.ts'
-import { backoffMs, decide, isEndpointDown, type RequestKind } from './retry-policy.ts'
+import { backoffMs, hasTimeFor, type ObjectHistory, type TimedObject } from './timing.ts'
+import { decide, isEndpointDown, type RequestKind } from './retry-policy.ts'
 import { inBackground, TransportError, type ClientClock } from './transport.ts'
 
 /**
@@ -34,13 +35,6 @@ const RECOVERY = {
   reportAfterMs: 8_000,
   /** An object is stable after this long without a failure. Only then are its backoff and its reports reset. */
   stableMs: 1_000,
-  /** Bounds on the timeout of one attempt, unless the cluster is known to be slow. */
-  attemptMsMin: 500,
-  attemptMsMax: 5_000,
-  /** An attempt needs at least this much time before the deadline. */
-  leftMsMin: 50,
-  /** While connections keep breaking or timing out, streams spread their retries over this multiple of `crowdMs`. */
-  spreadFactorMax: 3,
 } as const
 
 export interface Failure {
@@ -80,7 +74,7 @@ export interface SupervisedObject extends RecoveryOptions {
 
 type Ending = 'closed' | 'aborted' | 'client closed'
 
-export class Supervisor {
+export class Supervisor implements TimedObject {
   readonly context: CallContext
   readonly name: string
   /** The timeout for the object's calls. Undefined for the client's default. */
@@ -150,64 +144,44 @@ export class Supervisor {
     return this.#lastError
   }
 
-  /**
-   * How long an attempt waits for a node to respond: a third of `timeoutMs`, which leaves time for other nodes. It is
-   * longer if there is no other node, or if all have failed once and may merely be slow. It grows further
-   * when responses are slow, or when a node reports that it needed more time.
-   */
+  /** How long an attempt waits for a node to respond. */
   attemptMs(kind: RequestKind): number {
-    const { context } = this
-    const { timeoutMs, isExact } = this.newDeadline()
-    const shortMs = Math.max(RECOVERY.attemptMsMin, timeoutMs / 3)
-    // The time to open may be limited to `timeoutMs`, so a long attempt does not cross that point.
-    const openingMs = this.#hasBeenLive ? 0 : this.#sinceMs + timeoutMs - context.clock.now()
-    const longMs = openingMs > 0 ? Math.max(shortMs, openingMs) : timeoutMs
-    const { all } = context.endpoints
-    const isPatient = (all.length === 1 && isLiteralAddress(all[0]!.origin)) || (this.#pauses > 0 && !this.#isStable)
-    const usualMs = Math.min(isPatient ? longMs : shortMs, timeoutMs, RECOVERY.attemptMsMax)
-    // A node that many clients are connecting to is busy, and another attempt would make that worse.
-    const busyMs = Math.max(this.#crowdMs, this.#congestionMs)
-    const slowMs = Math.min(Math.max(context.pace.patienceMs(kind), busyMs), isExact ? timeoutMs : Infinity)
-    return Math.max(1, Math.min(Math.max(usualMs, slowMs), this.#leftMs))
+    const { endpoints, timing } = this.context
+    const isAlone = endpoints.all.length === 1 && isLiteralAddress(endpoints.all[0]!.origin)
+    return timing.attemptMs(kind, this, this.#history, isAlone)
   }
 
-  /**
-   * The options of a call within an attempt. A call with a long timeout opens fewer connections. That timeout is exact,
-   * so it must allow as much as the default does for a slow response.
-   */
+  /** The options of a call within an attempt. */
   get callOptions(): CallOptions {
-    const mayWait = !this.isTimeLimited && this.#congestionMs >= PACE.congestionMsMax / 2
-    return { signal: this.signal, timeoutMs: mayWait ? PACE.extendedMsMax : this.timeoutMs }
+    return { signal: this.signal, timeoutMs: this.context.timing.nestedCallTimeoutMs(this) }
   }
 
-  /** An object that is opening keeps to its timeout, unless its policy has chosen to retry beyond it. */
-  get #isPersistent(): boolean {
+  get isPersistent(): boolean {
     return this.#hasOutlastedTimeout || this.#hasBeenLive
   }
 
-  get #congestionMs(): number {
-    return this.#isPersistent ? this.context.pace.congestionMs : 0
+  get sinceMs(): number {
+    return this.#sinceMs
   }
 
-  /** Whether an attempt must fail on time, because the application has set a limit or relies on the object's state. */
-  get isTimeLimited(): boolean {
-    return !this.#isPersistent || this.#state === 'live' || this.#leftMs < Infinity || this.newDeadline().isExact
+  get failures(): number {
+    return this.#failures
+  }
+
+  get #history(): ObjectHistory {
+    return { hasBackedOff: this.#pauses > 0 && !this.#isStable, hasStreamed: this.#isStreaming }
   }
 
   /** Returns a deadline that is the object's timeout after `startMs`, or after the current time. */
   newDeadline(startMs?: number): Deadline {
-    return this.context.pace.deadline(this.timeoutMs, startMs)
+    return this.context.timing.deadline(this.timeoutMs, startMs)
   }
 
   get #isStable(): boolean {
     return this.#state === 'live' && this.context.clock.now() - this.#sinceMs >= RECOVERY.stableMs
   }
 
-  get #crowdMs(): number {
-    return this.#isStreaming ? this.context.pace.crowdMs : 0
-  }
-
-  get #leftMs(): number {
+  get leftMs(): number {
     return (this.#options.deadline?.atMs ?? Infinity) - this.context.clock.now()
   }
 
@@ -367,7 +341,7 @@ export class Supervisor {
     // A ClientError comes from a call, which has already been retried until its timeout.
     const isOverdue = failure === undefined || timeout.leftMs <= (timeout.isExact ? pauseMs : 0)
     const verdict = policy({ error, isTransient: decision ? decision !== 'fail' : isOutage(error), isOverdue })
-    if (verdict === 'end' || pauseMs + RECOVERY.leftMsMin > this.#leftMs) throw error
+    if (verdict === 'end' || !hasTimeFor(pauseMs, this.leftMs)) throw error
     this.#hasOutlastedTimeout ||= isOverdue
     // The policy may have called `onProblem`, which may have closed the object.
     if (verdict === 'retry' && !this.signal.aborted)
@@ -375,21 +349,8 @@ export class Supervisor {
     if (verdict === 'report')
       this.degrade(error, `cannot recover ${this.#options.subject} until this error is resolved`)
     if (!isImmediate) this.#tried.clear()
-    // A refused connection costs nobody much, and the time of this retry has already been drawn.
-    const isRefused = isImmediate && failure?.kind === 'not-sent'
-    const waitMs = isRefused ? 0 : Math.max(pauseMs, this.#drawSpreadMs(failure))
+    const waitMs = Math.max(pauseMs, this.context.timing.streamPauseMs(this, this.#history, failure?.kind, pauseMs))
     if (waitMs > 0) await pause(this.context, waitMs, this.signal)
-  }
-
-  /**
-   * Silence may mean that the retries of the other clients overload the cluster, so it increases the delay. So does a
-   * long outage, after which renewals must go first.
-   */
-  #drawSpreadMs(failure: AttemptFailure | undefined): number {
-    const isLasting = failure?.kind === 'broken' || this.#state === 'degraded'
-    const factor = isLasting ? Math.min(this.#failures, RECOVERY.spreadFactorMax) : 1
-    const spreadMs = Math.floor(Math.min(factor * this.#crowdMs, this.#leftMs / 2))
-    return spreadMs > 0 ? this.context.prng.below(spreadMs) : 0
   }
 
   #recordFailure(error: unknown, failure: AttemptFailure | undefined): void {

@@ -114,7 +114,7 @@ export class Candidacy implements AsyncDisposable {
   /** Waits until no call of `work` is running, for at most `ms` and until the signal is aborted. */
   async #awaitReturn(ms: number, signal: AbortSignal): Promise<void> {
     const { context } = this.#core
-    if (ms > 0) await waitFor(context, Promise.all(this.#calls), context.pace.deadline(ms), signal)
+    if (ms > 0) await waitFor(context, Promise.all(this.#calls), context.timing.deadline(ms), signal)
   }
 
   async #work(leadership: Leadership, work: Work, onFailure: () => void): Promise<void> {

@@ -111,21 +111,13 @@ function requireLeader(response: TransportResponse): void {
   throw new ResponseError({ kind: 'NO_LEADER', code: 'NO_LEADER', outcome: 'not-applied', retryable: true, message })
 }
 
-/**
- * Returns the timeout of the requests for a lease that has lapsed, or undefined for the default. A call opens another
- * connection after a third of its timeout, which must not keep a crowded cluster overloaded.
- */
-function lapsedTimeoutMs({ context: { pace } }: ClientCore, { ttlMs }: LeaseTerm): number | undefined {
-  if (!pace.isBusy) return undefined
-  // After an outage, a lease has two thirds of its TTL left, which is enough for three attempts. In a large fleet,
-  // each attempt needs `crowdMs`, so only two may fit.
-  const patientMs = Math.max(Math.floor(0.6 * Math.min(ttlMs, TTL_MS_DEFAULT)), Math.min(3 * pace.crowdMs, ttlMs))
-  return patientMs > pace.deadline(undefined).leftMs ? patientMs : undefined
-}
+const lapsedTimeoutMs = ({ context }: ClientCore, { ttlMs }: LeaseTerm): number | undefined =>
+  context.timing.lapsedLeaseTimeoutMs(ttlMs, TTL_MS_DEFAULT)
 
 async function checkLeader(core: ClientCore, term: LeaseTerm, signal: AbortSignal): Promise<void> {
   core.assertOpen()
-  const settings = { signal, timeout: lapsedTimeoutMs(core, term), usesHome: core.context.pace.isBusy }
+  const usesHome = core.context.timing.renewsAtHome(false, Infinity)
+  const settings = { signal, timeout: lapsedTimeoutMs(core, term), usesHome }
   await core.track(new Call(core.context, LEADER_CHECK, settings))
 }
 

@@ -128,8 +128,8 @@ export async function grantLease(core: ClientCore, options: LeaseOptions): Promi
   if (ttlMs === undefined) throw argumentError('BAD_PARAMETER', 'the option ttlMs is required for a lease')
   // Reserve the slot first, so that a granted lease cannot exceed the client's limit.
   const releaseSlot = core.register({ close: () => {} })
-  const { clock, pace } = core.context
-  const deadline = pace.deadline(options.timeoutMs)
+  const { clock, timing } = core.context
+  const deadline = timing.deadline(options.timeoutMs)
   let term: LeaseTerm
   try {
     do term = newTerm(core, ttlMs)

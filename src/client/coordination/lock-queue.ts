@@ -72,7 +72,7 @@ type QueueOptions = LockOptions & { readonly value?: Uint8Array }
 /** Joins the queue and waits to reach its head. Rejects with LOCKED after `waitMs`. */
 export async function acquire(core: ClientCore, queue: LockIdentity, options: QueueOptions): Promise<HeldLock> {
   const untilMs = core.context.clock.now() + (options.waitMs ?? WIRE_LIMITS.waitMsMax)
-  const deadline = core.context.pace.deadline(options.timeoutMs, untilMs)
+  const deadline = core.context.timing.deadline(options.timeoutMs, untilMs)
   const protocol = new LockProtocol(core, queue, options, untilMs)
   const { turn, lease } = await waitInQueue(core, protocol, { ...options, deadline }).finally(() =>
     protocol.releaseTicket(undefined),

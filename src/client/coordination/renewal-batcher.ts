@@ -13,9 +13,6 @@ import type { Supervisor } from '../connection/supervisor.ts'
 import type { TransportResponse } from '../connection/transport.ts'
 import type { ClientCore } from '../core.ts'
 
-/** With less time, the client could not leave a silent follower in time, so it uses the leader. */
-const HOME_LEFT_MS_MIN = 3_000
-
 /** A keep-alive is held only if its lease is valid for this many times as long. */
 const LEFT_PER_DELAY_MIN = 10
 
@@ -113,7 +110,7 @@ export class RenewalBatcher {
   }
 
   /** Settles each renewal of the batch. Keep-alives are idempotent, so they need no session. */
-  async #send(batch: readonly PendingRenewal[], delayMs: number, isBackground = false): Promise<void> {
+  async #send(batch: readonly PendingRenewal[], delayMs: number, isOnTime = false): Promise<void> {
     const core = this.#core
     const sentAtMs = core.context.clock.now()
     const leftMs = Math.min(...batch.map(({ validUntilMs }) => validUntilMs)) - sentAtMs
@@ -130,7 +127,7 @@ export class RenewalBatcher {
     })
     const headers = { ...request.headers, [RENEWAL_DELAY_HEADER.toLowerCase()]: String(delayMs) }
     const timeout = leftMs > 0 ? Math.min(WIRE_LIMITS.timeoutMsMax, Math.ceil(leftMs)) : undefined
-    const usesHome = (isBackground || core.context.pace.isBusy) && leftMs >= HOME_LEFT_MS_MIN
+    const usesHome = core.context.timing.renewsAtHome(isOnTime, leftMs)
     const call = new Call(core.context, { ...request, headers }, { timeout, signal: undefined, usesHome })
     let remaining = batch.length
     for (const pending of batch) pending.withdraw = () => void (--remaining === 0 && call.close())

@@ -6,7 +6,7 @@
 // is silent, and claims its turn before it proceeds.
 import { WAITER_SILENCE_MS } from '../../api/commands.ts'
 import type { ClientCore } from '../core.ts'
-import type { Deadline } from '../connection/pace.ts'
+import type { Deadline } from '../connection/deadline.ts'
 import { pause } from '../connection/pause.ts'
 import {
   hasCode,

@@ -1,6 +1,6 @@
 // Key reads: single keys, JSON values, and several keys at one revision.
 import type { ClientCore } from '../core.ts'
-import type { Deadline } from '../connection/pace.ts'
+import type { Deadline } from '../connection/deadline.ts'
 import { getRequest } from '../connection/requests.ts'
 import { argumentError, ClientError } from '../errors/client-error.ts'
 import { GetResult } from '../entries/entry.ts'
@@ -32,7 +32,7 @@ export async function getMany(
   // Validate every key first, so that an invalid one cannot leave earlier reads running without a handler.
   for (const key of keys) keyString(key)
 
-  const deadline = core.context.pace.deadline(options.timeoutMs)
+  const deadline = core.context.timing.deadline(options.timeoutMs)
   const readAll = chunkedReader(core, options.timeoutMs, deadline)
   // Copy the array, because the caller could modify it between requests.
   const wanted = [...keys]

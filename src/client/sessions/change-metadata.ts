@@ -70,11 +70,11 @@ export class ChangeMetadataSource {
    * with a note is rejected.
    */
   async of({ name, note = '', timeoutMs, signal }: WriteCallOptions): Promise<ResolvedMetadata> {
-    const { clock, pace } = this.#host.context
+    const { clock, timing } = this.#host.context
     const annotation = { client: this.#client, note }
     check(annotation)
     if (this.#isSupported) return { annotation, timeoutMs }
-    const deadline = pace.deadline(timeoutMs)
+    const deadline = timing.deadline(timeoutMs)
     let failure: ClientError | undefined
     const mustProbe = (): boolean => !this.#isSupported && (note !== '' || clock.now() >= this.#nextProbeAtMs)
     while (mustProbe() && !isAborted(signal)) {

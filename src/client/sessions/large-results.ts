@@ -10,10 +10,11 @@ import { checkCommand } from '../calls/batch-request.ts'
 import { ClientError } from '../errors/client-error.ts'
 import type { CallHost, WriteCallOptions } from '../connection/call-host.ts'
 import { isCompleteResult, readPhase, readOfKey, writePhase } from './guarded-txn.ts'
-import type { Deadline } from '../connection/pace.ts'
+import type { Deadline } from '../connection/deadline.ts'
 import { pause } from '../connection/pause.ts'
 import type { WriteOutcome } from './pending-write.ts'
-import { backoffMs, type RequestKind } from '../connection/retry-policy.ts'
+import type { RequestKind } from '../connection/retry-policy.ts'
+import { backoffMs } from '../connection/timing.ts'
 
 /** The part of ClientCore that executes commands. */
 interface Writer extends CallHost {
@@ -57,7 +58,7 @@ class TwoPhaseWrite {
   constructor(writer: Writer, options: WriteCallOptions, calledAtMs: number) {
     this.#writer = writer
     this.#options = options
-    this.#deadline = writer.context.pace.deadline(options.timeoutMs, calledAtMs)
+    this.#deadline = writer.context.timing.deadline(options.timeoutMs, calledAtMs)
   }
 
   /** Returns the options for the next request, with the remaining time. Throws TIMEOUT if none remains. */

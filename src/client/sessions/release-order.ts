@@ -56,7 +56,7 @@ export class ReleaseOrder {
   /** Calls `release` after `writes`. It does so even if the caller has timed out, or others would wait for the TTL. */
   async after<T>(writes: Promise<unknown>, options: WriteCallOptions, release: () => Promise<T>): Promise<T> {
     const { context } = this.#host
-    const deadline = context.pace.deadline(options.timeoutMs)
+    const deadline = context.timing.deadline(options.timeoutMs)
     // The release itself reports an abort.
     const released = waitFor(context, writes, undefined, options.signal).then(release)
     this.#host.finishBeforeClosing(released)

@@ -3,7 +3,7 @@
 import { deferred } from '../../lib/deferred.ts'
 import type { CallContext } from '../connection/call.ts'
 import type { CallHost, WriteCallOptions } from '../connection/call-host.ts'
-import type { Deadline } from '../connection/pace.ts'
+import type { Deadline } from '../connection/deadline.ts'
 import { ClientError } from '../errors/client-error.ts'
 
 export class WriteOrder {
@@ -26,7 +26,7 @@ export class WriteOrder {
     start: (prepared: Prepared, timeoutMs: number | undefined) => Promise<Result>,
   ): Promise<Result> {
     const { context } = this.#host
-    const deadline = context.pace.deadline(timeoutMs)
+    const deadline = context.timing.deadline(timeoutMs)
     const earlier = this.#last
     const started = deferred<void>()
     const last: Promise<unknown> = Promise.resolve(earlier)

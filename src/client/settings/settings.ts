@@ -169,7 +169,7 @@ export class Settings<D extends object> implements AsyncDisposable {
     const changed = changesIn(this.#group, changes)
     if (changed.length === 0) return
     for (const [, value] of changed) if (value !== undefined) checkedJsonText(this.#core.checks, value)
-    const deadline = this.#core.context.pace.deadline(options.timeoutMs)
+    const deadline = this.#core.context.timing.deadline(options.timeoutMs)
     const puts = changed.map(async ([setting, value]) =>
       putCommand(setting.keys[0]!, await textFor(setting, value), {}),
     )
