@@ -1,7 +1,7 @@
 // A FIFO queue for calls beyond `inflightMax`, which applies backpressure to bursts instead of rejecting them. A queued
 // call still honors its timeout and signal.
 import type { SlotHolder } from '../../lib/transient.ts'
-import type { CallContext } from '../connection/call.ts'
+import type { CallContext } from '../connection/call-context.ts'
 import { ClientError, isRetryableClientCode } from '../errors/client-error.ts'
 import { Deadlines } from '../connection/deadlines.ts'
 import type { CallOptions } from '../options/options.ts'

@@ -1,7 +1,7 @@
 // A call that is part of a batch, with its own promise, deadline, signal and failure state.
 import type { Outcome } from '../../api/errors.ts'
 import type { AttemptFailure } from '../connection/responses.ts'
-import type { CallContext } from '../connection/call.ts'
+import type { CallContext } from '../connection/call-context.ts'
 import type { Deadline } from '../connection/deadline.ts'
 import { ClientError, isRetryableClientCode, UNKNOWN_HINT } from '../errors/client-error.ts'
 import { decide, type RequestKind } from '../connection/retry-policy.ts'

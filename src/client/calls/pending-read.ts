@@ -1,7 +1,7 @@
 // A single-key read in a batch.
 import type { BatchRead, BatchReadResponse } from '../../api/codec/batch-reads.ts'
 import { asBuffer } from '../../lib/bytes.ts'
-import type { CallContext } from '../connection/call.ts'
+import type { CallContext } from '../connection/call-context.ts'
 import { GetResult, OCTET_STREAM } from '../entries/entry.ts'
 import { keyString, type Key } from '../entries/keys.ts'
 import { checkFreshness } from '../options/option-checks.ts'

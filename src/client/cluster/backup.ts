@@ -1,7 +1,7 @@
 // Streams a backup from one node. An interrupted backup cannot resume on another node, because each node produces
 // different bytes.
 import type { ClientCore } from '../core.ts'
-import { readChunks } from '../connection/attempts.ts'
+import { readChunks } from '../connection/streams.ts'
 import { retryUntilTimeout, Supervisor } from '../connection/supervisor.ts'
 import type { CallOptions } from '../options/options.ts'
 

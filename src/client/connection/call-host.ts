@@ -3,7 +3,8 @@
 import type { Prng } from '../../lib/prng.ts'
 import type { CallOptions } from '../options/options.ts'
 import type { StoreIdentity } from '../../api/store-identity.ts'
-import type { Call, CallContext } from './call.ts'
+import type { Call } from './call.ts'
+import type { CallContext } from './call-context.ts'
 
 export interface CallHost {
   readonly context: CallContext

@@ -46,6 +46,15 @@ export type EndpointConnectivity =
   | { readonly isConnected: true; readonly endpoint: string }
   | { readonly isConnected: false; readonly endpoint: string; readonly reason: string }
 
+/**
+ * Where an attempt should go:
+ * - `leader`: any node accepts any request, so a wrong guess only costs an extra hop.
+ * - `any`: a random node.
+ * - `home`: a random node that the client keeps for its background requests, until an attempt has to go elsewhere. The
+ *   clients of a fleet are thus spread over the nodes, and only some of them reconnect when one fails.
+ */
+export type Route = 'leader' | 'any' | 'home'
+
 export class Endpoints {
   readonly #prng: Prng
   readonly #now: () => number
@@ -108,22 +117,18 @@ export class Endpoints {
     return leader !== undefined && this.#all.every(({ name }) => name !== leader)
   }
 
-  /**
-   * Chooses the endpoint for the next attempt, preferring untried endpoints that have not failed recently. With
-   * `wantsLeader`, chooses the leader, or an unidentified endpoint if the leader's address is unknown. Any node accepts
-   * any request, so a wrong guess only costs an extra hop.
-   */
-  choose(options: { wantsLeader: boolean; tried: ReadonlySet<Endpoint>; nowMs: number }): Endpoint {
-    const { wantsLeader, tried, nowMs } = options
+  /** Chooses the endpoint for the next attempt, preferring untried endpoints that have not failed recently. */
+  choose(route: Route, tried: ReadonlySet<Endpoint>, nowMs: number): Endpoint {
+    if (route === 'home') return this.#chooseHome(tried, nowMs)
     const untried = this.#all.filter((endpoint) => !tried.has(endpoint))
     const open = untried.length > 0 ? untried : this.#all
     const up = open.filter((endpoint) => this.#avoidUntilMs(endpoint) <= nowMs)
     if (up.length === 0) return open.reduce((a, b) => (this.#avoidUntilMs(b) < this.#avoidUntilMs(a) ? b : a))
 
-    if (wantsLeader && this.#leaderName !== undefined) {
+    if (route === 'leader' && this.#leaderName !== undefined) {
       const leader = up.find(({ name }) => name === this.#leaderName)
       if (leader !== undefined) return leader
-      if (this.#all.every(({ name }) => name !== this.#leaderName)) {
+      if (this.lacksLeader) {
         const untested = up.filter(isUntested)
         if (untested.length > 0) return untested[this.#prng.below(untested.length)]!
       }
@@ -131,14 +136,10 @@ export class Endpoints {
     return up[this.#prng.below(up.length)]!
   }
 
-  /**
-   * Chooses the endpoint for a background request: a random one, which is kept until an attempt has to go elsewhere.
-   * The clients of a fleet are thus spread over the nodes, and only some of them reconnect when one fails.
-   */
-  chooseHome(tried: ReadonlySet<Endpoint>, nowMs: number): Endpoint {
+  #chooseHome(tried: ReadonlySet<Endpoint>, nowMs: number): Endpoint {
     const home = this.#home
     if (home !== undefined && !tried.has(home) && this.#all.includes(home)) return home
-    return (this.#home = this.choose({ wantsLeader: false, tried, nowMs }))
+    return (this.#home = this.choose('any', tried, nowMs))
   }
 
   /** Makes the next background request choose again. */

@@ -1,5 +1,5 @@
 // A sleep on the client's clock that resolves early if the signal is aborted.
-import type { CallContext } from './call.ts'
+import type { CallContext } from './call-context.ts'
 import type { RoutineTimer } from './transport.ts'
 
 export function pause(

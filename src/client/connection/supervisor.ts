@@ -1,6 +1,6 @@
 // Keeps one long-lived object running: a stream, a mirror, settings, a lease or a waiter. The object supplies an
-// attempt, which resumes from the object's own cursor, and a policy for errors. The supervisor owns everything else:
-// the resource slot, cancellation, the choice of node, backoff, listener calls and reporting.
+// attempt, which resumes from the object's own cursor, and a policy for errors. The supervisor owns its lifecycle:
+// the state, the resource slot, cancellation, listener calls and reporting. `ObjectAttempts` sends its requests.
 //
 //   opening ──► live ◄──► recovering ──► degraded ──► live
 //
@@ -8,17 +8,16 @@
 import { messageOf } from '../../lib/errors.ts'
 import { deferred } from '../../lib/deferred.ts'
 import { ClientError, UNKNOWN_HINT } from '../errors/client-error.ts'
-import type { CallOptions, RecoveryOptions } from '../options/options.ts'
+import type { RecoveryOptions } from '../options/options.ts'
 import { warn } from '../errors/warning.ts'
-import { failureOf, type CallContext } from './call.ts'
+import { failureOf } from './attempt.ts'
+import type { CallContext } from './call-context.ts'
 import type { CallHost } from './call-host.ts'
-import { isLiteralAddress } from './endpoint-address.ts'
-import type { Endpoint } from './endpoints.ts'
 import type { Deadline } from './deadline.ts'
-import { pause } from './pause.ts'
+import { ObjectAttempts, type AttemptOwner } from './object-attempts.ts'
 import { ResponseError, type AttemptFailure } from './responses.ts'
-import { backoffMs, hasTimeFor, type ObjectHistory, type TimedObject } from './timing.ts'
-import { decide, isEndpointDown, type RequestKind } from './retry-policy.ts'
+import { decide } from './retry-policy.ts'
+import { hasTimeFor } from './timing.ts'
 import { inBackground, TransportError, type ClientClock } from './transport.ts'
 
 /**
@@ -74,8 +73,9 @@ export interface SupervisedObject extends RecoveryOptions {
 
 type Ending = 'closed' | 'aborted' | 'client closed'
 
-export class Supervisor implements TimedObject {
+export class Supervisor implements AttemptOwner {
   readonly context: CallContext
+  readonly attempts: ObjectAttempts
   readonly name: string
   /** The timeout for the object's calls. Undefined for the client's default. */
   readonly timeoutMs: number | undefined
@@ -89,12 +89,6 @@ export class Supervisor implements TimedObject {
   #hasBeenLive = false
   /** When the object was created, or last changed between being live and not being live. */
   #sinceMs: number
-  /** The node in use. It is kept until an attempt fails. */
-  #endpoint: Endpoint | undefined
-  /** The endpoints that have failed since the last backoff. */
-  readonly #tried = new Set<Endpoint>()
-  #pauses = 0
-  #isStreaming = false
   #hasOutlastedTimeout = false
   #failures = 0
   #lastError: unknown
@@ -109,6 +103,7 @@ export class Supervisor implements TimedObject {
     this.name = name
     this.timeoutMs = timeoutMs
     this.#options = options
+    this.attempts = new ObjectAttempts(this)
     this.#sinceMs = this.context.clock.now()
     // Callers need not await `ready`, so its rejection must not be unhandled.
     this.#ready.promise.catch(() => {})
@@ -144,18 +139,6 @@ export class Supervisor implements TimedObject {
     return this.#lastError
   }
 
-  /** How long an attempt waits for a node to respond. */
-  attemptMs(kind: RequestKind): number {
-    const { endpoints, timing } = this.context
-    const isAlone = endpoints.all.length === 1 && isLiteralAddress(endpoints.all[0]!.origin)
-    return timing.attemptMs(kind, this, this.#history, isAlone)
-  }
-
-  /** The options of a call within an attempt. */
-  get callOptions(): CallOptions {
-    return { signal: this.signal, timeoutMs: this.context.timing.nestedCallTimeoutMs(this) }
-  }
-
   get isPersistent(): boolean {
     return this.#hasOutlastedTimeout || this.#hasBeenLive
   }
@@ -168,32 +151,17 @@ export class Supervisor implements TimedObject {
     return this.#failures
   }
 
-  get #history(): ObjectHistory {
-    return { hasBackedOff: this.#pauses > 0 && !this.#isStable, hasStreamed: this.#isStreaming }
-  }
-
   /** Returns a deadline that is the object's timeout after `startMs`, or after the current time. */
   newDeadline(startMs?: number): Deadline {
     return this.context.timing.deadline(this.timeoutMs, startMs)
   }
 
-  get #isStable(): boolean {
+  get isStable(): boolean {
     return this.#state === 'live' && this.context.clock.now() - this.#sinceMs >= RECOVERY.stableMs
   }
 
   get leftMs(): number {
     return (this.#options.deadline?.atMs ?? Infinity) - this.context.clock.now()
-  }
-
-  /** Returns the node for the current attempt. */
-  selectEndpoint({ wantsLeader }: { readonly wantsLeader: boolean }): Endpoint {
-    const { endpoints, clock } = this.context
-    return (this.#endpoint ??= endpoints.choose({ wantsLeader, tried: this.#tried, nowMs: clock.now() }))
-  }
-
-  /** Records that the object reads a stream. Its retries are then spread out if the cluster has many clients. */
-  markStreaming(): void {
-    this.#isStreaming = true
   }
 
   /** Records that the object is up to date with a node that has a leader. */
@@ -330,46 +298,33 @@ export class Supervisor implements TimedObject {
   /** Handles a failed attempt, and resolves when the next one may start. Throws if the policy gives up. */
   async #recover(thrown: unknown, policy: ErrorPolicy): Promise<void> {
     if (this.signal.aborted) return
-    const { endpoints, clock, prng } = this.context
     const failure = attemptFailureOf(thrown)
     const error = failure === undefined ? thrown : errorOf(this.name, failure, ++this.#failures)
-    const decision = failure && decide('read', failure.kind, failure.outcome)
-    this.#recordFailure(error, failure)
-    const isImmediate = decision === 'elsewhere' && endpoints.hasUntried(this.#tried, clock.now())
-    const pauseMs = isImmediate ? 0 : backoffMs(this.#pauses++, failure?.retryAfterMs ?? 0, prng)
+    const backoffMs = this.attempts.failed(failure)
+    this.#markFailed(error)
     const timeout = this.newDeadline(this.#sinceMs)
     // A ClientError comes from a call, which has already been retried until its timeout.
-    const isOverdue = failure === undefined || timeout.leftMs <= (timeout.isExact ? pauseMs : 0)
-    const verdict = policy({ error, isTransient: decision ? decision !== 'fail' : isOutage(error), isOverdue })
-    if (verdict === 'end' || !hasTimeFor(pauseMs, this.leftMs)) throw error
+    const isOverdue = failure === undefined || timeout.leftMs <= (timeout.isExact ? backoffMs : 0)
+    const isTransient =
+      failure === undefined ? isOutage(error) : decide('read', failure.kind, failure.outcome) !== 'fail'
+    const verdict = policy({ error, isTransient, isOverdue })
+    if (verdict === 'end' || !hasTimeFor(backoffMs, this.leftMs)) throw error
     this.#hasOutlastedTimeout ||= isOverdue
     // The policy may have called `onProblem`, which may have closed the object.
     if (verdict === 'retry' && !this.signal.aborted)
-      this.#reportTimer ??= inBackground(clock).after(RECOVERY.reportAfterMs, () => this.#reportDelay())
+      this.#reportTimer ??= inBackground(this.context.clock).after(RECOVERY.reportAfterMs, () => this.#reportDelay())
     if (verdict === 'report')
       this.degrade(error, `cannot recover ${this.#options.subject} until this error is resolved`)
-    if (!isImmediate) this.#tried.clear()
-    const waitMs = Math.max(pauseMs, this.context.timing.streamPauseMs(this, this.#history, failure?.kind, pauseMs))
-    if (waitMs > 0) await pause(this.context, waitMs, this.signal)
+    const pausing = this.attempts.pauseAfter(failure, backoffMs)
+    if (pausing !== undefined) await pausing
   }
 
-  #recordFailure(error: unknown, failure: AttemptFailure | undefined): void {
-    const nowMs = this.context.clock.now()
-    if (this.#state === 'live') {
-      if (this.#isStable) {
-        this.#pauses = 0
-        this.#reported.clear()
-        this.#tried.clear()
-      }
-      this.#state = 'recovering'
-      this.#sinceMs = nowMs
-    }
+  #markFailed(error: unknown): void {
     this.#lastError = error
-    const endpoint = this.#endpoint
-    this.#endpoint = undefined
-    if (endpoint === undefined || failure === undefined) return
-    this.#tried.add(endpoint)
-    if (isEndpointDown(failure.kind)) this.context.endpoints.down(endpoint, nowMs, failure.message)
+    if (this.#state !== 'live') return
+    if (this.isStable) this.#reported.clear()
+    this.#state = 'recovering'
+    this.#sinceMs = this.context.clock.now()
   }
 
   #reportDelay(): void {

@@ -8,7 +8,7 @@ import { leaderOf, leaderRequest, type Leader } from './lock.ts'
 import { acquire, pathOf, type LockOptions } from './lock-queue.ts'
 import { ALLOWED, checkFunction, checkOptions } from '../options/option-checks.ts'
 import type { CallOptions, RecoveryOptions } from '../options/options.ts'
-import { readDocuments, streamEnded, timeoutParameter } from '../connection/attempts.ts'
+import { readDocuments, streamEnded } from '../connection/streams.ts'
 import { CursorStore, type ResponseHeaders } from '../connection/store-tracking.ts'
 import { retryTransient, retryUntilTimeout, Supervisor } from '../connection/supervisor.ts'
 
@@ -82,7 +82,7 @@ export class Election {
     }
     const path = pathOf({ kind: 'election', name: this.name })
     async function* attempt(): AsyncGenerator<Leader | undefined, never> {
-      const request = { path, query: ['watch', timeoutParameter(supervisor)], onHead }
+      const request = { path, query: ['watch', supervisor.attempts.timeoutParameter()], onHead }
       for await (const { event, leader } of readDocuments(supervisor, request)) {
         if (event !== 'leader') continue
         supervisor.markLive()

@@ -7,7 +7,6 @@ import { EMPTY_BYTES } from '../../lib/bytes.ts'
 import { isObject, isCount } from '../../lib/objects.ts'
 import type { SequenceTicket } from '../sessions/session-writer.ts'
 import { commandRequest, type ClientCore } from '../core.ts'
-import { awaitSharedAttempt, sendOnce } from '../connection/attempts.ts'
 import { pause } from '../connection/pause.ts'
 import { readRequest, type ClientRequest } from '../connection/requests.ts'
 import { successfulJson } from '../connection/responses.ts'
@@ -154,8 +153,8 @@ class LockProtocol implements QueueProtocol<number> {
   async #takeTicket(supervisor: Supervisor): Promise<SequenceTicket | undefined> {
     const { sessions } = this.#core
     if (sessions === undefined || sessions.opener.session !== undefined) return sessions?.takeTicket()
-    const opening = sessions.opener.openWith((request) => sendOnce(supervisor, request, {}))
-    await awaitSharedAttempt(supervisor, opening).catch((error: unknown) => {
+    const opening = sessions.opener.openWith((request) => supervisor.attempts.send(request))
+    await supervisor.attempts.awaitShared(opening).catch((error: unknown) => {
       if (attemptFailureOf(error)?.details?.['reason'] !== 'too-many-sessions') throw error
     })
     return sessions.takeTicket()
@@ -177,7 +176,7 @@ class LockProtocol implements QueueProtocol<number> {
     const mayHaveExisted = entry.mayExist
     entry.mayExist = true
     // An abort does not cancel this request. The revocation could otherwise overtake it and leave the entry behind.
-    const result = await sendOnce(supervisor, request, { signal: this.#core.closed }).catch((error: unknown) => {
+    const result = await supervisor.attempts.send(request, { signal: this.#core.closed }).catch((error: unknown) => {
       if (attemptFailureOf(error)?.outcome === 'not-applied') entry.mayExist = mayHaveExisted
       if (this.#ticket?.isBlocking() === true) this.releaseTicket(undefined)
       throw error
@@ -193,7 +192,7 @@ class LockProtocol implements QueueProtocol<number> {
       const waitMs = supervisor.state === 'live' && hasLongPoll ? Math.min(POLL.waitMs, this.#leftMs) : 0
       const query = hasLongPoll ? [`lease=${entry.id}`, `wait=${waitMs}ms`] : []
       try {
-        let token = await sendOnce(supervisor, this.#pollRequest(entry.id, query), { waitMs })
+        let token = await supervisor.attempts.send(this.#pollRequest(entry.id, query), { waitMs })
         if (token !== undefined && entry.mustClaim) token = await this.#claim(supervisor, entry)
         if (token !== undefined) return token
       } catch (error) {
@@ -214,7 +213,7 @@ class LockProtocol implements QueueProtocol<number> {
   async #claim(supervisor: Supervisor, { id: lease }: WaiterEntry): Promise<number | undefined> {
     const attempts = { count: 0 }
     const request = commandRequest({ op: 'lease-claim', lease }, { name: this.name, kind: 'repeatable', attempts })
-    const result = await sendOnce(supervisor, request, {})
+    const result = await supervisor.attempts.send(request)
     const claimed = this.#core.answer(this.name, { result, attempts: attempts.count })
     if (claimed.kind !== 'lock') throw unexpectedResultError(this.name, claimed)
     return claimed.isHeld ? claimed.token : undefined

@@ -83,7 +83,7 @@ export class Registration implements AsyncDisposable {
         const renewing = this.#key === 'missing' ? renew : renewWhenDue
         hasKey = (await renewing(core, supervisor, term)).hasKeys
       } else {
-        await grant(core, term, supervisor.callOptions)
+        await grant(core, term, supervisor.attempts.callOptions)
         this.#isGranted = true
       }
       if (hasKey === true) this.#key = 'own'
@@ -95,12 +95,12 @@ export class Registration implements AsyncDisposable {
 
   /** Only the first write replaces an existing key, so that two processes never fight over it. */
   async #write({ id: lease }: LeaseTerm, hasKey: false | undefined): Promise<void> {
-    const { callOptions, hasBeenLive } = this.#supervisor
+    const { attempts, hasBeenLive } = this.#supervisor
     if (this.#key === 'own') this.#key = 'missing'
     const command = { ...this.#put, lease, ...(hasBeenLive && { condition: IF_ABSENT }) }
     try {
       // The write uses the session, because a late duplicate could attach the key to an earlier lease.
-      await this.#core.write(command, { name: 'put', ...callOptions })
+      await this.#core.write(command, { name: 'put', ...attempts.callOptions })
       this.#key = 'own'
     } catch (error) {
       if (!hasCode(error, 'PRECONDITION_FAILED')) throw error

@@ -11,7 +11,7 @@ import { keyString } from '../entries/keys.ts'
 import { keyParameter, rangeQuery } from './listing.ts'
 import { ALLOWED, checkOptions } from '../options/option-checks.ts'
 import type { ScanOptions } from '../options/options.ts'
-import { readDocuments } from '../connection/attempts.ts'
+import { readDocuments } from '../connection/streams.ts'
 import { CursorStore, storeReplaced } from '../connection/store-tracking.ts'
 import { retryUntilTimeout, Supervisor } from '../connection/supervisor.ts'
 

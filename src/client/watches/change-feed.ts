@@ -8,7 +8,7 @@ import { isOtherStore, lacksKnownId, parseStoreIdentity } from '../../api/store-
 import { keyToBytes } from '../../lib/bytes.ts'
 import { isObject, isCount, type JsonObject } from '../../lib/objects.ts'
 import type { ClientCore } from '../core.ts'
-import { readDocuments, STREAM, streamEnded, timeoutParameter } from '../connection/attempts.ts'
+import { readDocuments, STREAM, streamEnded } from '../connection/streams.ts'
 import type { ClientRequest } from '../connection/requests.ts'
 import { ResponseError, storeRevision } from '../connection/responses.ts'
 import { CursorStore, storeIdentityOf, storeReplaced, type ResponseHeaders } from '../connection/store-tracking.ts'
@@ -156,7 +156,7 @@ export class ChangeFeed {
     const query = key === undefined ? rangeQuery(this.#options) : [keyParameter('key', key)]
     if (this.#next !== undefined) query.push(`revision=${this.#next}`)
     if (prev === true) query.push('prev')
-    query.push(timeoutParameter(this.#supervisor))
+    query.push(this.#supervisor.attempts.timeoutParameter())
     return query
   }
 
@@ -209,7 +209,11 @@ export class ChangeFeed {
       page: request.parse(response, attempt),
       storeAt: storeRevision(response) ?? 0,
     })
-    const read = await this.#store.read(this.#core, { ...request, name: 'watch', parse }, this.#supervisor.callOptions)
+    const read = await this.#store.read(
+      this.#core,
+      { ...request, name: 'watch', parse },
+      this.#supervisor.attempts.callOptions,
+    )
     this.#hasResponse = true
     return read
   }

@@ -1,7 +1,7 @@
 // Decides whether the reader of one stream is current. Data that keeps arriving does not prove it: the node may be
 // sending old history, or the events may have waited in a slow link. The node therefore reports its head, the latest
 // revision, with the time on its clock. A reader that has reached a head was current when that head was reported.
-import { STREAM } from '../connection/attempts.ts'
+import { STREAM } from '../connection/streams.ts'
 import type { ClientClock } from '../connection/transport.ts'
 
 /** The rates of the two clocks differ by less than this fraction. */

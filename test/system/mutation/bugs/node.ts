@@ -163,7 +163,7 @@ export const NODE_BUGS: readonly Bug[] = [
     isStarred: true,
     patches: [
       src(
-        'client/connection/call.ts',
+        'client/connection/attempt.ts',
         "  const code = error.kind === 'broken' ? 'CONNECTION_LOST' : 'UNEXPECTED_ANSWER'\n  return {\n    kind: error.kind,\n    code,\n    outcome: 'unknown'",
         "  const code = error.kind === 'broken' ? 'CONNECTION_LOST' : 'UNEXPECTED_ANSWER'\n  return {\n    kind: error.kind,\n    code,\n    outcome: 'not-applied'",
       ),

@@ -1,0 +1,184 @@
+// One attempt: one request to one endpoint. Calls and long-lived objects both send their requests through it, and it
+// records what happens to them: the health of the endpoint in `Endpoints`, and the times in `Timing`.
+import { isRetryableClientCode } from '../errors/client-error.ts'
+import type { CallContext } from './call-context.ts'
+import type { Endpoint } from './endpoints.ts'
+import { nodeHeaders, ResponseError, storeRevision, type AttemptFailure } from './responses.ts'
+import { isEndpointDown, type RequestKind } from './retry-policy.ts'
+import {
+  Cancellation,
+  TransportError,
+  type RequestProgress,
+  type TransportRequest,
+  type TransportResponse,
+  type TransportStream,
+} from './transport.ts'
+
+export interface AttemptRequest extends Pick<
+  TransportRequest,
+  'method' | 'headers' | 'body' | 'isApart' | 'isBackground' | 'avoidsIdleConnection'
+> {
+  readonly path: string
+  readonly query: readonly string[]
+}
+
+/**
+ * The transport holds on to an attempt, so an attempt must not refer to its call. V8 may allocate requests in the old
+ * generation, where they would keep the call and its batch alive (see
+ * docs/internals/decisions/tuning.md#short-lived-objects).
+ */
+export class Attempt implements RequestProgress {
+  readonly endpoint: Endpoint
+  readonly cancellation = new Cancellation()
+  onOverdue: (() => void) | undefined
+  isWaitingForDns = false
+  /** It has been silent for so long that another attempt follows. */
+  isOverdue = false
+  hasResponse = false
+  /** When it started, or last made progress. */
+  heardAtMs: number
+  readonly #context: CallContext
+  readonly #isProbe: boolean
+  /** When it started, not counting the wait for DNS. */
+  #startedMs: number
+
+  /** The result of a probe affects neither the health of the endpoint, nor the latency, nor the known leader. */
+  constructor(context: CallContext, endpoint: Endpoint, isProbe = false) {
+    this.#context = context
+    this.endpoint = endpoint
+    this.#isProbe = isProbe
+    this.heardAtMs = this.#startedMs = context.clock.now()
+  }
+
+  get ageMs(): number {
+    return this.#context.clock.now() - this.#startedMs
+  }
+
+  send(request: AttemptRequest): Promise<TransportResponse> {
+    return this.#context.transport.send(this.#address(request))
+  }
+
+  /** The transport must support streams. */
+  stream(request: AttemptRequest): Promise<TransportStream> {
+    return this.#context.transport.stream!(this.#address(request))
+  }
+
+  #address(request: AttemptRequest): TransportRequest {
+    const { path, query } = request
+    return {
+      endpoint: this.endpoint.origin,
+      method: request.method,
+      path: this.endpoint.basePath + (query.length === 0 ? path : `${path}?${query.join('&')}`),
+      headers: request.headers,
+      body: request.body,
+      cancellation: this.cancellation,
+      isApart: request.isApart,
+      isAnonymous: path === '/version',
+      isBackground: request.isBackground,
+      avoidsIdleConnection: request.avoidsIdleConnection,
+      progress: this,
+    }
+  }
+
+  // Reports from the transport
+
+  lookupStarted(): void {
+    if (!this.isWaitingForDns) this.#context.timing.lookupStarted()
+    this.isWaitingForDns = true
+  }
+
+  lookupEnded(hasFailed: boolean): void {
+    if (!this.isWaitingForDns) return
+    this.isWaitingForDns = false
+    this.#context.timing.lookupEnded()
+    if (!hasFailed) this.received()
+    this.#startedMs = this.heardAtMs
+  }
+
+  received(): void {
+    this.heardAtMs = this.#context.clock.now()
+    this.#context.timing.progressed(this.heardAtMs - this.#startedMs)
+  }
+
+  // Reports from the call or object
+
+  /** Updates the node names, the leader, the store and its last revision from the headers of a response. */
+  responded(response: Pick<TransportResponse, 'headers'>): void {
+    this.hasResponse = true
+    if (this.#isProbe) return
+    const { endpoints, store } = this.#context
+    const seen = nodeHeaders(response)
+    if (seen !== undefined) endpoints.observe(this.endpoint, seen)
+    store.observe(response)
+    store.observeRevision(storeRevision(response) ?? 0)
+  }
+
+  /** Omit `kind` if the time says nothing about the cluster's latency, as for a long poll. */
+  succeeded(kind?: RequestKind): void {
+    if (this.#isProbe) return
+    if (kind !== undefined) this.#context.timing.responded(kind, this.ageMs)
+    this.#context.endpoints.up(this.endpoint)
+  }
+
+  failed({ kind, message }: AttemptFailure): void {
+    if (this.#isProbe) return
+    const { endpoints, clock } = this.#context
+    if (isEndpointDown(kind)) endpoints.down(this.endpoint, clock.now(), message)
+    else endpoints.up(this.endpoint)
+  }
+
+  /** Records that the attempt was given up without a response, although its node had time for one. */
+  abandoned(): void {
+    this.failed(timeoutFailure(this.ageMs, undefined))
+  }
+
+  /** Records the latency, if the failure is that a node with a leader needed more time. */
+  measureTimeout(kind: RequestKind, failure: AttemptFailure): void {
+    const { endpoints, timing } = this.#context
+    if (failure.kind === 'TIMEOUT' && endpoints.leaderName !== undefined) timing.timedOut(kind, this.ageMs)
+  }
+
+  /** Tells the transport that the next attempt needs another connection. */
+  markOverdue(): void {
+    this.isOverdue = true
+    this.onOverdue?.()
+  }
+}
+
+const timeoutFailure = (afterMs: number, cause: unknown): AttemptFailure => ({
+  kind: 'timeout',
+  code: 'TIMEOUT',
+  outcome: 'unknown',
+  retryable: true,
+  message: `no response within ${Math.round(afterMs)} ms`,
+  cause,
+})
+
+/**
+ * Converts a transport or parser error to a failure. Any other error is a bug and is rethrown. `timedOutAfterMs` is set
+ * if the attempt timed out.
+ */
+export function failureOf(error: unknown, timedOutAfterMs: number | undefined): AttemptFailure {
+  if (error instanceof ResponseError) return error.failure
+  if (!(error instanceof TransportError)) throw error
+  if (error.kind === 'not-sent') {
+    return {
+      kind: 'not-sent',
+      code: 'UNAVAILABLE',
+      outcome: 'not-applied',
+      retryable: isRetryableClientCode('UNAVAILABLE'),
+      message: error.message,
+      cause: error,
+    }
+  }
+  if (timedOutAfterMs !== undefined) return timeoutFailure(timedOutAfterMs, error)
+  const code = error.kind === 'broken' ? 'CONNECTION_LOST' : 'UNEXPECTED_ANSWER'
+  return {
+    kind: error.kind,
+    code,
+    outcome: 'unknown',
+    retryable: isRetryableClientCode(code),
+    message: error.message,
+    cause: error,
+  }
+}

@@ -1,0 +1,177 @@
+// The attempts of one long-lived object. Unlike a call, an object does not hedge, because it has a single cursor. It
+// cancels a silent attempt, and stays with one node until an attempt fails.
+import type { ClientError } from '../errors/client-error.ts'
+import type { CallOptions } from '../options/options.ts'
+import { Attempt, failureOf } from './attempt.ts'
+import type { CallContext } from './call-context.ts'
+import { isLiteralAddress } from './endpoint-address.ts'
+import type { Route } from './endpoints.ts'
+import { pause } from './pause.ts'
+import type { ClientRequest } from './requests.ts'
+import { ResponseError, type AttemptFailure } from './responses.ts'
+import { Retries } from './retries.ts'
+import { decide, isEndpointDown, type RequestKind } from './retry-policy.ts'
+import type { ObjectHistory, TimedObject } from './timing.ts'
+import { Cancellation, TransportError, type RoutineTimer } from './transport.ts'
+
+/** The supervisor of the object. */
+export interface AttemptOwner extends TimedObject {
+  readonly context: CallContext
+  readonly signal: AbortSignal
+  /** It has been live for long enough that earlier failures no longer count. */
+  readonly isStable: boolean
+  cancellation(): ClientError
+}
+
+export interface SendOptions {
+  /** How long the node may hold the request, in addition to the time of an ordinary attempt. */
+  readonly waitMs?: number
+  /** Cancels the request. Default: the supervisor's signal. */
+  readonly signal?: AbortSignal
+}
+
+export interface WaitLimit {
+  readonly ms: number
+  /** Returns the error for an attempt that was cancelled after `ms`. */
+  readonly error: (cause: unknown, ms: number) => Error
+  /** Set if silence is normal for a part of the time, as in a long poll or an open stream. */
+  readonly routine?: RoutineTimer | undefined
+}
+
+const noResponse: WaitLimit['error'] = (cause, ms) => new ResponseError(failureOf(cause, ms))
+
+export class ObjectAttempts {
+  /** The object has opened a stream, so it is one of those that a node's reconnect window is meant for. */
+  hasStreamed = false
+  readonly #owner: AttemptOwner
+  readonly #retries: Retries
+  /** The latest attempt, unless it has failed. */
+  #current: Attempt | undefined
+
+  constructor(owner: AttemptOwner) {
+    this.#owner = owner
+    this.#retries = new Retries(owner.context)
+  }
+
+  get #history(): ObjectHistory {
+    return { hasBackedOff: this.#retries.backoffs > 0 && !this.#owner.isStable, hasStreamed: this.hasStreamed }
+  }
+
+  /** How long the next attempt waits for a node to respond. */
+  limitMs(kind: RequestKind): number {
+    const { endpoints, timing } = this.#owner.context
+    const isAlone = endpoints.all.length === 1 && isLiteralAddress(endpoints.all[0]!.origin)
+    return timing.attemptMs(kind, this.#owner, this.#history, isAlone)
+  }
+
+  /** The query parameter with the node's timeout for the next attempt. */
+  timeoutParameter(kind: RequestKind = 'read'): string {
+    return `timeout=${this.#owner.context.timing.objectNodeTimeoutMs(this.limitMs(kind))}ms`
+  }
+
+  /** The options of an ordinary call that the object makes. */
+  get callOptions(): CallOptions {
+    const owner = this.#owner
+    return { signal: owner.signal, timeoutMs: owner.context.timing.nestedCallTimeoutMs(owner) }
+  }
+
+  /** Starts an attempt. The route matters only if the previous one has failed. */
+  start(route: Route): Attempt {
+    return (this.#current = new Attempt(this.#owner.context, this.#current?.endpoint ?? this.#retries.next(route)))
+  }
+
+  /** Sends a request once. */
+  async send<T>(request: ClientRequest<T>, { waitMs = 0, signal = this.#owner.signal }: SendOptions = {}): Promise<T> {
+    const { method, path, headers, kind } = request
+    const attempt = this.start('leader')
+    const isLongPoll = waitMs > 0
+    const unlisten = this.cancelOnAbort(attempt.cancellation, signal)
+    try {
+      const query = [...request.query, this.timeoutParameter(kind)]
+      const body = request.body?.(0)
+      const response = await this.within(
+        attempt,
+        { ms: this.limitMs(kind) + waitMs, error: noResponse, routine: isLongPoll ? 'liveness-check' : undefined },
+        () => attempt.send({ method, path, query, headers, body, isApart: true, avoidsIdleConnection: true }),
+      )
+      attempt.responded(response)
+      const value = request.parse(response, 0)
+      attempt.succeeded(isLongPoll ? undefined : kind)
+      return value
+    } catch (error) {
+      if (!isLongPoll && error instanceof ResponseError) attempt.measureTimeout(kind, error.failure)
+      throw error
+    } finally {
+      unlisten()
+    }
+  }
+
+  /** Waits for an attempt that another object may have started, as long as this object would wait for its own. */
+  awaitShared<T>(shared: Promise<T>): Promise<T> {
+    const cancellation = new Cancellation()
+    const unlisten = this.cancelOnAbort(cancellation)
+    const wait = (): Promise<T> =>
+      new Promise((resolve, reject) => {
+        cancellation.onCancel = () => reject(new TransportError('broken', 'the request was cancelled'))
+        shared.then(resolve, reject)
+      })
+    return this.within({ cancellation }, { ms: this.limitMs('repeatable'), error: noResponse }, wait).finally(unlisten)
+  }
+
+  /** Throws if the signal is already aborted. Returns a function that stops listening. */
+  cancelOnAbort(cancellation: Cancellation, signal = this.#owner.signal): () => void {
+    if (signal.aborted) throw this.#owner.cancellation()
+    return this.#owner.context.abortListeners.add(signal, () => cancellation.cancel())
+  }
+
+  /** Cancels the attempt if `step` exceeds the limit. */
+  async within<T>(
+    attempt: { readonly cancellation: Cancellation; markOverdue?(): void },
+    { ms, error, routine }: WaitLimit,
+    step: () => Promise<T>,
+  ): Promise<T> {
+    const { clock, timing } = this.#owner.context
+    let isTimedOut = false
+    const onTimeout = (): void => {
+      isTimedOut = true
+      if (routine === undefined) timing.wasSilent(ms)
+      attempt.markOverdue?.()
+      attempt.cancellation.cancel()
+    }
+    const dueAtMs = clock.now() + ms
+    const onDue = (): void => {
+      const graceMs = timing.objectGraceMs(this.#owner, clock.now() - dueAtMs)
+      if (graceMs === 0) onTimeout()
+      else timer = clock.after(graceMs, onTimeout)
+    }
+    let timer = clock.after(ms, routine === undefined ? onDue : onTimeout, routine)
+    try {
+      return await step()
+    } catch (cause) {
+      throw isTimedOut ? error(cause, ms) : cause
+    } finally {
+      timer.cancel()
+    }
+  }
+
+  /**
+   * Records a failure, and returns the backoff before the next attempt, or 0. `failure` is undefined for an error that
+   * does not come from an attempt of this object.
+   */
+  failed(failure: AttemptFailure | undefined): number {
+    const attempt = this.#current
+    this.#current = undefined
+    if (this.#owner.isStable) this.#retries.reset(attempt?.endpoint)
+    if (failure === undefined) return this.#retries.backOff()
+    if (isEndpointDown(failure.kind)) attempt?.failed(failure)
+    const isElsewhere = decide('read', failure.kind, failure.outcome) === 'elsewhere' && this.#retries.hasUntried
+    return isElsewhere ? 0 : this.#retries.backOff(failure.retryAfterMs)
+  }
+
+  /** Waits until the next attempt may start. Returns undefined if it may start immediately. */
+  pauseAfter(failure: AttemptFailure | undefined, backoffMs: number): Promise<void> | undefined {
+    const { context, signal } = this.#owner
+    const ms = Math.max(backoffMs, context.timing.streamPauseMs(this.#owner, this.#history, failure?.kind, backoffMs))
+    return ms > 0 ? pause(context, ms, signal) : undefined
+  }
+}
