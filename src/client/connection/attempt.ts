@@ -41,6 +41,7 @@ export class Attempt implements RequestProgress {
   readonly #isProbe: boolean
   /** When it started, not counting the wait for DNS. */
   #startedMs: number
+  #hasSucceeded = false
 
   /** The result of a probe affects neither the health of the endpoint, nor the latency, nor the known leader. */
   constructor(context: CallContext, endpoint: Endpoint, isProbe = false) {
@@ -116,6 +117,7 @@ export class Attempt implements RequestProgress {
   /** Omit `kind` if the time says nothing about the cluster's latency, as for a long poll. */
   succeeded(kind?: RequestKind): void {
     if (this.#isProbe) return
+    this.#hasSucceeded = true
     if (kind !== undefined) this.#context.timing.responded(kind, this.ageMs)
     this.#context.endpoints.up(this.endpoint)
   }
@@ -124,7 +126,8 @@ export class Attempt implements RequestProgress {
     if (this.#isProbe) return
     const { endpoints, clock } = this.#context
     if (isEndpointDown(kind)) endpoints.down(this.endpoint, clock.now(), message)
-    else endpoints.up(this.endpoint)
+    // The end of a stream is no new sign of life.
+    else if (!this.#hasSucceeded) endpoints.up(this.endpoint)
   }
 
   /** Records that the attempt was given up without a response, although its node had time for one. */

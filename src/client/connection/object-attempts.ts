@@ -10,7 +10,7 @@ import { pause } from './pause.ts'
 import type { ClientRequest } from './requests.ts'
 import { ResponseError, type AttemptFailure } from './responses.ts'
 import { Retries } from './retries.ts'
-import { decide, isEndpointDown, type RequestKind } from './retry-policy.ts'
+import { decide, type RequestKind } from './retry-policy.ts'
 import type { ObjectHistory, TimedObject } from './timing.ts'
 import { Cancellation, TransportError, type RoutineTimer } from './transport.ts'
 
@@ -163,7 +163,7 @@ export class ObjectAttempts {
     this.#current = undefined
     if (this.#owner.isStable) this.#retries.reset(attempt?.endpoint)
     if (failure === undefined) return this.#retries.backOff()
-    if (isEndpointDown(failure.kind)) attempt?.failed(failure)
+    attempt?.failed(failure)
     const isElsewhere = decide('read', failure.kind, failure.outcome) === 'elsewhere' && this.#retries.hasUntried
     return isElsewhere ? 0 : this.#retries.backOff(failure.retryAfterMs)
   }
