@@ -14,6 +14,7 @@ import { RESTORE_BUGS } from './bugs/restore.ts'
 import { SLOWNESS_BUGS } from './bugs/slowness.ts'
 import { STALE_STATE_BUGS } from './bugs/stale-state.ts'
 import { STORAGE_BUGS } from './bugs/storage.ts'
+import { TIMING_BUGS } from './bugs/timing.ts'
 import { VERSION_BUGS } from './bugs/versions.ts'
 
 export const BUGS: readonly Bug[] = [
@@ -31,6 +32,7 @@ export const BUGS: readonly Bug[] = [
   ...MEMBER_BUGS,
   ...STALE_STATE_BUGS,
   ...SLOWNESS_BUGS,
+  ...TIMING_BUGS,
   ...RESTORE_BUGS,
 ]
 

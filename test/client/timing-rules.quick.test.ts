@@ -1,0 +1,416 @@
+// Tests each rule in the table of src/client/README.md. A title starts with the name of its rule, and
+// test/system/mutation/bugs/timing.ts checks that the test fails without that rule.
+import { describe, expect, test } from 'vitest'
+import { scriptedWorld } from './scripted-world.ts'
+
+const SEEDS = [1, 2, 3, 4, 5, 6]
+const LEASE = '00000000000000aa'
+const onProblem = () => {}
+
+const gapsOf = (times: number[]): number[] => times.slice(1).map((time, at) => time - times[at])
+const nodesOf = (world, what: string): string[] =>
+  world.sent.filter((sent) => sent.what === what).map(({ node }) => node)
+
+/** A request of 90 kB that is safe to retry. */
+const largeRead = ({ client }) => Promise.all(Array.from({ length: 30 }, (_, at) => client.get(`${at}`.padEnd(3_000))))
+
+/** Makes the client see one response with that latency. */
+async function observe(world, latencyMs: number, call = () => world.client.get('key')): Promise<void> {
+  world.react = () => latencyMs
+  await world.time(call())
+  world.sent = []
+}
+
+/** Opens a watch, and waits until it is stable. */
+async function watching(options = {}, reconnectWindowMs = 0) {
+  const world = Object.assign(scriptedWorld(options), { reconnectWindowMs })
+  world.client.watch({ prefix: 'a', onProblem }).next().catch(onProblem)
+  await world.pass(2_000)
+  world.sent = []
+  return world
+}
+
+const hedgeMs = async (world, call = () => world.client.get('key')) => {
+  world.react = () => 'silent'
+  await world.time(call())
+  return Math.round(world.sent[1].atMs - world.sent[0].atMs)
+}
+
+const open = (world) => world.time(world.client.watch({ prefix: 'a' }).ready)
+
+async function outage(world, reaction, ms: number): Promise<void> {
+  world.react = () => reaction
+  world.breakStreams()
+  await world.pass(ms)
+}
+
+async function discovering(seed = 1) {
+  const world = scriptedWorld({ seed, followAdvertised: 'verified' })
+  await world.warmUp()
+  await world.pass(2_000)
+  return world
+}
+
+const checksOf = (world): number[] => world.sent.filter(({ what }) => what === 'cluster').map(({ atMs }) => atMs)
+
+describe('deadlines', () => {
+  test.each([
+    [0, 5_000],
+    [3_000, 9_000],
+  ])('default timeout: after a latency of %i ms, a call fails after %i ms', async (latencyMs, ms) => {
+    const world = scriptedWorld()
+    await observe(world, latencyMs)
+    world.react = () => 'silent'
+    expect(await world.time(world.client.get('key'))).toMatchObject({ ms, error: { code: 'TIMEOUT' } })
+  })
+
+  test.each([
+    [undefined, 30_000],
+    [7_000, 7_000],
+  ])('progress: with timeoutMs %s, an endless response is read for %i ms', async (timeoutMs, ms) => {
+    const world = scriptedWorld({ timeoutMs })
+    world.react = ({ request }) => {
+      for (let part = 1; part < 30; part++) world.clock.after(1_500 * part, () => request.progress.received())
+      return 'silent'
+    }
+    expect(await world.time(world.client.get('key'))).toMatchObject({ ms, error: { attempts: 1 } })
+  })
+
+  test('first lookup: a call waits for it, and is sent once', async () => {
+    const world = scriptedWorld({ nodes: ['a'] })
+    world.react = ({ request: { progress } }) => {
+      progress.lookupStarted()
+      world.clock.after(10_000, () => progress.lookupEnded(false))
+      return 10_100
+    }
+    expect(await world.time(world.client.get('key'))).toEqual({ ms: 10_100 })
+    expect(world.sent).toHaveLength(1)
+  })
+
+  test('large request: it gets 1 s for each 300 kB', async () => {
+    const world = scriptedWorld()
+    world.react = () => 'silent'
+    expect(await world.time(world.client.put('key', Buffer.alloc(900_000)))).toMatchObject({ ms: 8_000 })
+  })
+
+  test("node timeout: the node's response has time to arrive", async () => {
+    const world = scriptedWorld()
+    await world.time(world.client.get('key'))
+    await world.time(world.client.watch({ prefix: 'a' }).ready)
+    expect(world.sent.map(({ timeoutMs }) => timeoutMs)).toEqual([4_750, 1_112])
+  })
+})
+
+describe('latency', () => {
+  test.each([
+    [[4_000, 1_100], 8_000],
+    [[4_000, 200], 1_667],
+  ])('latency: after responses in %j ms, a call hedges after %i ms', async (latencies, ms) => {
+    const world = scriptedWorld()
+    for (const latencyMs of latencies) await observe(world, latencyMs)
+    expect(await hedgeMs(world)).toBe(ms)
+  })
+
+  test('latency: it is forgotten after 30 s', async () => {
+    const world = scriptedWorld()
+    await observe(world, 4_000)
+    await world.pass(31_000)
+    expect(await hedgeMs(world)).toBe(1_667)
+  })
+
+  test('latency: fast reads do not hide slow writes', async () => {
+    const world = scriptedWorld()
+    const write = () => world.client.keepLeaseAlive(LEASE)
+    await observe(world, 3_000, write)
+    await observe(world, 0)
+    expect(await hedgeMs(world, write)).toBe(6_000)
+  })
+
+  test("latency: a node's timeout gives the next attempt more time", async () => {
+    const world = scriptedWorld()
+    world.react = ({ timeoutMs }) => (timeoutMs > 8_000 ? 8_000 : { afterMs: timeoutMs, code: 'TIMEOUT' })
+    expect((await world.time(world.client.keepLeaseAlive(LEASE))).error).toBeUndefined()
+  })
+})
+
+describe('the attempts of a call', () => {
+  test.each([
+    [undefined, [0, 1_667, 3_333]],
+    [1_200, [0, 500, 1_000]],
+    [18_000, [0, 5_000, 10_000, 15_000]],
+  ])('hedging: with timeoutMs %s, attempts start at %j', async (timeoutMs, times) => {
+    const world = scriptedWorld({ timeoutMs })
+    world.react = () => 'silent'
+    await world.time(world.client.get('key'))
+    expect(world.timesOf('read')).toEqual(times)
+    expect(new Set(nodesOf(world, 'read')).size).toBe(3)
+  })
+
+  test('hedging: however slow the last node was, half of the time remains for the next', async () => {
+    const world = scriptedWorld({ timeoutMs: 6_000 })
+    await observe(world, 4_000)
+    world.react = () => (world.sent.length === 1 ? 'silent' : 0)
+    expect(await world.time(world.client.get('key'))).toEqual({ ms: 3_000 })
+  })
+
+  test.each([
+    [0, 1],
+    ['silent', 2],
+  ])('large request probe: if its result is %s, the request is sent %i times', async (reaction, count) => {
+    const world = scriptedWorld()
+    world.react = ({ what }) => (what === 'version' ? reaction : 2_400)
+    await world.time(largeRead(world))
+    expect(nodesOf(world, 'read')).toHaveLength(count)
+  })
+
+  test('backoff: it follows a round of all endpoints, and grows to a second', async () => {
+    const world = scriptedWorld()
+    world.react = () => ({ code: 'NO_LEADER' })
+    const { ms } = await world.time(world.client.get('key'))
+    const gaps = gapsOf(world.timesOf('read'))
+    expect(gaps.slice(0, 2)).toEqual([0, 0])
+    expect(gaps[2]).toSatisfy((gap) => gap >= 10 && gap <= 20)
+    expect(gaps.at(-3)).toSatisfy((gap) => gap >= 500 && gap <= 1_000)
+    expect(ms).toBeLessThan(5_000)
+  })
+
+  test.each([
+    [100, 2],
+    [960, 1],
+  ])('backoff: a pause of %i ms that the node asks for leaves time for %i attempts', async (retryAfterMs, count) => {
+    const world = scriptedWorld({ timeoutMs: 1_000 })
+    world.react = () => (world.sent.length === 1 ? { code: 'OVERLOADED', retryAfterMs } : 0)
+    await world.time(world.client.get('key'))
+    expect(world.sent).toHaveLength(count)
+    expect(world.sent.at(-1).atMs).toBeGreaterThanOrEqual(count === 1 ? 0 : retryAfterMs)
+  })
+
+  test('last attempt: none starts in the last 50 ms', async () => {
+    const world = scriptedWorld({ timeoutMs: 1_040 })
+    world.react = () => 'silent'
+    await world.time(world.client.get('key'))
+    expect(world.timesOf('read')).toEqual([0, 500])
+  })
+})
+
+describe('the attempts of an object', () => {
+  test('short attempt: a watch tries three nodes within its timeout', async () => {
+    const world = scriptedWorld()
+    world.react = () => (world.sent.length < 3 ? 'silent' : 0)
+    expect(await open(world)).toEqual({ ms: 3_333 })
+  })
+
+  test('short attempt: it grows with the latency', async () => {
+    const world = scriptedWorld()
+    await observe(world, 4_000)
+    expect(await open(world)).toEqual({ ms: 4_000 })
+  })
+
+  test('long attempt: it follows a round of short ones', async () => {
+    const world = scriptedWorld({ nodes: ['a'] })
+    world.react = () => 3_000
+    expect((await open(world)).error).toBeUndefined()
+  })
+
+  test('long attempt: the only IP address gets it immediately', async () => {
+    const world = scriptedWorld({ nodes: ['127.0.0.1'] })
+    world.react = () => 4_000
+    expect(await open(world)).toEqual({ ms: 4_000 })
+  })
+
+  test('long attempt: it does not delay the failure to open', async () => {
+    const world = scriptedWorld({ nodes: ['a'] })
+    world.react = () => 'silent'
+    expect(await open(world)).toMatchObject({ ms: 5_000, error: { retryable: true } })
+  })
+
+  test('stream silence: a watch reconnects 12 s after the last line', async () => {
+    const world = await watching()
+    world.hasHeartbeats = false
+    await world.pass(11_000)
+    expect(world.sent).toMatchObject([{ atMs: 12_000 }])
+  })
+
+  test.each([
+    [2_000, true],
+    [200, false],
+  ])('stable object: if streams break after %i ms, each is replaced immediately: %s', async (everyMs, isImmediate) => {
+    const world = await watching()
+    for (let count = 0; count < 12; count++) {
+      world.breakStreams()
+      await world.pass(everyMs)
+    }
+    expect(world.sent.every(({ atMs }) => atMs % everyMs === 0)).toBe(isImmediate)
+  })
+})
+
+describe('the choice of an endpoint', () => {
+  test('leader first: calls find the leader, and stay with it', async () => {
+    const world = scriptedWorld()
+    await world.warmUp()
+    for (let count = 0; count < 8; count++) await world.time(world.client.get('key'))
+    expect(new Set(nodesOf(world, 'read'))).toEqual(new Set(['a']))
+  })
+
+  test('home: renewals stay at a random node, unless their lease has less than 3 s left', async () => {
+    const homes = { 15_000: new Set(), 3_000: new Set() }
+    for (const [ttlMs, nodes] of Object.entries(homes))
+      for (const seed of SEEDS) {
+        const world = scriptedWorld({ seed })
+        await world.warmUp()
+        await world.time(world.client.lease({ ttlMs: Number(ttlMs) }))
+        await world.pass(20_000)
+        expect(new Set(nodesOf(world, 'lease-keep-alive')).size).toBe(1)
+        nodes.add(world.sent.at(-1).node)
+      }
+    expect(homes[15_000].size).toBeGreaterThan(1)
+    expect([...homes[3_000]]).toEqual(['a'])
+  })
+
+  /** Reads once a second for five minutes, while one node refuses connections. */
+  async function without(node: string, world): Promise<number> {
+    world.react = (sent) => (sent.node === node ? 'refused' : 0)
+    for (let second = 0; second < 300; second++) {
+      await world.time(world.client.get('key'))
+      await world.pass(1_000)
+    }
+    return world.sent.filter((sent) => sent.node === node).length
+  }
+
+  test('ejection: a failed member is tried every few seconds', async () => {
+    const world = scriptedWorld()
+    await world.warmUp()
+    expect(await without('a', world)).toSatisfy((count) => count >= 60 && count <= 120)
+  })
+
+  test('ejection: an address that has never responded is rarely tried, until there is no leader', async () => {
+    const world = scriptedWorld({ readFrom: 'any' })
+    expect(await without('c', world)).toBeLessThan(20)
+    await world.pass(5_000)
+    world.leader = undefined
+    world.react = ({ node }) => (node === 'c' ? 0 : { code: 'NO_LEADER' })
+    expect(await world.time(world.client.get('key'))).toEqual({ ms: 0 })
+  })
+})
+
+describe('overload', () => {
+  test('congestion: the attempts of a silent stream grow to 6 s', async () => {
+    const world = await watching()
+    await outage(world, 'silent', 40_000)
+    expect(gapsOf(world.timesOf('watch')).at(-1)).toBeGreaterThanOrEqual(6_000)
+  })
+
+  test('congestion: the calls of a waiting mirror hedge only every 6 s', async () => {
+    const world = scriptedWorld()
+    world.react = () => 'silent'
+    world.client.mirror('a', { waitForCluster: true, onProblem })
+    await world.pass(30_000)
+    expect(gapsOf(world.timesOf('kv')).at(-1)).toBe(6_000)
+  })
+
+  test('reconnect window: streams spread over it, and wait that long for a response', async () => {
+    const delays = []
+    for (const seed of SEEDS) {
+      const world = await watching({ seed }, 4_000)
+      await outage(world, 3_900, 10_000)
+      expect(world.sent).toHaveLength(1)
+      delays.push(world.sent[0].atMs - 2_000)
+    }
+    expect(Math.max(...delays)).toSatisfy((ms) => ms > 2_000 && ms < 4_000)
+  })
+
+  test('reconnect window: a lasting failure triples it', async () => {
+    const world = await watching({}, 1_000)
+    await outage(world, 'broken', 60_000)
+    expect(Math.max(...gapsOf(world.timesOf('watch')))).toSatisfy((ms) => ms > 2_000 && ms < 3_000)
+  })
+
+  test('reconnect window: in a long outage, streams reuse idle connections', async () => {
+    const world = await watching({}, 1_000)
+    await outage(world, { code: 'NO_LEADER' }, 20_000)
+    expect([0, -1].map((at) => world.sent.at(at).request.avoidsIdleConnection)).toEqual([true, false])
+  })
+
+  test('renewal spread: the retries of a fleet pause for half of the window or more', async () => {
+    const world = await watching({}, 2_000)
+    await world.time(world.client.lease({ ttlMs: 15_000 }))
+    world.react = () => ({ code: 'OVERLOADED' })
+    await world.pass(8_000)
+    expect(world.timesOf('lease-keep-alive')[1]).toSatisfy((ms) => ms >= 1_000 && ms <= 2_000)
+  })
+
+  test('lapsed lease: its renewal gets three reconnect windows', async () => {
+    const world = await watching({}, 4_000)
+    await world.time(world.client.keepRegistered('me', '', { onProblem }).ready)
+    await outage(world, 'refused', 20_000)
+    world.sent = []
+    await outage(world, 0, 10_000)
+    expect(world.sent.find(({ what }) => what === 'lease-keep-alive').timeoutMs).toBe(11_750)
+  })
+
+  test.each([
+    ['call', (world) => void world.client.get('key')],
+    ['stream', (world) => world.breakStreams()],
+  ])('busy process: a %s looks for the response before it tries again', async (_, start) => {
+    const world = await watching()
+    world.react = () => 2_200
+    start(world)
+    await world.pass(100)
+    world.block(2_000)
+    await world.pass(5_000)
+    expect(world.sent).toHaveLength(1)
+  })
+})
+
+describe('discovery', () => {
+  test('discovery interval: a check follows the first response, and then about once a minute', async () => {
+    const world = await discovering()
+    await world.pass(200_000)
+    expect(checksOf(world)[0]).toBe(1_000)
+    expect(gapsOf(checksOf(world))).toSatisfy(
+      (gaps) => gaps.length >= 3 && gaps.every((ms) => ms >= 48_000 && ms <= 60_000),
+    )
+  })
+
+  test.each([
+    [['a'], 30_000],
+    [['a', 'b'], 5_000],
+  ])('discovery spread: after a failure of %j, clients check within %i ms', async (failed, withinMs) => {
+    const delays = []
+    for (const seed of SEEDS) {
+      const world = await discovering(seed)
+      world.react = ({ node }) => (failed.includes(node) ? 'refused' : 0)
+      for (let count = 0; count < 8; count++) await world.time(world.client.get('key'))
+      await world.pass(30_000)
+      delays.push(checksOf(world)[1] - 2_000)
+    }
+    expect(Math.max(...delays)).toSatisfy((ms) => ms > withinMs / 3 && ms <= withinMs)
+  })
+
+  test('discovery spread: a fleet that is starting takes up to a minute', async () => {
+    const firsts = []
+    for (const seed of SEEDS) {
+      const world = scriptedWorld({ seed, followAdvertised: 'verified' })
+      world.react = () => (world.sent.length < 3 ? 'silent' : 0)
+      await world.time(world.client.get('key'))
+      await world.pass(60_000)
+      firsts.push(checksOf(world)[0])
+    }
+    expect(Math.max(...firsts)).toBeGreaterThan(20_000)
+  })
+
+  test('discovery pause: there is no check while every endpoint is silent', async () => {
+    const world = await discovering()
+    world.react = () => 'silent'
+    for (let count = 0; count < 20; count++) await world.time(world.client.get('key'))
+    expect(checksOf(world)).toEqual([1_000])
+  })
+
+  test('discovery timeout: a check asks each node once, 3 s apart', async () => {
+    const world = scriptedWorld({ followAdvertised: 'verified' })
+    await world.warmUp()
+    world.react = () => 'silent'
+    await world.pass(10_000)
+    expect(checksOf(world)).toEqual([1_000, 4_000, 7_000])
+  })
+})
