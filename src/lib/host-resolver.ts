@@ -1,12 +1,12 @@
 // Resolves host names with a lookup function that may be slow.
 //
 // A lookup cannot be cancelled, and it occupies a thread of libuv's pool, which gives at most half of its threads to
-// lookups. So each name has at most one lookup in progress, and its result is kept however late it arrives. A name that
-// has been resolved before never waits long: if DNS is slow or unavailable, its last known addresses are used.
+// lookups. So each name has at most one lookup in progress, and its result is kept however late it arrives. If DNS
+// fails or is too slow, the last known addresses are used, as in RFC 8767. The caller decides what is too slow.
 import type { Timers } from './timers.ts'
 
-/** How long a known name waits for its lookup. A healthy resolver is faster, so a moved host is found immediately. */
-const PATIENCE_MS = 30
+/** The default wait for a known name. It suits peers, which reconnect urgently and detect a wrong host themselves. */
+const WAIT_MS = 30
 /** A lookup that has run for this long is mentioned in error messages. */
 const SLOW_MS = 500
 /** Bounds the memory for names. The name that was added first is forgotten first. */
@@ -52,8 +52,11 @@ export class HostResolver {
     this.#systemLookup = systemLookup
   }
 
-  /** Calls `done` once, possibly before returning. Returns a function that cancels the call, but not the lookup. */
-  resolve(host: string, done: (resolution: Resolution) => void): () => void {
+  /**
+   * Calls `done` once, possibly before returning. It gets the last known addresses, if there are any, once the lookup
+   * has run for `waitMs`. Returns a function that cancels the call, but not the lookup.
+   */
+  resolve(host: string, done: (resolution: Resolution) => void, waitMs = WAIT_MS): () => void {
     const known = this.#known.get(host)
     const now = this.#clock.now()
     if (known !== undefined && now < known.freshUntilMs) {
@@ -69,8 +72,7 @@ export class HostResolver {
       cancel()
       done(resolution)
     }
-    const timer =
-      known && this.#clock.after(Math.max(0, startedAtMs + PATIENCE_MS - now), () => finish(known.addresses))
+    const timer = known && this.#clock.after(Math.max(0, startedAtMs + waitMs - now), () => finish(known.addresses))
     waiters.add(finish)
     return cancel
   }

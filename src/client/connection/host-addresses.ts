@@ -3,9 +3,10 @@
 // connections use the first one, and it moves to the end when it fails.
 import dns from 'node:dns'
 import type { LookupFunction, Socket } from 'node:net'
-import { HostResolver, type ResolvedAddress } from '../../lib/host-resolver.ts'
+import { HostResolver, type Resolution, type ResolvedAddress } from '../../lib/host-resolver.ts'
 import { isLiteralAddress } from './endpoint-address.ts'
 import { now } from './real-timers.ts'
+import { lookupWaitMs } from './timing.ts'
 import { SYSTEM_CLOCK, type RequestProgress, type TransportRequest, type TransportResponse } from './transport.ts'
 
 /** All clients share the resolver, because they share the threads that run lookups. */
@@ -71,7 +72,7 @@ export class HostAddresses {
   /** Resolves the name for a new connection. Known addresses keep their order, and new ones follow them. */
   resolve(done: (error: Error | undefined) => void): void {
     if (this.#name === undefined) return done(undefined)
-    resolver.resolve(this.#name, (found) => {
+    const onResolved = (found: Resolution): void => {
       const hasFailed = found instanceof Error
       this.#isResolvable = !hasFailed
       for (const progress of this.#unresolved) progress.lookupEnded(hasFailed)
@@ -80,7 +81,8 @@ export class HostAddresses {
       const known = this.#queue.filter(({ address }) => includes(found, address))
       this.#queue = [...known, ...found.filter(({ address }) => !includes(known, address))]
       done(undefined)
-    })
+    }
+    resolver.resolve(this.#name, onResolved, lookupWaitMs(this.#queue.length === 0))
   }
 
   /** Passes the result of `resolve` to `net.connect`. */

@@ -426,6 +426,12 @@ export class Timing implements DeadlineSource {
 /** Whether another attempt may start after a pause. */
 export const hasTimeFor = (pauseMs: number, leftMs: number): boolean => pauseMs + LEFT_MS_MIN <= leftMs
 
+/**
+ * How long a lookup may take before the last known addresses are used. They may belong to another cluster by now, so a
+ * client that has never used the name waits as long as RFC 8767 recommends. Any other client may be failing over.
+ */
+export const lookupWaitMs = (isFirstUse: boolean): number => (isFirstUse ? 1_800 : 250)
+
 /** Returns an exponential backoff with jitter. It is never shorter than the node's `retryAfterMs`. */
 export function backoffMs(backoffsBefore: number, retryAfterMs: number, prng: Prng): number {
   const drawnMs = exponentialMs(backoffsBefore, BACKOFF.msMin, BACKOFF.msMax, prng)

@@ -85,4 +85,12 @@ export const TIMING_BUGS: readonly Bug[] = [
     [['T29', 'next address', 'a silent one stays first', 'this.#queue = rotated(this.#queue)', '']],
     SOCKETS,
   ),
+  ...inFile(
+    'connection/timing.ts',
+    [
+      ['T30a', 'stale addresses', 'a new client writes to the old cluster', 'isFirstUse ? 1_800', 'isFirstUse ? 30'],
+      ['T30b', 'stale addresses', 'a failover waits for DNS', '1_800 : 250', '1_800 : 1_800'],
+    ],
+    'test/client/dns-changes.test.ts',
+  ),
 ]
