@@ -20,9 +20,10 @@ export interface SentRequest {
   readonly request: TransportRequest
 }
 
-/** A `silent` node accepts the connection. A number is the time until a successful response. */
+/** Unlike an `unreachable` node, a `silent` one accepts the connection. A number is the time until a success. */
 export type Reaction =
   | 'silent'
+  | 'unreachable'
   | 'refused'
   | 'broken'
   | number
@@ -99,9 +100,12 @@ export function scriptedWorld({ nodes = ['a', 'b', 'c'], seed = 1, ...options }:
     const reaction = world.react(sent)
     if (reaction === 'refused') throw new TransportError('not-sent', `${request.endpoint} refuses connections`)
     if (reaction === 'broken') throw new TransportError('broken', 'the connection was reset')
+    if (reaction === 'unreachable') request.progress.connectStarted()
     await new Promise<void>((resolve, reject) => {
-      request.cancellation.onCancel = () => reject(new TransportError('broken', 'cancelled'))
-      if (reaction !== 'silent') clock.after(typeof reaction === 'number' ? reaction : (reaction.afterMs ?? 0), resolve)
+      const kind = reaction === 'unreachable' ? 'not-sent' : 'broken'
+      request.cancellation.onCancel = () => reject(new TransportError(kind, 'cancelled'))
+      if (typeof reaction !== 'string')
+        clock.after(typeof reaction === 'number' ? reaction : (reaction.afterMs ?? 0), resolve)
     })
     if (typeof reaction === 'number') return succeed(sent)
     const { status, body } = await problemResponse(reaction.code, 503, { retryAfterMs: reaction.retryAfterMs })(request)

@@ -93,6 +93,36 @@ describe('deadlines', () => {
     expect(await world.time(world.client.put('key', Buffer.alloc(900_000)))).toMatchObject({ ms: 8_000 })
   })
 
+  test.each([
+    ['refused', 70_000, 5_000],
+    ['refused', 1_400_000, 5_000],
+    ['unreachable', 70_000, 5_000],
+    ['unreachable', 1_400_000, 5_000],
+    ['silent', 70_000, 5_700],
+  ])('large request: if nodes are %s, reads beside writes of %i bytes fail within %i ms', async (fault, bytes, ms) => {
+    const world = scriptedWorld()
+    world.react = () => fault
+    for (let atMs = 0; atMs < 30_000; atMs += 2_000)
+      world.clock.after(atMs, () => void world.client.put('key', Buffer.alloc(bytes)).catch(() => {}))
+    for (let count = 0; count < 4; count++)
+      expect((await world.time(world.client.get('key'))).ms).toBeLessThanOrEqual(ms)
+  })
+
+  test('large request: a read waits behind those that have connected', async () => {
+    const world = scriptedWorld()
+    let linkFreeAtMs = 0
+    world.react = ({ atMs, request: { body, progress } }) => {
+      progress.connectStarted()
+      world.clock.after(450, () => progress.connected())
+      linkFreeAtMs = Math.max(linkFreeAtMs, atMs) + (body?.length ?? 0) / 300
+      return linkFreeAtMs - atMs
+    }
+    const writes = ['a', 'b'].map((key) => world.client.put(key, Buffer.alloc(1_400_000)))
+    await world.pass(100)
+    expect((await world.time(Promise.all([world.client.get('key'), ...writes]))).error).toBeUndefined()
+    expect(world.sent[1].timeoutMs).toBeGreaterThan(9_400)
+  })
+
   test("node timeout: the node's response has time to arrive", async () => {
     const world = scriptedWorld()
     await world.time(world.client.get('key'))

@@ -59,6 +59,21 @@ test('a connection that delivers an overdue response is used again', async () =>
   expect(connections).toBe(1)
 })
 
+test('a request reports when it waits for a connection, and when it has one', async () => {
+  const transport = open()
+  const listening = await listen((socket) => socket.on('data', () => socket.write(ANSWER)))
+  const reportsOf = async (endpoint: string) => {
+    const reports = []
+    const progress = { connectStarted: () => reports.push('started'), connected: () => reports.push('connected') }
+    const get = { endpoint, method: 'GET', path: '/version', headers: {}, body: undefined, progress }
+    await Promise.allSettled([transport.send({ ...get, cancellation: new Cancellation() })])
+    return reports
+  }
+  expect(await reportsOf(listening)).toEqual(['started', 'connected'])
+  expect(await reportsOf(listening)).toEqual(['connected'])
+  expect(await reportsOf(await refusedEndpoint())).toEqual(['started'])
+})
+
 test('a refused connection and an unknown host are not-sent', async () => {
   const transport = open()
   expect(await kindOf(put(transport, await refusedEndpoint()))).toBe('not-sent')

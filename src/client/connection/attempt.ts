@@ -35,6 +35,8 @@ export class Attempt implements RequestProgress {
   /** It has been silent for so long that another attempt follows. */
   isOverdue = false
   hasResponse = false
+  /** Assumed unless the transport says otherwise, because a transport need not report its connections. */
+  hasConnected = true
   /** When it started, or last made progress. */
   heardAtMs: number
   readonly #context: CallContext
@@ -96,6 +98,14 @@ export class Attempt implements RequestProgress {
     this.#startedMs = this.heardAtMs
   }
 
+  connectStarted(): void {
+    this.hasConnected = false
+  }
+
+  connected(): void {
+    this.hasConnected = true
+  }
+
   received(): void {
     this.heardAtMs = this.#context.clock.now()
     this.#context.timing.progressed(this.heardAtMs - this.#startedMs)
@@ -123,6 +133,7 @@ export class Attempt implements RequestProgress {
   }
 
   failed({ kind, message }: AttemptFailure): void {
+    if (kind === 'not-sent') this.hasConnected = false
     if (this.#isProbe) return
     const { endpoints, clock } = this.#context
     if (isEndpointDown(kind)) endpoints.down(this.endpoint, clock.now(), message)

@@ -162,6 +162,7 @@ export class Call<T> implements SlotHolder {
     const body = this.#request.body?.(index)
     if (index === 0 && body !== undefined && body.length >= LARGE_REQUEST.bytesMin)
       this.#upload = new Upload(this.#context, body.length)
+    this.#upload?.attempts.push(attempt)
     return attempt.send({
       method,
       path,

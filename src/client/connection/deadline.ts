@@ -5,9 +5,11 @@ export interface DeadlineSource {
   readonly clock: Pick<ClientClock, 'now'>
   /** No default timeout expires before this time, unless it has reached its limit. */
   readonly extendedUntilMs: number
+  /** The time that is added to every default timeout for the large requests in progress. */
+  readonly uploadMs: number
 }
 
-/** The time at which a call fails. It can move later, so check it again when a timer fires. */
+/** The time at which a call fails. It can move, so check it again when a timer fires. */
 export class Deadline {
   /** The timeout without any extension. */
   readonly timeoutMs: number
@@ -39,7 +41,11 @@ export class Deadline {
   }
 
   get atMs(): number {
-    return Math.max(this.#earliestMs, Math.min(this.limitMs, this.#source.extendedUntilMs))
+    return this.atMsWith(this.#source.uploadMs)
+  }
+
+  atMsWith(uploadMs: number): number {
+    return Math.min(this.limitMs, Math.max(this.#earliestMs, this.#source.extendedUntilMs) + uploadMs)
   }
 
   get leftMs(): number {

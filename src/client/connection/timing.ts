@@ -138,6 +138,13 @@ export interface DiscoveryNeed {
   readonly hasFailed: boolean
 }
 
+/** A large request, whose progress is invisible. */
+export interface TimedUpload {
+  readonly bytes: number
+  /** One of its attempts has had a connection. */
+  readonly hasConnected: boolean
+}
+
 interface Sample {
   ms: number
   atMs: number
@@ -156,8 +163,7 @@ export class Timing implements DeadlineSource {
   #progressUntilMs = -Infinity
   /** The number of attempts that are waiting for DNS. */
   #lookups = 0
-  /** The size of the large requests in progress. */
-  #uploadBytes = 0
+  readonly #uploads = new Set<TimedUpload>()
 
   constructor(clock: DeadlineSource['clock'], prng: Prng, configuredMs: number | undefined) {
     this.clock = clock
@@ -183,7 +189,8 @@ export class Timing implements DeadlineSource {
 
   /** Records the progress of a request that has been running for `ageMs`. */
   progressed(ageMs: number): void {
-    if (ageMs > SLOW_MS) this.#extend(0)
+    if (ageMs > SLOW_MS)
+      this.#progressUntilMs = Math.max(this.#progressUntilMs, this.clock.now() + this.#defaultTimeoutMs)
   }
 
   /** Records that an attempt got no response within `waitedMs`. */
@@ -206,19 +213,12 @@ export class Timing implements DeadlineSource {
     this.#lookups--
   }
 
-  /** Allows time for a large request, whose progress is invisible. */
-  uploadStarted(bytes: number): void {
-    this.#uploadBytes += bytes
-    this.#extend(this.#uploadBytes / LARGE_REQUEST.bytesPerMs)
+  uploadStarted(upload: TimedUpload): void {
+    this.#uploads.add(upload)
   }
 
-  uploadEnded(bytes: number): void {
-    this.#uploadBytes -= bytes
-  }
-
-  #extend(extraMs: number): void {
-    const forMs = Math.min(DEFAULT_TIMEOUT.msMax, this.#defaultTimeoutMs + extraMs)
-    this.#progressUntilMs = Math.max(this.#progressUntilMs, this.clock.now() + forMs)
+  uploadEnded(upload: TimedUpload): void {
+    this.#uploads.delete(upload)
   }
 
   #latencyOf(kind: RequestKind): Sample {
@@ -251,6 +251,17 @@ export class Timing implements DeadlineSource {
   get extendedUntilMs(): number {
     if (this.#lookups === 0) return this.#progressUntilMs
     return Math.max(this.#progressUntilMs, this.clock.now() + DEFAULT_TIMEOUT.lookupCheckMs)
+  }
+
+  get uploadMs(): number {
+    return this.#transferMs(false)
+  }
+
+  #transferMs(includesUnconnected: boolean): number {
+    if (this.#uploads.size === 0) return 0
+    let bytes = 0
+    for (const upload of this.#uploads) if (includesUnconnected || upload.hasConnected) bytes += upload.bytes
+    return bytes / LARGE_REQUEST.bytesPerMs
   }
 
   /** How long a call with the default timeout waits without progress. */
@@ -293,9 +304,9 @@ export class Timing implements DeadlineSource {
     return Math.min(graceMs(lateMs), deadline.leftMs / 3)
   }
 
-  /** The timeout that an attempt of a call sends to its node. */
+  /** The timeout that an attempt of a call sends to its node. It cannot grow later, so every large request counts. */
   callNodeTimeoutMs({ deadline }: CallPlan): number {
-    const leftMs = Math.max(1, deadline.leftMs)
+    const leftMs = Math.max(1, deadline.atMsWith(this.#transferMs(true)) - this.clock.now())
     return clamp(Math.floor(leftMs - Math.min(MARGIN.callMsMax, leftMs / 10)), 1, WIRE_LIMITS.timeoutMsMax)
   }
 

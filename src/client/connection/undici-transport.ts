@@ -283,6 +283,7 @@ class Channel {
 
   #begin(connection: Connection, request: TransportRequest): AddressReport {
     const report = this.#target.addresses.begin(request)
+    if (!connection.hasConnected) request.progress?.connectStarted?.()
     if (request.progress !== undefined)
       request.progress.onOverdue = () => {
         const wasRetired = connection.isRetired
@@ -344,6 +345,7 @@ class Exchange implements Dispatcher.DispatchHandler {
   }
 
   onRequestStart(controller: Dispatcher.DispatchController): void {
+    this.#progress?.connected?.()
     if (this.#cancellation.isCancelled) controller.abort(CANCELLED)
     else this.#controller = controller
   }

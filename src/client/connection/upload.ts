@@ -1,9 +1,11 @@
-// A large request, whose progress is invisible to the client. It extends the default timeouts while it is in progress.
-// A copy would be expensive, so the client asks whether its node is alive before it hedges.
+// A large request, whose progress is invisible to the client. Once it has connected, other requests may wait behind it,
+// so its transfer time is added to every default timeout. A copy would be expensive, so the client asks whether its
+// node is alive before it hedges.
 import { Attempt } from './attempt.ts'
 import type { CallContext } from './call-context.ts'
 import type { Endpoint } from './endpoints.ts'
 import { nodeHeaders } from './responses.ts'
+import type { TimedUpload } from './timing.ts'
 
 const PROBE = {
   method: 'GET',
@@ -15,18 +17,23 @@ const PROBE = {
   avoidsIdleConnection: true,
 } as const
 
-export class Upload {
+export class Upload implements TimedUpload {
+  readonly bytes: number
+  readonly attempts: Attempt[] = []
   /** The node has responded to the probe, and has a leader. */
   isNodeAlive = false
   readonly #context: CallContext
-  readonly #bytes: number
   #probe: Attempt | undefined
 
   /** Call `end` when the call has ended. */
   constructor(context: CallContext, bytes: number) {
     this.#context = context
-    this.#bytes = bytes
-    context.timing.uploadStarted(bytes)
+    this.bytes = bytes
+    context.timing.uploadStarted(this)
+  }
+
+  get hasConnected(): boolean {
+    return this.attempts.some(({ hasConnected }) => hasConnected)
   }
 
   get hasProbed(): boolean {
@@ -45,6 +52,6 @@ export class Upload {
   }
 
   end(): void {
-    this.#context.timing.uploadEnded(this.#bytes)
+    this.#context.timing.uploadEnded(this)
   }
 }
