@@ -298,6 +298,7 @@ export class ClientCore implements CallHost {
     if (this.#isClosed) return
     this.#isClosed = true
     this.discovery?.close()
+    this.context.endpoints.onCheckDue = undefined
     for (const resource of this.#resources) resource.close()
     this.#queue.end()
     this.sessions?.end()

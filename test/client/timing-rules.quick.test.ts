@@ -323,6 +323,47 @@ describe('the choice of an endpoint', () => {
   })
 })
 
+describe('a node that the client cannot reach', () => {
+  const CALLS = {
+    get: ({ client }) => client.get('key'),
+    'put without a session': ({ client }) => client.put('key', ''),
+    'get with a short timeout': ({ client }) => client.get('key', { timeoutMs: 300 }),
+    async watch({ client }) {
+      await using watch = client.watch({ prefix: 'a' })
+      await watch.ready
+    },
+  }
+  const CASES = Object.keys(CALLS).flatMap((call) => ['silent', 'unreachable', 'broken'].map((fault) => [call, fault]))
+
+  test.each(CASES)('health check: only one %s goes to a node that is %s, until it is back', async (call, fault) => {
+    const world = scriptedWorld()
+    const callEvery = async (ms: number, count: number): Promise<number> => {
+      world.sent = []
+      for (let made = 0; made < count; made++) {
+        await world.time(CALLS[call](world))
+        await world.pass(ms)
+      }
+      return world.sent.filter(({ node, what }) => node === 'a' && what !== 'version').length
+    }
+    await world.warmUp()
+    world.react = ({ node }) => (node === 'a' ? fault : 0)
+    expect(await callEvery(1_000, 20)).toBe(1)
+    expect(world.timesOf('version').length).toBeLessThan(15)
+    world.react = () => 0
+    expect(await callEvery(1_000, 20)).toBeGreaterThan(0)
+  })
+
+  test('health check: a call does not wait for it if no other node works', async () => {
+    const world = scriptedWorld()
+    await world.warmUp()
+    world.react = ({ node }) => (node === 'a' ? 'silent' : 0)
+    await world.time(world.client.get('key'))
+    await world.pass(1_000)
+    world.react = ({ node, what }) => (node !== 'a' ? 'refused' : what === 'version' ? 'silent' : 0)
+    expect(await world.time(world.client.get('key'))).toEqual({ ms: 0 })
+  })
+})
+
 describe('overload', () => {
   test('congestion: the attempts of a silent stream grow to 6 s', async () => {
     const world = await watching()

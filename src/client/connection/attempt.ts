@@ -5,6 +5,7 @@ import type { CallContext } from './call-context.ts'
 import type { Endpoint } from './endpoints.ts'
 import { nodeHeaders, ResponseError, storeRevision, type AttemptFailure } from './responses.ts'
 import { isEndpointDown, type RequestKind } from './retry-policy.ts'
+import { isCostly } from './timing.ts'
 import {
   Cancellation,
   TransportError,
@@ -132,11 +133,11 @@ export class Attempt implements RequestProgress {
     this.#context.endpoints.up(this.endpoint)
   }
 
-  failed({ kind, message }: AttemptFailure): void {
+  failed({ kind, message, outcome }: AttemptFailure): void {
     if (kind === 'not-sent') this.hasConnected = false
     if (this.#isProbe) return
     const { endpoints, clock } = this.#context
-    if (isEndpointDown(kind)) endpoints.down(this.endpoint, clock.now(), message)
+    if (isEndpointDown(kind)) endpoints.down(this.endpoint, clock.now(), message, isCostly(outcome, this.ageMs))
     // The end of a stream is no new sign of life.
     else if (!this.#hasSucceeded) endpoints.up(this.endpoint)
   }

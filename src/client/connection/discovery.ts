@@ -237,7 +237,7 @@ export class Discovery {
    */
   async #request<T>(request: ClientRequest<T>, only?: Endpoint): Promise<T | undefined> {
     if (this.#isClosed) return undefined
-    const timeout = this.#context.timing.discoveryTimeoutMs(only === undefined ? 'members' : 'identity')
+    const timeout = this.#context.timing.probeTimeoutMs(only === undefined ? 'members' : 'identity')
     const settings = { timeout, signal: undefined, only, isProbe: true, usesHome: true }
     try {
       return await this.#run(new Call(this.#context, request, settings))

@@ -23,6 +23,8 @@ export interface Endpoint {
   downUntilMs: number
   /** Replaces `downUntilMs` while no leader is known, because this endpoint may then be the only way to reach one. */
   retryAtMs: number
+  /** Its last failure cost a call time or certainty, so calls avoid it until it has responded or passed a check. */
+  isSuspect: boolean
 }
 
 /** What a node reports about itself and its leader in response headers. */
@@ -50,10 +52,11 @@ export type EndpointConnectivity =
  * Where an attempt should go:
  * - `leader`: any node accepts any request, so a wrong guess only costs an extra hop.
  * - `any`: a random node.
+ * - `spread`: a random node, even a suspect one, so that reconnecting streams do not all go to the same node.
  * - `home`: a random node that the client keeps for its background requests, until an attempt has to go elsewhere. The
  *   clients of a fleet are thus spread over the nodes, and only some of them reconnect when one fails.
  */
-export type Route = 'leader' | 'any' | 'home'
+export type Route = 'leader' | 'any' | 'spread' | 'home'
 
 export class Endpoints {
   readonly #prng: Prng
@@ -71,6 +74,8 @@ export class Endpoints {
   onChange: (() => void) | undefined
   /** Called when `connection` or `leaderName` changes. */
   onStateChange: (() => void) | undefined
+  /** Called when an attempt would have gone to this endpoint if it were not suspect. */
+  onCheckDue: ((endpoint: Endpoint) => void) | undefined
   #connection: EndpointConnectivity | undefined
   /** The endpoints that have failed since the last response. */
   readonly #failed = new Set<Endpoint>()
@@ -125,6 +130,15 @@ export class Endpoints {
     const up = open.filter((endpoint) => this.#avoidUntilMs(endpoint) <= nowMs)
     if (up.length === 0) return open.reduce((a, b) => (this.#avoidUntilMs(b) < this.#avoidUntilMs(a) ? b : a))
 
+    const preferred = this.#prefer(route, up)
+    if (!preferred.isSuspect || route === 'spread') return preferred
+    const working = up.filter(({ isSuspect }) => !isSuspect)
+    if (working.length === 0) return preferred
+    this.onCheckDue?.(preferred)
+    return this.#prefer(route, working)
+  }
+
+  #prefer(route: Route, up: readonly Endpoint[]): Endpoint {
     if (route === 'leader' && this.#leaderName !== undefined) {
       const leader = up.find(({ name }) => name === this.#leaderName)
       if (leader !== undefined) return leader
@@ -139,7 +153,7 @@ export class Endpoints {
   #chooseHome(tried: ReadonlySet<Endpoint>, nowMs: number): Endpoint {
     const home = this.#home
     if (home !== undefined && !tried.has(home) && this.#all.includes(home)) return home
-    return (this.#home = this.choose('any', tried, nowMs))
+    return (this.#home = this.choose('spread', tried, nowMs))
   }
 
   /** Makes the next background request choose again. */
@@ -189,15 +203,16 @@ export class Endpoints {
   up(endpoint: Endpoint): void {
     endpoint.failuresInRow = 0
     endpoint.downUntilMs = 0
+    endpoint.isSuspect = false
     this.#responses++
     if (this.#failed.size > 0) this.#failed.clear()
     if (this.#connection?.isConnected !== true) this.#setConnection({ isConnected: true, endpoint: endpoint.url })
   }
 
   /** Marks the endpoint as failed. */
-  down(endpoint: Endpoint, nowMs: number, reason: string): void {
-    endpoint.downUntilMs = nowMs + ejectionMs(endpoint.failuresInRow++, endpoint.name !== undefined, this.#prng)
-    endpoint.retryAtMs = nowMs + LEADERLESS_EJECTION_MS_MAX
+  down(endpoint: Endpoint, nowMs: number, reason: string, isCostly: boolean): void {
+    this.#eject(endpoint, nowMs)
+    endpoint.isSuspect = isCostly
     if (endpoint === this.#home) this.leaveHome()
     if (endpoint.isProvisional) this.remove(endpoint)
     if (endpoint.failuresInRow === 1 || endpoint.isProvisional) this.onChange?.()
@@ -206,6 +221,17 @@ export class Endpoints {
     if (this.hasUntried(this.#failed, nowMs)) return
     this.#leaderName = undefined
     this.#setConnection({ isConnected: false, endpoint: endpoint.url, reason })
+  }
+
+  /** Records the result of a health check. Only a real response resets the count of failures. */
+  checked(endpoint: Endpoint, isHealthy: boolean): void {
+    if (isHealthy) endpoint.isSuspect = false
+    else if (endpoint.isSuspect) this.#eject(endpoint, this.#now())
+  }
+
+  #eject(endpoint: Endpoint, nowMs: number): void {
+    endpoint.downUntilMs = nowMs + ejectionMs(endpoint.failuresInRow++, endpoint.name !== undefined, this.#prng)
+    endpoint.retryAtMs = nowMs + LEADERLESS_EJECTION_MS_MAX
   }
 
   #setConnection(connection: EndpointConnectivity): void {
@@ -218,6 +244,7 @@ export class Endpoints {
     if (this.isFull || this.#all.some(({ url }) => url === endpoint.url)) return
     endpoint.failuresInRow = 0
     endpoint.downUntilMs = 0
+    endpoint.isSuspect = false
     this.forgetNode(endpoint.name)
     this.#all = [...this.#all, endpoint]
   }
@@ -244,4 +271,5 @@ export const newEndpoint = (url: string, facts: { name?: string; isProvisional?:
   failuresInRow: 0,
   downUntilMs: 0,
   retryAtMs: 0,
+  isSuspect: false,
 })

@@ -12,6 +12,7 @@
 //
 // There are two kinds of work. A *call* hedges: it starts another attempt beside a silent one. A long-lived *object*,
 // such as a watch, cancels a silent attempt before it starts the next.
+import type { Outcome } from '../../api/errors.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { Prng } from '../../lib/prng.ts'
 import { Deadline, type DeadlineSource } from './deadline.ts'
@@ -60,6 +61,8 @@ const EJECTION = {
   msMax: 5_000,
   /** For an endpoint that belongs to no known member. Its machine may be permanently gone. */
   unnamedMsMax: 60_000,
+  /** A call can afford a failure that takes no longer than this. */
+  cheapMsMax: 100,
 } as const
 
 const OVERLOAD = {
@@ -426,7 +429,8 @@ export class Timing implements DeadlineSource {
     return this.#congestionMs > 0 && workingEndpoints === 0 && !hasOtherAddresses
   }
 
-  discoveryTimeoutMs(request: 'members' | 'identity'): number {
+  /** The timeout of a request for the member list, or of one that asks a single endpoint who it is. */
+  probeTimeoutMs(request: 'members' | 'identity'): number {
     const leastMs = request === 'members' ? Math.max(DISCOVERY.membersMs, 3 * this.#congestionMs) : DISCOVERY.verifyMs
     return Math.max(leastMs, this.#usualMs('read'))
   }
@@ -454,6 +458,10 @@ export function backoffMs(backoffsBefore: number, retryAfterMs: number, prng: Pr
 export function ejectionMs(failuresBefore: number, isNamed: boolean, prng: Prng): number {
   return exponentialMs(failuresBefore, EJECTION.msMin, isNamed ? EJECTION.msMax : EJECTION.unnamedMsMax, prng)
 }
+
+/** Whether a failure is one that calls must not risk again. A refused connection, for example, costs them nothing. */
+export const isCostly = (outcome: Outcome, tookMs: number): boolean =>
+  outcome === 'unknown' || tookMs > EJECTION.cheapMsMax
 
 /** The limit of an ejection while no leader is known, because the endpoint may then be the only way to reach one. */
 export const LEADERLESS_EJECTION_MS_MAX = EJECTION.msMax

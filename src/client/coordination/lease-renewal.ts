@@ -2,11 +2,10 @@
 import { RENEWAL_DELAY_MS_MAX } from '../../api/headers.ts'
 import type { AcceptedResult, ClientCore } from '../core.ts'
 import { Call } from '../connection/call.ts'
+import { leaderCheck } from '../connection/health-check.ts'
 import { pause } from '../connection/pause.ts'
-import { readRequest, type ClientRequest } from '../connection/requests.ts'
-import { expectStatus, nodeHeaders, ResponseError } from '../connection/responses.ts'
 import { hasCode, isOutage, retryTransient, Supervisor, type ErrorPolicy } from '../connection/supervisor.ts'
-import { inBackground, type ClientClock, type TransportResponse } from '../connection/transport.ts'
+import { inBackground, type ClientClock } from '../connection/transport.ts'
 import { ClientError } from '../errors/client-error.ts'
 import type { CallOptions } from '../options/options.ts'
 import { randomId } from '../sessions/random-id.ts'
@@ -98,19 +97,6 @@ export async function keepAlive(
   return result
 }
 
-/** Succeeds if a node that has a leader responds. */
-const LEADER_CHECK: ClientRequest<void> = {
-  ...readRequest('keepAlive', '/version', requireLeader, { takesTimeout: false }),
-  isApart: true,
-}
-
-function requireLeader(response: TransportResponse): void {
-  expectStatus(response, 200)
-  if (nodeHeaders(response)?.leaderName !== undefined) return
-  const message = 'the node has no leader'
-  throw new ResponseError({ kind: 'NO_LEADER', code: 'NO_LEADER', outcome: 'not-applied', retryable: true, message })
-}
-
 const lapsedTimeoutMs = ({ context }: ClientCore, { ttlMs }: LeaseTerm): number | undefined =>
   context.timing.lapsedLeaseTimeoutMs(ttlMs, TTL_MS_DEFAULT)
 
@@ -118,7 +104,7 @@ async function checkLeader(core: ClientCore, term: LeaseTerm, signal: AbortSigna
   core.assertOpen()
   const usesHome = core.context.timing.renewsAtHome(false, Infinity)
   const settings = { signal, timeout: lapsedTimeoutMs(core, term), usesHome }
-  await core.track(new Call(core.context, LEADER_CHECK, settings))
+  await core.track(new Call(core.context, leaderCheck('keepAlive'), settings))
 }
 
 /** Renews a lease immediately, and records it in `term`. */

@@ -78,6 +78,8 @@ export const TIMING_BUGS: readonly Bug[] = [
   ]),
   ...inFile('connection/endpoints.ts', [
     ['T15', 'leader first', 'calls take an extra hop', "if (route === 'leader' &&", 'if (false &&'],
+    ['T31a', 'health check', 'calls serve as probes', 'endpoint.isSuspect = isCostly', ''],
+    ['T31b', 'health check', 'calls never return', 'this.onCheckDue?.(preferred)', ''],
   ]),
   ...inFile(
     'connection/undici-transport.ts',
