@@ -1,5 +1,6 @@
 // A client whose nodes do what the test says, in exact simulated time. It loads none of the server, so it is cheap
 // enough to run once for each mutation.
+import { AsyncResource } from 'node:async_hooks'
 import { PassThrough } from 'node:stream'
 import { onTestFinished } from 'vitest'
 import { decodeBatchRequest, encodeBatchResponse } from '../../src/api/codec/batch-codec.ts'
@@ -38,7 +39,11 @@ export function scriptedWorld({ nodes = ['a', 'b', 'c'], seed = 1, ...options }:
   const dueTimes = new Set<number>()
   const clock = {
     now: () => virtual.now(),
-    after: (delayMs, callback) => (dueTimes.add(virtual.now() + delayMs), virtual.after(delayMs, callback)),
+    // Like a real timer, it keeps the async context.
+    after: (delayMs, callback) => (
+      dueTimes.add(virtual.now() + delayMs),
+      virtual.after(delayMs, AsyncResource.bind(callback))
+    ),
   }
   const streams = new Set<PassThrough>()
 
@@ -69,7 +74,9 @@ export function scriptedWorld({ nodes = ['a', 'b', 'c'], seed = 1, ...options }:
     const document =
       what === 'cluster'
         ? { clusterId: 'one', clusterVersion: 8, term: 1, tolerance: 1, members }
-        : { revision: 42, entries: [], more: false }
+        : what === 'version'
+          ? { version: '0.6.0', node: 'v20.0.0', api: 1, name: node, clusterId: 'one', life: null }
+          : { revision: 42, entries: [], more: false }
     return { status: 200, headers: headersOf(node, 'application/json'), body: Buffer.from(JSON.stringify(document)) }
   }
 
@@ -181,13 +188,15 @@ function whatOf({ method, path, body }: TransportRequest): string {
   return method === 'PUT' ? 'put' : /^(?:\/v1)?\/(\w+)/.exec(path)[1]
 }
 
+const RESULTS = {
+  put: { kind: 'put', isCreated: true },
+  lock: { kind: 'lock', isHeld: true, token: 42 },
+}
+
 const resultsOf = (body: Uint8Array) =>
   encodeBatchResponse(
     decodeBatchRequest(body).map(({ op, lease }) => ({
       kind: 'result',
-      result:
-        op === 'put'
-          ? { kind: 'put', revision: 42, isCreated: true, previous: undefined }
-          : { kind: 'lease', revision: 42, lease, ttlMs: 15_000 },
+      result: { revision: 42, lease, ...(RESULTS[op] ?? { kind: 'lease', ttlMs: 15_000 }) },
     })),
   )

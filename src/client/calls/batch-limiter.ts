@@ -3,6 +3,7 @@
 //
 // To keep an unresponsive node from blocking all calls, an extra batch is allowed, up to a maximum, whenever none has
 // been sent for STALL_MS.
+import { detached } from '../connection/detached.ts'
 import type { ClientClock } from '../connection/transport.ts'
 
 const IN_FLIGHT_NORMAL = 2
@@ -21,7 +22,8 @@ export class BatchLimiter {
   constructor(clock: ClientClock, requestsMax: number, onOpen: () => void) {
     this.#clock = clock
     this.#requestsMax = requestsMax
-    this.#onOpen = onOpen
+    // Under continuous load, every batch would otherwise inherit the async context of the first.
+    this.#onOpen = () => detached(onOpen)
   }
 
   get isIdle(): boolean {

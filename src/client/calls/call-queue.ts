@@ -3,6 +3,7 @@
 import type { SlotHolder } from '../../lib/transient.ts'
 import type { CallContext } from '../connection/call-context.ts'
 import { ClientError, isRetryableClientCode } from '../errors/client-error.ts'
+import { detached } from '../connection/detached.ts'
 import { Deadlines } from '../connection/deadlines.ts'
 import type { CallOptions } from '../options/options.ts'
 
@@ -90,7 +91,8 @@ export class CallQueue {
   next(): void {
     while (this.#waiting.size > 0 && this.#inflight() < this.#limits.inflightMax) {
       const [first] = this.#waiting
-      first!.begin()
+      // The current async context is that of an unrelated call.
+      detached(() => first!.begin())
     }
   }
 

@@ -130,7 +130,7 @@ class ReadQueue implements Batcher<PendingRead> {
 
   /** Schedules a send for the end of this turn of the event loop. */
   #schedule(): void {
-    if (this.#isScheduled) return
+    if (this.#isScheduled || this.#queue.length === 0) return
     this.#isScheduled = true
     microtask(() => {
       this.#isScheduled = false

@@ -106,7 +106,7 @@ export class ConnectionEvents {
   async #pollIf(isIdle: boolean): Promise<void> {
     const { context } = this.#host
     if (this.#subscriptions.length > 0 && isIdle) {
-      const call = new Call(context, versionRequest(), { timeout: undefined, signal: undefined })
+      const call = new Call(context, versionRequest(), { timeout: undefined, signal: undefined, isDetached: true })
       await this.#host.track(call).catch((error: unknown) => {
         // A ClientError is expected during an outage, and the `disconnect` event reports it.
         if (!(error instanceof ClientError)) warn('polling the cluster failed', error)

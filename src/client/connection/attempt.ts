@@ -2,6 +2,7 @@
 // records what happens to them: the health of the endpoint in `Endpoints`, and the times in `Timing`.
 import { isRetryableClientCode } from '../errors/client-error.ts'
 import type { CallContext } from './call-context.ts'
+import { detached } from './detached.ts'
 import type { Endpoint } from './endpoints.ts'
 import { nodeHeaders, ResponseError, storeRevision, type AttemptFailure } from './responses.ts'
 import { isEndpointDown, type RequestKind } from './retry-policy.ts'
@@ -23,6 +24,13 @@ export interface AttemptRequest extends Pick<
   readonly query: readonly string[]
 }
 
+export interface AttemptOptions {
+  /** The result affects neither the health of the endpoint, nor the latency, nor the known leader. */
+  readonly isProbe?: boolean | undefined
+  /** No call of the application waits for the request, so it is not sent in its async context. Default: `isProbe`. */
+  readonly isDetached?: boolean | undefined
+}
+
 /**
  * The transport holds on to an attempt, so an attempt must not refer to its call. V8 may allocate requests in the old
  * generation, where they would keep the call and its batch alive (see
@@ -42,15 +50,16 @@ export class Attempt implements RequestProgress {
   heardAtMs: number
   readonly #context: CallContext
   readonly #isProbe: boolean
+  readonly #isDetached: boolean
   /** When it started, not counting the wait for DNS. */
   #startedMs: number
   #hasSucceeded = false
 
-  /** The result of a probe affects neither the health of the endpoint, nor the latency, nor the known leader. */
-  constructor(context: CallContext, endpoint: Endpoint, isProbe = false) {
+  constructor(context: CallContext, endpoint: Endpoint, { isProbe = false, isDetached = isProbe }: AttemptOptions) {
     this.#context = context
     this.endpoint = endpoint
     this.#isProbe = isProbe
+    this.#isDetached = isDetached
     this.heardAtMs = this.#startedMs = context.clock.now()
   }
 
@@ -59,12 +68,15 @@ export class Attempt implements RequestProgress {
   }
 
   send(request: AttemptRequest): Promise<TransportResponse> {
-    return this.#context.transport.send(this.#address(request))
+    const { transport } = this.#context
+    const addressed = this.#address(request)
+    return this.#isDetached ? detached(() => transport.send(addressed)) : transport.send(addressed)
   }
 
   /** The transport must support streams. */
   stream(request: AttemptRequest): Promise<TransportStream> {
-    return this.#context.transport.stream!(this.#address(request))
+    const open = (): Promise<TransportStream> => this.#context.transport.stream!(this.#address(request))
+    return this.#isDetached ? detached(open) : open()
   }
 
   #address(request: AttemptRequest): TransportRequest {

@@ -7,7 +7,7 @@
 import type { Outcome } from '../../api/errors.ts'
 import type { SlotHolder } from '../../lib/transient.ts'
 import { ClientError, isRetryableClientCode, UNKNOWN_HINT } from '../errors/client-error.ts'
-import { Attempt, failureOf } from './attempt.ts'
+import { Attempt, failureOf, type AttemptOptions } from './attempt.ts'
 import type { CallContext } from './call-context.ts'
 import type { Deadline } from './deadline.ts'
 import type { Endpoint, Route } from './endpoints.ts'
@@ -19,17 +19,13 @@ import { hasTimeFor, LARGE_REQUEST, type CallPlan } from './timing.ts'
 import type { TransportResponse } from './transport.ts'
 import { Upload } from './upload.ts'
 
-export interface CallSettings {
+/** A probe tries each endpoint at most once. */
+export interface CallSettings extends AttemptOptions {
   /** A timeout in milliseconds, a deadline that is already running, or undefined for the client's default. */
   readonly timeout: Deadline | number | undefined
   readonly signal: AbortSignal | undefined
   /** Makes a single attempt, at this endpoint. */
   readonly only?: Endpoint | undefined
-  /**
-   * Marks a background request. It tries each endpoint at most once, and its result does not affect endpoint health or
-   * leader tracking.
-   */
-  readonly isProbe?: boolean | undefined
   /** Starts at the client's node for background requests, instead of the leader. */
   readonly usesHome?: boolean | undefined
 }
@@ -129,8 +125,8 @@ export class Call<T> implements SlotHolder {
   }
 
   #startAttempt(): void {
-    const { only, isProbe } = this.#settings
-    const attempt = new Attempt(this.#context, only ?? this.#retries.next(this.#route), isProbe)
+    const endpoint = this.#settings.only ?? this.#retries.next(this.#route)
+    const attempt = new Attempt(this.#context, endpoint, this.#settings)
     this.#open.push(attempt)
     this.#next = this.#isRepeatable ? ON_SILENCE : NEVER
     this.#runAttempt(attempt, this.#attempts++).catch((error: unknown) => this.#end({ error }))

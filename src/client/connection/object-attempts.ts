@@ -4,6 +4,7 @@ import type { ClientError } from '../errors/client-error.ts'
 import type { CallOptions } from '../options/options.ts'
 import { Attempt, failureOf } from './attempt.ts'
 import type { CallContext } from './call-context.ts'
+import { detached } from './detached.ts'
 import { isLiteralAddress } from './endpoint-address.ts'
 import type { Route } from './endpoints.ts'
 import { pause } from './pause.ts'
@@ -20,6 +21,8 @@ export interface AttemptOwner extends TimedObject {
   readonly signal: AbortSignal
   /** It has been live for long enough that earlier failures no longer count. */
   readonly isStable: boolean
+  /** Its requests no longer belong to the call that created it. */
+  readonly isDetached: boolean
   cancellation(): ClientError
 }
 
@@ -69,15 +72,17 @@ export class ObjectAttempts {
     return `timeout=${this.#owner.context.timing.objectNodeTimeoutMs(this.limitMs(kind))}ms`
   }
 
-  /** The options of an ordinary call that the object makes. */
-  get callOptions(): CallOptions {
+  /** Makes an ordinary call on behalf of the object. */
+  call<T>(make: (options: CallOptions) => Promise<T>): Promise<T> {
     const owner = this.#owner
-    return { signal: owner.signal, timeoutMs: owner.context.timing.nestedCallTimeoutMs(owner) }
+    const options = { signal: owner.signal, timeoutMs: owner.context.timing.nestedCallTimeoutMs(owner) }
+    return owner.isDetached ? detached(() => make(options)) : make(options)
   }
 
   /** Starts an attempt. The route matters only if the previous one has failed. */
   start(route: Route): Attempt {
-    return (this.#current = new Attempt(this.#owner.context, this.#current?.endpoint ?? this.#retries.next(route)))
+    const { context, isDetached } = this.#owner
+    return (this.#current = new Attempt(context, this.#current?.endpoint ?? this.#retries.next(route), { isDetached }))
   }
 
   /** Sends a request once. */

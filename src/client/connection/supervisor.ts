@@ -69,6 +69,8 @@ export interface SupervisedObject extends RecoveryOptions {
   readonly clock?: ClientClock
   /** The work is part of another supervised object, whose `signal` ends it. It takes no slot of its own. */
   readonly isNested?: boolean
+  /** Background work has created the object, so not even its first requests belong to a call of the application. */
+  readonly isDetached?: boolean
 }
 
 type Ending = 'closed' | 'aborted' | 'client closed'
@@ -141,6 +143,10 @@ export class Supervisor implements AttemptOwner {
 
   get isPersistent(): boolean {
     return this.#hasOutlastedTimeout || this.#hasBeenLive
+  }
+
+  get isDetached(): boolean {
+    return this.isPersistent || this.#options.isDetached === true
   }
 
   get sinceMs(): number {

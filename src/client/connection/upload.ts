@@ -41,7 +41,7 @@ export class Upload implements TimedUpload {
   }
 
   async probe(endpoint: Endpoint): Promise<void> {
-    this.#probe = new Attempt(this.#context, endpoint, true)
+    this.#probe = new Attempt(this.#context, endpoint, { isProbe: true })
     // Without a response, the request is sent again at the usual time.
     const response = await this.#probe.send(PROBE).catch(() => undefined)
     this.isNodeAlive = response !== undefined && nodeHeaders(response)?.leaderName !== undefined

@@ -1,5 +1,6 @@
 // A candidate that campaigns again whenever it has lost the leadership.
 import type { ClientCore } from '../core.ts'
+import { detached } from '../connection/detached.ts'
 import { hasCode, retryAll, Supervisor, type ErrorPolicy } from '../connection/supervisor.ts'
 import { keyText, type Key } from '../entries/keys.ts'
 import { ClientError } from '../errors/client-error.ts'
@@ -48,10 +49,10 @@ export class Candidacy implements AsyncDisposable {
     const supervisor = new Supervisor(core, { ...options, name: 'lead', subject: this.#subject })
     this.#supervisor = supervisor
     const attempt = async (): Promise<never> => {
-      const { signal } = supervisor
+      const { signal, isDetached } = supervisor
       if (this.#calls.size > 0)
         await this.#awaitReturn(this.#stoppedAtMs + RETURN_MS_MAX - core.context.clock.now(), signal)
-      const held = await acquire(core, { kind: 'election', name }, { ...options, signal })
+      const held = await acquire(core, { kind: 'election', name }, { ...options, signal, isDetached })
       return this.#lead(name, held, work, options.graceMs ?? 0)
     }
     this.#ended = supervisor.endAfter(supervisor.run(attempt, policy))
@@ -106,7 +107,7 @@ export class Candidacy implements AsyncDisposable {
     lease.abandon(CLOSED)
     for (const end of unlisten) end()
     // The entry may have outlived the client's trust in it, and would delay the next leader by its TTL.
-    const failure = await discardLease(this.#core, lease, supervisor.timeoutMs)
+    const failure = await detached(() => discardLease(this.#core, lease, supervisor.timeoutMs))
     if (failure !== undefined) supervisor.report(`${this.#subject} has stopped leading, but could not resign`, failure)
     throw lease.signal.reason
   }

@@ -2,6 +2,7 @@
 import { RENEWAL_DELAY_MS_MAX } from '../../api/headers.ts'
 import type { AcceptedResult, ClientCore } from '../core.ts'
 import { Call } from '../connection/call.ts'
+import { detached } from '../connection/detached.ts'
 import { leaderCheck } from '../connection/health-check.ts'
 import { pause } from '../connection/pause.ts'
 import { hasCode, isOutage, retryTransient, Supervisor, type ErrorPolicy } from '../connection/supervisor.ts'
@@ -103,7 +104,7 @@ const lapsedTimeoutMs = ({ context }: ClientCore, { ttlMs }: LeaseTerm): number 
 async function checkLeader(core: ClientCore, term: LeaseTerm, signal: AbortSignal): Promise<void> {
   core.assertOpen()
   const usesHome = core.context.timing.renewsAtHome(false, Infinity)
-  const settings = { signal, timeout: lapsedTimeoutMs(core, term), usesHome }
+  const settings = { signal, timeout: lapsedTimeoutMs(core, term), usesHome, isDetached: true }
   await core.track(new Call(core.context, leaderCheck('keepAlive'), settings))
 }
 
@@ -206,7 +207,7 @@ export async function discardLease(
       await supervisor.endAfter(supervisor.run(() => revoke(), retryTransient))
     }
     // If this fails too, or the client is closed, the lease expires. The caller already has the error.
-    if (isOutage(error)) retry().catch(() => {})
+    if (isOutage(error)) detached(retry).catch(() => {})
     return error
   }
 }

@@ -66,7 +66,7 @@ export interface HeldLock {
 export const pathOf = ({ kind, name }: LockIdentity): string =>
   `/v1/${kind === 'lock' ? 'locks' : 'elections'}/${nameTarget(name)}`
 
-type QueueOptions = LockOptions & { readonly value?: Uint8Array }
+type QueueOptions = LockOptions & { readonly value?: Uint8Array; readonly isDetached?: boolean }
 
 /** Joins the queue and waits to reach its head. Rejects with LOCKED after `waitMs`. */
 export async function acquire(core: ClientCore, queue: LockIdentity, options: QueueOptions): Promise<HeldLock> {

@@ -3,6 +3,7 @@
 import type { Condition, PutCommand } from '../../api/commands.ts'
 import type { ClientCore } from '../core.ts'
 import { discardLease, grant, newTerm, renew, renewWhenDue, whileHeld, type LeaseTerm } from './lease-renewal.ts'
+import { detached } from '../connection/detached.ts'
 import { hasCode, retryAll, retryTransient, Supervisor, type ErrorPolicy } from '../connection/supervisor.ts'
 import { putCommand } from '../options/commands.ts'
 import { keyText, type Key } from '../entries/keys.ts'
@@ -83,7 +84,7 @@ export class Registration implements AsyncDisposable {
         const renewing = this.#key === 'missing' ? renew : renewWhenDue
         hasKey = (await renewing(core, supervisor, term)).hasKeys
       } else {
-        await grant(core, term, supervisor.attempts.callOptions)
+        await supervisor.attempts.call((options) => grant(core, term, options))
         this.#isGranted = true
       }
       if (hasKey === true) this.#key = 'own'
@@ -100,7 +101,7 @@ export class Registration implements AsyncDisposable {
     const command = { ...this.#put, lease, ...(hasBeenLive && { condition: IF_ABSENT }) }
     try {
       // The write uses the session, because a late duplicate could attach the key to an earlier lease.
-      await this.#core.write(command, { name: 'put', ...attempts.callOptions })
+      await attempts.call((options) => this.#core.write(command, { name: 'put', ...options }))
       this.#key = 'own'
     } catch (error) {
       if (!hasCode(error, 'PRECONDITION_FAILED')) throw error
@@ -123,8 +124,9 @@ export class Registration implements AsyncDisposable {
     await supervisor
       .endAfter(registering)
       .catch((error: unknown) => supervisor.report(`${this.#subject} failed`, error))
-    if (this.#term?.mayExist !== true) return
-    const failure = await discardLease(this.#core, this.#term, supervisor.timeoutMs)
+    const term = this.#term
+    if (term?.mayExist !== true) return
+    const failure = await detached(() => discardLease(this.#core, term, supervisor.timeoutMs))
     if (failure !== undefined)
       supervisor.report(`${this.#subject} has ended, but the key may remain for its TTL`, failure)
   }

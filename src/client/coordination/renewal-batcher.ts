@@ -128,7 +128,8 @@ export class RenewalBatcher {
     const headers = { ...request.headers, [RENEWAL_DELAY_HEADER.toLowerCase()]: String(delayMs) }
     const timeout = leftMs > 0 ? Math.min(WIRE_LIMITS.timeoutMsMax, Math.ceil(leftMs)) : undefined
     const usesHome = core.context.timing.renewsAtHome(isOnTime, leftMs)
-    const call = new Call(core.context, { ...request, headers }, { timeout, signal: undefined, usesHome })
+    const settings = { timeout, signal: undefined, usesHome, isDetached: true }
+    const call = new Call(core.context, { ...request, headers }, settings)
     let remaining = batch.length
     for (const pending of batch) pending.withdraw = () => void (--remaining === 0 && call.close())
     try {

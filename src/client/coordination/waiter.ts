@@ -71,6 +71,8 @@ export interface WaiterOptions extends RecoveryOptions {
   readonly deadline?: Deadline
   /** If true, the call rejects if it cannot join the queue within `timeoutMs`. */
   readonly limitsJoin?: boolean
+  /** See `SupervisedObject`. */
+  readonly isDetached?: boolean
 }
 
 /** Resolves with the turn and the lease that holds it. If it rejects, the entry is removed. */

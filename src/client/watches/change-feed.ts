@@ -209,10 +209,8 @@ export class ChangeFeed {
       page: request.parse(response, attempt),
       storeAt: storeRevision(response) ?? 0,
     })
-    const read = await this.#store.read(
-      this.#core,
-      { ...request, name: 'watch', parse },
-      this.#supervisor.attempts.callOptions,
+    const read = await this.#supervisor.attempts.call((callOptions) =>
+      this.#store.read(this.#core, { ...request, name: 'watch', parse }, callOptions),
     )
     this.#hasResponse = true
     return read

@@ -151,7 +151,17 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
   'server/tls': { inside: ['lib'], outside: ['pino', 'node:crypto', 'node:fs/promises', 'node:net', 'node:tls'] },
   client: {
     inside: ['lib', 'api'],
-    outside: ['undici', 'node:dns', 'node:fs', 'node:net', 'node:os', 'node:perf_hooks', 'node:timers', 'node:tls'],
+    outside: [
+      'undici',
+      'node:async_hooks',
+      'node:dns',
+      'node:fs',
+      'node:net',
+      'node:os',
+      'node:perf_hooks',
+      'node:timers',
+      'node:tls',
+    ],
   },
   /** An application that accesses the store only through the public client. */
   mapreduce: {

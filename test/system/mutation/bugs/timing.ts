@@ -102,4 +102,12 @@ export const TIMING_BUGS: readonly Bug[] = [
     ],
     'test/client/dns-changes.test.ts',
   ),
+  {
+    id: 'T32',
+    what: 'background requests inherit the async context of an old call',
+    patches: [{ file: 'src/client/connection/detached.ts', find: 'AT_LOAD.runInAsyncScope(work)', replace: 'work()' }],
+    suites: ['test/client/async-context.isolated.test.ts'],
+    narrowedTo: 'background requests',
+    beyondSimulation: 'it has no async contexts',
+  },
 ]
