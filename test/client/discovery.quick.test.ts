@@ -206,7 +206,8 @@ describe('replaced members', () => {
       await pass(1_000)
     }
     expect(asked(url('c')).length).toBeGreaterThan(0)
-    expect(asked(url('c')).length).toBeLessThan(25)
+    // Without ejection, it would get a quarter of the 600 reads.
+    expect(asked(url('c')).length).toBeLessThan(100)
   })
 })
 

@@ -297,29 +297,17 @@ describe('the choice of an endpoint', () => {
     expect([...homes[3_000]]).toEqual(['a'])
   })
 
-  /** Reads once a second for five minutes, while one node refuses connections. */
-  async function without(node: string, world): Promise<number> {
-    world.react = (sent) => (sent.node === node ? 'refused' : 0)
-    for (let second = 0; second < 300; second++) {
+  test('ejection: a node that refuses connections is tried every few seconds', async () => {
+    const world = scriptedWorld()
+    await world.warmUp()
+    world.react = ({ node }) => (node === 'a' ? 'refused' : 0)
+    for (let second = 0; second < 60; second++) {
       await world.time(world.client.get('key'))
       await world.pass(1_000)
     }
-    return world.sent.filter((sent) => sent.node === node).length
-  }
-
-  test('ejection: a failed member is tried every few seconds', async () => {
-    const world = scriptedWorld()
-    await world.warmUp()
-    expect(await without('a', world)).toSatisfy((count) => count >= 60 && count <= 120)
-  })
-
-  test('ejection: an address that has never responded is rarely tried, until there is no leader', async () => {
-    const world = scriptedWorld({ readFrom: 'any' })
-    expect(await without('c', world)).toBeLessThan(20)
-    await world.pass(5_000)
-    world.leader = undefined
-    world.react = ({ node }) => (node === 'c' ? 0 : { code: 'NO_LEADER' })
-    expect(await world.time(world.client.get('key'))).toEqual({ ms: 0 })
+    expect(nodesOf(world, 'read').filter((node) => node === 'a').length).toSatisfy(
+      (count) => count >= 12 && count <= 25,
+    )
   })
 })
 

@@ -3,7 +3,7 @@
 import { assert } from '../../lib/assert.ts'
 import type { Prng } from '../../lib/prng.ts'
 import { splitEndpoint } from './endpoint-address.ts'
-import { ejectionMs, LEADERLESS_EJECTION_MS_MAX } from './timing.ts'
+import { ejectionMs } from './timing.ts'
 
 export interface Endpoint {
   /** For example http://127.0.0.1:7700 or http://gateway/store. */
@@ -21,8 +21,6 @@ export interface Endpoint {
   failuresInRow: number
   /** Until this time, other endpoints are preferred. */
   downUntilMs: number
-  /** Replaces `downUntilMs` while no leader is known, because this endpoint may then be the only way to reach one. */
-  retryAtMs: number
   /** Its last failure cost a call time or certainty, so calls avoid it until it has responded or passed a check. */
   isSuspect: boolean
 }
@@ -127,8 +125,8 @@ export class Endpoints {
     if (route === 'home') return this.#chooseHome(tried, nowMs)
     const untried = this.#all.filter((endpoint) => !tried.has(endpoint))
     const open = untried.length > 0 ? untried : this.#all
-    const up = open.filter((endpoint) => this.#avoidUntilMs(endpoint) <= nowMs)
-    if (up.length === 0) return open.reduce((a, b) => (this.#avoidUntilMs(b) < this.#avoidUntilMs(a) ? b : a))
+    const up = open.filter((endpoint) => endpoint.downUntilMs <= nowMs)
+    if (up.length === 0) return open.reduce((a, b) => (b.downUntilMs < a.downUntilMs ? b : a))
 
     const preferred = this.#prefer(route, up)
     if (!preferred.isSuspect || route === 'spread') return preferred
@@ -163,11 +161,7 @@ export class Endpoints {
 
   /** Returns whether there is an untried endpoint that has not failed recently. */
   hasUntried(tried: ReadonlySet<Endpoint>, nowMs: number): boolean {
-    return this.#all.some((endpoint) => !tried.has(endpoint) && this.#avoidUntilMs(endpoint) <= nowMs)
-  }
-
-  #avoidUntilMs({ downUntilMs, retryAtMs }: Endpoint): number {
-    return this.#leaderName === undefined ? Math.min(downUntilMs, retryAtMs) : downUntilMs
+    return this.#all.some((endpoint) => !tried.has(endpoint) && endpoint.downUntilMs <= nowMs)
   }
 
   /** Updates the endpoint's node name and the current leader from a response. */
@@ -230,8 +224,7 @@ export class Endpoints {
   }
 
   #eject(endpoint: Endpoint, nowMs: number): void {
-    endpoint.downUntilMs = nowMs + ejectionMs(endpoint.failuresInRow++, endpoint.name !== undefined, this.#prng)
-    endpoint.retryAtMs = nowMs + LEADERLESS_EJECTION_MS_MAX
+    endpoint.downUntilMs = nowMs + ejectionMs(endpoint.failuresInRow++, this.#prng)
   }
 
   #setConnection(connection: EndpointConnectivity): void {
@@ -270,6 +263,5 @@ export const newEndpoint = (url: string, facts: { name?: string; isProvisional?:
   name: facts.name,
   failuresInRow: 0,
   downUntilMs: 0,
-  retryAtMs: 0,
   isSuspect: false,
 })

@@ -59,8 +59,6 @@ export const BACKOFF = { msMin: 20, msMax: 1_000 } as const
 const EJECTION = {
   msMin: 100,
   msMax: 5_000,
-  /** For an endpoint that belongs to no known member. Its machine may be permanently gone. */
-  unnamedMsMax: 60_000,
   /** A call can afford a failure that takes no longer than this. */
   cheapMsMax: 100,
 } as const
@@ -455,16 +453,12 @@ export function backoffMs(backoffsBefore: number, retryAfterMs: number, prng: Pr
 }
 
 /** Returns how long an endpoint is avoided after a failure. */
-export function ejectionMs(failuresBefore: number, isNamed: boolean, prng: Prng): number {
-  return exponentialMs(failuresBefore, EJECTION.msMin, isNamed ? EJECTION.msMax : EJECTION.unnamedMsMax, prng)
-}
+export const ejectionMs = (failuresBefore: number, prng: Prng): number =>
+  exponentialMs(failuresBefore, EJECTION.msMin, EJECTION.msMax, prng)
 
 /** Whether a failure is one that calls must not risk again. A refused connection, for example, costs them nothing. */
 export const isCostly = (outcome: Outcome, tookMs: number): boolean =>
   outcome === 'unknown' || tookMs > EJECTION.cheapMsMax
-
-/** The limit of an ejection while no leader is known, because the endpoint may then be the only way to reach one. */
-export const LEADERLESS_EJECTION_MS_MAX = EJECTION.msMax
 
 /**
  * Returns how much longer to wait after a timer fired `lateMs` late. A busy process may not have sent the request or
