@@ -6,7 +6,7 @@ import { ClientCore } from './core.ts'
 import { Discovery } from './connection/discovery.ts'
 import { parseEndpoints } from './connection/endpoint-address.ts'
 import { Endpoints } from './connection/endpoints.ts'
-import { checkSuspectEndpoints } from './connection/health-check.ts'
+import { checkEjectedEndpoints } from './connection/health-check.ts'
 import { Timing } from './connection/timing.ts'
 import { DEFAULTS, type ClientOptions } from './options/options.ts'
 import { SessionWriter } from './sessions/session-writer.ts'
@@ -63,7 +63,7 @@ export function openCore(options: ClientOptions, given: ClientPorts, client: obj
     // If only `inflightMax` is set, excess calls are rejected instead of queued.
     waitingMax: options.waitingMax ?? (options.inflightMax === undefined ? DEFAULTS.waitingMax : 0),
   })
-  checkSuspectEndpoints(core)
+  checkEjectedEndpoints(core)
   const follows = options.followAdvertised ?? DEFAULTS.followAdvertised
   if (follows !== false)
     core.discovery = new Discovery(context, (call) => core.track(call), {

@@ -189,7 +189,7 @@ describe('replaced members', () => {
     expect(client.endpoints).toContain(url('d'))
   })
 
-  test('are followed to a new address, and the old one is rarely retried', async () => {
+  test('are followed to a new address, and the old one gets only health checks', async () => {
     const client = await following({ readFrom: 'any' })
     for (let read = 0; read < 20; read++) await client.get('k')
     delete network[url('c')]
@@ -205,8 +205,8 @@ describe('replaced members', () => {
       await client.get('k')
       await pass(1_000)
     }
-    expect(asked(url('c')).length).toBeGreaterThan(0)
-    // Without ejection, it would get a quarter of the 600 reads.
+    expect(new Set(asked(url('c')).map(({ path }) => path))).toEqual(new Set(['/version']))
+    // A check replaces an attempt, so without the ejection time there would be one for every fourth read.
     expect(asked(url('c')).length).toBeLessThan(100)
   })
 })

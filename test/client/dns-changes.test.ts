@@ -18,7 +18,7 @@ test.each([
   ['a new client', Infinity, OLD],
   ['the same client', 80, NEW],
   ['the same client', 1_000, OLD],
-])('stale addresses: %s whose lookup takes %d ms uses %s', async (who, lookupMs, expected) => {
+])('serve-stale: %s whose lookup takes %d ms uses %s', async (who, lookupMs, expected) => {
   const origin = `http://${who.replaceAll(' ', '-')}-${lookupMs}.test`
   const lookup = vi.spyOn(dns, 'lookup').mockImplementation((_, __, done) => setImmediate(respond, done, OLD))
   onTestFinished(() => lookup.mockRestore())

@@ -121,7 +121,7 @@ test('concurrent calls that time out at one address do not skip the next', async
   expect(relays[0].connections).toBe(8)
 })
 
-test('next address: a write without a session is not retried, but the next one uses another address', async () => {
+test('connection replacement: a write without a session is not retried, but the next one uses another address', async () => {
   const { relays, open } = await serve(2)
   relays[0].state = 'silent'
   const client = open({ sessions: false })
@@ -215,7 +215,7 @@ describe('after all idle connections were dropped silently', () => {
     expect(await versions(await dropped(versions))).toHaveLength(64)
   })
 
-  test('dropped connections: a call succeeds although other requests to the address get responses', async () => {
+  test('connection replacement: a call succeeds although other requests to the address get responses', async () => {
     const client = await dropped(inParallel)
     let isDone = false
     const version = client.version().finally(() => (isDone = true))

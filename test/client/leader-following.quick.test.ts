@@ -115,6 +115,9 @@ describe('the leader', () => {
     isDead = false
     nodes[url('b')] = leader
     clock.advance(10_000)
+    // This call triggers a health check.
+    await client.put('k', 'v')
+    await clock.drain()
     transport.requests.length = 0
     await client.put('k', 'v')
     expect(asked()).toEqual([url('b')])

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest'
 import { decodeBatchRequest } from '../../src/api/codec/batch-codec.ts'
 import { Prng } from '../../src/lib/prng.ts'
-import { seedsOr } from '../support/seed.ts'
+import { IS_SEED_GIVEN, seedsOr } from '../support/seed.ts'
 import { ENDPOINTS, slowWorld } from './slow-world.ts'
 
 /** Slow starts and stalls are reported, which is not the subject here. */
@@ -49,7 +49,10 @@ const FIRST_USES = {
   },
 }
 
-describe.each(seedsOr(3).map(String))('with the slowness of seed %s', (seed) => {
+/** In seed 10, a lock needs the TIMEOUT of a distant node to arrive before its attempt is cancelled. */
+const SEEDS = [...seedsOr(3), ...(IS_SEED_GIVEN ? [] : [10])]
+
+describe.each(SEEDS.map(String))('with the slowness of seed %s', (seed) => {
   test.each(Object.entries(FIRST_USES))('%s works as the first use of a client', async (name, use) => {
     const prng = new Prng(`${seed} ${name}`)
     const world = await slowWorld(seed)
@@ -71,11 +74,11 @@ describe('a slow write', () => {
     await world.settle(client.put('a', '2'))
   })
 
-  test('is not sent twice once the client has seen that writes are slow', async () => {
+  test('is not sent twice once the client has seen that writes are slow, although reads are fast', async () => {
     const world = await slowWorld()
     world.writeMs = () => 3_000
     const client = world.client()
-    for (let count = 0; count < 5; count++) await world.settle(client.put('a', '1'))
+    for (let count = 0; count < 5; count++) await world.settle(client.put('a', '1').then(() => client.get('a')))
     expect(world.received.filter((op) => op === 'put')).toHaveLength(5)
   })
 

@@ -57,7 +57,7 @@ describe('deadlines', () => {
   test.each([
     [0, 5_000],
     [3_000, 9_000],
-  ])('default timeout: after a latency of %i ms, a call fails after %i ms', async (latencyMs, ms) => {
+  ])('idle timeout: after a latency of %i ms, a call fails after %i ms', async (latencyMs, ms) => {
     const world = scriptedWorld()
     await observe(world, latencyMs)
     world.react = () => 'silent'
@@ -67,7 +67,7 @@ describe('deadlines', () => {
   test.each([
     [undefined, 30_000],
     [7_000, 7_000],
-  ])('progress: with timeoutMs %s, an endless response is read for %i ms', async (timeoutMs, ms) => {
+  ])('idle timeout: with timeoutMs %s, an endless response is read for %i ms', async (timeoutMs, ms) => {
     const world = scriptedWorld({ timeoutMs })
     world.react = ({ request }) => {
       for (let part = 1; part < 30; part++) world.clock.after(1_500 * part, () => request.progress.received())
@@ -76,7 +76,7 @@ describe('deadlines', () => {
     expect(await world.time(world.client.get('key'))).toMatchObject({ ms, error: { attempts: 1 } })
   })
 
-  test('first lookup: a call waits for it, and is sent once', async () => {
+  test('idle timeout: a call waits for the first lookup', async () => {
     const world = scriptedWorld({ nodes: ['a'] })
     world.react = ({ request: { progress } }) => {
       progress.lookupStarted()
@@ -84,7 +84,6 @@ describe('deadlines', () => {
       return 10_100
     }
     expect(await world.time(world.client.get('key'))).toEqual({ ms: 10_100 })
-    expect(world.sent).toHaveLength(1)
   })
 
   test('large request: it gets 1 s for each 300 kB', async () => {
@@ -120,43 +119,34 @@ describe('deadlines', () => {
     const writes = ['a', 'b'].map((key) => world.client.put(key, Buffer.alloc(1_400_000)))
     await world.pass(100)
     expect((await world.time(Promise.all([world.client.get('key'), ...writes]))).error).toBeUndefined()
-    expect(world.sent[1].timeoutMs).toBeGreaterThan(9_400)
   })
 
-  test("node timeout: the node's response has time to arrive", async () => {
+  test("deadline propagation: the node's response has time to arrive", async () => {
     const world = scriptedWorld()
     await world.time(world.client.get('key'))
     await world.time(world.client.watch({ prefix: 'a' }).ready)
-    expect(world.sent.map(({ timeoutMs }) => timeoutMs)).toEqual([4_750, 1_112])
+    expect(world.sent.map(({ timeoutMs }) => timeoutMs)).toEqual([4_750, 1_111])
   })
 })
 
-describe('latency', () => {
+describe('slow responses', () => {
   test.each([
-    [[4_000, 1_100], 8_000],
-    [[4_000, 200], 1_667],
-  ])('latency: after responses in %j ms, a call hedges after %i ms', async (latencies, ms) => {
+    [[0, 4_000], 8_000],
+    [[4_000, 0], 2_000],
+  ])('round-trip time: after responses in %j ms, a call hedges after %i ms', async (latencies, ms) => {
     const world = scriptedWorld()
     for (const latencyMs of latencies) await observe(world, latencyMs)
     expect(await hedgeMs(world)).toBe(ms)
   })
 
-  test('latency: it is forgotten after 30 s', async () => {
+  test('round-trip time: it is forgotten after 30 s', async () => {
     const world = scriptedWorld()
     await observe(world, 4_000)
     await world.pass(31_000)
     expect(await hedgeMs(world)).toBe(1_667)
   })
 
-  test('latency: fast reads do not hide slow writes', async () => {
-    const world = scriptedWorld()
-    const write = () => world.client.keepLeaseAlive(LEASE)
-    await observe(world, 3_000, write)
-    await observe(world, 0)
-    expect(await hedgeMs(world, write)).toBe(6_000)
-  })
-
-  test("latency: a node's timeout gives the next attempt more time", async () => {
+  test("round-trip time: a node's timeout gives the next attempt more time", async () => {
     const world = scriptedWorld()
     world.react = ({ timeoutMs }) => (timeoutMs > 8_000 ? 8_000 : { afterMs: timeoutMs, code: 'TIMEOUT' })
     expect((await world.time(world.client.keepLeaseAlive(LEASE))).error).toBeUndefined()
@@ -165,10 +155,10 @@ describe('latency', () => {
 
 describe('the attempts of a call', () => {
   test.each([
-    [undefined, [0, 1_667, 3_333]],
+    [undefined, [0, 1_667, 3_334]],
     [1_200, [0, 500, 1_000]],
     [18_000, [0, 5_000, 10_000, 15_000]],
-  ])('hedging: with timeoutMs %s, attempts start at %j', async (timeoutMs, times) => {
+  ])('attempt timeout: with timeoutMs %s, attempts start at %j', async (timeoutMs, times) => {
     const world = scriptedWorld({ timeoutMs })
     world.react = () => 'silent'
     await world.time(world.client.get('key'))
@@ -176,7 +166,7 @@ describe('the attempts of a call', () => {
     expect(new Set(nodesOf(world, 'read')).size).toBe(3)
   })
 
-  test('hedging: however slow the last node was, half of the time remains for the next', async () => {
+  test('attempt timeout: however slow the last node was, half of the time remains for the next', async () => {
     const world = scriptedWorld({ timeoutMs: 6_000 })
     await observe(world, 4_000)
     world.react = () => (world.sent.length === 1 ? 'silent' : 0)
@@ -186,7 +176,7 @@ describe('the attempts of a call', () => {
   test.each([
     [0, 1],
     ['silent', 2],
-  ])('large request probe: if its result is %s, the request is sent %i times', async (reaction, count) => {
+  ])('large request: if its result is %s, the request is sent %i times', async (reaction, count) => {
     const world = scriptedWorld()
     world.react = ({ what }) => (what === 'version' ? reaction : 2_400)
     await world.time(largeRead(world))
@@ -214,47 +204,34 @@ describe('the attempts of a call', () => {
     expect(world.sent).toHaveLength(count)
     expect(world.sent.at(-1).atMs).toBeGreaterThanOrEqual(count === 1 ? 0 : retryAfterMs)
   })
-
-  test('last attempt: none starts in the last 50 ms', async () => {
-    const world = scriptedWorld({ timeoutMs: 1_040 })
-    world.react = () => 'silent'
-    await world.time(world.client.get('key'))
-    expect(world.timesOf('read')).toEqual([0, 500])
-  })
 })
 
 describe('the attempts of an object', () => {
-  test('short attempt: a watch tries three nodes within its timeout', async () => {
+  test('attempt timeout: a watch tries three nodes within its timeout', async () => {
     const world = scriptedWorld()
     world.react = () => (world.sent.length < 3 ? 'silent' : 0)
-    expect(await open(world)).toEqual({ ms: 3_333 })
+    expect(await open(world)).toEqual({ ms: 3_334 })
   })
 
-  test('short attempt: it grows with the latency', async () => {
+  test('attempt timeout: it grows with the latency', async () => {
     const world = scriptedWorld()
     await observe(world, 4_000)
     expect(await open(world)).toEqual({ ms: 4_000 })
   })
 
-  test('long attempt: it follows a round of short ones', async () => {
+  test('attempt timeout: it grows after a round of attempts', async () => {
     const world = scriptedWorld({ nodes: ['a'] })
     world.react = () => 3_000
     expect((await open(world)).error).toBeUndefined()
   })
 
-  test('long attempt: the only IP address gets it immediately', async () => {
-    const world = scriptedWorld({ nodes: ['127.0.0.1'] })
-    world.react = () => 4_000
-    expect(await open(world)).toEqual({ ms: 4_000 })
-  })
-
-  test('long attempt: it does not delay the failure to open', async () => {
+  test('attempt timeout: it does not delay the failure to open', async () => {
     const world = scriptedWorld({ nodes: ['a'] })
     world.react = () => 'silent'
     expect(await open(world)).toMatchObject({ ms: 5_000, error: { retryable: true } })
   })
 
-  test('stream silence: a watch reconnects 12 s after the last line', async () => {
+  test('heartbeat timeout: a watch reconnects 12 s after the last line', async () => {
     const world = await watching()
     world.hasHeartbeats = false
     await world.pass(11_000)
@@ -264,7 +241,7 @@ describe('the attempts of an object', () => {
   test.each([
     [2_000, true],
     [200, false],
-  ])('stable object: if streams break after %i ms, each is replaced immediately: %s', async (everyMs, isImmediate) => {
+  ])('backoff: if streams break after %i ms, each is replaced immediately: %s', async (everyMs, isImmediate) => {
     const world = await watching()
     for (let count = 0; count < 12; count++) {
       world.breakStreams()
@@ -282,7 +259,7 @@ describe('the choice of an endpoint', () => {
     expect(new Set(nodesOf(world, 'read'))).toEqual(new Set(['a']))
   })
 
-  test('home: renewals stay at a random node, unless their lease has less than 3 s left', async () => {
+  test('home node: renewals stay at a random node, unless their lease has less than 3 s left', async () => {
     const homes = { 15_000: new Set(), 3_000: new Set() }
     for (const [ttlMs, nodes] of Object.entries(homes))
       for (const seed of SEEDS) {
@@ -296,19 +273,6 @@ describe('the choice of an endpoint', () => {
     expect(homes[15_000].size).toBeGreaterThan(1)
     expect([...homes[3_000]]).toEqual(['a'])
   })
-
-  test('ejection: a node that refuses connections is tried every few seconds', async () => {
-    const world = scriptedWorld()
-    await world.warmUp()
-    world.react = ({ node }) => (node === 'a' ? 'refused' : 0)
-    for (let second = 0; second < 60; second++) {
-      await world.time(world.client.get('key'))
-      await world.pass(1_000)
-    }
-    expect(nodesOf(world, 'read').filter((node) => node === 'a').length).toSatisfy(
-      (count) => count >= 12 && count <= 25,
-    )
-  })
 })
 
 describe('a node that the client cannot reach', () => {
@@ -321,9 +285,11 @@ describe('a node that the client cannot reach', () => {
       await watch.ready
     },
   }
-  const CASES = Object.keys(CALLS).flatMap((call) => ['silent', 'unreachable', 'broken'].map((fault) => [call, fault]))
+  const CASES = Object.keys(CALLS).flatMap((call) =>
+    ['silent', 'unreachable', 'broken', 'refused'].map((fault) => [call, fault]),
+  )
 
-  test.each(CASES)('health check: only one %s goes to a node that is %s, until it is back', async (call, fault) => {
+  test.each(CASES)('outlier ejection: only one %s goes to a node that is %s, until it is back', async (call, fault) => {
     const world = scriptedWorld()
     const callEvery = async (ms: number, count: number): Promise<number> => {
       world.sent = []
@@ -341,7 +307,7 @@ describe('a node that the client cannot reach', () => {
     expect(await callEvery(1_000, 20)).toBeGreaterThan(0)
   })
 
-  test('health check: a call does not wait for it if no other node works', async () => {
+  test('outlier ejection: a call does not wait for it if no other node works', async () => {
     const world = scriptedWorld()
     await world.warmUp()
     world.react = ({ node }) => (node === 'a' ? 'silent' : 0)
@@ -353,21 +319,18 @@ describe('a node that the client cannot reach', () => {
 })
 
 describe('overload', () => {
-  test('congestion: the attempts of a silent stream grow to 6 s', async () => {
-    const world = await watching()
-    await outage(world, 'silent', 40_000)
-    expect(gapsOf(world.timesOf('watch')).at(-1)).toBeGreaterThanOrEqual(6_000)
-  })
-
-  test('congestion: the calls of a waiting mirror hedge only every 6 s', async () => {
-    const world = scriptedWorld()
+  test.each([
+    ['kv', (world) => world.client.mirror('b', { waitForCluster: true, onProblem })],
+    ['watch', (world) => world.breakStreams()],
+  ])('background timeout: during congestion, a silent %s request gets 5 s', async (what, start) => {
+    const world = await watching({ nodes: ['a', 'b', 'c', 'd', 'e'] })
     world.react = () => 'silent'
-    world.client.mirror('a', { waitForCluster: true, onProblem })
-    await world.pass(30_000)
-    expect(gapsOf(world.timesOf('kv')).at(-1)).toBe(6_000)
+    start(world)
+    await world.pass(11_000)
+    expect(gapsOf(world.timesOf(what))).toSatisfy((gaps) => gaps[0] === 1_667 && gaps.includes(5_000))
   })
 
-  test('reconnect window: streams spread over it, and wait that long for a response', async () => {
+  test('reconnect jitter: streams spread over the window, and wait that long for a response', async () => {
     const delays = []
     for (const seed of SEEDS) {
       const world = await watching({ seed }, 4_000)
@@ -378,27 +341,31 @@ describe('overload', () => {
     expect(Math.max(...delays)).toSatisfy((ms) => ms > 2_000 && ms < 4_000)
   })
 
-  test('reconnect window: a lasting failure triples it', async () => {
+  test('reconnect jitter: a lasting failure triples the window', async () => {
     const world = await watching({}, 1_000)
     await outage(world, 'broken', 60_000)
     expect(Math.max(...gapsOf(world.timesOf('watch')))).toSatisfy((ms) => ms > 2_000 && ms < 3_000)
   })
 
-  test('reconnect window: in a long outage, streams reuse idle connections', async () => {
+  test('reconnect jitter: in a long outage, streams reuse idle connections', async () => {
     const world = await watching({}, 1_000)
     await outage(world, { code: 'NO_LEADER' }, 20_000)
     expect([0, -1].map((at) => world.sent.at(at).request.avoidsIdleConnection)).toEqual([true, false])
   })
 
-  test('renewal spread: the retries of a fleet pause for half of the window or more', async () => {
-    const world = await watching({}, 2_000)
-    await world.time(world.client.lease({ ttlMs: 15_000 }))
-    world.react = () => ({ code: 'OVERLOADED' })
-    await world.pass(8_000)
-    expect(world.timesOf('lease-keep-alive')[1]).toSatisfy((ms) => ms >= 1_000 && ms <= 2_000)
+  test('reconnect jitter: the retries of renewals spread over the window', async () => {
+    const pauses = []
+    for (const seed of SEEDS) {
+      const world = await watching({ seed }, 2_000)
+      await world.time(world.client.lease({ ttlMs: 15_000 }))
+      world.react = () => ({ code: 'OVERLOADED' })
+      await world.pass(8_000)
+      pauses.push(world.timesOf('lease-keep-alive')[1])
+    }
+    expect(Math.max(...pauses)).toSatisfy((ms) => ms >= 1_000 && ms < 2_000)
   })
 
-  test('lapsed lease: its renewal gets three reconnect windows', async () => {
+  test('background timeout: the renewal of a lapsed lease gets three reconnect windows', async () => {
     const world = await watching({}, 4_000)
     await world.time(world.client.keepRegistered('me', '', { onProblem }).ready)
     await outage(world, 'refused', 20_000)
@@ -410,7 +377,7 @@ describe('overload', () => {
   test.each([
     ['call', (world) => void world.client.get('key')],
     ['stream', (world) => world.breakStreams()],
-  ])('busy process: a %s looks for the response before it tries again', async (_, start) => {
+  ])('late timer: a %s looks for the response before it tries again', async (_, start) => {
     const world = await watching()
     world.react = () => 2_200
     start(world)
@@ -422,7 +389,7 @@ describe('overload', () => {
 })
 
 describe('discovery', () => {
-  test('discovery interval: a check follows the first response, and then about once a minute', async () => {
+  test('discovery: a check follows the first response, and then about once a minute', async () => {
     const world = await discovering()
     await world.pass(200_000)
     expect(checksOf(world)[0]).toBe(1_000)
@@ -434,7 +401,7 @@ describe('discovery', () => {
   test.each([
     [['a'], 30_000],
     [['a', 'b'], 5_000],
-  ])('discovery spread: after a failure of %j, clients check within %i ms', async (failed, withinMs) => {
+  ])('discovery: after a failure of %j, clients check within %i ms', async (failed, withinMs) => {
     const delays = []
     for (const seed of SEEDS) {
       const world = await discovering(seed)
@@ -446,7 +413,7 @@ describe('discovery', () => {
     expect(Math.max(...delays)).toSatisfy((ms) => ms > withinMs / 3 && ms <= withinMs)
   })
 
-  test('discovery spread: a fleet that is starting takes up to a minute', async () => {
+  test('discovery deferral: a fleet that is starting takes up to a minute', async () => {
     const firsts = []
     for (const seed of SEEDS) {
       const world = scriptedWorld({ seed, followAdvertised: 'verified' })
@@ -458,18 +425,18 @@ describe('discovery', () => {
     expect(Math.max(...firsts)).toBeGreaterThan(20_000)
   })
 
-  test('discovery pause: there is no check while every endpoint is silent', async () => {
+  test('discovery deferral: there is no check while every endpoint is silent', async () => {
     const world = await discovering()
     world.react = () => 'silent'
     for (let count = 0; count < 20; count++) await world.time(world.client.get('key'))
     expect(checksOf(world)).toEqual([1_000])
   })
 
-  test('discovery timeout: a check asks each node once, 3 s apart', async () => {
+  test('discovery: a check asks each node once, 5 s apart', async () => {
     const world = scriptedWorld({ followAdvertised: 'verified' })
     await world.warmUp()
     world.react = () => 'silent'
-    await world.pass(10_000)
-    expect(checksOf(world)).toEqual([1_000, 4_000, 7_000])
+    await world.pass(15_000)
+    expect(checksOf(world)).toEqual([1_000, 6_000, 11_000])
   })
 })

@@ -6,7 +6,6 @@ import { detached } from './detached.ts'
 import type { Endpoint } from './endpoints.ts'
 import { nodeHeaders, ResponseError, storeRevision, type AttemptFailure } from './responses.ts'
 import { isEndpointDown, type RequestKind } from './retry-policy.ts'
-import { isCostly } from './timing.ts'
 import {
   Cancellation,
   TransportError,
@@ -40,7 +39,6 @@ export class Attempt implements RequestProgress {
   readonly endpoint: Endpoint
   readonly cancellation = new Cancellation()
   onOverdue: (() => void) | undefined
-  isWaitingForDns = false
   /** It has been silent for so long that another attempt follows. */
   isOverdue = false
   hasResponse = false
@@ -99,14 +97,11 @@ export class Attempt implements RequestProgress {
   // Reports from the transport
 
   lookupStarted(): void {
-    if (!this.isWaitingForDns) this.#context.timing.lookupStarted()
-    this.isWaitingForDns = true
+    this.#context.timing.lookups.add(this)
   }
 
   lookupEnded(hasFailed: boolean): void {
-    if (!this.isWaitingForDns) return
-    this.isWaitingForDns = false
-    this.#context.timing.lookupEnded()
+    if (!this.#context.timing.lookups.delete(this)) return
     if (!hasFailed) this.received()
     this.#startedMs = this.heardAtMs
   }
@@ -145,11 +140,11 @@ export class Attempt implements RequestProgress {
     this.#context.endpoints.up(this.endpoint)
   }
 
-  failed({ kind, message, outcome }: AttemptFailure): void {
+  failed({ kind, message }: AttemptFailure): void {
     if (kind === 'not-sent') this.hasConnected = false
     if (this.#isProbe) return
     const { endpoints, clock } = this.#context
-    if (isEndpointDown(kind)) endpoints.down(this.endpoint, clock.now(), message, isCostly(outcome, this.ageMs))
+    if (isEndpointDown(kind)) endpoints.down(this.endpoint, clock.now(), message)
     // The end of a stream is no new sign of life.
     else if (!this.#hasSucceeded) endpoints.up(this.endpoint)
   }

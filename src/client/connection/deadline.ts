@@ -41,11 +41,8 @@ export class Deadline {
   }
 
   get atMs(): number {
-    return this.atMsWith(this.#source.uploadMs)
-  }
-
-  atMsWith(uploadMs: number): number {
-    return Math.min(this.limitMs, Math.max(this.#earliestMs, this.#source.extendedUntilMs) + uploadMs)
+    const { extendedUntilMs, uploadMs } = this.#source
+    return Math.min(this.limitMs, Math.max(this.#earliestMs, extendedUntilMs) + uploadMs)
   }
 
   get leftMs(): number {

@@ -38,10 +38,9 @@ export class Discovery {
   /** Another check was requested while one was running. */
   #isCheckRequested = false
   #isChecking = false
-  /** No node responded to the last check. */
-  #hasFailed = false
   #isClosed = false
-  #retryMs: number = DISCOVERY.spacingMs
+  /** The number of incomplete checks in a row. */
+  #failures = 0
 
   /**
    * With `mustVerify`, an address is used only after the expected node has responded there. `mustEncrypt` is set if all
@@ -61,16 +60,13 @@ export class Discovery {
   }
 
   #checkSoon(): void {
-    const nowMs = this.#context.clock.now()
+    const { clock, prng, timing } = this.#context
+    const [nowMs, spreadMs] = [clock.now(), timing.discoverySpreadMs(this.#need)]
     this.#lastMs ??= nowMs
     if (this.#isChecking) this.#isCheckRequested = true
     // The earliest of several draws would not be spread evenly.
-    else if ((this.#next?.atMs ?? Infinity) > nowMs + this.#spreadMs)
-      this.#schedule(Math.max(nowMs + this.#drawDelayMs(), this.#lastMs + DISCOVERY.spacingMs))
-  }
-
-  get #spreadMs(): number {
-    return this.#context.timing.discoverySpreadMs(this.#need)
+    else if ((this.#next?.atMs ?? Infinity) > nowMs + spreadMs)
+      this.#schedule(Math.max(nowMs + prng.between(0, spreadMs), this.#lastMs + DISCOVERY.spacingMs))
   }
 
   get #need(): DiscoveryNeed {
@@ -83,12 +79,7 @@ export class Discovery {
       workingEndpoints: all.filter(({ failuresInRow }) => failuresInRow === 0).length,
       hasUnverified: !this.#isComplete,
       hasAllAddresses: this.#isComplete && all.length >= Math.max(this.#members.length, USUAL_MEMBERS),
-      hasFailed: this.#hasFailed,
     }
-  }
-
-  #drawDelayMs(): number {
-    return this.#context.prng.between(0, this.#spreadMs)
   }
 
   /** Schedules a check, unless an earlier one is already scheduled. */
@@ -110,27 +101,19 @@ export class Discovery {
   async #check(): Promise<void> {
     const { clock, endpoints, prng, timing } = this.#context
     this.#next = undefined
-    if (timing.postponesDiscovery(this.#need, this.#unreached().length > 0))
-      return this.#schedule(clock.now() + prng.between(DISCOVERY.spacingMs, DISCOVERY.outageMs))
+    if (timing.defersDiscovery(this.#need, this.#unreached().length > 0))
+      return this.#schedule(clock.now() + prng.between(DISCOVERY.spacingMs, DISCOVERY.urgentMs))
     this.#lastMs = clock.now()
     this.#isCheckRequested = false
     this.#isChecking = true
-    const isSettled = await this.#update()
+    const hasMembers = await this.#update()
     this.#isChecking = false
-    const nowMs = clock.now()
-    if (isSettled) {
-      this.#retryMs = DISCOVERY.spacingMs
-      // Jitter spreads out the checks of clients that started at the same time.
-      this.#schedule(nowMs + prng.between(DISCOVERY.everyMs * 0.8, DISCOVERY.everyMs))
-    } else {
-      const retryMsMax = endpoints.hasUntried(NONE, nowMs) ? DISCOVERY.everyMs : DISCOVERY.outageMs
-      this.#schedule(nowMs + Math.max(Math.min(retryMsMax, this.#retryMs), this.#drawDelayMs()))
-      this.#retryMs = Math.min(retryMsMax, 2 * this.#retryMs)
-    }
+    this.#failures = hasMembers && this.#isComplete && !endpoints.lacksLeader ? 0 : this.#failures + 1
+    this.#schedule(clock.now() + timing.discoveryIntervalMs(this.#need, this.#failures, hasMembers))
     if (this.#isCheckRequested) this.#checkSoon()
   }
 
-  /** Updates the endpoints. Returns false if the check should be retried soon. */
+  /** Updates the endpoints. Returns whether a node has listed the members. */
   async #update(): Promise<boolean> {
     const { endpoints, clock } = this.#context
     const previouslyUsed = this.#candidates.filter((candidate) => this.#previouslyUsed.has(candidate))
@@ -138,17 +121,16 @@ export class Discovery {
       this.#request(clusterRequest()),
       ...previouslyUsed.map((candidate) => this.#verify(candidate)),
     ])
-    this.#hasFailed = cluster === undefined
     if (cluster !== undefined) this.#applyMembership(cluster)
     if (endpoints.lacksLeader || this.#unreached().length > 0) await this.#nameEndpoints()
     // Verify addresses one at a time, for a limited time. A host name that does not resolve can block one of the few
     // DNS threads that the whole process shares.
     const startedMs = clock.now()
     for (const candidate of this.#unreached()) {
-      if (endpoints.isFull || clock.now() - startedMs >= DISCOVERY.verifyMs) break
+      if (endpoints.isFull || clock.now() - startedMs >= DISCOVERY.probeMs) break
       await this.#verify(candidate)
     }
-    return cluster !== undefined && this.#isComplete && !endpoints.lacksLeader
+    return cluster !== undefined
   }
 
   /** False while an address that has failed must be verified before it is used again. */
@@ -237,7 +219,7 @@ export class Discovery {
    */
   async #request<T>(request: ClientRequest<T>, only?: Endpoint): Promise<T | undefined> {
     if (this.#isClosed) return undefined
-    const timeout = this.#context.timing.probeTimeoutMs(only === undefined ? 'members' : 'identity')
+    const timeout = only === undefined ? DISCOVERY.membersMs : this.#context.timing.probeMs
     const settings = { timeout, signal: undefined, only, isProbe: true, usesHome: true }
     try {
       return await this.#run(new Call(this.#context, request, settings))
@@ -246,8 +228,6 @@ export class Discovery {
     }
   }
 }
-
-const NONE: ReadonlySet<Endpoint> = new Set()
 
 /** Asks a server to identify itself. The request has no headers, because the server is not trusted yet. */
 export const identityRequest = (): ClientRequest<ServerIdentity> =>

@@ -19,10 +19,10 @@ export interface Endpoint {
   /** The node's name. Undefined before its first response, and after the node has moved or been removed. */
   name: string | undefined
   failuresInRow: number
-  /** Until this time, other endpoints are preferred. */
+  /** Until this time, the endpoint is used only as a last resort, and is not checked. */
   downUntilMs: number
-  /** Its last failure cost a call time or certainty, so calls avoid it until it has responded or passed a check. */
-  isSuspect: boolean
+  /** It has failed, and has neither responded nor passed a health check since. */
+  isEjected: boolean
 }
 
 /** What a node reports about itself and its leader in response headers. */
@@ -50,7 +50,7 @@ export type EndpointConnectivity =
  * Where an attempt should go:
  * - `leader`: any node accepts any request, so a wrong guess only costs an extra hop.
  * - `any`: a random node.
- * - `spread`: a random node, even a suspect one, so that reconnecting streams do not all go to the same node.
+ * - `spread`: a random node, even an ejected one that is due for a check, so that reconnecting streams do not all go to the same node.
  * - `home`: a random node that the client keeps for its background requests, until an attempt has to go elsewhere. The
  *   clients of a fleet are thus spread over the nodes, and only some of them reconnect when one fails.
  */
@@ -72,7 +72,7 @@ export class Endpoints {
   onChange: (() => void) | undefined
   /** Called when `connection` or `leaderName` changes. */
   onStateChange: (() => void) | undefined
-  /** Called when an attempt would have gone to this endpoint if it were not suspect. */
+  /** Called when an attempt would have gone to this endpoint if it were not ejected. */
   onCheckDue: ((endpoint: Endpoint) => void) | undefined
   #connection: EndpointConnectivity | undefined
   /** The endpoints that have failed since the last response. */
@@ -129,8 +129,8 @@ export class Endpoints {
     if (up.length === 0) return open.reduce((a, b) => (b.downUntilMs < a.downUntilMs ? b : a))
 
     const preferred = this.#prefer(route, up)
-    if (!preferred.isSuspect || route === 'spread') return preferred
-    const working = up.filter(({ isSuspect }) => !isSuspect)
+    if (!preferred.isEjected || route === 'spread') return preferred
+    const working = up.filter(({ isEjected }) => !isEjected)
     if (working.length === 0) return preferred
     this.onCheckDue?.(preferred)
     return this.#prefer(route, working)
@@ -195,18 +195,15 @@ export class Endpoints {
 
   /** Marks the endpoint as healthy. */
   up(endpoint: Endpoint): void {
-    endpoint.failuresInRow = 0
-    endpoint.downUntilMs = 0
-    endpoint.isSuspect = false
+    readmit(endpoint)
     this.#responses++
     if (this.#failed.size > 0) this.#failed.clear()
     if (this.#connection?.isConnected !== true) this.#setConnection({ isConnected: true, endpoint: endpoint.url })
   }
 
   /** Marks the endpoint as failed. */
-  down(endpoint: Endpoint, nowMs: number, reason: string, isCostly: boolean): void {
+  down(endpoint: Endpoint, nowMs: number, reason: string): void {
     this.#eject(endpoint, nowMs)
-    endpoint.isSuspect = isCostly
     if (endpoint === this.#home) this.leaveHome()
     if (endpoint.isProvisional) this.remove(endpoint)
     if (endpoint.failuresInRow === 1 || endpoint.isProvisional) this.onChange?.()
@@ -219,11 +216,12 @@ export class Endpoints {
 
   /** Records the result of a health check. Only a real response resets the count of failures. */
   checked(endpoint: Endpoint, isHealthy: boolean): void {
-    if (isHealthy) endpoint.isSuspect = false
-    else if (endpoint.isSuspect) this.#eject(endpoint, this.#now())
+    if (isHealthy) endpoint.isEjected = false
+    else if (endpoint.isEjected) this.#eject(endpoint, this.#now())
   }
 
   #eject(endpoint: Endpoint, nowMs: number): void {
+    endpoint.isEjected = true
     endpoint.downUntilMs = nowMs + ejectionMs(endpoint.failuresInRow++, this.#prng)
   }
 
@@ -235,9 +233,7 @@ export class Endpoints {
   /** Adds an advertised endpoint. */
   add(endpoint: Endpoint): void {
     if (this.isFull || this.#all.some(({ url }) => url === endpoint.url)) return
-    endpoint.failuresInRow = 0
-    endpoint.downUntilMs = 0
-    endpoint.isSuspect = false
+    readmit(endpoint)
     this.forgetNode(endpoint.name)
     this.#all = [...this.#all, endpoint]
   }
@@ -253,6 +249,12 @@ export class Endpoints {
   }
 }
 
+function readmit(endpoint: Endpoint): void {
+  endpoint.failuresInRow = 0
+  endpoint.downUntilMs = 0
+  endpoint.isEjected = false
+}
+
 /** True if the endpoint has neither responded nor failed yet, so it could be any member. */
 const isUntested = ({ name, failuresInRow }: Endpoint): boolean => name === undefined && failuresInRow === 0
 
@@ -263,5 +265,5 @@ export const newEndpoint = (url: string, facts: { name?: string; isProvisional?:
   name: facts.name,
   failuresInRow: 0,
   downUntilMs: 0,
-  isSuspect: false,
+  isEjected: false,
 })

@@ -1,4 +1,4 @@
-// Finds out whether a suspect endpoint works again, so that the application's calls need not. A check is sent only in
+// Finds out whether an ejected endpoint works again, so that the application's calls need not. A check is sent only in
 // place of an attempt that would have gone there, so an idle client sends none.
 import { Call } from './call.ts'
 import type { CallHost } from './call-host.ts'
@@ -7,13 +7,13 @@ import { readRequest, type ClientRequest } from './requests.ts'
 import { expectStatus, nodeHeaders, ResponseError } from './responses.ts'
 import type { TransportResponse } from './transport.ts'
 
-export function checkSuspectEndpoints(host: CallHost): void {
+export function checkEjectedEndpoints(host: CallHost): void {
   const { endpoints, timing } = host.context
   const checking = new Set<Endpoint>()
   endpoints.onCheckDue = (endpoint) => {
     if (checking.has(endpoint)) return
     checking.add(endpoint)
-    const settings = { timeout: timing.probeTimeoutMs('identity'), signal: undefined, only: endpoint, isProbe: true }
+    const settings = { timeout: timing.probeMs, signal: undefined, only: endpoint, isProbe: true }
     const finish = (isHealthy: boolean): void => {
       checking.delete(endpoint)
       endpoints.checked(endpoint, isHealthy)

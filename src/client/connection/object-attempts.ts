@@ -5,14 +5,13 @@ import type { CallOptions } from '../options/options.ts'
 import { Attempt, failureOf } from './attempt.ts'
 import type { CallContext } from './call-context.ts'
 import { detached } from './detached.ts'
-import { isLiteralAddress } from './endpoint-address.ts'
 import type { Route } from './endpoints.ts'
 import { pause } from './pause.ts'
 import type { ClientRequest } from './requests.ts'
 import { ResponseError, type AttemptFailure } from './responses.ts'
 import { Retries } from './retries.ts'
 import { decide, type RequestKind } from './retry-policy.ts'
-import type { ObjectHistory, TimedObject } from './timing.ts'
+import { nodeTimeoutMs, type TimedObject } from './timing.ts'
 import { Cancellation, TransportError, type RoutineTimer } from './transport.ts'
 
 /** The supervisor of the object. */
@@ -23,6 +22,8 @@ export interface AttemptOwner extends TimedObject {
   readonly isStable: boolean
   /** Its requests no longer belong to the call that created it. */
   readonly isDetached: boolean
+  /** The number of failed attempts since it was last live. */
+  readonly failures: number
   cancellation(): ClientError
 }
 
@@ -56,26 +57,21 @@ export class ObjectAttempts {
     this.#retries = new Retries(owner.context)
   }
 
-  get #history(): ObjectHistory {
-    return { hasBackedOff: this.#retries.backoffs > 0 && !this.#owner.isStable, hasStreamed: this.hasStreamed }
-  }
-
   /** How long the next attempt waits for a node to respond. */
   limitMs(kind: RequestKind): number {
-    const { endpoints, timing } = this.#owner.context
-    const isAlone = endpoints.all.length === 1 && isLiteralAddress(endpoints.all[0]!.origin)
-    return timing.attemptMs(kind, this.#owner, this.#history, isAlone)
+    const owner = this.#owner
+    return owner.context.timing.objectAttemptMs(kind, owner, this.#retries.backoffs > 0 && !owner.isStable)
   }
 
   /** The query parameter with the node's timeout for the next attempt. */
   timeoutParameter(kind: RequestKind = 'read'): string {
-    return `timeout=${this.#owner.context.timing.objectNodeTimeoutMs(this.limitMs(kind))}ms`
+    return `timeout=${nodeTimeoutMs(this.limitMs(kind), 'object')}ms`
   }
 
   /** Makes an ordinary call on behalf of the object. */
   call<T>(make: (options: CallOptions) => Promise<T>): Promise<T> {
     const owner = this.#owner
-    const options = { signal: owner.signal, timeoutMs: owner.context.timing.nestedCallTimeoutMs(owner) }
+    const options = { signal: owner.signal, timeoutMs: owner.context.timing.objectTimeoutMs(owner) }
     return owner.isDetached ? detached(() => make(options)) : make(options)
   }
 
@@ -167,16 +163,19 @@ export class ObjectAttempts {
     const attempt = this.#current
     this.#current = undefined
     if (this.#owner.isStable) this.#retries.reset(attempt?.endpoint)
-    if (failure === undefined) return this.#retries.backOff()
+    if (failure === undefined) return this.#retries.pauseAfter('later')
     attempt?.failed(failure)
-    const isElsewhere = decide('read', failure.kind, failure.outcome) === 'elsewhere' && this.#retries.hasUntried
-    return isElsewhere ? 0 : this.#retries.backOff(failure.retryAfterMs)
+    return this.#retries.pauseAfter(decide('read', failure.kind, failure.outcome), failure.retryAfterMs)
   }
 
   /** Waits until the next attempt may start. Returns undefined if it may start immediately. */
   pauseAfter(failure: AttemptFailure | undefined, backoffMs: number): Promise<void> | undefined {
-    const { context, signal } = this.#owner
-    const ms = Math.max(backoffMs, context.timing.streamPauseMs(this.#owner, this.#history, failure?.kind, backoffMs))
+    const { context, signal, state, failures, leftMs } = this.#owner
+    // A refused connection costs nobody much, and the time of this retry has already been drawn.
+    const isSpread = this.hasStreamed && (failure?.kind !== 'not-sent' || backoffMs > 0)
+    // Silence may mean that the retries of others overload the cluster. After a long outage, renewals must go first.
+    const windows = failure?.kind === 'broken' || state === 'degraded' ? failures : 1
+    const ms = Math.max(backoffMs, isSpread ? context.timing.reconnectJitterMs(windows, leftMs) : 0)
     return ms > 0 ? pause(context, ms, signal) : undefined
   }
 }

@@ -2,15 +2,21 @@
 // is left, a backoff follows, after which every endpoint may be tried again.
 import type { CallContext } from './call-context.ts'
 import type { Endpoint, Route } from './endpoints.ts'
+import type { RetryDecision } from './retry-policy.ts'
 import { backoffMs } from './timing.ts'
 
 export class Retries {
   readonly #context: CallContext
   readonly #tried = new Set<Endpoint>()
+  #attempts = 0
   #backoffs = 0
 
   constructor(context: CallContext) {
     this.#context = context
+  }
+
+  get attempts(): number {
+    return this.#attempts
   }
 
   get backoffs(): number {
@@ -22,15 +28,18 @@ export class Retries {
     return this.#context.endpoints.hasUntried(this.#tried, this.#context.clock.now())
   }
 
-  /** Chooses the endpoint of the next attempt. */
-  next(route: Route): Endpoint {
-    const endpoint = this.#context.endpoints.choose(route, this.#tried, this.#context.clock.now())
+  /** Returns the endpoint of the next attempt. */
+  next(to: Route | Endpoint): Endpoint {
+    const { endpoints, clock } = this.#context
+    const endpoint = typeof to === 'string' ? endpoints.choose(to, this.#tried, clock.now()) : to
     this.#tried.add(endpoint)
+    this.#attempts++
     return endpoint
   }
 
-  /** Ends the round, and returns the pause before the next one. */
-  backOff(retryAfterMs = 0): number {
+  /** Returns 0 if the round continues after a failure. Otherwise ends it, and returns the pause before the next. */
+  pauseAfter(decision: RetryDecision, retryAfterMs = 0): number {
+    if (decision === 'elsewhere' && this.hasUntried) return 0
     this.startRound()
     return backoffMs(this.#backoffs++, retryAfterMs, this.#context.prng)
   }

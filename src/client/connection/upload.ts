@@ -3,7 +3,6 @@
 // node is alive before it hedges.
 import { Attempt } from './attempt.ts'
 import type { CallContext } from './call-context.ts'
-import type { Endpoint } from './endpoints.ts'
 import { nodeHeaders } from './responses.ts'
 import type { TimedUpload } from './timing.ts'
 
@@ -23,35 +22,35 @@ export class Upload implements TimedUpload {
   /** The node has responded to the probe, and has a leader. */
   isNodeAlive = false
   readonly #context: CallContext
+  #timer: { cancel(): void } | undefined
   #probe: Attempt | undefined
 
   /** Call `end` when the call has ended. */
   constructor(context: CallContext, bytes: number) {
     this.#context = context
     this.bytes = bytes
-    context.timing.uploadStarted(this)
+    context.timing.uploads.add(this)
   }
 
   get hasConnected(): boolean {
     return this.attempts.some(({ hasConnected }) => hasConnected)
   }
 
-  get hasProbed(): boolean {
-    return this.#probe !== undefined
+  /** Sends the probe early enough for its response to arrive before the call would hedge. */
+  probeBefore(hedgeMs: number): void {
+    this.#timer = this.#context.clock.after(hedgeMs / 4, () => void this.#sendProbe())
   }
 
-  async probe(endpoint: Endpoint): Promise<void> {
-    this.#probe = new Attempt(this.#context, endpoint, { isProbe: true })
+  async #sendProbe(): Promise<void> {
+    this.#probe = new Attempt(this.#context, this.attempts.at(-1)!.endpoint, { isProbe: true })
     // Without a response, the request is sent again at the usual time.
     const response = await this.#probe.send(PROBE).catch(() => undefined)
     this.isNodeAlive = response !== undefined && nodeHeaders(response)?.leaderName !== undefined
   }
 
-  cancelProbe(): void {
-    this.#probe?.cancellation.cancel()
-  }
-
   end(): void {
-    this.#context.timing.uploadEnded(this)
+    this.#timer?.cancel()
+    this.#probe?.cancellation.cancel()
+    this.#context.timing.uploads.delete(this)
   }
 }

@@ -1,0 +1,56 @@
+// Collects the failed attempts of a call, and describes them in the call's error. The outcome of a write is `unknown`
+// if the outcome of any attempt is.
+import type { Outcome } from '../../api/errors.ts'
+import { ClientError, isRetryableClientCode, UNKNOWN_HINT } from '../errors/client-error.ts'
+import type { Endpoint } from './endpoints.ts'
+import type { ClientRequest } from './requests.ts'
+import type { AttemptFailure } from './responses.ts'
+
+/** Why a call has stopped. `failed` means that no retry was allowed or had time. */
+export type StopReason = 'failed' | 'timed out' | 'aborted' | 'closed'
+
+interface FailedAttempt {
+  readonly index: number
+  readonly endpoint: Endpoint
+  readonly failure: AttemptFailure
+}
+
+export class CallFailures {
+  readonly #request: Pick<ClientRequest<unknown>, 'name' | 'kind'>
+  #outcome: Outcome = 'not-applied'
+  #reported: FailedAttempt | undefined
+
+  constructor(request: Pick<ClientRequest<unknown>, 'name' | 'kind'>) {
+    this.#request = request
+  }
+
+  /** `stopped` is set if the call has cancelled the attempt. Such a failure says less than most others. */
+  add(failed: FailedAttempt, stopped: StopReason | undefined): void {
+    const { index, failure } = failed
+    if (this.#request.kind !== 'read' && failure.outcome === 'unknown') this.#outcome = 'unknown'
+    const isLaterSilence =
+      stopped === 'timed out' && failure.kind !== 'not-sent' && index > (this.#reported?.index ?? -1)
+    if (this.#reported === undefined || stopped === undefined || isLaterSilence) this.#reported = failed
+  }
+
+  toError(reason: StopReason, attempts: number, elapsedMs: number, signal: AbortSignal | undefined): ClientError {
+    const { name } = this.#request
+    const outcome = this.#outcome
+    const summary = `${attempts} ${attempts === 1 ? 'attempt' : 'attempts'} in ${Math.round(elapsedMs)} ms`
+    if (reason === 'aborted' || reason === 'closed') {
+      const code = reason === 'closed' ? 'CLOSED' : 'ABORTED'
+      const what = reason === 'closed' ? 'the client was closed' : 'its signal was aborted'
+      const hint = outcome === 'unknown' ? '; it may or may not have been applied, and may still be' : ''
+      const cause: unknown = reason === 'closed' ? this.#reported?.failure.cause : signal?.reason
+      const facts = { outcome, retryable: isRetryableClientCode(code), attempts, cause }
+      return new ClientError(code, `${name} was cancelled: ${what} (${summary})${hint}`, facts)
+    }
+    const { endpoint, failure } = this.#reported!
+    const { code, message, retryable, status, details, cause } = failure
+    // Transport errors already name the endpoint.
+    const where = message.includes(endpoint.url) ? '' : `, last at ${endpoint.url}`
+    const hint = outcome === 'unknown' ? UNKNOWN_HINT : ''
+    const facts = { outcome, retryable, status, details, attempts, cause }
+    return new ClientError(code, `${name} failed: ${message} (${summary}${where})${hint}`, facts)
+  }
+}
