@@ -50,7 +50,7 @@ export type EndpointConnectivity =
  * Where an attempt should go:
  * - `leader`: any node accepts any request, so a wrong guess only costs an extra hop.
  * - `any`: a random node.
- * - `spread`: a random node, even an ejected one that is due for a check, so that reconnecting streams do not all go to the same node.
+ * - `spread`: a random node, without waiting for health checks, so that reconnecting streams are spread evenly.
  * - `home`: a random node that the client keeps for its background requests, until an attempt has to go elsewhere. The
  *   clients of a fleet are thus spread over the nodes, and only some of them reconnect when one fails.
  */
