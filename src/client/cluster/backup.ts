@@ -2,7 +2,7 @@
 // different bytes.
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import type { ClientCore } from '../core.ts'
-import { readChunks } from '../connection/attempts.ts'
+import { readChunks } from '../connection/streams.ts'
 import { retryUntilTimeout, Supervisor } from '../connection/supervisor.ts'
 import type { CallOptions } from '../options/options.ts'
 

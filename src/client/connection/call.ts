@@ -1,93 +1,51 @@
-// Sends one request, retrying with backoff until its deadline. retry-policy.ts decides whether a failure is retried.
-// The outcome of the call is `unknown` if the outcome of any attempt is.
+// Sends one request, and retries it until its deadline. retry-policy.ts decides whether a failure is retried, and
+// timing.ts decides when.
 //
 // Silence can mean a frozen node, a dropped connection or a slow cluster, and the client cannot tell which. A silent
-// attempt is therefore never cancelled. If the request is safe to retry, another attempt starts beside it, and the
-// first successful response wins.
-import type { Outcome } from '../../api/errors.ts'
-import { WIRE_LIMITS } from '../../api/limits.ts'
-import type { Prng } from '../../lib/prng.ts'
+// attempt is therefore never cancelled. If the request is safe to retry, the call hedges: another attempt starts beside
+// the first, and the first successful response wins.
+//
+//   attempting ◄──► pausing ──► stopping ──► ended
+//
+// A call can also stop while it is attempting, and a success ends it in any state.
 import type { SlotHolder } from '../../lib/transient.ts'
-import type { AbortListeners } from './abort-listeners.ts'
-import { ResponseError, nodeHeaders, storeRevision, type AttemptFailure } from './responses.ts'
-import { ClientError, isRetryableClientCode, UNKNOWN_HINT } from '../errors/client-error.ts'
-import type { Endpoint, Endpoints } from './endpoints.ts'
-import { AttemptProgress, Deadline, graceMs, type Pace } from './pace.ts'
+import { Attempt, failureOf, type AttemptOptions } from './attempt.ts'
+import type { CallContext } from './call-context.ts'
+import { CallFailures, type StopReason } from './call-failures.ts'
+import { Deadline } from './deadline.ts'
+import type { Endpoint, Route } from './endpoints.ts'
 import type { ClientRequest } from './requests.ts'
-import { decide, isEndpointDown, backoffMs } from './retry-policy.ts'
-import type { RespondingStore } from './store-tracking.ts'
-import { Cancellation, TransportError, type ClientClock, type Transport, type TransportResponse } from './transport.ts'
+import { Retries } from './retries.ts'
+import { decide, type RetryDecision } from './retry-policy.ts'
+import { graceMs, hasTimeFor, LARGE_REQUEST, nodeTimeoutMs } from './timing.ts'
+import type { TransportResponse } from './transport.ts'
+import { Upload } from './upload.ts'
 
-/** State shared by all calls of a client. */
-export interface CallContext {
-  readonly transport: Transport
-  readonly clock: ClientClock
-  readonly pace: Pace
-  readonly prng: Prng
-  readonly endpoints: Endpoints
-  readonly readFrom: 'leader' | 'any'
-  readonly abortListeners: AbortListeners
-  /** The host name and process ID, used as the default lock owner. */
-  readonly processName: string
-  readonly store: RespondingStore
-}
-
-export interface CallSettings {
+/** A probe tries each endpoint at most once. */
+export interface CallSettings extends AttemptOptions {
   /** A timeout in milliseconds, a deadline that is already running, or undefined for the client's default. */
   readonly timeout: Deadline | number | undefined
   readonly signal: AbortSignal | undefined
   /** Makes a single attempt, at this endpoint. */
   readonly only?: Endpoint | undefined
-  /**
-   * Marks a background request. It tries each endpoint at most once, and its result does not affect endpoint health or
-   * leader tracking.
-   */
-  readonly isProbe?: boolean | undefined
   /** Starts at the client's node for background requests, instead of the leader. */
   readonly usesHome?: boolean | undefined
 }
 
-const ATTEMPT = {
-  /** Bounds on the silence after which another attempt starts, which is a third of the call's timeout. */
-  silenceMsMin: 500,
-  silenceMsMax: 5_000,
-  /** From this size, a needless copy of the request would slow down a thin link. */
-  bulkBytesMin: 65_536,
-  /**
-   * Minimum time that must remain after a backoff. Otherwise the deadline could cut off the next attempt and turn a
-   * `not-applied` write into an `unknown` one.
-   */
-  leftMsMin: 50,
-  /**
-   * The timeout sent to the node is shorter than the remaining time by up to this margin. The node's response, which
-   * states the exact outcome, then arrives before the client gives up.
-   */
-  marginMsMax: 250,
-  /** The longest backoff of a fleet's renewals. */
-  spreadMsMax: 3_000,
-} as const
+type CallState =
+  /** The latest attempt is in progress. `graceUntilMs` is set once a late timer has postponed the hedge. */
+  | { readonly is: 'attempting'; readonly graceUntilMs?: number }
+  /** The latest attempt has failed, but earlier ones may still succeed. `untilMs` is Infinity if none follows. */
+  | { readonly is: 'pausing'; readonly untilMs: number }
+  /** The attempts are cancelled. The transport has yet to say whether they were sent. */
+  | { readonly is: 'stopping'; readonly reason: StopReason }
+  | { readonly is: 'ended' }
 
-interface Attempt {
-  readonly index: number
-  readonly endpoint: Endpoint
-  readonly cancellation: Cancellation
-  readonly progress: AttemptProgress
-  /** Another attempt was started because this one was silent. */
-  isOverdue: boolean
-  hadGrace: boolean
-  hasResponse: boolean
-}
+const ATTEMPTING: CallState = { is: 'attempting' }
+const ENDED: CallState = { is: 'ended' }
 
-interface FailedAttempt {
-  readonly attempt: Attempt
-  readonly failure: AttemptFailure
-}
-
-/** How a call ends. `error` is an exception from a callback or a transport. */
-type Ending<T> = { readonly value: T } | { readonly error: unknown } | 'failed'
-
-/** The reason that a call was cancelled. */
-type Interruption = 'aborted' | 'closed'
+/** `error` is an exception from a callback or a transport. */
+type Ending = { readonly value: unknown } | { readonly error: unknown } | { readonly reason: StopReason }
 
 export class Call<T> implements SlotHolder {
   slot = -1
@@ -96,31 +54,15 @@ export class Call<T> implements SlotHolder {
   readonly #settings: CallSettings
   readonly #startedMs: number
   readonly #deadline: Deadline
-  /** The silence after which another attempt starts, unless recent responses were slower. */
-  readonly #silenceMs: number
-  readonly #tried = new Set<Endpoint>()
+  readonly #retries: Retries
+  readonly #failures: CallFailures
   /** The attempts in progress, oldest first. */
-  #open: Attempt[] = []
-  #attempts = 0
-  #pauses = 0
-  /** The time of the next attempt, after a failure. Infinity if there will be none. */
-  #retryAtMs: number | undefined
-  /** The size of the request if it is large, or 0. */
-  #bulkBytes = 0
-  /** Asks whether the node of a large request is alive. */
-  #probe: Cancellation | undefined
-  #isNodeAlive = false
-  /** Until this time, silence does not start another attempt. */
-  #patientUntilMs = 0
-  #outcome: Outcome = 'not-applied'
-  /** The failure to report. */
-  #reported: FailedAttempt | undefined
-  #interruption: Interruption | undefined
-  /** A `stopping` call has cancelled its attempts, and waits for the transport to say whether they were sent. */
-  #state: 'running' | 'stopping' | 'ended' = 'running'
-  #isTimedOut = false
+  readonly #open: Attempt[] = []
+  #state = ATTEMPTING
+  /** Set if the request is large. */
+  #upload: Upload | undefined
   #timer: { cancel(): void } | undefined
-  #resolve: ((ending: Ending<unknown>) => void) | undefined
+  #resolve: ((ending: Ending) => void) | undefined
 
   constructor(context: CallContext, request: ClientRequest<T>, settings: CallSettings) {
     const { timeout } = settings
@@ -128,109 +70,30 @@ export class Call<T> implements SlotHolder {
     this.#request = request
     this.#settings = settings
     this.#startedMs = context.clock.now()
-    this.#deadline = timeout instanceof Deadline ? timeout : context.pace.deadline(timeout, this.#startedMs)
-    const thirdMs = Math.min(this.#deadline.timeoutMs, this.#deadline.limitMs - this.#startedMs) / 3
-    const silenceMsMax = Math.max(ATTEMPT.silenceMsMax, context.pace.congestionMs)
-    this.#silenceMs = Math.max(ATTEMPT.silenceMsMin, Math.min(silenceMsMax, thirdMs))
+    this.#deadline = timeout instanceof Deadline ? timeout : context.timing.deadline(timeout, this.#startedMs)
+    this.#retries = new Retries(context)
+    this.#failures = new CallFailures(request)
   }
 
   async run(): Promise<T> {
+    const { clock, abortListeners } = this.#context
     const { signal } = this.#settings
-    if (signal?.aborted === true) this.#interruption = 'aborted'
-    if (this.#interruption !== undefined) throw this.#interrupted(undefined)
-    const unlisten = signal && this.#context.abortListeners.add(signal, () => this.#interrupt('aborted'))
-    const ending = await new Promise<Ending<unknown>>((resolve) => {
+    if (signal?.aborted === true) this.#stop('aborted')
+    const unlisten = signal && abortListeners.add(signal, () => this.#stop('aborted'))
+    const ending = await new Promise<Ending>((resolve) => {
       this.#resolve = resolve
-      this.#startAttempt()
+      if (this.#state.is === 'stopping') this.#end(this.#state)
+      else this.#startAttempt()
     })
     unlisten?.()
-    if (ending === 'failed')
-      throw this.#interruption === undefined
-        ? this.#failed(this.#reported!)
-        : this.#interrupted(this.#reported?.failure)
+    if ('value' in ending) return ending.value as T
     if ('error' in ending) throw ending.error
-    return ending.value as T
+    throw this.#failures.toError(ending.reason, this.#retries.attempts, clock.now() - this.#startedMs, signal)
   }
 
   /** Cancels the call with CLOSED. */
   close(): void {
-    this.#interrupt('closed')
-  }
-
-  #interrupt(why: Interruption): void {
-    this.#interruption ??= why
-    if (this.#resolve !== undefined) this.#stop()
-  }
-
-  #startAttempt(): void {
-    const attempt = {
-      index: this.#attempts++,
-      endpoint: this.#settings.only ?? this.#chooseEndpoint(),
-      cancellation: new Cancellation(),
-      progress: new AttemptProgress(this.#context.pace),
-      isOverdue: false,
-      hadGrace: false,
-      hasResponse: false,
-    }
-    this.#tried.add(attempt.endpoint)
-    this.#open.push(attempt)
-    this.#retryAtMs = undefined
-    this.#run(attempt).catch((error: unknown) => this.#end({ error }))
-    this.#schedule()
-  }
-
-  #chooseEndpoint(): Endpoint {
-    const { endpoints, clock, readFrom } = this.#context
-    if (this.#settings.usesHome === true) return endpoints.chooseHome(this.#tried, clock.now())
-    const wantsLeader = this.#request.kind !== 'read' || readFrom === 'leader'
-    return endpoints.choose({ wantsLeader, tried: this.#tried, nowMs: clock.now() })
-  }
-
-  async #run(attempt: Attempt): Promise<void> {
-    const { endpoints, pace } = this.#context
-    const { endpoint, index } = attempt
-    const { isProbe } = this.#settings
-    let value: T
-    try {
-      const response = await this.#send(attempt)
-      if (this.#state === 'ended') return
-      attempt.hasResponse = true
-      if (isProbe !== true) recordResponseHeaders(this.#context, endpoint, response)
-      // Parsing settles the batched calls, which may close this call.
-      value = this.#request.parse(response, index)
-    } catch (error) {
-      if (this.#state !== 'ended') this.#onFailure(attempt, error)
-      return
-    }
-    if (isProbe !== true) {
-      pace.responded(this.#request.kind, attempt.progress.ageMs)
-      endpoints.up(endpoint)
-      for (const other of this.#open)
-        if (other.index < index && other.endpoint !== endpoint) this.#recordHealth(other, silence(other))
-    }
-    this.#end({ value })
-  }
-
-  #send({ endpoint, index, cancellation, progress }: Attempt): Promise<TransportResponse> {
-    const { method, headers, isApart } = this.#request
-    const body = this.#request.body?.(index)
-    if (index === 0 && body !== undefined && body.length >= ATTEMPT.bulkBytesMin) {
-      this.#bulkBytes = body.length
-      this.#context.pace.bulkStarted(body.length)
-    }
-    const path = endpoint.basePath + this.#target(Math.max(1, this.#deadline.leftMs))
-    return this.#context.transport.send({
-      endpoint: endpoint.origin,
-      method,
-      path,
-      headers,
-      body,
-      cancellation,
-      isApart,
-      isAnonymous: path === `${endpoint.basePath}/version`,
-      avoidsIdleConnection: !this.#isRepeatable || this.#bulkBytes > 0,
-      progress,
-    })
+    this.#stop('closed')
   }
 
   get #isRepeatable(): boolean {
@@ -238,261 +101,167 @@ export class Call<T> implements SlotHolder {
     return (kind === 'read' || kind === 'repeatable') && this.#settings.only === undefined
   }
 
-  #onFailure(attempt: Attempt, error: unknown): void {
-    const { endpoints, clock, prng, pace } = this.#context
-    const { kind } = this.#request
-    const isLatest = attempt.index === this.#attempts - 1
-    const failure = failureOf(error, this.#isTimedOut ? attempt.progress.ageMs : undefined)
-    this.#open = this.#open.filter((other) => other !== attempt)
-    // Cancellation says nothing about the health of an endpoint, unless it had time to respond.
-    if (this.#state === 'running' || this.#isTimedOut) this.#recordHealth(attempt, failure)
-    else if (attempt.isOverdue) this.#recordHealth(attempt, silence(attempt))
-    this.#request.onFailure?.(failure, attempt.index)
-    if (kind !== 'read' && failure.outcome === 'unknown') this.#outcome = 'unknown'
-    if (this.#isWorthReporting(attempt, failure)) this.#reported = { attempt, failure }
-    if (this.#state !== 'running') return this.#stop()
+  get #route(): Route {
+    if (this.#settings.usesHome === true) return 'home'
+    return this.#request.kind === 'read' ? this.#context.readFrom : 'leader'
+  }
 
-    const decision = this.#settings.only === undefined ? decide(kind, failure.kind, failure.outcome) : 'fail'
-    if (decision === 'fail') return this.#stop()
-    // A read may time out because it waits for a revision that does not exist.
-    if (failure.kind === 'TIMEOUT' && kind !== 'read' && endpoints.leaderName !== undefined)
-      pace.timedOut(kind, attempt.progress.ageMs)
-    // A later attempt has already replaced this one.
-    if (!isLatest) return this.#schedule()
-    const nowMs = clock.now()
-    this.#retryAtMs = Infinity
-    if (decision === 'elsewhere' && endpoints.hasUntried(this.#tried, nowMs)) {
-      if (this.#deadline.leftMs > 0) return this.#startAttempt()
-    } else if (this.#settings.isProbe !== true) {
-      // After a backoff, every endpoint may be tried again.
-      this.#tried.clear()
-      const pauseMs = Math.max(backoffMs(this.#pauses++, failure.retryAfterMs ?? 0, prng), this.#drawSpreadMs())
-      if (pauseMs <= this.#deadline.leftMs - ATTEMPT.leftMsMin) this.#retryAtMs = nowMs + pauseMs
-    }
+  #startAttempt(): void {
+    const index = this.#retries.attempts
+    const attempt = new Attempt(this.#context, this.#retries.next(this.#settings.only ?? this.#route), this.#settings)
+    this.#open.push(attempt)
+    this.#state = ATTEMPTING
+    this.#runAttempt(attempt, index).catch((error: unknown) => this.#end({ error }))
     this.#schedule()
   }
 
-  /** Spreads out the background requests of a fleet, which all fail together during an outage. */
-  #drawSpreadMs(): number {
-    const { pace, prng } = this.#context
-    if (this.#settings.usesHome !== true) return 0
-    const spreadMs = Math.floor(Math.min(this.#pauses * pace.crowdMs, ATTEMPT.spreadMsMax, this.#deadline.leftMs / 2))
-    return spreadMs > 0 ? prng.between(spreadMs >> 1, spreadMs) : 0
+  async #runAttempt(attempt: Attempt, index: number): Promise<void> {
+    let value: T
+    try {
+      const response = await this.#send(attempt, index)
+      if (this.#state === ENDED) return
+      attempt.responded(response)
+      // Parsing settles the batched calls, which may close this call.
+      value = this.#request.parse(response, index)
+    } catch (error) {
+      if (this.#state !== ENDED) this.#onFailure(attempt, index, error)
+      return
+    }
+    attempt.succeeded(this.#request.kind)
+    for (const earlier of this.#open) {
+      if (earlier === attempt) break
+      if (earlier.endpoint !== attempt.endpoint) earlier.abandoned()
+    }
+    this.#end({ value })
   }
 
-  /** A failure that the client caused by cancelling the attempt says less than most others. */
-  #isWorthReporting({ index }: Attempt, { kind }: AttemptFailure): boolean {
-    if (this.#reported === undefined || this.#state === 'running') return true
-    return this.#isTimedOut && kind !== 'not-sent' && index > this.#reported.attempt.index
+  #send(attempt: Attempt, index: number): Promise<TransportResponse> {
+    const { method, path, query, headers, isApart, takesTimeout } = this.#request
+    const body = this.#request.body?.(index)
+    if (index === 0 && body !== undefined && body.length >= LARGE_REQUEST.bytesMin) {
+      this.#upload = new Upload(this.#context, body.length)
+      if (this.#isRepeatable) this.#upload.probeBefore(this.#hedgeMs)
+    }
+    this.#upload?.attempts.push(attempt)
+    return attempt.send({
+      method,
+      path,
+      query: takesTimeout ? [...query, `timeout=${nodeTimeoutMs(this.#deadline.leftMs, 'call')}ms`] : query,
+      headers,
+      body,
+      isApart,
+      avoidsIdleConnection: !this.#isRepeatable || this.#upload !== undefined,
+    })
+  }
+
+  #onFailure(attempt: Attempt, index: number, error: unknown): void {
+    const { kind } = this.#request
+    const stopped = this.#state.is === 'stopping' ? this.#state.reason : undefined
+    const failure = failureOf(error, stopped === 'timed out' ? attempt.ageMs : undefined)
+    this.#open.splice(this.#open.indexOf(attempt), 1)
+    // Cancellation says nothing about the health of an endpoint, unless it had time to respond.
+    if (stopped === undefined || stopped === 'timed out') attempt.failed(failure)
+    else if (attempt.isOverdue) attempt.abandoned()
+    this.#failures.add({ index, endpoint: attempt.endpoint, failure }, stopped)
+    this.#request.onFailure?.(failure, index)
+
+    const decision = this.#settings.only === undefined ? decide(kind, failure.kind, failure.outcome) : 'fail'
+    if (decision === 'fail' || !this.#isRunning) return this.#stop('failed')
+    // A read may time out because it waits for a revision that does not exist.
+    if (kind !== 'read') attempt.measureTimeout(kind, failure)
+    // Otherwise, a later attempt has already replaced this one.
+    if (index === this.#retries.attempts - 1) this.#retry(decision, failure.retryAfterMs)
+    else this.#schedule()
+  }
+
+  #retry(decision: RetryDecision, retryAfterMs: number | undefined): void {
+    const { clock, timing } = this.#context
+    const { isProbe = false, usesHome = false } = this.#settings
+    const { leftMs } = this.#deadline
+    let pauseMs = this.#retries.pauseAfter(decision, retryAfterMs)
+    if (pauseMs === 0 && leftMs > 0) return this.#startAttempt()
+    if (usesHome) pauseMs = Math.max(pauseMs, timing.reconnectJitterMs(this.#retries.backoffs, leftMs))
+    this.#state = { is: 'pausing', untilMs: !isProbe && hasTimeFor(pauseMs, leftMs) ? clock.now() + pauseMs : Infinity }
+    this.#schedule()
+  }
+
+  get #isRunning(): boolean {
+    return this.#state.is === 'attempting' || this.#state.is === 'pausing'
+  }
+
+  get #hedgeMs(): number {
+    return this.#context.timing.hedgeMs(this.#request.kind, this.#deadline, this.#startedMs)
+  }
+
+  get #nextAttemptAtMs(): number {
+    const state = this.#state
+    if (state.is === 'pausing') return state.untilMs
+    if (state.is !== 'attempting' || !this.#isRepeatable) return Infinity
+    if (this.#settings.isProbe === true && !this.#retries.hasUntried) return Infinity
+    let heardAtMs = -Infinity
+    for (const attempt of this.#open) heardAtMs = Math.max(heardAtMs, attempt.heardAtMs)
+    // The node is alive, but the connection of the large request may still have been dropped.
+    const halfTimeMs = this.#upload?.isNodeAlive === true ? (this.#startedMs + this.#deadline.atMs) / 2 : -Infinity
+    return Math.max(heardAtMs + this.#hedgeMs, halfTimeMs, state.graceUntilMs ?? -Infinity)
   }
 
   /** Sets the timer for the next attempt or the deadline. Progress can postpone both, so `#onTimer` checks again. */
   #schedule(): void {
-    if (this.#state !== 'running') return
-    if (this.#retryAtMs === Infinity && this.#open.length === 0) return this.#stop()
+    if (!this.#isRunning) return
+    const nextAtMs = this.#nextAttemptAtMs
+    if (nextAtMs === Infinity && this.#open.length === 0) return this.#stop('failed')
     const { clock } = this.#context
-    const atMs = Math.min(this.#deadline.atMs, this.#nextAttemptAtMs(), this.#probeAtMs())
+    const nowMs = clock.now()
+    const atMs = Math.max(nowMs, Math.min(this.#deadline.atMs, nextAtMs))
     this.#timer?.cancel()
-    this.#timer = clock.after(Math.max(0, atMs - clock.now()), () => this.#onTimer(atMs))
+    this.#timer = clock.after(atMs - nowMs, () => this.#onTimer(atMs))
   }
 
   #onTimer(dueAtMs: number): void {
-    const { endpoints, clock } = this.#context
+    const { clock, timing } = this.#context
     // Timers can fire a fraction of a millisecond early.
     const nowMs = Math.max(dueAtMs, clock.now())
-    this.#allowGrace(nowMs, graceMs(nowMs - dueAtMs))
-    if (nowMs >= this.#deadline.atMs) {
-      this.#isTimedOut = true
-      if (this.#open.length > 0) this.#context.pace.wasSilent(this.#open[0]!.progress.ageMs)
-      return this.#stop()
+    const leftMs = this.#deadline.atMs - nowMs
+    if (leftMs <= 0) {
+      timing.wasSilent(this.#open[0]?.ageMs ?? 0)
+      return this.#stop('timed out')
     }
-    if (nowMs >= this.#probeAtMs()) void this.#probeNode(this.#open[0]!.endpoint)
-    if (nowMs < this.#nextAttemptAtMs()) return this.#schedule()
-    if (this.#retryAtMs !== undefined) return this.#startAttempt()
+    // Each attempt gets this only once, so that a process that is always busy still leaves a frozen node.
+    const graceUntilMs = nowMs + Math.min(graceMs(nowMs - dueAtMs), leftMs / 3)
+    if (graceUntilMs > nowMs && this.#state === ATTEMPTING) this.#state = { is: 'attempting', graceUntilMs }
+    if (nowMs < this.#nextAttemptAtMs) this.#schedule()
+    else if (this.#state.is === 'pausing') this.#startAttempt()
+    else this.#hedge()
+  }
+
+  #hedge(): void {
     const silent = this.#open.at(-1)!
-    const hasUntried = endpoints.hasUntried(this.#tried, nowMs)
-    const isPointless = !hasUntried && (this.#settings.isProbe === true || silent.progress.isWaitingForDns)
-    if (isPointless || this.#deadline.leftMs < ATTEMPT.leftMsMin) {
-      this.#patientUntilMs = nowMs + this.#silenceMs
-      return this.#schedule()
-    }
-    if (!hasUntried) this.#tried.clear()
-    silent.isOverdue = true
-    this.#context.pace.wasSilent(silent.progress.ageMs)
-    silent.progress.onOverdue?.()
+    if (!this.#retries.hasUntried) this.#retries.startRound()
+    this.#context.timing.wasSilent(silent.ageMs)
+    silent.markOverdue()
     this.#startAttempt()
   }
 
-  /** Postpones the next attempt, but only once, so that a process that is always busy still leaves a frozen node. */
-  #allowGrace(nowMs: number, ms: number): void {
-    const attempt = this.#open.at(-1)
-    if (ms === 0 || attempt === undefined || attempt.hadGrace) return
-    attempt.hadGrace = true
-    this.#patientUntilMs = nowMs + Math.min(ms, this.#deadline.leftMs / 3)
-  }
-
-  #nextAttemptAtMs(): number {
-    if (this.#retryAtMs !== undefined) return this.#retryAtMs
-    if (!this.#isRepeatable) return Infinity
-    let heardAtMs = -Infinity
-    for (const { progress } of this.#open) heardAtMs = Math.max(heardAtMs, progress.heardAtMs)
-    const usualMs = Math.min(this.#context.pace.patienceMs(this.#request.kind), this.#halfMs)
-    // The probe used another connection, so that of the large request may still have been dropped.
-    const bulkUntilMs = this.#isNodeAlive ? (this.#startedMs + this.#deadline.atMs) / 2 : 0
-    return Math.max(this.#patientUntilMs, bulkUntilMs, heardAtMs + Math.max(this.#silenceMs, usualMs))
-  }
-
-  /** However slow the cluster seems, half of the time remains for a second attempt. */
-  get #halfMs(): number {
-    return (this.#deadline.limitMs - this.#startedMs) / 2
-  }
-
-  #probeAtMs(): number {
-    const first = this.#open[0]
-    if (this.#bulkBytes === 0 || this.#probe !== undefined || !this.#isRepeatable || first === undefined)
-      return Infinity
-    return first.progress.heardAtMs + this.#silenceMs / 4
-  }
-
-  /** A large request is not sent again soon if its node responds to a small one, and has a leader. */
-  async #probeNode({ origin, basePath }: Endpoint): Promise<void> {
-    const cancellation = (this.#probe = new Cancellation())
-    const probe = {
-      endpoint: origin,
-      method: 'GET',
-      path: `${basePath}/version`,
-      headers: {},
-      body: undefined,
-    } as const
-    const response = await this.#context.transport
-      .send({ ...probe, cancellation, isApart: true, isAnonymous: true, avoidsIdleConnection: true })
-      // Without a response, the request is sent again at the usual time.
-      .catch(() => undefined)
-    this.#isNodeAlive = response !== undefined && nodeHeaders(response)?.leaderName !== undefined
-  }
-
   /** Cancels the attempts, and fails the call when all of them have ended. */
-  #stop(): void {
-    if (this.#state === 'ended') return
-    this.#state = 'stopping'
-    if (this.#open.length === 0) this.#end('failed')
-    else this.#cancelAll()
+  #stop(reason: StopReason): void {
+    if (this.#state === ENDED) return
+    if (this.#state.is !== 'stopping') this.#state = { is: 'stopping', reason }
+    if (this.#open.length > 0) this.#cancelAll()
+    // A call that has not been run yet ends in `run`.
+    else if (this.#resolve !== undefined) this.#end(this.#state)
   }
 
-  #end(ending: Ending<T>): void {
-    if (this.#state === 'ended') return
-    this.#state = 'ended'
+  #end(ending: Ending): void {
+    if (this.#state === ENDED) return
+    this.#state = ENDED
     this.#cancelAll()
-    this.#context.pace.bulkEnded(this.#bulkBytes)
-    this.#resolve?.(ending)
+    this.#upload?.end()
+    this.#resolve!(ending)
   }
 
   #cancelAll(): void {
     this.#timer?.cancel()
     this.#timer = undefined
-    this.#probe?.cancel()
     for (const { cancellation, hasResponse } of this.#open) if (!hasResponse) cancellation.cancel()
-  }
-
-  #target(budgetMs: number): string {
-    const { path, query, takesTimeout } = this.#request
-    if (!takesTimeout) return query.length === 0 ? path : `${path}?${query.join('&')}`
-    const marginMs = Math.min(ATTEMPT.marginMsMax, budgetMs / 10)
-    const timeoutMs = Math.max(1, Math.min(WIRE_LIMITS.timeoutMsMax, Math.floor(budgetMs - marginMs)))
-    return `${path}?${[...query, `timeout=${timeoutMs}ms`].join('&')}`
-  }
-
-  #recordHealth({ endpoint }: Attempt, failure: AttemptFailure): void {
-    if (this.#settings.isProbe === true) return
-    const { endpoints, clock } = this.#context
-    if (isEndpointDown(failure.kind)) endpoints.down(endpoint, clock.now(), failure.message)
-    else endpoints.up(endpoint)
-  }
-
-  #failed({ attempt: { endpoint }, failure }: FailedAttempt): ClientError {
-    const hint = this.#outcome === 'unknown' ? UNKNOWN_HINT : ''
-    // Transport errors already name the endpoint.
-    const where = failure.message.includes(endpoint.url) ? '' : `, last at ${endpoint.url}`
-    return new ClientError(
-      failure.code,
-      `${this.#request.name} failed: ${failure.message} (${this.#attemptSummary()}${where})${hint}`,
-      {
-        outcome: this.#outcome,
-        retryable: failure.retryable,
-        status: failure.status,
-        details: failure.details,
-        attempts: this.#attempts,
-        cause: failure.cause,
-      },
-    )
-  }
-
-  #interrupted(last: AttemptFailure | undefined): ClientError {
-    const code = this.#interruption === 'closed' ? 'CLOSED' : 'ABORTED'
-    const what = code === 'CLOSED' ? 'the client was closed' : 'its signal was aborted'
-    const hint = this.#outcome === 'unknown' ? '; it may or may not have been applied, and may still be' : ''
-    return new ClientError(code, `${this.#request.name} was cancelled: ${what} (${this.#attemptSummary()})${hint}`, {
-      outcome: this.#outcome,
-      retryable: isRetryableClientCode(code),
-      attempts: this.#attempts,
-      cause: code === 'ABORTED' ? this.#settings.signal?.reason : last?.cause,
-    })
-  }
-
-  #attemptSummary(): string {
-    const elapsedMs = Math.round(this.#context.clock.now() - this.#startedMs)
-    return `${this.#attempts} ${this.#attempts === 1 ? 'attempt' : 'attempts'} in ${elapsedMs} ms`
-  }
-}
-
-const silence = ({ progress }: Attempt): AttemptFailure => timeoutFailure(progress.ageMs, undefined)
-
-const timeoutFailure = (afterMs: number, cause: unknown): AttemptFailure => ({
-  kind: 'timeout',
-  code: 'TIMEOUT',
-  outcome: 'unknown',
-  retryable: true,
-  message: `no response within ${Math.round(afterMs)} ms`,
-  cause,
-})
-
-/** Updates the node names, the leader, the store and its last revision from the headers of a response. */
-export function recordResponseHeaders(
-  context: Pick<CallContext, 'endpoints' | 'store'>,
-  endpoint: Endpoint,
-  response: Pick<TransportResponse, 'headers'>,
-): void {
-  const seen = nodeHeaders(response)
-  if (seen !== undefined) context.endpoints.observe(endpoint, seen)
-  context.store.observe(response)
-  context.store.observeRevision(storeRevision(response) ?? 0)
-}
-
-/**
- * Converts a transport or parser error to a failure. Any other error is a bug and is rethrown. `timedOutAfterMs` is set
- * if the attempt timed out.
- */
-export function failureOf(error: unknown, timedOutAfterMs: number | undefined): AttemptFailure {
-  if (error instanceof ResponseError) return error.failure
-  if (!(error instanceof TransportError)) throw error
-  if (error.kind === 'not-sent') {
-    return {
-      kind: 'not-sent',
-      code: 'UNAVAILABLE',
-      outcome: 'not-applied',
-      retryable: isRetryableClientCode('UNAVAILABLE'),
-      message: error.message,
-      cause: error,
-    }
-  }
-  if (timedOutAfterMs !== undefined) return timeoutFailure(timedOutAfterMs, error)
-  const code = error.kind === 'broken' ? 'CONNECTION_LOST' : 'UNEXPECTED_ANSWER'
-  return {
-    kind: error.kind,
-    code,
-    outcome: 'unknown',
-    retryable: isRetryableClientCode(code),
-    message: error.message,
-    cause: error,
   }
 }

@@ -7,33 +7,16 @@
 import { isObject } from '../../lib/objects.ts'
 import type { ClusterStatus, MemberStatus } from '../../api/json/status.ts'
 import { parseJson } from './responses.ts'
-import { Call, type CallContext } from './call.ts'
+import { Call } from './call.ts'
+import type { CallContext } from './call-context.ts'
 import { endpointUrl } from './endpoint-address.ts'
 import { newEndpoint, type Endpoint } from './endpoints.ts'
 import { clusterRequest, readRequest, type ClientRequest } from './requests.ts'
+import { DISCOVERY, type DiscoveryNeed } from './timing.ts'
 import type { TransportResponse } from './transport.ts'
 
-const LIMITS = {
-  /** Timeout for verifying an address, unless the application's reads are slower. */
-  timeoutMs: 2_000,
-  /** Timeout for the member list. Another node is asked after a third of it, which must be rare on a busy cluster. */
-  membersTimeoutMs: 9_000,
-  /** Interval between checks while the cluster is healthy. */
-  everyMs: 60_000,
-  /**
-   * Minimum interval between checks. It also delays the first check, so that short-lived processes exit without running
-   * a check.
-   */
-  spacingMs: 1_000,
-  /** A check that is not urgent is delayed by up to this time. */
-  spreadMs: 30_000,
-  /** The same for a client that has only one working endpoint left. */
-  shortSpreadMs: 5_000,
-  /** Maximum interval between checks while no endpoint is reachable. */
-  outageMs: 5_000,
-  /** The assumed size of a cluster whose members are not known yet. */
-  usualMembers: 3,
-} as const
+/** The assumed size of a cluster whose members are not known yet. */
+const USUAL_MEMBERS = 3
 
 type Run = <T>(call: Call<T>) => Promise<T>
 
@@ -55,10 +38,9 @@ export class Discovery {
   /** Another check was requested while one was running. */
   #isCheckRequested = false
   #isChecking = false
-  /** No node responded to the last check. */
-  #hasFailed = false
   #isClosed = false
-  #retryMs: number = LIMITS.spacingMs
+  /** The number of incomplete checks in a row. */
+  #failures = 0
 
   /**
    * With `mustVerify`, an address is used only after the expected node has responded there. `mustEncrypt` is set if all
@@ -78,39 +60,26 @@ export class Discovery {
   }
 
   #checkSoon(): void {
-    const nowMs = this.#context.clock.now()
+    const { clock, prng, timing } = this.#context
+    const [nowMs, spreadMs] = [clock.now(), timing.discoverySpreadMs(this.#need)]
     this.#lastMs ??= nowMs
     if (this.#isChecking) this.#isCheckRequested = true
     // The earliest of several draws would not be spread evenly.
-    else if ((this.#next?.atMs ?? Infinity) > nowMs + this.#spreadMs)
-      this.#schedule(Math.max(nowMs + this.#drawDelayMs(), this.#lastMs + LIMITS.spacingMs))
+    else if ((this.#next?.atMs ?? Infinity) > nowMs + spreadMs)
+      this.#schedule(Math.max(nowMs + prng.between(0, spreadMs), this.#lastMs + DISCOVERY.spacingMs))
   }
 
-  /** The longest delay of the next check. It is the shorter, the more the client depends on the result. */
-  get #spreadMs(): number {
-    const { endpoints } = this.#context
-    const { all, leaderName } = endpoints
-    // A fleet that is starting, or waiting for a leader, would only add to the load.
-    const isWaiting = this.#members.length === 0 || leaderName === undefined
-    if (isWaiting && this.#context.pace.isBusy && this.#hasAllAddresses) return LIMITS.everyMs
-    if (this.#members.length === 0 || (leaderName !== undefined && !this.#members.includes(leaderName))) return 0
-    const working = all.filter(({ failuresInRow }) => failuresInRow === 0).length
-    if (working === 0 && !this.#isComplete) return 0
-    // If no node responded to the last check, calls find out just as well when that changes.
-    if (this.#hasFailed && this.#isComplete) return LIMITS.everyMs
-    // A load balancer is often the only endpoint that a client can reach.
-    const isLast = working <= 1 && (all.length > 1 || !this.#isComplete)
-    return isLast ? LIMITS.shortSpreadMs : LIMITS.spreadMs
-  }
-
-  /** Whether the client appears to have an address for every member, so that a check is unlikely to find another. */
-  get #hasAllAddresses(): boolean {
-    const { all } = this.#context.endpoints
-    return this.#isComplete && all.length >= Math.max(this.#members.length, LIMITS.usualMembers)
-  }
-
-  #drawDelayMs(): number {
-    return this.#context.prng.between(0, this.#spreadMs)
+  get #need(): DiscoveryNeed {
+    const { all, leaderName } = this.#context.endpoints
+    const leader = leaderName === undefined ? 'none' : this.#members.includes(leaderName) ? 'member' : 'unlisted'
+    return {
+      knowsMembers: this.#members.length > 0,
+      leader,
+      endpoints: all.length,
+      workingEndpoints: all.filter(({ failuresInRow }) => failuresInRow === 0).length,
+      hasUnverified: !this.#isComplete,
+      hasAllAddresses: this.#isComplete && all.length >= Math.max(this.#members.length, USUAL_MEMBERS),
+    }
   }
 
   /** Schedules a check, unless an earlier one is already scheduled. */
@@ -130,35 +99,21 @@ export class Discovery {
   }
 
   async #check(): Promise<void> {
-    const { clock, endpoints, prng } = this.#context
+    const { clock, endpoints, prng, timing } = this.#context
     this.#next = undefined
-    if (this.#isFutile) return this.#schedule(clock.now() + prng.between(LIMITS.spacingMs, LIMITS.outageMs))
+    if (timing.defersDiscovery(this.#need, this.#unreached().length > 0))
+      return this.#schedule(clock.now() + prng.between(DISCOVERY.spacingMs, DISCOVERY.urgentMs))
     this.#lastMs = clock.now()
     this.#isCheckRequested = false
     this.#isChecking = true
-    const isSettled = await this.#update()
+    const hasMembers = await this.#update()
     this.#isChecking = false
-    const nowMs = clock.now()
-    if (isSettled) {
-      this.#retryMs = LIMITS.spacingMs
-      // Jitter spreads out the checks of clients that started at the same time.
-      this.#schedule(nowMs + prng.between(LIMITS.everyMs * 0.8, LIMITS.everyMs))
-    } else {
-      const retryMsMax = endpoints.hasUntried(NONE, nowMs) ? LIMITS.everyMs : LIMITS.outageMs
-      this.#schedule(nowMs + Math.max(Math.min(retryMsMax, this.#retryMs), this.#drawDelayMs()))
-      this.#retryMs = Math.min(retryMsMax, 2 * this.#retryMs)
-    }
+    this.#failures = hasMembers && this.#isComplete && !endpoints.lacksLeader ? 0 : this.#failures + 1
+    this.#schedule(clock.now() + timing.discoveryIntervalMs(this.#need, this.#failures, hasMembers))
     if (this.#isCheckRequested) this.#checkSoon()
   }
 
-  /** While calls find every address silent, a check would only add connections to a cluster that may be overloaded. */
-  get #isFutile(): boolean {
-    const { pace, endpoints } = this.#context
-    const isFailing = endpoints.all.every(({ failuresInRow }) => failuresInRow > 0)
-    return pace.congestionMs > 0 && isFailing && this.#unreached().length === 0
-  }
-
-  /** Updates the endpoints. Returns false if the check should be retried soon. */
+  /** Updates the endpoints. Returns whether a node has listed the members. */
   async #update(): Promise<boolean> {
     const { endpoints, clock } = this.#context
     const previouslyUsed = this.#candidates.filter((candidate) => this.#previouslyUsed.has(candidate))
@@ -166,17 +121,16 @@ export class Discovery {
       this.#request(clusterRequest()),
       ...previouslyUsed.map((candidate) => this.#verify(candidate)),
     ])
-    this.#hasFailed = cluster === undefined
     if (cluster !== undefined) this.#applyMembership(cluster)
     if (endpoints.lacksLeader || this.#unreached().length > 0) await this.#nameEndpoints()
     // Verify addresses one at a time, for a limited time. A host name that does not resolve can block one of the few
     // DNS threads that the whole process shares.
     const startedMs = clock.now()
     for (const candidate of this.#unreached()) {
-      if (endpoints.isFull || clock.now() - startedMs >= LIMITS.timeoutMs) break
+      if (endpoints.isFull || clock.now() - startedMs >= DISCOVERY.probeMs) break
       await this.#verify(candidate)
     }
-    return cluster !== undefined && this.#isComplete && !endpoints.lacksLeader
+    return cluster !== undefined
   }
 
   /** False while an address that has failed must be verified before it is used again. */
@@ -265,10 +219,7 @@ export class Discovery {
    */
   async #request<T>(request: ClientRequest<T>, only?: Endpoint): Promise<T | undefined> {
     if (this.#isClosed) return undefined
-    const timeout = Math.max(
-      only === undefined ? Math.max(LIMITS.membersTimeoutMs, 3 * this.#context.pace.congestionMs) : LIMITS.timeoutMs,
-      this.#context.pace.patienceMs('read'),
-    )
+    const timeout = only === undefined ? DISCOVERY.membersMs : this.#context.timing.probeMs
     const settings = { timeout, signal: undefined, only, isProbe: true, usesHome: true }
     try {
       return await this.#run(new Call(this.#context, request, settings))
@@ -277,8 +228,6 @@ export class Discovery {
     }
   }
 }
-
-const NONE: ReadonlySet<Endpoint> = new Set()
 
 /** Asks a server to identify itself. The request has no headers, because the server is not trusted yet. */
 export const identityRequest = (): ClientRequest<ServerIdentity> =>

@@ -3,6 +3,7 @@
 import { assert } from '../../lib/assert.ts'
 import type { Prng } from '../../lib/prng.ts'
 import { splitEndpoint } from './endpoint-address.ts'
+import { ejectionMs } from './timing.ts'
 
 export interface Endpoint {
   /** For example http://127.0.0.1:7700 or http://gateway/store. */
@@ -18,10 +19,10 @@ export interface Endpoint {
   /** The node's name. Undefined before its first response, and after the node has moved or been removed. */
   name: string | undefined
   failuresInRow: number
-  /** Until this time, other endpoints are preferred. */
+  /** Until this time, the endpoint is used only as a last resort, and is not checked. */
   downUntilMs: number
-  /** Replaces `downUntilMs` while no leader is known, because this endpoint may then be the only way to reach one. */
-  retryAtMs: number
+  /** It has failed, and has neither responded nor passed a health check since. */
+  isEjected: boolean
 }
 
 /** What a node reports about itself and its leader in response headers. */
@@ -36,14 +37,6 @@ export interface NodeHeaders {
 const LIMITS = {
   /** Advertised addresses beyond this number are ignored. */
   endpointsMax: 64,
-  /** Bounds on how long a failed endpoint is avoided. The time doubles with each consecutive failure. */
-  downMsMin: 100,
-  downMsMax: 5_000,
-  /**
-   * The upper bound for an endpoint that is not associated with a member. Its machine may be permanently gone, and each
-   * attempt may cost a full timeout.
-   */
-  unnamedDownMsMax: 60_000,
   /** For this long after a node has named the leader, other nodes that know of none are ignored. */
   leaderConfirmedMs: 3_000,
 } as const
@@ -52,6 +45,16 @@ const LIMITS = {
 export type EndpointConnectivity =
   | { readonly isConnected: true; readonly endpoint: string }
   | { readonly isConnected: false; readonly endpoint: string; readonly reason: string }
+
+/**
+ * Where an attempt should go:
+ * - `leader`: any node accepts any request, so a wrong guess only costs an extra hop.
+ * - `any`: a random node.
+ * - `spread`: a random node, without waiting for health checks, so that reconnecting streams are spread evenly.
+ * - `home`: a random node that the client keeps for its background requests, until an attempt has to go elsewhere. The
+ *   clients of a fleet are thus spread over the nodes, and only some of them reconnect when one fails.
+ */
+export type Route = 'leader' | 'any' | 'spread' | 'home'
 
 export class Endpoints {
   readonly #prng: Prng
@@ -69,6 +72,8 @@ export class Endpoints {
   onChange: (() => void) | undefined
   /** Called when `connection` or `leaderName` changes. */
   onStateChange: (() => void) | undefined
+  /** Called when an attempt would have gone to this endpoint if it were not ejected. */
+  onCheckDue: ((endpoint: Endpoint) => void) | undefined
   #connection: EndpointConnectivity | undefined
   /** The endpoints that have failed since the last response. */
   readonly #failed = new Set<Endpoint>()
@@ -115,22 +120,27 @@ export class Endpoints {
     return leader !== undefined && this.#all.every(({ name }) => name !== leader)
   }
 
-  /**
-   * Chooses the endpoint for the next attempt, preferring untried endpoints that have not failed recently. With
-   * `wantsLeader`, chooses the leader, or an unidentified endpoint if the leader's address is unknown. Any node accepts
-   * any request, so a wrong guess only costs an extra hop.
-   */
-  choose(options: { wantsLeader: boolean; tried: ReadonlySet<Endpoint>; nowMs: number }): Endpoint {
-    const { wantsLeader, tried, nowMs } = options
+  /** Chooses the endpoint for the next attempt, preferring untried endpoints that have not failed recently. */
+  choose(route: Route, tried: ReadonlySet<Endpoint>, nowMs: number): Endpoint {
+    if (route === 'home') return this.#chooseHome(tried, nowMs)
     const untried = this.#all.filter((endpoint) => !tried.has(endpoint))
     const open = untried.length > 0 ? untried : this.#all
-    const up = open.filter((endpoint) => this.#avoidUntilMs(endpoint) <= nowMs)
-    if (up.length === 0) return open.reduce((a, b) => (this.#avoidUntilMs(b) < this.#avoidUntilMs(a) ? b : a))
+    const up = open.filter((endpoint) => endpoint.downUntilMs <= nowMs)
+    if (up.length === 0) return open.reduce((a, b) => (b.downUntilMs < a.downUntilMs ? b : a))
 
-    if (wantsLeader && this.#leaderName !== undefined) {
+    const preferred = this.#prefer(route, up)
+    if (!preferred.isEjected || route === 'spread') return preferred
+    const working = up.filter(({ isEjected }) => !isEjected)
+    if (working.length === 0) return preferred
+    this.onCheckDue?.(preferred)
+    return this.#prefer(route, working)
+  }
+
+  #prefer(route: Route, up: readonly Endpoint[]): Endpoint {
+    if (route === 'leader' && this.#leaderName !== undefined) {
       const leader = up.find(({ name }) => name === this.#leaderName)
       if (leader !== undefined) return leader
-      if (this.#all.every(({ name }) => name !== this.#leaderName)) {
+      if (this.lacksLeader) {
         const untested = up.filter(isUntested)
         if (untested.length > 0) return untested[this.#prng.below(untested.length)]!
       }
@@ -138,14 +148,10 @@ export class Endpoints {
     return up[this.#prng.below(up.length)]!
   }
 
-  /**
-   * Chooses the endpoint for a background request: a random one, which is kept until an attempt has to go elsewhere.
-   * The clients of a fleet are thus spread over the nodes, and only some of them reconnect when one fails.
-   */
-  chooseHome(tried: ReadonlySet<Endpoint>, nowMs: number): Endpoint {
+  #chooseHome(tried: ReadonlySet<Endpoint>, nowMs: number): Endpoint {
     const home = this.#home
     if (home !== undefined && !tried.has(home) && this.#all.includes(home)) return home
-    return (this.#home = this.choose({ wantsLeader: false, tried, nowMs }))
+    return (this.#home = this.choose('spread', tried, nowMs))
   }
 
   /** Makes the next background request choose again. */
@@ -155,11 +161,7 @@ export class Endpoints {
 
   /** Returns whether there is an untried endpoint that has not failed recently. */
   hasUntried(tried: ReadonlySet<Endpoint>, nowMs: number): boolean {
-    return this.#all.some((endpoint) => !tried.has(endpoint) && this.#avoidUntilMs(endpoint) <= nowMs)
-  }
-
-  #avoidUntilMs({ downUntilMs, retryAtMs }: Endpoint): number {
-    return this.#leaderName === undefined ? Math.min(downUntilMs, retryAtMs) : downUntilMs
+    return this.#all.some((endpoint) => !tried.has(endpoint) && endpoint.downUntilMs <= nowMs)
   }
 
   /** Updates the endpoint's node name and the current leader from a response. */
@@ -193,8 +195,7 @@ export class Endpoints {
 
   /** Marks the endpoint as healthy. */
   up(endpoint: Endpoint): void {
-    endpoint.failuresInRow = 0
-    endpoint.downUntilMs = 0
+    readmit(endpoint)
     this.#responses++
     if (this.#failed.size > 0) this.#failed.clear()
     if (this.#connection?.isConnected !== true) this.#setConnection({ isConnected: true, endpoint: endpoint.url })
@@ -202,12 +203,8 @@ export class Endpoints {
 
   /** Marks the endpoint as failed. */
   down(endpoint: Endpoint, nowMs: number, reason: string): void {
-    const max = endpoint.name === undefined ? LIMITS.unnamedDownMsMax : LIMITS.downMsMax
-    const ceiling = Math.min(max, LIMITS.downMsMin * 2 ** Math.min(endpoint.failuresInRow, 16))
-    endpoint.failuresInRow++
+    this.#eject(endpoint, nowMs)
     if (endpoint === this.#home) this.leaveHome()
-    endpoint.downUntilMs = nowMs + this.#prng.between(ceiling / 2, ceiling)
-    endpoint.retryAtMs = nowMs + LIMITS.downMsMax
     if (endpoint.isProvisional) this.remove(endpoint)
     if (endpoint.failuresInRow === 1 || endpoint.isProvisional) this.onChange?.()
     if (this.#connection?.isConnected === false) return
@@ -215,6 +212,17 @@ export class Endpoints {
     if (this.hasUntried(this.#failed, nowMs)) return
     this.#leaderName = undefined
     this.#setConnection({ isConnected: false, endpoint: endpoint.url, reason })
+  }
+
+  /** Records the result of a health check. Only a real response resets the count of failures. */
+  checked(endpoint: Endpoint, isHealthy: boolean): void {
+    if (isHealthy) endpoint.isEjected = false
+    else if (endpoint.isEjected) this.#eject(endpoint, this.#now())
+  }
+
+  #eject(endpoint: Endpoint, nowMs: number): void {
+    endpoint.isEjected = true
+    endpoint.downUntilMs = nowMs + ejectionMs(endpoint.failuresInRow++, this.#prng)
   }
 
   #setConnection(connection: EndpointConnectivity): void {
@@ -225,8 +233,7 @@ export class Endpoints {
   /** Adds an advertised endpoint. */
   add(endpoint: Endpoint): void {
     if (this.isFull || this.#all.some(({ url }) => url === endpoint.url)) return
-    endpoint.failuresInRow = 0
-    endpoint.downUntilMs = 0
+    readmit(endpoint)
     this.forgetNode(endpoint.name)
     this.#all = [...this.#all, endpoint]
   }
@@ -242,6 +249,12 @@ export class Endpoints {
   }
 }
 
+function readmit(endpoint: Endpoint): void {
+  endpoint.failuresInRow = 0
+  endpoint.downUntilMs = 0
+  endpoint.isEjected = false
+}
+
 /** True if the endpoint has neither responded nor failed yet, so it could be any member. */
 const isUntested = ({ name, failuresInRow }: Endpoint): boolean => name === undefined && failuresInRow === 0
 
@@ -252,5 +265,5 @@ export const newEndpoint = (url: string, facts: { name?: string; isProvisional?:
   name: facts.name,
   failuresInRow: 0,
   downUntilMs: 0,
-  retryAtMs: 0,
+  isEjected: false,
 })

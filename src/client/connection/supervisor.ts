@@ -1,6 +1,6 @@
 // Keeps one long-lived object running: a stream, a mirror, settings, a lease or a waiter. The object supplies an
-// attempt, which resumes from the object's own cursor, and a policy for errors. The supervisor owns everything else:
-// the resource slot, cancellation, the choice of node, backoff, listener calls and reporting.
+// attempt, which resumes from the object's own cursor, and a policy for errors. The supervisor owns its lifecycle:
+// the state, the resource slot, cancellation, listener calls and reporting. `ObjectAttempts` sends its requests.
 //
 //   opening ──► live ◄──► recovering ──► degraded ──► live
 //
@@ -8,16 +8,16 @@
 import { messageOf } from '../../lib/errors.ts'
 import { deferred } from '../../lib/deferred.ts'
 import { ClientError, UNKNOWN_HINT } from '../errors/client-error.ts'
-import type { CallOptions, RecoveryOptions } from '../options/options.ts'
+import type { RecoveryOptions } from '../options/options.ts'
 import { warn } from '../errors/warning.ts'
-import { failureOf, type CallContext } from './call.ts'
+import { failureOf } from './attempt.ts'
+import type { CallContext } from './call-context.ts'
 import type { CallHost } from './call-host.ts'
-import { isLiteralAddress } from './endpoint-address.ts'
-import type { Endpoint } from './endpoints.ts'
-import { PACE, type Deadline } from './pace.ts'
-import { pause } from './pause.ts'
+import type { Deadline } from './deadline.ts'
+import { ObjectAttempts, type AttemptOwner } from './object-attempts.ts'
 import { ResponseError, type AttemptFailure } from './responses.ts'
-import { backoffMs, decide, isEndpointDown, type RequestKind } from './retry-policy.ts'
+import { decide } from './retry-policy.ts'
+import { hasTimeFor } from './timing.ts'
 import { inBackground, TransportError, type ClientClock } from './transport.ts'
 
 /**
@@ -34,13 +34,6 @@ const RECOVERY = {
   reportAfterMs: 8_000,
   /** An object is stable after this long without a failure. Only then are its backoff and its reports reset. */
   stableMs: 1_000,
-  /** Bounds on the timeout of one attempt, unless the cluster is known to be slow. */
-  attemptMsMin: 500,
-  attemptMsMax: 5_000,
-  /** An attempt needs at least this much time before the deadline. */
-  leftMsMin: 50,
-  /** While connections keep breaking or timing out, streams spread their retries over this multiple of `crowdMs`. */
-  spreadFactorMax: 3,
 } as const
 
 export interface Failure {
@@ -76,12 +69,15 @@ export interface SupervisedObject extends RecoveryOptions {
   readonly clock?: ClientClock
   /** The work is part of another supervised object, whose `signal` ends it. It takes no slot of its own. */
   readonly isNested?: boolean
+  /** Background work has created the object, so not even its first requests belong to a call of the application. */
+  readonly isDetached?: boolean
 }
 
 type Ending = 'closed' | 'aborted' | 'client closed'
 
-export class Supervisor {
+export class Supervisor implements AttemptOwner {
   readonly context: CallContext
+  readonly attempts: ObjectAttempts
   readonly name: string
   /** The timeout for the object's calls. Undefined for the client's default. */
   readonly timeoutMs: number | undefined
@@ -95,12 +91,6 @@ export class Supervisor {
   #hasBeenLive = false
   /** When the object was created, or last changed between being live and not being live. */
   #sinceMs: number
-  /** The node in use. It is kept until an attempt fails. */
-  #endpoint: Endpoint | undefined
-  /** The endpoints that have failed since the last backoff. */
-  readonly #tried = new Set<Endpoint>()
-  #pauses = 0
-  #isStreaming = false
   #hasOutlastedTimeout = false
   #failures = 0
   #lastError: unknown
@@ -115,6 +105,7 @@ export class Supervisor {
     this.name = name
     this.timeoutMs = timeoutMs
     this.#options = options
+    this.attempts = new ObjectAttempts(this)
     this.#sinceMs = this.context.clock.now()
     // Callers need not await `ready`, so its rejection must not be unhandled.
     this.#ready.promise.catch(() => {})
@@ -150,76 +141,33 @@ export class Supervisor {
     return this.#lastError
   }
 
-  /**
-   * How long an attempt waits for a node to respond: a third of `timeoutMs`, which leaves time for other nodes. It is
-   * longer if there is no other node, or if all have failed once and may merely be slow. It grows further
-   * when responses are slow, or when a node reports that it needed more time.
-   */
-  attemptMs(kind: RequestKind): number {
-    const { context } = this
-    const { timeoutMs, isExact } = this.newDeadline()
-    const shortMs = Math.max(RECOVERY.attemptMsMin, timeoutMs / 3)
-    // The time to open may be limited to `timeoutMs`, so a long attempt does not cross that point.
-    const openingMs = this.#hasBeenLive ? 0 : this.#sinceMs + timeoutMs - context.clock.now()
-    const longMs = openingMs > 0 ? Math.max(shortMs, openingMs) : timeoutMs
-    const { all } = context.endpoints
-    const isPatient = (all.length === 1 && isLiteralAddress(all[0]!.origin)) || (this.#pauses > 0 && !this.#isStable)
-    const usualMs = Math.min(isPatient ? longMs : shortMs, timeoutMs, RECOVERY.attemptMsMax)
-    // A node that many clients are connecting to is busy, and another attempt would make that worse.
-    const busyMs = Math.max(this.#crowdMs, this.#congestionMs)
-    const slowMs = Math.min(Math.max(context.pace.patienceMs(kind), busyMs), isExact ? timeoutMs : Infinity)
-    return Math.max(1, Math.min(Math.max(usualMs, slowMs), this.#leftMs))
-  }
-
-  /**
-   * The options of a call within an attempt. A call with a long timeout opens fewer connections. That timeout is exact,
-   * so it must allow as much as the default does for a slow response.
-   */
-  get callOptions(): CallOptions {
-    const mayWait = !this.isTimeLimited && this.#congestionMs >= PACE.congestionMsMax / 2
-    return { signal: this.signal, timeoutMs: mayWait ? PACE.extendedMsMax : this.timeoutMs }
-  }
-
-  /** An object that is opening keeps to its timeout, unless its policy has chosen to retry beyond it. */
-  get #isPersistent(): boolean {
+  get isPersistent(): boolean {
     return this.#hasOutlastedTimeout || this.#hasBeenLive
   }
 
-  get #congestionMs(): number {
-    return this.#isPersistent ? this.context.pace.congestionMs : 0
+  get isDetached(): boolean {
+    return this.isPersistent || this.#options.isDetached === true
   }
 
-  /** Whether an attempt must fail on time, because the application has set a limit or relies on the object's state. */
-  get isTimeLimited(): boolean {
-    return !this.#isPersistent || this.#state === 'live' || this.#leftMs < Infinity || this.newDeadline().isExact
+  get sinceMs(): number {
+    return this.#sinceMs
+  }
+
+  get failures(): number {
+    return this.#failures
   }
 
   /** Returns a deadline that is the object's timeout after `startMs`, or after the current time. */
   newDeadline(startMs?: number): Deadline {
-    return this.context.pace.deadline(this.timeoutMs, startMs)
+    return this.context.timing.deadline(this.timeoutMs, startMs)
   }
 
-  get #isStable(): boolean {
+  get isStable(): boolean {
     return this.#state === 'live' && this.context.clock.now() - this.#sinceMs >= RECOVERY.stableMs
   }
 
-  get #crowdMs(): number {
-    return this.#isStreaming ? this.context.pace.crowdMs : 0
-  }
-
-  get #leftMs(): number {
+  get leftMs(): number {
     return (this.#options.deadline?.atMs ?? Infinity) - this.context.clock.now()
-  }
-
-  /** Returns the node for the current attempt. */
-  selectEndpoint({ wantsLeader }: { readonly wantsLeader: boolean }): Endpoint {
-    const { endpoints, clock } = this.context
-    return (this.#endpoint ??= endpoints.choose({ wantsLeader, tried: this.#tried, nowMs: clock.now() }))
-  }
-
-  /** Records that the object reads a stream. Its retries are then spread out if the cluster has many clients. */
-  markStreaming(): void {
-    this.#isStreaming = true
   }
 
   /** Records that the object is up to date with a node that has a leader. */
@@ -356,59 +304,33 @@ export class Supervisor {
   /** Handles a failed attempt, and resolves when the next one may start. Throws if the policy gives up. */
   async #recover(thrown: unknown, policy: ErrorPolicy): Promise<void> {
     if (this.signal.aborted) return
-    const { endpoints, clock, prng } = this.context
     const failure = attemptFailureOf(thrown)
     const error = failure === undefined ? thrown : errorOf(this.name, failure, ++this.#failures)
-    const decision = failure && decide('read', failure.kind, failure.outcome)
-    this.#recordFailure(error, failure)
-    const isImmediate = decision === 'elsewhere' && endpoints.hasUntried(this.#tried, clock.now())
-    const pauseMs = isImmediate ? 0 : backoffMs(this.#pauses++, failure?.retryAfterMs ?? 0, prng)
+    const backoffMs = this.attempts.failed(failure)
+    this.#markFailed(error)
     const timeout = this.newDeadline(this.#sinceMs)
     // A ClientError comes from a call, which has already been retried until its timeout.
-    const isOverdue = failure === undefined || timeout.leftMs <= (timeout.isExact ? pauseMs : 0)
-    const verdict = policy({ error, isTransient: decision ? decision !== 'fail' : isOutage(error), isOverdue })
-    if (verdict === 'end' || pauseMs + RECOVERY.leftMsMin > this.#leftMs) throw error
+    const isOverdue = failure === undefined || timeout.leftMs <= (timeout.isExact ? backoffMs : 0)
+    const isTransient =
+      failure === undefined ? isOutage(error) : decide('read', failure.kind, failure.outcome) !== 'fail'
+    const verdict = policy({ error, isTransient, isOverdue })
+    if (verdict === 'end' || !hasTimeFor(backoffMs, this.leftMs)) throw error
     this.#hasOutlastedTimeout ||= isOverdue
     // The policy may have called `onProblem`, which may have closed the object.
     if (verdict === 'retry' && !this.signal.aborted)
-      this.#reportTimer ??= inBackground(clock).after(RECOVERY.reportAfterMs, () => this.#reportDelay())
+      this.#reportTimer ??= inBackground(this.context.clock).after(RECOVERY.reportAfterMs, () => this.#reportDelay())
     if (verdict === 'report')
       this.degrade(error, `cannot recover ${this.#options.subject} until this error is resolved`)
-    if (!isImmediate) this.#tried.clear()
-    // A refused connection costs nobody much, and the time of this retry has already been drawn.
-    const isRefused = isImmediate && failure?.kind === 'not-sent'
-    const waitMs = isRefused ? 0 : Math.max(pauseMs, this.#drawSpreadMs(failure))
-    if (waitMs > 0) await pause(this.context, waitMs, this.signal)
+    const pausing = this.attempts.pauseAfter(failure, backoffMs)
+    if (pausing !== undefined) await pausing
   }
 
-  /**
-   * Silence may mean that the retries of the other clients overload the cluster, so it increases the delay. So does a
-   * long outage, after which renewals must go first.
-   */
-  #drawSpreadMs(failure: AttemptFailure | undefined): number {
-    const isLasting = failure?.kind === 'broken' || this.#state === 'degraded'
-    const factor = isLasting ? Math.min(this.#failures, RECOVERY.spreadFactorMax) : 1
-    const spreadMs = Math.floor(Math.min(factor * this.#crowdMs, this.#leftMs / 2))
-    return spreadMs > 0 ? this.context.prng.below(spreadMs) : 0
-  }
-
-  #recordFailure(error: unknown, failure: AttemptFailure | undefined): void {
-    const nowMs = this.context.clock.now()
-    if (this.#state === 'live') {
-      if (this.#isStable) {
-        this.#pauses = 0
-        this.#reported.clear()
-        this.#tried.clear()
-      }
-      this.#state = 'recovering'
-      this.#sinceMs = nowMs
-    }
+  #markFailed(error: unknown): void {
     this.#lastError = error
-    const endpoint = this.#endpoint
-    this.#endpoint = undefined
-    if (endpoint === undefined || failure === undefined) return
-    this.#tried.add(endpoint)
-    if (isEndpointDown(failure.kind)) this.context.endpoints.down(endpoint, nowMs, failure.message)
+    if (this.#state !== 'live') return
+    if (this.isStable) this.#reported.clear()
+    this.#state = 'recovering'
+    this.#sinceMs = this.context.clock.now()
   }
 
   #reportDelay(): void {

@@ -11,7 +11,7 @@ import type { Socket } from 'node:net'
 import { buildConnector, errors, type Dispatcher } from 'undici'
 import { ConnectionPool, IdleConnections, type Connection } from './connection-pool.ts'
 import { HostAddresses, type AddressReport } from './host-addresses.ts'
-import { graceMs } from './pace.ts'
+import { graceMs } from './timing.ts'
 import { clearTimeout, now, setTimeout } from './real-timers.ts'
 import { Slots } from './slots.ts'
 import type { ExpectedStore } from './store-tracking.ts'
@@ -288,6 +288,7 @@ class Channel {
 
   #begin(connection: Connection, request: TransportRequest): AddressReport {
     const report = this.#target.addresses.begin(request)
+    if (!connection.hasConnected) request.progress?.connectStarted?.()
     if (request.progress !== undefined)
       request.progress.onOverdue = () => {
         const wasRetired = connection.isRetired
@@ -349,6 +350,7 @@ class Exchange implements Dispatcher.DispatchHandler {
   }
 
   onRequestStart(controller: Dispatcher.DispatchController): void {
+    this.#progress?.connected?.()
     if (this.#cancellation.isCancelled) controller.abort(CANCELLED)
     else this.#controller = controller
   }

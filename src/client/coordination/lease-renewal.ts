@@ -2,11 +2,11 @@
 import { RENEWAL_DELAY_MS_MAX } from '../../api/headers.ts'
 import type { AcceptedResult, ClientCore } from '../core.ts'
 import { Call } from '../connection/call.ts'
+import { detached } from '../connection/detached.ts'
+import { leaderCheck } from '../connection/health-check.ts'
 import { pause } from '../connection/pause.ts'
-import { readRequest, type ClientRequest } from '../connection/requests.ts'
-import { expectStatus, nodeHeaders, ResponseError } from '../connection/responses.ts'
 import { hasCode, isOutage, retryTransient, Supervisor, type ErrorPolicy } from '../connection/supervisor.ts'
-import { inBackground, type ClientClock, type TransportResponse } from '../connection/transport.ts'
+import { inBackground, type ClientClock } from '../connection/transport.ts'
 import { ClientError } from '../errors/client-error.ts'
 import type { CallOptions } from '../options/options.ts'
 import { randomId } from '../sessions/random-id.ts'
@@ -98,35 +98,14 @@ export async function keepAlive(
   return result
 }
 
-/** Succeeds if a node that has a leader responds. */
-const LEADER_CHECK: ClientRequest<void> = {
-  ...readRequest('keepAlive', '/version', requireLeader, { takesTimeout: false }),
-  isApart: true,
-}
-
-function requireLeader(response: TransportResponse): void {
-  expectStatus(response, 200)
-  if (nodeHeaders(response)?.leaderName !== undefined) return
-  const message = 'the node has no leader'
-  throw new ResponseError({ kind: 'NO_LEADER', code: 'NO_LEADER', outcome: 'not-applied', retryable: true, message })
-}
-
-/**
- * Returns the timeout of the requests for a lease that has lapsed, or undefined for the default. A call opens another
- * connection after a third of its timeout, which must not keep a crowded cluster overloaded.
- */
-function lapsedTimeoutMs({ context: { pace } }: ClientCore, { ttlMs }: LeaseTerm): number | undefined {
-  if (!pace.isBusy) return undefined
-  // After an outage, a lease has two thirds of its TTL left, which is enough for three attempts. In a large fleet,
-  // each attempt needs `crowdMs`, so only two may fit.
-  const patientMs = Math.max(Math.floor(0.6 * Math.min(ttlMs, TTL_MS_DEFAULT)), Math.min(3 * pace.crowdMs, ttlMs))
-  return patientMs > pace.deadline(undefined).leftMs ? patientMs : undefined
-}
+const lapsedTimeoutMs = ({ context }: ClientCore, { ttlMs }: LeaseTerm): number | undefined =>
+  context.timing.lapsedLeaseTimeoutMs(ttlMs, TTL_MS_DEFAULT)
 
 async function checkLeader(core: ClientCore, term: LeaseTerm, signal: AbortSignal): Promise<void> {
   core.assertOpen()
-  const settings = { signal, timeout: lapsedTimeoutMs(core, term), usesHome: core.context.pace.isBusy }
-  await core.track(new Call(core.context, LEADER_CHECK, settings))
+  const usesHome = core.context.timing.renewsAtHome(false, Infinity)
+  const settings = { signal, timeout: lapsedTimeoutMs(core, term), usesHome, isDetached: true }
+  await core.track(new Call(core.context, leaderCheck('keepAlive'), settings))
 }
 
 /** Renews a lease immediately, and records it in `term`. */
@@ -228,7 +207,7 @@ export async function discardLease(
       await supervisor.endAfter(supervisor.run(() => revoke(), retryTransient))
     }
     // If this fails too, or the client is closed, the lease expires. The caller already has the error.
-    if (isOutage(error)) retry().catch(() => {})
+    if (isOutage(error)) detached(retry).catch(() => {})
     return error
   }
 }

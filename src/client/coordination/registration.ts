@@ -8,6 +8,7 @@ import { deferred } from '../../lib/deferred.ts'
 import type { ClientCore } from '../core.ts'
 import { leaseRequest } from './lease-info.ts'
 import { discardLease, grant, newTerm, renew, renewWhenDue, whileHeld, type LeaseTerm } from './lease-renewal.ts'
+import { detached } from '../connection/detached.ts'
 import { hasCode, retryAll, retryTransient, Supervisor, type ErrorPolicy } from '../connection/supervisor.ts'
 import { putCommand, valueBytes } from '../options/commands.ts'
 import { keyString, keyText, type Key } from '../entries/keys.ts'
@@ -205,7 +206,7 @@ export class KeptRegistration implements UpdatableRegistration {
   }
 
   #call<T>(make: (options: CallOptions) => Promise<T>): Promise<T> {
-    return make(this.#supervisor.callOptions)
+    return this.#supervisor.attempts.call(make)
   }
 
   /** `revision` is undefined if only a renewal has found the key. */
@@ -248,8 +249,9 @@ export class KeptRegistration implements UpdatableRegistration {
     await supervisor
       .endAfter(registering)
       .catch((error: unknown) => supervisor.report(`${this.#subject} failed`, error))
-    if (this.#term?.mayExist !== true) return
-    const failure = await discardLease(this.#core, this.#term, supervisor.timeoutMs)
+    const term = this.#term
+    if (term?.mayExist !== true) return
+    const failure = await detached(() => discardLease(this.#core, term, supervisor.timeoutMs))
     if (failure !== undefined)
       supervisor.report(`${this.#subject} has ended, but the key may remain for its TTL`, failure)
   }

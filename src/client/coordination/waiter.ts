@@ -6,7 +6,7 @@
 // is silent, and claims its turn before it proceeds.
 import { WAITER_SILENCE_MS } from '../../api/commands.ts'
 import type { ClientCore } from '../core.ts'
-import type { Deadline } from '../connection/pace.ts'
+import type { Deadline } from '../connection/deadline.ts'
 import { pause } from '../connection/pause.ts'
 import {
   hasCode,
@@ -71,6 +71,8 @@ export interface WaiterOptions extends RecoveryOptions {
   readonly deadline?: Deadline
   /** If true, the call rejects if it cannot join the queue within `timeoutMs`. */
   readonly limitsJoin?: boolean
+  /** See `SupervisedObject`. */
+  readonly isDetached?: boolean
 }
 
 /** Resolves with the turn and the lease that holds it. If it rejects, the entry is removed. */

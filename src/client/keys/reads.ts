@@ -1,6 +1,6 @@
 // Key reads: single keys, JSON values, and several keys at one revision.
 import type { ClientCore } from '../core.ts'
-import type { Deadline } from '../connection/pace.ts'
+import type { Deadline } from '../connection/deadline.ts'
 import { getRequest } from '../connection/requests.ts'
 import { argumentError, ClientError } from '../errors/client-error.ts'
 import { GetResult } from '../entries/entry.ts'
@@ -35,7 +35,7 @@ export async function getMany(
   for (const key of keys) keyString(key)
   if (options.revision === undefined) for (const key of keys) core.checks.read(key)
 
-  const deadline = core.context.pace.deadline(options.timeoutMs)
+  const deadline = core.context.timing.deadline(options.timeoutMs)
   const readAll = chunkedReader(core, options.timeoutMs, deadline)
   // Copy the array, because the caller could modify it between requests.
   const wanted = [...keys]

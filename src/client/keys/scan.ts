@@ -12,7 +12,7 @@ import { keyParameter, rangeQuery } from './listing.ts'
 import { ALLOWED, checkOptions } from '../options/option-checks.ts'
 import type { ScanOptions } from '../options/options.ts'
 import { checkScope } from '../options/scope-check.ts'
-import { readDocuments } from '../connection/attempts.ts'
+import { readDocuments } from '../connection/streams.ts'
 import { CursorStore, storeReplaced } from '../connection/store-tracking.ts'
 import { retryUntilTimeout, Supervisor } from '../connection/supervisor.ts'
 

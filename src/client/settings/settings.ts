@@ -173,7 +173,7 @@ export class Settings<D extends object> implements AsyncDisposable {
     if (changed.length === 0) return
     if (!this.isLoaded && this.#isCopyOfValues(changed)) warnOfMisuse('UNLOADED_SETTINGS')
     for (const [, value] of changed) if (value !== undefined) checkedJsonText(this.#core.checks, value)
-    const deadline = this.#core.context.pace.deadline(options.timeoutMs)
+    const deadline = this.#core.context.timing.deadline(options.timeoutMs)
     const puts = changed.map(async ([setting, value]) =>
       putCommand(setting.keys[0]!, await textFor(setting, value), {}),
     )

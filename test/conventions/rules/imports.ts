@@ -158,6 +158,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
     inside: ['lib', 'api', 'tls', 'secret-files.ts'],
     outside: [
       'undici',
+      'node:async_hooks',
       'node:dns',
       'node:fs',
       'node:net',
