@@ -24,6 +24,8 @@ export function afterPrefix(prefix: KeyString): KeyString | undefined {
 export const isInRange = (range: KeyRange, key: KeyString): boolean =>
   key >= range.from && (range.to === undefined || key < range.to)
 
+export const isAllKeys = (range: KeyRange): boolean => range.from === '' && range.to === undefined
+
 export const isEmptyRange = (range: KeyRange): boolean => range.to !== undefined && range.to <= range.from
 
 /** Returns the key if the range can contain only that key, otherwise undefined. */
@@ -33,3 +35,9 @@ export function singleKeyOf(range: KeyRange): KeyString | undefined {
 
 export const rangesOverlap = (a: KeyRange, b: KeyRange): boolean =>
   (a.to === undefined || b.from < a.to) && (b.to === undefined || a.from < b.to)
+
+/** How a change affects the number of keys in a range. A creation has version 1, and a deletion has version 0. */
+export function growthOf(range: KeyRange, change: { readonly key: KeyString; readonly version: number }): number {
+  if (change.version > 1 || !isInRange(range, change.key)) return 0
+  return change.version === 1 ? 1 : -1
+}

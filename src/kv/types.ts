@@ -198,6 +198,13 @@ export interface RangeRead {
   readonly keysMax: number
 }
 
+/** A range whose existing keys are counted. */
+export interface CountedRange {
+  readonly range: KeyRange
+  /** The count stops at this number, which bounds its cost. */
+  readonly keysMax: number
+}
+
 /** The synchronous view of the state store that apply uses. It returns only data that has been prefetched. */
 export interface KvState {
   /** Returns undefined if the key has no history or its tombstone has been removed. Throws if it was not prefetched. */
@@ -209,6 +216,11 @@ export interface KvState {
    * Throws if this exact `read` object was not prefetched.
    */
   keysOf(read: RangeRead): readonly KeyString[]
+  /**
+   * The number of keys that existed when `counted` was prefetched, or its `keysMax` if that is lower. Throws unless this
+   * exact object is the latest count that was prefetched.
+   */
+  countOf(counted: CountedRange): number
   /** The row as it was before this entry. Undefined unless the latest prefetch of rows included it. */
   row(key: RowKey): Uint8Array | undefined
   /** Whether the entry has written so much that it must request a flush. */
@@ -240,6 +252,7 @@ export interface ReadSet {
   readonly ranges: readonly RangeRead[]
   /** Rows that existed before this entry. */
   readonly rows?: readonly RowKey[]
+  readonly count?: CountedRange
 }
 
 /**

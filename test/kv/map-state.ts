@@ -3,6 +3,7 @@
 import { present } from '../../src/lib/assert.ts'
 import type { KeyString } from '../../src/lib/bytes.ts'
 import type {
+  CountedRange,
   KeyChange,
   KeyPointer,
   KeyRecord,
@@ -23,6 +24,7 @@ export class MapState implements KvState {
   readonly #fetchedPointers = new Set<KeyString>()
   readonly #fetchedRecords = new Set<KeyString>()
   readonly #fetchedRanges = new Map<RangeRead, KeyString[]>()
+  #fetchedCount = new Map<CountedRange, number>()
   #fetchedRows = new Map<RowKey, Uint8Array>()
   /** The value before this entry of each row that it has written. */
   readonly #rowsBefore = new Map<RowKey, Uint8Array | undefined>()
@@ -43,6 +45,8 @@ export class MapState implements KvState {
     }
     for (const key of wanted.pointers) this.#fetchedPointers.add(key)
     for (const key of wanted.records) this.#fetchedRecords.add(key)
+    if (wanted.count !== undefined)
+      this.#fetchedCount = new Map([[wanted.count, this.#keysOf({ ...wanted.count, reverse: false }).length]])
     if (wanted.rows === undefined) return
     const before = (key: RowKey) => (this.#rowsBefore.has(key) ? this.#rowsBefore : this.#rows).get(key)
     this.#fetchedRows = new Map(wanted.rows.map((key) => [key, present(before(key), 'a row of an earlier entry')]))
@@ -89,6 +93,10 @@ export class MapState implements KvState {
     const keys = this.#fetchedRanges.get(read)
     if (keys === undefined) throw new Error('the range was not fetched')
     return keys
+  }
+
+  countOf(counted: CountedRange): number {
+    return present(this.#fetchedCount.get(counted), 'a fetched count')
   }
 
   put({ pointer, record }: KeyChange): void {

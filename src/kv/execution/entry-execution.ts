@@ -20,7 +20,7 @@ import { decodeResult, isResultLongerThan } from '../../api/codec/result-codec.t
 import { assert, unreachable } from '../../lib/assert.ts'
 import { CommandAuthorizer } from './command-authorizer.ts'
 import { KeyCommands, type ApplyContext } from './key-commands.ts'
-import { KeyWriter } from './key-writer.ts'
+import { KeyWriter, type KeyTally } from './key-writer.ts'
 import { KV_LIMITS } from '../limits.ts'
 import { Deduplicator } from './deduplicator.ts'
 import { readsOfRows, SharedReads } from './read-plan.ts'
@@ -321,8 +321,8 @@ export class EntryExecution implements Execution {
   }
 
   /** Buffers changes until `#commit` or `#rollBackIfRejected`. */
-  #begin(): void {
-    this.#keys.begin()
+  #begin(tallies?: readonly KeyTally[]): void {
+    this.#keys.begin(tallies)
     this.#tables.undo.begin()
   }
 
@@ -347,7 +347,7 @@ export class EntryExecution implements Execution {
         const plan = new TxnPlan(this.#commands, this.#state)
         const rejection = yield* plan.steps(command)
         if (rejection !== undefined) return this.#commands.rejected(rejection)
-        this.#begin()
+        this.#begin([...plan.tallies.values()])
         // The local limit must not decide whether a result is small enough to be stored.
         const nameBytesMax = bytesMax < Infinity ? bytesMax : this.#awaitedResultBytes
         const result = yield* new TxnExecution(plan, this.#commands, nameBytesMax).execute(command)

@@ -9,7 +9,8 @@ import { AssertionError } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 import { KV_LIMITS } from '../limits.ts'
 import { UNIT_BYTES } from '../history/retained-versions.ts'
-import type { KeyPointer, KvState, ReadSet, RowKey } from '../types.ts'
+import type { CountedRange, KeyPointer, KvState, ReadSet, RowKey } from '../types.ts'
+import type { Steps } from './slices.ts'
 
 /** Limits on the records that one step prefetches. The last command of the step may exceed the size. */
 const RECORDS_PER_STEP_MAX = 64
@@ -78,6 +79,12 @@ export class SharedReads implements KeyVisitor {
 }
 
 export const readsOfRows = (rows: readonly RowKey[]): ReadSet => ({ pointers: [], records: [], ranges: [], rows })
+
+/** Counts the keys of a range without reading their names. */
+export function* countKeys(state: KvState, count: CountedRange): Steps<number> {
+  yield { pointers: [], records: [], ranges: [], count }
+  return state.countOf(count)
+}
 
 /** The keys that an entry's commands access regardless of the state. The node can prefetch them ahead of time. */
 export function keysWrittenBy({ groups }: EntryBatch): readonly KeyString[] {

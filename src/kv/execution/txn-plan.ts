@@ -13,8 +13,9 @@ import type { KeyString } from '../../lib/bytes.ts'
 import { holdsFor, holdsForMissing } from './compare.ts'
 import { firstMatches } from './find.ts'
 import type { KeyCommands } from './key-commands.ts'
-import type { FoundKey } from './key-writer.ts'
+import type { FoundKey, KeyTally } from './key-writer.ts'
 import { KV_LIMITS } from '../limits.ts'
+import { countKeys } from './read-plan.ts'
 import type { Steps } from './slices.ts'
 import { TxnReads, type RangeSlice } from './txn-reads.ts'
 import type { KvState } from '../types.ts'
@@ -45,7 +46,10 @@ const newRound = (): Round => ({ pointers: [], records: [], singles: [], scans: 
 
 export class TxnPlan {
   readonly reads: TxnReads
+  /** The counts that were read as numbers, which are those of all ranges other than single keys. */
+  readonly tallies = new Map<Reader, KeyTally>()
   readonly #commands: KeyCommands
+  readonly #state: KvState
   readonly #slices = new Map<RangeOperation, readonly RangeSlice[]>()
   readonly #failed = new Set<Compare>()
   #round = newRound()
@@ -55,6 +59,7 @@ export class TxnPlan {
 
   constructor(commands: KeyCommands, state: KvState) {
     this.#commands = commands
+    this.#state = state
     this.reads = new TxnReads(state, commands.keys)
   }
 
@@ -99,18 +104,30 @@ export class TxnPlan {
       else this.#compare(reader, found, found.length)
     }
     for (const scan of scans) {
-      const count = yield* this.#scan(scan)
+      const { reader, keys, gone } = scan
+      const keysMax = Math.min(keys + padding(reader.range, gone), this.#keysLeft + 1)
+      const count = yield* (isCount(reader) ? this.#count(reader, keysMax) : this.#scan(scan, keysMax))
       this.#keysLeft -= count
-      if (this.#keysLeft < 0 || ('target' in scan.reader && count > KV_LIMITS.commandKeysMax)) return 'range-too-large'
+      if (this.#keysLeft < 0 || ('target' in reader && count > KV_LIMITS.commandKeysMax)) return 'range-too-large'
     }
     return this.reads.isOverLimit ? 'result-too-large' : undefined
   }
 
+  /**
+   * A count that stops at `keysMax` always leads to a rejection. Either the transaction has no keys left to read, or the
+   * count exceeds the limit of one range by more than the earlier operations can delete.
+   */
+  *#count(reader: Reader, keysMax: number): Steps<number> {
+    const { range } = reader
+    const count = yield* countKeys(this.#state, { range, keysMax })
+    this.tallies.set(reader, { range, count })
+    return count
+  }
+
   /** Reads a range, and the records of keys that the transaction does not delete first. Returns the number of keys. */
-  *#scan({ reader, keys, records, gone }: RangeScan): Steps<number> {
+  *#scan({ reader, records, gone }: RangeScan, keysMax: number): Steps<number> {
     const { reads } = this
     const { range } = reader
-    const keysMax = Math.min(keys + padding(range, gone), this.#keysLeft + 1)
     const find = 'order' in reader && reader.order !== 'value' ? reader : undefined
     let matches: readonly FoundKey[] = []
     let [count, recordsLeft] = [0, records]
@@ -188,6 +205,8 @@ export class TxnPlan {
     if (wantsRecord) this.#round.records.push(key)
   }
 }
+
+const isCount = (reader: Reader): boolean => 'op' in reader && reader.op === 'get' && reader.countOnly
 
 export const isReverse = (reader: Reader): boolean => 'reverse' in reader && reader.reverse
 

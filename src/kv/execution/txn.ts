@@ -28,7 +28,7 @@ export class TxnExecution {
     this.#nameBytesLeft = nameBytesMax
   }
 
-  /** The caller must have called `KeyWriter.begin`, so that the changes are buffered. */
+  /** The caller must have called `KeyWriter.begin` with the plan's tallies, so that the changes are buffered. */
   *execute(txn: TxnCommand): Steps<TxnResult | IncompleteResult | RejectedResult> {
     const { keys } = this.#commands
     const { succeeded, operations } = this.#plan.chosen(txn)
@@ -80,15 +80,16 @@ export class TxnExecution {
 
   /** The count of a `find` includes the keys that its filters exclude. */
   *#read(read: TxnGet | FindOperation): Steps<RangeResult | RejectedResult> {
-    const { reads } = this.#plan
+    const { reads, tallies } = this.#plan
     const isCounted = read.op === 'find' || read.countOnly
     const keysMax = isCounted ? KV_LIMITS.commandKeysMax : Infinity
     // One extra key shows whether there are more.
     let first: readonly FoundKey[] = []
-    const count = yield* this.#walk(read, keysMax, (found) => {
+    const visit = (found: readonly FoundKey[]): void => {
       if (read.op === 'find') first = firstMatches(read, [...first, ...found], read.limit + 1, reads)
       else if (!read.countOnly && first.length <= read.limit) first = [...first, ...found]
-    })
+    }
+    const count = tallies.get(read)?.count ?? (yield* this.#walk(read, keysMax, visit))
     if (count > keysMax) return this.#commands.rejected('range-too-large')
     this.#isIncomplete ||= this.#nameBytesLeft < 0 && first.length > 0
     const shown = this.#isIncomplete ? [] : first.slice(0, read.limit)

@@ -30,6 +30,8 @@ export interface ReadOnlyPort extends PinPort {
 /** A small transaction reads at most this much. Each key counts as KEY_BYTES, in addition to its record. */
 const SMALL_BYTES_MAX = 512 * 1_024
 const KEY_BYTES = 1_024
+/** A count holds no keys, but one that has to scan for more than a few steps must not delay the small transactions. */
+const COUNT_STEP_BYTES = SMALL_BYTES_MAX / 16
 /** Up to 64 small transactions of single keys run concurrently, and 4 that scan ranges. */
 const SMALL = { capacity: 64, largeFrom: 16 }
 /**
@@ -157,6 +159,7 @@ export class ReadOnlyTxns implements TxnReader {
         for (const { pointer } of keys) spend(recordBytesOf(pointer))
         return (await view.records(keys)).map((record) => unlessPurged(view.purges, record))
       },
+      count: ({ range, keysMax }) => view.count(range, revision, () => spend(COUNT_STEP_BYTES), keysMax),
       pause: () => new Promise((resolve) => this.#clock.soon(resolve)),
     }
   }

@@ -1,7 +1,7 @@
 // Feeds a read-only transaction from a pinned state, as the state store feeds apply.
 import type { KeyRange, LeaseId, TxnCommand, TxnOperation } from '../../api/commands.ts'
 import type { Steps } from '../../kv/execution/slices.ts'
-import type { KeyPointer, KeyRecord, KvState, RangeRead, ReadSet, SnapshotKey } from '../../kv/types.ts'
+import type { CountedRange, KeyPointer, KeyRecord, KvState, RangeRead, ReadSet, SnapshotKey } from '../../kv/types.ts'
 import { assert, present } from '../../lib/assert.ts'
 import type { KeyString } from '../../lib/bytes.ts'
 
@@ -9,6 +9,7 @@ import type { KeyString } from '../../lib/bytes.ts'
 export interface KvSnapshot {
   keys(wanted: RangeRead | readonly KeyString[], leaseRanges: readonly KeyRange[]): Promise<readonly SnapshotKey[]>
   records(keys: readonly SnapshotKey[]): Promise<readonly KeyRecord[]>
+  count(counted: CountedRange): Promise<number>
   /** Lets the node do other work. */
   pause(): Promise<void>
 }
@@ -18,6 +19,7 @@ export class SnapshotState implements KvState {
   readonly isFull = false
   readonly #keys = new Map<KeyString, SnapshotKey>()
   readonly #records = new Map<KeyString, KeyRecord>()
+  #count = 0
   readonly #snapshot: KvSnapshot
   readonly #leaseRanges: readonly KeyRange[]
 
@@ -33,7 +35,8 @@ export class SnapshotState implements KvState {
     }
   }
 
-  async #prefetch({ pointers, records, ranges: [range] }: ReadSet): Promise<void> {
+  async #prefetch({ pointers, records, ranges: [range], count }: ReadSet): Promise<void> {
+    if (count !== undefined) this.#count = await this.#snapshot.count(count)
     if (range !== undefined) this.release()
     const wanted = range ?? pointers.filter((key) => !this.#keys.has(key))
     for (const found of await this.#snapshot.keys(wanted, this.#leaseRanges)) this.#keys.set(found.key, found)
@@ -57,6 +60,10 @@ export class SnapshotState implements KvState {
 
   keysOf(): readonly KeyString[] {
     return [...this.#keys.keys()]
+  }
+
+  countOf(): number {
+    return this.#count
   }
 
   release(): void {
