@@ -112,6 +112,14 @@ export class ByteReader {
     return this.#bytes.subarray(at, at + length)
   }
 
+  /** The next `length` bytes, in memory of their own or in Node's pool of small buffers. */
+  copy(length: number): Buffer {
+    const at = this.#take(length)
+    const copy = Buffer.allocUnsafe(length)
+    this.#bytes.copy(copy, 0, at, at + length)
+    return copy
+  }
+
   skip(length: number): void {
     this.#take(length)
   }

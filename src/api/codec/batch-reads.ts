@@ -6,7 +6,6 @@ import type { KeyEntry } from '../command-results.ts'
 import * as e from './primitives.ts'
 import { decodeFlags } from './layout.ts'
 import { READ_NUMBER } from '../operations/types.ts'
-import type { ChangeMetadata } from '../change-metadata.ts'
 
 export interface BatchRead {
   readonly op: 'read'
@@ -85,7 +84,7 @@ export function encodeReadResponse(
   writer.uint8(flags).varint(e.natural(revision, 'a revision'))
   if (stalenessMs !== undefined) writer.varint(e.natural(stalenessMs, 'a staleness'))
   if (entry !== undefined) e.encodeEntryFields(writer, entry)
-  if (origin !== undefined) encodeMetadata(writer, origin)
+  if (origin !== undefined) e.encodeMetadata(writer, origin)
   if (ttlMs !== undefined) writer.varint(e.natural(ttlMs, 'a time to live'))
 }
 
@@ -96,24 +95,10 @@ export function decodeReadResponse(reader: ByteReader): BatchReadResponse {
   const entry = (flags & IS_FOUND) === 0 ? undefined : e.decodeEntryFields(reader)
   if ((flags & HAS_METADATA) !== 0) {
     if (entry === undefined) throw new DecodeError(`change metadata without an entry, before offset ${reader.offset}`)
-    Object.assign(entry, { origin: decodeMetadata(reader) })
+    Object.assign(entry, { origin: e.decodeMetadata(reader) })
   }
   if ((flags & HAS_TTL) === 0) return { kind: 'read', revision, stalenessMs, entry, ttlMs: undefined }
   if (entry === undefined || entry.lease === '')
     throw new DecodeError(`a time to live without a lease, before offset ${reader.offset}`)
   return { kind: 'read', revision, stalenessMs, entry, ttlMs: reader.varint() }
 }
-
-function encodeMetadata(writer: ByteWriter, { atMs, account, client, note }: ChangeMetadata): void {
-  writer.varint(e.natural(atMs, 'a time'))
-  e.encodeText(writer, account === '' ? client : account)
-  e.encodeText(writer, note)
-}
-
-/** The wire format has a single author field, so an account name is also returned as `client`. */
-const decodeMetadata = (reader: ByteReader): ChangeMetadata => ({
-  atMs: reader.varint(),
-  account: '',
-  client: e.decodeText(reader),
-  note: e.decodeText(reader),
-})

@@ -4,6 +4,7 @@ import { assert } from '../../lib/assert.ts'
 import { DecodeError, varintLength, type ByteReader, type ByteWriter, type KeyString } from '../../lib/bytes.ts'
 import { HEX_ID } from '../../lib/identifiers.ts'
 import { NO_CONDITION, type Condition, type Fence, type KeyRange, type LeaseId, type DedupId } from '../commands.ts'
+import type { ChangeMetadata } from '../change-metadata.ts'
 import type { KeyEntry } from '../command-results.ts'
 
 // ---------------------------------------------------------------------------------------------------------- conditions
@@ -129,13 +130,17 @@ export const encodeBytes = (writer: ByteWriter, bytes: Uint8Array): ByteWriter =
 export const decodeBytes = (reader: ByteReader): Buffer => reader.bytes(reader.varint())
 
 export function encodeText(writer: ByteWriter, text: string): void {
-  encodeBytes(writer, Buffer.from(text, 'utf8'))
+  if (text === '') writer.varint(0)
+  else encodeBytes(writer, Buffer.from(text, 'utf8'))
 }
 
 export function decodeText(reader: ByteReader): string {
-  const bytes = decodeBytes(reader)
+  const length = reader.varint()
+  if (length === 0) return ''
+  const bytes = reader.bytes(length)
   const text = bytes.toString('utf8')
-  if (!Buffer.from(text, 'utf8').equals(bytes))
+  // Invalid bytes are decoded as the replacement character.
+  if (text.includes('\uFFFD') && !Buffer.from(text, 'utf8').equals(bytes))
     throw new DecodeError(`a string that is not UTF-8 before offset ${reader.offset}`)
   return text
 }
@@ -187,6 +192,21 @@ export function decodeEntryFields(reader: ByteReader): Omit<KeyEntry, 'key'> {
   const [createRevision, modRevision] = [reader.varint(), reader.varint()]
   return { value, contentType, createRevision, modRevision, version: reader.varint(), lease: decodeMaybeLease(reader) }
 }
+
+/** Change metadata as clients receive it. */
+export function encodeMetadata(writer: ByteWriter, { atMs, account, client, note }: ChangeMetadata): void {
+  writer.varint(natural(atMs, 'a time'))
+  encodeText(writer, account === '' ? client : account)
+  encodeText(writer, note)
+}
+
+/** The wire format has a single author field, so an account name is also returned as `client`. */
+export const decodeMetadata = (reader: ByteReader): ChangeMetadata => ({
+  atMs: reader.varint(),
+  account: '',
+  client: decodeText(reader),
+  note: decodeText(reader),
+})
 
 /** The length of `to` is stored plus one, so that 0 can mean an unbounded range. */
 export function encodeRange(writer: ByteWriter, { from, to }: KeyRange): void {

@@ -1,29 +1,18 @@
 // Range reads: single pages, full listings and counts.
-import { isObject, isCount, withoutUndefined } from '../../lib/objects.ts'
+import { isCount, withoutUndefined } from '../../lib/objects.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
-import { requiredNumber, unexpected, nextCursor, rejectField, successfulJson } from '../connection/responses.ts'
+import { unexpected, successfulJson } from '../connection/responses.ts'
 import { rangeOf } from '../options/commands.ts'
 import { argumentError } from '../errors/client-error.ts'
 import type { ClientCore } from '../core.ts'
 import type { Entry } from '../entries/entry.ts'
-import { entryOfJson, isStringArray, keyOfJson } from '../entries/json.ts'
 import { boundString, isKey, type Key } from '../entries/keys.ts'
 import { freshness, readRequest, type ClientRequest } from '../connection/requests.ts'
 import { ALLOWED, checkOptions } from '../options/option-checks.ts'
 import type { CountOptions, ListOptions, PageOptions, RangeOptions } from '../options/options.ts'
 import { CursorStore } from '../connection/store-tracking.ts'
 import type { TransportResponse } from '../connection/transport.ts'
-
-export interface Page {
-  /** The entries on this page, ordered by key. */
-  readonly entries: readonly Entry[]
-  /** With `separator`, the distinct common prefixes, each up to and including the separator. */
-  readonly prefixes: readonly Key[]
-  /** Store revision of the page. */
-  readonly revision: number
-  /** Pass this to read the next page. Undefined on the last page. */
-  readonly cursor: string | undefined
-}
+import { PAGE_TYPES, parsePage, type Page } from './pages.ts'
 
 /** Validates and merges the two arguments of `list` or `count`. The first is a prefix or an object with options. */
 export function rangeArguments(method: 'list' | 'count', range: Key | ListOptions, others: ListOptions): ListOptions {
@@ -51,7 +40,7 @@ export function pageRequest(options: PageOptions): ClientRequest<Page> {
   query.push(...freshness(options))
   return readRequest('list', '/v1/kv', (response) => parsePage(response, keysOnly === true), {
     query,
-    headers: HEADERS,
+    headers: PAGE_HEADERS,
   })
 }
 
@@ -59,10 +48,11 @@ export function countRequest(options: CountOptions): ClientRequest<number> {
   const query = [...rangeQuery(options), 'countOnly']
   if (options.revision !== undefined) query.push(`revision=${options.revision}`)
   query.push(...freshness(options))
-  return readRequest('count', '/v1/kv', parseCount, { query, headers: HEADERS })
+  return readRequest('count', '/v1/kv', parseCount, { query, headers: COUNT_HEADERS })
 }
 
-const HEADERS = { accept: 'application/json' } as const
+const PAGE_HEADERS = { accept: PAGE_TYPES } as const
+const COUNT_HEADERS = { accept: 'application/json' } as const
 
 function parseCount(response: TransportResponse): number {
   const { count } = successfulJson(response)
@@ -85,25 +75,6 @@ export function keyParameter(name: string, key: Key): string {
   return PLAIN.test(text) ? `${name}=${text}` : `${name}64=${Buffer.from(text, 'latin1').toString('base64url')}`
 }
 const PLAIN = /^[A-Za-z0-9_~./-]+$/
-
-/** Listings can be large, so their entries are read directly instead of being copied by `parseDocument`. */
-function parsePage(response: TransportResponse, keysOnly: boolean): Page {
-  const { revision, entries, prefixes = [], prefixes64 = [], more, cursor } = successfulJson(response)
-  requiredNumber(response, 'quorate-revision')
-  if (!isCount(revision) || !Array.isArray(entries) || typeof more !== 'boolean')
-    throw unexpected(response, 'the body is not a page of a listing')
-  if (!isStringArray(prefixes) || !isStringArray(prefixes64)) rejectField(response, 'prefixes')
-  const options = { keysOnly }
-  return {
-    entries: (entries as readonly unknown[]).map((entry) => {
-      const read = isObject(entry) ? entryOfJson(entry, undefined, options) : undefined
-      return read ?? rejectField(response, 'entries')
-    }),
-    prefixes: [...prefixes, ...prefixes64.map((key64) => keyOfJson({ key64 }) ?? rejectField(response, 'prefixes64'))],
-    revision,
-    cursor: nextCursor(response, { more, cursor }),
-  }
-}
 
 /**
  * Lists a range page by page, at the revision of the first page. Calls `onRevision` with that revision before yielding

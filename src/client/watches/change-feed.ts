@@ -18,7 +18,8 @@ import type { Entry } from '../entries/entry.ts'
 import { entryOfJson, keyOfJson } from '../entries/json.ts'
 import { keyString, keyText, type Key } from '../entries/keys.ts'
 import type { PageOptions, RangeOptions } from '../options/options.ts'
-import { keyParameter, pageRequest, rangeQuery, type Page } from '../keys/listing.ts'
+import { keyParameter, pageRequest, rangeQuery } from '../keys/listing.ts'
+import type { Page } from '../keys/pages.ts'
 import { HeadTracker } from './head-tracker.ts'
 
 export type WatchEvent =

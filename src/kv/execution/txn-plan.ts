@@ -106,7 +106,7 @@ export class TxnPlan {
     for (const scan of scans) {
       const { reader, keys, gone } = scan
       const keysMax = Math.min(keys + padding(reader.range, gone), this.#keysLeft + 1)
-      const count = yield* (isCount(reader) ? this.#count(reader, keysMax) : this.#scan(scan, keysMax))
+      const count = yield* isCount(reader) ? this.#count(reader, keysMax) : this.#scan(scan, keysMax)
       this.#keysLeft -= count
       if (this.#keysLeft < 0 || ('target' in reader && count > KV_LIMITS.commandKeysMax)) return 'range-too-large'
     }

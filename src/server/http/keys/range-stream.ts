@@ -2,13 +2,15 @@
 // does not depend on the size of the range. A failed listing stops in the middle of a line and aborts the connection.
 // Otherwise it would look complete over HTTP/1.0, which nginx may use upstream and in which closing the connection
 // marks the end of the response.
+import { isAscii } from 'node:buffer'
 import { writePieces } from '../../budget/output.ts'
 import type { ReservedStream } from '../../budget/values.ts'
 import type { ListedItem, ListRequest, NodeReadOptions } from '../../../node/facade.ts'
 import { NDJSON } from '../parsing/accept.ts'
 import type { HttpContext } from '../context.ts'
 import { isQuorateError, type Responder } from '../responses/responder.ts'
-import { listedLine, type EntryShape } from '../responses/entry-json.ts'
+import { listedTtlMs, prefixText, type EntryShape } from '../responses/entry-json.ts'
+import { ListingJson } from '../responses/listing-json.ts'
 import { escapeLineBreaks, streamTypeOf } from '../responses/line-streams.ts'
 import { stalenessHeaders } from '../parsing/read-options.ts'
 import type { StreamRegistration } from '../connections/streams.ts'
@@ -39,13 +41,25 @@ export function streamRange(
       return
     }
     const isNow = listing.revision === undefined
-    const encode: Encode = (items) =>
-      Buffer.from(escapeLineBreaks(items.map((item) => listedLine(responder.node, item, shape, isNow)).join('')))
+    const encode: Encode = (items) => encodeLines(responder, items, shape, isNow)
     void send(responder, reply, outcome, { encode, timeoutMs }, registration)
   })
 }
 
 type Encode = (items: readonly ListedItem[]) => Buffer
+
+function encodeLines({ node }: Responder, items: readonly ListedItem[], shape: EntryShape, isNow: boolean): Buffer {
+  const entries = items.filter((item) => item.kind === 'entry').map(({ entry }) => entry)
+  const json = new ListingJson(shape, entries)
+  for (const item of items) {
+    if (item.kind === 'prefix') json.text(prefixText(item.prefix))
+    else json.entry(item.entry, listedTtlMs(node, item.entry, isNow))
+    json.text('\n')
+  }
+  const lines = json.finish()
+  // The encoder's buffer has spare room, which the reservation of a slow reader would not cover, so the lines are copied.
+  return isAscii(lines) ? Buffer.from(lines) : Buffer.from(escapeLineBreaks(lines.toString()))
+}
 
 /**
  * Sends the listing. It never rejects, because an error ends the response instead. `timeoutMs` limits the wait for

@@ -4,7 +4,6 @@ import type { KeyEntry } from '../../../api/command-results.ts'
 import type { ChangeMetadata } from '../../../api/change-metadata.ts'
 import { asBuffer, keyToBytes, type KeyString } from '../../../lib/bytes.ts'
 import { isoTime } from '../../../lib/iso-time.ts'
-import type { ListedItem } from '../../../node/facade.ts'
 import type { UnauthenticatedNode } from './responder.ts'
 
 /** Decodes UTF-8, or returns undefined if it is invalid. A byte-order mark is kept, because it is part of the value. */
@@ -85,11 +84,8 @@ export const entryOrNull = (entry: KeyEntry | undefined, shape?: EntryShape): ob
 export const listedTtlMs = (node: UnauthenticatedNode, { lease }: KeyEntry, isNow: boolean): number | undefined =>
   isNow && lease !== '' ? node.leaseTtlMs(lease) : undefined
 
-/** Encodes a listed item as one line of JSON. */
-export function listedLine(node: UnauthenticatedNode, item: ListedItem, shape: EntryShape, isNow: boolean): string {
-  if (item.kind === 'prefix') return `{${keyMember('prefix', item.prefix)}}\n`
-  return `${entryText(item.entry, shape, listedTtlMs(node, item.entry, isNow))}\n`
-}
+/** Encodes a common prefix as a JSON object. */
+export const prefixText = (prefix: KeyString): string => `{${keyMember('prefix', prefix)}}`
 
 // ------------------------------------------------------------------------------------------------------- fast encoding
 

@@ -58,7 +58,6 @@ const NOTE = constantOf(',"note":"')
 
 export class ListingJson {
   readonly #shape: EntryShape
-  readonly #isWhole: boolean
   #bytes: Buffer
   #view: DataView
   #length = 0
@@ -67,7 +66,6 @@ export class ListingJson {
   constructor(shape: EntryShape, entries: readonly KeyEntry[]) {
     const { keysOnly = false, valueBytes } = shape
     this.#shape = shape
-    this.#isWhole = !keysOnly && valueBytes === undefined
     const shownMax = keysOnly ? 0 : (valueBytes ?? Infinity)
     let size = 4 * FIXED_BYTES_MAX
     for (const { key, value } of entries)
@@ -88,9 +86,10 @@ export class ListingJson {
   }
 
   entry(entry: KeyEntry, ttlMs: number | undefined): void {
-    if (this.#isWhole && entry.value.length <= LOOPED_BYTES_MAX) {
+    const { keysOnly = false, valueBytes } = this.#shape
+    if (valueBytes === undefined && entry.value.length <= LOOPED_BYTES_MAX) {
       this.#reserve(sizeMaxOf(entry))
-      const end = putEntry(this.#bytes, this.#view, this.#length, entry, ttlMs)
+      const end = putEntry(this.#bytes, this.#view, this.#length, entry, keysOnly, ttlMs)
       if (end !== NOT_PRINTABLE) return void (this.#length = end)
     }
     this.text(entryText(entry, this.#shape, ttlMs))
@@ -121,11 +120,18 @@ function sizeMaxOf({ key, value, contentType, lease, origin }: KeyEntry): number
 // These functions write at an offset, and return the offset of the end.
 
 /** Returns NOT_PRINTABLE if the entry has such text. */
-function putEntry(bytes: Buffer, view: DataView, start: number, entry: KeyEntry, ttlMs: number | undefined): number {
+function putEntry(
+  bytes: Buffer,
+  view: DataView,
+  start: number,
+  entry: KeyEntry,
+  keysOnly: boolean,
+  ttlMs: number | undefined,
+): number {
   const { contentType, lease, origin } = entry
   let at = putText(bytes, put(view, start, KEY), entry.key)
   if (at === NOT_PRINTABLE) return at
-  at = putValue(bytes, view, at, entry.value)
+  if (!keysOnly) at = putValue(bytes, view, at, entry.value)
   if (at === NOT_PRINTABLE) return at
   bytes[at++] = QUOTE
   at = putMember(bytes, view, at, CONTENT_TYPE, contentType)
@@ -136,7 +142,7 @@ function putEntry(bytes: Buffer, view: DataView, start: number, entry: KeyEntry,
   at = putMember(bytes, view, at, LEASE, lease)
   if (at === NOT_PRINTABLE) return at
   if (ttlMs !== undefined) at = putLatin1(bytes, put(view, at, TTL), String(ttlMs))
-  if (origin !== undefined) {
+  if (origin !== undefined && !keysOnly) {
     at = putIsoTime(bytes, put(view, at, MODIFIED_AT), origin.atMs)
     bytes[at++] = QUOTE
     at = putMember(bytes, view, at, ACCOUNT, origin.account)

@@ -30,7 +30,8 @@ export async function cachedCount(
   }
   try {
     let count = known
-    for (const gap of gaps) count += await scannedCount({ range: gap, keysMax: keysMax - count }, checkedStep, countScan)
+    for (const gap of gaps)
+      count += await scannedCount({ range: gap, keysMax: keysMax - count }, checkedStep, countScan)
     return count
   } finally {
     countScan.end()

@@ -1,0 +1,112 @@
+// Encodes a page of a listing in binary (../FORMAT.md), which is cheaper to write and to parse than JSON.
+import { ByteReader, ByteWriter, DecodeError, type KeyString } from '../../lib/bytes.ts'
+import type { ChangeMetadata } from '../change-metadata.ts'
+import type { KeyEntry } from '../command-results.ts'
+import { decodeFlags } from './layout.ts'
+import * as e from './primitives.ts'
+
+export const BINARY_PAGE = 'application/vnd.quorate.page'
+
+export interface BinaryPage<Entry> {
+  /** The revision of the listing. */
+  readonly revision: number
+  /** Undefined on the last page. */
+  readonly cursor: string | undefined
+  readonly entries: readonly Entry[]
+  readonly prefixes: readonly KeyString[]
+}
+
+export interface PageEntry extends Omit<KeyEntry, 'value'> {
+  /** Undefined if only the keys were listed. */
+  readonly value: Buffer | undefined
+  /** Remaining TTL of the entry's lease in milliseconds, if known. */
+  readonly ttlMs: number | undefined
+}
+
+export interface PageContent {
+  /** Omits the values and the change metadata. */
+  readonly keysOnly: boolean
+  readonly ttlMsOf: (entry: KeyEntry) => number | undefined
+}
+
+const VERSION = 1
+
+const HAS_VALUE = 1
+const HAS_CONTENT_TYPE = 1 << 1
+const HAS_LEASE = 1 << 2
+const HAS_TTL = 1 << 3
+const HAS_METADATA = 1 << 4
+const ALL_FLAGS = HAS_VALUE | HAS_CONTENT_TYPE | HAS_LEASE | HAS_TTL | HAS_METADATA
+
+/** The size of a typical entry, without its key and value. */
+const ENTRY_BYTES = 48
+/** The latest time that a `Date` can represent. */
+const TIME_MS_MAX = 8.64e15
+
+export function encodePage(page: BinaryPage<KeyEntry>, { keysOnly, ttlMsOf }: PageContent): Buffer {
+  const { revision, cursor = '', entries, prefixes } = page
+  let size = ENTRY_BYTES + cursor.length
+  for (const { key, value } of entries) size += ENTRY_BYTES + key.length + (keysOnly ? 0 : value.length)
+  const writer = new ByteWriter(size).uint8(VERSION).varint(e.natural(revision, 'a revision'))
+  e.encodeText(writer, cursor)
+  e.encodeList(writer, entries, (_, entry) => encodePageEntry(writer, entry, keysOnly, ttlMsOf(entry)))
+  e.encodeList(writer, prefixes, e.encodeKey)
+  return writer.finish()
+}
+
+function encodePageEntry(writer: ByteWriter, entry: KeyEntry, keysOnly: boolean, ttlMs: number | undefined): void {
+  const { contentType, lease } = entry
+  const origin = keysOnly ? undefined : entry.origin
+  writer.uint8(
+    (keysOnly ? 0 : HAS_VALUE) |
+      (contentType === '' ? 0 : HAS_CONTENT_TYPE) |
+      (lease === '' ? 0 : HAS_LEASE) |
+      (ttlMs === undefined ? 0 : HAS_TTL) |
+      (origin === undefined ? 0 : HAS_METADATA),
+  )
+  e.encodeKey(writer, entry.key)
+  writer.varint(entry.createRevision).varint(entry.modRevision).varint(entry.version)
+  if (!keysOnly) e.encodeBytes(writer, entry.value)
+  e.encodeContentType(writer, contentType)
+  if (lease !== '') e.encodeId(writer, lease)
+  if (ttlMs !== undefined) writer.varint(e.natural(ttlMs, 'a time to live'))
+  if (origin !== undefined) e.encodeMetadata(writer, origin)
+}
+
+/** The result shares no memory with `bytes`, so a value that is kept does not keep the page alive. */
+export function decodePage(bytes: Uint8Array): BinaryPage<PageEntry> {
+  const reader = new ByteReader(bytes)
+  const version = reader.uint8()
+  if (version !== VERSION) throw new DecodeError(`unknown page version ${version}`)
+  const revision = reader.varint()
+  const cursor = e.decodeText(reader)
+  const entries = e.decodeList(reader, decodePageEntry)
+  const prefixes = e.decodeList(reader, e.decodeKey)
+  reader.end()
+  return { revision, cursor: cursor === '' ? undefined : cursor, entries, prefixes }
+}
+
+function decodePageEntry(reader: ByteReader): PageEntry {
+  const flags = decodeFlags(reader, ALL_FLAGS)
+  if ((flags & (HAS_TTL | HAS_LEASE)) === HAS_TTL)
+    throw new DecodeError(`a time to live without a lease, at offset ${reader.offset - 1}`)
+  if ((flags & (HAS_METADATA | HAS_VALUE)) === HAS_METADATA)
+    throw new DecodeError(`change metadata without a value, at offset ${reader.offset - 1}`)
+  return {
+    key: e.decodeKey(reader),
+    createRevision: reader.varint(),
+    modRevision: reader.varint(),
+    version: reader.varint(),
+    value: (flags & HAS_VALUE) === 0 ? undefined : reader.copy(reader.varint()),
+    contentType: (flags & HAS_CONTENT_TYPE) === 0 ? '' : e.decodeContentType(reader),
+    lease: (flags & HAS_LEASE) === 0 ? '' : e.decodeLease(reader),
+    ttlMs: (flags & HAS_TTL) === 0 ? undefined : reader.varint(),
+    origin: (flags & HAS_METADATA) === 0 ? undefined : decodeOrigin(reader),
+  }
+}
+
+function decodeOrigin(reader: ByteReader): ChangeMetadata {
+  const origin = e.decodeMetadata(reader)
+  if (origin.atMs > TIME_MS_MAX) throw new DecodeError(`a time that is out of range, before offset ${reader.offset}`)
+  return origin
+}
