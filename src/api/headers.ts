@@ -23,3 +23,9 @@ export const RECONNECT_SPREAD_HEADER = 'Quorate-Reconnect-Spread'
  * tell how old the events are that it reads.
  */
 export const HEARTBEAT_HEADER = 'Quorate-Heartbeat'
+
+/**
+ * With the value `true`, a node that is slow to read a page of a listing returns the part that it has, with a cursor.
+ * Otherwise the request may time out although the node makes progress.
+ */
+export const PARTIAL_PAGE_HEADER = 'Quorate-Partial-Page'

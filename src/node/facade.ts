@@ -112,6 +112,8 @@ export interface ListRequest {
   readonly separator: { readonly text: KeyString; readonly offset: number } | undefined
   /** Return only matching keys. A page may then have fewer than `limit` items. Cannot be combined with `separator`. */
   readonly matches?: ((key: KeyString) => boolean) | undefined
+  /** A page that is slow to read may end early, with fewer than `limit` items or none. Streams ignore this. */
+  readonly allowsPartialPage?: boolean | undefined
   /**
    * A past revision to read at. Fails with COMPACTED if it is compacted, and with BAD_PARAMETER if it is in the future.
    */

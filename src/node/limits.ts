@@ -40,6 +40,12 @@ export const LIMITS = {
   /** Size of the keys and values in one page of a listing. A page always has at least one entry, however large. */
   pageBytesMax: 4 * MiB,
   /**
+   * A page that may be partial ends after this time, or after this share of its request's remaining time. The step in
+   * progress must still complete, and the client sends a second request after a third of its timeout.
+   */
+  partialPageMsMax: 500,
+  partialPageTimeShare: 1 / 8,
+  /**
    * Size of one page of a stream. Pages are small, because encoding and sending one blocks the event loop. The state
    * store reads 128 keys per turn, and the item limit leaves a margin below that.
    */

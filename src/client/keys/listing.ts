@@ -1,5 +1,6 @@
 // Range reads: single pages, full listings and counts.
 import { isCount, withoutUndefined } from '../../lib/objects.ts'
+import { PARTIAL_PAGE_HEADER } from '../../api/headers.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { unexpected, successfulJson } from '../connection/responses.ts'
 import { rangeOf } from '../options/commands.ts'
@@ -23,7 +24,8 @@ export function rangeArguments(method: 'list' | 'count', range: Key | ListOption
   return Object.keys(overrides).length === 0 ? options : { ...options, ...overrides }
 }
 
-export function pageRequest(options: PageOptions): ClientRequest<Page> {
+/** Only a caller that follows the cursor may allow a partial page, because such a page can be empty. */
+export function pageRequest(options: PageOptions, { allowsPartial = false } = {}): ClientRequest<Page> {
   const { limit, cursor, reverse, keysOnly, separator, revision } = options
   if (limit !== undefined && limit > WIRE_LIMITS.pageEntriesMax)
     throw argumentError(
@@ -40,7 +42,7 @@ export function pageRequest(options: PageOptions): ClientRequest<Page> {
   query.push(...freshness(options))
   return readRequest('list', '/v1/kv', (response) => parsePage(response, keysOnly === true), {
     query,
-    headers: PAGE_HEADERS,
+    headers: allowsPartial ? PARTIAL_PAGE_HEADERS : PAGE_HEADERS,
   })
 }
 
@@ -52,6 +54,7 @@ export function countRequest(options: CountOptions): ClientRequest<number> {
 }
 
 const PAGE_HEADERS = { accept: PAGE_TYPES } as const
+const PARTIAL_PAGE_HEADERS = { ...PAGE_HEADERS, [PARTIAL_PAGE_HEADER.toLowerCase()]: 'true' } as const
 const COUNT_HEADERS = { accept: 'application/json' } as const
 
 function parseCount(response: TransportResponse): number {
@@ -91,7 +94,8 @@ export async function* listEntries(
   let cursor: string | undefined
   do {
     const size = Math.min(left, pageSize ?? WIRE_LIMITS.pageEntriesMax)
-    const page: Page = await store.read(core, pageRequest({ ...rest, cursor, limit: size }), options)
+    const request = pageRequest({ ...rest, cursor, limit: size }, { allowsPartial: true })
+    const page: Page = await store.read(core, request, options)
     if (cursor === undefined) onRevision(page.revision)
     // `yield*` would create several promises for each entry.
     for (const entry of page.entries) yield entry

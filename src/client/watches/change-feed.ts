@@ -205,7 +205,8 @@ export class ChangeFeed {
   /** Reads linearizably. `storeAt` is the store's revision at that time, even for a later page of a listing. */
   async #readPage(options: PageOptions): Promise<{ page: Page; storeAt: number }> {
     const { key, prefix, from, to } = this.#options
-    const request = pageRequest({ ...(key === undefined ? { prefix, from, to } : boundsOfKey(key)), ...options })
+    const range = key === undefined ? { prefix, from, to } : boundsOfKey(key)
+    const request = pageRequest({ ...range, ...options }, { allowsPartial: true })
     const parse: ClientRequest<{ page: Page; storeAt: number }>['parse'] = (response, attempt) => ({
       page: request.parse(response, attempt),
       storeAt: storeRevision(response) ?? 0,

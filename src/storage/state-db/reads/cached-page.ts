@@ -33,7 +33,7 @@ export async function cachedPage(ranges: RangeCache, reader: PageReader, query: 
   }
 }
 
-/** Returns the page's items in order, plus at least the first item of the next page, if any. */
+/** Returns the page's items in order, plus at least the first item of the next page or an `end`, if any. */
 async function readParts(
   ranges: RangeCache,
   reader: PageReader,
@@ -54,6 +54,7 @@ async function readParts(
       slots = slots.concat(await reader.slots({ ...query, itemsMax: itemsLeft }, scan, onFound))
     } else slots = slots.concat(merged(records, await lookUp(reader, loose, query, onFound)))
     parts.push(part)
+    if (slots.at(-1)?.kind === 'end') break
     rest = { from: span.to, to: rest.to }
   }
   return { slots, parts }
