@@ -1,5 +1,5 @@
 // Encodes a page of a listing in binary (../FORMAT.md), which is cheaper to write and to parse than JSON.
-import { ByteReader, ByteWriter, DecodeError, type KeyString } from '../../lib/bytes.ts'
+import { ByteReader, ByteWriter, DecodeError, EMPTY_BYTES, type KeyString } from '../../lib/bytes.ts'
 import type { ChangeMetadata } from '../change-metadata.ts'
 import type { KeyEntry } from '../command-results.ts'
 import { decodeFlags } from './layout.ts'
@@ -10,44 +10,41 @@ export const BINARY_PAGE = 'application/vnd.quorate.page'
 export interface BinaryPage<Entry> {
   /** The revision of the listing. */
   readonly revision: number
+  /** The entries are encoded without values and change metadata. */
+  readonly keysOnly: boolean
   /** Undefined on the last page. */
   readonly cursor: string | undefined
   readonly entries: readonly Entry[]
   readonly prefixes: readonly KeyString[]
 }
 
-export interface PageEntry extends Omit<KeyEntry, 'value'> {
-  /** Undefined if only the keys were listed. */
-  readonly value: Buffer | undefined
+export interface PageEntry extends KeyEntry {
   /** Remaining TTL of the entry's lease in milliseconds, if known. */
   readonly ttlMs: number | undefined
 }
 
-export interface PageContent {
-  /** Omits the values and the change metadata. */
-  readonly keysOnly: boolean
-  readonly ttlMsOf: (entry: KeyEntry) => number | undefined
-}
+export type TtlLookup = (entry: KeyEntry) => number | undefined
 
 const VERSION = 1
 
-const HAS_VALUE = 1
-const HAS_CONTENT_TYPE = 1 << 1
-const HAS_LEASE = 1 << 2
-const HAS_TTL = 1 << 3
-const HAS_METADATA = 1 << 4
-const ALL_FLAGS = HAS_VALUE | HAS_CONTENT_TYPE | HAS_LEASE | HAS_TTL | HAS_METADATA
+const IS_KEYS_ONLY = 1
+
+const HAS_CONTENT_TYPE = 1
+const HAS_LEASE = 1 << 1
+const HAS_TTL = 1 << 2
+const HAS_METADATA = 1 << 3
 
 /** The size of a typical entry, without its key and value. */
 const ENTRY_BYTES = 48
 /** The latest time that a `Date` can represent. */
 const TIME_MS_MAX = 8.64e15
 
-export function encodePage(page: BinaryPage<KeyEntry>, { keysOnly, ttlMsOf }: PageContent): Buffer {
-  const { revision, cursor = '', entries, prefixes } = page
+export function encodePage(page: BinaryPage<KeyEntry>, ttlMsOf: TtlLookup): Buffer {
+  const { revision, keysOnly, cursor = '', entries, prefixes } = page
   let size = ENTRY_BYTES + cursor.length
   for (const { key, value } of entries) size += ENTRY_BYTES + key.length + (keysOnly ? 0 : value.length)
-  const writer = new ByteWriter(size).uint8(VERSION).varint(e.natural(revision, 'a revision'))
+  const writer = new ByteWriter(size).uint8(VERSION)
+  writer.uint8(keysOnly ? IS_KEYS_ONLY : 0).varint(e.natural(revision, 'a revision'))
   e.encodeText(writer, cursor)
   e.encodeList(writer, entries, (_, entry) => encodePageEntry(writer, entry, keysOnly, ttlMsOf(entry)))
   e.encodeList(writer, prefixes, e.encodeKey)
@@ -58,8 +55,7 @@ function encodePageEntry(writer: ByteWriter, entry: KeyEntry, keysOnly: boolean,
   const { contentType, lease } = entry
   const origin = keysOnly ? undefined : entry.origin
   writer.uint8(
-    (keysOnly ? 0 : HAS_VALUE) |
-      (contentType === '' ? 0 : HAS_CONTENT_TYPE) |
+    (contentType === '' ? 0 : HAS_CONTENT_TYPE) |
       (lease === '' ? 0 : HAS_LEASE) |
       (ttlMs === undefined ? 0 : HAS_TTL) |
       (origin === undefined ? 0 : HAS_METADATA),
@@ -78,26 +74,25 @@ export function decodePage(bytes: Uint8Array): BinaryPage<PageEntry> {
   const reader = new ByteReader(bytes)
   const version = reader.uint8()
   if (version !== VERSION) throw new DecodeError(`unknown page version ${version}`)
+  const keysOnly = decodeFlags(reader, IS_KEYS_ONLY) !== 0
   const revision = reader.varint()
   const cursor = e.decodeText(reader)
-  const entries = e.decodeList(reader, decodePageEntry)
+  const entries = e.decodeList(reader, () => decodePageEntry(reader, keysOnly))
   const prefixes = e.decodeList(reader, e.decodeKey)
   reader.end()
-  return { revision, cursor: cursor === '' ? undefined : cursor, entries, prefixes }
+  return { revision, keysOnly, cursor: cursor === '' ? undefined : cursor, entries, prefixes }
 }
 
-function decodePageEntry(reader: ByteReader): PageEntry {
-  const flags = decodeFlags(reader, ALL_FLAGS)
+function decodePageEntry(reader: ByteReader, keysOnly: boolean): PageEntry {
+  const flags = decodeFlags(reader, HAS_CONTENT_TYPE | HAS_LEASE | HAS_TTL | (keysOnly ? 0 : HAS_METADATA))
   if ((flags & (HAS_TTL | HAS_LEASE)) === HAS_TTL)
     throw new DecodeError(`a time to live without a lease, at offset ${reader.offset - 1}`)
-  if ((flags & (HAS_METADATA | HAS_VALUE)) === HAS_METADATA)
-    throw new DecodeError(`change metadata without a value, at offset ${reader.offset - 1}`)
   return {
     key: e.decodeKey(reader),
     createRevision: reader.varint(),
     modRevision: reader.varint(),
     version: reader.varint(),
-    value: (flags & HAS_VALUE) === 0 ? undefined : reader.copy(reader.varint()),
+    value: keysOnly ? EMPTY_BYTES : reader.copy(reader.varint()),
     contentType: (flags & HAS_CONTENT_TYPE) === 0 ? '' : e.decodeContentType(reader),
     lease: (flags & HAS_LEASE) === 0 ? '' : e.decodeLease(reader),
     ttlMs: (flags & HAS_TTL) === 0 ? undefined : reader.varint(),

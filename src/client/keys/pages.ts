@@ -1,6 +1,6 @@
 // Parses a page of a listing. The client asks for the binary format, and nodes that do not know it respond with JSON.
 import { BINARY_PAGE, decodePage, type BinaryPage, type PageEntry } from '../../api/codec/page-codec.ts'
-import { DecodeError, EMPTY_BYTES } from '../../lib/bytes.ts'
+import { DecodeError } from '../../lib/bytes.ts'
 import { isCount, isObject } from '../../lib/objects.ts'
 import {
   expectStatus,
@@ -39,9 +39,9 @@ export function parsePage(response: TransportResponse, keysOnly: boolean): Page 
 
 function parseBinaryPage(response: TransportResponse, keysOnly: boolean): Page {
   expectStatus(response, 200)
-  const { revision, cursor, entries, prefixes } = decoded(response)
-  if (!keysOnly && entries.some(({ value }) => value === undefined))
-    throw unexpected(response, 'an entry of the page has no value')
+  const page = decoded(response)
+  if (page.keysOnly && !keysOnly) throw unexpected(response, 'the page has no values')
+  const { revision, cursor, entries, prefixes } = page
   const keys = prefixes.map(keyOfString)
   return {
     entries: entries.map(entryOfPage),
@@ -65,7 +65,7 @@ function entryOfPage(entry: PageEntry): Entry {
   const { origin } = entry
   return new Entry({
     key: keyOfString(entry.key),
-    value: entry.value ?? EMPTY_BYTES,
+    value: entry.value,
     contentType: entry.contentType || OCTET_STREAM,
     revision: entry.modRevision,
     createRevision: entry.createRevision,

@@ -1,5 +1,6 @@
 // Ranges over HTTP: consistent pagination, streaming with backpressure, and atomic deletion.
 import { describe, expect, it } from 'vitest'
+import { BINARY_PAGE } from '../../../src/api/codec/page-codec.ts'
 import { LIMITS } from '../../../src/node/limits.ts'
 import { put } from '../../kv/replica.ts'
 import { curl, hasCurl } from '../../support/curl.ts'
@@ -61,6 +62,21 @@ describe('a listing', () => {
         { key: 'a/2', value: 'of a/2', createRevision: 4, modRevision: 4, version: 1, modifiedAt: MODIFIED_AT },
       ],
     })
+  })
+
+  it.each([
+    ['', '*/*', 'application/json'],
+    ['', `application/json, ${BINARY_PAGE}`, 'application/json'],
+    ['', `${BINARY_PAGE};q=0.5, */*`, 'application/json'],
+    ['', `${BINARY_PAGE}, application/json;q=0.5`, BINARY_PAGE],
+    ['?keysOnly&separator=/', BINARY_PAGE, BINARY_PAGE],
+    ['?countOnly', BINARY_PAGE, 'application/json'],
+    ['?valueBytes=1', BINARY_PAGE, 'application/json'],
+  ])('with the query "%s" and Accept: %s has the type %s', async (query, accept, type) => {
+    const fixture = await openApp()
+    await fill(fixture, 'a/1', 'b')
+    const { statusCode, headers } = await fixture.app.server.inject({ url: `/v1/kv${query}`, headers: { accept } })
+    expect([statusCode, headers['content-type'], headers['quorate-revision']]).toEqual([200, type, '3'])
   })
 
   it('accepts a prefix or from and to, as text or base64url, and defaults to all keys', async () => {

@@ -1,0 +1,131 @@
+// Tests how the client asks for pages. Binary pages give the same results as the JSON pages of older nodes.
+import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { BINARY_PAGE, encodePage } from '../../src/api/codec/page-codec.ts'
+import { Client } from '../../src/client/index.ts'
+import { UndiciTransport } from '../../src/client/connection/undici-transport.ts'
+import { parsePage } from '../../src/client/keys/pages.ts'
+import { Prng } from '../../src/lib/prng.ts'
+import { casesOf, SEED } from '../support/seed.ts'
+import { ModelCluster } from './model-cluster.ts'
+
+const TIMEOUT_MS = 60_000
+
+let cluster: ModelCluster
+beforeEach(async () => {
+  cluster = await ModelCluster.start()
+})
+afterEach(() => cluster[Symbol.asyncDispose]())
+
+/** A client whose requests for pages pass through `exchange`. */
+function clientWith(exchange): Client {
+  const real = new UndiciTransport()
+  const send = (request) => real.send(request)
+  const transport = {
+    send: (request) => (request.path.startsWith('/v1/kv?') ? exchange(request, send) : send(request)),
+    stream: (request) => real.stream(request),
+    close: () => real.close(),
+  }
+  return new Client({ endpoints: cluster.endpoints, followAdvertised: false, timeoutMs: TIMEOUT_MS }, { transport })
+}
+
+async function collect(listing) {
+  const entries = []
+  for await (const entry of listing) entries.push(entry)
+  return entries
+}
+
+describe('a binary page', () => {
+  test(`gives the same result as a JSON page (SEED=${SEED})`, async () => {
+    const prng = new Prng(casesOf('binary pages'))
+    const parts = ['a', 'b', '/', '"', '\0', '\xff', '\xc3\xa4', '\xef\xbb\xbf', '\xef\xbf\xbd', '\xe2\x80\xa8']
+    const bytes = (length) => Buffer.from(Array.from({ length }, () => prng.pick(parts)).join(''), 'latin1')
+    await using anonymous = cluster.client()
+    await using named = cluster.client({ name: 'ädä\ufffd' }, { seed: 'another session' })
+    for (let nth = 0; nth < 80; nth++) {
+      await prng.pick([anonymous, named]).put(bytes(prng.between(1, 4)), bytes(prng.pick([0, 1, 5, 3_000])), {
+        contentType: prng.pick([undefined, 'text/plain; charset="utf-8"']),
+        ttlMs: prng.pick([undefined, 3_600_000]),
+        note: prng.pick([undefined, 'why €']),
+      })
+    }
+    cluster.node.leaseTtlMs = () => 1_234
+    const types = new Set()
+    const recording = (headers) => async (request, send) => {
+      const response = await send({ ...request, headers: { ...request.headers, ...headers } })
+      types.add(response.headers['content-type'])
+      return response
+    }
+    await using binary = clientWith(recording({}))
+    await using json = clientWith(recording({ accept: 'application/json' }))
+    for (let round = 0; round < 24; round++) {
+      const options = {
+        limit: prng.pick([7, 1_000]),
+        reverse: prng.chance(1, 2),
+        keysOnly: prng.chance(1, 3),
+        ...prng.pick([{}, { separator: '/' }, { revision: 40 }, { prefix: 'none' }]),
+      }
+      let cursor
+      do {
+        const page = await binary.page({ ...options, cursor })
+        expect(page).toStrictEqual(await json.page({ ...options, cursor }))
+        cursor = page.cursor
+      } while (cursor !== undefined)
+    }
+    expect([...types]).toEqual([BINARY_PAGE, 'application/json'])
+  })
+
+  test('has values that are Buffers, and that do not keep the page in memory', async () => {
+    let body
+    await using client = clientWith(async (request, send) => {
+      const response = await send(request)
+      body = response.body
+      return response
+    })
+    const sizes = [1, 100, 5_000, 200_000]
+    for (const size of sizes) await client.put(`k${size}`, Buffer.alloc(size, 1))
+    const { entries } = await client.page()
+    body.fill(0)
+    expect(entries).toHaveLength(sizes.length)
+    for (const { value } of entries) {
+      expect(Buffer.isBuffer(value) && value.every((byte) => byte === 1)).toBe(true)
+      expect(value.buffer.byteLength).toBeLessThanOrEqual(Math.max(value.length, Buffer.poolSize))
+    }
+  })
+
+  test('that is corrupt, or lacks the values, counts as a response that is not from a node', () => {
+    const page = { revision: 1, keysOnly: true, cursor: undefined, entries: [], prefixes: [] }
+    const body = encodePage(page, () => undefined)
+    const response = { status: 200, headers: { 'content-type': BINARY_PAGE, 'quorate-revision': '1' }, body }
+    const failure = expect.objectContaining({ failure: expect.objectContaining({ code: 'UNEXPECTED_ANSWER' }) })
+    expect(parsePage(response, true)).toMatchObject({ revision: 1, entries: [] })
+    expect(() => parsePage(response, false)).toThrow(failure)
+    expect(() => parsePage({ ...response, body: body.subarray(0, -1) }, true)).toThrow(failure)
+    expect(() => parsePage({ ...response, status: 502 }, true)).toThrow(failure)
+  })
+})
+
+describe('partial pages', () => {
+  test('are allowed by list and by mirrors, which continue after empty ones, but not by page', async () => {
+    await using client = cluster.client({ timeoutMs: TIMEOUT_MS })
+    const keys = ['p/1', 'p/2', 'p/3']
+    for (const key of keys) await client.put(key, 'v')
+    const list = cluster.node.list.bind(cluster.node)
+    let partialPages = 0
+    // Every other page is empty, and the others have one entry.
+    cluster.node.list = (request, options, done) => {
+      if (request.allowsPartialPage !== true) return list(request, options, done)
+      const isEmpty = partialPages++ % 2 === 0
+      list({ ...request, limit: 1 }, options, (page) =>
+        done(isEmpty ? { ...page, items: [], rest: request.range } : page),
+      )
+    }
+    expect((await client.page({ prefix: 'p/' })).entries).toHaveLength(3)
+    expect(partialPages).toBe(0)
+    expect((await collect(client.list('p/'))).map(({ key }) => key)).toEqual(keys)
+    expect(partialPages).toBeGreaterThanOrEqual(6)
+    await using mirror = client.mirror('p/')
+    await mirror.ready
+    expect(keys.map((key) => mirror.get(key)?.text())).toEqual(['v', 'v', 'v'])
+    expect(partialPages).toBeGreaterThanOrEqual(12)
+  })
+})
