@@ -217,8 +217,8 @@ export interface KvState {
    */
   keysOf(read: RangeRead): readonly KeyString[]
   /**
-   * The number of keys that existed when `counted` was prefetched, or its `keysMax` if that is lower. Throws unless this
-   * exact object is the latest count that was prefetched.
+   * The number of keys that existed when `counted` was prefetched, or its `keysMax` if that is lower. Throws unless
+   * this exact object is the latest count that was prefetched.
    */
   countOf(counted: CountedRange): number
   /** The row as it was before this entry. Undefined unless the latest prefetch of rows included it. */

@@ -65,6 +65,16 @@ describe('a command on many keys', () => {
     expect(replica.do(txn([compare, { ...compare, operator: '!=' }]))).toMatchObject({ succeeded: false })
   })
 
+  test('that counts a range reads none of its keys, and one that deletes it reads each once', () => {
+    const replica = filled()
+    const count = { op: 'get', range: everything, limit: 0, reverse: false, keysOnly: false, countOnly: true } as const
+    const rangesRead = (): number => replica.reads.flatMap(({ ranges }) => ranges).length
+    const counted = replica.do({ op: 'txn', compares: [], success: [put('new', ''), count], failure: [] })
+    expect([counted, rangesRead()]).toMatchObject([{ results: [{}, { count: KEYS + 1 }] }, 0])
+    const deleted = replica.do({ op: 'delete-range', range: everything })
+    expect([deleted, rangesRead()]).toMatchObject([{ count: KEYS + 1 }, Math.ceil(KEYS / KEYS_PER_SLICE)])
+  })
+
   test('that removes a lease fetches one slice at a time, and keeps the lease intact until the end', () => {
     const replica = filled()
     const seen = new Set<number | undefined>()

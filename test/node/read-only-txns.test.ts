@@ -187,11 +187,11 @@ it('lets other clients pass large transactions, each of which reads one revision
 it('reads a later revision if its own is compacted while it waits', async () => {
   await start()
   await fill(1_500)
-  const counts = times(4, () => send(txn(...times(4, () => count('big/')))))
+  const counts = times(4, () => send(txn(...times(4, () => list('big/')), count('big/'))))
   await run(txn(get('k')))
   await run(compact((await run(deletion('big/0'))).revision))
   const results = await cluster.settled(Promise.all(counts))
-  expect(results.at(-1).results.map((one) => one.count)).toEqual(times(4, () => 1_499))
+  expect(results.at(-1).results.map((one) => one.count)).toEqual([...times(4, () => 1_000), 1_499])
 })
 
 it("prices etcd's mutex transaction as a small write, and puts many of them into an entry", async () => {

@@ -114,8 +114,8 @@ export class TxnPlan {
   }
 
   /**
-   * A count that stops at `keysMax` always leads to a rejection. Either the transaction has no keys left to read, or the
-   * count exceeds the limit of one range by more than the earlier operations can delete.
+   * A count that stops at `keysMax` always leads to a rejection. Either the transaction has no keys left to read, or
+   * the count exceeds the limit of one range by more than the earlier operations can delete.
    */
   *#count(reader: Reader, keysMax: number): Steps<number> {
     const { range } = reader

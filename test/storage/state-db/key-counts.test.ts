@@ -54,6 +54,28 @@ describe('a key count', () => {
     await store.close()
   })
 
+  it('in apply uses the cached counts, and scans no further than its limit', async () => {
+    const { calls, open } = await counted()
+    const store = await open()
+    const writer = new Writer(store)
+    await writer.entry(keys(0, 5_000))
+    await store.drain()
+    const countInApply = async (keysMax: number) => {
+      const count = { range: rangeOfPrefix('k/'), keysMax }
+      calls.reads = 0
+      await store.prefetch({ pointers: [], records: [], ranges: [], count })
+      return { count: store.countOf(count), reads: calls.reads }
+    }
+    expect(await countInApply(100)).toEqual({ count: 100, reads: 1 })
+    expect(await countInApply(50_001)).toMatchObject({ count: 5_000 })
+    await writer.stage([...keys(4_990, 5_010), [nameOf(7), undefined]])
+    expect(await countInApply(50_001)).toEqual({ count: 5_009, reads: 0 })
+    expect(await countInApply(5_005)).toEqual({ count: 5_005, reads: 0 })
+    expect(() => store.countOf({ range: ALL_KEYS, keysMax: 1 })).toThrow(/not fetched/)
+    writer.commit()
+    await store.close()
+  })
+
   it('needs no scan once the startup scan has finished', async () => {
     const { calls, open } = await counted()
     const first = await open()

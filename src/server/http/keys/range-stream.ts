@@ -57,7 +57,7 @@ function encodeLines({ node }: Responder, items: readonly ListedItem[], shape: E
     json.text('\n')
   }
   const lines = json.finish()
-  // The encoder's buffer has spare room, which the reservation of a slow reader would not cover, so the lines are copied.
+  // The lines are copied, because a slow reader's reservation would not cover the spare room in the encoder's buffer.
   return isAscii(lines) ? Buffer.from(lines) : Buffer.from(escapeLineBreaks(lines.toString()))
 }
 

@@ -8,7 +8,10 @@ import type { CountedRange } from '../../../kv/types.ts'
 import type { CountScan } from './key-counts.ts'
 import type { OpenViews } from './open-views.ts'
 
-/** Scans the first keys of `rest`. Returns the number that exist, and the last key scanned unless there was none. */
+/**
+ * Scans the first keys of `rest`. Returns the number that exist, and the last key scanned unless there was none. Until
+ * then, each step continues where the previous one ended.
+ */
 export type CountStep = (rest: KeyRange) => Promise<{ readonly found: number; readonly last: KeyString | undefined }>
 
 /**

@@ -12,6 +12,7 @@ const CRASH = 'test/storage/wal/crash.slow.test.ts'
 const CORRUPTION = 'test/storage/wal/corruption.test.ts'
 const STATE = 'test/storage/state-db/state-storage.quick.test.ts'
 const SNAPSHOT = 'test/storage/state-db/snapshot.test.ts'
+const COUNTS = 'test/storage/state-db/applied-counts.isolated.test.ts'
 const SWEEP = 'test/system/crash-sweep/sweep.test.ts'
 
 export const STORAGE_BUGS: readonly Bug[] = [
@@ -225,6 +226,24 @@ export const STORAGE_BUGS: readonly Bug[] = [
     what: 'the range cache misses a change that is committed while a listing reads its range',
     patches: [state('reads/range-cache.ts', 'if (this.#fills.size > 0) for', 'if (this.#fills.size < 0) for')],
     suites: ['test/storage/state-db/range-cache.quick.test.ts'],
+  },
+  {
+    id: 'D18a',
+    what: 'a count in apply misses the changes that its entry has flushed',
+    patches: [state('staging.ts', 'this.flushed?.changes ?? []) growth +=', 'this.flushed?.changes ?? []) void')],
+    suites: [COUNTS],
+  },
+  {
+    id: 'D18b',
+    what: 'a count in apply includes deleted keys whose names were dropped',
+    patches: [state('staging.ts', 'if (this.flushed?.hasUnnamed === true)', 'if (false)')],
+    suites: [COUNTS],
+  },
+  {
+    id: 'D18c',
+    what: 'a count in apply stops too early after its entry has deleted keys',
+    patches: [state('staging.ts', 'keysMax: keysMax - growth', 'keysMax')],
+    suites: [COUNTS],
   },
   {
     id: 'A19',
