@@ -116,7 +116,7 @@ describe('partial pages', () => {
       if (request.allowsPartialPage !== true) return list(request, options, done)
       const isEmpty = partialPages++ % 2 === 0
       list({ ...request, limit: 1 }, options, (page) =>
-        done(isEmpty ? { ...page, items: [], rest: request.range } : page),
+        done(isEmpty && 'items' in page ? { ...page, items: [], rest: request.range } : page),
       )
     }
     expect((await client.page({ prefix: 'p/' })).entries).toHaveLength(3)
