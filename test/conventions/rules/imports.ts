@@ -82,6 +82,10 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
     types: ['raft/index.ts'],
     outside: ['msgpackr', 'node:dns', 'node:net', 'node:tls', 'node:crypto'],
   },
+  tls: {
+    inside: ['lib', 'secret-files.ts'],
+    outside: ['node:crypto', 'node:fs', 'node:fs/promises', 'node:tls', 'node:util'],
+  },
   subprocess: {
     inside: ['lib', 'package-root.ts'],
     outside: [
@@ -105,12 +109,13 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
       'storage/node-file-system.ts',
       'subprocess/fork-child.ts',
       'package-root.ts',
+      'secret-files.ts',
     ],
     types: ['node/facade.ts', 'api/json/status.ts'],
     outside: ['node:child_process', 'node:crypto', 'node:fs', 'node:path', 'node:url'],
   },
   'backup/s3': {
-    inside: ['lib', 'backup/format/errors.ts', 'package-root.ts', 'system-clock.ts'],
+    inside: ['lib', 'backup/format/errors.ts', 'package-root.ts', 'secret-files.ts', 'system-clock.ts'],
     types: ['backup/schedule/backend.ts'],
     outside: ['aws4fetch', 'undici', 'node:crypto', 'node:fs', 'node:path'],
   },
@@ -125,8 +130,8 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
     outside: [],
   },
   'server/http': {
-    inside: ['lib', 'api', 'backup/format', 'revert', 'server/budget', 'system-clock.ts'],
-    types: ['node/facade.ts'],
+    inside: ['lib', 'api', 'backup/format', 'revert', 'server/budget', 'system-clock.ts', 'tls/verification.ts'],
+    types: ['node/facade.ts', 'server/tls/client-issuers.ts'],
     outside: [
       'fastify',
       '@fastify/*',
@@ -148,9 +153,9 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
     ],
     outside: ['node:crypto', 'node:http2', 'node:net'],
   },
-  'server/tls': { inside: ['lib'], outside: ['pino', 'node:crypto', 'node:fs/promises', 'node:net', 'node:tls'] },
+  'server/tls': { inside: ['lib', 'tls'], outside: ['pino', 'node:crypto', 'node:net'] },
   client: {
-    inside: ['lib', 'api'],
+    inside: ['lib', 'api', 'tls', 'secret-files.ts'],
     outside: ['undici', 'node:dns', 'node:fs', 'node:net', 'node:os', 'node:perf_hooks', 'node:timers', 'node:tls'],
   },
   /** An application that accesses the store only through the public client. */
@@ -178,7 +183,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
     outside: ['pino', 'pino-pretty', 'prom-client', 'node:diagnostics_channel', 'node:fs', 'node:stream'],
   },
   'server/config': {
-    inside: ['lib', 'node/ports.ts'],
+    inside: ['lib', 'node/ports.ts', 'secret-files.ts'],
     outside: ['ajv', 'node:fs', 'node:net', 'node:os', 'node:path', 'node:crypto'],
   },
   /** Runs in the browser and uses only the HTTP API. */
@@ -192,15 +197,48 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
    * load them.
    */
   testing: {
-    inside: ['lib', 'api', 'kv', 'node', 'storage', 'client', 'server/embed', 'stores', 'version.ts'],
+    inside: ['lib', 'api', 'kv', 'node', 'storage', 'client', 'server/embed', 'server/catalog', 'version.ts'],
     types: ['raft/index.ts'],
     outside: ['node:process', 'node:perf_hooks', 'node:timers'],
   },
   /** Adapters for other libraries, which use only the public client. */
   'client/adapters': { inside: ['lib/brand.ts', 'lib/deferred.ts', 'client/index.ts'], outside: [] },
+  'server/catalog': {
+    inside: ['lib', 'api', 'server/config/addresses.ts', 'server/http/parsing/credentials.ts'],
+    types: [
+      'node/facade.ts',
+      'node/ports.ts',
+      'node/quorate-node.ts',
+      'server/config/index.ts',
+      'server/http/store-service.ts',
+    ],
+    outside: ['node:crypto', 'node:net'],
+  },
   /** The composition root, with embedding. */
-  server: EVERYTHING,
-  stores: EVERYTHING,
+  server: {
+    inside: [
+      'lib',
+      'api',
+      'raft',
+      'kv',
+      'node',
+      'storage',
+      'transport',
+      'backup',
+      'client',
+      'server',
+      'package-root.ts',
+      'system-clock.ts',
+      'version.ts',
+    ],
+    outside: ['*'],
+  },
+  /** Starts and supervises nodes, so the server must not depend on it. */
+  stores: {
+    inside: ['lib', 'api', 'storage', 'subprocess', 'server', 'transport/system-resolver.ts', 'package-root.ts'],
+    types: ['node/ports.ts', 'node/quorate-node.ts'],
+    outside: ['*'],
+  },
   restore: EVERYTHING,
   cli: EVERYTHING,
   /** Files directly in src, including the public entry point. */

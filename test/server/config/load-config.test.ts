@@ -215,7 +215,7 @@ describe('an error names its source and the remedy', () => {
   it('rejects a value of the wrong type in the file', () => {
     const config = file({ 'cluster-token': 7, 'cache-size': true, 'heartbeat-ms': 1.5 })
     expect(problems(() => load({ config }))).toEqual([
-      expect.stringMatching(/^"cluster-token" in .* must be a string, not 7$/),
+      expect.stringMatching(/^"cluster-token" in .* must be a string, not a value of type number$/),
       expect.stringMatching(/^"heartbeat-ms" in .* must be a whole number.*, not 1\.5$/),
       expect.stringMatching(/^"cache-size" in .* must be a whole number, or a string with a unit, not true$/),
     ])
@@ -289,7 +289,7 @@ describe('the peer secret', () => {
       expect.stringMatching(/^QUORATE_PEER_SECRET: the secret is empty/),
     ])
     expect(problems(() => load({ 'peer-secret-file': join(folder, 'none') }))).toEqual([
-      expect.stringMatching(/^--peer-secret-file: .*none cannot be read: ENOENT/),
+      expect.stringMatching(/^--peer-secret-file cannot be read: ENOENT.*none/),
     ])
     const { warnings } = load(EXPOSED, { QUORATE_PEER_SECRET: 'hunter2' })
     expect(warnings).toEqual([expect.stringMatching(/^QUORATE_PEER_SECRET: the secret has fewer than 16 characters/)])
@@ -315,7 +315,7 @@ describe('the peer secret', () => {
     ])
     // The variable mistakenly contains the secret itself.
     expect(problems(() => load({}, { ...env, QUORATE_PEER_SECRET_ALSO: SECRET }))).toEqual([
-      'QUORATE_PEER_SECRET_ALSO must be the path of a file that can be read (ENOENT)',
+      expect.stringMatching(/^QUORATE_PEER_SECRET_ALSO cannot be read: ENOENT: .* not shown/),
     ])
   })
 

@@ -98,15 +98,20 @@ groups:
           action: Run "quorate backup verify", and find out what deletes or changes objects at --backup-to.
 
       - alert: QuorateStatesDiffer
-        expr: sum by (job, store) (increase(quorate_digest_checks_total{outcome=~"wrong|undecided"}[10m])) > 0
+        # increase() misses a mismatch before the first scrape, so a process that has just started counts in full.
+        expr: >-
+          sum by (job, store) (
+          quorate_digest_checks_total{outcome=~"wrong|undecided"} and ignoring (outcome) time() - process_start_time_seconds < 600
+          or increase(quorate_digest_checks_total{outcome=~"wrong|undecided"}[10m])) > 0
         labels: { severity: page }
         annotations:
           summary: The members hold different data.
           action: The leader logs which member differs. It is repaired automatically if a majority agrees; see docs/operations/disaster-recovery.md.
 
       - alert: QuorateCertificateExpires
-        expr: quorate_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
-        for: 1h
+        # Less than 14 days and less than a sixth of the lifetime remain. Older releases do not export the lifetime.
+        expr: quorate_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400 unless quorate_tls_certificate_expiry_timestamp_seconds - time() >= quorate_tls_certificate_lifetime_seconds / 6
+        for: 1m
         labels: { severity: warning }
         annotations:
           summary: The certificate for {{ $labels.use }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.
