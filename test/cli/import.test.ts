@@ -233,7 +233,12 @@ describe('malformed input', () => {
       Buffer.concat([Buffer.from(`${good}{"key":"b`), Buffer.of(0xff), Buffer.from('","value":""}\n')]),
       /line 2, column 10: invalid UTF-8/,
     ],
-    ['greeting\thello\n', /line 1, column 1: invalid JSON/],
+    ['greeting\thello\n', /line 1, column 1: invalid JSON; import reads only JSON/],
+    ['# production\n\nexport DB_URL=postgres://db: 1\n', /this looks like a \.env file, but import reads only JSON/],
+    ['PORT=80', /this looks like a \.env file/],
+    ['---\nport: 80\n', /this looks like YAML, but import reads only JSON/],
+    ['# app\r\nweb:\r\n  port: 80\r\n', /this looks like YAML/],
+    ['[web]\nport = 80\n', /this looks like an INI or TOML file/],
     [gzipSync(good), /the input is compressed; use gunzip -c/],
     ['[\n\t{"key": "a", "value": "MQ=="}\n\t{}]', /line 3, column 2: invalid JSON/],
     ['[{"key": "a", "flags": 0, "value": "1"}]', /the "value" of entry 1 is not base64/],
@@ -281,7 +286,7 @@ describe('an import that stops early', () => {
     stdin.push(many)
     let interrupt
     const running = quorate(['import', '-'], { stdin, onReady: (callback) => (interrupt = callback) })
-    await expect.poll(() => client.count(), { timeout: 30_000 }).toBe(500)
+    await expect.poll(() => client.count()).toBe(500)
     interrupt()
     expect(await running).toMatchObject({
       exitCode: 130,
