@@ -34,7 +34,8 @@ const MiB = 1024 * 1024
 /** The limits are small, because each start allocates part of the cache, and each log read scans all entries. */
 const LIMITS = {
   cacheBytesMax: MiB / 4,
-  sparseBytesMax: 64 * 1024,
+  indexSpareBytes: 64 * 1024,
+  indexPageBytes: 4_000,
   tableBytesMax: 32 * MiB,
   batchBytes: 4 * MiB,
   batchDelayMs: 300,

@@ -15,7 +15,7 @@ import type {
   RowKey,
   StateRow,
 } from '../../src/kv/types.ts'
-import { lowerBound } from '../../src/storage/state-db/table/overlay.ts'
+import { firstIndex } from '../../src/lib/first-index.ts'
 
 export class MapState implements KvState {
   readonly #pointers = new Map<KeyString, KeyPointer>()
@@ -165,8 +165,8 @@ export class MapState implements KvState {
   #keysOf({ range, reverse, keysMax }: RangeRead): KeyString[] {
     const sorted = (this.#sorted ??= this.keys())
     const keys = sorted.slice(
-      lowerBound(sorted, range.from),
-      range.to === undefined ? undefined : lowerBound(sorted, range.to),
+      firstIndex(sorted, (key) => key >= range.from),
+      range.to === undefined ? undefined : firstIndex(sorted, (key) => key >= range.to!),
     )
     const living: KeyString[] = []
     for (const key of reverse ? keys.reverse() : keys) {

@@ -23,30 +23,43 @@ export interface PageEntry extends KeyEntry {
   readonly ttlMs: number | undefined
 }
 
+/** Consecutive entries that are already in the encoding of their page. */
+export interface EncodedEntries {
+  readonly kind: 'encoded'
+  readonly count: number
+  readonly bytes: Uint8Array
+}
+
 export type TtlLookup = (entry: KeyEntry) => number | undefined
 
 const VERSION = 1
 
 const IS_KEYS_ONLY = 1
 
-const HAS_CONTENT_TYPE = 1
-const HAS_LEASE = 1 << 1
-const HAS_TTL = 1 << 2
-const HAS_METADATA = 1 << 3
+export const PAGE_ENTRY_FLAG = { contentType: 1, lease: 2, ttl: 4, metadata: 8 } as const
+const { contentType: HAS_CONTENT_TYPE, lease: HAS_LEASE, ttl: HAS_TTL, metadata: HAS_METADATA } = PAGE_ENTRY_FLAG
 
 /** The size of a typical entry, without its key and value. */
 const ENTRY_BYTES = 48
 /** The latest time that a `Date` can represent. */
 const TIME_MS_MAX = 8.64e15
 
-export function encodePage(page: BinaryPage<KeyEntry>, ttlMsOf: TtlLookup): Buffer {
+export function encodePage(page: BinaryPage<KeyEntry | EncodedEntries>, ttlMsOf: TtlLookup): Buffer {
   const { revision, keysOnly, cursor = '', entries, prefixes } = page
   let size = ENTRY_BYTES + cursor.length
-  for (const { key, value } of entries) size += ENTRY_BYTES + key.length + (keysOnly ? 0 : value.length)
+  let count = 0
+  for (const entry of entries) {
+    count += 'bytes' in entry ? entry.count : 1
+    size += 'bytes' in entry ? entry.bytes.length : ENTRY_BYTES + entry.key.length + (keysOnly ? 0 : entry.value.length)
+  }
   const writer = new ByteWriter(size).uint8(VERSION)
   writer.uint8(keysOnly ? IS_KEYS_ONLY : 0).varint(e.natural(revision, 'a revision'))
   e.encodeText(writer, cursor)
-  e.encodeList(writer, entries, (_, entry) => encodePageEntry(writer, entry, keysOnly, ttlMsOf(entry)))
+  writer.varint(count)
+  for (const entry of entries) {
+    if ('bytes' in entry) writer.bytes(entry.bytes)
+    else encodePageEntry(writer, entry, keysOnly, ttlMsOf(entry))
+  }
   e.encodeList(writer, prefixes, e.encodeKey)
   return writer.finish()
 }

@@ -26,7 +26,8 @@ export function unlessPurged<R extends KeyRecord | undefined>(purges: Purges, re
 export function withoutPurged(purges: Purges, page: ListPage, keysOnly: boolean): ListPage {
   if (purges.lastIndex === 0) return page
   const checked = (item: ListItem): ListItem => {
-    if (item.kind === 'prefix' || purges.of(item.record) === undefined) return item
+    // Encoded entries were current when they were copied, and a purge covers only earlier values.
+    if (item.kind !== 'record' || purges.of(item.record) === undefined) return item
     const record = keysOnly ? { ...item.record, value: EMPTY_BYTES } : unlessPurged(purges, item.record)
     return { kind: 'record', record }
   }

@@ -12,7 +12,10 @@ export const readBytes = ({ entry }: Pick<NodeReadResult, 'entry'>): number => e
 
 export function pageBytes({ items }: { readonly items: readonly ListedItem[] }): number {
   let bytes = 0
-  for (const item of items) bytes += item.kind === 'entry' ? entryBytes(item.entry) : ENTRY_BYTES + item.prefix.length
+  for (const item of items) {
+    if (item.kind === 'entry') bytes += entryBytes(item.entry)
+    else bytes += ENTRY_BYTES + (item.kind === 'prefix' ? item.prefix.length : item.bytes.length)
+  }
   return bytes
 }
 

@@ -20,7 +20,8 @@ const MiB = 1024 * 1024
 
 const STATE_DEFAULTS: StateDbLimits = {
   cacheBytesMax: 32 * MiB,
-  sparseBytesMax: 4 * MiB,
+  indexSpareBytes: 4 * MiB,
+  indexPageBytes: 4_000,
   tableBytesMax: 32 * MiB,
   batchBytes: 4 * MiB,
   batchDelayMs: 300,
@@ -76,7 +77,8 @@ export async function openStateStorage(options: OpenStateOptions): Promise<State
   const store = options.store ?? new LevelDbStore(`${directory}/state`, fileSystem, leveldb)
   const limits: StateDbLimits = {
     cacheBytesMax: options.cacheBytesMax ?? STATE_DEFAULTS.cacheBytesMax,
-    sparseBytesMax: options.sparseBytesMax ?? STATE_DEFAULTS.sparseBytesMax,
+    indexSpareBytes: options.indexSpareBytes ?? STATE_DEFAULTS.indexSpareBytes,
+    indexPageBytes: options.indexPageBytes ?? STATE_DEFAULTS.indexPageBytes,
     tableBytesMax: options.tableBytesMax ?? STATE_DEFAULTS.tableBytesMax,
     batchBytes: options.batchBytes ?? STATE_DEFAULTS.batchBytes,
     batchDelayMs: options.batchDelayMs ?? STATE_DEFAULTS.batchDelayMs,

@@ -3,8 +3,9 @@ import type { PartitionLimits } from './history/partition-rule.ts'
 
 export interface StateDbLimits {
   readonly cacheBytesMax: number
-  /** The memory of the index that lets scans skip deleted keys. */
-  readonly sparseBytesMax: number
+  /** The memory that the pointer index may use in addition to the unused part of the cache. */
+  readonly indexSpareBytes: number
+  readonly indexPageBytes: number
   /** Apply waits while the write-behind table is larger than this. */
   readonly tableBytesMax: number
   /** A batch is written when it reaches `batchBytes`, or when its oldest change has waited for `batchDelayMs`. */

@@ -11,6 +11,7 @@ export const LAYERS: Readonly<Record<string, readonly Layer[]>> = {
     ['disk'],
     ['cache', 'snapshots'],
     ['table'],
+    ['pointers'],
     ['reads'],
     ['history'],
     ['limits.ts'],

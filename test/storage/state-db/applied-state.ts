@@ -7,7 +7,8 @@ import { CONFIGURATION, realClock } from './support.ts'
 
 const TAG = { member: '00000000000000a1', boot: 1, number: 0 }
 
-export const entryOf = (commands, clusterTimeMs = 0) => encodeBatch({ clusterTimeMs, groups: [{ tag: TAG, commands }] })
+export const entryOf = (commands, clusterTimeMs = 0, more = {}) =>
+  encodeBatch({ clusterTimeMs, ...more, groups: [{ tag: TAG, commands }] })
 
 export const KV_OPTIONS = {
   recordDigest: recordHash,
@@ -35,11 +36,13 @@ export class AppliedState {
   }
 
   /** Applies one entry, and returns its results. */
-  async apply(commands) {
+  apply(commands) {
+    return this.applyEntry(entryOf(commands, this.clusterTimeMs))
+  }
+
+  async applyEntry(data) {
     this.#done = deferred()
-    this.applier.enqueue([
-      { term: 1, index: this.store.meta.index + 1, kind: 'normal', data: entryOf(commands, this.clusterTimeMs) },
-    ])
+    this.applier.enqueue([{ term: 1, index: this.store.meta.index + 1, kind: 'normal', data }])
     try {
       return await this.#done.promise
     } finally {

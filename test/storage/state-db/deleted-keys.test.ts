@@ -4,9 +4,8 @@ import { describe, expect, it } from 'vitest'
 import { isInRange, rangeOfPrefix } from '../../../src/api/ranges.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { StateView } from '../../../src/node/ports.ts'
-import { LEVELDB_DEFAULTS, openDatabase } from '../../../src/storage/state-db/disk/leveldb-engine.ts'
-import { pointerKey, pointerRange } from '../../../src/storage/state-db/format/keys.ts'
-import { lowerBound } from '../../../src/storage/state-db/table/overlay.ts'
+import { firstIndex } from '../../../src/lib/first-index.ts'
+import { pointerRange } from '../../../src/storage/state-db/format/keys.ts'
 import { casesOf, SEED } from '../../support/seed.ts'
 import { levelFixture, memoryFixture, realClock, startupScanFinished, transfer, until, Writer } from './support.ts'
 
@@ -19,11 +18,12 @@ const times = (length, make) => Array.from({ length }, (_, nth) => make(nth))
 const job = (nth, prefix = 'jobs/') => `${prefix}${String(nth).padStart(7, '0')}`
 const puts = (keys) => keys.map((key) => [key, VALUE])
 const deletions = (keys) => keys.map((key) => [key, undefined])
+const lowerBound = (keys, key) => firstIndex(keys, (other: string) => other >= key)
 const textOf = (bytes) => Buffer.from(bytes).toString('latin1')
 
 /**
  * Counts the pointers read from a memory store. Like LevelDB, the engine steps over every removed row up to the next
- * existing one, even beyond the range, and reports only long runs.
+ * existing one, even beyond the range.
  */
 async function meteredFixture(schedule?) {
   const fixture = await memoryFixture(schedule)
@@ -50,7 +50,6 @@ async function meteredFixture(schedule?) {
       const high = (range.isReverse ? undefined : last) ?? (await nearest({ gte: range.lt }, all.lt))
       const skipped = lowerBound(meter.removed, high) - lowerBound(meter.removed, low ?? textOf(range.gte))
       meter.rows += skipped
-      if (skipped > CHEAP / 4) range.onSkipped?.(skipped)
       return found
     }
     engine.getMany = (keys) => {
@@ -80,7 +79,6 @@ async function meteredFixture(schedule?) {
 async function listed(view, range, { revision = view.revision, reverse = false, itemsMax = 1_000, ...more } = {}) {
   const keys: string[] = []
   for (let rest = range; rest !== undefined;) {
-    // Without values, the listing bypasses the range cache.
     const page = await view.list({ range: rest, revision, reverse, keysOnly: true, itemsMax, bytesMax: 1e6, ...more })
     keys.push(...page.items.map((item) => item.record?.key ?? item.prefix))
     rest = page.rest
@@ -227,7 +225,7 @@ describe.each(['kept', 'removed'])('with the history of deleted keys %s', (histo
 })
 
 describe('the first read of an emptied range', () => {
-  it('is cheap, because deletions are sampled, also in ranges that take turns', async () => {
+  it('is cheap, also in ranges that take turns', async () => {
     const { open, meter, costOf } = await meteredFixture()
     const { current: store } = await open()
     const prefixes = ['a/', 'jobs/']
@@ -242,10 +240,10 @@ describe('the first read of an emptied range', () => {
   it('reads full chunks, whatever its limit', async () => {
     let calls = 0
     const fixture = await memoryFixture((_kind, work) => Promise.resolve(calls++).then(work))
-    const { current: store } = await fixture.open({ sparseBytesMax: 0 })
-    await writeAndDelete(store, times(1_000, job))
+    const { current: store } = await fixture.open({ indexSpareBytes: 0, cacheBytesMax: 0 })
+    await writeAndDelete(store, times(1_000, job), [job(1_000)])
     calls = 0
-    expect(await applyReads(store, JOBS, 1)).toEqual([])
+    expect(await applyReads(store, JOBS, 1)).toEqual([job(1_000)])
     expect(calls).toBeLessThan(10)
     await store.close()
   })
@@ -267,36 +265,24 @@ it('a flushed entry, which drops the long names that it deletes, leaves its rang
   await store.close()
 })
 
-it('keeps the costliest range when new keys exceed the memory of the index', async () => {
+it('skips deleted keys whose entries have been evicted, and stays within the memory of the index', async () => {
   const { open, meter, costOf } = await meteredFixture()
-  const sparseBytesMax = 100_000
-  const { current: store } = await open({ sparseBytesMax, cacheBytesMax: 16 })
+  const indexSpareBytes = 100_000
+  const { current: store } = await open({ indexSpareBytes, cacheBytesMax: 16 })
+  await startupScanFinished(store)
   const emptyBytes = store.stats().cacheBytes
   await writeAndDelete(store, times(DELETED, job))
   await READERS.apply(store, JOBS)
   for (let from = DELETED; from < 2 * DELETED; from += 200) {
     await new Writer(store).txn(puts(times(200, (nth) => job(from + nth))))
-    expect(store.stats().cacheBytes - emptyBytes).toBeLessThanOrEqual(sparseBytesMax)
+    await store.drain()
+    expect(store.stats().cacheBytes - emptyBytes).toBeLessThanOrEqual(indexSpareBytes)
   }
   await settled(meter)
-  expect(await costOf(async () => expect(await applyReads(store, JOBS, 1)).toEqual([job(DELETED)]))).toBeLessThan(CHEAP)
+  const cost = await costOf(async () => expect(await applyReads(store, JOBS, 1)).toEqual([job(DELETED)]))
+  // The first live key shares its page with some of the deleted ones.
+  expect(cost).toBeLessThan(DELETED / 4)
   await store.close()
-})
-
-it('LevelDB reports a long run of removed rows, even beyond the range', async () => {
-  const fixture = await levelFixture()
-  const options = { ...LEVELDB_DEFAULTS, writeBufferSize: 64 << 20, compression: false }
-  const engine = await openDatabase(`${fixture.directory}/db`, 'new', options)
-  const batch = engine.batch()
-  for (let nth = 0; nth < 300_000; nth++) batch.delete(pointerKey(job(nth)))
-  await batch.write()
-  const reports: number[] = []
-  // A call goes unnoticed if the process was descheduled instead of idle.
-  for (let attempt = 0; attempt < 50 && reports.length === 0; attempt++)
-    await engine.rows({ ...pointerRange(rangeOfPrefix('a/')), onSkipped: (rows) => void reports.push(rows) }, 1)
-  expect(reports[0]).toBeGreaterThan(0)
-  await engine.close()
-  await fixture.dispose()
 })
 
 async function someTurns(prng) {
@@ -316,14 +302,14 @@ const nameOf = (nth) => `${'ab\xff'[Math.floor(nth / 500)]}/${String(nth).padSta
 const inOrder = (keys, reverse) => (reverse ? keys.toReversed() : keys)
 
 describe.each([
-  ['LevelDB', 4e6, levelFixture],
-  ['memory', 4e6, (prng) => meteredFixture(unevenSchedule(prng))],
-  ['memory', 20_000, (prng) => meteredFixture(unevenSchedule(prng))],
-])('readers over %s with an index of %i bytes', (name, sparseBytesMax, makeFixture) => {
+  ['LevelDB', 30_000, levelFixture],
+  ['memory', 4e6, (prng) => memoryFixture(unevenSchedule(prng))],
+  ['memory', 10_000, (prng) => memoryFixture(unevenSchedule(prng))],
+])('readers over %s with an index of %i bytes', (name, indexSpareBytes, makeFixture) => {
   it(`match a model through writes, flushes, compactions and restarts (SEED=${SEED})`, async () => {
-    const prng = new Prng(`${CASES}/${name}/${sparseBytesMax}`)
+    const prng = new Prng(`${CASES}/${name}/${indexSpareBytes}`)
     const fixture = await makeFixture(new Prng(`${CASES}/schedule`))
-    const options = { sparseBytesMax, cacheBytesMax: 30_000, batchBytes: 20_000, batchDelayMs: 1 }
+    const options = { indexSpareBytes, indexPageBytes: 500, cacheBytesMax: 30_000, batchBytes: 20_000, batchDelayMs: 1 }
     let store = (await fixture.open(options)).current
     const names = times(1_500, nameOf)
     /** The revisions at which each key was created or deleted, alternately. */

@@ -1,14 +1,15 @@
-// Tests key counts. They always match a full scan, and need no scan for ranges that were scanned before.
+// Tests key counts. They always match a full scan, and load at most the two ends of a range that was read before.
 import { describe, expect, it } from 'vitest'
 import type { KeyRange } from '../../../src/api/commands.ts'
 import { ALL_KEYS, isInRange, rangeOfPrefix } from '../../../src/api/ranges.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import type { StateStore } from '../../../src/node/ports.ts'
-import { KeyCounts } from '../../../src/storage/state-db/reads/key-counts.ts'
 import { casesOf, SEED } from '../../support/seed.ts'
 import { startupScanFinished, memoryFixture, Writer, type Write } from './support.ts'
 
 const CASES = casesOf('20261222')
+/** The index has room for its directory, but for few entries. */
+const LIMITS = { batchDelayMs: 0, cacheBytesMax: 64_000, indexSpareBytes: 60_000 }
 const VALUE = Buffer.from('x')
 const nameOf = (nth: number): string => `k/${String(nth).padStart(5, '0')}`
 const keys = (from: number, to: number): Write[] =>
@@ -22,7 +23,7 @@ async function counted() {
     if (kind === 'read') calls.reads++
     return work()
   })
-  return { calls, open: async (): Promise<StateStore> => (await fixture.open({ batchDelayMs: 0 })).current }
+  return { calls, open: async (): Promise<StateStore> => (await fixture.open(LIMITS)).current }
 }
 
 async function countOf(store: StateStore, range: KeyRange): Promise<number> {
@@ -35,7 +36,7 @@ async function countOf(store: StateStore, range: KeyRange): Promise<number> {
 }
 
 describe('a key count', () => {
-  it('scans a range once, and stays correct through later writes', async () => {
+  it('loads only the ends of a range, and stays correct through later writes', async () => {
     const { calls, open } = await counted()
     const store = await open()
     const writer = new Writer(store)
@@ -47,14 +48,12 @@ describe('a key count', () => {
     await store.drain()
     calls.reads = 0
     expect(await countOf(store, rangeOfPrefix('k/'))).toBe(5_060)
-    expect(calls.reads).toBe(0)
-    // Only the groups at both ends are read.
     expect(await countOf(store, { from: nameOf(1_111), to: nameOf(4_444) })).toBe(3_333)
-    expect(calls.reads).toBeLessThan(8)
+    expect(calls.reads).toBeLessThanOrEqual(4)
     await store.close()
   })
 
-  it('in apply uses the cached counts, and scans no further than its limit', async () => {
+  it('in apply includes the staged changes, and stops at its limit', async () => {
     const { calls, open } = await counted()
     const store = await open()
     const writer = new Writer(store)
@@ -66,7 +65,7 @@ describe('a key count', () => {
       await store.prefetch({ pointers: [], records: [], ranges: [], count })
       return { count: store.countOf(count), reads: calls.reads }
     }
-    expect(await countInApply(100)).toEqual({ count: 100, reads: 1 })
+    expect(await countInApply(100)).toMatchObject({ count: 100 })
     expect(await countInApply(50_001)).toMatchObject({ count: 5_000 })
     await writer.stage([...keys(4_990, 5_010), [nameOf(7), undefined]])
     expect(await countInApply(50_001)).toEqual({ count: 5_009, reads: 0 })
@@ -119,19 +118,5 @@ describe('a key count', () => {
     await Promise.all(running)
     expect(await countOf(store, ALL_KEYS)).toBe(live.size)
     await store.close()
-  })
-})
-
-describe('the memory used for key counts', () => {
-  it('stays bounded for any key names', () => {
-    const counts = new KeyCounts()
-    const long = 'x'.repeat(4_000)
-    let groupsMax = 0
-    for (let nth = 0; nth < 3_000; nth++) {
-      counts.learn({ from: `${nameOf(nth)}${long}`, to: `${nameOf(nth + 1)}${long}` }, 1)
-      groupsMax = Math.max(groupsMax, counts.of({ from: '', to: 'z' }).known)
-    }
-    expect(groupsMax).toBeGreaterThan(900)
-    expect(groupsMax).toBeLessThan(1_100)
   })
 })

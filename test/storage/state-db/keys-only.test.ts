@@ -38,7 +38,7 @@ it('a keys-only listing matches the records, and reads them only if the pointer 
     expect((await list('', true, revision)).records).toEqual(whole.records)
   }
   const [keys, whole] = [await list('plain/', true), await list('plain/', false)]
-  expect(keys.reads).toBe(Math.ceil(keys.records.length / 128))
+  expect(keys.reads).toBe(0)
   expect(whole.reads).toBeGreaterThan(keys.reads)
   await view.close()
   await store.close()

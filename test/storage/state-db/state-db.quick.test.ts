@@ -152,7 +152,7 @@ describe.each(FIXTURES)('the state store over %s', (_name, makeFixture) => {
 
   it('stays within its cache limit, and reads evicted keys from disk', async () => {
     const fixture = await fresh(makeFixture)
-    const { current: store } = await fixture.open({ cacheBytesMax: 20_000 })
+    const { current: store } = await fixture.open({ cacheBytesMax: 20_000, indexSpareBytes: 0 })
     const writer = new Writer(store)
     for (let key = 0; key < 200; key++) await writer.entry([[`key-${key}`, bytes(`value-${key}`)]])
     await store.drain()

@@ -158,6 +158,10 @@ export class Writer {
     this.#staged = meta
   }
 
+  stageCompaction(compactRevision: number): void {
+    this.#staged = { ...(this.#staged ?? this.#store.meta), compactRevision }
+  }
+
   commit(): KvMeta {
     const meta = { ...(this.#staged ?? this.#store.meta), index: this.#store.meta.index + 1 }
     this.#staged = undefined

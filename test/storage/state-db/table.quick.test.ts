@@ -95,7 +95,6 @@ describe('the write-behind table', () => {
   it('does not modify data that it has returned, however many batches follow', () => {
     const table = new WriteBehindTable()
     commit(table, [changeOf('a', 2), changeOf('b', 3)])
-    const frozen = table.freeze()
     const known = table.find('a')!
     write(table)
     commit(table, [changeOf('c', 4)])
@@ -105,9 +104,6 @@ describe('the write-behind table', () => {
       commit(table, [changeOf(`key-${revision}`, revision)])
       write(table)
     }
-    expect(values(frozen.changes.map((changes) => changes.find(at(3))!))).toEqual(['b@3'])
-    expect(frozen.layers.map(({ keys }) => keys)).toEqual([['a', 'b']])
-    expect(values(frozen.layers[0]!.known.map((frozenKey) => frozenKey.record!))).toEqual(['a@2', 'b@3'])
     expect(values([known.record!])).toEqual(['a@2'])
     expect(values(recordsOf(page))).toEqual(['c@4'])
   })

@@ -42,7 +42,6 @@ it('bounds the memory of listings between pages, and continues each at its next 
   for (const name of NAMES.slice(0, 2)) {
     for (const reader of readers) {
       const { view, rest } = reader
-      // Without values, the listing bypasses the range cache and keeps its scan.
       const shape = { reverse: false, keysOnly: true, itemsMax: 100, bytesMax: 1 }
       const page = await view.list({ ...shape, range: rest, revision: view.revision })
       expect(page.items.map(({ record }) => record.key)).toEqual([name])
@@ -54,6 +53,8 @@ it('bounds the memory of listings between pages, and continues each at its next 
 
 it('cancels a count between steps, without affecting the next one', async () => {
   const view = openView()
+  // A count needs several steps only if it must read the history of many keys.
+  await new Writer(store).entry(NAMES.map((name) => [name, Buffer.from('w')]))
   const part = { from: NAMES[10], to: NAMES[500] }
   let steps = 0
   const beforeStep = () => {

@@ -242,23 +242,6 @@ describe.each(FIXTURES)('a view over %s', (_name, makeFixture) => {
     await store.close()
   })
 
-  it('keeps all keys that a page has read ahead, even if the next page needs only some', async () => {
-    const { current: store } = await (await fresh(makeFixture)).open()
-    const keys = Array.from({ length: 100 }, (_, nth) => `k${100 + nth}`)
-    await new Writer(store).entry(keys.map((key) => [key, bytes('v')]))
-    const view = store.openView()
-    // A listing in descending order bypasses the range cache, and resumes its scan.
-    const { rest } = await view.list(query(view, { reverse: true, itemsMax: 100, bytesMax: 1 }))
-    const others = await listAll(view, query(view, { reverse: true, range: rest!, itemsMax: 5 }))
-    expect(others).toEqual(
-      keys
-        .slice(0, -1)
-        .map((key) => `${key}=v`)
-        .toReversed(),
-    )
-    await store.close()
-  })
-
   it('rejects revisions that it does not cover, and calls after closing', async () => {
     const fixture = await fresh(makeFixture)
     const { current: store } = await fixture.open()
@@ -376,7 +359,7 @@ describe('a listing', () => {
     expect(await readsOfListing({ cacheBytesMax: 1_000 })).toBeGreaterThan(scans + 7)
   })
 
-  it('yields to the event loop even if all keys are in the table', async () => {
+  it('yields to the event loop even if all keys are in memory', async () => {
     const { current: store } = await (
       await fresh(levelFixture)
     ).open({ batchDelayMs: 3_600_000, batchBytes: 1e9, tableBytesMax: 1e9 })
@@ -390,7 +373,7 @@ describe('a listing', () => {
       if (!isOver) setImmediate(turn)
     }
     turn()
-    expect(await view.count({ from: 'k', to: undefined }, view.revision)).toBe(20_000)
+    expect((await view.list(query(view, { itemsMax: 20_000, keysOnly: true }))).items).toHaveLength(20_000)
     isOver = true
     expect(turns).toBeGreaterThan(20_000 / 512 - 1)
     await store.close()

@@ -35,6 +35,9 @@ export function openStates(
     batchDelayMs,
     tableBytesMax,
     cacheBytesMax,
+    // With a small cache, the index evicts and loads its pages all the time.
+    indexSpareBytes: 0,
+    indexPageBytes: 200,
     partitions: { bytesMax: 50_000, revisionsMax: 40, historyMin: 5 },
   })
 }

@@ -199,7 +199,7 @@ export class RangeReader {
     const all = this.#entriesIn(range, listedRevision)
     if (reverse) all.reverse()
     const shown = countOnly ? [] : all.slice(0, limit)
-    const found = items.map((item) => (item.kind === 'entry' ? describe(item.entry) : item.prefix))
+    const found = items.map((item) => (item.kind === 'entry' ? describe(item.entry) : item.kind))
     const made = shown.map(describe)
     if (found.join('\n') !== made.join('\n'))
       this.#violate(asked, `is shown ${found.join(', ')} at ${listedRevision}, not ${made.join(', ')}`)

@@ -53,7 +53,7 @@ function encodeLines({ node }: Responder, items: readonly ListedItem[], shape: E
   const json = new ListingJson(shape, entries)
   for (const item of items) {
     if (item.kind === 'prefix') json.text(prefixText(item.prefix))
-    else json.entry(item.entry, listedTtlMs(node, item.entry, isNow))
+    else if (item.kind === 'entry') json.entry(item.entry, listedTtlMs(node, item.entry, isNow))
     json.text('\n')
   }
   const lines = json.finish()

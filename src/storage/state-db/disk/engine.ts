@@ -28,11 +28,6 @@ export interface EngineRange {
   readonly isReverse?: boolean
   /** A hint that the keys are probably valid UTF-8, which LevelDB returns faster. It does not affect the result. */
   readonly expectsText?: boolean
-  /**
-   * Called with an estimate if the engine had to step over many deleted rows. These may lie outside the range, up to
-   * the nearest row that exists.
-   */
-  readonly onSkipped?: (rows: number) => void
 }
 
 /** Memory limit for one call of `rows`. */

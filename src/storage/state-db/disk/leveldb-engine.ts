@@ -92,14 +92,6 @@ export const MAPPED_FILES_MAX = 64
 const LARGE_BLOCKS_MARKER = 'large-blocks'
 const LARGE_BLOCK_BYTES = 128 * KiB
 
-/**
- * LevelDB does not report the tombstones that an iterator steps over, so they are estimated from the duration of a slow
- * call. Only time in which the event loop was idle counts, because a busy loop delays every call.
- */
-const SLOW_ROWS_MS = 2
-const SKIPPED_ROWS_PER_MS = 4_000
-const idleMs = (): number => performance.nodeTiming.idleTime
-
 /** Disk space that must remain free if a distrusted state is kept for analysis. */
 const FREE_BYTES_MIN = 1024 * MiB
 
@@ -187,7 +179,7 @@ class LevelDbEngine implements Engine {
   }
 
   async #read<Key extends Buffer | string>(
-    { gte, lt, isReverse = false, onSkipped }: EngineRange,
+    { gte, lt, isReverse = false }: EngineRange,
     rowsMax: number,
     keyEncoding: 'buffer' | typeof TEXT_KEYS,
   ): Promise<readonly (readonly [Key, Buffer])[]> {
@@ -200,10 +192,7 @@ class LevelDbEngine implements Engine {
       fillCache: false,
     })
     try {
-      const idleBeforeMs = idleMs()
       const rows = (await iterator.nextv(rowsMax)) as [Key, Buffer][]
-      const waitedMs = idleMs() - idleBeforeMs
-      if (waitedMs >= SLOW_ROWS_MS) onSkipped?.(waitedMs * SKIPPED_ROWS_PER_MS)
       // A closed iterator keeps a native copy of its last rows until it is collected, and V8 does not count that
       // memory. An empty read frees the copy.
       if (bytesOfRows(rows) >= ROWS_BYTES / 4) {

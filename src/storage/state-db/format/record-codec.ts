@@ -3,11 +3,13 @@
 import { type ByteReader, DecodeError, type ByteWriter, type KeyString } from '../../../lib/bytes.ts'
 import type { ChangeMetadata } from '../../../api/change-metadata.ts'
 import type { KeyPointer, KeyRecord, RetainedVersions, RetentionStep, Revision, RevisionId } from '../../../kv/types.ts'
-import { openValue, payloadAt, type StoredPairs } from './stored-value.ts'
+import { openValue, StoredPairs } from './stored-value.ts'
 import { revisionOf, writePointerKey, writeRecordKey } from './keys.ts'
 
-const POINTER_FLAG = { tombstone: 1, plain: 2, weighed: 4, retained: 8 } as const
+export const POINTER_FLAG = { tombstone: 1, plain: 2, weighed: 4, retained: 8 } as const
 const POINTER_FLAGS_KNOWN = 15
+/** The size of a typical stored pointer. */
+const POINTER_BYTES = 64
 
 /** Writes a pointer with its key. */
 export function encodePointer(pairs: StoredPairs, key: KeyString, pointer: KeyPointer): void {
@@ -30,6 +32,13 @@ export function encodePointer(pairs: StoredPairs, key: KeyString, pointer: KeyPo
   pairs.seal()
 }
 
+/** Returns a pointer as a stored value. */
+export function encodedPointer(key: KeyString, pointer: KeyPointer): Buffer {
+  const pairs = new StoredPairs(key.length + POINTER_BYTES)
+  encodePointer(pairs, key, pointer)
+  return pairs.value
+}
+
 const pointerFlags = ({ isTombstone, isPlain, weight, retained }: KeyPointer): number =>
   (isTombstone ? POINTER_FLAG.tombstone : 0) |
   (isPlain ? POINTER_FLAG.plain : 0) |
@@ -38,8 +47,18 @@ const pointerFlags = ({ isTombstone, isPlain, weight, retained }: KeyPointer): n
 
 export const decodePointer = (key: Buffer, stored: Buffer): KeyPointer => readPointer(openValue(key, stored))
 
-/** Does not verify the checksum of the stored pointer, so the result must not decide what a read returns. */
-export const isStoredTombstone = (stored: Buffer): boolean => (stored[payloadAt(0)]! & POINTER_FLAG.tombstone) !== 0
+/** `at` is the offset of a payload that has been verified. */
+export const isTombstoneAt = (bytes: Buffer, at: number): boolean => (bytes[at]! & POINTER_FLAG.tombstone) !== 0
+
+/** `at` is the offset of a payload that has been verified. */
+export function revisionOfPointerAt(bytes: Buffer, at: number): Revision {
+  let revision = 0
+  for (let next = at + 1, scale = 1; next < bytes.length; next++, scale *= 128) {
+    revision += (bytes[next]! & 0x7f) * scale
+    if (bytes[next]! < 0x80) break
+  }
+  return revision
+}
 
 export function readPointer(reader: ByteReader): KeyPointer {
   const flags = flagsOf(reader, POINTER_FLAGS_KNOWN)
@@ -94,7 +113,7 @@ export function readPointerTarget(reader: ByteReader): RevisionId {
   return revisionId(reader)
 }
 
-const RECORD_FLAG = {
+export const RECORD_FLAG = {
   value: 1,
   contentType: 2,
   lease: 4,
@@ -107,7 +126,7 @@ const RECORD_FLAG = {
 const RECORD_FLAGS_KNOWN = 255
 
 /** Flags for the optional strings in change metadata. */
-const METADATA_FLAG = { account: 1, client: 2, note: 4 } as const
+export const METADATA_FLAG = { account: 1, client: 2, note: 4 } as const
 const METADATA_FLAGS_KNOWN = 7
 
 /** Writes a record with its key. */

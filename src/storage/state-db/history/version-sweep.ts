@@ -12,7 +12,7 @@ import { decodeStored } from '../format/decode-stored.ts'
 import { recordKey } from '../format/keys.ts'
 import { decodeRecord } from '../format/record-codec.ts'
 import type { OpenViews } from '../reads/open-views.ts'
-import type { PinnedState } from '../reads/pinned-state.ts'
+import type { StateReader } from '../reads/state-reader.ts'
 import type { HistoryRemoval } from '../table/table.ts'
 import { removePointers, type WalkOptions } from './history-walk.ts'
 
@@ -30,8 +30,7 @@ export interface SweepOptions extends Pick<WalkOptions, 'table' | 'keys'> {
   readonly views: OpenViews
   /** Returns the metadata as of the last committed entry. */
   readonly meta: () => KvMeta
-  /** Pins the state as of the last committed entry. */
-  readonly pin: () => PinnedState
+  readonly state: StateReader
   /** The highest revision in a completed batch. */
   readonly persistedRevision: () => Revision
   readonly remove: (removal: HistoryRemoval) => void
@@ -84,7 +83,7 @@ export class VersionSweep {
     compactRevision: Revision,
     forgottenBelow: Revision,
   ): Promise<readonly RevisionId[]> {
-    const state = this.#options.pin()
+    const { state } = this.#options
     // Tombstones that are not retained are left to history removal.
     const values = records.filter((record) => record.value !== undefined || isRetainedDeletion(record))
     const known = await state.findAll(values.map(({ key }) => key))

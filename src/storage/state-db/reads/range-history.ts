@@ -7,9 +7,9 @@ import type { KeyRecord, RetainedVersions, RevisionId } from '../../../kv/types.
 import type { ChangesPage, ChangesQuery } from '../../../node/ports.ts'
 import { CURSOR_BYTES_MAX, type HistoryCursors, type KeyPosition } from './history-cursors.ts'
 import { isRetainedTombstone, valueBefore, type RetentionBounds } from './retained-versions.ts'
-import type { ScannedKey } from './key-scan.ts'
+import type { ScannedKey } from '../format/known-key.ts'
 import type { ThrottledScan } from './scan-throttle.ts'
-import type { LatestChange, PinnedState } from './pinned-state.ts'
+import type { LatestChange, StateReader } from './state-reader.ts'
 
 /** Scanning this many keys takes 0.3 s of CPU time. */
 const KEYS_MAX = 100_000
@@ -22,7 +22,7 @@ interface Head extends KeyPosition {
 }
 
 export interface RangeHistorySource {
-  readonly state: PinnedState
+  readonly state: StateReader
   readonly reach: RetentionBounds
   readonly throttledScan: ThrottledScan
   readonly cursors: HistoryCursors

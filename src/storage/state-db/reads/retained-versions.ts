@@ -4,7 +4,7 @@ import { decodeVersions } from '../../../kv/history/retained-versions.ts'
 import { compareIds } from '../../../kv/history/skip-list.ts'
 import type { KeyString } from '../../../lib/bytes.ts'
 import type { KeyRecord, RetainedVersions, Revision, RevisionId } from '../../../kv/types.ts'
-import type { PinnedState } from './pinned-state.ts'
+import type { StateReader } from './state-reader.ts'
 
 /** How far back a view can read. */
 export interface RetentionBounds {
@@ -18,7 +18,7 @@ export interface RetentionBounds {
  * in which case the key may or may not have existed.
  */
 export async function retainedRecord(
-  state: PinnedState,
+  state: StateReader,
   reach: RetentionBounds,
   key: KeyString,
   revision: Revision,

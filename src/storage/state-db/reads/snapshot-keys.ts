@@ -4,11 +4,11 @@ import type { KeyRange } from '../../../api/commands.ts'
 import { isInRange } from '../../../api/ranges.ts'
 import { weightOf } from '../../../kv/history/retained-versions.ts'
 import type { Revision, SnapshotKey } from '../../../kv/types.ts'
-import type { ScannedKey } from './key-scan.ts'
-import type { PinnedState, RecordLocation } from './pinned-state.ts'
+import type { ScannedKey } from '../format/known-key.ts'
+import type { StateReader, RecordLocation } from './state-reader.ts'
 
 export async function snapshotKeys(
-  state: PinnedState,
+  state: StateReader,
   keys: readonly ScannedKey[],
   revision: Revision,
   leaseRanges: readonly KeyRange[],

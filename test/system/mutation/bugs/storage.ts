@@ -13,6 +13,8 @@ const CORRUPTION = 'test/storage/wal/corruption.test.ts'
 const STATE = 'test/storage/state-db/state-storage.quick.test.ts'
 const SNAPSHOT = 'test/storage/state-db/snapshot.test.ts'
 const COUNTS = 'test/storage/state-db/applied-counts.isolated.test.ts'
+const INDEX = 'test/storage/state-db/pointer-index.quick.test.ts'
+const RACES = 'test/storage/state-db/index-races.test.ts'
 const MONITOR = 'test/storage/file-monitor.test.ts'
 const REAL_FILES = 'it has no real files and no LevelDB'
 const SWEEP = 'test/system/crash-sweep/sweep.test.ts'
@@ -206,43 +208,88 @@ export const STORAGE_BUGS: readonly Bug[] = [
   },
   {
     id: 'D17e',
-    what: 'a count misses keys that were created during the scan of an earlier count',
-    patches: [state('reads/key-counts.ts', 'size += change.by', 'size += 0')],
-    suites: ['test/storage/state-db/key-counts.test.ts'],
+    what: 'a page still counts a deleted key that had no entry',
+    patches: [
+      state(
+        'pointers/pointer-index.ts',
+        'if (version === 0) page.missingLive--',
+        'if (version < 0) page.missingLive--',
+      ),
+    ],
+    suites: [INDEX],
   },
   {
     id: 'D17f',
-    what: 'a listing loses keys that were read ahead of its next page',
-    patches: [state('reads/key-scan.ts', 'this.#unread.unshift(...keys)', 'this.#unread = [...keys]')],
-    suites: ['test/storage/state-db/view.test.ts'],
-    narrowedTo: 'has read ahead',
+    what: 'the index evicts a key that is not on disk yet',
+    patches: [state('pointers/index-page.ts', '(isNew && revision > settled)', '(isNew && revision < 0)')],
+    suites: [INDEX],
   },
   {
     id: 'D17g',
-    what: 'the range cache serves a key that has changed since it was cached',
-    patches: [state('staging.ts', 'ranges.note(record.key)', 'void ranges')],
-    suites: ['test/storage/state-db/range-cache.quick.test.ts'],
+    what: 'a load of the index uses rows that the table has replaced',
+    patches: [state('state-db.ts', '?? table.find(key, mark)', '?? (mark < 0 ? table.find(key) : undefined)')],
+    suites: [INDEX],
   },
   {
     id: 'D17h',
-    what: 'the range cache misses a change that is committed while a listing reads its range',
-    patches: [state('reads/range-cache.ts', 'if (this.#fills.size > 0) for', 'if (this.#fills.size < 0) for')],
-    suites: ['test/storage/state-db/range-cache.quick.test.ts'],
+    what: 'the index evicts a key that a load in progress does not see',
+    patches: [state('pointers/pointer-index.ts', 'this.#loads[0] ?? this.#options', 'this.#options')],
+    suites: [RACES],
   },
   {
-    id: 'D18a',
-    what: 'a count in apply misses the changes that its entry has flushed',
-    patches: [state('staging.ts', 'this.flushed?.changes ?? []) growth +=', 'this.flushed?.changes ?? []) void')],
+    id: 'D17i',
+    what: 'removing a tombstone drops the key that a flushed entry has created again',
+    patches: [
+      state('pointers/pointer-index.ts', 'found.pointerAt) <= committed', 'found.pointerAt) <= committed + Infinity'),
+    ],
+    suites: [RACES],
+  },
+  {
+    id: 'D17j',
+    what: 'a view that is opened during an entry loses a key that the entry compacts and creates again',
+    patches: [state('staging.ts', 'views.add(this.#pendingView)', 'void views')],
+    suites: [RACES],
+  },
+  {
+    id: 'D17k',
+    what: 'a copied page shows a change after its revision',
+    patches: [state('reads/copied-entries.ts', 'if (modRevision > revision) return false', 'void revision')],
+    suites: [INDEX],
+  },
+  {
+    id: 'D17l',
+    what: 'each part of a split page claims all of its missing keys',
+    patches: [state('pointers/index-page.ts', 'live === 0 || parts.length === 1 ? live : UNKNOWN', 'live')],
+    suites: [INDEX],
+  },
+  {
+    id: 'D17m',
+    what: 'a past listing skips a page whose keys were deleted without having entries',
+    patches: [
+      state('pointers/pointer-index.ts', 'page.missingNewest = revisionOfPointerAt(', 'void revisionOfPointerAt('),
+    ],
+    suites: [INDEX],
+  },
+  {
+    id: 'D17n',
+    what: 'a listing caches a record that has been replaced during its read',
+    patches: [state('reads/state-reader.ts', 'if (isSameChange(latest, at)) this', 'if (latest !== undefined) this')],
+    suites: [INDEX],
+  },
+  {
+    id: 'D17o',
+    what: 'a count in apply misses the staged changes of its entry',
+    patches: [state('staging.ts', 'growth += growthOf(range, record)', 'void record')],
     suites: [COUNTS],
   },
   {
-    id: 'D18b',
-    what: 'a count in apply includes deleted keys whose names were dropped',
-    patches: [state('staging.ts', 'if (this.flushed?.hasUnnamed === true)', 'if (false)')],
-    suites: [COUNTS],
+    id: 'D17p',
+    what: 'a load of the index misses the changes that the entry being applied has flushed',
+    patches: [state('state-db.ts', 'this.#staging.flushed?.find(key) ?? table', 'table')],
+    suites: [INDEX],
   },
   {
-    id: 'D18c',
+    id: 'D17q',
     what: 'a count in apply stops too early after its entry has deleted keys',
     patches: [state('staging.ts', 'keysMax: keysMax - growth', 'keysMax')],
     suites: [COUNTS],

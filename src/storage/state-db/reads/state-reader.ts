@@ -1,24 +1,24 @@
-// An immutable state that can be read while writes continue. It consists of frozen layers of the write-behind table and
-// the live database. The database may contain later changes of a key, in which case the reader follows their
-// predecessor links back to the requested revision. Those records still exist, because history is removed only up to
-// the oldest open view. If a compaction has broken the chain, shadowed-histories.ts supplies the missing link.
+// Reads keys as of a revision while writes continue. It finds the latest pointer of a key, and follows the predecessor
+// links of newer changes back to the requested revision. Those records still exist, because history is removed only up
+// to the oldest open view. If a compaction has broken the chain, shadowed-histories.ts supplies the missing link.
 import type { KeyRange } from '../../../api/commands.ts'
 import { assert } from '../../../lib/assert.ts'
-import { EMPTY_BYTES, type KeyString } from '../../../lib/bytes.ts'
+import { ByteReader, EMPTY_BYTES, type KeyString } from '../../../lib/bytes.ts'
 import type { ConcurrencyLimiter } from '../../../lib/concurrency-limiter.ts'
 import { UNIT_BYTES } from '../../../kv/history/retained-versions.ts'
 import { seekFromPointer, seekFromRecord, type SeekStep } from '../../../kv/history/skip-list.ts'
-import type { KeyPointer, KeyRecord, Revision, RevisionId } from '../../../kv/types.ts'
+import type { CountedRange, KeyPointer, KeyRecord, Revision, RevisionId } from '../../../kv/types.ts'
 import type { Cache } from '../cache/cache.ts'
 import { checkRecord, decodeStored } from '../format/decode-stored.ts'
 import type { ShadowedHistories } from './shadowed-histories.ts'
 import type { Engine } from '../disk/engine.ts'
-import { KeyScan, type ScannedKey, type ScanSource } from './key-scan.ts'
+import { KeyScan, type ScanSource } from './key-scan.ts'
+import type { KeyReader } from './key-reader.ts'
 import { pointerKey, recordKey } from '../format/keys.ts'
-import { findKnownKey, type Overlay } from '../table/overlay.ts'
-import { decodePointer, decodeRecord } from '../format/record-codec.ts'
-import type { KnownKey } from '../format/known-key.ts'
-import type { FrozenTable } from '../table/table.ts'
+import { decodePointer, decodeRecord, readPointerTarget } from '../format/record-codec.ts'
+import { isSameChange, type KnownKey, type ScannedKey } from '../format/known-key.ts'
+import { isEmptySpan, spanOf, type KeySpan } from '../pointers/spans.ts'
+import type { WriteBehindTable } from '../table/table.ts'
 
 /**
  * Target bytes per engine call for records. Reading and decoding this much takes about a third of a millisecond. Only
@@ -30,17 +30,15 @@ const UNSIZED_FIRST = 2
 const UNSIZED_MAX = 8
 const RECORDS_MAX = 128
 
-export interface PinnedSource extends Pick<ScanSource, 'chunks' | 'index' | 'probe'> {
+export interface ReaderSource extends ScanSource {
   readonly engine: Engine
   readonly where: string
-  /** Runs an engine call under the concurrency limit, and handles its errors. */
-  readonly run: <T>(call: () => Promise<T>) => Promise<T>
-  /** Yields to the event loop. */
-  readonly pause: () => Promise<void>
   /** Shared by all readers. It limits the calls for many records of unknown size. */
   readonly unsizedReads: ConcurrencyLimiter
   readonly shadowed: ShadowedHistories
-  readonly cache: Pick<Cache, 'get' | 'recordOf'>
+  readonly cache: Pick<Cache, 'admit' | 'recordOf'>
+  readonly keys: Pick<KeyReader, 'known'>
+  readonly table: Pick<WriteBehindTable, 'recordAt'>
 }
 
 /** The location of a record, with the record itself if it is in memory. */
@@ -53,37 +51,57 @@ export interface RecordLocation {
   readonly weight?: number | undefined
 }
 
+export interface CountStep {
+  readonly count: number
+  readonly rest: KeySpan
+}
+
 /** A key's latest change. */
 export interface LatestChange {
   readonly at: RevisionId
   readonly isTombstone: boolean
 }
 
-export class PinnedState {
-  readonly #source: PinnedSource
-  /** The frozen layers of the table, newest first. */
-  readonly #layers: readonly Overlay[]
-  readonly #table: FrozenTable
-  readonly #staged: Overlay | undefined
+export class StateReader {
+  readonly #source: ReaderSource
   #unsizedPerCall = UNSIZED_FIRST
 
-  /** `staged` is layered over the committed changes. */
-  constructor(source: PinnedSource, table: FrozenTable, staged?: Overlay) {
+  constructor(source: ReaderSource) {
     this.#source = source
-    this.#layers = staged === undefined ? table.layers : [staged, ...table.layers]
-    this.#table = table
-    this.#staged = staged
   }
 
-  /**
-   * With a `revision`, the scan skips ranges of keys that do not exist at that revision, though it may return some of
-   * them. Without one, it returns every key that has a pointer.
-   */
-  scan(range: KeyRange, isReverse: boolean, revision?: Revision): KeyScan {
-    const { chunks, index, probe, run, pause } = this.#source
-    const findAll: ScanSource['findAll'] = (keys) => this.findAll(keys)
-    const source = { chunks, index, probe, run, pause, findAll, staged: this.#staged, layers: this.#table.layers }
-    return new KeyScan(source, range, isReverse, revision)
+  /** Omits keys that were deleted at or before `revision`. By default, it returns every key that has a pointer. */
+  scan(range: KeyRange, isReverse: boolean, revision: Revision = 0): KeyScan {
+    return new KeyScan(this.#source, range, isReverse, revision)
+  }
+
+  /** Counts the keys that existed at `revision`, up to `keysMax`. `inTurn` runs each step. */
+  async count(
+    { range, keysMax }: CountedRange,
+    revision: Revision,
+    inTurn = (step: () => Promise<CountStep>): Promise<CountStep> => step(),
+  ): Promise<number> {
+    let count = 0
+    for (let rest = spanOf(range); count < keysMax && !isEmptySpan(rest);) {
+      const [span, keysLeft] = [rest, keysMax - count]
+      const step = await inTurn(() => this.#countStep(span, revision, keysLeft))
+      count += step.count
+      rest = step.rest
+    }
+    return Math.min(count, keysMax)
+  }
+
+  async #countStep(span: KeySpan, revision: Revision, keysLeft: number): Promise<CountStep> {
+    const { index, run, pause } = this.#source
+    let part = index.count(span, revision)
+    while (part.rest.from === span.from) {
+      await run(() => index.load(span, false, revision, keysLeft))
+      part = index.count(span, revision)
+    }
+    const { unchanged, changed, rest } = part
+    if (changed.length > 0) await pause()
+    const existing = (await this.#stepsTo(changed, revision)).filter(({ kind }) => kind === 'found')
+    return { count: unchanged + existing.length, rest }
   }
 
   async find(key: KeyString): Promise<KnownKey | undefined> {
@@ -92,45 +110,20 @@ export class PinnedState {
   }
 
   /**
-   * Looks up keys with at most one engine call. Results are in the order of `keys`, with undefined for keys without a
-   * pointer.
+   * Looks up the committed pointers of keys with at most one engine call. Results are in the order of `keys`, with
+   * undefined for keys without a pointer.
    */
   async findAll(keys: readonly KeyString[]): Promise<readonly (KnownKey | undefined)[]> {
-    const found = keys.map((key) => this.#inLayers(key))
-    const names = keys.filter((_key, nth) => found[nth] === undefined).map(pointerKey)
-    if (names.length === 0) return found
     const { engine, where, run } = this.#source
-    return await run(async () => {
-      const stored = await engine.getMany(names)
-      let next = 0
-      return found.map((known) => {
-        if (known !== undefined) return known
-        const [name, bytes] = [names[next]!, stored[next++]]
-        return bytes && { pointer: decodeStored(where, name, bytes, decodePointer), record: undefined }
-      })
-    })
-  }
-
-  /**
-   * Like `findAll`, for a reader of `revision`. It uses a cached pointer unless that is newer, in which case its record
-   * may be neither in the frozen layers nor on disk.
-   */
-  async findAllAt(keys: readonly KeyString[], revision: Revision): Promise<readonly (KnownKey | undefined)[]> {
-    const cached = keys.map((key) => {
-      const known = this.#source.cache.get(key, false)
-      return known?.pointer !== undefined && known.pointer.at.revision <= revision ? known : undefined
-    })
-    const others = await this.findAll(keys.filter((_key, nth) => cached[nth] === undefined))
+    const inMemory = keys.map((key) => this.#source.keys.known(key, false))
+    const names = keys.filter((_key, nth) => inMemory[nth] === undefined).map(pointerKey)
+    const load = async (): Promise<readonly (KnownKey | undefined)[]> =>
+      (await engine.getMany(names)).map(
+        (bytes, nth) => bytes && { pointer: decodeStored(where, names[nth]!, bytes, decodePointer), record: undefined },
+      )
+    const loaded = names.length === 0 ? [] : await run(load)
     let next = 0
-    return cached.map((known) => known ?? others[next++])
-  }
-
-  #inLayers(key: KeyString): KnownKey | undefined {
-    for (const layer of this.#layers) {
-      const known = findKnownKey(layer, key)
-      if (known !== undefined) return known
-    }
-    return undefined
+    return inMemory.map((known) => (known === undefined ? loaded[next++] : known.pointer && known))
   }
 
   /**
@@ -199,15 +192,19 @@ export class PinnedState {
     return records
   }
 
-  /** Reads records from position `from`: at least one, and as many as one engine call returns, up to `recordsMax`. */
+  /**
+   * Reads records from position `from`: at least one, and as many as one engine call returns, up to `recordsMax`.
+   * `isListing` offers the records to the cache. They must be committed.
+   */
   async nextRecords(
     locations: readonly RecordLocation[],
     from: number,
     recordsMax = Infinity,
+    isListing = false,
   ): Promise<readonly KeyRecord[]> {
     const { where } = this.#source
     const found: (KeyRecord | undefined)[] = []
-    const missing: RevisionId[] = []
+    const missing: RecordLocation[] = []
     const end = Math.min(locations.length, from + RECORDS_MAX, from + recordsMax)
     let bytes = 0
     let unsized = 0
@@ -215,14 +212,14 @@ export class PinnedState {
       const location = locations[at]!
       const record = location.record ?? this.#inMemory(location)
       found.push(record)
-      if (record === undefined) missing.push(location.at)
+      if (record === undefined) missing.push(location)
       if (record !== undefined) bytes += record.value?.length ?? 0
       else if (location.weight === undefined) unsized++
       else bytes += location.weight * UNIT_BYTES
     }
     if (missing.length === 0) await this.#source.pause()
     const fetch = async (): Promise<readonly (KeyRecord | undefined)[]> =>
-      missing.length === 0 ? [] : await this.#fetch(missing)
+      missing.length === 0 ? [] : await this.#fetch(missing, isListing)
     const fetched = await (unsized > UNSIZED_FIRST ? this.#source.unsizedReads.run(fetch) : fetch())
     let next = 0
     return found.map((record, nth) => {
@@ -232,25 +229,28 @@ export class PinnedState {
   }
 
   #inMemory({ key, at }: RecordLocation): KeyRecord | undefined {
-    const cached = this.#source.cache.recordOf(key, at)
-    if (cached !== undefined) return cached
-    for (const changes of this.#table.changes) {
-      const record = changes.find(at)
-      if (record !== undefined) return record
-    }
-    return undefined
+    return this.#source.cache.recordOf(key, at) ?? this.#source.table.recordAt(at)
   }
 
-  async #fetch(ats: readonly RevisionId[]): Promise<readonly (KeyRecord | undefined)[]> {
+  #offerToCache({ key, at }: RecordLocation, stored: Buffer): void {
+    const pointer = this.#source.index.find(key)
+    if (pointer === undefined) return
+    const latest = readPointerTarget(new ByteReader(pointer.bytes, pointer.pointerAt, pointer.pointerEnd))
+    if (isSameChange(latest, at)) this.#source.cache.admit(key, pointer, stored)
+  }
+
+  async #fetch(locations: readonly RecordLocation[], isListing: boolean): Promise<readonly (KeyRecord | undefined)[]> {
     const { engine, where, run } = this.#source
-    const keys = ats.map(recordKey)
+    const keys = locations.map(({ at }) => recordKey(at))
     return await run(async () => {
       let bytes = 0
       const stored = await engine.getMany(keys)
       const records = stored.map((value, nth) => {
         if (value === undefined) return undefined
         bytes += value.length
-        return decodeStored(where, keys[nth]!, value, decodeRecord)
+        const record = decodeStored(where, keys[nth]!, value, decodeRecord)
+        if (isListing && record.key === locations[nth]!.key) this.#offerToCache(locations[nth]!, value)
+        return record
       })
       const fitting = Math.floor((CALL_BYTES * keys.length) / Math.max(1, bytes))
       this.#unsizedPerCall = Math.min(Math.max(fitting, 1), UNSIZED_MAX, this.#unsizedPerCall * 4)
