@@ -1,12 +1,12 @@
 // Range reads: single pages, full listings and counts.
-import { isObject, isCount, withoutUndefined } from '../../lib/objects.ts'
+import { isCount, withoutUndefined } from '../../lib/objects.ts'
+import { PARTIAL_PAGE_HEADER } from '../../api/headers.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
-import { requiredNumber, unexpected, nextCursor, rejectField, successfulJson } from '../connection/responses.ts'
+import { unexpected, successfulJson } from '../connection/responses.ts'
 import { rangeOf } from '../options/commands.ts'
 import { argumentError } from '../errors/client-error.ts'
 import type { ClientCore } from '../core.ts'
 import type { Entry } from '../entries/entry.ts'
-import { entryOfJson, isStringArray, keyOfJson } from '../entries/json.ts'
 import { boundString, isKey, type Key } from '../entries/keys.ts'
 import { freshness, readRequest, type ClientRequest } from '../connection/requests.ts'
 import { ALLOWED, checkOptions } from '../options/option-checks.ts'
@@ -15,17 +15,7 @@ import { checkScope } from '../options/scope-check.ts'
 import { omitValues } from '../entries/placeholders.ts'
 import { CursorStore } from '../connection/store-tracking.ts'
 import type { TransportResponse } from '../connection/transport.ts'
-
-export interface Page {
-  /** The entries on this page, ordered by key. */
-  readonly entries: readonly Entry[]
-  /** With `separator`, the distinct common prefixes, each up to and including the separator. */
-  readonly prefixes: readonly Key[]
-  /** Store revision of the page. */
-  readonly revision: number
-  /** Pass this to read the next page. Undefined on the last page. */
-  readonly cursor: string | undefined
-}
+import { PAGE_TYPES, parsePage, type Page } from './pages.ts'
 
 /** Validates and merges the two arguments of `list` or `count`. The first is a prefix or an object with options. */
 export function rangeArguments(method: 'list' | 'count', range: Key | ListOptions, others: ListOptions): ListOptions {
@@ -37,7 +27,8 @@ export function rangeArguments(method: 'list' | 'count', range: Key | ListOption
   return Object.keys(overrides).length === 0 ? options : { ...options, ...overrides }
 }
 
-export function pageRequest(options: PageOptions): ClientRequest<Page> {
+/** Only a caller that follows the cursor may allow a partial page, because such a page can be empty. */
+export function pageRequest(options: PageOptions, { allowsPartial = false } = {}): ClientRequest<Page> {
   const { limit, cursor, reverse, keysOnly, separator, revision } = options
   if (limit !== undefined && limit > WIRE_LIMITS.pageEntriesMax)
     throw argumentError(
@@ -59,7 +50,7 @@ export function pageRequest(options: PageOptions): ClientRequest<Page> {
   }
   return readRequest('list', '/v1/kv', parse, {
     query,
-    headers: HEADERS,
+    headers: allowsPartial ? PARTIAL_PAGE_HEADERS : PAGE_HEADERS,
   })
 }
 
@@ -67,10 +58,12 @@ export function countRequest(options: CountOptions): ClientRequest<number> {
   const query = [...rangeQuery(options), 'countOnly']
   if (options.revision !== undefined) query.push(`revision=${options.revision}`)
   query.push(...freshness(options))
-  return readRequest('count', '/v1/kv', parseCount, { query, headers: HEADERS })
+  return readRequest('count', '/v1/kv', parseCount, { query, headers: COUNT_HEADERS })
 }
 
-const HEADERS = { accept: 'application/json' } as const
+const PAGE_HEADERS = { accept: PAGE_TYPES } as const
+const PARTIAL_PAGE_HEADERS = { ...PAGE_HEADERS, [PARTIAL_PAGE_HEADER.toLowerCase()]: 'true' } as const
+const COUNT_HEADERS = { accept: 'application/json' } as const
 
 function parseCount(response: TransportResponse): number {
   const { count } = successfulJson(response)
@@ -94,25 +87,6 @@ export function keyParameter(name: string, key: Key): string {
 }
 const PLAIN = /^[A-Za-z0-9_~./-]+$/
 
-/** Listings can be large, so their entries are read directly instead of being copied by `parseDocument`. */
-function parsePage(response: TransportResponse, keysOnly: boolean): Page {
-  const { revision, entries, prefixes = [], prefixes64 = [], more, cursor } = successfulJson(response)
-  requiredNumber(response, 'quorate-revision')
-  if (!isCount(revision) || !Array.isArray(entries) || typeof more !== 'boolean')
-    throw unexpected(response, 'the body is not a page of a listing')
-  if (!isStringArray(prefixes) || !isStringArray(prefixes64)) rejectField(response, 'prefixes')
-  const options = { keysOnly }
-  return {
-    entries: (entries as readonly unknown[]).map((entry) => {
-      const read = isObject(entry) ? entryOfJson(entry, undefined, options) : undefined
-      return read ?? rejectField(response, 'entries')
-    }),
-    prefixes: [...prefixes, ...prefixes64.map((key64) => keyOfJson({ key64 }) ?? rejectField(response, 'prefixes64'))],
-    revision,
-    cursor: nextCursor(response, { more, cursor }),
-  }
-}
-
 /**
  * Lists a range page by page, at the revision of the first page. Calls `onRevision` with that revision before yielding
  * the first entry.
@@ -128,7 +102,8 @@ export async function* listEntries(
   let cursor: string | undefined
   do {
     const size = Math.min(left, pageSize ?? WIRE_LIMITS.pageEntriesMax)
-    const page: Page = await store.read(core, pageRequest({ ...rest, cursor, limit: size }), options)
+    const request = pageRequest({ ...rest, cursor, limit: size }, { allowsPartial: true })
+    const page: Page = await store.read(core, request, options)
     if (cursor === undefined) onRevision(page.revision)
     // `yield*` would create several promises for each entry.
     for (const entry of page.entries) yield entry

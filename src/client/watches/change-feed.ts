@@ -18,7 +18,8 @@ import type { Entry } from '../entries/entry.ts'
 import { entryOfJson, keyOfJson } from '../entries/json.ts'
 import { keyString, keyText, type Key } from '../entries/keys.ts'
 import type { PageOptions, RangeOptions } from '../options/options.ts'
-import { keyParameter, pageRequest, rangeQuery, type Page } from '../keys/listing.ts'
+import { keyParameter, pageRequest, rangeQuery } from '../keys/listing.ts'
+import type { Page } from '../keys/pages.ts'
 import { HeadTracker } from './head-tracker.ts'
 
 export type WatchEvent =
@@ -204,7 +205,8 @@ export class ChangeFeed {
   /** Reads linearizably. `storeAt` is the store's revision at that time, even for a later page of a listing. */
   async #readPage(options: PageOptions): Promise<{ page: Page; storeAt: number }> {
     const { key, prefix, from, to } = this.#options
-    const request = pageRequest({ ...(key === undefined ? { prefix, from, to } : boundsOfKey(key)), ...options })
+    const range = key === undefined ? { prefix, from, to } : boundsOfKey(key)
+    const request = pageRequest({ ...range, ...options }, { allowsPartial: true })
     const parse: ClientRequest<{ page: Page; storeAt: number }>['parse'] = (response, attempt) => ({
       page: request.parse(response, attempt),
       storeAt: storeRevision(response) ?? 0,
