@@ -1,6 +1,6 @@
 // The interface that a node offers to its front ends, such as HTTP. All errors are QuorateErrors. The hot path uses
 // callbacks instead of promises.
-import type { EncodedEntries } from '../api/codec/page-codec.ts'
+import type { EncodedEntries, EntryFormat } from '../api/codec/entry-format.ts'
 import type { Requester } from './admission/pool.ts'
 import type { ClientCommand, KeyRange, KeyWrite, LeaseId, LockCommand, LockKind, TxnCommand } from '../api/commands.ts'
 import type { CommandResult, KeyEntry } from '../api/command-results.ts'
@@ -115,8 +115,8 @@ export interface ListRequest {
   readonly matches?: ((key: KeyString) => boolean) | undefined
   /** A page that is slow to read may end early, with fewer than `limit` items or none. Streams ignore this. */
   readonly allowsPartialPage?: boolean | undefined
-  /** Allows `encoded` items, which hold entries of a binary page. Streams ignore this. */
-  readonly acceptsEncoded?: boolean | undefined
+  /** Allows `encoded` items, which hold entries in this format. */
+  readonly format?: EntryFormat | undefined
   /**
    * A past revision to read at. Fails with COMPACTED if it is compacted, and with BAD_PARAMETER if it is in the future.
    */

@@ -1,7 +1,8 @@
 // Encodes a page of a listing in binary (../FORMAT.md), which is cheaper to write and to parse than JSON.
-import { ByteReader, ByteWriter, DecodeError, EMPTY_BYTES, type KeyString } from '../../lib/bytes.ts'
+import { ByteReader, ByteWriter, DecodeError, EMPTY_BYTES, writeVarint, type KeyString } from '../../lib/bytes.ts'
 import type { ChangeMetadata } from '../change-metadata.ts'
 import type { KeyEntry } from '../command-results.ts'
+import { copySpan, type ByteSpan, type EncodedEntries, type EntryFormat } from './entry-format.ts'
 import { decodeFlags } from './layout.ts'
 import * as e from './primitives.ts'
 
@@ -23,21 +24,16 @@ export interface PageEntry extends KeyEntry {
   readonly ttlMs: number | undefined
 }
 
-/** Consecutive entries that are already in the encoding of their page. */
-export interface EncodedEntries {
-  readonly kind: 'encoded'
-  readonly count: number
-  readonly bytes: Uint8Array
-}
-
 export type TtlLookup = (entry: KeyEntry) => number | undefined
 
 const VERSION = 1
 
 const IS_KEYS_ONLY = 1
 
-export const PAGE_ENTRY_FLAG = { contentType: 1, lease: 2, ttl: 4, metadata: 8 } as const
-const { contentType: HAS_CONTENT_TYPE, lease: HAS_LEASE, ttl: HAS_TTL, metadata: HAS_METADATA } = PAGE_ENTRY_FLAG
+const HAS_CONTENT_TYPE = 1
+const HAS_LEASE = 2
+const HAS_TTL = 4
+const HAS_METADATA = 8
 
 /** The size of a typical entry, without its key and value. */
 const ENTRY_BYTES = 48
@@ -81,6 +77,28 @@ function encodePageEntry(writer: ByteWriter, entry: KeyEntry, keysOnly: boolean,
   if (ttlMs !== undefined) writer.varint(e.natural(ttlMs, 'a time to live'))
   if (origin !== undefined) e.encodeMetadata(writer, origin)
 }
+
+/** Writes the same bytes as `encodePageEntry`. */
+export const pageFormat: EntryFormat = (entry, target, _view, start) => {
+  const { bytes, value, contentType, origin } = entry
+  const typeLength = contentType.end - contentType.at
+  target[start] = (typeLength === 0 ? 0 : HAS_CONTENT_TYPE) | (origin === undefined ? 0 : HAS_METADATA)
+  let at = putSpan(bytes, entry.key, target, start + 1)
+  at = writeVarint(target, writeVarint(target, at, entry.createRevision), entry.modRevision)
+  at = writeVarint(target, at, entry.version)
+  if (value !== undefined) at = putSpan(bytes, value, target, at)
+  if (typeLength > 0) {
+    target[at] = typeLength
+    at = copySpan(bytes, contentType, target, at + 1)
+  }
+  if (origin === undefined) return at
+  const { atMs, account, client, note } = origin
+  at = putSpan(bytes, account.end > account.at ? account : client, target, writeVarint(target, at, atMs))
+  return putSpan(bytes, note, target, at)
+}
+
+const putSpan = (source: Buffer, span: ByteSpan, target: Buffer, at: number): number =>
+  copySpan(source, span, target, writeVarint(target, at, span.end - span.at))
 
 /** The result shares no memory with `bytes`, so a value that is kept does not keep the page alive. */
 export function decodePage(bytes: Uint8Array): BinaryPage<PageEntry> {

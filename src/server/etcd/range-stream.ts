@@ -2,7 +2,8 @@
 // `count`, so that merging all of them gives the response of KV.Range.
 import type { StreamHandler, StreamWriter } from './context.ts'
 import { SORT_ORDER, SORT_TARGET, type RangeRequest, type RangeStreamResponse } from './messages.ts'
-import { hasFilter, rangeInPages } from './range.ts'
+import { rangeInPages } from './range.ts'
+import { hasFilter } from './range-selection.ts'
 import { CODE, GrpcError, unsupported } from './status.ts'
 
 export function rangeStream(writer: StreamWriter<RangeStreamResponse>): StreamHandler<RangeRequest> {

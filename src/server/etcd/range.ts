@@ -7,16 +7,15 @@ import { WIRE_LIMITS } from '../../api/limits.ts'
 import { isEmptyRange } from '../../api/ranges.ts'
 import { SMALL_BYTES } from '../budget/limits.ts'
 import { pageBytes } from '../budget/sizes.ts'
-import type { ReservedStream } from '../budget/values.ts'
 import { keyFromBytes } from '../../lib/bytes.ts'
 import type { NodeListResult, ListedItem, ListRequest, NodeReadResult, NodeReadOptions } from '../../node/facade.ts'
-import { keyValue, MEMORY_WAIT_MS, rangeOf, linearizable, readOptions, timeLeft, type RpcContext } from './context.ts'
+import { keyValue, MEMORY_WAIT_MS, timeLeft, type RpcContext } from './context.ts'
 import { KEPT_BYTES_MAX, KeptPages, sizeOf, type KeyValues } from './kept-pages.ts'
-import { SORT_ORDER, SORT_TARGET, type KeyValue, type RangeRequest, type RangeResponse } from './messages.ts'
+import { SORT_TARGET, type KeyValue, type RangeRequest } from './messages.ts'
+import { count, listingOf, optionsOf, Scan, type RangeResult } from './range-scan.ts'
+import { hasFilter, inOrder, select } from './range-selection.ts'
 import { DeferredField, type Encodable } from './schema.ts'
 import { CODE, ETCD, GrpcError } from './status.ts'
-
-type RangeResult = Encodable<RangeResponse>
 
 const MiB = 1_048_576
 /** Limit on a result that is not sorted by key, because it must be held in memory to be sorted. */
@@ -59,18 +58,6 @@ async function withCatchUp<T>(request: RangeRequest, attempt: (request: RangeReq
   }
 }
 
-const optionsOf = (context: RpcContext, request: RangeRequest): NodeReadOptions =>
-  readOptions(context, request.serializable ? 'stale' : 'linearizable')
-
-const listingOf = (request: RangeRequest): ListRequest => ({
-  range: rangeOf(request.key, request.range_end),
-  limit: 0,
-  reverse: request.sort_target === SORT_TARGET.key && request.sort_order === SORT_ORDER.descend,
-  countOnly: false,
-  separator: undefined,
-  revision: request.revision > 0 ? request.revision : undefined,
-})
-
 async function read(context: RpcContext, request: RangeRequest): Promise<RangeResult> {
   const options = optionsOf(context, request)
   const canKeep = context.memory.bytes < KEPT_BYTES_MAX
@@ -106,9 +93,6 @@ async function oneKey(
   return request.count_only ? { header, count: 1 } : { header, count: 1, kvs }
 }
 
-const count = ({ values }: RpcContext, all: ListRequest, options: NodeReadOptions): Promise<NodeListResult> =>
-  callNode((done) => values.list({ ...all, countOnly: true }, options, done))
-
 /** Reads at most `limit` entries. Returns undefined if they do not fit into one page. */
 async function onePage(
   context: RpcContext,
@@ -135,105 +119,14 @@ function keyValues(items: readonly ListedItem[], isKeyOnly: boolean): Encodable<
   return kvs
 }
 
-/** Reads the entries of a range in key order at one revision, applying the filters and the limit of a request. */
-class Scan {
-  readonly #context: RpcContext
-  readonly #request: RangeRequest
-  readonly #stream: ReservedStream
-  readonly #rewind: () => void
-  readonly close: () => void
-  /** The number of entries read, and the number that passed the filters. */
-  #seen = 0
-  #matched = 0
-
-  /** The revision stays pinned until `close`, or until the call ends. */
-  static async open(context: RpcContext, request: RangeRequest): Promise<Scan> {
-    const options = optionsOf(context, request)
-    return new Scan(
-      context,
-      request,
-      await callNode((done) => context.values.stream(listingOf(request), options, done)),
-    )
-  }
-
-  private constructor(context: RpcContext, request: RangeRequest, stream: ReservedStream) {
-    this.#context = context
-    this.#request = request
-    this.#stream = stream
-    this.#rewind = stream.mark()
-    const closeStream = (): void => void stream.close().catch((error: unknown) => context.store.report(error))
-    const forget = context.memory.onClose(closeStream)
-    this.close = () => {
-      forget()
-      closeStream()
-    }
-  }
-
-  /** Adds the remaining pages to `kept`, which reserves each page or drops it immediately. */
-  async addTo(kept: KeptPages): Promise<void> {
-    const add = (items: readonly ListedItem[]): boolean => {
-      kept.add(this.#accept(keyValues(items, this.#request.keys_only)))
-      return !this.isPastLimit
-    }
-    while ((await this.#stream.next(0, add, () => 0)) === true);
-  }
-
-  /** Yields the remaining pages. The memory for each page stays reserved until the next one is requested. */
-  async *reservedPages(waitMs = Infinity): AsyncGenerator<KeyValues> {
-    const { memory } = this.#context
-    const convert = (items: readonly ListedItem[]): Encodable<KeyValue>[] => keyValues(items, this.#request.keys_only)
-    while (!this.isPastLimit) {
-      const page = await this.#stream.next(waitMs, convert, sizeOf)
-      if (page === undefined) return
-      const bytes = sizeOf(page)
-      const accepted = this.#accept(page)
-      yield accepted
-      // Empty the arrays, because the suspended generator still references them while it waits for the next page.
-      page.length = accepted.length = 0
-      memory.release(bytes)
-    }
-  }
-
-  get isPastLimit(): boolean {
-    return this.#request.limit > 0 && this.#matched > this.#request.limit
-  }
-
-  rewind(): void {
-    this.#rewind()
-    this.#seen = this.#matched = 0
-  }
-
-  /** Returns the fields of the response other than the entries. Call it after the last page. */
-  async summary(): Promise<RangeResult> {
-    const { revision, listedRevision } = this.#stream
-    const more = this.isPastLimit
-    const all = { ...listingOf(this.#request), revision: listedRevision }
-    const options = {
-      ...linearizable(this.#context),
-      consistency: 'stale',
-      timeoutMs: WIRE_LIMITS.timeoutMsMax,
-    } as const
-    const total = more ? (await count(this.#context, all, options)).count : this.#seen
-    return { header: this.#context.store.header(revision), more, count: total }
-  }
-
-  #accept(page: KeyValues): Encodable<KeyValue>[] {
-    const { limit } = this.#request
-    const matching = filtered(this.#request, page)
-    const accepted = matching.slice(0, limit > 0 ? Math.max(0, limit - this.#matched) : Infinity)
-    this.#seen += page.length
-    this.#matched += matching.length
-    return accepted
-  }
-}
-
 /**
  * Scans a range. The entries are kept in memory if the budget has room. Otherwise only their encoded length is
  * computed, and they are read again while the response is sent.
  */
 async function scannedRange(context: RpcContext, request: RangeRequest): Promise<RangeResult> {
-  const scan = await Scan.open(context, request)
-  const kept = new KeptPages(context.memory, { mayEncode: context.hasSeveralRanges !== true })
+  const mayEncode = context.hasSeveralRanges !== true
+  const scan = await Scan.open(context, request, { mayEncode })
+  const kept = new KeptPages(context.memory, { mayEncode })
   let isDeferred = false
   try {
     await scan.addTo(kept)
@@ -259,7 +152,7 @@ async function sortedRange(context: RpcContext, request: RangeRequest): Promise<
   let keptBytes = 0
   let hasDropped = false
   try {
-    for await (const page of scan.reservedPages(MEMORY_WAIT_MS)) {
+    for await (const page of scan.reservedEntries(MEMORY_WAIT_MS)) {
       for (const entry of page) kept.push(entry)
       let bytes = keptBytes + sizeOf(page)
       if (request.limit > 0 && kept.length >= 2 * request.limit) {
@@ -294,61 +187,9 @@ export async function* rangeInPages(context: RpcContext, request: RangeRequest):
   }
   const scan = await withCatchUp(request, (current) => Scan.open(context, current))
   try {
-    for await (const kvs of scan.reservedPages()) if (kvs.length > 0) yield { kvs }
+    for await (const kvs of scan.reservedEntries()) if (kvs.length > 0) yield { kvs }
     yield await scan.summary()
   } finally {
     scan.close()
   }
 }
-
-// ----------------------------------------------------------------------------------------------- order, filters, limit
-
-export const hasFilter = (request: RangeRequest): boolean =>
-  request.min_mod_revision > 0 ||
-  request.max_mod_revision > 0 ||
-  request.min_create_revision > 0 ||
-  request.max_create_revision > 0
-
-/** Whether the store returns the entries in the requested order, so that a limit can be applied while reading. */
-export const isInOrderOfKeys = (request: RangeRequest): boolean =>
-  request.sort_target === SORT_TARGET.key && !hasFilter(request)
-
-const isWithin = (revision = 0, min: number, max: number): boolean =>
-  (min <= 0 || revision >= min) && (max <= 0 || revision <= max)
-
-function filtered(request: RangeRequest, all: KeyValues): KeyValues {
-  if (!hasFilter(request)) return all
-  const { min_mod_revision, max_mod_revision, min_create_revision, max_create_revision } = request
-  return all.filter(
-    ({ mod_revision, create_revision }) =>
-      isWithin(mod_revision, min_mod_revision, max_mod_revision) &&
-      isWithin(create_revision, min_create_revision, max_create_revision),
-  )
-}
-
-/** Filters and sorts the entries of a range, then applies the limit. */
-export function select(request: RangeRequest, all: KeyValues): { readonly kvs: KeyValues; readonly more: boolean } {
-  const sorted = inOrder(request, filtered(request, all))
-  const more = request.limit > 0 && sorted.length > request.limit
-  const cut = more ? sorted.slice(0, request.limit) : sorted
-  const kvs = request.keys_only ? cut.map((entry) => ({ ...entry, value: undefined })) : cut
-  return { kvs, more }
-}
-
-function inOrder({ sort_target: target, sort_order: order }: RangeRequest, found: KeyValues): KeyValues {
-  if (target === SORT_TARGET.key) return order === SORT_ORDER.descend ? [...found].reverse() : found
-  const compare = ORDERS[target]
-  if (compare === undefined) throw ETCD.badSort()
-  // The sort is stable, so ties stay in key order.
-  return [...found].sort(order === SORT_ORDER.descend ? (a, b) => compare(b, a) : compare)
-}
-
-type Order = (a: Encodable<KeyValue>, b: Encodable<KeyValue>) => number
-
-const ORDERS: readonly (Order | undefined)[] = [
-  undefined,
-  (a, b) => a.version! - b.version!,
-  (a, b) => a.create_revision! - b.create_revision!,
-  (a, b) => a.mod_revision! - b.mod_revision!,
-  (a, b) => Buffer.compare(a.value!, b.value!),
-]

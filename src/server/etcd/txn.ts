@@ -32,7 +32,8 @@ import {
   type TxnRequest,
   type TxnResponse,
 } from './messages.ts'
-import { isInOrderOfKeys, range, select } from './range.ts'
+import { range } from './range.ts'
+import { isInOrderOfKeys, select } from './range-selection.ts'
 import { ZERO_ID, type Encodable } from './schema.ts'
 import { CODE, ETCD, GrpcError, unsupported } from './status.ts'
 import { keepingPut, putCommand } from './writes.ts'

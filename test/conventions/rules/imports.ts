@@ -49,7 +49,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Allowed>> = {
       'lib',
       'node/ports.ts',
       'node/configuration-codec.ts',
-      'api/codec/page-codec.ts',
+      'api/codec/entry-format.ts',
       ...RAFT_DATA,
       'kv/types.ts',
       'kv/history/retention-marks.ts',

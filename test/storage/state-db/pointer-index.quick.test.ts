@@ -2,7 +2,7 @@
 // tiny, and disk calls overlap, so the index splits, evicts, joins and loads pages all the time.
 import { expect, it } from 'vitest'
 import { CLUSTER_VERSION_MAX } from '../../../src/api/cluster-version.ts'
-import { decodePage, encodePage } from '../../../src/api/codec/page-codec.ts'
+import { decodePage, encodePage, pageFormat } from '../../../src/api/codec/page-codec.ts'
 import { ALL_KEYS, isInRange, rangeOfPrefix } from '../../../src/api/ranges.ts'
 import { Prng } from '../../../src/lib/prng.ts'
 import { toEntry } from '../../../src/node/reads/reads.ts'
@@ -123,7 +123,7 @@ function readersOf(prng, model, seen) {
       const keysOnly = prng.chance(1, 2)
       const isDue = prng.pick([undefined, () => true])
       const query = queryOf(range, revision, { reverse: false, keysOnly })
-      const copied = await listed(view, { ...query, acceptsEncoded: true, isDue })
+      const copied = await listed(view, { ...query, format: pageFormat, isDue })
       if (copied.some(({ kind }) => kind === 'encoded')) seen.add(keysOnly ? 'copied keys' : 'copied values')
       const pages = [copied, (await listed(view, { ...query, reverse: true })).reverse()].map((items) =>
         binaryPageOf(items, keysOnly),

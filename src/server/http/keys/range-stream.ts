@@ -10,7 +10,7 @@ import { NDJSON } from '../parsing/accept.ts'
 import type { HttpContext } from '../context.ts'
 import { isQuorateError, type Responder } from '../responses/responder.ts'
 import { listedTtlMs, prefixText, type EntryShape } from '../responses/entry-json.ts'
-import { ListingJson } from '../responses/listing-json.ts'
+import { jsonFormat, ListingJson } from '../responses/listing-json.ts'
 import { escapeLineBreaks, streamTypeOf } from '../responses/line-streams.ts'
 import { stalenessHeaders } from '../parsing/read-options.ts'
 import type { StreamRegistration } from '../connections/streams.ts'
@@ -34,7 +34,8 @@ export function streamRange(
   const { timeoutMs } = options
   // A listing is finite, so it is allowed to finish during shutdown. A disconnect closes its reservation.
   const registration = streams.register(request, { onGone: () => {}, onDrain: () => {} })
-  responder.valuesFor(reply, responder.memory.of(reply)).stream(listing, options, (outcome) => {
+  const formatted = { ...listing, format: jsonFormat(shape, '\n') }
+  responder.valuesFor(reply, responder.memory.of(reply)).stream(formatted, options, (outcome) => {
     if (isQuorateError(outcome)) {
       registration.leave()
       responder.fail(request, reply, outcome)
@@ -49,11 +50,14 @@ export function streamRange(
 type Encode = (items: readonly ListedItem[]) => Buffer
 
 function encodeLines({ node }: Responder, items: readonly ListedItem[], shape: EntryShape, isNow: boolean): Buffer {
-  const entries = items.filter((item) => item.kind === 'entry').map(({ entry }) => entry)
+  const entries = items
+    .filter((item) => item.kind !== 'prefix')
+    .map((item) => (item.kind === 'entry' ? item.entry : item))
   const json = new ListingJson(shape, entries)
   for (const item of items) {
     if (item.kind === 'prefix') json.text(prefixText(item.prefix))
     else if (item.kind === 'entry') json.entry(item.entry, listedTtlMs(node, item.entry, isNow))
+    else json.encoded(item)
     json.text('\n')
   }
   const lines = json.finish()

@@ -1,6 +1,14 @@
 // Encodes the entries of a listing directly into bytes. The result equals that of `entryText`, which costs several
 // times as much, because it creates a dozen strings per entry that must then be joined and encoded.
 import { isUtf8 } from 'node:buffer'
+import {
+  ENTRY_FRAME_BYTES_MAX,
+  NOT_ENCODED,
+  type ByteSpan,
+  type EncodedEntries,
+  type EntryFormat,
+  type StoredEntry,
+} from '../../../api/codec/entry-format.ts'
 import type { KeyEntry } from '../../../api/command-results.ts'
 import { putLatin1 } from '../../../lib/bytes.ts'
 import { putIsoTime } from '../../../lib/iso-time.ts'
@@ -8,9 +16,7 @@ import { entryText, type EntryShape } from './entry-json.ts'
 
 /** For longer values, the native functions that `entryText` calls are faster than a loop. */
 const LOOPED_BYTES_MAX = 1_024
-/** An upper bound for the member names, the punctuation, the numbers and the time of an entry. */
-const FIXED_BYTES_MAX = 320
-/** The same for a typical entry. */
+/** The member names, the punctuation, the numbers and the time of a typical entry. */
 const FIXED_BYTES = 128
 
 const QUOTE = 0x22
@@ -18,7 +24,7 @@ const BACKSLASH = 0x5c
 const CLOSING_BRACE = 0x7d
 const ZERO = 0x30
 /** Returned instead of an offset for a name that is not printable ASCII, or a value with a rare control character. */
-const NOT_PRINTABLE = -1
+const NOT_PRINTABLE = NOT_ENCODED
 
 /** The letters that follow the backslash for a tab, a line feed and a carriage return. */
 const SHORT_ESCAPES: Readonly<Record<number, number>> = { 0x09: 0x74, 0x0a: 0x6e, 0x0d: 0x72 }
@@ -63,13 +69,15 @@ export class ListingJson {
   #length = 0
 
   /** `entries` determines the initial size of the buffer. */
-  constructor(shape: EntryShape, entries: readonly KeyEntry[]) {
+  constructor(shape: EntryShape, entries: readonly (KeyEntry | EncodedEntries)[]) {
     const { keysOnly = false, valueBytes } = shape
     this.#shape = shape
     const shownMax = keysOnly ? 0 : (valueBytes ?? Infinity)
-    let size = 4 * FIXED_BYTES_MAX
-    for (const { key, value } of entries)
-      size += FIXED_BYTES + key.length + (((Math.min(value.length, shownMax) * 4) / 3) | 0)
+    let size = 4 * ENTRY_FRAME_BYTES_MAX
+    for (const entry of entries) {
+      if ('bytes' in entry) size += entry.bytes.length
+      else size += FIXED_BYTES + entry.key.length + (((Math.min(entry.value.length, shownMax) * 4) / 3) | 0)
+    }
     this.#bytes = Buffer.allocUnsafe(size)
     this.#view = viewOf(this.#bytes)
   }
@@ -95,6 +103,13 @@ export class ListingJson {
     this.text(entryText(entry, this.#shape, ttlMs))
   }
 
+  /** Appends entries from `jsonFormat`, without the separator after the last one. */
+  encoded({ bytes }: EncodedEntries): void {
+    this.#reserve(bytes.length)
+    this.#bytes.set(bytes, this.#length)
+    this.#length += bytes.length - 1
+  }
+
   finish(): Buffer {
     return this.#bytes.subarray(0, this.#length)
   }
@@ -109,12 +124,24 @@ export class ListingJson {
   }
 }
 
+/** Returns the format that writes the same as `ListingJson.entry`, followed by a separator. Truncated values have none. */
+export function jsonFormat({ valueBytes }: EntryShape, separator: ',' | '\n'): EntryFormat | undefined {
+  if (valueBytes !== undefined) return undefined
+  const code = separator.charCodeAt(0)
+  return (entry, bytes, view, start) => {
+    const end = putStoredEntry(bytes, view, start, entry)
+    if (end === NOT_PRINTABLE) return end
+    bytes[end] = code
+    return end + 1
+  }
+}
+
 const viewOf = ({ buffer, byteOffset, length }: Buffer): DataView => new DataView(buffer, byteOffset, length)
 
 /** Every character may need a backslash. */
 function sizeMaxOf({ key, value, contentType, lease, origin }: KeyEntry): number {
   const metadata = origin === undefined ? 0 : origin.account.length + origin.client.length + origin.note.length
-  return FIXED_BYTES_MAX + 2 * (key.length + value.length + contentType.length + lease.length + metadata)
+  return ENTRY_FRAME_BYTES_MAX + 2 * (key.length + value.length + contentType.length + lease.length + metadata)
 }
 
 // These functions write at an offset, and return the offset of the end.
@@ -152,6 +179,58 @@ function putEntry(
   }
   bytes[at] = CLOSING_BRACE
   return at + 1
+}
+
+function putStoredEntry(bytes: Buffer, view: DataView, start: number, entry: StoredEntry): number {
+  const { bytes: source, value, origin } = entry
+  if (value !== undefined && value.end - value.at > LOOPED_BYTES_MAX) return NOT_PRINTABLE
+  let at = putSpan(bytes, put(view, start, KEY), source, entry.key)
+  if (at !== NOT_PRINTABLE && value !== undefined) at = putValue(bytes, view, at, source.subarray(value.at, value.end))
+  if (at === NOT_PRINTABLE) return at
+  bytes[at++] = QUOTE
+  at = putStoredMember(bytes, view, at, CONTENT_TYPE, source, entry.contentType)
+  if (at === NOT_PRINTABLE) return at
+  at = putCount(bytes, put(view, at, CREATE_REVISION), entry.createRevision)
+  at = putCount(bytes, put(view, at, MOD_REVISION), entry.modRevision)
+  at = putCount(bytes, put(view, at, VERSION), entry.version)
+  if (origin !== undefined) {
+    at = putIsoTime(bytes, put(view, at, MODIFIED_AT), origin.atMs)
+    bytes[at++] = QUOTE
+    at = putStoredMember(bytes, view, at, ACCOUNT, source, origin.account)
+    at = putStoredMember(bytes, view, at, CLIENT, source, origin.client)
+    at = putStoredMember(bytes, view, at, NOTE, source, origin.note)
+    if (at === NOT_PRINTABLE) return at
+  }
+  bytes[at] = CLOSING_BRACE
+  return at + 1
+}
+
+/** Like `putMember`. */
+function putStoredMember(
+  bytes: Buffer,
+  view: DataView,
+  at: number,
+  name: Constant,
+  source: Buffer,
+  text: ByteSpan,
+): number {
+  if (text.at === text.end || at === NOT_PRINTABLE) return at
+  const end = putSpan(bytes, put(view, at, name), source, text)
+  if (end === NOT_PRINTABLE) return end
+  bytes[end] = QUOTE
+  return end + 1
+}
+
+/** Like `putText`. */
+function putSpan(bytes: Buffer, start: number, source: Buffer, text: ByteSpan): number {
+  let at = start
+  for (let from = text.at; from < text.end; from++) {
+    const code = source[from]!
+    if (code < 0x20 || code > 0x7e) return NOT_PRINTABLE
+    if (code === QUOTE || code === BACKSLASH) bytes[at++] = BACKSLASH
+    bytes[at++] = code
+  }
+  return at
 }
 
 /** Omits an empty member, and passes NOT_PRINTABLE on. */

@@ -35,7 +35,6 @@ export const TIMING_BUGS: readonly Bug[] = [
     ['T5d', 'attempt timeout', 'it outlasts the time to open', 'openingMs > 0 ?', 'false ?'],
     ['T6a', 'backoff', 'it does not grow', 'msMin: 20, msMax: 1_000', 'msMin: 20, msMax: 20'],
     ['T6b', 'backoff', "the node's pause is ignored", 'return retryAfterMs > 0 ?', 'return false ?'],
-    ['T6c', 'backoff', 'a retry starts too late to finish', 'LEFT_MS_MIN = 50', 'LEFT_MS_MIN = 0'],
     ['T9a', 'outlier ejection', 'checks do not back off', 'msMin: 100, msMax: 5_000', 'msMin: 100, msMax: 100'],
     ['T10a', 'discovery', 'an idle client stops checking', 'everyMs: 60_000', 'everyMs: 600_000'],
     ['T10b', 'discovery', 'clients check together', 'urgentMs : DISCOVERY.spreadMs', 'urgentMs : 0'],
@@ -92,6 +91,15 @@ export const TIMING_BUGS: readonly Bug[] = [
     ],
     'test/client/dns-changes.test.ts',
   ),
+  {
+    id: 'T6c',
+    what: 'backoff: a retry starts too late to finish',
+    isStarred: true,
+    patches: [{ file: 'src/client/connection/timing.ts', find: 'LEFT_MS_MIN = 50', replace: 'LEFT_MS_MIN = 0' }],
+    suites: ['test/client/call.test.ts'],
+    narrowedTo: 'a rejected write does not become unknown',
+    beyondSimulation: 'an unknown outcome is never wrong',
+  },
   {
     id: 'T19',
     what: 'background requests inherit the async context of an old call',
