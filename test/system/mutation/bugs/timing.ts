@@ -102,6 +102,7 @@ export const TIMING_BUGS: readonly Bug[] = [
   },
   {
     id: 'T19',
+    isStarred: true,
     what: 'background requests inherit the async context of an old call',
     patches: [{ file: 'src/client/connection/detached.ts', find: 'AT_LOAD.runInAsyncScope(work)', replace: 'work()' }],
     suites: ['test/client/async-context.isolated.test.ts'],
