@@ -53,17 +53,16 @@ export class HostResolver {
   }
 
   /**
-   * Calls `done` once, possibly before returning. It gets the last known addresses, if there are any, once the lookup
-   * has run for `waitMs`. Returns a function that cancels the call, but not the lookup.
+   * Calls `done` once, possibly before returning. It gets the last known addresses, if there are any, after
+   * `waitMs`. Returns a function that cancels the call, but not the lookup.
    */
   resolve(host: string, done: (resolution: Resolution) => void, waitMs = WAIT_MS): () => void {
     const known = this.#known.get(host)
-    const now = this.#clock.now()
-    if (known !== undefined && now < known.freshUntilMs) {
+    if (known !== undefined && this.#clock.now() < known.freshUntilMs) {
       done(known.addresses)
       return () => {}
     }
-    const { startedAtMs, waiters } = this.#lookups.get(host) ?? this.#start(host)
+    const { waiters } = this.#lookups.get(host) ?? this.#start(host)
     const cancel = (): void => {
       waiters.delete(finish)
       timer?.cancel()
@@ -72,7 +71,7 @@ export class HostResolver {
       cancel()
       done(resolution)
     }
-    const timer = known && this.#clock.after(Math.max(0, startedAtMs + waitMs - now), () => finish(known.addresses))
+    const timer = known && this.#clock.after(waitMs, () => finish(known.addresses))
     waiters.add(finish)
     return cancel
   }

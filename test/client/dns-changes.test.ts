@@ -31,3 +31,19 @@ test.each([
   lookup.mockImplementation((_, __, done) => lookupMs < Infinity && setTimeout(respond, lookupMs, done, NEW))
   expect(await addressOf(who === 'a new client' ? new HostAddresses(origin, () => {}) : first)).toBe(expected)
 })
+
+test('serve-stale: a new client also waits for a lookup that an earlier client has given up on', async () => {
+  const origin = 'http://given-up.test'
+  const lookup = vi.spyOn(dns, 'lookup').mockImplementation((_, __, done) => setImmediate(respond, done, OLD))
+  onTestFinished(() => lookup.mockRestore())
+  const startedMs = performance.now()
+  await addressOf(new HostAddresses(origin, () => {}))
+  await sleep(performance.now() - startedMs + 5)
+
+  let finish
+  lookup.mockImplementation((_, __, done) => (finish = done))
+  expect(await addressOf(new HostAddresses(origin, () => {}))).toBe(OLD)
+  const address = addressOf(new HostAddresses(origin, () => {}))
+  setTimeout(respond, 80, finish, NEW)
+  expect(await address).toBe(NEW)
+})

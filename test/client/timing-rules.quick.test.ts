@@ -95,6 +95,7 @@ describe('deadlines', () => {
   test.each([
     ['refused', 70_000, 5_000],
     ['refused', 1_400_000, 5_000],
+    ['broken', 1_400_000, 5_000],
     ['unreachable', 70_000, 5_000],
     ['unreachable', 1_400_000, 5_000],
     ['silent', 70_000, 5_700],

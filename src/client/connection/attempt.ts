@@ -6,6 +6,7 @@ import { detached } from './detached.ts'
 import type { Endpoint } from './endpoints.ts'
 import { nodeHeaders, ResponseError, storeRevision, type AttemptFailure } from './responses.ts'
 import { isEndpointDown, type RequestKind } from './retry-policy.ts'
+import { SLOW_MS } from './timing.ts'
 import {
   Cancellation,
   TransportError,
@@ -42,7 +43,10 @@ export class Attempt implements RequestProgress {
   /** It has been silent for so long that another attempt follows. */
   isOverdue = false
   hasResponse = false
-  /** Assumed unless the transport says otherwise, because a transport need not report its connections. */
+  /**
+   * Assumed unless the transport says otherwise, because a transport need not report its connections. An attempt that
+   * fails quickly does not count, because a proxy in front of a dead cluster accepts connections and resets them.
+   */
   hasConnected = true
   /** When it started, or last made progress. */
   heardAtMs: number
@@ -141,7 +145,7 @@ export class Attempt implements RequestProgress {
   }
 
   failed({ kind, message }: AttemptFailure): void {
-    if (kind === 'not-sent') this.hasConnected = false
+    if (kind === 'not-sent' || this.ageMs <= SLOW_MS) this.hasConnected = false
     if (this.#isProbe) return
     const { endpoints, clock } = this.#context
     if (isEndpointDown(kind)) endpoints.down(this.endpoint, clock.now(), message)

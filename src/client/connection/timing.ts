@@ -14,7 +14,7 @@ import { Deadline, type DeadlineSource } from './deadline.ts'
 import type { RequestKind } from './retry-policy.ts'
 
 /** A request that takes longer than this is slow. */
-const SLOW_MS = 1_000
+export const SLOW_MS = 1_000
 /** Observations are forgotten after this time, so that they do not affect a later outage. */
 const MEMORY_MS = 30_000
 /** The limit to which the default timeout can grow. */

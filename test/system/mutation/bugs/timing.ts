@@ -58,6 +58,9 @@ export const TIMING_BUGS: readonly Bug[] = [
       'this.isNodeAlive = false && response',
     ],
   ]),
+  ...inFile('connection/attempt.ts', [
+    ['T3d', 'large request', 'a reset connection counts', ' || this.ageMs <= SLOW_MS', ''],
+  ]),
   ...inFile('connection/supervisor.ts', [
     ['T6d', 'backoff', 'that of an object is never reset', 'stableMs: 1_000', 'stableMs: Infinity'],
     ['T6e', 'backoff', 'a flapping stream has none', 'stableMs: 1_000', 'stableMs: 0'],
