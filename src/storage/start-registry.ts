@@ -46,6 +46,8 @@ export async function openStarts(
 
 class FileStarts implements StartRegistry {
   readonly #file: SharedSmallFile<Content>
+  /** The latest starts that were admitted. A member connects even if its start could not be written to the file. */
+  readonly #admitted = new Map<NodeId, ProcessStart>()
 
   constructor(fileSystem: FileSystem, path: string, content: Content) {
     this.#file = new SharedSmallFile(fileSystem, path, content)
@@ -57,7 +59,7 @@ class FileStarts implements StartRegistry {
 
   admit(member: NodeId, start: ProcessStart): boolean | Promise<boolean> {
     const known = this.#file.content.members[member]
-    if (!isAllowed(known, start)) return false
+    if (!isAllowed(this.#admitted.get(member) ?? known, start)) return false
     return !isNewer(known, start) || this.#record(member, start)
   }
 
@@ -78,8 +80,10 @@ class FileStarts implements StartRegistry {
     let isAdmitted = false
     await this.#file.change((content) => {
       const known = content.members[member]
-      isAdmitted = isAllowed(known, start)
+      const latest = this.#admitted.get(member) ?? known
+      isAdmitted = isAllowed(latest, start)
       if (!isAdmitted || !isNewer(known, start)) return content
+      if (isNewer(latest, start)) this.#admitted.set(member, start)
       const { number, token } = start
       return { ...content, members: { ...content.members, [member]: { number, token } } }
     })

@@ -82,13 +82,14 @@ describe('the starts of peers', () => {
     ])
   })
 
-  test('forgets a start whose write failed, and records it on retry', async () => {
+  test('remembers a start whose write failed, and records it on retry', async () => {
     const starts = await open()
     disk.configure({ fault: ({ kind }) => (kind === 'write' ? { kind: 'error', code: 'ENOSPC' } : undefined) })
     await expect(starts.admit(NODE_A, run(3, 'a'))).rejects.toThrow(/ENOSPC/)
     disk.configure({})
+    expect(starts.admit(NODE_A, run(2, 'b'))).toBe(false)
     expect(await starts.admit(NODE_A, run(3, 'a'))).toBe(true)
-    expect(starts.admit(NODE_A, run(3, 'b'))).toBe(false)
+    expect((await open(disk.crash({ keep: 'none' }))).admit(NODE_A, run(3, 'b'))).toBe(false)
   })
 })
 
