@@ -89,13 +89,13 @@ const LISTINGS = {
 }
 
 it.each(Object.keys(LISTINGS))(`%s have the same entries in both directions (SEED=${SEED})`, async (name) => {
-  using add = vi.spyOn(EntryCopier.prototype, 'add')
+  using copy = vi.spyOn(EntryCopier.prototype, 'copy')
   for (const keysOnly of [false, true])
     for (const revision of [undefined, middle]) {
       const decoded = await LISTINGS[name]({ keysOnly, revision, reverse: true })
       expect(decoded.length).toBeGreaterThan(KEYS / 2)
-      add.mockClear()
+      copy.mockClear()
       expect(await LISTINGS[name]({ keysOnly, revision, reverse: false })).toEqual(decoded.toReversed())
-      expect(new Set(add.mock.results.map(({ value }) => value))).toEqual(new Set([true, false]))
+      expect(new Set(copy.mock.results.map(({ value }) => value === 'added'))).toEqual(new Set([true, false]))
     }
 })

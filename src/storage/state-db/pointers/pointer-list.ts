@@ -42,6 +42,15 @@ const isNewAt = (bytes: Buffer, at: number): boolean => lengthAt(bytes, at + 2) 
 const pointerOffset = (bytes: Buffer, at: number): number => at + HEADER_BYTES + restLengthAt(bytes, at)
 const entryEnd = (bytes: Buffer, at: number): number => pointerOffset(bytes, at) + lengthAt(bytes, at + 4)
 
+/** The entry that was written last, in any list. Imports and range deletions write the next key right after it. */
+const written = { list: undefined as PointerList | undefined, key: '', end: 0 }
+
+function sharedLength(a: KeyString, b: KeyString): number {
+  let shared = 0
+  while (shared < a.length && a.charCodeAt(shared) === b.charCodeAt(shared)) shared++
+  return shared
+}
+
 export class PointerList {
   bytes: Buffer = NO_BYTES
   /** The length of all entries in bytes. */
@@ -62,8 +71,9 @@ export class PointerList {
 
   seek(key: KeyString): Position {
     const { bytes, end } = this
-    let matched = 0
-    for (let at = 0; at < end; at = entryEnd(bytes, at)) {
+    const follows = written.list === this && key > written.key
+    let matched = follows ? sharedLength(written.key, key) : 0
+    for (let at = follows ? written.end : 0; at < end; at = entryEnd(bytes, at)) {
       const shared = lengthAt(bytes, at)
       // The previous name is below the key. A name that shares more with it than the key does is also below the key.
       if (shared > matched) continue
@@ -139,6 +149,7 @@ export class PointerList {
     const { bytes } = this
     const { at } = this.seek(key)
     const next = entryEnd(bytes, at)
+    written.list = undefined
     this.#uncount(pointerOffset(bytes, at))
     if (next === this.end) return this.#splice(at, next - at, 0)
     // The next entry keeps the part of this name that it shares, which is already in place.
@@ -156,6 +167,7 @@ export class PointerList {
     list.live = this.live
     list.oldest = this.oldest
     list.newest = this.newest
+    written.list = undefined
     this.end = this.count = this.live = this.newest = 0
     this.oldest = Number.MAX_SAFE_INTEGER
     return list
@@ -202,6 +214,9 @@ export class PointerList {
     if (key.length - shared > LOOPED_BYTES_MAX) at = putLatin1(bytes, at, key.slice(shared))
     else for (let nth = shared; nth < key.length; nth++) bytes[at++] = key.charCodeAt(nth)
     for (let from = pointerAt; from < pointerEnd; from++) bytes[at++] = source[from]!
+    written.list = this
+    written.key = key
+    written.end = at
     const revision = revisionOfPointerAt(source, pointerAt)
     this.oldest = isNew ? Math.min(this.oldest, revision) : 0
     if (revision > this.newest) this.newest = revision
@@ -233,11 +248,11 @@ export class ListBuilder {
 
   /** The shortest bound that is above all keys so far, and not above `key`. */
   boundBefore(key: KeyString): KeyString {
-    return key.slice(0, this.#sharedWith(key) + 1)
+    return key.slice(0, sharedLength(this.#previous, key) + 1)
   }
 
   add(key: KeyString, entry: ListEntry): void {
-    this.#list.append(key, this.#sharedWith(key), entry, entry.isNew)
+    this.#list.append(key, sharedLength(this.#previous, key), entry, entry.isNew)
     this.#previous = key
   }
 
@@ -245,13 +260,6 @@ export class ListBuilder {
   finish(): PointerList {
     this.#previous = ''
     return this.#list.take()
-  }
-
-  #sharedWith(key: KeyString): number {
-    const previous = this.#previous
-    let shared = 0
-    while (shared < previous.length && previous.charCodeAt(shared) === key.charCodeAt(shared)) shared++
-    return shared
   }
 }
 

@@ -40,25 +40,40 @@ export class EntryCopier {
   }
 
   /**
-   * Adds the cursor's key to the current run. Returns false, without effect, if the key has changed after `revision`,
-   * has a lease, needs a record that is large or not cached, or is declined by the format.
+   * Adds the cursor's key to the current run if there is a format, and it accepts the entry. Otherwise returns its
+   * record, unless only keys are listed. Returns undefined if the key has changed after `revision`, or if its record is
+   * large or not cached.
    */
-  add(cursor: ListCursor, revision: Revision, keysOnly: boolean, format: EntryFormat): boolean {
+  copy(
+    cursor: ListCursor,
+    revision: Revision,
+    keysOnly: boolean,
+    format?: EntryFormat,
+  ): 'added' | KeyRecord | undefined {
     const modRevision = revisionOfPointerAt(cursor.bytes, cursor.pointerAt)
-    if (modRevision > revision) return false
+    if (modRevision > revision || (keysOnly && format === undefined)) return undefined
+    if (keysOnly && this.#parser.parsePointer(cursor, cursor)) return this.#add(cursor, cursor.nameLength, format!)
+    const record = this.#cache.recordBytesOf(cursor)
+    if (record === undefined || record.end - record.at > RECORD_BYTES_MAX) return undefined
+    const isParsed = format !== undefined && this.#parser.parseRecord(record, modRevision, keysOnly)
+    if (isParsed && this.#add(cursor, record.end - record.at, format) === 'added') return 'added'
+    if (keysOnly) return undefined
+    const payload = Buffer.allocUnsafe(record.end - record.at)
+    record.bytes.copy(payload, 0, record.at, record.end)
+    const at = readPointerTarget(new ByteReader(cursor.bytes, cursor.pointerAt, cursor.pointerEnd))
+    return readRecord(new ByteReader(payload), at)
+  }
+
+  /** Adds the entry that has been parsed from this many bytes, unless the format declines it. */
+  #add(cursor: ListCursor, sourceBytes: number, format: EntryFormat): 'added' | undefined {
     const entry = this.#parser
-    if (keysOnly && entry.parsePointer(cursor, cursor)) this.#reserve(cursor.nameLength)
-    else {
-      const record = this.#smallRecordOf(cursor)
-      if (record === undefined || !entry.parseRecord(record, modRevision, keysOnly)) return false
-      this.#reserve(record.end - record.at)
-    }
+    this.#reserve(sourceBytes)
     const end = format(entry, this.#target, this.#view, this.#end)
-    if (end === NOT_ENCODED) return false
+    if (end === NOT_ENCODED) return undefined
     this.#end = end
     this.#dataBytes += cursor.nameLength + (entry.value === undefined ? 0 : entry.value.end - entry.value.at)
     if (this.#count++ === 0) this.#firstKey = cursor.key()
-    return true
+    return 'added'
   }
 
   /** Ends the current run. Returns undefined if it is empty. */
@@ -68,24 +83,6 @@ export class EntryCopier {
     const run = { kind: 'encoded', key: this.#firstKey, count: this.#count, bytes, dataBytes: this.#dataBytes } as const
     this.#end = this.#count = this.#dataBytes = 0
     return run
-  }
-
-  /**
-   * Returns the record of the cursor's key without decoding all of its pointer. Returns undefined if the key has changed
-   * after `revision`, or if the record is large or not cached.
-   */
-  recordOf(cursor: ListCursor, revision: Revision): KeyRecord | undefined {
-    const at = readPointerTarget(new ByteReader(cursor.bytes, cursor.pointerAt, cursor.pointerEnd))
-    const record = at.revision > revision ? undefined : this.#smallRecordOf(cursor)
-    if (record === undefined) return undefined
-    const payload = Buffer.allocUnsafe(record.end - record.at)
-    record.bytes.copy(payload, 0, record.at, record.end)
-    return readRecord(new ByteReader(payload), at)
-  }
-
-  #smallRecordOf(cursor: ListCursor): ReturnType<Cache['recordBytesOf']> {
-    const record = this.#cache.recordBytesOf(cursor)
-    return record !== undefined && record.end - record.at <= RECORD_BYTES_MAX ? record : undefined
   }
 
   #reserve(sourceBytes: number): void {

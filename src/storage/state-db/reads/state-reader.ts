@@ -233,10 +233,12 @@ export class StateReader {
   }
 
   #offerToCache({ key, at }: RecordLocation, stored: Buffer): void {
-    const pointer = this.#source.index.find(key)
-    if (pointer === undefined) return
-    const latest = readPointerTarget(new ByteReader(pointer.bytes, pointer.pointerAt, pointer.pointerEnd))
-    if (isSameChange(latest, at)) this.#source.cache.admit(key, pointer, stored)
+    this.#source.cache.admit(key, stored, () => {
+      const pointer = this.#source.index.find(key)
+      if (pointer === undefined) return undefined
+      const latest = readPointerTarget(new ByteReader(pointer.bytes, pointer.pointerAt, pointer.pointerEnd))
+      return isSameChange(latest, at) ? pointer : undefined
+    })
   }
 
   async #fetch(locations: readonly RecordLocation[], isListing: boolean): Promise<readonly (KeyRecord | undefined)[]> {

@@ -253,7 +253,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
   {
     id: 'D17k',
     what: 'a copied page shows a change after its revision',
-    patches: [state('reads/copied-entries.ts', 'if (modRevision > revision) return false', 'void revision')],
+    patches: [state('reads/copied-entries.ts', 'modRevision > revision ||', '')],
     suites: [INDEX],
   },
   {
@@ -273,7 +273,7 @@ export const STORAGE_BUGS: readonly Bug[] = [
   {
     id: 'D17n',
     what: 'a listing caches a record that has been replaced during its read',
-    patches: [state('reads/state-reader.ts', 'if (isSameChange(latest, at)) this', 'if (latest !== undefined) this')],
+    patches: [state('reads/state-reader.ts', 'isSameChange(latest, at) ?', 'latest ?')],
     suites: [INDEX],
   },
   {
@@ -293,6 +293,14 @@ export const STORAGE_BUGS: readonly Bug[] = [
     what: 'a count in apply stops too early after its entry has deleted keys',
     patches: [state('staging.ts', 'keysMax: keysMax - growth', 'keysMax')],
     suites: [COUNTS],
+  },
+  {
+    id: 'D17r',
+    what: 'a search in a page starts at an offset from before a removal',
+    patches: [
+      state('pointers/pointer-list.ts', 'entryEnd(bytes, at)\n    written.list = undefined', 'entryEnd(bytes, at)'),
+    ],
+    suites: ['test/storage/state-db/pointer-list.test.ts'],
   },
   {
     id: 'A19',
