@@ -95,7 +95,6 @@ describe('deadlines', () => {
   test.each([
     ['refused', 70_000, 5_000],
     ['refused', 1_400_000, 5_000],
-    ['broken', 1_400_000, 5_000],
     ['unreachable', 70_000, 5_000],
     ['unreachable', 1_400_000, 5_000],
     ['silent', 70_000, 5_700],
@@ -106,6 +105,13 @@ describe('deadlines', () => {
       world.clock.after(atMs, () => void world.client.put('key', Buffer.alloc(bytes)).catch(() => {}))
     for (let count = 0; count < 4; count++)
       expect((await world.time(world.client.get('key'))).ms).toBeLessThanOrEqual(ms)
+  })
+
+  test('large request: it prolongs nothing while a proxy resets its connections', async () => {
+    const world = scriptedWorld()
+    world.react = () => 'broken'
+    const reads = Array.from({ length: 200 }, (_, at) => world.client.get(`${at}`.padEnd(4_000)))
+    expect((await world.time(Promise.allSettled(reads))).ms).toBeLessThanOrEqual(5_000)
   })
 
   test('large request: a read waits behind those that have connected', async () => {

@@ -10,7 +10,7 @@ import { SORT_ORDER, SORT_TARGET, type KeyValue, type RangeRequest, type RangeRe
 import { filtered, hasFilter } from './range-selection.ts'
 import type { Encodable } from './schema.ts'
 
-export type RangeResult = Encodable<RangeResponse>
+export type RangeReply = Encodable<RangeResponse>
 
 export const optionsOf = (context: RpcContext, request: RangeRequest): NodeReadOptions =>
   readOptions(context, request.serializable ? 'stale' : 'linearizable')
@@ -36,7 +36,7 @@ interface ScannedPage {
 const bytesOfParts = ({ parts }: ScannedPage): number => parts.reduce((bytes, part) => bytes + sizeOf(part), 0)
 
 /** Reads the entries of a range in key order at one revision, applying the filters and the limit of a request. */
-export class Scan {
+export class RangeScanner {
   readonly #context: RpcContext
   readonly #request: RangeRequest
   readonly #stream: ReservedStream
@@ -47,7 +47,7 @@ export class Scan {
   #matched = 0
 
   /** The revision stays pinned until `close`, or until the call ends. Only with `mayEncode` can pages be bytes. */
-  static async open(context: RpcContext, request: RangeRequest, { mayEncode = false } = {}): Promise<Scan> {
+  static async open(context: RpcContext, request: RangeRequest, { mayEncode = false } = {}): Promise<RangeScanner> {
     const options = optionsOf(context, request)
     const isCopied = mayEncode && request.limit <= 0 && !hasFilter(request)
     const listing = {
@@ -55,7 +55,7 @@ export class Scan {
       keysOnly: request.keys_only,
       format: isCopied ? keyValueFormat : undefined,
     }
-    return new Scan(context, request, await callNode((done) => context.values.stream(listing, options, done)))
+    return new RangeScanner(context, request, await callNode((done) => context.values.stream(listing, options, done)))
   }
 
   private constructor(context: RpcContext, request: RangeRequest, stream: ReservedStream) {
@@ -110,7 +110,7 @@ export class Scan {
   }
 
   /** Returns the fields of the response other than the entries. Call it after the last page. */
-  async summary(): Promise<RangeResult> {
+  async summary(): Promise<RangeReply> {
     const { revision, listedRevision } = this.#stream
     const more = this.isPastLimit
     const all = { ...listingOf(this.#request), revision: listedRevision }

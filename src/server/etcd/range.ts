@@ -12,7 +12,7 @@ import type { NodeListResult, ListedItem, ListRequest, NodeReadResult, NodeReadO
 import { keyValue, MEMORY_WAIT_MS, timeLeft, type RpcContext } from './context.ts'
 import { KEPT_BYTES_MAX, KeptPages, sizeOf, type KeyValues } from './kept-pages.ts'
 import { SORT_TARGET, type KeyValue, type RangeRequest } from './messages.ts'
-import { count, listingOf, optionsOf, Scan, type RangeResult } from './range-scan.ts'
+import { count, listingOf, optionsOf, RangeScanner, type RangeReply } from './range-scan.ts'
 import { hasFilter, inOrder, select } from './range-selection.ts'
 import { DeferredField, type Encodable } from './schema.ts'
 import { CODE, ETCD, GrpcError } from './status.ts'
@@ -22,7 +22,7 @@ const MiB = 1_048_576
 export const SORTED_BYTES_MAX = 128 * MiB
 
 /** The `kvs` of the result may be a `DeferredField`, unless the request sorts by something other than the key. */
-export function range(context: RpcContext, request: RangeRequest): Promise<RangeResult> {
+export function range(context: RpcContext, request: RangeRequest): Promise<RangeReply> {
   // Most requests read the latest value of one key. That takes a single step, so it never needs a retry.
   const isLatestValue = request.key.length > 0 && request.range_end.length === 0 && request.revision <= 0
   if (isLatestValue && context.memory.bytes < KEPT_BYTES_MAX)
@@ -30,7 +30,7 @@ export function range(context: RpcContext, request: RangeRequest): Promise<Range
   return readWithRetries(context, request)
 }
 
-async function readWithRetries(context: RpcContext, request: RangeRequest): Promise<RangeResult> {
+async function readWithRetries(context: RpcContext, request: RangeRequest): Promise<RangeReply> {
   const reservedBytes = context.memory.bytes
   do {
     try {
@@ -58,7 +58,7 @@ async function withCatchUp<T>(request: RangeRequest, attempt: (request: RangeReq
   }
 }
 
-async function read(context: RpcContext, request: RangeRequest): Promise<RangeResult> {
+async function read(context: RpcContext, request: RangeRequest): Promise<RangeReply> {
   const options = optionsOf(context, request)
   const canKeep = context.memory.bytes < KEPT_BYTES_MAX
   if (request.range_end.length === 0 && canKeep)
@@ -81,7 +81,7 @@ async function oneKey(
   request: RangeRequest,
   options: NodeReadOptions,
   revision: number | undefined,
-): Promise<RangeResult> {
+): Promise<RangeReply> {
   const key = keyFromBytes(request.key)
   const { values } = context
   const found = await callNode<NodeReadResult>((done) =>
@@ -99,7 +99,7 @@ async function onePage(
   request: RangeRequest,
   all: ListRequest,
   options: NodeReadOptions,
-): Promise<RangeResult | undefined> {
+): Promise<RangeReply | undefined> {
   const page = await callNode<NodeListResult>((done) =>
     context.values.list({ ...all, limit: request.limit }, options, done),
   )
@@ -123,9 +123,9 @@ function keyValues(items: readonly ListedItem[], isKeyOnly: boolean): Encodable<
  * Scans a range. The entries are kept in memory if the budget has room. Otherwise only their encoded length is
  * computed, and they are read again while the response is sent.
  */
-async function scannedRange(context: RpcContext, request: RangeRequest): Promise<RangeResult> {
+async function scannedRange(context: RpcContext, request: RangeRequest): Promise<RangeReply> {
   const mayEncode = context.hasSeveralRanges !== true
-  const scan = await Scan.open(context, request, { mayEncode })
+  const scan = await RangeScanner.open(context, request, { mayEncode })
   const kept = new KeptPages(context.memory, { mayEncode })
   let isDeferred = false
   try {
@@ -144,10 +144,10 @@ async function scannedRange(context: RpcContext, request: RangeRequest): Promise
 }
 
 /** Reads and sorts a range. With a limit, entries that can no longer be part of the result are dropped on the way. */
-async function sortedRange(context: RpcContext, request: RangeRequest): Promise<RangeResult> {
+async function sortedRange(context: RpcContext, request: RangeRequest): Promise<RangeReply> {
   const { memory } = context
   const keys_only = request.keys_only && request.sort_target !== SORT_TARGET.value
-  const scan = await Scan.open(context, { ...request, limit: 0, keys_only })
+  const scan = await RangeScanner.open(context, { ...request, limit: 0, keys_only })
   let kept: Encodable<KeyValue>[] = []
   let keptBytes = 0
   let hasDropped = false
@@ -180,12 +180,12 @@ const tooLargeToSort = (): GrpcError =>
   )
 
 /** Yields the response in parts, for a request in key order. The last part has all fields other than the entries. */
-export async function* rangeInPages(context: RpcContext, request: RangeRequest): AsyncGenerator<RangeResult> {
+export async function* rangeInPages(context: RpcContext, request: RangeRequest): AsyncGenerator<RangeReply> {
   if (request.count_only) {
     yield await range(context, request)
     return
   }
-  const scan = await withCatchUp(request, (current) => Scan.open(context, current))
+  const scan = await withCatchUp(request, (current) => RangeScanner.open(context, current))
   try {
     for await (const kvs of scan.reservedEntries()) if (kvs.length > 0) yield { kvs }
     yield await scan.summary()

@@ -124,7 +124,7 @@ export class ListingJson {
   }
 }
 
-/** Returns the format that writes the same as `ListingJson.entry`, followed by a separator. Truncated values have none. */
+/** Returns a format that writes the same as `ListingJson.entry` and a separator, unless values are truncated. */
 export function jsonFormat({ valueBytes }: EntryShape, separator: ',' | '\n'): EntryFormat | undefined {
   if (valueBytes !== undefined) return undefined
   const code = separator.charCodeAt(0)

@@ -42,7 +42,7 @@ export class EntryParser implements StoredEntry {
     return true
   }
 
-  /** Parses the payload of a live key's record. Returns false if it has a lease, or a content type that is not ASCII. */
+  /** Parses a live key's record. Returns false if it has a lease, or a content type that is not ASCII. */
   parseRecord({ bytes, at, end }: { bytes: Buffer } & Span, modRevision: Revision, keysOnly: boolean): boolean {
     this.bytes = bytes
     this.#at = at
