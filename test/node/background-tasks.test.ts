@@ -50,8 +50,9 @@ describe("a node's background work", () => {
 
   it('times out listings on a slow disk, and recovers afterwards', async () => {
     cluster = await MemoryCluster.started(1)
-    await cluster.mustPut('n1', 'k0', 'v')
-    await cluster.advance(500)
+    // A value of this size is never cached, so each listing needs the disk.
+    await cluster.mustPut('n1', 'k0', 'v'.repeat(500_000))
+    await cluster.advance(2_000)
     for (let times = 0; times < 2; times++) {
       cluster.disk('n1').stateWork.shut()
       const askedAtMs = cluster.clock.now()
