@@ -2,6 +2,7 @@
 // only HTTP/2 is left out.
 import { MemoryBudget, Reservation } from '../../../../src/server/budget/memory-budget.ts'
 import type { StreamHandler } from '../../../../src/server/etcd/context.ts'
+import { protobufPieces } from '../../../../src/server/etcd/large-messages.ts'
 import { METHODS } from '../../../../src/server/etcd/methods.ts'
 import { decode, encode } from '../../../../src/server/etcd/protobuf.ts'
 import type { Encodable, ProtoMessage } from '../../../../src/server/etcd/schema.ts'
@@ -41,6 +42,13 @@ export function anyEndpoint({ members, world }: SimulatedCluster, prng: Prng): E
 
 const overWire = (message: ProtoMessage<object>, value: Encodable<object>): object =>
   decode(message, encode(message, value))
+
+/** A response may have deferred fields. */
+async function overWireInPieces(message: ProtoMessage<object>, value: Encodable<object>): Promise<object> {
+  const pieces: Buffer[] = []
+  for await (const piece of protobufPieces(message, value)) pieces.push(Buffer.from(piece))
+  return decode(message, Buffer.concat(pieces))
+}
 
 /** Scales the node's default limit on previous values to the values of the simulation. etcd's watches set their own. */
 function withSmallDefaultLimit(node: NodeWithValues): NodeWithValues {
@@ -92,7 +100,7 @@ export class Endpoint {
       try {
         work.checkLeader()
         const response = await method.handle(work.context(timeoutMs), overWire(method.request, request))
-        outcome = overWire(method.response, response)
+        outcome = await overWireInPieces(method.response, response)
       } catch (error) {
         if (!this.host.isAlive) return
         outcome = this.#status(work, error)
