@@ -29,3 +29,9 @@ export const HEARTBEAT_HEADER = 'Quorate-Heartbeat'
  * Otherwise the request may time out although the node makes progress.
  */
 export const PARTIAL_PAGE_HEADER = 'Quorate-Partial-Page'
+
+/**
+ * Marks the first read of a transaction. The value is the number of its earlier attempts that read this key first,
+ * wrote it, and had a conflict. The node may delay the read until it is this transaction's turn.
+ */
+export const CONFLICTS_HEADER = 'Quorate-Conflicts'

@@ -86,6 +86,11 @@ export class ClientCore implements CallHost {
     this.#queue.next()
   }
 
+  /** Whether a call can wait at a node without keeping other calls from being sent. */
+  get hasSpareRoom(): boolean {
+    return this.#queue.hasSpareRoom
+  }
+
   assertOpen(): void {
     if (!this.#isClosed) return
     throw new ClientError('CLOSED', 'the client is closed; create a new Client', {

@@ -36,6 +36,8 @@ export interface NodeReadOptions {
   readonly isAbandoned?: (() => boolean) | undefined
   /** Clients take turns when reads have to wait. */
   readonly requester?: Requester | undefined
+  /** Set for the first read of a transaction, to the number of conflicts that it has had on this key. */
+  readonly conflicts?: number | undefined
 }
 
 /** Describes the state that served a read. */

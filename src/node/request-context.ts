@@ -43,7 +43,7 @@ export interface UnguardedNode extends facade.NodeOperations {
 /** What all requests to a node share. */
 export interface RequestTarget {
   readonly node: UnguardedNode
-  readonly services: Pick<NodeServices, 'reads' | 'listings' | 'watches' | 'locks' | 'inspect'>
+  readonly services: Pick<NodeServices, 'reads' | 'contendedKeys' | 'listings' | 'watches' | 'locks' | 'inspect'>
   readonly open: OpenRequests
   /** Resolves when every reachable member has caught up with this node's applied index. Never rejects. */
   readonly awaitPropagation: () => Promise<void>
@@ -167,7 +167,12 @@ export class RequestContext implements facade.NodeWithValues {
   // ------------------------------------------------------------------------------------------------------------- reads
 
   read(key: KeyString, options: Options, done: Done<facade.NodeReadResult>): void {
-    this.#services.reads.read(key, this.#inTurn(options), this.#reading(rangeOfKey(key), options, done))
+    const range = rangeOfKey(key)
+    const respond = this.#reading(range, options, done)
+    // A turn delays other clients, so it requires the permission to change the key.
+    if (options.conflicts !== undefined && options.consistency === 'linearizable' && this.#mayUpdate(range))
+      this.#services.contendedKeys.read(key, options.conflicts, this.#inTurn(options), respond)
+    else this.#services.reads.read(key, this.#inTurn(options), respond)
   }
 
   readAtRevision(key: KeyString, revision: number, options: Options, done: Done<facade.NodeReadResult>): void {
@@ -357,6 +362,10 @@ export class RequestContext implements facade.NodeWithValues {
 
   // ----------------------------------------------------------------------------------------------------- authorization
 
+  #mayUpdate(range: KeyRange): boolean {
+    return this.#client.rejectionOf([reading(range), { kind: 'write', range }]) === undefined
+  }
+
   /** The callback of a read of this range. It passes the result on only if the client may read the range. */
   #reading<T extends facade.Freshness>(range: KeyRange, options: Options, done: Done<T>): Done<T> {
     return this.#checked([reading(range)], options, this.#contained(done))
@@ -447,7 +456,7 @@ export class RequestContext implements facade.NodeWithValues {
   // ---------------------------------------------------------------------------------------------- admission and faults
 
   /** Adds the requester. This runs for every read, and an object spread is several times slower. */
-  #inTurn(options: Options): Required<Options> {
+  #inTurn(options: Options): Required<Omit<Options, 'conflicts'>> {
     const { consistency, maxStaleMs, minRevision, honorsFloor = false, timeoutMs, isAbandoned } = options
     return { consistency, maxStaleMs, minRevision, honorsFloor, timeoutMs, isAbandoned, requester: this.#client }
   }

@@ -16,6 +16,7 @@ import type { AppliedEntry } from './driver/applier.ts'
 import { Expiry } from './time/expiry.ts'
 import { HistoryLimits } from './time/history-limits.ts'
 import { TimeCheckpoints } from './time/time-checkpoints.ts'
+import { ContendedKeys } from './reads/contended-keys.ts'
 import { Listings } from './reads/listings.ts'
 import { Locks } from './locks.ts'
 import { SWEEP_MS, type DriverListener, type NodeDriver } from './driver/node-driver.ts'
@@ -40,6 +41,7 @@ type Inspected<T> = (outcome: QuorateError | (Freshness & { readonly found: T })
 export class NodeServices implements DriverListener {
   readonly writes: Writes
   readonly reads: Reads
+  readonly contendedKeys: ContendedKeys
   readonly listings: Listings
   readonly copies: StateCopies
   readonly watches: WatchHub
@@ -84,6 +86,7 @@ export class NodeServices implements DriverListener {
     this.#view = view
     this.proposer = new Proposer(clock, self, view)
     this.reads = new Reads(clock, view)
+    this.contendedKeys = new ContendedKeys(clock, view, this.reads)
     this.#readOnlyTxns = new ReadOnlyTxns(clock, view, this.reads, options.responseBytesMax)
     this.writes = new Writes(clock, self, view, this.proposer, this.#readOnlyTxns)
     this.listings = new Listings(clock, view, this.reads)
@@ -121,9 +124,8 @@ export class NodeServices implements DriverListener {
 
   /** Whether there are pending requests that this node can still complete while it closes. */
   get hasPendingRequests(): boolean {
-    return (
-      this.writes.outstandingCount + this.reads.waitingCount + this.listings.pendingCount + this.locks.waitingCount > 0
-    )
+    const reads = this.reads.waitingCount + this.contendedKeys.waitingCount + this.listings.pendingCount
+    return this.writes.outstandingCount + reads + this.locks.waitingCount > 0
   }
 
   /** Whether a forwarded command is a retry that may contain a purged value, and that its sender can respond to. */
@@ -158,6 +160,7 @@ export class NodeServices implements DriverListener {
     this.#slowEntries?.onApplied(applied.id.index, batch, times)
     if (lockChanges.length > 0) this.locks.onApplied(lockChanges)
     this.watches.onApplied(applied)
+    this.contendedKeys.onApplied(applied)
     this.audit?.onApplied(applied)
     const { changes: authChanges } = this.#view.auth
     if (authChanges === this.#authChanges) return
@@ -166,6 +169,7 @@ export class NodeServices implements DriverListener {
   }
 
   onProgress(): void {
+    this.contendedKeys.onProgress()
     this.reads.onApplied()
     const { version } = this.#view.coordination.catalog
     if (version !== this.#catalogVersion) this.onCatalogChange()
@@ -233,6 +237,7 @@ export class NodeServices implements DriverListener {
     this.#sweeps++
     this.writes.sweep()
     this.reads.sweep()
+    this.contendedKeys.sweep()
     this.listings.sweep()
     this.#readOnlyTxns.sweep()
     this.watches.sweep()
@@ -248,12 +253,14 @@ export class NodeServices implements DriverListener {
   close(): void {
     this.locks.close()
     this.writes.close()
+    this.contendedKeys.close()
     this.reads.close()
   }
 
   /** Fails all pending requests after the driver has stopped. Resolves when nothing pins the state any more. */
   async abort(): Promise<void> {
     this.writes.abort()
+    this.contendedKeys.abort()
     this.reads.abort()
     this.watches.close()
     await this.listings.close()

@@ -47,6 +47,11 @@ export class CallQueue {
     return this.#waiting.size > 0 || this.#inflight() >= this.#limits.inflightMax
   }
 
+  /** True if less than half of `inflightMax` is in use. */
+  get hasSpareRoom(): boolean {
+    return 2 * (this.#inflight() + 1) <= this.#limits.inflightMax
+  }
+
   /** Queues a call. Rejects with OVERLOADED if `waitingMax` calls are waiting. */
   wait<T>(name: string, { timeoutMs, signal }: CallOptions, begin: Begin<T>): Promise<T> {
     const { clock, timing, abortListeners } = this.#context

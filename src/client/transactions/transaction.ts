@@ -1,6 +1,7 @@
 // Optimistic transactions. Each attempt reads at one store revision and buffers its writes. The commit is a single
 // atomic command that succeeds only if every key read is unchanged; otherwise the function is called again.
 import type { Compare, DeleteCommand, PutCommand, TxnOperation } from '../../api/commands.ts'
+import { CONFLICTS_HEADER } from '../../api/headers.ts'
 import { WIRE_LIMITS } from '../../api/limits.ts'
 import { rangeOfKey } from '../../api/ranges.ts'
 import type { KeyString } from '../../lib/bytes.ts'
@@ -39,6 +40,7 @@ export interface TransactionOptions extends NotedOptions {
 }
 
 const ATTEMPTS_DEFAULT = 16
+const CONFLICTS = CONFLICTS_HEADER.toLowerCase()
 
 interface Reading {
   readonly entry: Entry | undefined
@@ -52,6 +54,8 @@ const requiredRevision = (response: TransportResponse): number => requiredNumber
 let finish: (transaction: Transaction) => Promise<boolean>
 /** Tells a transaction that its function has returned or thrown. */
 let leave: (transaction: Transaction) => void
+/** Passes the conflicts of a failed attempt on to the next one. */
+let inheritConflicts: (failed: Transaction, next: Transaction) => void
 
 /**
  * The argument passed to a transaction function. Writes are buffered, and applied atomically after the function
@@ -66,6 +70,8 @@ export class Transaction {
   readonly #leases: Lifetime['lease'][] = []
   readonly #store = new CursorStore()
   #first: Promise<Reading> | undefined
+  /** The key that is read first, and the number of consecutive attempts that have failed to update it. */
+  #contention: { readonly key: KeyString; readonly conflicts: number } | undefined
   #pendingReads = 0
   #isRunning = true
   readonly #commitOptions: Pick<TransactionOptions, 'fence' | 'note'>
@@ -76,6 +82,11 @@ export class Transaction {
     leave = (transaction) => {
       if (transaction.#isRunning) transaction.#core.checks.bypass.attemptEnded(transaction.#read.keys())
       transaction.#isRunning = false
+    }
+    inheritConflicts = (failed, next) => {
+      const first = failed.#contention
+      if (first !== undefined && failed.#writes.has(first.key))
+        next.#contention = { key: first.key, conflicts: first.conflicts + 1 }
     }
   }
 
@@ -134,7 +145,17 @@ export class Transaction {
       entry: request.parse(response, attempt),
       revision: requiredRevision(response),
     })
-    return this.#store.read(this.#core, { ...request, parse }, this.#options)
+    const headers = revision === undefined ? this.#turnHeaders(keyString(key)) : request.headers
+    return this.#store.read(this.#core, { ...request, headers, parse }, this.#options)
+  }
+
+  /** Lets the node delay the first read until it is this transaction's turn. */
+  #turnHeaders(key: KeyString): Record<string, string> {
+    if (this.#contention?.key !== key) this.#contention = { key, conflicts: 0 }
+    const { conflicts } = this.#contention
+    // In the test kit, only a retry may depend on the passing of time.
+    const mayWait = conflicts > 0 || this.#core.context.clock.skipsIdleTime !== true
+    return mayWait && this.#core.hasSpareRoom ? { [CONFLICTS]: String(conflicts) } : {}
   }
 
   /** Writes a value when the transaction commits. To keep the TTL of the key, pass its entry's `lease`. */
@@ -230,8 +251,10 @@ export async function runOptimisticTransaction<T>(
   checkFunction(body, 'the first argument of transaction(fn, options)')
   core.checks.options(options, ALLOWED.transaction)
   const { attempts = ATTEMPTS_DEFAULT, fence, note, timeoutMs, signal } = options
+  let failed: Transaction | undefined
   for (let attempt = 1; ; attempt++) {
     const transaction = new Transaction(core, { timeoutMs, signal, fence, note })
+    if (failed !== undefined) inheritConflicts(failed, transaction)
     try {
       const result = core.checks.inTransaction(() => body(transaction))
       // A synchronous function commits immediately, so that later writes cannot overtake it.
@@ -244,9 +267,10 @@ export async function runOptimisticTransaction<T>(
       if (!(error instanceof ClientError) || error.code !== 'COMPACTED') throw error
     }
     if (attempt >= attempts) {
-      const message = `transaction failed: other clients changed the keys that it read in each of ${attempt} attempts; retry, or raise the option attempts`
+      const message = `transaction failed: other writes changed the keys that it read in each of ${attempt} attempts; retry, or raise the option attempts`
       throw new ClientError('CONFLICT', message, { outcome: 'not-applied', retryable: true, attempts: attempt })
     }
+    failed = transaction
     await pause(core.context, backoffMs(attempt - 1, 0, core.context.prng), signal)
   }
 }

@@ -54,6 +54,23 @@ interface PendingRead extends SlotHolder {
   readonly done: ReadCallback
 }
 
+const pendingRead = (
+  key: KeyString | undefined,
+  options: NodeReadOptions,
+  arrivedAtMs: number,
+  done: ReadCallback,
+): PendingRead => ({
+  key,
+  isProbe: false,
+  options,
+  deadlineMs: arrivedAtMs + options.timeoutMs,
+  heldUntilMs: arrivedAtMs + holdMs(options.timeoutMs),
+  isDone: false,
+  timing: undefined,
+  slot: -1,
+  done,
+})
+
 /** The reads that share one read index. */
 interface Round {
   readonly reads: readonly PendingRead[]
@@ -174,8 +191,13 @@ export class Reads {
    * Calls back, possibly synchronously, once the state satisfies these options. The callback must read the state
    * immediately.
    */
-  confirm(options: NodeReadOptions, done: (outcome: Freshness | QuorateError) => void): void {
+  confirm(options: NodeReadOptions, done: (outcome: Freshness | QuorateError, timing?: RequestTiming) => void): void {
     this.#begin(undefined, options, done)
+  }
+
+  /** Reads a key for a request that has already passed `confirm`. */
+  readConfirmed(key: KeyString, options: NodeReadOptions, arrivedAtMs: number, done: ReadCallback): void {
+    this.#serve(pendingRead(key, options, arrivedAtMs, done))
   }
 
   #begin(key: KeyString | undefined, options: NodeReadOptions, callback: ReadCallback): void {
@@ -183,18 +205,7 @@ export class Reads {
     const isFull = this.#waiting.size - this.#reserve.used >= LIMITS.waitingReadsMax
     const done = isFull ? this.#reserve.holdUntil(callback, options.requester) : callback
     if (done === undefined) return callback(overloaded('waiting-reads'))
-    const now = this.#clock.now()
-    const read: PendingRead = {
-      key,
-      isProbe: false,
-      options,
-      deadlineMs: now + options.timeoutMs,
-      heldUntilMs: now + holdMs(options.timeoutMs),
-      isDone: false,
-      timing: undefined,
-      slot: -1,
-      done,
-    }
+    const read = pendingRead(key, options, this.#clock.now(), done)
     if (options.consistency === 'linearizable') {
       if (!this.#port.canServe) return done(notReady())
       this.#waiting.add(read)

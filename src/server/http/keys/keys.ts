@@ -2,6 +2,7 @@
 // instead of promises, skips parsing when there are no parameters, and calls the node once per request.
 import { NO_CONDITION, type Condition, type Fence, type KeyCommand, type LeaseId } from '../../../api/commands.ts'
 import { QuorateError } from '../../../api/errors.ts'
+import { CONFLICTS_HEADER } from '../../../api/headers.ts'
 import { WIRE_LIMITS } from '../../../api/limits.ts'
 import type { ChangeAnnotation } from '../../../api/change-metadata.ts'
 import { LEASE_ID_FORM, isLeaseId } from '../../../lib/identifiers.ts'
@@ -29,6 +30,8 @@ import type { HttpReply, HttpRequest, RequestHeaders } from '../exchange.ts'
 
 /** curl's default content type for any body. It is not stored, because it does not describe the value. */
 const FORM = /^application\/x-www-form-urlencoded[ \t]*(?:;|$)/i
+
+const CONFLICTS = CONFLICTS_HEADER.toLowerCase()
 
 const CONDITIONS = {
   'If-Match': param.header(
@@ -75,6 +78,9 @@ export const keyEndpoints = [
       after: param.integer('With wait: wait for a change after this revision; defaults to the current revision'),
       'If-Match': param.header('* or entity tags; 412 if none matches'),
       'If-None-Match': param.header('* or entity tags; 304 if one matches'),
+      [CONFLICTS_HEADER]: param.integerHeader(
+        'Before a conditional write of this key: how often that write has failed, starting at 0. If the key is contended, such reads take turns, and wait for up to 800 ms',
+      ),
     },
     responses: {
       200: { description: 'The value', types: ['*/*'] },
@@ -85,7 +91,8 @@ export const keyEndpoints = [
     errors: [404, 409, 410],
     handle({ context, responder, request, reply, subject: key, query }) {
       checkReadConditions(request.headers)
-      if (query.size === 0) readCurrent(responder, request, reply, key, DEFAULT_READ)
+      if (query.size === 0 && request.headers[CONFLICTS] === undefined)
+        readCurrent(responder, request, reply, key, DEFAULT_READ)
       else readWithParameters(context, request, reply, key, query)
     },
   }),
@@ -217,7 +224,8 @@ function readWithParameters(
     )
   } else if (wait !== undefined) waitForChange(context, request, reply, key, { waitMs: wait, after, options })
   else if (revision !== undefined) readAt(responder, request, reply, key, revision, options)
-  else if (options.consistency === 'linearizable') readCurrent(responder, request, reply, key, options)
+  else if (options.consistency === 'linearizable')
+    readCurrent(responder, request, reply, key, withConflicts(options, request.headers))
   // A stale read completes synchronously. It is deferred so that all responses of one event loop turn are written
   // together, which takes less CPU time than alternating between socket reads and writes.
   else
@@ -263,6 +271,14 @@ function write(
 }
 
 // ------------------------------------------------------------------------------------------------------------ requests
+
+function withConflicts(options: NodeReadOptions, headers: RequestHeaders): NodeReadOptions {
+  const text = headers[CONFLICTS]
+  if (text === undefined) return options
+  if (typeof text !== 'string' || !/^\d{1,15}$/.test(text))
+    throw new QuorateError('BAD_REQUEST', `The header ${CONFLICTS_HEADER} must be a whole number.`)
+  return { ...options, conflicts: Number(text) }
+}
 
 const NO_REST: WriteRest = {}
 
