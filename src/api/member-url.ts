@@ -1,5 +1,6 @@
 // Adapts the client URL of a member to the network of the client that asks for it.
 import type { MemberStatus } from './json/status.ts'
+import { parseUrl } from '../lib/url.ts'
 
 /** How a request reached this node. */
 export interface RequestAddress {
@@ -18,16 +19,14 @@ export interface RequestAddress {
  * local address of its connection is a loopback address.
  */
 export function memberUrl({ url, peer }: Pick<MemberStatus, 'url' | 'peer'>, request: RequestAddress): string | null {
-  const advertised = parse(url ?? '')
+  const advertised = parseUrl(url ?? '')
   if (advertised === undefined || !isLoopback(advertised)) return url
-  const local = parse(request.localUrl)
-  const named = parse(`http://${request.authority ?? ''}`)
-  const member = parse(`http://${peer}`)
+  const local = parseUrl(request.localUrl)
+  const named = parseUrl(`http://${request.authority ?? ''}`)
+  const member = parseUrl(`http://${peer}`)
   if (local === undefined || named === undefined || member === undefined) return url
   if ([local, named, member].some(isLoopback)) return url
   return `${local.protocol}//${member.hostname}${local.port === '' ? '' : `:${local.port}`}`
 }
-
-const parse = (url: string): URL | undefined => (URL.canParse(url) ? new URL(url) : undefined)
 
 const isLoopback = ({ hostname }: URL): boolean => /^(?:127(?:\.\d+){3}|\[::1\]|(?:.+\.)?localhost)$/.test(hostname)

@@ -2,6 +2,7 @@
 import { withoutSecrets } from '../../lib/secrets.ts'
 import { ArchiveError } from '../format/errors.ts'
 import { awsDomain } from './s3-address.ts'
+import { parseUrl } from '../../lib/url.ts'
 
 /** Returns the first of these environment variables that is not empty. */
 export type ReadVariable = (...names: string[]) => string | undefined
@@ -75,6 +76,6 @@ function containerUrl(variable: ReadVariable): string | undefined {
   )
 }
 
-const isWebUrl = (text: string): boolean => /^https?:\/\//.test(text) && URL.canParse(text)
+const isWebUrl = (text: string): boolean => /^https?:\/\//.test(text) && parseUrl(text) !== undefined
 
 const invalid = (message: string): ArchiveError => new ArchiveError('NO_KEYS', message)

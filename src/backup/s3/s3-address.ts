@@ -2,6 +2,7 @@
 import { withoutSecrets } from '../../lib/secrets.ts'
 import { ArchiveError } from '../format/errors.ts'
 import { regionOf, textsOf, type S3Response } from './s3-response.ts'
+import { parseUrl } from '../../lib/url.ts'
 
 export interface BucketAddress {
   /** The bucket's URL, without a trailing slash. */
@@ -34,7 +35,7 @@ export const awsDomain = (region: string): string => PARTITION_DOMAINS[region.sp
  */
 export function bucketAddress(bucket: string, region: string, endpoint: string | undefined): BucketAddress {
   if (endpoint === undefined) return { url: `https://s3.${region}.${awsDomain(region)}/${bucket}`, region }
-  if (!/^https?:\/\//.test(endpoint) || !URL.canParse(endpoint))
+  if (!/^https?:\/\//.test(endpoint) || parseUrl(endpoint) === undefined)
     throw new ArchiveError(
       'BAD_PLACE',
       `the endpoint ${withoutSecrets(endpoint)} must be a URL such as https://s3.example.com`,
@@ -80,13 +81,13 @@ function redirected(
   { bucket, url, at }: Omit<SentRequest, 'endpoint'>,
 ): string | undefined {
   const { location } = headers
-  if (typeof location === 'string' && URL.canParse(location, url)) {
+  if (typeof location === 'string' && parseUrl(location, url) !== undefined) {
     const to = new URL(location, url)
     const object = url.slice(at.url.length)
     const path = to.pathname.split('/').slice(0, object === '' ? undefined : 1 - object.split('/').length)
     return `${to.origin}${path.join('/')}`.replace(/\/+$/, '')
   }
   const [host] = textsOf(body.toString(), 'Endpoint')
-  if (host === undefined || !URL.canParse(`https://${host}`)) return undefined
+  if (host === undefined || parseUrl(`https://${host}`) === undefined) return undefined
   return bucketAddress(bucket, at.region, `${new URL(url).protocol}//${host}`).url
 }

@@ -3,6 +3,7 @@ import type { ClusterStatus, MemberStatus } from '../../client/index.ts'
 import { isLoopback, parseAddress, type Address } from '../../server/config/addresses.ts'
 import { shellQuote } from '../shared/shell-quote.ts'
 import { CommandFailure, EXIT } from '../shared/output.ts'
+import { parseUrl } from '../../lib/url.ts'
 
 /** Placeholder for the address of the new machine if --host is not given. */
 export const UNKNOWN_HOST = 'HOST'
@@ -87,4 +88,4 @@ const peerPort = (member: MemberStatus): number => peerOf(member).port
 
 /** Returns the member's HTTP port as a list, which is empty if the member's URL is unknown or has no port. */
 const httpPorts = ({ url }: MemberStatus): readonly number[] =>
-  url !== null && URL.canParse(url) && new URL(url).port !== '' ? [Number(new URL(url).port)] : []
+  url !== null && parseUrl(url) !== undefined && new URL(url).port !== '' ? [Number(new URL(url).port)] : []

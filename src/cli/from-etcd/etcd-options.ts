@@ -2,6 +2,7 @@
 import { InvalidArgumentError, Option, type Command } from 'commander'
 import { unquoted } from '../../server/config/raw-values.ts'
 import { withVariable } from '../shared/data-options.ts'
+import { parseUrl } from '../../lib/url.ts'
 
 export interface EtcdOptions {
   readonly fromEtcd: readonly string[]
@@ -33,7 +34,7 @@ export function etcdEndpoints(text: string): string[] {
 
 function originOf(text: string): string {
   const whole = /^[a-z]+:\/\//i.test(text) ? text : `http://${text}`
-  if (!URL.canParse(whole)) throw new InvalidArgumentError(EXPECTED)
+  if (parseUrl(whole) === undefined) throw new InvalidArgumentError(EXPECTED)
   const url = new URL(whole)
   if (url.username !== '') throw new InvalidArgumentError('Specify the user with --etcd-user, not in the address.')
   if (!['http:', 'https:'].includes(url.protocol) || !['', '/'].includes(url.pathname + url.search + url.hash))

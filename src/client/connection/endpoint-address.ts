@@ -1,6 +1,7 @@
 // Parses the base URLs of nodes. A URL may include the path under which a gateway serves the HTTP API.
 import { withoutSecrets } from '../../lib/secrets.ts'
 import { argumentError } from '../errors/client-error.ts'
+import { parseUrl } from '../../lib/url.ts'
 
 /** Normalizes the `endpoints` option. Throws a ClientError that names the first invalid URL. */
 export function parseEndpoints(endpoints: string | readonly string[]): string[] {
@@ -47,7 +48,7 @@ const HOST_AND_PORT = /^(?:[\w.-]+|\[[\da-f:.]+\]):\d+(?:\/|$)/i
 function readEndpoint(text: unknown): { readonly url: string } | { readonly fault: string } {
   const given = typeof text === 'string' ? text.trim() : ''
   const trimmed = HOST_AND_PORT.test(given) ? `http://${given}` : given
-  if (!URL.canParse(trimmed)) return { fault: EXPECTED }
+  if (parseUrl(trimmed) === undefined) return { fault: EXPECTED }
   const url = new URL(trimmed)
   if (url.protocol !== 'http:' && url.protocol !== 'https:') return { fault: EXPECTED }
   if (url.username !== '' || url.password !== '') return { fault: HAS_CREDENTIALS }

@@ -3,6 +3,7 @@ import { BlockList, isIP, isIPv6 } from 'node:net'
 import { hostAndPort, isIPv6Wildcard } from '../../lib/dual-stack.ts'
 import { MEMBER_NAME } from '../../lib/identifiers.ts'
 import { withoutSecrets } from '../../lib/secrets.ts'
+import { parseUrl } from '../../lib/url.ts'
 
 export interface Address {
   /** The host without brackets. */
@@ -98,7 +99,7 @@ export function parseOrigins(text: string): readonly string[] {
 function parseOrigin(text: string): string {
   if (text.includes('*'))
     throw new AddressError('must list each origin explicitly: with *, any web page could read and modify the store')
-  const url = URL.canParse(text) ? new URL(text) : undefined
+  const url = parseUrl(text)
   const isWeb = url?.protocol === 'http:' || url?.protocol === 'https:'
   // An origin has no path, query or credentials. A trailing slash is ignored.
   if (!isWeb || !/^https?:\/\/[^/?#@]+\/?$/i.test(text)) {

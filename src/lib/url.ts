@@ -1,0 +1,10 @@
+// Parses URLs. `URL.canParse` is not usable: once it is optimized, Node.js 20 rejects host names with letters like ö.
+
+/** Returns undefined if the text is not a URL. */
+export function parseUrl(text: string, base?: string): URL | undefined {
+  try {
+    return new URL(text, base)
+  } catch {
+    return undefined
+  }
+}
