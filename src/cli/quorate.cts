@@ -18,7 +18,7 @@ for (const name of [...CLIENT_MODULES, ...(isServer ? SERVER_MODULES : [])]) pro
 
 // To save memory, V8 collects garbage when the heap reaches three times the live size instead of four. Pretenuring is
 // disabled because a slow disk keeps short-lived objects alive, and V8 would then allocate all objects from the same
-// allocation site in the old generation (docs/internals/decisions/tuning.md#v8).
+// allocation site in the old generation (src/cli/README.md#v8).
 const v8 = process.getBuiltinModule('node:v8')
 v8.setFlagsFromString('--heap-growing-percent=200')
 v8.setFlagsFromString('--no-allocation-site-pretenuring')

@@ -71,7 +71,7 @@ export class KvStateMachine {
     if (id.index !== before.index + 1) assert(false, `entry ${id.index} cannot follow entry ${before.index}`)
     if (id.term < before.term)
       assert(false, `entry ${id.index} of term ${id.term} cannot follow one of term ${before.term}`)
-    // Lists every field, because a spread is slow (docs/internals/decisions/tuning.md#per-operation-code).
+    // Lists every field, because a spread is slow (docs/internals/architecture.md#per-operation-code).
     return {
       term: id.term,
       index: id.index,

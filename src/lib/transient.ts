@@ -2,7 +2,7 @@
 //
 // V8's Set and Map allocate a new table when the old one fills up with deleted entries. The old table keeps its last
 // entries and points to the new one. Once a table is in the old generation, it keeps all later tables and their entries
-// alive until the next full garbage collection (docs/internals/decisions/tuning.md#short-lived-objects). These classes
+// alive until the next full garbage collection (src/lib/README.md#short-lived-objects). These classes
 // clear every slot that they free.
 
 /** An item of a {@link TransientSet}. */

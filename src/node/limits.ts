@@ -98,7 +98,7 @@ export const LIMITS = {
   inflightAppendBytesMax: 16 * MiB,
   /**
    * The tail of the log that is kept in memory. Peers that are further behind are served from disk
-   * (docs/internals/decisions/tuning.md#log-tail-and-cache).
+   * (src/node/README.md#the-log-in-memory).
    */
   memoryLogBytesMax: 2 * MiB,
   /** Committed entries that have not been applied yet. Beyond this, proposals are rejected. */

@@ -128,8 +128,8 @@ const tlsFlags = (port: number, certificates: DevCertificates | undefined): read
 /**
  * Returns the environment for the nodes: `env` without the per-node variables, plus the glibc and V8 settings that must
  * be set before a process starts. More arenas or a larger semi-space would use more memory
- * (docs/internals/decisions/tuning.md#malloc), and more V8 helper threads would compete with the main thread
- * (docs/internals/decisions/tuning.md#v8).
+ * (src/cli/README.md#malloc), and more V8 helper threads would compete with the main thread
+ * (src/cli/README.md#v8).
  */
 export function childEnvironment(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   // The user's options come last, so that they take precedence.

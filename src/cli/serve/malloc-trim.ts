@@ -1,5 +1,5 @@
 // glibc keeps freed memory for later allocations, where the V8 heap cannot use it and the container still counts it.
-// Only `malloc_trim` returns that memory, and Node.js does not expose it (docs/internals/decisions/tuning.md#malloc).
+// Only `malloc_trim` returns that memory, and Node.js does not expose it (src/cli/README.md#malloc).
 import type { Logger } from '../../node/ports.ts'
 import { requireDependency } from '../../package-root.ts'
 

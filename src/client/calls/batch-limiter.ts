@@ -1,5 +1,5 @@
 // Limits the batches in flight to two, so that the node processes one while the other is in transit. Calls accumulate
-// in the meantime, so batch size grows with load (see docs/internals/decisions/tuning.md#client-batches).
+// in the meantime, so batch size grows with load (see src/client/README.md#batches).
 //
 // To keep an unresponsive node from blocking all calls, an extra batch is allowed, up to a maximum, whenever none has
 // been sent for STALL_MS.

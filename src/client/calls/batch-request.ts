@@ -25,7 +25,7 @@ const NO_QUERY: readonly string[] = []
 /**
  * Builds a batch request. Every field is listed explicitly, because a busy client creates thousands of requests per
  * second. An object from a literal with a spread or a getter survives until V8's next full garbage collection, together
- * with everything it references (see docs/internals/decisions/tuning.md#short-lived-objects).
+ * with everything it references (see src/lib/README.md#short-lived-objects).
  */
 export const batchRequest = <T>({
   name,

@@ -34,7 +34,7 @@ export interface AttemptOptions {
 /**
  * The transport holds on to an attempt, so an attempt must not refer to its call. V8 may allocate requests in the old
  * generation, where they would keep the call and its batch alive (see
- * docs/internals/decisions/tuning.md#short-lived-objects).
+ * src/lib/README.md#short-lived-objects).
  */
 export class Attempt implements RequestProgress {
   readonly endpoint: Endpoint

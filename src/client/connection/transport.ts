@@ -5,8 +5,7 @@ import { isBranded } from '../../lib/brand.ts'
 import { clearTimeout, now, setTimeout } from './real-timers.ts'
 
 /**
- * Cancels one attempt. It works like an AbortController, but has a single listener and is much cheaper to create (see
- * docs/internals/decisions/tuning.md#short-lived-objects).
+ * Cancels one attempt. It works like an AbortController, but has a single listener and is much cheaper to create.
  */
 export class Cancellation {
   /** Also matches instances created by another copy of the client. */

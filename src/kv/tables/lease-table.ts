@@ -57,7 +57,7 @@ export class LeaseTable {
   readonly #expiries = perClass(() => new ExpiryQueue<LeaseRecord>())
   readonly #quota = new LeaseQuota()
   readonly #undo: UndoLog
-  // These two are replaced for each entry, not cleared (docs/internals/decisions/tuning.md#short-lived-objects).
+  // These two are replaced for each entry, not cleared (src/lib/README.md#short-lived-objects).
   /** Leases changed or removed in this entry. */
   #dirty: LeaseRecord[] = []
   /** The keys whose lease has changed in this entry, each with the lease that its stored row names. */

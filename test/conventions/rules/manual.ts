@@ -47,10 +47,10 @@ export const checkOldReleases = (pages: readonly Page[], release: string): Viola
     )
 
 /** A path from the project root, as in a message or a comment. */
-const MENTION = /(?<![\w/.-])(?:\$\w+\/|(?:\.\.\/)+)?(docs\/[\w/-]+\.\w+)(?:#([\w-]+))?/g
+const MENTION = /(?<![\w/.-])(?:\$\w+\/|(?:\.\.\/)+)?(docs\/[\w/-]+\.\w+|src\/[\w/-]+\.md)(?:#([\w-]+))?/g
 const LINK_TO_HEADING = /\]\(([\w./-]+\.md)?#([^()\s]+)\)/g
 
-/** Checks paths of the manual in files of any kind, and links to headings in Markdown files. */
+/** Checks paths of the manual and of module pages in files of any kind, and links to headings in Markdown files. */
 export function checkReferences(files: readonly Page[], exists: (path: string) => boolean): Violation[] {
   const pages = files.filter(({ path }) => path.endsWith('.md'))
   const anchors = new Map(pages.map(({ path, text }) => [path, headingsOf(text).map(anchorOf)]))

@@ -66,7 +66,7 @@ const GOLDEN_RATIO = (1 + Math.sqrt(5)) / 2
  * Gives each replica a different memtable size. Replicas receive the same changes at the same time, so with equal sizes
  * their LevelDB compactions would coincide and slow down the majority. With simple size ratios such as 5:4:3,
  * compactions would still coincide regularly, so the sizes are derived from the golden ratio
- * (docs/internals/decisions/tuning.md#staggering). `memberIndex` is the node's zero-based position among the members.
+ * (src/storage/state-db/disk/README.md#staggering). `memberIndex` is the node's zero-based position among the members.
  */
 export const staggeredBufferSize = (memberIndex: number): Pick<LevelDbOptions, 'mainBufferSize'> => ({
   mainBufferSize: Math.round(
@@ -243,7 +243,7 @@ class LevelDbPartitions implements PartitionStore {
   constructor(where: string, fileSystem: FileSystem, options: LevelDbOptions) {
     this.where = where
     this.#fileSystem = fileSystem
-    // Compressing values rarely pays off (docs/internals/decisions/tuning.md#leveldb).
+    // Compressing values rarely pays off (src/storage/state-db/disk/README.md#settings).
     this.#options = { ...options, writeBufferSize: options.recordsBufferSize, compression: false }
   }
 

@@ -25,7 +25,7 @@ export interface RowChange {
 /**
  * Coalesces the row changes of one batch. A row that is created and removed within a batch is never written; most
  * session results are, because they are removed as soon as the client acknowledges them. Each row stores the position
- * of its change, because a Map would keep removed rows alive (docs/internals/decisions/tuning.md#short-lived-objects).
+ * of its change, because a Map would keep removed rows alive (src/lib/README.md#short-lived-objects).
  */
 export class RowChanges {
   /** The changes in order. An element is undefined if a later change to the same row superseded it. */

@@ -3,7 +3,7 @@
 // LevelDB maps the first thousand SSTables that a process opens and reads all others with `pread`; this is not
 // configurable. Mapped pages count towards the memory of the process, and mapping and unmapping a file costs more than
 // reading from it. Only a few files could stay open, so most reads would have to open one
-// (docs/internals/decisions/tuning.md#unmapped-files). This module exhausts the thousand mappings with a database of
+// (src/storage/state-db/disk/README.md#unmapped-files). This module exhausts the thousand mappings with a database of
 // empty SSTables, which stays open. Its files are removed as soon as they are mapped.
 //
 // The formats are described in LevelDB's doc/table_format.md and doc/log_format.md, and the manifest tags in its

@@ -1,6 +1,6 @@
 // An ordered list of changes in their stored encoding. The record and pointer of every change share one buffer outside
 // the JavaScript heap. Each change is therefore encoded only once for the table, the batch and the cache, and pending
-// changes add no garbage collection work (docs/internals/decisions/tuning.md#encoded-bytes).
+// changes add no garbage collection work (src/storage/state-db/README.md#encoded-bytes).
 import type { KeyString } from '../../../lib/bytes.ts'
 import type { KeyChange, KeyPointer, KeyRecord, RevisionId } from '../../../kv/types.ts'
 import type { KeyBytes } from '../cache/cache.ts'
