@@ -77,7 +77,7 @@ describe('the project', () => {
     expectNone(checkIndex(pages), 'Link to the page once in docs/README.md; its label, title and file name must agree'))
   test('keeps the hand-written manual short', () => {
     expect(countHandWrittenWords(pages), 'Delete repetition, or move mechanisms to docs/internals').toBeLessThanOrEqual(
-      33_211,
+      33_193,
     )
   })
   test('describes only the current release in the manual', () => {
