@@ -117,8 +117,21 @@ export function handleReadIndex(core: Core, message: ReadIndexRequest): StepOutc
   const leader = core.role
   if (leader.kind !== 'leader') return dropped('unexpected')
   if (!leader.peers.has(message.from)) return dropped('not-a-member')
-  const isKept = leader.reads.add({ kind: 'remote', id: message.id, from: message.from, boot: message.boot })
-  return isKept ? ACCEPTED : dropped('overloaded')
+  const read: Read = { kind: 'remote', id: message.id, from: message.from, boot: message.boot }
+  if (needsRound(core, leader, message.from)) return leader.reads.add(read) ? ACCEPTED : dropped('overloaded')
+  confirm(core, read, core.log.commitIndex)
+  return ACCEPTED
+}
+
+/**
+ * A follower's request proves what its response to a round would: it was still in this term after its reads had
+ * arrived. So is the leader. If the two are a quorum, no later leader was elected before those reads began.
+ */
+function needsRound(core: Core, { termStartIndex, peers }: LeaderRole, follower: NodeId): boolean {
+  const isQuorum = quorumIndex(core.confState, (id) => (id === core.id || id === follower ? 1 : 0)) === 1
+  const { commitIndex } = core.log
+  // A follower that lacks the commit index needs the round's heartbeat anyway.
+  return !isQuorum || commitIndex < termStartIndex || peers.get(follower)!.sentCommitIndex < commitIndex
 }
 
 export function handleReadIndexResponse(core: Core, message: ReadIndexResponse): StepOutcome {
@@ -166,20 +179,12 @@ export function confirmRounds(core: Core, leader: LeaderRole): void {
     id === core.id ? leader.reads.number : (leader.peers.get(id)?.ackedRound ?? 0),
   )
   for (const round of leader.reads.takeConfirmed(confirmed)) {
-    for (const read of round.reads) {
-      if (read.kind === 'local') {
-        core.out.confirmRead(read.id, round.index)
-      } else {
-        core.out.send({
-          type: 'read-index-response',
-          from: core.id,
-          to: read.from,
-          term: core.term,
-          id: read.id,
-          boot: read.boot,
-          index: round.index,
-        })
-      }
-    }
+    for (const read of round.reads) confirm(core, read, round.index)
   }
+}
+
+function confirm(core: Core, read: Read, index: LogIndex): void {
+  if (read.kind === 'local') return core.out.confirmRead(read.id, index)
+  const { from: to, id, boot } = read
+  core.out.send({ type: 'read-index-response', from: core.id, to, term: core.term, id, boot, index })
 }

@@ -164,12 +164,25 @@ describe('reads at followers (§6.4)', () => {
     expect(bench.take('read-index-response')).toMatchObject([{ to: 'n3', id: 8, index: 2 }])
   })
 
-  test('the requesting follower counts only once it has acknowledged the round', () => {
-    const bench = leading()
+  test.each([
+    ['one of three voters', { voters: ids(3) }, 1],
+    ['a learner', { voters: ids(2), learners: ['n3'] }, 0],
+    ['a voter in only one half of a joint configuration', { voters: ids(3), votersOutgoing: ['n1', 'n2', 'n4'] }, 0],
+  ])('a request replaces the round only if it completes a quorum: %s', (_name, members, responses) => {
+    const confState = { votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false, ...members }
+    const bench = new Bench({ confState }).lead()
+    for (const from of ['n2', 'n3']) bench.accept(1, from)
+    bench.tick(1)
+    bench.step({ type: 'read-index', from: 'n3', term: 1, id: 8, boot: 55 })
+    expect(bench.take('read-index-response')).toHaveLength(responses)
+    for (const from of ['n2', 'n3']) bench.ackHeartbeat(1, from)
+    expect(bench.take('read-index-response')).toHaveLength(1 - responses)
+  })
+
+  test('a request waits for the no-op of a new leader', () => {
+    const bench = new Bench().lead()
     bench.step({ type: 'read-index', from: 'n3', term: 1, id: 8, boot: 55 })
     expect(bench.take('read-index-response')).toEqual([])
-    bench.ackHeartbeat(1, 'n3')
-    expect(bench.take('read-index-response')).toHaveLength(1)
   })
 
   test('only the leader responds to read index requests', () => {

@@ -318,6 +318,12 @@ const READ: readonly Bug[] = [
     suites: [READS, RANDOM],
   },
   {
+    id: 'R2b',
+    what: "a follower's request confirms its read although the two nodes are no quorum",
+    patches: [core('reads.ts', '!isQuorum || ', '')],
+    suites: ['test/raft/paper/reads.test.ts'],
+  },
+  {
     id: 'R3',
     what: 'acknowledgements of earlier rounds confirm later reads',
     isStarred: true,
