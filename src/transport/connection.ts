@@ -67,7 +67,7 @@ export class PeerConnection {
   #handshakeRoundTripMs = Infinity
   #error: string | undefined
   #timer: Timer | undefined
-  #aliveTimer: Timer | undefined
+  #keptAliveAtMs = -Infinity
   /** Resolves when the socket is closed. */
   readonly closed: Promise<void>
 
@@ -152,7 +152,7 @@ export class PeerConnection {
     if (!this.#isOpen) return
     this.#isOpen = false
     this.#timer?.cancel()
-    this.#aliveTimer?.cancel()
+    this.#options.pings.remove(this)
     this.#queue.close()
     this.#socket.destroy()
     if (this.#isClosing) return
@@ -257,7 +257,7 @@ export class PeerConnection {
       return
     }
     this.#reader.setBytesMax(limits.frameBytesMax)
-    this.#scheduleAlive()
+    this.#options.pings.add(this)
     this.#handler = this.#options.onAccepted(outcome)
     // `onAccepted` may have closed the connection before it returned the handler.
     if (!this.#isOpen) this.#handler.onClose('closed')
@@ -281,17 +281,16 @@ export class PeerConnection {
     this.#receivedAtMs = this.#options.clock.now()
   }
 
-  #scheduleAlive(): void {
+  /** Sends a keepalive, and checks for silence. Called by the ping schedule. */
+  keepAlive(): void {
     const { clock, limits } = this.#options
-    const dueAt = clock.now() + limits.aliveMs
-    this.#aliveTimer = clock.after(limits.aliveMs, () => {
-      if (this.#queue.bytes === 0) this.#queue.push({ ...ALIVE })
-      // A late timer means that this process was stalled, so restart the silence timeout.
-      if (clock.now() - dueAt > limits.aliveMs) this.#noteReceived()
-      // Defer the check, so that any unread data in the socket is processed first.
-      if (this.#isSilent()) clock.soon(() => this.#closeIfSilent())
-      if (this.#isOpen) this.#scheduleAlive()
-    })
+    const nowMs = clock.now()
+    if (this.#queue.bytes === 0) this.#queue.push({ ...ALIVE })
+    // A late call means that this process was stalled, so restart the silence timeout.
+    if (nowMs - this.#keptAliveAtMs > 2 * limits.aliveMs) this.#noteReceived()
+    this.#keptAliveAtMs = nowMs
+    // Defer the check, so that any unread data in the socket is processed first.
+    if (this.#isSilent()) clock.soon(() => this.#closeIfSilent())
   }
 
   #isSilent(): boolean {

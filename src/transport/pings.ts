@@ -1,4 +1,4 @@
-// Measures the round-trip times of Raft connections with pings. An idle node pings as rarely as it sends keepalives.
+// Measures the round-trip times of Raft connections with pings. An idle node sends them with its keepalives.
 // While bulk data flows, it pings every peer more often, because their connections may share one queue.
 import { DecodeError } from '../lib/bytes.ts'
 import type { Clock, Timer } from '../node/ports.ts'
@@ -12,6 +12,8 @@ const PONG = encodeFrame(FRAME.pong, Buffer.alloc(0))
 const PENDING_PINGS_MAX = 64
 /** Frequent pings continue for this many rounds after bulk data, because it may still be in the kernel's buffers. */
 const BUSY_ROUNDS = 20
+/** A round may be early by this share of its interval, which covers a heartbeat interval of 100 ms. */
+const EARLY_SHARE = 1 / 8
 
 /** Validates a ping and returns its response. */
 export function pongFor(ping: Frame): OutgoingFrame {
@@ -47,28 +49,36 @@ export class PingedConnection {
   }
 }
 
-/** Decides when to ping. All connections share one timer, which runs only while there are any. */
+interface Scheduled {
+  ping?(): void
+  keepAlive?(): void
+}
+
+/** Decides when to send pings and keepalives. All connections share one timer, which runs only while there are any. */
 export class PingSchedule {
   readonly #clock: Clock
   readonly #limits: TransportLimits
-  readonly #connections = new Set<PingedConnection>()
+  readonly #connections = new Set<Scheduled>()
   #timer: Timer | undefined
   /** The bytes sent and received on all channels since the last round. */
   #bytes = 0
   #busyRounds = 0
+  #keepAliveAtMs = 0
 
   constructor(clock: Clock, limits: TransportLimits) {
     this.#clock = clock
     this.#limits = limits
   }
 
-  add(connection: PingedConnection): void {
+  add(connection: Scheduled): void {
     this.#connections.add(connection)
-    connection.ping()
-    if (this.#timer === undefined) this.#schedule()
+    connection.ping?.()
+    if (this.#timer !== undefined) return
+    this.#keepAliveAtMs = this.#clock.now() + this.#limits.aliveMs
+    this.#schedule()
   }
 
-  remove(connection: PingedConnection): void {
+  remove(connection: Scheduled): void {
     this.#connections.delete(connection)
     if (this.#connections.size > 0) return
     this.#timer?.cancel()
@@ -87,15 +97,32 @@ export class PingSchedule {
     if (wasIdle && this.#timer !== undefined) this.#schedule()
   }
 
+  /** Called when the node sends messages anyway. A round that is almost due joins them, which saves a wake-up. */
+  piggyback(): void {
+    const isAlmostDue = this.#keepAliveAtMs - this.#clock.now() <= this.#limits.aliveMs * EARLY_SHARE
+    if (isAlmostDue && this.#timer !== undefined && this.#busyRounds === 0) this.#round()
+  }
+
   #schedule(): void {
-    const { aliveMs, busyPingMs } = this.#limits
+    const idleMs = Math.max(0, this.#keepAliveAtMs - this.#clock.now())
     this.#timer?.cancel()
-    this.#timer = this.#clock.after(this.#busyRounds > 0 ? busyPingMs : aliveMs, () => {
-      this.#bytes = 0
-      if (this.#busyRounds > 0) this.#busyRounds--
-      this.#schedule()
-      for (const connection of this.#connections) connection.ping()
-    })
+    this.#timer = this.#clock.after(
+      this.#busyRounds > 0 ? Math.min(this.#limits.busyPingMs, this.#limits.aliveMs) : idleMs,
+      () => this.#round(),
+    )
+  }
+
+  #round(): void {
+    const nowMs = this.#clock.now()
+    const keepsAlive = this.#busyRounds === 0 || nowMs >= this.#keepAliveAtMs
+    if (keepsAlive) this.#keepAliveAtMs = nowMs + this.#limits.aliveMs
+    this.#bytes = 0
+    if (this.#busyRounds > 0) this.#busyRounds--
+    this.#schedule()
+    for (const connection of this.#connections) {
+      connection.ping?.()
+      if (keepsAlive) connection.keepAlive?.()
+    }
   }
 }
 

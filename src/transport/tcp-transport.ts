@@ -172,6 +172,7 @@ export class TcpTransport implements PeerTransport {
 
   send(messages: readonly Message[]): void {
     for (const message of messages) this.#sendOne(message)
+    this.#started?.environment.pings.piggyback()
   }
 
   forward(

@@ -73,3 +73,19 @@ test('an idle node returns to one ping per second, and stops without connections
 test('a pong without a ping is invalid', () => {
   expect(() => new PingedConnection(new VirtualClock(), () => {}).onPong(PONG)).toThrow('without a ping')
 })
+
+test.each([50, 100])('pings and keepalives are sent with heartbeats of %i ms, and also without any', (heartbeatMs) => {
+  const { clock, schedule } = pingedLink(1)
+  const times = []
+  schedule.add({ keepAlive: () => times.push(clock.now()) })
+  clock.advance(7)
+  const heartbeats = []
+  for (let ms = 0; ms < 5_000; ms += heartbeatMs) {
+    heartbeats.push(clock.now())
+    schedule.piggyback()
+    clock.advance(heartbeatMs)
+  }
+  expect(times.map((ms) => heartbeats.includes(ms))).toEqual([true, true, true, true, true])
+  clock.advance(5_000)
+  expect(times).toHaveLength(10)
+})
