@@ -6,9 +6,10 @@ import { MissingPermissions } from './auth/missing-permissions.ts'
 import { OpenRequests } from './auth/open-requests.ts'
 import type { Caller, NodeWithValues, AuthReport } from './facade.ts'
 import { RequestContext, type RequestTarget } from './request-context.ts'
+import { Period } from '../lib/period.ts'
 
-/** Open requests are authorized again after this many sweeps, in order to detect expired tokens. */
-const REVIEW_SWEEPS = 20
+/** Open requests are authorized again at this interval, in order to detect expired tokens. */
+const REVIEW_MS = 1_000
 
 export class AccessControl {
   readonly unrestricted: NodeWithValues
@@ -16,7 +17,7 @@ export class AccessControl {
   readonly #missing = new MissingPermissions()
   readonly #open = new OpenRequests()
   readonly #target: RequestTarget
-  #sweeps = 0
+  readonly #reviews = new Period(REVIEW_MS)
 
   constructor(context: AuthContext, target: Omit<RequestTarget, 'open'>) {
     this.#context = context
@@ -57,8 +58,8 @@ export class AccessControl {
   }
 
   /** Called periodically. */
-  sweep(): void {
-    if (++this.#sweeps % REVIEW_SWEEPS === 0 && this.#context.auth.mode !== 'off') this.#open.review()
+  sweep(elapsedMs: number): void {
+    if (this.#reviews.advance(elapsedMs) && this.#context.auth.mode !== 'off') this.#open.review()
   }
 }
 

@@ -107,7 +107,7 @@ export class QuorateNode implements facade.NodeOperations {
         onRoleChange: (change) => this.#onRoleChange(change),
         onConfiguration: (configuration) => this.#cluster.onConfiguration(configuration),
         onReconfigured: () => transport.review(),
-        onSweep: () => this.#sweep(),
+        onSweep: (elapsedMs) => this.#sweep(elapsedMs),
         // Defer the call, because the state may fail while this constructor is still running.
         onFailure: (error) => queueMicrotask(() => void this.#onFailure(error)),
       },
@@ -401,12 +401,12 @@ export class QuorateNode implements facade.NodeOperations {
     this.#cluster.control.onRoleChange()
   }
 
-  #sweep(): void {
-    this.#services.sweep()
+  #sweep(elapsedMs: number): void {
+    this.#services.sweep(elapsedMs)
     this.#health.sweep()
     void this.#automaticTransfer.check()
     this.#cluster.sweep()
-    this.#accessControl.sweep()
+    this.#accessControl.sweep(elapsedMs)
   }
 
   /** Requests must also time out before the driver is active, and after it has failed. */
@@ -414,7 +414,7 @@ export class QuorateNode implements facade.NodeOperations {
     this.#sweepTimer?.cancel()
     if (this.#driver.isActive || this.#closing !== undefined) return
     this.#sweepTimer = this.#ports.clock.after(SWEEP_MS, () => {
-      this.#sweep()
+      this.#sweep(SWEEP_MS)
       this.#sweepWhileInactive()
     })
   }

@@ -9,6 +9,7 @@ import { coordinationView } from './time/coordination-view.ts'
 import { QuorateError } from '../api/errors.ts'
 import type { AuthState } from '../kv/index.ts'
 import type { Revision } from '../kv/types.ts'
+import { Period } from '../lib/period.ts'
 import type { ConfirmedRead, LogEntry, LogIndex, RaftNode, ReadId } from '../raft/index.ts'
 import { AuditLog } from './auth/audit.ts'
 import { FirstAdministrator } from './auth/administrator.ts'
@@ -19,7 +20,7 @@ import { TimeCheckpoints } from './time/time-checkpoints.ts'
 import { ContendedKeys } from './reads/contended-keys.ts'
 import { Listings } from './reads/listings.ts'
 import { Locks } from './locks.ts'
-import { SWEEP_MS, type DriverListener, type NodeDriver } from './driver/node-driver.ts'
+import type { DriverListener, NodeDriver } from './driver/node-driver.ts'
 import type { DriverMetrics } from './driver/driver-metrics.ts'
 import type { NodeOptions, NodePorts } from './node-options.ts'
 import { NodeView, type WriteAdmission } from './node-view.ts'
@@ -31,10 +32,10 @@ import { WatchHub } from './watches/watch-hub.ts'
 import { SlowEntryReporter } from './writes/slow-entry-reporter.ts'
 import { Writes } from './writes/writes.ts'
 
-/** The number of sweeps between freshness probes. Stale reads use the probes to bound their staleness. */
-const PROBE_SWEEPS = 5
-/** The number of sweeps between the leader's checks for whether the history needs compaction. */
-const RETENTION_SWEEPS = 20
+/** The interval between freshness probes. Stale reads use the probes to bound their staleness. */
+const PROBE_MS = 250
+/** The interval between the leader's checks for whether the history needs compaction. */
+const RETENTION_MS = 1_000
 
 type Inspected<T> = (outcome: QuorateError | (Freshness & { readonly found: T })) => void
 
@@ -62,7 +63,9 @@ export class NodeServices implements DriverListener {
   #compactRevision: Revision
   readonly audit: AuditLog | undefined
   readonly #firstAdministrator: FirstAdministrator | undefined
-  #sweeps = 0
+  readonly #idleSweepMs: number
+  readonly #probes = new Period(PROBE_MS)
+  readonly #retention = new Period(RETENTION_MS)
   #authChanges = 0
   /** Called when permissions have changed. */
   onAuthChange = (): void => {}
@@ -80,6 +83,7 @@ export class NodeServices implements DriverListener {
     const view = new NodeView(options, ports, driver, admission)
     const self = { id: options.self.id, boot: options.boot }
     this.#raft = driver.raft
+    this.#idleSweepMs = driver.idleSweepMs
     this.#metrics = driver.measures
     const { entryObserver } = ports
     this.#slowEntries = entryObserver && new SlowEntryReporter(clock, self.id, entryObserver, driver.nameOf)
@@ -216,7 +220,7 @@ export class NodeServices implements DriverListener {
 
   get hasNearDeadline(): boolean {
     if (this.writes.outstandingCount + this.reads.waitingCount + this.listings.pendingCount > 0) return true
-    return this.#raft.isLeader && (this.#view.coordination.nextExpiryMs ?? Infinity) < this.timeMs + SWEEP_MS
+    return this.#raft.isLeader && (this.#view.coordination.nextExpiryMs ?? Infinity) < this.timeMs + this.#idleSweepMs
   }
 
   onTick(): void {
@@ -233,8 +237,7 @@ export class NodeServices implements DriverListener {
     this.#raft.reportCommitAwaited(isAwaited)
   }
 
-  sweep(): void {
-    this.#sweeps++
+  sweep(elapsedMs: number): void {
     this.writes.sweep()
     this.reads.sweep()
     this.contendedKeys.sweep()
@@ -242,11 +245,11 @@ export class NodeServices implements DriverListener {
     this.#readOnlyTxns.sweep()
     this.watches.sweep()
     this.#checkpoints.sweep()
-    if (this.#sweeps % PROBE_SWEEPS === 0) {
+    if (this.#probes.advance(elapsedMs)) {
       this.reads.probe()
       if (this.#raft.isLeader) this.#firstAdministrator?.check((command) => this.proposer.addOwn(command, () => {}))
     }
-    if (this.#sweeps % RETENTION_SWEEPS === 0 && this.#raft.isLeader) this.#proposeCompaction()
+    if (this.#retention.advance(elapsedMs) && this.#raft.isLeader) this.#proposeCompaction()
   }
 
   /** Rejects new requests, lets pending ones continue, and releases the queue entries of lock waiters. */

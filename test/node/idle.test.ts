@@ -27,3 +27,14 @@ it('the staleness of an idle follower stays near the probe interval', async () =
     expect(read.stalenessMs).toBeLessThan(275)
   }
 })
+
+it('with longer heartbeats, an idle node wakes less often, and probes as often', async () => {
+  cluster = await MemoryCluster.started(3, { settingsOf: () => ({ heartbeatMs: 100, electionTimeoutMs: 400 }) })
+  await cluster.advance(1_000)
+  const nodes = await Promise.all([...cluster.nodes.values()].map((node) => cluster.settled(node.stats())))
+  const wakeUps = nodes.map(({ tickDelay }) => vi.spyOn(tickDelay, 'observe'))
+  const probes = [...cluster.nodes.values()].map((node) => vi.spyOn(node.$services.reads, 'probe'))
+  await cluster.advance(2_000)
+  for (const { mock } of wakeUps) expect(mock.calls.length).toBeLessThanOrEqual(30)
+  for (const probe of probes) expect(probe).toHaveBeenCalledTimes(8)
+})

@@ -21,7 +21,7 @@ import { present } from '../../lib/assert.ts'
 import { asError } from '../../lib/errors.ts'
 import { type AppliedEntry, Applier } from './applier.ts'
 import { DivergenceReport } from './divergence.ts'
-import { neededTimeoutTicks } from './election-timeout.ts'
+import { ElectionTimeout } from './election-timeout.ts'
 import { LIMITS } from '../limits.ts'
 import { LogCompaction, type RetentionOptions } from './log-compaction.ts'
 import type {
@@ -40,7 +40,8 @@ import { TurnScheduler } from './turn-scheduler.ts'
 
 /** The interval of the sweep, which times out overdue requests and starts periodic work. */
 export const SWEEP_MS = 50
-const SWEEP_TICKS = SWEEP_MS / TICK_MS
+/** An idle node sweeps once per heartbeat, but at least this often. */
+const IDLE_SWEEP_MS_MAX = 100
 
 export interface DriverDeps {
   readonly clock: Clock
@@ -65,8 +66,8 @@ export interface DriverOwner {
   onConfiguration(configuration: ClusterConfiguration): void
   /** Called when the latest configuration in the log has changed, before it is applied. */
   onReconfigured(): void
-  /** Called about every SWEEP_MS while the driver is active, when the node is awake anyway. */
-  onSweep(): void
+  /** Called periodically while the driver is active, when the node is awake anyway. `elapsedMs` excludes stalls. */
+  onSweep(elapsedMs: number): void
   onFailure(error: Error): void
 }
 
@@ -95,6 +96,7 @@ export class NodeDriver {
   readonly applier: Applier
   readonly measures = new DriverMetrics()
   readonly nameOf: (member: NodeId) => string
+  readonly idleSweepMs: number
   readonly #deps: DriverDeps
   readonly #owner: DriverOwner
   readonly #snapshots: SnapshotCoordinator
@@ -102,13 +104,14 @@ export class NodeDriver {
   readonly #divergence: DivergenceReport
   readonly #turn: TurnScheduler
   readonly #ticker: Ticker
+  readonly #timeout: ElectionTimeout
   #listener: DriverListener | undefined
   #isPumping = false
   #isActive = false
   #isStopped = false
   #isClearingAmnesia = false
   #hasTicked = false
-  #ticksSinceLeaderHeard = Infinity
+  #sweptAtMs = -Infinity
   #nextSweepMs = -Infinity
   /** The pending log write, which `stop` waits for. */
   #writing: Promise<void> = Promise.resolve()
@@ -125,6 +128,8 @@ export class NodeDriver {
     this.nameOf = deps.nameOf
     this.raft = new RaftNode(deps.raft, deps.init)
     this.#configurationIndex = this.raft.configurationIndex
+    this.idleSweepMs = Math.min(Math.max(deps.raft.heartbeatTicks * TICK_MS, SWEEP_MS), IDLE_SWEEP_MS_MAX)
+    this.#timeout = new ElectionTimeout(this.raft, deps.transport, deps.raft.heartbeatTicks)
     this.#turn = new TurnScheduler(
       deps.clock,
       () => this.#endTurn(),
@@ -186,8 +191,9 @@ export class NodeDriver {
       const outcome = this.raft.step(message)
       this.#noteOutcome(outcome)
       if (message.type === 'heartbeat-response') this.measures.onHeartbeatResponse(message.from, this.#deps.clock.now())
-      if (outcome.kind !== 'accepted' || message.from !== this.raft.leaderId) return
-      this.#ticksSinceLeaderHeard = 0
+      if (outcome.kind !== 'accepted') return
+      this.#timeout.onMessage(message)
+      if (message.from !== this.raft.leaderId) return
       this.#events.onLeaderHeard('lastIndex' in message ? message.lastIndex : undefined)
     })
   }
@@ -203,6 +209,7 @@ export class NodeDriver {
   onConnection(peer: NodeId, isUp: boolean): void {
     if (!isUp) this.#lostConnectionAtMs = this.#deps.clock.now()
     this.measures.forgetHeartbeats()
+    this.#timeout.onConnection(peer)
     if (this.isActive) this.#input(() => this.raft.reportUnreachable(peer))
   }
 
@@ -328,15 +335,14 @@ export class NodeDriver {
   #postponedTicksMax(): number {
     if (this.#events.hasNearDeadline) return 1
     // If heartbeats wake this node for its sweeps, the timer is needed only when they stop.
-    return this.#ticksSinceLeaderHeard < SWEEP_TICKS && this.#deps.raft.heartbeatTicks <= SWEEP_TICKS
-      ? 3 * SWEEP_TICKS
-      : SWEEP_TICKS
+    const ticks = this.idleSweepMs / TICK_MS
+    return this.#timeout.ticksSinceLeaderHeard < ticks && this.#deps.raft.heartbeatTicks <= ticks ? 3 * ticks : ticks
   }
 
   #tick(count: number): void {
     // After a stall, the services wait for the timer, so that pending keep-alives are proposed before any expiry.
     if (!this.#ticker.isOverdue) this.#hasTicked = true
-    this.#ticksSinceLeaderHeard += count
+    this.#timeout.onTicks(this.#ticker.isLate ? 1 : count)
     this.#run(() => {
       for (let tick = 0; tick < count; tick++) this.raft.tick()
     })
@@ -351,8 +357,10 @@ export class NodeDriver {
     if (nowMs < this.#nextSweepMs) return
     // After a late sweep, the next one is due early enough that a heartbeat with some jitter does not miss it.
     this.#nextSweepMs = Math.max(this.#nextSweepMs + SWEEP_MS, nowMs + SWEEP_MS / 2)
-    this.raft.reportNeededTimeout(neededTimeoutTicks(this.raft, this.#deps.transport))
-    this.#owner.onSweep()
+    this.raft.reportNeededTimeout(this.#timeout.neededTicks)
+    const elapsedMs = Math.min(Math.max(nowMs - this.#sweptAtMs, SWEEP_MS), this.idleSweepMs)
+    this.#sweptAtMs = nowMs
+    this.#owner.onSweep(elapsedMs)
   }
 
   /** Clears the amnesia flag once the log has caught up, so that this node can still vote after the next restart. */

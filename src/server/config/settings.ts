@@ -362,7 +362,7 @@ export const SETTINGS_SCHEMA = {
       group: 'advanced',
       placeholder: 'MS',
       description:
-        'time without a heartbeat after which a new leader is elected; at least 4 heartbeats. It grows automatically on slow links',
+        'time without a heartbeat after which a new leader is elected; at least 4 heartbeats. It grows automatically on slow links and after pauses',
       default: 300,
     },
     'memory-limit': {

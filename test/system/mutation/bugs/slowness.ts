@@ -59,4 +59,10 @@ export const SLOWNESS_BUGS: readonly Bug[] = [
     suites: [HEALTH],
     narrowedTo: 'stays if all nodes hang',
   },
+  {
+    id: 'N10',
+    what: 'the election timeout ignores the pauses of a throttled leader',
+    patches: [src('node/driver/election-timeout.ts', 'PAUSES * this.#pauseTicks', '0')],
+    suites: ['test/node/election-timeout.test.ts'],
+  },
 ]

@@ -1,0 +1,60 @@
+// The election timeout grows with the pauses of a throttled node, and returns to its setting afterwards.
+import { afterEach, beforeEach, expect, it } from 'vitest'
+import { MemoryCluster } from '../support/memory-cluster.ts'
+
+let cluster: MemoryCluster
+beforeEach(async () => {
+  cluster = await MemoryCluster.started(3)
+  await cluster.advance(500)
+})
+afterEach(() => cluster.close())
+
+const timeoutsMs = () => [...cluster.nodes.values()].map((node) => 10 * node.$driver.raft.timeoutTicks)
+const terms = () => [...cluster.nodes.values()].map((node) => node.nodeInfo().term)
+
+async function pause(names, lengthsMs) {
+  for (const ms of lengthsMs) {
+    for (const name of names) cluster.suspend(name)
+    await cluster.advance(ms)
+    for (const name of names) cluster.continue(name)
+    await cluster.advance(60)
+  }
+}
+
+async function failoverMs() {
+  const { leader, followers } = cluster
+  const startMs = cluster.clock.now()
+  cluster.suspend(leader)
+  await cluster.until(() => followers.some((name) => cluster.node(name).status().role === 'leader'))
+  cluster.continue(leader)
+  return cluster.clock.now() - startMs
+}
+
+const GROWING_MS = [100, 200, 500, 900, 1_500, 900]
+
+it.each(['leader', 'followers'])('growing pauses of the %s cause no election', async (role) => {
+  const before = terms()
+  await pause([cluster[role]].flat(), GROWING_MS)
+  await cluster.advance(2_000)
+  expect(terms()).toEqual(before)
+})
+
+it('the timeout is bounded', async () => {
+  await pause([cluster.leader], [...GROWING_MS, 2_000])
+  expect(await failoverMs()).toBeLessThan(6_000)
+})
+
+it('the timeout is back at its setting 20 s after the pauses', async () => {
+  await pause([cluster.leader], GROWING_MS)
+  await cluster.advance(20_000)
+  expect(timeoutsMs()).toEqual([300, 300, 300])
+})
+
+it('an outage does not slow down the next failover', async () => {
+  await pause([cluster.followers[0]], [2_000])
+  for (let round = 0; round < 3; round++) {
+    expect(timeoutsMs()).toEqual([300, 300, 300])
+    await failoverMs()
+    await cluster.advance(1_000)
+  }
+})
