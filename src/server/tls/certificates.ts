@@ -164,7 +164,7 @@ export class Certificates {
   #tryChange(snapshot: FileSnapshot): void {
     const { logger } = this.#options
     try {
-      this.#material = checkValidity(snapshot.parse())
+      this.#material = checkValidity(snapshot.parse(), this.#material)
     } catch (error) {
       if (!(error instanceof PemError)) throw error
       if (error.message !== this.#rejection)
@@ -230,12 +230,13 @@ async function readAll({ certFile, keyFile, clientCaFile }: CertificateFiles): P
   return { parse, fingerprint: createHash('sha256').update(JSON.stringify(inputs)).digest('hex') }
 }
 
-/** An expired CA in the chain is only logged, because clients may know another path to their root. */
-function checkValidity(material: TlsMaterial): TlsMaterial {
+/** Clients may know another path to their root, so a chain with an expired CA may replace another invalid one. */
+function checkValidity(material: TlsMaterial, previous: TlsMaterial): TlsMaterial {
   const nowMs = Date.now()
+  const isPreviousValid = previous.chain.every((certificate) => validityProblem(certificate, nowMs) === undefined)
   for (const [at, certificate] of material.chain.entries()) {
     const isEarly = validityOf(certificate).startsAtMs > nowMs
-    const problem = at === 0 || isEarly ? validityProblem(certificate, nowMs) : undefined
+    const problem = at === 0 || isEarly || isPreviousValid ? validityProblem(certificate, nowMs) : undefined
     const subject = at === 0 ? 'the certificate' : `the CA ${nameOfCertificate(certificate)}`
     if (problem !== undefined) throw new PemError(`${subject} ${problem}${isEarly ? ', and will be loaded then' : ''}`)
   }
