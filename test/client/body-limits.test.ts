@@ -161,3 +161,12 @@ test.each([true, false])('a rejected single write names the remedy (sessions: %s
   })
   expect(proxy.rejections).toBe(1)
 })
+
+test('a registration returns to its last value if the proxy rejects an update', async () => {
+  const { client } = await behindProxy(4_096)
+  const registration = client.keepRegistered('me', 'small', { ttlMs: 3_000 })
+  await registration.ready
+  await expect(registration.update('x'.repeat(10_000))).rejects.toMatchObject({ code: 'VALUE_TOO_LARGE' })
+  await client.delete('me')
+  await expect.poll(async () => (await client.get('me'))?.text()).toBe('small')
+})

@@ -67,7 +67,7 @@ export interface SupervisedObject extends RecoveryOptions {
   readonly deadline?: Pick<Deadline, 'atMs'>
   /** Replaces the client's clock for the supervisor's timers. */
   readonly clock?: ClientClock
-  /** The work is part of another supervised object, whose `signal` ends it. It takes no slot of its own. */
+  /** The work is part of another object, which ends it. It takes no slot of its own. */
   readonly isNested?: boolean
   /** Background work has created the object, so not even its first requests belong to a call of the application. */
   readonly isDetached?: boolean
@@ -82,7 +82,8 @@ export class Supervisor implements AttemptOwner {
   /** The timeout for the object's calls. Undefined for the client's default. */
   readonly timeoutMs: number | undefined
   readonly #options: SupervisedObject
-  readonly #controller = new AbortController()
+  /** Created on demand, because a lock that is free needs none. */
+  #controller: AbortController | undefined
   readonly #ready = deferred<void>()
   readonly #unregister: (() => void) | undefined
   readonly #unlisten: (() => void) | undefined
@@ -120,7 +121,15 @@ export class Supervisor implements AttemptOwner {
 
   /** Aborted when the object ends. Pass it to everything that an attempt waits for. */
   get signal(): AbortSignal {
+    if (this.#controller === undefined) {
+      this.#controller = new AbortController()
+      if (this.hasEnded) this.#controller.abort(this.#options.signal?.reason)
+    }
     return this.#controller.signal
+  }
+
+  get hasEnded(): boolean {
+    return this.#state === 'ended'
   }
 
   /** Resolves when the object is first live. Rejects if it ends before that. */
@@ -194,7 +203,7 @@ export class Supervisor implements AttemptOwner {
   /** Retries `attempt` until it resolves. Rejects if the policy gives up, or with `cancellation` if the object ends. */
   async run<T>(attempt: () => Promise<T>, policy: ErrorPolicy): Promise<T> {
     for (;;) {
-      if (this.signal.aborted) throw this.cancellation()
+      if (this.hasEnded) throw this.cancellation()
       try {
         return await attempt()
       } catch (error) {
@@ -206,12 +215,12 @@ export class Supervisor implements AttemptOwner {
   /** Like `run`, but yields the items of each attempt. Ends the object when it returns, throws or is left. */
   async *stream<T>(attempt: () => AsyncIterable<T>, policy: ErrorPolicy): AsyncGenerator<T, void> {
     try {
-      while (!this.signal.aborted) {
+      while (!this.hasEnded) {
         try {
           for await (const item of attempt()) {
             // The attempt's cursor has already passed this item, so it is delivered even if the object has ended.
             yield item
-            if (this.signal.aborted) break
+            if (this.hasEnded) break
           }
           break
         } catch (error) {
@@ -229,7 +238,7 @@ export class Supervisor implements AttemptOwner {
     try {
       await work
     } catch (error) {
-      if (this.signal.aborted) return
+      if (this.hasEnded) return
       this.#ready.reject(error as Error)
       throw error
     } finally {
@@ -239,7 +248,7 @@ export class Supervisor implements AttemptOwner {
 
   /** Resolves when the object has ended. */
   whenEnded(): Promise<void> {
-    if (this.signal.aborted) return Promise.resolve()
+    if (this.hasEnded) return Promise.resolve()
     return new Promise((resolve) => void this.context.abortListeners.add(this.signal, resolve))
   }
 
@@ -298,12 +307,12 @@ export class Supervisor implements AttemptOwner {
     this.#unregister?.()
     this.#unlisten?.()
     if (!this.#hasBeenLive) this.#ready.reject(this.cancellation())
-    this.#controller.abort(this.#options.signal?.reason)
+    this.#controller?.abort(this.#options.signal?.reason)
   }
 
   /** Handles a failed attempt, and resolves when the next one may start. Throws if the policy gives up. */
   async #recover(thrown: unknown, policy: ErrorPolicy): Promise<void> {
-    if (this.signal.aborted) return
+    if (this.hasEnded) return
     const failure = attemptFailureOf(thrown)
     const error = failure === undefined ? thrown : errorOf(this.name, failure, ++this.#failures)
     const backoffMs = this.attempts.failed(failure)
@@ -317,7 +326,7 @@ export class Supervisor implements AttemptOwner {
     if (verdict === 'end' || !hasTimeFor(backoffMs, this.leftMs)) throw error
     this.#hasOutlastedTimeout ||= isOverdue
     // The policy may have called `onProblem`, which may have closed the object.
-    if (verdict === 'retry' && !this.signal.aborted)
+    if (verdict === 'retry' && !this.hasEnded)
       this.#reportTimer ??= inBackground(this.context.clock).after(RECOVERY.reportAfterMs, () => this.#reportDelay())
     if (verdict === 'report')
       this.degrade(error, `cannot recover ${this.#options.subject} until this error is resolved`)

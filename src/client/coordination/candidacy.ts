@@ -86,7 +86,7 @@ export class Candidacy implements AsyncDisposable {
       stop.abort(new ClientError('LEASE_NOT_FOUND', CLOSED, { outcome: 'not-applied', retryable: false }))
     const unlisten = [abortListeners.add(lease.signal, onEnded), abortListeners.add(supervisor.signal, onClosed)]
     if (lease.signal.aborted) onEnded()
-    else if (supervisor.signal.aborted) onClosed()
+    else if (supervisor.hasEnded) onClosed()
     supervisor.markLive()
     if (!stop.signal.aborted) {
       if (this.#calls.size > 0)

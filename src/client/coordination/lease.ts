@@ -2,6 +2,7 @@
 // successful request was sent, so the lease's signal is aborted before the store can expire it.
 import type { ClientCore } from '../core.ts'
 import { hasCode, isOutage, Supervisor } from '../connection/supervisor.ts'
+import type { ClientClock } from '../connection/transport.ts'
 import { ClientError, argumentError } from '../errors/client-error.ts'
 import { ALLOWED, checkOptions, toleratedOptions } from '../options/option-checks.ts'
 import type { CallOptions } from '../options/options.ts'
@@ -12,6 +13,7 @@ import {
   keepAlive,
   keepRenewing,
   newTerm,
+  renewalDueMs,
   validUntilMs,
   whileHeld,
   type LeaseTerm,
@@ -40,10 +42,15 @@ export class Lease {
   /** TTL in milliseconds. */
   readonly ttlMs: number
   readonly #core: ClientCore
-  readonly #controller = new AbortController()
-  readonly #supervisor: Supervisor
+  readonly #clock: ClientClock
   readonly #term: LeaseTerm
-  #expiry: { cancel(): void } | undefined
+  readonly #unregister: () => void
+  /** Created when the application first uses `signal`. */
+  #controller: AbortController | undefined
+  #supervisor: Supervisor | undefined
+  /** Starts the renewals, and after that checks the expiry. */
+  #timer: { cancel(): void } | undefined
+  #ending: { readonly why: string; readonly cause: unknown } | undefined
 
   /** With `needsKey`, the lease is lost as soon as a renewal finds no key attached to it. */
   constructor(core: ClientCore, term: LeaseTerm, needsKey = false) {
@@ -52,17 +59,17 @@ export class Lease {
     this.id = term.id
     this.ttlMs = term.ttlMs
     setIssuer(this, core.context.store.identity)
-    const supervisor = new Supervisor(core, { name: 'keepAlive', clock: whileHeld(core.context.clock) })
-    this.#supervisor = supervisor
-    core.context.abortListeners.add(supervisor.signal, () => {
-      this.#end('the client was closed; the lease will expire after its TTL')
+    this.#clock = whileHeld(core.context.clock)
+    this.#unregister = core.register({
+      close: () => {
+        this.#end('the client was closed; the lease will expire after its TTL')
+        this.#stopRenewals()
+      },
     })
-    this.#checkExpiry()
-    keepRenewing(core, supervisor, term, ({ hasKeys }, hasLapsed) => {
-      // After a blocked event loop, a late response can be handled before the timer that checks the expiry.
-      if (hasLapsed) this.#end(NOT_RENEWED)
-      else if (needsKey && hasKeys === false) this.#end('the key of the permit or lock was deleted')
-    }).catch((error: unknown) => this.#end('the lease no longer exists', error))
+    // Most locks are released long before their first renewal, so at first a lease is only a timer.
+    const dormantMs = (term.renewedAtMs + renewalDueMs(term)) / 2 - this.#clock.now()
+    if (dormantMs <= 0 || core.context.clock.skipsIdleTime === true) this.#startRenewals(needsKey)
+    else this.#timer = this.#clock.after(dormantMs, () => this.#startRenewals(needsKey))
   }
 
   /**
@@ -71,6 +78,10 @@ export class Lease {
    * third of the TTL.
    */
   get signal(): AbortSignal {
+    if (this.#controller === undefined) {
+      this.#controller = new AbortController()
+      this.#abortIfEnded()
+    }
     return this.#controller.signal
   }
 
@@ -103,21 +114,44 @@ export class Lease {
     this.#end(why, undefined, this.#core.releases.under(this))
   }
 
+  #startRenewals(needsKey: boolean): void {
+    const supervisor = new Supervisor(this.#core, { name: 'keepAlive', clock: this.#clock, isNested: true })
+    this.#supervisor = supervisor
+    this.#checkExpiry()
+    keepRenewing(this.#core, supervisor, this.#term, ({ hasKeys }, hasLapsed) => {
+      // After a blocked event loop, a late response can be handled before the timer that checks the expiry.
+      if (hasLapsed) this.#end(NOT_RENEWED)
+      else if (needsKey && hasKeys === false) this.#end('the key of the permit or lock was deleted')
+    }).catch((error: unknown) => this.#end('the lease no longer exists', error))
+  }
+
+  #stopRenewals(): void {
+    this.#timer?.cancel()
+    this.#supervisor?.close()
+    this.#unregister()
+  }
+
   /** Ends the lease if it was not renewed in time. Otherwise checks again when that could next be the case. */
   #checkExpiry(): void {
-    const { clock } = this.#supervisor.context
-    const leftMs = validUntilMs(this.#term) - clock.now()
-    if (leftMs <= 0) return this.#end(NOT_RENEWED, this.#supervisor.lastError)
-    this.#expiry = clock.after(Math.min(leftMs, KEEP_ALIVE_MS_MAX), () => this.#checkExpiry(), 'liveness-check')
+    const leftMs = validUntilMs(this.#term) - this.#clock.now()
+    if (leftMs <= 0) return this.#end(NOT_RENEWED, this.#supervisor?.lastError)
+    this.#timer = this.#clock.after(Math.min(leftMs, KEEP_ALIVE_MS_MAX), () => this.#checkExpiry(), 'liveness-check')
   }
 
   #end(why: string, cause?: unknown, renewUntil?: Promise<unknown>): void {
-    if (this.signal.aborted) return
-    this.#expiry?.cancel()
-    const facts = { outcome: 'not-applied', retryable: false, cause } as const
-    this.#controller.abort(new ClientError('LEASE_NOT_FOUND', why, facts))
-    if (renewUntil === undefined) this.#supervisor.close()
-    else void renewUntil.then(() => this.#supervisor.close())
+    if (this.#ending !== undefined) return
+    this.#ending = { why, cause }
+    this.#abortIfEnded()
+    if (renewUntil === undefined) this.#stopRenewals()
+    else void renewUntil.then(() => this.#stopRenewals())
+  }
+
+  #abortIfEnded(): void {
+    if (this.#ending === undefined) return
+    const { why, cause } = this.#ending
+    this.#controller?.abort(
+      new ClientError('LEASE_NOT_FOUND', why, { outcome: 'not-applied', retryable: false, cause }),
+    )
   }
 }
 

@@ -197,7 +197,7 @@ class LockProtocol implements QueueProtocol<number> {
   }
 
   async #send(supervisor: Supervisor, entry: WaiterEntry): Promise<CommandResult> {
-    if (supervisor.signal.aborted) throw supervisor.cancellation()
+    if (supervisor.hasEnded) throw supervisor.cancellation()
     const waitMs = this.#leftMs > 0 ? WAIT_WHILE_RENEWED_MS : 0
     const dedup = this.#ticket && { dedup: this.#ticket.dedup }
     const command = {

@@ -49,7 +49,8 @@ export interface UpdatableRegistration extends Registration {
   /**
    * Changes the value, and resolves when the key has it or that of a later call. Writes the key again if it is missing.
    * Rejects with PRECONDITION_FAILED if another writer has replaced the key, and like `put` during an outage. In both
-   * cases the registration keeps the value, and writes it as soon as a renewal finds that it can.
+   * cases the registration keeps the value, and writes it as soon as a renewal finds that it can. A write that
+   * keeps the registration's lease does not count as another writer's.
    */
   update(value: string | Uint8Array): Promise<void>
 }
@@ -67,6 +68,8 @@ export class KeptRegistration implements UpdatableRegistration {
   readonly #ended: Promise<void>
   /** The latest value. */
   #put: PutCommand
+  /** The value that is used again if a proxy rejects the latest one for its size. */
+  #accepted: PutCommand
   /** The number of updates so far, and the number of those that are known to be stored or superseded. */
   #updates = 0
   #storedUpdates = 0
@@ -82,7 +85,7 @@ export class KeptRegistration implements UpdatableRegistration {
 
   constructor(core: ClientCore, key: Key, value: string | Uint8Array, options: RegistrationOptions) {
     checkOptions(options, ALLOWED.line)
-    this.#put = putCommand(key, value, {})
+    this.#put = this.#accepted = putCommand(key, value, {})
     this.#core = core
     this.#ttlMs = options.ttlMs
     this.#subject = `the registration of ${JSON.stringify(keyText(key))}`
@@ -155,7 +158,7 @@ export class KeptRegistration implements UpdatableRegistration {
 
   /** Starts a write, or joins the one in progress. */
   #write(): Promise<void> {
-    if (this.#supervisor.signal.aborted) return Promise.reject(this.#supervisor.cancellation())
+    if (this.#supervisor.hasEnded) return Promise.reject(this.#supervisor.cancellation())
     const term = (this.#term ??= newTerm(this.#core, this.#ttlMs))
     return (this.#writing ??= this.#grantAndPut(term)
       .catch((error: unknown) => this.#fail(term, error))
@@ -173,18 +176,20 @@ export class KeptRegistration implements UpdatableRegistration {
   /** Only the first write replaces an existing key, so that two processes never fight over it. */
   async #putLatest({ id: lease }: LeaseTerm): Promise<void> {
     for (;;) {
-      const updates = this.#updates
+      const [put, updates] = [this.#put, this.#updates]
       const revision = this.#key === 'own' ? this.#revision! : 0
       const condition = this.#revision === undefined ? this.#put.condition : ({ kind: 'revision', revision } as const)
-      const command = { ...this.#put, lease, condition }
+      const command = { ...put, lease, condition }
       // A node hides the current revision from an account that may not read the key.
       let current: number | undefined
       try {
         // The write uses the session, because a late duplicate could attach the key to an earlier lease.
         const result = await this.#call((options) => this.#core.write(command, { name: 'put', ...options }))
         this.#storedUpdates = updates
+        this.#accepted = put
         return this.#markOwn(result.revision)
       } catch (error) {
+        if (hasCode(error, 'VALUE_TOO_LARGE') && put === this.#put) this.#put = this.#accepted
         if (!hasCode(error, 'PRECONDITION_FAILED')) throw error
         current = error.details['currentRevision'] as number | undefined
       }

@@ -84,6 +84,8 @@ export async function waitInQueue<T>(
   const supervisor = new Supervisor(core, { ...options, name: protocol.name, subject: protocol.subject })
   const waiting = new Waiter(core, supervisor, protocol, options).run()
   core.finishBeforeClosing(waiting)
+  // Without a signal, only `close` ends the wait, and it limits the time for the removal itself.
+  if (options.signal === undefined) return waiting
   const settled = new AbortController()
   const rejectAfterAbort = async (): Promise<never> => {
     await supervisor.whenEnded()
@@ -119,7 +121,7 @@ class Waiter<T> {
     try {
       const { turn, entry } = await supervisor.run(() => this.#attempt(), this.#policy)
       // An abort wins over a concurrent grant.
-      if (supervisor.signal.aborted) throw supervisor.cancellation()
+      if (supervisor.hasEnded) throw supervisor.cancellation()
       // The lease takes over the waiter's slot.
       supervisor.close()
       entry.paceMs = undefined
@@ -149,6 +151,7 @@ class Waiter<T> {
       if (entry.isObsolete) return this.#joinAgain(entry)
       if (entry.mustClaim) entry.paceMs = WAITER_SILENCE_MS
       supervisor.markLive()
+      if (turn !== undefined && this.#nowMs <= renewalDueMs(entry)) return { turn, entry }
       this.#renewal = this.#startRenewal(entry)
     }
     turn ??= await this.#protocol.awaitTurn(supervisor, entry)

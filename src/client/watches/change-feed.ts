@@ -292,7 +292,7 @@ export function follow(
     feed ??= new ChangeFeed(core, supervisor, { ...options, initial: true, isFollower: true })
     isApplying = false
     for await (const event of feed.read()) {
-      if (supervisor.signal.aborted) throw supervisor.cancellation()
+      if (supervisor.hasEnded) throw supervisor.cancellation()
       isApplying = true
       if ((await follower.apply(event, (feed.revision ?? -1) >= event.revision)) === true) return
       isApplying = false
