@@ -218,7 +218,7 @@ test('batches do not share connections with other requests', async () => {
 const request = (endpoint, path) =>
   ({ endpoint, method: 'POST', path, headers: {}, body: undefined, cancellation: new Cancellation() }) as const
 
-test('an idle client keeps only its two most recent connections, besides its streams', async () => {
+test('an idle client keeps only its most recent connection, besides its streams', async () => {
   const transport = open()
   const sockets = new Map<Socket, string>()
   const serve = (socket) => {
@@ -238,6 +238,6 @@ test('an idle client keeps only its two most recent connections, besides its str
   await transport.send(request(endpoints[1], '/last'))
   await transport.send({ ...request(endpoints[2], '/v1/batch?renewal'), isApart: true })
   expect(sockets.size).toBe(19)
-  await expect.poll(() => new Set(sockets.values())).toEqual(new Set(['/stream', '/last', '/v1/batch?renewal']))
+  await expect.poll(() => new Set(sockets.values())).toEqual(new Set(['/stream', '/v1/batch?renewal']))
   expect(sockets.size).toBe(3)
 })

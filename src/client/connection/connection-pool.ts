@@ -5,10 +5,10 @@ import { clearTimeout, now, queueMicrotask, setTimeout } from './real-timers.ts'
 import type { Connect } from './tls.ts'
 
 const IDLE = {
-  /** A client keeps its most recently used connections for as long as the node does. One may carry its renewals. */
-  kept: 2,
-  /** Its other connections are closed after being idle for this long. */
-  surplusMs: 4_000,
+  /** A client keeps its most recently used connection for as long as the node does. */
+  kept: 1,
+  /** Its other connections are closed after being idle for this long, which exceeds the default renewal interval. */
+  surplusMs: 6_000,
 } as const
 
 /** Carries one request at a time. undici reconnects it if the node has closed its socket. */

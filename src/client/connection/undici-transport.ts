@@ -9,6 +9,7 @@
 // HostAddresses gives it up, and all pools of the endpoint do so.
 import type { Socket } from 'node:net'
 import { buildConnector, errors, type Dispatcher } from 'undici'
+import { CONFLICTS_HEADER } from '../../api/headers.ts'
 import { ConnectionPool, IdleConnections, type Connection } from './connection-pool.ts'
 import { HostAddresses, type AddressReport } from './host-addresses.ts'
 import { graceMs } from './timing.ts'
@@ -187,12 +188,20 @@ const unreferenced =
       callback(...result)
     })
 
+const CONFLICTS = CONFLICTS_HEADER.toLowerCase()
+
+/** Reads that wait for their turn must not block the further reads of the transaction that has it. */
+const newSlots = (): Record<'turns' | 'others', Slots> => ({
+  turns: new Slots(LIMITS.connectionsMax),
+  others: new Slots(LIMITS.connectionsMax),
+})
+
 /** Sends requests over the connections of one pool, and reports their fate to HostAddresses. */
 class Channel {
   readonly connections: ConnectionPool
   readonly #target: ChannelTarget
   /** Replaced with the connections, so that requests on dead ones cannot block their own retries. */
-  #slots = new Slots(LIMITS.connectionsMax)
+  #slots = newSlots()
   readonly #openingStreams = new Slots(LIMITS.openingStreamsMax)
 
   constructor(target: ChannelTarget) {
@@ -203,7 +212,7 @@ class Channel {
   async send(request: TransportRequest): Promise<TransportResponse> {
     this.#replaceIfIdle(request)
     // The client itself limits the number of leases and lock waits.
-    const slots = request.isApart === true ? undefined : this.#slots
+    const slots = request.isApart === true ? undefined : this.#slots[CONFLICTS in request.headers ? 'turns' : 'others']
     const hasSlot = await (slots?.take(request.cancellation) ?? !request.cancellation.isCancelled)
     const connection = hasSlot ? this.connections.take() : undefined
     if (connection === undefined) {
@@ -272,7 +281,7 @@ class Channel {
   /** Later requests use new connections. Requests in flight continue, because the node may only be slow. */
   replaceConnections(): void {
     if (!this.#target.addresses.isResolvable) return
-    this.#slots = new Slots(LIMITS.connectionsMax)
+    this.#slots = newSlots()
     this.connections.retireAll()
   }
 
