@@ -63,6 +63,7 @@ export function scriptedWorld({ nodes = ['a', 'b', 'c'], seed = 1, ...options }:
   }
 
   function respond({ node, what, request }: SentRequest) {
+    if (what === world.unrouted) return { status: 404, headers: {}, body: Buffer.from('Not Found') }
     if (request.path.startsWith('/v1/batch')) {
       const body = what === 'read' ? foundEverywhere(request.body) : resultsOf(request.body)
       return { status: 200, headers: headersOf(node, BATCH_TYPE['content-type']), body }
@@ -145,6 +146,8 @@ export function scriptedWorld({ nodes = ['a', 'b', 'c'], seed = 1, ...options }:
     leader: nodes[0],
     reconnectWindowMs: 0,
     hasHeartbeats: true,
+    /** A gateway responds to these requests with 404. */
+    unrouted: '',
     react: (_sent: SentRequest): Reaction => 0,
     sent: [] as SentRequest[],
     pass: (ms: number) => runUntil(clock.now() + ms),

@@ -314,6 +314,45 @@ describe('a node that the client cannot reach', () => {
     expect(await callEvery(1_000, 20)).toBeGreaterThan(0)
   })
 
+  test.each([
+    ['get', (client, signal) => client.get('key', { signal })],
+    ['put', (client, signal) => client.put('key', 'v', { signal })],
+  ])('outlier ejection: a %s whose signal aborts before the hedge leaves a silent node', async (_name, call) => {
+    const world = scriptedWorld()
+    await world.warmUp()
+    world.react = ({ node }) => (node === 'a' ? 'silent' : 0)
+    const codes = []
+    for (let made = 0; made < 4; made++) {
+      const controller = new AbortController()
+      world.clock.after(300, () => controller.abort())
+      codes.push((await world.time(call(world.client, controller.signal))).error?.code)
+    }
+    expect(codes).toEqual(['ABORTED', undefined, undefined, undefined])
+  })
+
+  test('outlier ejection: a node that is slower than timeoutMs is not readmitted', async () => {
+    const world = scriptedWorld({ timeoutMs: 400 })
+    await world.warmUp()
+    world.react = ({ node }) => (node === 'a' ? 600 : 0)
+    let failures = 0
+    for (let made = 0; made < 20; made++) {
+      if ((await world.time(world.client.get('key'))).error !== undefined) failures++
+      await world.pass(500)
+    }
+    expect(failures).toBe(1)
+  })
+
+  test('outlier ejection: a node is readmitted if its gateway does not route the check', async () => {
+    const world = Object.assign(scriptedWorld(), { unrouted: 'version' })
+    await world.warmUp()
+    for (const reaction of ['broken', 0, 0]) {
+      world.react = ({ node }) => (node === 'a' ? reaction : 0)
+      await world.time(world.client.get('key'))
+      await world.pass(1_000)
+    }
+    expect(nodesOf(world, 'read').at(-1)).toBe('a')
+  })
+
   test('outlier ejection: a call does not wait for it if no other node works', async () => {
     const world = scriptedWorld()
     await world.warmUp()

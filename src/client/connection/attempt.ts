@@ -158,6 +158,15 @@ export class Attempt implements RequestProgress {
     this.failed(timeoutFailure(this.ageMs, undefined))
   }
 
+  /** Records that the application has stopped waiting. That is no failure, but may call for a health check. */
+  aborted(kind: RequestKind): void {
+    const { timing, endpoints, clock } = this.#context
+    if (this.#isDetached || this.isOverdue) return
+    if (!timing.isSuspicious(kind, clock.now() - this.heardAtMs)) return
+    this.onOverdue?.()
+    endpoints.suspect(this.endpoint)
+  }
+
   /** Records the latency, if the failure is that a node with a leader needed more time. */
   measureTimeout(kind: RequestKind, failure: AttemptFailure): void {
     const { endpoints, timing } = this.#context

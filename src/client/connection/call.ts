@@ -245,6 +245,9 @@ export class Call<T> implements SlotHolder {
   /** Cancels the attempts, and fails the call when all of them have ended. */
   #stop(reason: StopReason): void {
     if (this.#state === ENDED) return
+    // A batch is closed when all of its calls are aborted, but also when a response settles them.
+    if ((reason === 'aborted' || reason === 'closed') && !this.#open.some(({ hasResponse }) => hasResponse))
+      for (const attempt of this.#open) attempt.aborted(this.#request.kind)
     if (this.#state.is !== 'stopping') this.#state = { is: 'stopping', reason }
     if (this.#open.length > 0) this.#cancelAll()
     // A call that has not been run yet ends in `run`.

@@ -214,6 +214,11 @@ export class Endpoints {
     this.#setConnection({ isConnected: false, endpoint: endpoint.url, reason })
   }
 
+  /** Avoids the endpoint until a health check has passed. */
+  suspect(endpoint: Endpoint): void {
+    endpoint.isEjected = true
+  }
+
   /** Records the result of a health check. Only a real response resets the count of failures. */
   checked(endpoint: Endpoint, isHealthy: boolean): void {
     if (isHealthy) endpoint.isEjected = false
@@ -221,7 +226,7 @@ export class Endpoints {
   }
 
   #eject(endpoint: Endpoint, nowMs: number): void {
-    endpoint.isEjected = true
+    this.suspect(endpoint)
     endpoint.downUntilMs = nowMs + ejectionMs(endpoint.failuresInRow++, this.#prng)
   }
 

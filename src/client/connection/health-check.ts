@@ -13,7 +13,7 @@ export function checkEjectedEndpoints(host: CallHost): void {
   endpoints.onCheckDue = (endpoint) => {
     if (checking.has(endpoint)) return
     checking.add(endpoint)
-    const settings = { timeout: timing.probeMs, signal: undefined, only: endpoint, isProbe: true }
+    const settings = { timeout: timing.healthCheckMs, signal: undefined, only: endpoint, isProbe: true }
     const finish = (isHealthy: boolean): void => {
       checking.delete(endpoint)
       endpoints.checked(endpoint, isHealthy)
@@ -32,6 +32,8 @@ export const leaderCheck = (name: string): ClientRequest<void> => ({
 })
 
 function requireLeader(response: TransportResponse): void {
+  // A gateway may pass only the routes under /v1.
+  if (response.status >= 400 && response.status < 500 && nodeHeaders(response) === undefined) return
   expectStatus(response, 200)
   if (nodeHeaders(response)?.leaderName !== undefined) return
   const message = 'the node has no leader'

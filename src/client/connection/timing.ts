@@ -25,7 +25,7 @@ const LOOKUP_CHECK_MS = 500
 const LEFT_MS_MIN = 50
 
 /** Only the round-trip time can raise the attempt timeout beyond `msMax`. */
-const ATTEMPT = { msMin: 500, msMax: 5_000, slowMsMax: 10_000 } as const
+const ATTEMPT = { msMin: 500, msMax: 5_000, slowMsMax: 10_000, abortedMsMin: 200 } as const
 
 /** The node's timeout is shorter by a margin, so that its response, which states the outcome, arrives in time. */
 const MARGIN = {
@@ -238,6 +238,16 @@ export class Timing implements DeadlineSource {
   /** The timeout of a request that checks one address. */
   get probeMs(): number {
     return this.#attemptMs('read', DISCOVERY.probeMs, Infinity)
+  }
+
+  /** A node that is too slow for the application's calls is not healthy. */
+  get healthCheckMs(): number {
+    return Math.min(this.probeMs, this.#configuredMs ?? Infinity)
+  }
+
+  /** Whether an aborted attempt was silent for unusually long. A signal may be a timeout that precedes every hedge. */
+  isSuspicious(kind: RequestKind, silentMs: number): boolean {
+    return silentMs >= Math.max(ATTEMPT.abortedMsMin, 2 * this.#rttOf(kind).get(this.clock.now()))
   }
 
   // Overload. Only the fleet benchmark shows the effect of these rules.

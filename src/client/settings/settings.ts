@@ -211,7 +211,7 @@ export class Settings<D extends object> implements AsyncDisposable {
   /** Resolves when `values` reaches the revision, or at `endMs` at the latest. */
   async #waitForRevision(revision: number, endMs: number, signal: AbortSignal | undefined): Promise<void> {
     const { context } = this.#core
-    if (this.#revision >= revision || this.#supervisor.signal.aborted || signal?.aborted === true) return
+    if (this.#revision >= revision || this.#supervisor.hasEnded || signal?.aborted === true) return
     const applied = new AbortController()
     this.#waiting.set(applied, revision)
     const unlisten = signal && context.abortListeners.add(signal, () => applied.abort())

@@ -35,6 +35,7 @@ export const TIMING_BUGS: readonly Bug[] = [
     ['T5d', 'attempt timeout', 'it outlasts the time to open', 'openingMs > 0 ?', 'false ?'],
     ['T6a', 'backoff', 'it does not grow', 'msMin: 20, msMax: 1_000', 'msMin: 20, msMax: 20'],
     ['T6b', 'backoff', "the node's pause is ignored", 'return retryAfterMs > 0 ?', 'return false ?'],
+    ['T9d', 'outlier ejection', 'an abort hides a frozen node', 'abortedMsMin: 200', 'abortedMsMin: Infinity'],
     ['T9a', 'outlier ejection', 'checks do not back off', 'msMin: 100, msMax: 5_000', 'msMin: 100, msMax: 100'],
     ['T10a', 'discovery', 'an idle client stops checking', 'everyMs: 60_000', 'everyMs: 600_000'],
     ['T10b', 'discovery', 'clients check together', 'urgentMs : DISCOVERY.spreadMs', 'urgentMs : 0'],
