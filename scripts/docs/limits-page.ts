@@ -111,7 +111,7 @@ const SECTIONS: Readonly<Record<string, readonly Row[]>> = {
     ['transaction: depth', count(WIRE.txnDepthMax), '`BAD_REQUEST`'],
     [
       'transaction: ranges',
-      `${count(KV.commandKeysMax)} keys changed, ${count(KV.txnKeysMax)} keys scanned`,
+      `${count(KV.commandKeysMax)} keys changed or in one range, ${count(KV.txnKeysMax)} keys scanned`,
       '`RANGE_TOO_LARGE`',
     ],
     ['transaction: values read, compared or appended to', size(KV.txnReadBytesMax), '`BAD_REQUEST`'],
