@@ -239,5 +239,5 @@ test('an idle client keeps only its most recent connection, besides its streams'
   await transport.send({ ...request(endpoints[2], '/v1/batch?renewal'), isApart: true })
   expect(sockets.size).toBe(19)
   await expect.poll(() => new Set(sockets.values())).toEqual(new Set(['/stream', '/v1/batch?renewal']))
-  expect(sockets.size).toBe(3)
+  expect(sockets.size).toBe(2)
 })

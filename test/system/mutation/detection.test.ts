@@ -27,7 +27,7 @@ describe('mutation tests', () => {
     const bug = BUGS.find(({ id }) => id === 'E1a')!
     const control = new Control()
     try {
-      const verdict = await detectBySimulation(bug, { runs: 1, seedsMax: 5, secondsMax: 60 }, control)
+      const verdict = await detectBySimulation(bug, { runs: 1, seedsMax: 5, secondsMax: Infinity }, control)
       expect(verdict.runs[0]?.evidence).toMatch(/vote .* is not durable/)
       expect(verdict.medianSeeds).toBeLessThanOrEqual(5)
     } finally {

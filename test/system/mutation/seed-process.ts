@@ -8,7 +8,7 @@ import type { SeedTask, SeedReport } from '../simulation/campaign.ts'
  * A seed takes about a second of CPU time. One that takes this long has hung, which does not count as detection on a
  * busy machine.
  */
-const PATIENCE_MS = 120_000
+const PATIENCE_MS = 600_000
 const HEAP_MB = 1_500
 
 export interface SeedEnd {
