@@ -5,6 +5,7 @@ import type { RetentionLimits } from '../kv/index.ts'
 import type { Boot, RaftConfig } from '../raft/index.ts'
 import { LIMITS } from './limits.ts'
 import type { RetentionOptions } from './driver/log-compaction.ts'
+import { ADAPTED_TIMEOUT_MS_MAX } from './driver/election-timeout.ts'
 import { TICK_MS } from './driver/ticker.ts'
 import type {
   AmnesiaFlag,
@@ -138,6 +139,7 @@ export const raftConfig = (options: NodeOptions, { prng }: NodePorts): RaftConfi
   boot: options.boot,
   prng: prng.fork('raft'),
   electionTimeoutTicks: Math.ceil(options.electionTimeoutMs / TICK_MS),
+  neededTimeoutTicksMax: ADAPTED_TIMEOUT_MS_MAX / TICK_MS,
   heartbeatTicks: Math.max(1, Math.floor(options.heartbeatMs / TICK_MS)),
   slowWriteTicksMax: Math.ceil(Math.max(LIMITS.slowLogWriteMsMax, 2 * options.electionTimeoutMs) / TICK_MS),
   appendBytesMax: LIMITS.appendBytesMax,

@@ -101,6 +101,7 @@ export class QuorateNode implements facade.NodeOperations {
         init: recovery.init,
         logRetention: options.logRetention,
         responseBytesMax: options.responseBytesMax ?? Infinity,
+        skipsTime: options.timeStepMsMax === Infinity,
         mayShareState: () => !this.#cluster.integrity.isStateDisputed,
       },
       {
@@ -384,6 +385,11 @@ export class QuorateNode implements facade.NodeOperations {
   #shutdownCheck(): string {
     if (this.#closing !== undefined) return 'this node is shutting down'
     return this.#hasFailed ? 'this node has stopped after a failure' : 'ok'
+  }
+
+  /** The current election timeout, which adapts to slow links and pauses. */
+  get electionTimeoutMs(): number {
+    return this.#driver.raft.timeoutTicks * TICK_MS
   }
 
   #stateCheck(): string {

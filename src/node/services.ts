@@ -128,8 +128,13 @@ export class NodeServices implements DriverListener {
 
   /** Whether there are pending requests that this node can still complete while it closes. */
   get hasPendingRequests(): boolean {
-    const reads = this.reads.waitingCount + this.contendedKeys.waitingCount + this.listings.pendingCount
-    return this.writes.outstandingCount + reads + this.locks.waitingCount > 0
+    return this.#pendingCount + this.locks.waitingCount > 0
+  }
+
+  /** The requests whose deadlines the sweep checks. */
+  get #pendingCount(): number {
+    const { writes, reads, contendedKeys, listings } = this
+    return writes.outstandingCount + reads.waitingCount + contendedKeys.waitingCount + listings.pendingCount
   }
 
   /** Whether a forwarded command is a retry that may contain a purged value, and that its sender can respond to. */
@@ -219,7 +224,7 @@ export class NodeServices implements DriverListener {
   }
 
   get hasNearDeadline(): boolean {
-    if (this.writes.outstandingCount + this.reads.waitingCount + this.listings.pendingCount > 0) return true
+    if (this.#pendingCount > 0) return true
     return this.#raft.isLeader && (this.#view.coordination.nextExpiryMs ?? Infinity) < this.timeMs + this.#idleSweepMs
   }
 

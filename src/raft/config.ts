@@ -11,6 +11,8 @@ export interface RaftConfig {
   readonly prng: Prng
   /** The minimum election timeout, n. Each election uses a random timeout in [n, 2n) (§3.4). */
   readonly electionTimeoutTicks: number
+  /** The most that the driver of any member passes to `reportNeededTimeout`. */
+  readonly neededTimeoutTicksMax?: number
   readonly heartbeatTicks: number
   /** The longest time that a write takes on a slow but working disk. A disk that takes longer counts as stalled. */
   readonly slowWriteTicksMax: number

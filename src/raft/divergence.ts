@@ -80,6 +80,7 @@ function diverged(core: Core, leader: NodeId, { index, term }: Divergence['shown
 }
 
 function refused(core: Core, { found, ticks }: NonNullable<Core['divergence']>): StepOutcome {
-  const isLasting = ticks >= LASTING_TIMEOUTS * core.timeoutTicks
+  // The leader's timeout may have grown, although this node's has not.
+  const isLasting = ticks >= LASTING_TIMEOUTS * Math.max(core.timeoutTicks, core.config.neededTimeoutTicksMax ?? 0)
   return { kind: 'dropped', reason: 'contradiction', divergence: { ...found, isLasting } }
 }

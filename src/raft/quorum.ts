@@ -51,6 +51,9 @@ export function quorumIndex(conf: ConfState, indexOf: (id: NodeId) => LogIndex):
   return conf.votersOutgoing.length === 0 ? incoming : Math.min(incoming, majorityIndex(conf.votersOutgoing, indexOf))
 }
 
+export const isQuorum = (conf: ConfState, ids: readonly NodeId[]): boolean =>
+  quorumIndex(conf, (id) => (ids.includes(id) ? 1 : 0)) === 1
+
 function majorityIndex(voters: readonly NodeId[], indexOf: (id: NodeId) => LogIndex): LogIndex {
   const needed = majority(voters.length)
   let best = 0

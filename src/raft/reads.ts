@@ -8,7 +8,7 @@
 import type { Core } from './core.ts'
 import { askForProbe } from './following.ts'
 import type { ReadIndexRequest, ReadIndexResponse } from './messages.ts'
-import { isMember, quorumIndex } from './quorum.ts'
+import { isMember, isQuorum, quorumIndex } from './quorum.ts'
 import { ACCEPTED, dropped, type ReadIndexOutcome, type StepOutcome } from './ready.ts'
 import type { FollowerRole, LeaderRole } from './roles.ts'
 import type { Boot, LogIndex, NodeId, ReadId } from './types.ts'
@@ -126,12 +126,13 @@ export function handleReadIndex(core: Core, message: ReadIndexRequest): StepOutc
 /**
  * A follower's request proves what its response to a round would: it was still in this term after its reads had
  * arrived. So is the leader. If the two are a quorum, no later leader was elected before those reads began.
+ * This requires that requests are never relayed, and that no read joins a request after it was first sent.
  */
 function needsRound(core: Core, { termStartIndex, peers }: LeaderRole, follower: NodeId): boolean {
-  const isQuorum = quorumIndex(core.confState, (id) => (id === core.id || id === follower ? 1 : 0)) === 1
+  if (!isQuorum(core.confState, [core.id, follower])) return true
   const { commitIndex } = core.log
   // A follower that lacks the commit index needs the round's heartbeat anyway.
-  return !isQuorum || commitIndex < termStartIndex || peers.get(follower)!.sentCommitIndex < commitIndex
+  return commitIndex < termStartIndex || peers.get(follower)!.sentCommitIndex < commitIndex
 }
 
 export function handleReadIndexResponse(core: Core, message: ReadIndexResponse): StepOutcome {

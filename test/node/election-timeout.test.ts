@@ -9,7 +9,7 @@ beforeEach(async () => {
 })
 afterEach(() => cluster.close())
 
-const timeoutsMs = () => [...cluster.nodes.values()].map((node) => 10 * node.$driver.raft.timeoutTicks)
+const timeoutsMs = () => [...cluster.nodes.values()].map((node) => node.electionTimeoutMs)
 const terms = () => [...cluster.nodes.values()].map((node) => node.nodeInfo().term)
 
 async function pause(names, lengthsMs) {
@@ -30,7 +30,7 @@ async function failoverMs() {
   return cluster.clock.now() - startMs
 }
 
-const GROWING_MS = [100, 200, 500, 900, 1_500, 900]
+const GROWING_MS = [170, 170, 400, 900, 1_500, 900]
 
 it.each(['leader', 'followers'])('growing pauses of the %s cause no election', async (role) => {
   const before = terms()
@@ -50,11 +50,12 @@ it('the timeout is back at its setting 20 s after the pauses', async () => {
   expect(timeoutsMs()).toEqual([300, 300, 300])
 })
 
-it('an outage does not slow down the next failover', async () => {
-  await pause([cluster.followers[0]], [2_000])
-  for (let round = 0; round < 3; round++) {
-    expect(timeoutsMs()).toEqual([300, 300, 300])
-    await failoverMs()
-    await cluster.advance(1_000)
-  }
+it.each([200, 2_000])('a single pause of %i ms does not slow down the next failover', async (ms) => {
+  await pause([cluster.leader], [ms])
+  expect(timeoutsMs()).toEqual([300, 300, 300])
+})
+
+it('the pauses of a minority do not affect the other nodes', async () => {
+  await pause([cluster.followers[0]], GROWING_MS)
+  expect(timeoutsMs().filter((ms) => ms === 300)).toHaveLength(2)
 })

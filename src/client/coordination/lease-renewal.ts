@@ -132,7 +132,9 @@ const retryUntilGone: ErrorPolicy = ({ error }) => (hasCode(error, 'LEASE_NOT_FO
 export async function renewWhenDue(core: ClientCore, supervisor: Supervisor, term: LeaseTerm): Promise<Renewal> {
   const { clock } = core.context
   const pace = paced(term)
-  if (clock.now() >= renewalDueMs(pace)) return renew(core, supervisor, term)
+  // After a stall of this process, the first renewals of many leases are late, and must still share a request.
+  const isFirst = supervisor.state === 'opening' && supervisor.lastError === undefined && clock.skipsIdleTime !== true
+  if (clock.now() >= renewalDueMs(pace) && !isFirst) return renew(core, supervisor, term)
   if (clock.skipsIdleTime === true) return renewInSkippedTime(core, supervisor, term)
   const delayMs = Math.min(RENEWAL_DELAY_MS_MAX, Math.floor(pace.ttlMs / TTL_PER_DELAY))
   // It is sent early by the time that the node may hold it, so that the lease survives outages of the same length.

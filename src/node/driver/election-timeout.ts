@@ -1,72 +1,71 @@
-// Derives the election timeout that this node needs from the round-trip times of its links, and from the pauses of its
-// peers. On a local network with enough CPU time, the result is below the configured timeout, and has no effect.
+// Derives the election timeout that this node needs from the round-trip times of its links, and from recent pauses. On
+// a local network with enough CPU time, the result is below the configured timeout, and has no effect.
+//
+// A pause is half of the configured timeout or more without contact: with the leader, or on the leader, with a quorum.
+// It does not matter which process was throttled. Each pause at most doubles the timeout, and the first has no effect,
+// so neither a garbage collection nor an outage slows down the next failover.
 import type { Message, NodeId, RaftNode } from '../../raft/index.ts'
-import { voterIds } from '../../raft/quorum.ts'
+import { isQuorum, voterIds } from '../../raft/quorum.ts'
 import type { PeerTransport } from '../ports.ts'
 import { TICK_MS } from './ticker.ts'
 
 /** TCP needs a few round trips to recover from a lost packet, and delivers nothing meanwhile. */
 const ROUND_TRIPS = 6
-/** A throttled process pauses for one scheduling period at first, and for several as its load grows. */
-const PAUSES = 5
-const PAUSE_HALF_LIFE_TICKS = 5_000 / TICK_MS
+/** A throttled process pauses for longer as its load grows. */
+const PAUSE_WEIGHT = 3
+const HALF_LIFE_MS = 5_000
 /** Bounds the time of a failover, however slow the cluster was before. */
-const TIMEOUT_TICKS_MAX = 3_000 / TICK_MS
+export const ADAPTED_TIMEOUT_MS_MAX = 3_000
 
 export class ElectionTimeout {
   readonly #raft: RaftNode
   readonly #transport: Pick<PeerTransport, 'roundTripMs'>
-  readonly #heartbeatTicks: number
-  /** Silence is measured in ticks, like the election timer, so a stall of this process does not count. */
-  #ticks = 0
-  /** The last message of the leader, or on the leader, of each follower. */
-  readonly #heard = new Map<NodeId, { term: number; atTick: number }>()
-  /** The longest recent delay of a heartbeat or its response. It rises immediately, and decays. */
-  #pauseTicks = 0
+  readonly #configuredMs: number
+  #contactTerm = 0
+  #contactAtMs = 0
+  /** On the leader, the peers that it has heard since the last contact. */
+  #heard: NodeId[] = []
+  /** The timeout that was needed after the last pause. */
+  #peak = { ms: 0, atMs: -Infinity }
 
-  constructor(raft: RaftNode, transport: Pick<PeerTransport, 'roundTripMs'>, heartbeatTicks: number) {
+  constructor(raft: RaftNode, transport: Pick<PeerTransport, 'roundTripMs'>, configuredTicks: number) {
     this.#raft = raft
     this.#transport = transport
-    this.#heartbeatTicks = heartbeatTicks
+    this.#configuredMs = configuredTicks * TICK_MS
   }
 
   /** A follower depends only on the link to its leader. Any other node may need a response from every voter. */
-  get neededTicks(): number {
+  neededTicks(nowMs: number): number {
     const { leaderId, isLeader, confState } = this.#raft
     const peers = leaderId === undefined || isLeader ? voterIds(confState) : [leaderId]
-    let ticks = PAUSES * this.#pauseTicks
-    for (const peer of peers)
-      ticks = Math.max(ticks, (ROUND_TRIPS * (this.#transport.roundTripMs?.(peer) ?? 0)) / TICK_MS)
-    return Math.floor(Math.min(ticks, TIMEOUT_TICKS_MAX))
-  }
-
-  /** Infinity if there is no leader, or this node is the leader. */
-  get ticksSinceLeaderHeard(): number {
-    const { leaderId } = this.#raft
-    return this.#ticks - ((leaderId === undefined ? undefined : this.#heard.get(leaderId)?.atTick) ?? -Infinity)
-  }
-
-  onTicks(count: number): void {
-    this.#ticks += count
-    this.#pauseTicks *= 0.5 ** (count / PAUSE_HALF_LIFE_TICKS)
+    let ms = this.#forPausesMs(nowMs)
+    for (const peer of peers) ms = Math.max(ms, ROUND_TRIPS * (this.#transport.roundTripMs?.(peer) ?? 0))
+    return Math.floor(Math.min(ms, ADAPTED_TIMEOUT_MS_MAX) / TICK_MS)
   }
 
   /** Call after the core has accepted a message. */
-  onMessage({ from, term }: Message): void {
-    const raft = this.#raft
-    if (!raft.isLeader && from !== raft.leaderId) return
-    const last = this.#heard.get(from)
-    if (last?.term !== term) return void this.#heard.set(from, { term, atTick: this.#ticks })
-    const silentTicks = this.#ticks - last.atTick
-    last.atTick = this.#ticks
-    // A silence that outlasts every election timer is an outage, and says nothing about the time after it.
-    if (silentTicks >= 2 * raft.timeoutTicks) return
-    const pauseTicks = Math.min(silentTicks - this.#heartbeatTicks, TIMEOUT_TICKS_MAX / PAUSES)
-    this.#pauseTicks = Math.max(this.#pauseTicks, pauseTicks)
+  onMessage({ from }: Message, nowMs: number): void {
+    const { isLeader, leaderId, term } = this.#raft
+    if (isLeader ? !this.#completesQuorum(from) : from !== leaderId) return
+    const silentMs = term === this.#contactTerm ? nowMs - this.#contactAtMs : 0
+    this.#contactTerm = term
+    this.#contactAtMs = nowMs
+    if (silentMs < this.#configuredMs / 2) return
+    const ms = this.#forPausesMs(nowMs)
+    const addedMs = Math.min(PAUSE_WEIGHT * silentMs, Math.max(ms, this.#configuredMs))
+    this.#peak = { ms: Math.min(ms + addedMs, ADAPTED_TIMEOUT_MS_MAX), atMs: nowMs }
+    this.#raft.reportNeededTimeout(this.neededTicks(nowMs))
   }
 
-  /** The time without a connection is not a pause. */
-  onConnection(peer: NodeId): void {
-    this.#heard.delete(peer)
+  #completesQuorum(peer: NodeId): boolean {
+    const { confState, id } = this.#raft
+    if (!this.#heard.includes(peer)) this.#heard.push(peer)
+    if (!isQuorum(confState, [id, ...this.#heard])) return false
+    this.#heard = []
+    return true
+  }
+
+  #forPausesMs(nowMs: number): number {
+    return this.#peak.ms * 0.5 ** ((nowMs - this.#peak.atMs) / HALF_LIFE_MS)
   }
 }

@@ -55,6 +55,8 @@ export interface DriverDeps {
   readonly init: RaftInit
   readonly logRetention: RetentionOptions
   readonly responseBytesMax: number
+  /** The clock of the test kit skips idle time, which is not a pause. */
+  readonly skipsTime: boolean
   /** Whether this node may send snapshots of its state to other members. */
   readonly mayShareState: () => boolean
 }
@@ -111,6 +113,7 @@ export class NodeDriver {
   #isStopped = false
   #isClearingAmnesia = false
   #hasTicked = false
+  #ticksSinceLeaderHeard = Infinity
   #sweptAtMs = -Infinity
   #nextSweepMs = -Infinity
   /** The pending log write, which `stop` waits for. */
@@ -129,7 +132,7 @@ export class NodeDriver {
     this.raft = new RaftNode(deps.raft, deps.init)
     this.#configurationIndex = this.raft.configurationIndex
     this.idleSweepMs = Math.min(Math.max(deps.raft.heartbeatTicks * TICK_MS, SWEEP_MS), IDLE_SWEEP_MS_MAX)
-    this.#timeout = new ElectionTimeout(this.raft, deps.transport, deps.raft.heartbeatTicks)
+    this.#timeout = new ElectionTimeout(this.raft, deps.transport, deps.raft.electionTimeoutTicks)
     this.#turn = new TurnScheduler(
       deps.clock,
       () => this.#endTurn(),
@@ -192,8 +195,9 @@ export class NodeDriver {
       this.#noteOutcome(outcome)
       if (message.type === 'heartbeat-response') this.measures.onHeartbeatResponse(message.from, this.#deps.clock.now())
       if (outcome.kind !== 'accepted') return
-      this.#timeout.onMessage(message)
+      if (!this.#deps.skipsTime) this.#timeout.onMessage(message, this.#deps.clock.now())
       if (message.from !== this.raft.leaderId) return
+      this.#ticksSinceLeaderHeard = 0
       this.#events.onLeaderHeard('lastIndex' in message ? message.lastIndex : undefined)
     })
   }
@@ -209,7 +213,6 @@ export class NodeDriver {
   onConnection(peer: NodeId, isUp: boolean): void {
     if (!isUp) this.#lostConnectionAtMs = this.#deps.clock.now()
     this.measures.forgetHeartbeats()
-    this.#timeout.onConnection(peer)
     if (this.isActive) this.#input(() => this.raft.reportUnreachable(peer))
   }
 
@@ -336,13 +339,13 @@ export class NodeDriver {
     if (this.#events.hasNearDeadline) return 1
     // If heartbeats wake this node for its sweeps, the timer is needed only when they stop.
     const ticks = this.idleSweepMs / TICK_MS
-    return this.#timeout.ticksSinceLeaderHeard < ticks && this.#deps.raft.heartbeatTicks <= ticks ? 3 * ticks : ticks
+    return this.#ticksSinceLeaderHeard < ticks && this.#deps.raft.heartbeatTicks <= ticks ? 3 * ticks : ticks
   }
 
   #tick(count: number): void {
     // After a stall, the services wait for the timer, so that pending keep-alives are proposed before any expiry.
     if (!this.#ticker.isOverdue) this.#hasTicked = true
-    this.#timeout.onTicks(this.#ticker.isLate ? 1 : count)
+    this.#ticksSinceLeaderHeard += count
     this.#run(() => {
       for (let tick = 0; tick < count; tick++) this.raft.tick()
     })
@@ -357,7 +360,7 @@ export class NodeDriver {
     if (nowMs < this.#nextSweepMs) return
     // After a late sweep, the next one is due early enough that a heartbeat with some jitter does not miss it.
     this.#nextSweepMs = Math.max(this.#nextSweepMs + SWEEP_MS, nowMs + SWEEP_MS / 2)
-    this.raft.reportNeededTimeout(this.#timeout.neededTicks)
+    this.raft.reportNeededTimeout(this.#timeout.neededTicks(nowMs))
     const elapsedMs = Math.min(Math.max(nowMs - this.#sweptAtMs, SWEEP_MS), this.idleSweepMs)
     this.#sweptAtMs = nowMs
     this.#owner.onSweep(elapsedMs)

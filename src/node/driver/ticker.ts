@@ -38,11 +38,6 @@ export class Ticker {
     return this.#planned > 0 && this.#clock.now() >= this.#tickedAtMs! + this.#planned * TICK_MS
   }
 
-  /** Whether the ticks that are being delivered may have passed while this process was stalled. */
-  get isLate(): boolean {
-    return this.#wasLate || this.isOverdue
-  }
-
   /** Sets the timer for the given number of ticks after the last delivered one. Call it again after each delivery. */
   plan(ticksUntilDue: number): void {
     const ticks = this.#wasLate ? 1 : ticksUntilDue

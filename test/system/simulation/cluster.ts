@@ -52,7 +52,9 @@ export class SimulatedCluster {
     this.observer = new Observer(world, situations, founders)
     const { links, observer } = this
     const configurationOf = (node: number): Configuration => observer.configurationOf(node)
-    const conduct = new RaftRules(world, founders, swarm.node.electionTimeoutMs, configurationOf)
+    const timeoutMsOf = (node: number): number =>
+      this.everybody[node]!.node?.electionTimeoutMs ?? swarm.node.electionTimeoutMs
+    const conduct = new RaftRules(world, founders, timeoutMsOf, configurationOf)
     this.network = new Network({ world, links, situations, observer, conduct })
     const { network } = this
     const strikeLeader = (): void => this.leader?.crash('kill', 500)

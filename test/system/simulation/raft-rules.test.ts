@@ -17,7 +17,12 @@ function watched(): { world: World; conduct: RaftRules } {
 function conductOf(world: World, ids: readonly string[]): RaftRules {
   const members = ids.map((id, at) => ({ id, name: `n${at + 1}` }))
   const { current } = new Configurations(world, new Situations(), members)
-  return new RaftRules(world, members, ELECTION_TIMEOUT_MS, () => current)
+  return new RaftRules(
+    world,
+    members,
+    () => ELECTION_TIMEOUT_MS,
+    () => current,
+  )
 }
 
 const [A, B] = IDS

@@ -7,8 +7,8 @@ import type { World } from './world.ts'
 
 /** A leader without a quorum steps down within two election timeouts by its own count; late timers may stretch that. */
 const CONTACT_TIMEOUTS = 3
-/** On slow links, an election timeout lasts this many round trips. */
-const TIMEOUT_ROUND_TRIPS = 6
+/** Slow links and pauses may lengthen an election timeout up to this. */
+const TIMEOUT_MS_MAX = 3_000
 
 interface Life {
   readonly name: string
@@ -29,13 +29,13 @@ interface Life {
   /** When each peer was last heard as a follower of this leader: milliseconds that this process has run. */
   readonly heardMs: Map<NodeId, number>
   ledSinceMs: number
-  /** The longest that the transport has reported. */
-  roundTripMs: number
+  /** The longest election timeout that it has had as the leader of this term. */
+  timeoutMs: number
 }
 
 export class RaftRules {
   readonly #world: World
-  readonly #electionTimeoutMs: number
+  readonly #timeoutMsOf: (node: number) => number
   readonly #configurationOf: (node: number) => Configuration
   readonly #lives: Life[]
 
@@ -43,11 +43,11 @@ export class RaftRules {
   constructor(
     world: World,
     members: readonly { name: string; id: NodeId }[],
-    electionTimeoutMs: number,
+    timeoutMsOf: (node: number) => number,
     configurationOf: (node: number) => Configuration,
   ) {
     this.#world = world
-    this.#electionTimeoutMs = electionTimeoutMs
+    this.#timeoutMsOf = timeoutMsOf
     this.#configurationOf = configurationOf
     this.#lives = members.map(newLife)
   }
@@ -100,11 +100,6 @@ export class RaftRules {
     this.#lives[node]!.heardMs.set(from, ranMs)
   }
 
-  onRoundTrip(node: number, roundTripMs: number): void {
-    const life = this.#lives[node]!
-    life.roundTripMs = Math.max(life.roundTripMs, roundTripMs)
-  }
-
   /** A state has come: what it covers is committed. */
   onReceived(node: number, index: LogIndex): void {
     const life = this.#lives[node]!
@@ -151,8 +146,8 @@ export class RaftRules {
     const life = this.#lives[node]!
     const { name, id } = life
     const isNew = life.leadsTerm !== term
-    const timeoutMs = Math.max(this.#electionTimeoutMs, TIMEOUT_ROUND_TRIPS * life.roundTripMs)
-    const sinceMs = ranMs - CONTACT_TIMEOUTS * timeoutMs
+    life.timeoutMs = Math.max(isNew ? 0 : life.timeoutMs, Math.min(this.#timeoutMsOf(node), TIMEOUT_MS_MAX))
+    const sinceMs = ranMs - CONTACT_TIMEOUTS * life.timeoutMs
     if (!isNew && life.ledSinceMs >= sinceMs) return
     const configuration = this.#configurationOf(node)
     if (isNew) {
@@ -189,5 +184,5 @@ const newLife = ({ name, id }: { readonly name: string; readonly id: NodeId }): 
   leadsTerm: 0,
   heardMs: new Map(),
   ledSinceMs: 0,
-  roundTripMs: 0,
+  timeoutMs: 0,
 })

@@ -311,9 +311,7 @@ export class SimulatedTransport implements PeerTransport {
 
   roundTripMs(peer: NodeId): number | undefined {
     const connection = this.#network.connection(this, peer)
-    const roundTripMs = connection && this.pings?.roundTripMs(connection)
-    if (roundTripMs !== undefined) this.#network.parts.conduct.onRoundTrip(this.host.index, roundTripMs)
-    return roundTripMs
+    return connection && this.pings?.roundTripMs(connection)
   }
 
   setMembers(members: readonly MemberInfo[]): void {

@@ -320,7 +320,7 @@ const READ: readonly Bug[] = [
   {
     id: 'R2b',
     what: "a follower's request confirms its read although the two nodes are no quorum",
-    patches: [core('reads.ts', '!isQuorum || ', '')],
+    patches: [core('reads.ts', '!isQuorum(core.confState, [core.id, follower])', 'false')],
     suites: ['test/raft/paper/reads.test.ts'],
   },
   {

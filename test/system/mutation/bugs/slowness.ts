@@ -62,7 +62,7 @@ export const SLOWNESS_BUGS: readonly Bug[] = [
   {
     id: 'N10',
     what: 'the election timeout ignores the pauses of a throttled leader',
-    patches: [src('node/driver/election-timeout.ts', 'PAUSES * this.#pauseTicks', '0')],
+    patches: [src('node/driver/election-timeout.ts', 'PAUSE_WEIGHT = 3', 'PAUSE_WEIGHT = 0')],
     suites: ['test/node/election-timeout.test.ts'],
   },
 ]
