@@ -1,56 +1,11 @@
-// The workloads' operations with the npm package etcd3. The benchmark installs it on demand, so the types that this
-// file needs are declared here.
-import { once, type EventEmitter } from 'node:events'
-import { createRequire } from 'node:module'
+// The workloads' operations with the npm package etcd3.
+import { once } from 'node:events'
+import { etcd3Connector, rangeOf, type Etcd3, type Etcd3Entry } from '../etcd3.ts'
 import { TTL_SECONDS, type Connect, type StoreClient } from './store-client.ts'
 
-interface RangeResponse {
-  readonly header: { readonly revision: string }
-  readonly kvs: readonly { readonly key: Buffer; readonly value: Buffer; readonly create_revision: string }[]
-}
-
-interface Put extends PromiseLike<unknown> {
-  value(value: string): Put
-}
-
-interface WatchBuilder {
-  key(key: string | Buffer): WatchBuilder
-  startRevision(revision: number): WatchBuilder
-  watcher(): EventEmitter & { cancel(): Promise<void> }
-}
-
-interface KeyValues {
-  get(key: string): { string(): Promise<string | null> }
-  put(key: string): Put
-}
-
-interface Etcd3 extends KeyValues {
-  readonly kv: {
-    range(request: object): Promise<RangeResponse>
-    deleteRange(request: object): Promise<unknown>
-    txn(request: object): Promise<{
-      readonly header: RangeResponse['header']
-      readonly responses: readonly { readonly response_range?: RangeResponse }[]
-    }>
-  }
-  lease(ttlSeconds: number): { grant(): Promise<string>; put(key: string): Put }
-  stm(options: { retries: number }): { transact(body: (transaction: KeyValues) => unknown): Promise<unknown> }
-  watch(): WatchBuilder
-}
-
 export function etcd3Clients(module: string, endpoint: string): Connect {
-  const library = createRequire(import.meta.url)(module) as { readonly Etcd3: new (options: object) => Etcd3 }
-  let clients = 0
-  // gRPC shares one connection among all clients that have the same options.
-  return () =>
-    storeClient(new library.Etcd3({ hosts: endpoint, grpcOptions: { 'grpc.primary_user_agent': `c${clients++}` } }))
-}
-
-/** The prefix must end with an ASCII character. */
-function rangeOf(prefix: string): Record<'key' | 'range_end', Buffer> {
-  const end = Buffer.from(prefix)
-  end[end.length - 1]!++
-  return { key: Buffer.from(prefix), range_end: end }
+  const connect = etcd3Connector(module, [endpoint])
+  return () => storeClient(connect())
 }
 
 function storeClient(client: Etcd3): StoreClient {
@@ -63,8 +18,9 @@ function storeClient(client: Etcd3): StoreClient {
       await client.kv.deleteRange({ key })
     },
 
-    async increment(key) {
+    async increment(key, onAttempt) {
       await client.stm({ retries: Infinity }).transact(async (transaction) => {
+        onAttempt()
         await transaction.put(key).value(String(Number(await transaction.get(key).string()) + 1))
       })
     },
@@ -75,7 +31,7 @@ function storeClient(client: Etcd3): StoreClient {
 
     async watch(key, onValue) {
       const watcher = client.watch().key(key).watcher()
-      watcher.on('put', ({ value }: RangeResponse['kvs'][number]) => onValue(value.toString()))
+      watcher.on('put', ({ value }: Etcd3Entry) => onValue(value.toString()))
       await once(watcher, 'connected')
     },
 

@@ -18,9 +18,13 @@ export interface RunResult {
   readonly latenciesMs: readonly number[]
   readonly seconds: number
   readonly cpuMicros: number
+  /** Attempts of transactions; 0 in other workloads. */
+  readonly attempts: number
 }
 
 let scenario: Scenario
+
+const attempts = (): number => scenario.attempts?.() ?? 0
 
 const commands = {
   async open({ scenario: name, clients, endpoints, library }: OpenOptions): Promise<void> {
@@ -32,10 +36,16 @@ const commands = {
   },
 
   async run(options: RunOptions): Promise<RunResult> {
+    const earlierAttempts = attempts()
     const [before, startMs] = [cpuUsage(), performance.now()]
     const latenciesMs = await scenario.run(options)
     const { user, system } = cpuUsage(before)
-    return { latenciesMs, seconds: (performance.now() - startMs) / 1_000, cpuMicros: user + system }
+    return {
+      latenciesMs,
+      seconds: (performance.now() - startMs) / 1_000,
+      cpuMicros: user + system,
+      attempts: attempts() - earlierAttempts,
+    }
   },
 
   check: async (): Promise<readonly number[]> => (await scenario.check?.()) ?? [],

@@ -10,9 +10,11 @@ export async function quorateClients(module: string, endpoints: readonly string[
 const storeClient = (client: Published.Client): StoreClient => ({
   withLock: (name, body) => client.withLock(name, body),
 
-  async increment(key) {
-    const body = async (transaction: Published.Transaction): Promise<void> =>
+  async increment(key, onAttempt) {
+    const body = async (transaction: Published.Transaction): Promise<void> => {
+      onAttempt()
       transaction.put(key, String(Number((await transaction.get(key))?.text() ?? 0) + 1))
+    }
     for (;;) {
       try {
         return await client.transaction(body)

@@ -18,6 +18,8 @@ export interface Scenario {
   run(options: RunOptions): Promise<number[]>
   /** Follows each run, and is not measured. Throws if the store's state is wrong. May return further latencies. */
   check?(): Promise<number[]>
+  /** Returns how often the functions of all transactions have run so far. */
+  attempts?(): number
 }
 
 /** `key` is unique to the generator. `observer` is a further client, which writes changes and checks results. */
@@ -119,9 +121,11 @@ export const SCENARIOS = {
   },
 
   counter(clients, observer, key) {
-    let commits = 0
+    let [commits, attempts] = [0, 0]
     return {
-      run: ({ seconds }) => closedLoop(clients, seconds, (client) => client.increment(key).then(() => commits++)),
+      attempts: () => attempts,
+      run: ({ seconds }) =>
+        closedLoop(clients, seconds, (client) => client.increment(key, () => attempts++).then(() => commits++)),
       async check() {
         assertEqual('the counter', Number(await observer.get(key)), commits)
         return []

@@ -7,7 +7,7 @@ export interface StoreClient {
   /** Waits for a lock, calls `body`, and releases the lock. */
   withLock(name: string, body: () => Promise<void>): Promise<void>
   /** Reads a number and writes its successor in an optimistic transaction. Retries until the transaction commits. */
-  increment(key: string): Promise<void>
+  increment(key: string, onAttempt: () => void): Promise<void>
   get(key: string): Promise<string | undefined>
   put(key: string, value: string): Promise<void>
   /** Calls `onValue` for every later write. Resolves when the watch is established. The key must exist. */

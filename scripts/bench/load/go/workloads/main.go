@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -26,6 +27,7 @@ type runResult struct {
 	LatenciesMs []float64 `json:"latenciesMs"`
 	Seconds     float64   `json:"seconds"`
 	CPUMicros   int64     `json:"cpuMicros"`
+	Attempts    int64     `json:"attempts"`
 }
 
 func main() {
@@ -48,7 +50,7 @@ func main() {
 		case "run":
 			before, start := cpuMicros(), time.Now()
 			latencies := current.run(command.Argument)
-			response = runResult{latencies, time.Since(start).Seconds(), cpuMicros() - before}
+			response = runResult{latencies, time.Since(start).Seconds(), cpuMicros() - before, atomic.SwapInt64(&attempts, 0)}
 		case "check":
 			response = []float64{}
 			if current.check != nil {

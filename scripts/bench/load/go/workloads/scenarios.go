@@ -23,6 +23,9 @@ const (
 // The benchmark limits the duration of each command.
 var ctx = context.Background()
 
+// How often the functions of transactions have been called in the current run.
+var attempts int64
+
 // Both functions return latencies in milliseconds. check may be nil.
 type scenario struct {
 	run   func(options argument) []float64
@@ -58,6 +61,7 @@ func counter(clients []*clientv3.Client, observer *clientv3.Client, key string) 
 	put(observer, key, "0")
 	var commits int64
 	increment := func(transaction concurrency.STM) error {
+		atomic.AddInt64(&attempts, 1)
 		transaction.Put(key, strconv.Itoa(number(transaction.Get(key))+1))
 		return nil
 	}
