@@ -1,4 +1,4 @@
-// etcd from Debian's package, with default settings except for the quota.
+// The etcd that comes first in PATH, with default settings except for the quota.
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -28,18 +28,33 @@ export async function findEtcd(): Promise<System | undefined> {
 }
 
 async function start(dir: string, options: StartOptions): Promise<RunningSystem> {
-  const ports = await freePorts(2 * options.nodes)
+  const ports = options.ports ?? (await freePorts(3 * options.nodes))
+  const { certificates } = options
+  const tls = certificates ? ['--cert-file', certificates.certFile, '--key-file', certificates.keyFile] : []
   const names = Array.from({ length: options.nodes }, (_, at) => `m${at + 1}`)
   const peerUrlOf = (at: number): string => `http://127.0.0.1:${ports[2 * at + 1]}`
   const members = names.map((name, at) => `${name}=${peerUrlOf(at)}`).join(',')
   const nodes = names.map((name, at) => {
     const dataDir = join(dir, name)
     const url = `http://127.0.0.1:${ports[2 * at]}`
+    const tlsUrl = `https://127.0.0.1:${ports[2 * options.nodes + at]}`
     const identity = ['--name', name, '--data-dir', dataDir, '--initial-cluster', members]
-    const clients = ['--listen-client-urls', url, '--advertise-client-urls', url]
+    const clients = [
+      '--listen-client-urls',
+      certificates ? `${url},${tlsUrl}` : url,
+      '--advertise-client-urls',
+      url,
+      ...tls,
+    ]
     const peers = ['--listen-peer-urls', peerUrlOf(at), '--initial-advertise-peer-urls', peerUrlOf(at)]
     const rest = ['--quota-backend-bytes', String(QUOTA_BYTES), '--logger', 'zap', '--log-level', 'warn']
-    return node(name, url, dataDir, new ServerProcess('etcd', [...identity, ...clients, ...peers, ...rest]).start())
+    const started = node(
+      name,
+      url,
+      dataDir,
+      new ServerProcess('etcd', [...identity, ...clients, ...peers, ...rest]).start(),
+    )
+    return certificates ? Object.assign(started, { tlsUrl }) : started
   })
   return startedSystem(dir, nodes, isLeader)
 }

@@ -61,6 +61,8 @@ async function start(dir: string, options: StartOptions): Promise<RunningSystem>
   const ports = options.ports ?? (await freePorts(2 * options.nodes))
   const names = Array.from({ length: options.nodes }, (_, at) => `n${at + 1}`)
   const members = names.map((name, at) => `${name}=127.0.0.1:${ports[2 * at + 1]}`).join(',')
+  const { certificates } = options
+  const tls = certificates ? ['--tls-cert', certificates.certFile, '--tls-key', certificates.keyFile] : []
   const nodes = names.map((name, at) => {
     const dataDir = join(dir, name)
     const [listen, peers] = [`127.0.0.1:${ports[2 * at]}`, `127.0.0.1:${ports[2 * at + 1]}`]
@@ -68,9 +70,10 @@ async function start(dir: string, options: StartOptions): Promise<RunningSystem>
     const addresses = ['--listen', listen, '--peer-listen', peers, '--peer-advertise', peers]
     const rest = ['--ballast-size', '0', '--log-level', 'warn', ...(options.flags ?? [])]
     const runtime = options.nodeArguments?.(at) ?? []
-    const args = [...runtime, options.bin ?? BIN, 'serve', ...identity, ...addresses, ...rest]
+    const args = [...runtime, options.bin ?? BIN, 'serve', ...identity, ...addresses, ...tls, ...rest]
     const server = new ServerProcess(execPath, args, ENVIRONMENT)
-    return node(name, `http://${listen}`, dataDir, server.start(), pollMsFor(options.nodes))
+    const started = node(name, `http://${listen}`, dataDir, server.start(), pollMsFor(options.nodes))
+    return certificates ? Object.assign(started, { tlsUrl: `https://${listen}` }) : started
   })
   return startedSystem(dir, nodes, async (node) => (await statusOf(node.url))?.role === 'leader')
 }

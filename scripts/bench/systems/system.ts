@@ -1,12 +1,15 @@
 // The interface of a store under test: start it with fresh data, find its processes, kill and restart its nodes.
+import type { DevCertificates } from '../../../src/cli/dev/dev-plan.ts'
 import { removeFolder } from '../cleanup.ts'
 import { cpuMicros } from '../measure.ts'
 import type { ServerProcess } from './server-process.ts'
 
 export interface StartOptions {
   readonly nodes: number
-  /** For Quorate: a client port and a peer port for each node. By default the kernel chooses them. */
+  /** A client port and a peer port for each node, and then etcd's TLS ports. By default the kernel chooses them. */
   readonly ports?: readonly number[]
+  /** With these, each node also serves TLS at its `tlsUrl`. */
+  readonly certificates?: DevCertificates | undefined
   /** For Quorate: additional command-line arguments for each node. */
   readonly flags?: readonly string[]
   /** The executable of a different Quorate build. */
@@ -31,6 +34,7 @@ export interface System {
 export interface RunningNode {
   readonly name: string
   readonly url: string
+  readonly tlsUrl?: string
   readonly dataDir: string
   readonly process: ServerProcess
   /** Resolves when the node serves linearizable requests after `process.start()`. */
@@ -52,7 +56,7 @@ export interface RunningSystem {
 }
 
 /** The timeout is long enough for 18 processes to start on a slow machine. */
-const WAIT_MS = 300_000
+const WAIT_MS = 120_000
 const POLL_MS = 10
 
 /** Fast polling times a restart precisely, but for many nodes it takes the CPU time that they need to start. */
