@@ -1,36 +1,42 @@
 // npm run bench: parses the command line, runs the parts one after another, and writes the report.
 import { execFileSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
-import { cpus, tmpdir, totalmem } from 'node:os'
+import { cpus, totalmem } from 'node:os'
 import { join, resolve } from 'node:path'
 import process, { stderr, stdout } from 'node:process'
 import { fileURLToPath } from 'node:url'
 import { parseCommandLine } from '../command-line.ts'
-import { cleanUpAtExit, killChildren, temporaryFolder } from './cleanup.ts'
+import { cleanUpAtExit, temporaryFolder } from './cleanup.ts'
 import { buildGoLoad } from './load/go-load.ts'
+import { ETCD3_VERSION, installEtcd3 } from './load/install-etcd3.ts'
 import { isWrkInstalled } from './load/wrk.ts'
 import { FLEET_FAULTS } from './parts/fleet/faults.ts'
-import type { BenchContext, Part, PartResult } from './parts/part.ts'
+import type { BenchContext, Part } from './parts/part.ts'
 import { PARTS } from './parts/index.ts'
 import { JOB_PREFIX_KEYS, JOBS } from './parts/isolation/jobs.ts'
 import { REQUEST_IDS } from './parts/requests.ts'
 import { WORKLOADS } from './parts/workloads.ts'
+import { publish } from './publish/files.ts'
 import { failuresOf, markdown, writeReport, type NamedResult, type RunDescription } from './report.ts'
+import { runPart } from './run-part.ts'
 import { findEtcd } from './systems/etcd.ts'
 import { baselineIn, quorate } from './systems/quorate.ts'
 
 /** The settings of the published results. */
-const DEFAULT = { rounds: 3, seconds: 2, faults: 5 }
-const SHORT = { rounds: 1, seconds: 1, faults: 3 }
+const DEFAULT = { rounds: 3, seconds: 2, faults: 5, minutes: 27 }
+const SHORT = { ...DEFAULT, rounds: 1, seconds: 1, faults: 3 }
 
-/** A part that reports no progress for this long is stuck. Its processes are killed, which fails it. */
-const STUCK_MS = 600_000
+/** The share of `--minutes` that is kept for the build before the run, and for the cleanup after it. */
+const RESERVE_MS = 25_000
 
 /** The largest multiple of three within a cluster's limit of 32 members. */
 const MACHINES_MAX = 30
 
-const FLEET_SIZE = 2_000
-const ISOLATION_KEYS = 200_000
+const FLEET = { clients: '1000,3000,5000', tlsClients: '500,1000,2000', pauses: '10,20' }
+const ISOLATION_KEYS = 100_000
+const DEFAULT_REQUESTS = 'http-put,http-get,grpc-put,grpc-get'
+/** The fleet part measures idle clients too. */
+const DEFAULT_WORKLOADS = [...WORKLOADS.keys()].filter((key) => key !== 'idle').join(',')
 const ALL_JOBS = JOBS.map(({ name }) => name).join(',')
 const ALL_REQUESTS = REQUEST_IDS.join(',')
 const ALL_WORKLOADS = [...WORKLOADS.keys()].join(',')
@@ -48,23 +54,27 @@ const RUNS = {
 const HELP = `npm run bench -- [options]
 
 Measures a cluster of Quorate on this machine, and one of etcd if it is installed, in turns and with fresh data. Prints the
-results, and writes results.md, results.json and a chart to a folder. Without options it measures what docs/internals/benchmarks.md publishes, in about
-25 minutes.
+results, and writes results.md and results.json to a folder. Without options it measures what docs/internals/benchmarks.md publishes.
 
+  --publish        also write docs/internals/benchmarks.json, and generate the page, its chart and the README's tables
+  --minutes N      time limit of the whole run (${DEFAULT.minutes})
   --short          a first impression in about two minutes: fewer parts, one round of one second
   --baseline DIR   also measure the Quorate that is built in this checkout, in all parts except scaling and profile
-  --no-etcd        leave out etcd and its Go client
+  --no-etcd        leave out etcd and its clients
   --only A,B       only these parts
   --profile        the same as --only profile
   --rounds N       repetitions of each measurement (${DEFAULT.rounds})
   --seconds N      duration of each measurement (${DEFAULT.seconds})
   --faults N       repetitions of each fault in the failover part (${DEFAULT.faults})
   --machines A,B   cluster sizes in the scaling part, multiples of 3 up to ${MACHINES_MAX} (3,6,9)
-  --requests A,B   rows of the requests part (${ALL_REQUESTS})
-  --workloads A,B  rows of the workloads part (${ALL_WORKLOADS})
-  --clients A,B    numbers of clients in the fleet part (${FLEET_SIZE})
+  --requests A,B   rows of the requests part (${DEFAULT_REQUESTS}), from ${ALL_REQUESTS}
+  --workloads A,B  rows of the workloads part (${DEFAULT_WORKLOADS}), or idle
+  --clients A,B    numbers of clients in the fleet part (${FLEET.clients}), or "none"
+  --tls-clients A,B
+                   the same with TLS (${FLEET.tlsClients}), or "none"
+  --pauses A,B     seconds between restarts, for a fleet that fails without a pause (${FLEET.pauses}), or "none"
   --fleet-faults A,B
-                   faults in the fleet part, or "none" (${ALL_FLEET_FAULTS})
+                   faults in the fleet part (restart), from ${ALL_FLEET_FAULTS}
   --jobs A,B       bulk jobs in the isolation part (${ALL_JOBS})
   --keys N         keys in the isolation part, a multiple of ${JOB_PREFIX_KEYS} (${ISOLATION_KEYS})
   --out DIR        folder for the results (a new folder in bench-results/)
@@ -78,6 +88,8 @@ Nothing else should run on the machine.
 
 const values = parseCommandLine(HELP, {
   options: {
+    publish: { type: 'boolean', default: false },
+    minutes: { type: 'string' },
     short: { type: 'boolean', default: false },
     baseline: { type: 'string' },
     'no-etcd': { type: 'boolean', default: false },
@@ -87,10 +99,12 @@ const values = parseCommandLine(HELP, {
     seconds: { type: 'string' },
     faults: { type: 'string' },
     machines: { type: 'string', default: '3,6,9' },
-    requests: { type: 'string', default: ALL_REQUESTS },
-    workloads: { type: 'string', default: ALL_WORKLOADS },
-    clients: { type: 'string', default: String(FLEET_SIZE) },
-    'fleet-faults': { type: 'string', default: ALL_FLEET_FAULTS },
+    requests: { type: 'string', default: DEFAULT_REQUESTS },
+    workloads: { type: 'string', default: DEFAULT_WORKLOADS },
+    clients: { type: 'string', default: FLEET.clients },
+    'tls-clients': { type: 'string', default: FLEET.tlsClients },
+    pauses: { type: 'string', default: FLEET.pauses },
+    'fleet-faults': { type: 'string', default: 'restart' },
     jobs: { type: 'string', default: ALL_JOBS },
     keys: { type: 'string', default: String(ISOLATION_KEYS) },
     out: { type: 'string' },
@@ -100,41 +114,48 @@ const values = parseCommandLine(HELP, {
 
 cleanUpAtExit()
 const startedMs = performance.now()
-const watchdog = setInterval(killChildren, STUCK_MS)
 const parts = chosenParts()
 const context = await prepare()
+if (values.publish) checkPublishable()
+checkBudget()
 const folder = outputFolder()
 stdout.write(`${machine()}\n${systems(context).join('\n')}\n\nThe results will be in ${folder}\n\n`)
 const results: NamedResult[] = []
 for (const part of parts) {
   context.progress(`== ${part.name}: ${part.summary}`)
-  results.push({ part: part.name, result: await attempt(part) })
+  const partStartedMs = performance.now()
+  const result = await runPart(part, context)
+  const tookSeconds = Math.round((performance.now() - partStartedMs) / 1_000)
+  context.progress(`== ${part.name} took ${tookSeconds} s; its budget is ${budgetOf(part)} s`)
+  results.push({ part: part.name, tookSeconds, result })
   writeReport(folder, description(), results)
 }
 const failures = failuresOf(results)
 stdout.write(`\n${markdown(description(), results)}\n`)
 for (const failure of failures) stdout.write(`FAILED: ${failure}\n`)
-stdout.write(`\nresults.md, results.json and the chart are in ${folder}\n`)
+stdout.write(`\nresults.md and results.json are in ${folder}\n`)
+if (values.publish) stdout.write(`Wrote ${publish({ run: description(), results }).join(', ')}\n`)
 // Exit explicitly, because keep-alive connections would keep the process running.
 process.exit(failures.length > 0 ? 1 : 0)
 
-/** Runs a part. If it throws, the error becomes a failure in the result, so that the next part can run. */
-async function attempt(part: Part): Promise<PartResult> {
-  try {
-    return await part.run(context)
-  } catch (error) {
-    killChildren()
-    const reason = error instanceof Error ? (error.stack ?? error.message) : String(error)
-    context.progress(`${part.name} FAILED: ${reason}`)
-    const failure = `aborted: ${String(error)}`
-    return {
-      title: part.name,
-      tables: [],
-      notes: [],
-      failures: [failure],
-      raw: { failure: reason },
-    }
-  }
+function budgetOf(part: Part): number {
+  return Math.round(part.budgetSeconds(context))
+}
+
+function checkBudget(): void {
+  const totalMs = parts.reduce((sum, part) => sum + budgetOf(part), 0) * 1_000
+  progress(`budget: ${parts.map((part) => `${part.name} ${budgetOf(part)} s`).join(', ')}; ${totalMs / 1_000} s in all`)
+  if (values.minutes === undefined && startedMs + totalMs > context.deadlineMs)
+    usage(
+      `these options need about ${Math.ceil((totalMs + RESERVE_MS) / 60_000)} minutes; set the limit with --minutes`,
+    )
+}
+
+function checkPublishable(): void {
+  if (values.baseline !== undefined || values.only !== undefined || values.short || values.profile)
+    usage('--publish needs all default parts and one build; omit --baseline, --only, --short and --profile')
+  if (context.etcd3 === undefined || !context.hasWrk)
+    usage("--publish needs wrk, etcd and both of etcd's clients; --help lists the packages")
 }
 
 async function prepare(): Promise<BenchContext> {
@@ -156,8 +177,13 @@ async function prepare(): Promise<BenchContext> {
   const isolationKeys = Number(values.keys)
   if (!(isolationKeys > 0 && isolationKeys % JOB_PREFIX_KEYS === 0))
     usage(`--keys must be a positive multiple of ${JOB_PREFIX_KEYS}, not ${values.keys}`)
-  const fleet = fleetOptions()
-  const skipsEtcd = values['no-etcd'] || parts.every(({ name }) => name === 'fleet' || name === 'empty-prefixes')
+  const fleet = {
+    fleetSizes: integers('clients'),
+    fleetTlsSizes: integers('tls-clients'),
+    fleetPauses: integers('pauses'),
+    fleetFaults: selection('fleet-faults', ALL_FLEET_FAULTS),
+  }
+  const skipsEtcd = values['no-etcd'] || parts.every(({ name }) => name === 'empty-prefixes')
   const etcd = skipsEtcd ? undefined : await findEtcd()
   const etcdLoad = etcd === undefined ? undefined : await goLoad()
   return {
@@ -165,6 +191,8 @@ async function prepare(): Promise<BenchContext> {
     baseline,
     etcd: etcdLoad === undefined ? undefined : etcd,
     etcdLoad,
+    etcd3: etcdLoad === undefined ? undefined : await npmClient(),
+    deadlineMs: startedMs + number('minutes') * 60_000 - RESERVE_MS,
     hasWrk: await isWrkInstalled(),
     rounds: Math.round(number('rounds')),
     seconds: number('seconds'),
@@ -180,28 +208,23 @@ async function prepare(): Promise<BenchContext> {
   }
 }
 
-function selection(option: 'workloads' | 'requests' | 'jobs', all: string): string[] {
+function selection(option: 'workloads' | 'requests' | 'jobs' | 'fleet-faults', all: string): string[] {
   const names = values[option].split(',')
   if (!names.every((name) => all.split(',').includes(name)))
     usage(`--${option} must list some of ${all}, not ${values[option]}`)
   return names
 }
 
-function fleetOptions(): Pick<BenchContext, 'fleetSizes' | 'fleetFaults'> {
-  const fleetSizes = values.clients.split(',').map(Number)
-  if (!fleetSizes.every((size) => Number.isInteger(size) && size > 0))
-    usage(`--clients must list positive integers, such as 2000,5000, not ${values.clients}`)
-  const faults = values['fleet-faults']
-  const fleetFaults = faults === 'none' ? [] : faults.split(',')
-  if (!fleetFaults.every((name) => FLEET_FAULTS.has(name)))
-    usage(`--fleet-faults must be "none" or list some of ${ALL_FLEET_FAULTS}, not ${faults}`)
-  return { fleetSizes, fleetFaults }
+function integers(option: 'clients' | 'tls-clients' | 'pauses'): number[] {
+  const numbers = values[option] === 'none' ? [] : values[option].split(',').map(Number)
+  if (!numbers.every((number) => Number.isInteger(number) && number > 0))
+    usage(`--${option} must be "none" or list positive integers, not ${values[option]}`)
+  return numbers
 }
 
 function progress(line: string): void {
   const seconds = Math.round((performance.now() - startedMs) / 1_000)
   stdout.write(`${String(seconds).padStart(5)} s  ${line}\n`)
-  watchdog.refresh()
 }
 
 async function goLoad(): Promise<string | undefined> {
@@ -209,6 +232,14 @@ async function goLoad(): Promise<string | undefined> {
   const built = await buildGoLoad(temporaryFolder('generator'))
   if ('path' in built) return built.path
   progress(`no load generator with etcd's Go client: ${built.absent}`)
+  return undefined
+}
+
+async function npmClient(): Promise<string | undefined> {
+  if (!parts.some(({ name }) => name === 'workloads' || name === 'fleet')) return undefined
+  const installed = await installEtcd3(temporaryFolder('etcd3'))
+  if ('path' in installed) return installed.path
+  progress(`etcd's npm client cannot be installed: ${installed.absent}`)
   return undefined
 }
 
@@ -234,9 +265,9 @@ function outputFolder(): string {
 }
 
 function machine(): string {
-  const kernel = execFileSync('uname', ['-sr'], { encoding: 'utf8' }).trim()
+  const kernel = execFileSync('uname', ['-sr'], { encoding: 'utf8' }).trim().split('-')[0]!
   const memory = (totalmem() / 1024 ** 3).toFixed(0)
-  return `${cpus().length} x ${cpus()[0]?.model.trim() ?? 'CPU'}, ${memory} GiB, ${kernel}; all servers and load generators run on it, with data in ${tmpdir()}.`
+  return `${cpus().length} x ${cpus()[0]?.model.trim() ?? 'CPU'}, ${memory} GiB, ${kernel}`
 }
 
 function systems({ baseline, etcd }: BenchContext): string[] {
@@ -247,7 +278,13 @@ function systems({ baseline, etcd }: BenchContext): string[] {
 
 function description(): RunDescription {
   return {
+    command: ['npm run bench --', ...process.argv.slice(2)].join(' ').replace(/ --out[ =]\S+/, ''),
     machine: machine(),
+    software: {
+      quorate: `Quorate ${quorate.version}`,
+      etcd: context.etcd && `etcd ${context.etcd.version}`,
+      etcd3: context.etcd3 && `etcd3 ${ETCD3_VERSION}`,
+    },
     systems: systems(context),
     settings: `${values.short ? 'Short form: ' : ''}${context.rounds} rounds of ${context.seconds} s`,
     tookMinutes: (performance.now() - startedMs) / 60_000,

@@ -1,11 +1,17 @@
-// Writes the results: measurements as JSON, tables as Markdown, charts as SVG.
+// Writes the results: measurements as JSON, and tables as Markdown.
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { barChart } from './bar-chart.ts'
 import type { PartResult, Table } from './parts/part.ts'
 
 export interface RunDescription {
+  readonly command: string
   readonly machine: string
+  /** Names and versions. `etcd` and `etcd3` are absent if they were not measured. */
+  readonly software: {
+    readonly quorate: string
+    readonly etcd?: string | undefined
+    readonly etcd3?: string | undefined
+  }
   /** Name, version and guarantees of each store. */
   readonly systems: readonly string[]
   readonly settings: string
@@ -14,7 +20,14 @@ export interface RunDescription {
 
 export interface NamedResult {
   readonly part: string
+  readonly tookSeconds: number
   readonly result: PartResult
+}
+
+/** The content of results.json. */
+export interface BenchResults {
+  readonly run: RunDescription
+  readonly results: readonly NamedResult[]
 }
 
 const line = (cells: readonly string[]): string =>
@@ -24,8 +37,11 @@ export function markdownTable({ head, rows }: Pick<Table, 'head' | 'rows'>): str
   return [line(head), line(head.map(() => '---')), ...rows.map((row) => line(row))].join('\n')
 }
 
+export const titledTable = (table: Table): string =>
+  [`### ${table.title}`, markdownTable(table), table.caption].filter((block) => block !== undefined).join('\n\n')
+
 export function markdown(run: RunDescription, results: readonly NamedResult[]): string {
-  const sections = [`# Benchmark\n\n${run.machine}\n${run.settings}, ${run.tookMinutes.toFixed(1)} minutes in all.`]
+  const sections = [`# Benchmark\n\n${run.machine}.\n${run.settings}, ${run.tookMinutes.toFixed(1)} minutes in all.`]
   sections.push(run.systems.map((system) => `- ${system}`).join('\n'))
   const failures = failuresOf(results)
   if (failures.length > 0) {
@@ -38,10 +54,9 @@ export function markdown(run: RunDescription, results: readonly NamedResult[]): 
 export const failuresOf = (results: readonly NamedResult[]): string[] =>
   results.flatMap(({ part, result }) => (result.failures ?? []).map((failure) => `${part}: ${failure}`))
 
-function section({ part, result }: NamedResult): string {
-  const parts = [`## ${result.title}`]
-  for (const table of result.tables) parts.push(`### ${table.title}\n\n${markdownTable(table)}`)
-  if (result.chart !== undefined) parts.push(`![${result.chart.title}](${part}.svg)`)
+function section({ tookSeconds, result }: NamedResult): string {
+  const parts = [`## ${result.title}`, `This part took ${tookSeconds} s.`]
+  for (const table of result.tables) parts.push(titledTable(table))
   if (result.notes.length > 0) parts.push(result.notes.map((note) => `- ${note}`).join('\n'))
   return parts.join('\n\n')
 }
@@ -50,7 +65,4 @@ function section({ part, result }: NamedResult): string {
 export function writeReport(folder: string, run: RunDescription, results: readonly NamedResult[]): void {
   writeFileSync(join(folder, 'results.json'), `${JSON.stringify({ run, results }, undefined, 1)}\n`)
   writeFileSync(join(folder, 'results.md'), markdown(run, results))
-  for (const { part, result } of results) {
-    if (result.chart !== undefined) writeFileSync(join(folder, `${part}.svg`), barChart(result.chart))
-  }
 }

@@ -9,6 +9,7 @@ import { runProgram } from './run-program.ts'
 
 const SOURCE = fileURLToPath(new URL('./go', import.meta.url))
 const DEBIAN_LIBRARIES = '/usr/share/gocode'
+const BUILD_MS_MAX = 300_000
 
 /** Builds the Go package `source`. Returns the path of the program, or the reason why it cannot be built. */
 export async function buildGoLoad(
@@ -26,7 +27,7 @@ export async function buildGoLoad(
     GOTOOLCHAIN: 'local',
   }
   try {
-    await promisify(execFile)('go', ['build', '-o', path, source], { cwd: SOURCE, env })
+    await promisify(execFile)('go', ['build', '-o', path, source], { cwd: SOURCE, env, timeout: BUILD_MS_MAX })
     return { path }
   } catch (error) {
     const { code, stderr } = error as NodeJS.ErrnoException & { readonly stderr?: string }

@@ -3,13 +3,14 @@ import { BENCH_KEYS, BENCH_VALUE_BYTES } from '../load/requests.ts'
 import { Results } from './comparison/results.ts'
 import { Comparison } from './comparison/rounds.ts'
 import { Testbed } from './comparison/testbed.ts'
-import type { BenchContext, Part, PartResult } from './part.ts'
+import { storesOf, type BenchContext, type Part, type PartResult } from './part.ts'
 
 const CALLERS = 64
 
 export const emptyPrefixes: Part = {
   name: 'empty-prefixes',
   runs: 'by name',
+  budgetSeconds: (context) => storesOf(context) * (5 + (context.rounds + 1) * (context.seconds + 3)),
   summary: `deletions of empty prefixes on one node, ${CALLERS} callers`,
   run,
 }
@@ -26,8 +27,12 @@ async function run(context: BenchContext): Promise<PartResult> {
     const comparison = new Comparison(context, 'empty-prefixes', testbed)
     await comparison.run(rows, { warmUpSeconds: context.seconds, hasLeadIn: true })
     const columns = ['Quorate', context.baseline?.name ?? 'Baseline'] as const
-    const table = new Results(comparison.samples).rateTable('The TypeScript client and one node', columns, rows)
-    return { title: 'Empty prefixes', tables: [table], ...comparison.summary() }
+    const results = new Results(comparison.samples)
+    const tables = [
+      results.rateTable('The TypeScript client and one node', columns, rows),
+      ...results.baselineTables(context.baseline, [{ name: rows[0]!.name, trials: [trials[0], undefined, trials[1]] }]),
+    ]
+    return { title: 'Empty prefixes', tables, ...comparison.summary() }
   } finally {
     await testbed.stop()
   }

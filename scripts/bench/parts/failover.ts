@@ -6,7 +6,7 @@ import { summarize } from '../statistics.ts'
 import { Attempts } from './attempt.ts'
 import { KILL, STOP } from './failover/faults.ts'
 import { runSeries, steadyRate, type Series } from './failover/series.ts'
-import type { BenchContext, Part, PartResult, Table } from './part.ts'
+import { storesOf, type BenchContext, type Part, type PartResult, type Table } from './part.ts'
 
 interface Row extends Series {
   readonly fault: string
@@ -17,12 +17,12 @@ interface Row extends Series {
 
 const NOTES = [
   'Open loop: writes go to the three nodes in turn and time out after a second. Errors are the writes that timed out or failed during an outage.',
-  'By default Quorate starts an election after 300 ms without a leader, etcd after 1,000 ms.',
 ]
 
 export const failover: Part = {
   name: 'failover',
   runs: 'always',
+  budgetSeconds: (context) => storesOf(context) * (10 + 6 * context.faults),
   summary: 'write outage when the leader is killed or frozen',
   run,
 }
@@ -50,17 +50,40 @@ async function run(context: BenchContext): Promise<PartResult> {
   }
   const notes = [...rows.map((row) => historyNote(row)), ...NOTES]
   if (context.etcd === undefined) notes.push('etcd was not measured.')
-  return { title: 'Failover', tables: [tableOf(rows)], notes, failures: attempts.failures, raw: rows }
+  return {
+    title: 'Failover',
+    tables: [outageTable(rows, context.faults), loadTable(rows)],
+    notes,
+    failures: attempts.failures,
+    raw: rows,
+  }
 }
 
-const tableOf = (rows: readonly Row[]): Table => ({
-  title: 'Time from the last successful write before a fault to the first one after it',
-  head: ['', 'Store', 'Faults', 'Outage, ms', 'Writes per second', 'Errors'],
-  rows: rows.map(({ fault, store, gapsMs, rate, successes, errors }) => [
+function outageTable(rows: readonly Row[], faults: number): Table {
+  const rates = new Map(rows.map(({ store, rate }) => [store, rate]))
+  const stores = [...rates.keys()]
+  const cell = (fault: string, store: string): string => {
+    const found = rows.find((row) => row.fault === fault && row.store === store)
+    return rangeCell(found && summarize(found.gapsMs), whole)
+  }
+  const loads = [...rates].map(([store, rate]) => `${whole(rate)} writes per second on ${store}`).join(' and ')
+  return {
+    title: 'Time without a successful write, ms',
+    head: ['', ...stores],
+    rows: [...new Set(rows.map(({ fault }) => fault))].map((fault) =>
+      [fault].concat(stores.map((store) => cell(fault, store))),
+    ),
+    caption: `Each fault occurs ${faults} times with the store's default election timeout, under ${loads}.`,
+  }
+}
+
+const loadTable = (rows: readonly Row[]): Table => ({
+  title: 'Writes during the faults',
+  isDetail: true,
+  head: ['', 'Store', 'Writes per second', 'Errors'],
+  rows: rows.map(({ fault, store, rate, successes, errors }) => [
     fault,
     store,
-    String(gapsMs.length),
-    rangeCell(summarize(gapsMs), whole),
     whole(rate),
     `${errors} of ${successes + errors}`,
   ]),

@@ -7,17 +7,21 @@ import { mebibytes, rangeCell, whole } from '../format.ts'
 import { runProgram } from '../load/run-program.ts'
 import { anonymousBytes, cpuMicros, exitedChildrenMicros } from '../measure.ts'
 import { summarize } from '../statistics.ts'
+import type { System } from '../systems/system.ts'
 import { Testbed, type Subject } from './comparison/testbed.ts'
 import { restartRows } from './listings.ts'
-import type { BenchContext, Part, PartResult } from './part.ts'
+import { storesOf, type BenchContext, type Part, type PartResult } from './part.ts'
 
 /** V8 shrinks its heap some seconds after a start. That is not part of the idle cost. */
 const SETTLE_MS = 12_000
 const COMMANDS_PER_ROUND = 2
+const SLOW_HEARTBEAT = ['--heartbeat-ms', '100', '--election-timeout-ms', '400']
 
 export const idle: Part = {
   name: 'idle',
   runs: 'default',
+  budgetSeconds: (context) =>
+    SETTLE_MS / 1_000 + 2 * context.rounds * context.seconds + (storesOf(context) + 1) * (4 + 1.5 * context.rounds),
   summary: 'CPU time and memory of an idle cluster; the start of a node and of the CLI',
   run,
 }
@@ -27,6 +31,8 @@ async function run(context: BenchContext): Promise<PartResult> {
   const stores = testbed.subjects
   try {
     await testbed.startStores()
+    const start: System['start'] = (dir, options) => context.quorate.start(dir, { ...options, flags: SLOW_HEARTBEAT })
+    await testbed.start({ ...context.quorate, name: 'Quorate, slower heartbeat', start }, 'quorate')
     for (const url of stores.flatMap(({ system }) => system.urls)) await (await request(`${url}/metrics`)).body.text()
     context.progress('idle: measuring')
     await pause(SETTLE_MS)
@@ -37,8 +43,15 @@ async function run(context: BenchContext): Promise<PartResult> {
       ...(await restartRows(context, stores)),
     ]
     return {
-      title: 'Idle cost and startup',
-      tables: [{ title: 'Three nodes with 100 keys', head: ['', ...stores.map(({ name }) => name)], rows }],
+      title: 'Idle cost',
+      tables: [
+        {
+          title: 'Three nodes with 100 keys',
+          head: ['', ...stores.map(({ name }) => name)],
+          rows,
+          caption: `The slower heartbeat is \`${SLOW_HEARTBEAT.join(' ')}\`.`,
+        },
+      ],
       notes: ['The metrics of each node were scraped once beforehand. Starts use the code cache of an earlier run.'],
       raw: rows,
     }

@@ -14,16 +14,17 @@ import { throughput } from './throughput.ts'
 import { workloads } from './workloads.ts'
 
 export const PARTS: readonly Part[] = [
-  idle,
-  scaling,
-  requests,
   workloads,
-  throughput,
+  idle,
   failover,
-  fleet,
+  requests,
+  throughput,
   listings,
-  largeValues,
+  scaling,
   isolation,
+  largeValues,
+  // The last part of a default run, because it adapts its trials to the time that is left.
+  fleet,
   emptyPrefixes,
   profile,
 ]

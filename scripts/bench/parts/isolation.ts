@@ -13,7 +13,7 @@ import { Attempts } from './attempt.ts'
 import { revisionOf, Testbed, type Subject } from './comparison/testbed.ts'
 import { JOB_PREFIX_KEYS, JOBS, type BulkJob } from './isolation/jobs.ts'
 import { firstErrors, isolationTable, type IsolationSample } from './isolation/report.ts'
-import type { BenchContext, Part, PartResult } from './part.ts'
+import { storesOf, type BenchContext, type Part, type PartResult } from './part.ts'
 
 const GENERATOR = typeScriptProgram(new URL('../load/isolation/generator.ts', import.meta.url))
 /** The TTL is shorter than a job, so that the lock depends on its renewals. */
@@ -29,6 +29,9 @@ const COMMAND_MS_MAX = 2 * BULK_TIMEOUT_MS
 export const isolation: Part = {
   name: 'isolation',
   runs: 'default',
+  budgetSeconds: (context) =>
+    storesOf(context) *
+    (8 + context.isolationKeys / 6_000 + context.isolationJobs.length * (DURATION_FACTOR * context.seconds + 2.5)),
   summary: "small reads, small writes and a lock during another client's bulk job",
   run,
 }
@@ -43,12 +46,13 @@ async function run(context: BenchContext): Promise<PartResult> {
     })
   }
   const { rate, timeoutMs, ttlSeconds } = FOREGROUND
+  const table = isolationTable(samples.toSorted((a, b) => JOBS.indexOf(a.job) - JOBS.indexOf(b.job)))
+  const caption = `A job's prefixes have ${whole(JOB_PREFIX_KEYS)} keys each; the other client sends ${rate} reads and ${rate} writes per second with a timeout of ${timeoutMs / 1_000} s, and holds a lock with a TTL of ${ttlSeconds} s.`
   return {
     title: 'Isolation',
-    tables: [isolationTable(samples.toSorted((a, b) => JOBS.indexOf(a.job) - JOBS.indexOf(b.job)))],
+    tables: [{ ...table, caption }],
     notes: [
-      `Each store starts with ${whole(context.isolationKeys)} keys. A call on a prefix covers ${whole(JOB_PREFIX_KEYS)} of them. Each job runs once.`,
-      `The other client sends ${rate} reads and ${rate} writes per second with a timeout of ${timeoutMs / 1_000} s, and holds a lock with a TTL of ${ttlSeconds} s.`,
+      `Each store starts with ${whole(context.isolationKeys)} keys. Each job runs once.`,
       context.etcd === undefined ? 'etcd was not measured.' : 'etcd has no revert.',
       ...samples.flatMap((sample) => firstErrors(sample)),
     ],

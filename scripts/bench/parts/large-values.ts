@@ -2,7 +2,7 @@
 import { Results } from './comparison/results.ts'
 import { Comparison, type RoundOptions, type Workload } from './comparison/rounds.ts'
 import { Testbed } from './comparison/testbed.ts'
-import type { BenchContext, Part, PartResult } from './part.ts'
+import { storesOf, type BenchContext, type Part, type PartResult } from './part.ts'
 
 const DATA = { keys: 256, valueBytes: 256 * 1024 }
 /** Few callers saturate a store with values of this size. */
@@ -13,6 +13,7 @@ const optionsOf = ({ seconds }: BenchContext): RoundOptions => ({ warmUpSeconds:
 export const largeValues: Part = {
   name: 'large-values',
   runs: 'default',
+  budgetSeconds: (context) => storesOf(context) * (6 + (context.rounds + 1) * (2 * context.seconds + 2)),
   summary: 'GET and PUT of 256 KiB values',
   run,
 }
@@ -36,11 +37,13 @@ async function run(context: BenchContext): Promise<PartResult> {
     await comparison.run([put], { ...optionsOf(context), settles: true })
     const results = new Results(comparison.samples)
     const tables = [
-      results.rateTable('Throughput', ['Quorate', 'etcd'], [get, put]),
+      {
+        ...results.rateTable(`${CALLERS} callers, ${DATA.keys} keys`, ['Quorate', 'etcd'], [get, put]),
+        caption: 'Quorate is driven by wrk, and etcd by its Go client.',
+      },
       ...results.baselineTables(context.baseline, [get, put]),
     ]
-    const notes = [`${DATA.keys} keys and ${CALLERS} callers. Quorate is driven by wrk, etcd by its Go client.`]
-    return { title: 'Large values', tables, ...comparison.summary(notes) }
+    return { title: 'Large values', tables, ...comparison.summary() }
   } finally {
     await testbed.stop()
   }

@@ -11,7 +11,7 @@ import { median, summarize } from '../statistics.ts'
 import { waitUntilIdle } from '../systems/system.ts'
 import { Attempts } from './attempt.ts'
 import { absences, Testbed, type Subject } from './comparison/testbed.ts'
-import type { BenchContext, Part, PartResult, Table } from './part.ts'
+import { storesOf, type BenchContext, type Part, type PartResult, type Table } from './part.ts'
 
 const KEYS = 100_000
 const PREFIX = 'bench/'
@@ -25,6 +25,7 @@ const LISTINGS = Object.keys(NAMES) as Listing[]
 export const listings: Part = {
   name: 'listings',
   runs: 'default',
+  budgetSeconds: (context) => storesOf(context) * (15 + 4 * context.rounds),
   summary: `time to read a range of ${whole(KEYS)} keys; memory and restart time with them`,
   run,
 }
@@ -65,8 +66,11 @@ async function run(context: BenchContext): Promise<PartResult> {
     const restarts = (await attempts.make('restarts', () => restartRows(context, stores))) ?? []
     const head = ['', ...stores.map(({ name }) => name)]
     return {
-      title: `${whole(KEYS)} keys: listings, memory and restarts`,
-      tables: [listingTable(stores, found), { title: 'Memory and restarts', head, rows: [...memory, ...restarts] }],
+      title: 'Listings, memory and restarts',
+      tables: [
+        listingTable(stores, found),
+        { title: `Three nodes with ${whole(KEYS)} keys`, head, rows: [...memory, ...restarts] },
+      ],
       notes,
       failures: attempts.failures,
       raw: found,
@@ -85,7 +89,9 @@ function listingTable(stores: readonly Subject[], found: readonly Measurement[])
     return [rangeCell(summarize(timings.map(({ ms }) => ms)), whole), cpu <= 10 ? 'up to 10' : whole(cpu)]
   }
   return {
-    title: 'Time until all has been read, and CPU time of the node that was asked',
+    title: `Time to read ${whole(KEYS)} keys, and CPU time of the serving node`,
+    caption:
+      "Quorate's reader counts lines of JSON without parsing them, whereas etcd's Go client decodes the response.",
     head: ['', ...stores.flatMap(({ name }) => [`${name}, ms`, 'CPU ms'])],
     rows: LISTINGS.map((listing) => [NAMES[listing], ...stores.flatMap(({ name }) => cellsOf(listing, name))]),
   }

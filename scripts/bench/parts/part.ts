@@ -1,5 +1,4 @@
 // The interface of a part of the benchmark.
-import type { BarChart } from '../bar-chart.ts'
 import type { System } from '../systems/system.ts'
 
 export interface BenchContext {
@@ -10,6 +9,8 @@ export interface BenchContext {
   readonly etcd: System | undefined
   /** Path of the load generator with etcd's Go client; undefined if and only if `etcd` is. */
   readonly etcdLoad: string | undefined
+  /** Path of the npm package etcd3; undefined if `etcd` is, if no part needs it, or if it cannot be installed. */
+  readonly etcd3: string | undefined
   readonly hasWrk: boolean
   /** Repetitions of each measurement. */
   readonly rounds: number
@@ -25,6 +26,9 @@ export interface BenchContext {
   readonly workloads: readonly string[]
   /** Numbers of clients in the fleet part. */
   readonly fleetSizes: readonly number[]
+  readonly fleetTlsSizes: readonly number[]
+  /** The pauses between restarts to try for a fleet that fails without one, in seconds. */
+  readonly fleetPauses: readonly number[]
   /** The faults of the fleet part, as keys of `FLEET_FAULTS`. */
   readonly fleetFaults: readonly string[]
   /** The jobs of the isolation part, as names in `JOBS`. */
@@ -33,20 +37,29 @@ export interface BenchContext {
   readonly isolationKeys: number
   /** Whether to run fewer workloads, for a first impression. */
   readonly isShort: boolean
+  /** The value of `performance.now()` at which the part is aborted. */
+  readonly deadlineMs: number
   /** Prints a line of progress. */
   readonly progress: (line: string) => void
 }
+
+/** Returns the number of stores that are measured. */
+export const storesOf = ({ quorate, etcd, baseline }: BenchContext): number =>
+  [quorate, etcd, baseline].filter((store) => store !== undefined).length
 
 export interface Table {
   readonly title: string
   readonly head: readonly string[]
   readonly rows: readonly (readonly string[])[]
+  /** One sentence below the table. It must be true whatever the results are. */
+  readonly caption?: string | undefined
+  /** Whether the published page omits the table. */
+  readonly isDetail?: boolean
 }
 
 export interface PartResult {
   readonly title: string
   readonly tables: readonly Table[]
-  readonly chart?: BarChart
   /** Facts that a reader needs: what was omitted and why, and what was unusual. */
   readonly notes: readonly string[]
   /** Failed measurements and checks. If there are any, the benchmark exits with 1. */
@@ -64,5 +77,7 @@ export interface Part {
    * `by name` only runs that select the part explicitly.
    */
   readonly runs: 'always' | 'default' | 'by name'
+  /** Estimates the duration on two idle cores. */
+  budgetSeconds(context: BenchContext): number
   run(context: BenchContext): Promise<PartResult>
 }

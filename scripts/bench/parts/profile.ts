@@ -71,6 +71,7 @@ interface Workload {
 export const profile: Part = {
   name: 'profile',
   runs: 'by name',
+  budgetSeconds: (context) => 120 + 30 * context.seconds,
   summary: 'CPU time of an operation by function and by area, for leader, follower and client',
   run,
 }

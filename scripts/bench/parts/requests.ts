@@ -1,6 +1,5 @@
 // Measures the throughput of common single-key requests, each against its counterpart on etcd, and optionally against
 // another build of Quorate.
-import type { BarChart } from '../bar-chart.ts'
 import { rangeCell, twoPlaces, whole } from '../format.ts'
 import type { GoLoadOptions } from '../load/go-load.ts'
 import { BENCH_KEYS, BENCH_VALUE_BYTES } from '../load/requests.ts'
@@ -9,7 +8,7 @@ import { grpcFloor } from '../systems/grpc-floor.ts'
 import { mainThreadCpu, Results } from './comparison/results.ts'
 import { Comparison, type RoundOptions, type Sample, type Workload } from './comparison/rounds.ts'
 import { Testbed, type Trial } from './comparison/testbed.ts'
-import type { BenchContext, Part, PartResult, Table } from './part.ts'
+import { storesOf, type BenchContext, type Part, type PartResult, type Table } from './part.ts'
 
 const CALLERS = 256
 const PROXY = { 'X-Forwarded-For': '203.0.113.7', 'X-Request-Id': '3f2b8c1e-6a4d-4e0b-9c57-d1a8e5f60b92' }
@@ -100,6 +99,9 @@ const optionsOf = ({ seconds }: BenchContext): RoundOptions => ({
 export const requests: Part = {
   name: 'requests',
   runs: 'always',
+  budgetSeconds: (context) =>
+    storesOf(context) *
+    (5 + context.requests.length * (1.5 * context.seconds + context.rounds * (context.seconds + 1.1))),
   summary: `PUT and GET with proxy headers, conditions, TTLs, stale reads and etcd's Go client, ${CALLERS} callers`,
   run,
 }
@@ -115,15 +117,15 @@ async function run(context: BenchContext): Promise<PartResult> {
     const floors = floor === undefined ? [] : [{ name: "Floor: get through etcd's Go client", trials: [floor] }]
     await comparison.run([...floors, ...ordered], optionsOf(context))
     const results = new Results(comparison.samples)
-    const etcd = `etcd ${context.etcd?.version ?? ''}`.trim()
-    const tables = [results.rateTable('Throughput', ['Quorate', etcd], rows), cpuTable(results, rows)]
-    if (grpcGet !== undefined) tables.push(floorTable(results, floor, grpcGet))
+    const title = `${CALLERS} callers, ${whole(BENCH_KEYS)} keys, ${BENCH_VALUE_BYTES}-byte values`
+    const caption =
+      "PUT and GET favour Quorate, because wrk sends them over HTTP and needs less of the shared CPU than etcd's Go client."
+    const tables = [{ ...results.rateTable(title, ['Quorate', 'etcd'], rows), caption }, cpuTable(results, rows)]
+    if (grpcGet !== undefined) tables.push(floorTable(results, floor))
     tables.push(...results.baselineTables(context.baseline, rows))
-    const chart = chartOf(context, results, rows)
     return {
       title: 'Requests',
       tables,
-      ...(chart.groups.length > 0 && { chart }),
       ...comparison.summary([...NOTES, ...ttlNotes(results, rows)]),
     }
   } finally {
@@ -157,6 +159,7 @@ const generator = ({ result }: Sample): number => result.generatorCpu / result.o
 
 const cpuTable = (results: Results, rows: readonly Row[]): Table => ({
   title: 'CPU µs per operation, in detail',
+  isDetail: true,
   head: ['', "Main thread of Quorate's leader", "Quorate's load generator", "etcd's load generator"],
   rows: rows.map(({ name, trials: [ours, etcd] }) => [
     name,
@@ -166,28 +169,11 @@ const cpuTable = (results: Results, rows: readonly Row[]): Table => ({
   ]),
 })
 
-function floorTable(results: Results, floor: Trial | undefined, { trials: [ours, etcd] }: Row): Table {
-  const rates = [results.ratio(floor, etcd), results.ratio(ours, floor)].map((ratio) => rangeCell(ratio, twoPlaces))
+function floorTable(results: Results, floor: Trial | undefined): Table {
   return {
     title: "The floor of gRPC on Node.js: gets through etcd's Go client",
-    head: ['', 'Per second', 'Main thread, µs', 'Relative to etcd', 'Quorate, relative to it'],
-    rows: [[grpcFloor.name, rangeCell(results.summary(floor), whole), results.cpuCell(floor, mainThreadCpu), ...rates]],
-  }
-}
-
-function chartOf({ quorate, etcd, rounds }: BenchContext, results: Results, rows: readonly Row[]): BarChart {
-  const legend = [quorate, etcd].flatMap((store) => (store ? [`${store.name} ${store.version.split(' ')[0]!}`] : []))
-  const barsOf = (trials: readonly (Trial | undefined)[]): BarChart['groups'][number]['bars'] =>
-    trials.slice(0, legend.length).map((trial) => results.summary(trial))
-  const groups = rows.map(({ name, trials }) => {
-    const ratio = results.ratio(trials[0], trials[1])
-    return { name, bars: barsOf(trials), remark: ratio === undefined ? '' : twoPlaces(ratio.median) }
-  })
-  return {
-    title: 'Requests per second',
-    subtitle: `Three nodes, ${CALLERS} callers, ${whole(BENCH_KEYS)} keys, ${BENCH_VALUE_BYTES}-byte values. Bars are medians of ${rounds} rounds; lines show their range.`,
-    legend,
-    remarks: etcd === undefined ? '' : 'Quorate / etcd',
-    groups: groups.filter(({ bars }) => bars.some((bar) => bar !== undefined)),
+    head: ['', 'Per second', 'Main thread, µs'],
+    rows: [[grpcFloor.name, rangeCell(results.summary(floor), whole), results.cpuCell(floor, mainThreadCpu)]],
+    caption: 'This server stores nothing, so it shows the cost of the protocol alone.',
   }
 }

@@ -43,6 +43,8 @@ function capacityOf(point: ScalingPoint, points: readonly ScalingPoint[]): Summa
 
 export const scalingTable = (points: readonly ScalingPoint[]): Table => ({
   title: 'Projected write capacity',
+  caption:
+    "This is a projection, not a measured throughput: the inverse of the busiest machine's CPU time per write, relative to the smallest cluster.",
   head: [
     'Machines',
     'Shards',

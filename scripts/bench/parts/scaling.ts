@@ -46,6 +46,15 @@ type CostRow = readonly [what: string, result: string]
 export const scaling: Part = {
   name: 'scaling',
   runs: 'default',
+  budgetSeconds: (context) =>
+    context.machineCounts.reduce(
+      (sum, machines) =>
+        sum +
+        7 +
+        2 * machines +
+        (context.rounds + 2 + (WARM_UP_FACTOR * machines) / MACHINES_PER_SHARD) * context.seconds,
+      10 + (context.rounds + 3) * context.seconds,
+    ),
   summary: 'projected write capacity of 3, 6 and 9 machines with shards; cost of an idle store and of the relay',
   run,
 }
@@ -92,7 +101,15 @@ async function run(context: BenchContext): Promise<PartResult> {
   })
   return {
     title: 'Scaling',
-    tables: [scalingTable(points), { title: 'The cost of a store', head: ['', 'On one machine'], rows: costs }],
+    tables: [
+      scalingTable(points),
+      {
+        title: 'The cost of a store',
+        head: ['', 'On one machine'],
+        rows: costs,
+        caption: 'The relay serves only requests that arrive at a machine that does not host the store.',
+      },
+    ],
     notes,
     failures: attempts.failures,
     raw: points,

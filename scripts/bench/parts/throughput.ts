@@ -5,7 +5,7 @@ import { BENCH_KEYS, BENCH_VALUE_BYTES } from '../load/requests.ts'
 import { medianLatencyMs, Results } from './comparison/results.ts'
 import { Comparison, type RoundOptions, type Workload } from './comparison/rounds.ts'
 import { Testbed } from './comparison/testbed.ts'
-import type { BenchContext, Part, PartResult, Table } from './part.ts'
+import { storesOf, type BenchContext, type Part, type PartResult, type Table } from './part.ts'
 
 const CALLERS = 1_000
 /** More concurrent transactions would only queue. */
@@ -18,7 +18,9 @@ const singleOptions = ({ seconds }: BenchContext): RoundOptions => ({ warmUpSeco
 
 export const throughput: Part = {
   name: 'throughput',
-  runs: 'default',
+  runs: 'by name',
+  budgetSeconds: (context) =>
+    storesOf(context) * (5 + 5 * (context.seconds + context.rounds * (context.seconds + 1.5))),
   summary: `the TypeScript client with ${whole(CALLERS)} callers, and the latency of a single HTTP client`,
   run,
 }

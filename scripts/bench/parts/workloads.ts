@@ -4,13 +4,12 @@ import { whole } from '../format.ts'
 import { typeScriptProgram } from '../load/generator-process.ts'
 import { buildGoLoad } from '../load/go-load.ts'
 import { BENCH_VALUE_BYTES } from '../load/requests.ts'
-import { ETCD3_VERSION, installEtcd3 } from '../load/workloads/install-etcd3.ts'
 import { KEYS_PER_PREFIX, type ScenarioName } from '../load/workloads/scenarios.ts'
 import { waitUntilIdle, type System } from '../systems/system.ts'
 import { Results } from './comparison/results.ts'
 import { Comparison } from './comparison/rounds.ts'
 import { Testbed } from './comparison/testbed.ts'
-import type { BenchContext, Part, PartResult } from './part.ts'
+import { storesOf, type BenchContext, type Part, type PartResult } from './part.ts'
 import { workloadTables, type WorkloadRow } from './workloads/report.ts'
 import { firstLoadsIn, WorkloadTrial, type Contender } from './workloads/trial.ts'
 
@@ -34,37 +33,59 @@ export const WORKLOADS: ReadonlyMap<string, Definition> = new Map([
 const GENERATOR = typeScriptProgram(new URL('../load/workloads/generator.ts', import.meta.url))
 /** How long to wait for the background work that earlier writes have caused. */
 const SETTLE_MS_MAX = 10_000
-/** At a few hundred operations a second, V8 needs this many times the length of a round to compile the hot code. */
-const WARM_UP_FACTOR = 6
+/** The warm-up, in rounds. V8 needs longer to compile code that runs only a few hundred times a second. */
+const WARM_UP_ROUNDS: Readonly<Record<ScenarioName, number>> = {
+  lock: 6,
+  counter: 6,
+  idle: 6,
+  'fan-out': 2,
+  'repeated-load': 2,
+  'first-load': 1,
+}
 
 export const workloads: Part = {
   name: 'workloads',
   runs: 'default',
   summary: 'locks, transactions, watches, idle clients and prefix loads, each with a client library',
+  budgetSeconds,
   run,
+}
+
+function budgetSeconds(context: BenchContext): number {
+  const { rounds, seconds } = context
+  // Each store has one client in JavaScript, and etcd also has the Go client.
+  const clients = storesOf(context) + (context.etcd === undefined ? 0 : 1)
+  const rows = context.workloads.map((key) => {
+    const { scenario } = WORKLOADS.get(key)!
+    const round = scenario === 'idle' ? 7 : seconds + 0.3
+    return storesOf(context) * WARM_UP_ROUNDS[scenario] * seconds + clients * (3 + rounds * round)
+  })
+  return rows.reduce((sum, row) => sum + row, 8 * clients)
 }
 
 interface Contenders {
   readonly ours: Contender
-  readonly etcd: readonly Contender[]
+  readonly npm?: Contender
+  readonly go?: Contender
   readonly baseline: Contender | undefined
 }
 
 async function run(context: BenchContext): Promise<PartResult> {
   const testbed = new Testbed(context, { keys: KEYS_PER_PREFIX, valueBytes: BENCH_VALUE_BYTES })
   const notes = [
-    `etcd's figure is the better median of its Go client and of etcd3 ${ETCD3_VERSION} from npm, in each table separately. Each client has its own etcd cluster.`,
     'For idle clients, CPU time is per second, and latency is the delay of one change at each client after a measurement.',
     `A measurement of first loads has ${whole(firstLoadsIn(context.seconds))} of them.`,
   ]
   try {
-    const contenders = await startContenders(context, testbed, notes)
+    const contenders = await startContenders(context, testbed)
     const comparison = new Comparison(context, 'workloads', testbed)
     const rows: WorkloadRow[] = []
     for (const [key, definition] of WORKLOADS) {
       if (!context.workloads.includes(key)) continue
-      await prepare(context, testbed, definition.scenario)
-      rows.push(await measure(context, comparison, contenders, definition))
+      await comparison.attempts.make(definition.name, async () => {
+        await prepare(context, testbed, definition.scenario)
+        rows.push(await measure(context, comparison, contenders, definition))
+      })
     }
     const tables = workloadTables(new Results(comparison.samples), rows, context.baseline?.name)
     return { title: 'Workloads', tables, ...comparison.summary(notes) }
@@ -73,8 +94,8 @@ async function run(context: BenchContext): Promise<PartResult> {
   }
 }
 
-/** Adds a note if etcd3 cannot be installed. Separate clusters keep the idle clients of the two libraries apart. */
-async function startContenders(context: BenchContext, testbed: Testbed, notes: string[]): Promise<Contenders> {
+/** Separate clusters keep the idle clients of the two libraries apart. */
+async function startContenders(context: BenchContext, testbed: Testbed): Promise<Contenders> {
   const quorate = async (build: System): Promise<Contender> => ({
     subject: (await testbed.start(build, 'quorate'))!,
     client: 'TypeScript client',
@@ -83,18 +104,15 @@ async function startContenders(context: BenchContext, testbed: Testbed, notes: s
   })
   const ours = await quorate(context.quorate)
   const baseline = context.baseline && (await quorate(context.baseline))
-  if (context.etcd === undefined) return { ours, etcd: [], baseline }
-  const folder = temporaryFolder('clients')
-  const [go, etcd3] = await Promise.all([buildGoLoad(folder, './workloads'), installEtcd3(folder)])
-  if ('absent' in go) throw new Error(`no generator of workloads with etcd's Go client: ${go.absent}`)
+  if (context.etcd === undefined) return { ours, baseline }
+  const built = await buildGoLoad(temporaryFolder('clients'), './workloads')
+  if ('absent' in built) throw new Error(`no generator of workloads with etcd's Go client: ${built.absent}`)
   const cluster = async (name: string) => (await testbed.start({ ...context.etcd!, name }, 'etcd'))!
-  const etcd: Contender[] = [{ subject: await cluster('etcd'), client: 'Go', program: [go.path, []] }]
-  if ('absent' in etcd3) notes.push(`etcd3 could not be installed, so only the Go client was measured: ${etcd3.absent}`)
-  else {
-    const library = { name: 'etcd3', module: etcd3.path } as const
-    etcd.push({ subject: await cluster('the second etcd'), client: 'etcd3', program: GENERATOR, library })
-  }
-  return { ours, etcd, baseline }
+  const go: Contender = { subject: await cluster('etcd'), client: 'Go', program: [built.path, []] }
+  if (context.etcd3 === undefined) return { ours, go, baseline }
+  const library = { name: 'etcd3', module: context.etcd3 } as const
+  const npm = { subject: await cluster('the second etcd'), client: 'etcd3', program: GENERATOR, library }
+  return { ours, npm, go, baseline }
 }
 
 /** Background work would distort the two workloads that take little CPU time. */
@@ -116,14 +134,15 @@ async function measure(
 ): Promise<WorkloadRow> {
   const trialOf = (contender: Contender): WorkloadTrial => new WorkloadTrial(contender, scenario, clients)
   const ours = trialOf(contenders.ours)
-  const etcd = contenders.etcd.map((contender) => trialOf(contender))
-  const baseline = contenders.baseline && trialOf(contenders.baseline)
-  const trials = [ours, ...etcd, ...(baseline === undefined ? [] : [baseline])]
+  const [npm, go, baseline] = [contenders.npm, contenders.go, contenders.baseline].map(
+    (other) => other && trialOf(other),
+  )
+  const trials = [baseline, ours, go, npm].filter((trial) => trial !== undefined)
   try {
-    const warmUpSeconds = scenario === 'first-load' ? seconds : WARM_UP_FACTOR * seconds
+    const warmUpSeconds = WARM_UP_ROUNDS[scenario] * seconds
     await comparison.run([{ name, trials }], { warmUpSeconds, hasLeadIn: true })
   } finally {
     await Promise.all(trials.map((trial) => trial.stop()))
   }
-  return { name, isIdle: scenario === 'idle', ours, etcd, baseline }
+  return { name, scenario, ours, npm, go, baseline }
 }

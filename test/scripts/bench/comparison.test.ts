@@ -71,11 +71,12 @@ test('a shared trial is warmed up for each row and measured once per round', asy
   )
 })
 
-test('a ratio is the median of the ratios of all rounds, with minimum and maximum', async () => {
+test('a table divides the printed medians, and a paired ratio is taken within each round', async () => {
   const trials = [trialOf(subjectOf('a'), rates(200, 30, 5_000)), trialOf(subjectOf('b'), rates(100, 10, 2_000))]
   const results = new Results((await compare(3, trials)).samples)
   const [row] = results.rateTable('', ['a', 'b'], [{ name: 'PUT', trials }]).rows
-  expect(row).toEqual(['PUT', '200 (30 to 5,000)', '50', '100 (10 to 2,000)', '100', '2.50 (2.00 to 3.00)'])
+  expect(row).toEqual(['PUT', '200 (30 to 5,000)', '50', '100 (10 to 2,000)', '100', '2.00'])
+  expect(results.ratio(trials[0], trials[1])).toMatchObject({ median: 2.5, min: 2, max: 3 })
   expect(results.ratio(trials[0], undefined)).toBeUndefined()
 })
 

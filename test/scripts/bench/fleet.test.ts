@@ -5,7 +5,7 @@ import { execPath } from 'node:process'
 import { expect, onTestFinished, test } from 'vitest'
 import { GeneratorProcess } from '../../../scripts/bench/load/generator-process.ts'
 import { connectedPorts } from '../../../scripts/bench/measure.ts'
-import { faultTable } from '../../../scripts/bench/parts/fleet/report.ts'
+import { trialTable } from '../../../scripts/bench/parts/fleet/report.ts'
 
 function generator(script: string): GeneratorProcess<{ run(): unknown }> {
   const process = new GeneratorProcess<{ run(): unknown }>(execPath, ['-e', script])
@@ -14,15 +14,17 @@ function generator(script: string): GeneratorProcess<{ run(): unknown }> {
 }
 
 test('mirrors that never had the change are counted instead of timed', () => {
-  const common = { clients: 2_000, fault: 'Kill', writesResumeMs: 600, hasRecovered: false }
-  const { rows } = faultTable([
-    { ...common, build: 'New', expired: 0, mirrorsP99Ms: 1_500, mirrorsMaxMs: 2_000, stale: 0 },
-    { ...common, build: 'Old', expired: 1_200, mirrorsP99Ms: Infinity, mirrorsMaxMs: Infinity, stale: 30 },
-  ])
-  expect(rows).toEqual([
-    ['New', '2,000', 'Kill', '0', '0.60', '1.50', '2.00'],
-    ['Old', '2,000', 'Kill', '1,200', '0.60', 'not reached', '30 still stale'],
-  ])
+  const outcome = {
+    kind: 'observed',
+    expired: 0,
+    faultMs: 600,
+    mirrorsMaxMs: 2_000,
+    cpu: { servers: 3e6, clients: 4e6 },
+  }
+  const cells = (unhealthy) =>
+    trialTable([{ store: 'etcd', clients: 2_000, fault: 'Kill', outcome: { ...outcome, unhealthy } }]).rows[0]
+  expect(cells(0)).toEqual(['etcd', '2,000', 'Kill', 'held', '0.6', '0', '2.0', '3.0', '4.0'])
+  expect(cells(30).slice(3, 7)).toEqual(['failed', '0.6', '0', '30 not recovered'])
 })
 
 // The benchmark reads /proc.

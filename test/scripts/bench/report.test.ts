@@ -8,16 +8,16 @@ test('cells are escaped', () => {
   )
 })
 
-test('each part has tables, a chart and notes', () => {
+test('each part has its time, tables and notes', () => {
   const text = markdown(
     { machine: 'A machine.', systems: ['One 1.0: nothing.'], settings: '3 rounds', tookMinutes: 2 },
     [
       {
         part: 'one',
+        tookSeconds: 7,
         result: {
           title: 'Part one',
-          tables: [{ title: 'Numbers', head: ['n'], rows: [['1']] }],
-          chart: { title: 'Bars', subtitle: '', legend: [], remarks: '', groups: [] },
+          tables: [{ title: 'Numbers', head: ['n'], rows: [['1']], caption: 'A caption.' }],
           notes: ['mind this'],
           raw: undefined,
         },
@@ -25,7 +25,8 @@ test('each part has tables, a chart and notes', () => {
     ],
   )
   expect(text).toContain('### Numbers\n\n| n |\n| --- |\n| 1 |')
-  expect(text).toContain('![Bars](one.svg)\n\n- mind this')
+  expect(text).toContain('A caption.\n\n- mind this')
+  expect(text).toContain('took 7 s')
 })
 
 test('failures come first', () => {

@@ -1,4 +1,4 @@
-// Each workload accepts a correct store and detects the fault that it checks for. The report has etcd's better figure.
+// Each workload accepts a correct store and detects the fault that it checks for. The report has both etcd clients.
 import { expect, test } from 'vitest'
 import { KEYS_PER_PREFIX, SCENARIOS, type ScenarioName } from '../../../scripts/bench/load/workloads/scenarios.ts'
 import type { StoreClient } from '../../../scripts/bench/load/workloads/store-client.ts'
@@ -47,27 +47,29 @@ test.each<[ScenarioName, number, number, (store: StoreClient) => Partial<StoreCl
   await expect(latenciesOf(name, clients, { ...store, ...fault(store) })).rejects.toThrow(message)
 })
 
-test("each table has etcd's better figure and names its client", () => {
+test("each table has both of etcd's clients and the baseline", () => {
   const samples = new Map<Trial, Sample[]>()
   const trial = (generator: string, perSecond: number, serverCpu: number, generatorCpu: number, p99Micros: number) => {
     const made = { generator } as Trial
-    const result = { operations: 10, perSecond, generatorCpu, p99Micros }
+    const result = { operations: 10, attempts: p99Micros / 100, perSecond, generatorCpu, p99Micros }
     samples.set(made, [{ round: 0, serverCpu, result } as Sample])
     return made
   }
   const row = {
     name: 'Lock',
-    isIdle: false,
+    scenario: 'counter',
     ours: trial('TypeScript', 400, 50, 600, 1_000),
-    etcd: [trial('Go', 200, 200, 300, 8_000), { generator: 'failed' } as Trial, trial('etcd3', 100, 100, 900, 4_000)],
+    go: trial('Go', 200, 200, 300, 8_000),
+    npm: trial('etcd3', 100, 100, 900, 4_000),
     baseline: trial('TypeScript', 100, 25, 600, 2_000),
   }
-  const tables = workloadTables(new Results(samples), [row, { ...row, name: 'Idle', isIdle: true }], 'Old')
+  const tables = workloadTables(new Results(samples), [row, { ...row, name: 'Idle', scenario: 'idle' }], 'Old')
   expect(tables.map(({ rows }) => rows[0])).toEqual([
-    ['Lock', '400', '200', 'Go', '2.00', '100', '4.00'],
-    ['Lock', '50', '100', 'etcd3', '0.50', '25', '2.00'],
-    ['Lock', '60', '30', 'Go', '2.00', '60', '1.00'],
-    ['Lock', '1.0', '4.0', 'etcd3', '0.25', '2.0', '0.50'],
+    ['Lock', '400', '100', '4.00', '200', '2.00', '100', '4.00'],
+    ['Lock', '1.0', '4.0', '0.25', '8.0', '0.13', '2.0', '0.50'],
+    ['Lock', '1.00', '4.00', '0.25', '8.00', '0.13', '2.00', '0.50'],
+    ['Lock', '50', '100', '0.50', '200', '0.25', '25', '2.00'],
+    ['Lock', '60', '90', '0.67', '30', '2.00', '60', '1.00'],
   ])
-  expect(tables.map(({ head, rows }) => [head.length, rows.length]).join(' ')).toBe('7,1 7,2 7,2 7,2')
+  expect(tables.map(({ head, rows }) => [head.length, rows.length]).join(' ')).toBe('8,1 8,2 8,1 8,2 8,2')
 })

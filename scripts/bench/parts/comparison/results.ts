@@ -1,5 +1,5 @@
-// Medians, ratios and tables of a comparison. Ratios are taken within a round.
-import { micros, rangeCell, twoPlaces, whole } from '../../format.ts'
+// Medians, ratios and tables of a comparison.
+import { micros, quotientCell, rangeCell, twoPlaces, whole } from '../../format.ts'
 import { summarize, type Summary } from '../../statistics.ts'
 import type { System } from '../../systems/system.ts'
 import type { Table } from '../part.ts'
@@ -25,7 +25,7 @@ export class Results {
     return samples.length === 0 ? undefined : summarize(samples.map((sample) => quantity(sample)))
   }
 
-  /** Returns undefined if no round has a valid measurement of both trials. */
+  /** Takes the ratio within each round. Returns undefined if no round has a valid measurement of both trials. */
   ratio(first: Trial | undefined, second: Trial | undefined, quantity = perSecond): Summary | undefined {
     const ratios = this.#of(first).flatMap((sample) => {
       const other = this.#of(second).find(({ round }) => round === sample.round)
@@ -56,7 +56,7 @@ export class Results {
         name,
         ...cells(first),
         ...cells(second),
-        rangeCell(this.ratio(first, second), twoPlaces),
+        quotientCell(cells(first)[0]!, cells(second)[0]!),
       ]),
     }
   }

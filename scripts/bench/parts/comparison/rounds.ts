@@ -49,7 +49,7 @@ export class Comparison {
   readonly samples = new Map<Trial, Sample[]>()
   readonly #context: BenchContext
   readonly #testbed: Testbed
-  readonly #attempts: Attempts
+  readonly attempts: Attempts
   readonly #labels = new Map<Trial, string>()
   readonly #discarded: string[] = []
   /** Number of operations in the checked histories of each store. */
@@ -58,7 +58,7 @@ export class Comparison {
   constructor(context: BenchContext, part: string, testbed: Testbed) {
     this.#context = context
     this.#testbed = testbed
-    this.#attempts = new Attempts(context, part)
+    this.attempts = new Attempts(context, part)
   }
 
   /**
@@ -79,14 +79,15 @@ export class Comparison {
         const label = `${name}, ${trial.subject.name}, ${trial.generator}`
         this.#labels.set(trial, label)
         trials.add(trial)
-        await this.#attempts.make(`warm-up of ${label}`, () => this.#warmUp(trial, label, warmUpSeconds))
+        const seconds = trial.isCompiled === true ? this.#context.seconds : warmUpSeconds
+        await this.attempts.make(`warm-up of ${label}`, () => this.#warmUp(trial, label, seconds))
         await settle(trial)
       }
     }
     for (let round = 0; round < this.#context.rounds; round++) {
       for (const trial of round % 2 === 0 ? [...trials] : [...trials].toReversed()) {
         const what = `round ${round + 1}: ${this.#labels.get(trial)!}`
-        await this.#attempts.make(what, () =>
+        await this.attempts.make(what, () =>
           this.#record(trial, what, { round, seconds: this.#context.seconds, hasLeadIn }),
         )
         await settle(trial)
@@ -111,7 +112,7 @@ export class Comparison {
         ...(idle.length > 0 ? [`Cores used by the idle clusters: ${idle.join(', ')}.`] : []),
         ...this.#discarded,
       ],
-      failures: this.#attempts.failures,
+      failures: this.attempts.failures,
       raw: Object.fromEntries(measured.map(([trial, samples]) => [this.#labels.get(trial)!, samples])),
     }
   }

@@ -42,6 +42,8 @@ export interface Trial {
   readonly generator: string
   /** Whether every operation must create a revision. A measurement that creates fewer is invalid. */
   readonly isWrite: boolean
+  /** Whether neither the client nor the store has a JIT compiler, so that the length of a round suffices to warm up. */
+  readonly isCompiled?: boolean
   drive(pass: Pass): Promise<LoadResult>
 }
 

@@ -1,123 +1,106 @@
 // The faults that a fleet must survive, and the observation of their effect.
-import { setTimeout as pause } from 'node:timers/promises'
 import { monotonicMs } from '../../load/commands.ts'
-import { percentile } from '../../statistics.ts'
+import { TTL_SECONDS } from '../../load/workloads/store-client.ts'
 import type { RunningNode } from '../../systems/system.ts'
 import { KILL, STOP, type Fault } from '../failover/faults.ts'
-import type { MirroredChange, RunningFleet } from './running-fleet.ts'
+import type { FleetCpu, MirroredChange, RunningFleet } from './running-fleet.ts'
 
-/**
- * The observation continues for at least this long after writes have resumed, so that a lease that is no longer renewed
- * expires within it. It is the default TTL plus one renewal interval.
- */
-export const OBSERVED_MS_MIN = 20_000
+/** A client renews its registration at this interval. */
+export const RENEWAL_MS = (TTL_SECONDS * 1_000) / 3
+/** A lease that is no longer renewed after a fault expires within this time. */
+export const OBSERVED_MS_MIN = TTL_SECONDS * 1_000 + RENEWAL_MS
 /** The observation continues while any client has not recovered, up to this limit. */
-export const OBSERVED_MS_MAX = 60_000
-/** The pause between the writes that probe a cluster while a node shuts down. */
-const PROBE_PAUSE_MS = 50
-
-interface Injection {
-  /** The changes that were sent immediately after a node was lost. */
-  readonly changes: readonly MirroredChange[]
-  /** The durations of any other writes during the fault. */
-  readonly writesMs: readonly number[]
-  /** Restores three running nodes. */
-  undo(): Promise<void>
-}
+export const OBSERVED_MS_MAX = 30_000
+const EXIT_POLL_MS = 20
+const OUTAGE_MS = 30_000
 
 export interface FleetFault {
   readonly name: string
-  /** The leader is the first of `nodes`. */
-  inject(fleet: RunningFleet, nodes: readonly RunningNode[]): Promise<Injection>
+  /** The total of its deliberate waits. */
+  readonly waitsMs: number
+  /** The leader is the first of `nodes`. Returns the changes that were sent immediately after a node was lost. */
+  inject(fleet: RunningFleet, nodes: readonly RunningNode[]): Promise<MirroredChange[]>
 }
 
-const ofLeader = (fault: Fault): FleetFault => ({
-  name: fault.name,
+const ofLeader = ({ name, signal }: Fault): FleetFault => ({
+  name,
+  waitsMs: 0,
   async inject(fleet, nodes) {
-    const leader = nodes[0]!
-    leader.process.signal(fault.signal)
-    const undo = (): Promise<void> => fault.undo(leader.process).then(() => leader.ready())
-    return { changes: [await fleet.change()], writesMs: [], undo }
+    nodes[0]!.process.signal(signal)
+    return [await fleet.change()]
   },
 })
 
-/** Each node gets SIGTERM as soon as the previous one is ready again. */
-const ROLLING_RESTART: FleetFault = {
-  name: 'Rolling restart',
+/** Each node gets SIGTERM when the previous one has been ready for `pauseSeconds`. */
+export const rollingRestart = (pauseSeconds: number): FleetFault => ({
+  name: pauseSeconds === 0 ? 'Restart' : `Restart, ${pauseSeconds} s pauses`,
+  waitsMs: 2 * pauseSeconds * 1_000,
   async inject(fleet, nodes) {
     const changes: MirroredChange[] = []
-    const writesMs: number[] = []
     for (const node of nodes) {
+      if (node !== nodes[0]) await fleet.pause(pauseSeconds * 1_000)
       node.process.signal('SIGTERM')
-      const endMs = monotonicMs() + OBSERVED_MS_MAX
-      while (node.process.isRunning) {
-        const startMs = monotonicMs()
-        if (startMs > endMs) throw new Error(`${node.name} did not exit within ${OBSERVED_MS_MAX} ms of SIGTERM`)
-        await fleet.writeMarker()
-        writesMs.push(monotonicMs() - startMs)
-        await pause(PROBE_PAUSE_MS)
-      }
+      do await fleet.pause(EXIT_POLL_MS)
+      while (node.process.isRunning)
       node.process.start()
       changes.push(await fleet.change())
       await node.ready()
     }
-    return { changes, writesMs, undo: async () => {} }
+    return changes
   },
-}
-
-const OUTAGE_MS = 30_000
+})
 
 const MAJORITY_LOST: FleetFault = {
   name: `Two nodes down for ${OUTAGE_MS / 1_000} s`,
+  waitsMs: OUTAGE_MS,
   async inject(fleet, nodes) {
     const lost = nodes.slice(0, 2)
     for (const node of lost) node.process.signal(KILL.signal)
-    await pause(OUTAGE_MS)
-    await Promise.all(lost.map((node) => KILL.undo(node.process)))
-    return { changes: [await fleet.change()], writesMs: [], undo: async () => {} }
+    await fleet.pause(OUTAGE_MS)
+    for (const node of lost) node.process.start()
+    return [await fleet.change()]
   },
 }
 
 /** The keys are the values of `--fleet-faults`. */
 export const FLEET_FAULTS: ReadonlyMap<string, FleetFault> = new Map([
+  ['restart', rollingRestart(0)],
   ['kill', ofLeader(KILL)],
   ['freeze', ofLeader(STOP)],
-  ['restart', ROLLING_RESTART],
   ['outage', MAJORITY_LOST],
 ])
 
 export interface FaultEffect {
   readonly expired: number
-  /** The duration of the slowest write. */
-  readonly writesResumeMs: number
-  /** Delays until a mirror had a change, for the slowest change. Infinite if it did not arrive. */
-  readonly mirrorsP99Ms: number
+  /** The time that the fault itself took. A store that shuts down slowly gives its clients more time. */
+  readonly faultMs: number
+  /** The longest delay with which a change arrived at a mirror. */
   readonly mirrorsMaxMs: number
-  /** Number of mirrors that lacked a change at the end. */
-  readonly stale: number
-  /** Whether the fleet is intact again, with three nodes, so that it can take another fault. */
-  readonly hasRecovered: boolean
+  /** Number of clients that lacked a change or reported a problem at the end. */
+  readonly unhealthy: number
+  /** From the start of the fault until `OBSERVED_MS_MIN` after its end. */
+  readonly cpu: FleetCpu
 }
 
+/** The fleet cannot be used afterwards. */
 export async function observe(fleet: RunningFleet, fault: FleetFault): Promise<FaultEffect> {
   const { nodes } = await fleet.system.leaderFirst()
   const revision = await fleet.writeMarker()
-  const injection = await fault.inject(fleet, nodes)
-  const endMs = monotonicMs() + OBSERVED_MS_MAX
-  await pause(OBSERVED_MS_MIN)
-  const isHealthy = await fleet.becomesHealthy(endMs)
-  const delays: number[][] = []
-  for (const change of injection.changes) delays.push(await fleet.delaysMs(change))
-  const expired = await fleet.expiredSince(revision)
-  if (isHealthy) await injection.undo()
-  const changesMs = injection.changes.map(({ sentAtMs, acknowledgedAtMs }) => acknowledgedAtMs - sentAtMs)
-  const worst = (quantity: (delaysMs: number[]) => number): number => Math.max(...delays.map((ms) => quantity(ms)))
+  const [before, startMs] = [fleet.cpuMicros(), monotonicMs()]
+  const changes = await fault.inject(fleet, nodes)
+  const endMs = monotonicMs()
+  await fleet.pause(OBSERVED_MS_MIN)
+  const after = fleet.cpuMicros()
+  const unhealthy = await fleet.unhealthyAt(endMs + OBSERVED_MS_MAX)
+  let mirrorsMaxMs = 0
+  for (const change of changes) mirrorsMaxMs = Math.max(mirrorsMaxMs, ...(await fleet.delaysMs(change)))
+  // Nodes that are still overloaded might not serve the listing.
+  if (unhealthy > 0) await fleet.stopClients()
   return {
-    expired,
-    writesResumeMs: Math.max(...changesMs, ...injection.writesMs),
-    mirrorsP99Ms: worst((ms) => percentile(ms, 99)),
-    mirrorsMaxMs: worst((ms) => percentile(ms, 100)),
-    stale: worst((ms) => ms.filter((delay) => delay === Infinity).length),
-    hasRecovered: isHealthy && expired === 0 && (await fleet.becomesHealthy(monotonicMs() + OBSERVED_MS_MIN)),
+    expired: await fleet.expiredSince(revision),
+    faultMs: endMs - startMs,
+    mirrorsMaxMs,
+    unhealthy,
+    cpu: { servers: after.servers - before.servers, clients: after.clients - before.clients },
   }
 }

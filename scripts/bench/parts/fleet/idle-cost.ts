@@ -1,5 +1,4 @@
 // The CPU time, memory and connections of a fleet that does nothing but stay registered and current.
-import { setTimeout as pause } from 'node:timers/promises'
 import { anonymousBytes, connectedPorts, cpuMicros } from '../../measure.ts'
 import type { RunningFleet } from './running-fleet.ts'
 
@@ -22,11 +21,11 @@ const sum = (pids: readonly number[], quantity: (pid: number) => number): number
   pids.reduce((total, pid) => total + quantity(pid), 0)
 
 export async function idleCost(fleet: RunningFleet, durationMs: number): Promise<IdleCost> {
-  await pause(SETTLE_MS)
+  await fleet.pause(SETTLE_MS)
   const { pids, urls } = await fleet.system.leaderFirst()
   const cores = async (group: readonly number[]): Promise<number> => {
     const [before, startMs] = [sum(group, cpuMicros), performance.now()]
-    await pause(durationMs)
+    await fleet.pause(durationMs)
     return (sum(group, cpuMicros) - before) / (1_000 * (performance.now() - startMs))
   }
   const [serverCores, clientCores] = await Promise.all([cores(pids), cores(fleet.hostPids)])

@@ -1,49 +1,83 @@
 // The tables of the fleet part.
-import { mebibytes, whole } from '../../format.ts'
+import { mebibytes, NOT_MEASURED, onePlace, whole } from '../../format.ts'
+import { TLS_GROUP } from '../../load/fleet/key-exchange.ts'
+import { TTL_SECONDS } from '../../load/workloads/store-client.ts'
 import type { Table } from '../part.ts'
-import type { FaultEffect } from './faults.ts'
-import type { IdleCost } from './idle-cost.ts'
+import { OBSERVED_MS_MAX, OBSERVED_MS_MIN } from './faults.ts'
+import { HOSTS, type FleetSetup } from './running-fleet.ts'
+import type { FleetSearch } from './search.ts'
+import { hasHeld, type FleetOutcome, type FleetTrialResult } from './trial.ts'
 
-interface FleetRow {
-  readonly build: string
+export interface FleetRow extends FleetTrialResult {
+  readonly store: string
   readonly clients: number
+  readonly fault: string
 }
 
-export type IdleRow = FleetRow & IdleCost
-export type FaultRow = FleetRow & FaultEffect & { readonly fault: string }
+export const nameOfSetup = ({ store, hasTls }: FleetSetup): string => `${store.name}${hasTls ? ', TLS' : ''}`
 
-const seconds = (ms: number): string => (ms === Infinity ? 'not reached' : (ms / 1_000).toFixed(2))
-const percent = (cores: number): string => (100 * cores).toFixed(1)
+export const limitTable = (searches: ReadonlyMap<FleetSetup, FleetSearch>): Table => ({
+  title: 'Clients that hold through a rolling restart',
+  head: ['', 'Largest fleet that held', 'Smallest fleet that failed', 'Pause with which that fleet held'],
+  rows: [...searches].map(([setup, search]) => [nameOfSetup(setup)].concat(limitCells(search))),
+  caption: `Each client mirrors a prefix and registers a key with a TTL of ${TTL_SECONDS} s, and a fleet holds if no registration expires and all clients recover within ${OBSERVED_MS_MAX / 1_000} s.`,
+})
 
-/** Returns a table whose first column names the build, if there is more than one. */
-function tableOf<Row extends FleetRow>(
-  title: string,
-  rows: readonly Row[],
-  columns: Readonly<Record<string, (row: Row) => string>>,
-): Table {
-  const hasBaseline = rows.some(({ build }) => build !== rows[0]!.build)
-  const all = { ...(hasBaseline ? { Build: ({ build }: Row) => build } : {}), ...columns }
-  return { title, head: Object.keys(all), rows: rows.map((row) => Object.values(all).map((cell) => cell(row))) }
+function limitCells(search: FleetSearch): string[] {
+  const { largestHeld, smallestFailed, paused } = search
+  const absent = search.next()?.pauseSeconds === 0 ? NOT_MEASURED : 'none'
+  const sizes = [largestHeld, smallestFailed].map((size) => (size === undefined ? absent : whole(size)))
+  if (paused === undefined) return [...sizes, smallestFailed === undefined ? '' : NOT_MEASURED]
+  return [...sizes, `${paused.hasHeld ? '' : 'failed with '}${paused.pauseSeconds} s`]
 }
 
-export const faultTable = (rows: readonly FaultRow[]): Table =>
-  tableOf('Faults', rows, {
-    Clients: ({ clients }) => whole(clients),
-    Fault: ({ fault }) => fault,
-    'Expired registrations': ({ expired }) => whole(expired),
-    'Writes resume, s': ({ writesResumeMs }) => seconds(writesResumeMs),
-    '99 % of mirrors current, s': ({ mirrorsP99Ms }) => seconds(mirrorsP99Ms),
-    'All mirrors current, s': ({ mirrorsMaxMs, stale }) =>
-      stale > 0 ? `${whole(stale)} still stale` : seconds(mirrorsMaxMs),
-  })
+export const trialTable = (rows: readonly FleetRow[]): Table => ({
+  title: `All trials, with ${TLS_GROUP} for TLS`,
+  head: [
+    '',
+    'Clients',
+    'Fault',
+    'Result',
+    'Duration, s',
+    'Expired',
+    'Slowest mirror, s',
+    "Servers' CPU, s",
+    "Clients' CPU, s",
+  ],
+  rows: rows.map(({ store, clients, fault, outcome }) => [store, whole(clients), fault, ...outcomeCells(outcome)]),
+  caption: `CPU time covers the duration of the fault and the next ${OBSERVED_MS_MIN / 1_000} s.`,
+})
 
-export const idleTable = (rows: readonly IdleRow[]): Table =>
-  tableOf('Idle cost', rows, {
-    Clients: ({ clients }) => whole(clients),
-    'Connections per client': ({ connections, clients }) => (connections.reduce((a, b) => a + b) / clients).toFixed(1),
-    'Connections by node, leader first': ({ connections }) => connections.map((count) => whole(count)).join(' / '),
-    "Servers' CPU, % of a core": ({ serverCores }) => percent(serverCores),
-    "Clients' CPU, % of a core": ({ clientCores }) => percent(clientCores),
-    'Memory by node, MiB': ({ nodeBytes }) => nodeBytes.map((bytes) => mebibytes(bytes)).join(' / '),
-    "Clients' memory, MiB": ({ clientBytes }) => mebibytes(clientBytes),
-  })
+function outcomeCells(outcome: FleetOutcome): string[] {
+  if (outcome.kind !== 'observed') return [outcome.kind, '', '', '', '', '']
+  const { faultMs, expired, unhealthy, mirrorsMaxMs, cpu } = outcome
+  return [
+    hasHeld(outcome) ? 'held' : 'failed',
+    onePlace(faultMs / 1_000),
+    whole(expired),
+    unhealthy > 0 ? `${whole(unhealthy)} not recovered` : onePlace(mirrorsMaxMs / 1_000),
+    onePlace(cpu.servers / 1e6),
+    onePlace(cpu.clients / 1e6),
+  ]
+}
+
+export const idleTable = (rows: readonly FleetRow[]): Table => ({
+  title: 'An idle fleet',
+  head: [
+    '',
+    'Clients',
+    'Connections per client',
+    "Servers' CPU, % of a core",
+    "Clients' CPU, % of a core",
+    'Largest node, MiB',
+    'Clients, MiB',
+  ],
+  rows: rows.flatMap(({ store, clients, idle }) => {
+    if (idle === undefined) return []
+    const { connections, serverCores, clientCores, nodeBytes, clientBytes } = idle
+    const perClient = onePlace(connections.reduce((a, b) => a + b) / clients)
+    const cpu = [onePlace(100 * serverCores), onePlace(100 * clientCores)]
+    return [[store, whole(clients), perClient, ...cpu, mebibytes(Math.max(...nodeBytes)), mebibytes(clientBytes)]]
+  }),
+  caption: `Memory is private memory, and includes the runtime of the ${HOSTS} processes that host the clients.`,
+})

@@ -1,64 +1,113 @@
-// Three Quorate nodes, the processes that host their clients, and an operator's client that observes them.
+// Three nodes, the processes that host their clients, and an operator's client that observes them.
+import { readFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
-import type * as Published from '../../../../src/client/index.ts'
+import { prepareCertificates } from '../../../../src/cli/dev/dev-certificates.ts'
 import { temporaryFolder } from '../../cleanup.ts'
 import { monotonicMs } from '../../load/commands.ts'
-import type { FleetHostCommands } from '../../load/fleet-host.ts'
+import type { FleetHostCommands } from '../../load/fleet/host.ts'
 import { GeneratorProcess, typeScriptProgram } from '../../load/generator-process.ts'
+import type { MemberOptions } from '../../load/fleet/member.ts'
+import type { Dialect } from '../../load/requests.ts'
+import { cpuMicros, exitedChildrenMicros } from '../../measure.ts'
+import { freePortBlock } from '../../systems/server-process.ts'
 import type { RunningSystem, System } from '../../systems/system.ts'
+import { etcdOperator, quorateOperator, type FleetOperator } from './operator.ts'
 
 export const HOSTS = 4
 
-const HOST = new URL('../../load/fleet-host.ts', import.meta.url)
+const HOST = new URL('../../load/fleet/host.ts', import.meta.url)
 const REGISTRATIONS = 'services/'
 const MIRRORED = { prefix: 'config/', keys: 10 }
 const VERSION_KEY = `${MIRRORED.prefix}0`
-const START_MS_MAX = 300_000
 /** The limit for the operator's calls and for queries to a host. An overloaded fleet makes both slow. */
 const CALL_MS_MAX = 60_000
 const POLL_MS = 500
+const RETRY_MS = 50
+
+/** A store, and the way in which its clients connect. */
+export interface FleetSetup {
+  readonly store: System
+  readonly dialect: Dialect
+  /** The location of the client library. */
+  readonly module: string
+  readonly hasTls: boolean
+}
 
 /** A change of a mirrored key. */
 export interface MirroredChange {
   readonly version: number
   readonly sentAtMs: number
-  readonly acknowledgedAtMs: number
 }
 
+/** CPU times in microseconds. */
+export type FleetCpu = Readonly<Record<'servers' | 'clients', number>>
+
+type Connection = MemberOptions & { readonly dialect: Dialect }
+
+const cpuOf = (pids: readonly number[]): number => pids.reduce((sum, pid) => sum + cpuMicros(pid), 0)
+
 export class RunningFleet {
-  readonly clients: number
   readonly system: RunningSystem
-  readonly #operator: Published.Client
+  readonly #clients: number
+  readonly #operator: FleetOperator
+  readonly #connection: Connection
+  readonly #stopping = new AbortController()
   readonly #hosts = Array.from(
     { length: HOSTS },
     () => new GeneratorProcess<FleetHostCommands>(...typeScriptProgram(HOST)),
   )
   #version = 0
 
-  private constructor(clients: number, system: RunningSystem, operator: Published.Client) {
-    this.clients = clients
+  private constructor(clients: number, system: RunningSystem, operator: FleetOperator, connection: Connection) {
     this.system = system
+    this.#clients = clients
     this.#operator = operator
+    this.#connection = connection
   }
 
-  /** Resolves when every client is registered and has loaded its mirror. The clients are those of the same build. */
-  static async start(build: System, clients: number): Promise<RunningFleet> {
-    const { Client }: typeof Published = await import(build.clientModule!)
-    const system = await build.start(temporaryFolder('fleet'), { nodes: 3 })
+  /** Starts the nodes and the hosts, but no clients. */
+  static async start({ store, dialect, module, hasTls }: FleetSetup, clients: number): Promise<RunningFleet> {
+    const folder = temporaryFolder('fleet')
+    const certificates = hasTls ? prepareCertificates(folder) : undefined
+    // A port that the kernel has chosen could go to a client's connection while its node restarts.
+    const system = await store.start(folder, { nodes: 3, certificates, ports: await freePortBlock(9, [0]) })
     // A real fleet is not configured with the leader first.
-    const endpoints = system.nodes.toSorted((a, b) => a.name.localeCompare(b.name)).map(({ url }) => url)
-    const fleet = new RunningFleet(clients, system, new Client({ endpoints }))
-    try {
-      await fleet.#populate(build.clientModule!, endpoints)
-      return fleet
-    } catch (error) {
-      await fleet.stop()
-      throw error
-    }
+    const nodes = system.nodes.toSorted((a, b) => a.name.localeCompare(b.name))
+    const operator = dialect === 'etcd' ? etcdOperator(system.urls) : await quorateOperator(module, system.urls)
+    return new RunningFleet(clients, system, operator, {
+      dialect,
+      module,
+      endpoints: nodes.map(({ url, tlsUrl }) => tlsUrl ?? url),
+      ca: certificates && readFileSync(certificates.caFile, 'utf8'),
+      mirroredPrefix: MIRRORED.prefix,
+    })
   }
 
   get hostPids(): number[] {
     return this.#hosts.map(({ pid }) => pid)
+  }
+
+  /** Resolves when every client is registered and has loaded its mirror. Returns the negotiated TLS groups. */
+  async startClients(timeoutMs: number): Promise<string[]> {
+    for (let key = 0; key < MIRRORED.keys; key++) await this.#write(`${MIRRORED.prefix}${key}`, '0')
+    const groups = await Promise.all(
+      this.#hosts.map((host, at) => {
+        const own = { clients: Math.floor((this.#clients + at) / HOSTS), registrationPrefix: `${REGISTRATIONS}${at}/` }
+        return host.call('start', { ...this.#connection, ...own, versionKey: VERSION_KEY }, timeoutMs)
+      }),
+    )
+    return [...new Set(groups.flat())]
+  }
+
+  /** Rejects when the fleet is stopped, so that an abandoned fault restarts no node. */
+  async pause(ms: number): Promise<void> {
+    await pause(ms, undefined, { signal: this.#stopping.signal })
+  }
+
+  /** Take two readings and subtract. Nodes are the only child processes that exit in between. */
+  cpuMicros(): FleetCpu {
+    const running = this.system.nodes.filter(({ process }) => process.isRunning).map(({ process }) => process.pid)
+    return { servers: cpuOf(running) + exitedChildrenMicros(), clients: cpuOf(this.hostPids) }
   }
 
   /** Writes a key that no client mirrors, and returns its revision. */
@@ -69,60 +118,55 @@ export class RunningFleet {
   async change(): Promise<MirroredChange> {
     const [version, sentAtMs] = [++this.#version, monotonicMs()]
     await this.#write(VERSION_KEY, String(version))
-    return { version, sentAtMs, acknowledgedAtMs: monotonicMs() }
+    return { version, sentAtMs }
   }
 
-  /** Returns each mirror's delay from the sending of a change. It is infinite if the change has not arrived. */
+  /** Returns the delays from the sending of a change, for the mirrors that have it. */
   async delaysMs({ version, sentAtMs }: MirroredChange): Promise<number[]> {
     const arrivals = await Promise.all(this.#hosts.map((host) => host.call('arrivalsMs', version, CALL_MS_MAX)))
-    const delays = arrivals.flat().map((atMs) => atMs - sentAtMs)
-    return Array.from({ length: this.clients }, (_, at) => delays[at] ?? Infinity)
+    return arrivals.flat().map((atMs) => atMs - sentAtMs)
   }
 
   /** Counts the registrations that are missing, or that were created again after `revision`. */
   async expiredSince(revision: number): Promise<number> {
-    let kept = 0
-    for await (const entry of this.#operator.list(REGISTRATIONS, { timeoutMs: CALL_MS_MAX }))
-      if (entry.createRevision < revision) kept++
-    return this.clients - kept
+    const revisions = await this.#retry(() => this.#operator.createRevisions(REGISTRATIONS))
+    return this.#clients - revisions.filter((created) => created < revision).length
   }
 
-  /** Waits until every client has the latest change and reports no problem. Returns false if `endMs` comes first. */
-  async becomesHealthy(endMs: number): Promise<boolean> {
+  /** Counts the clients that lack the latest change or report a problem at `endMs`. Returns early if there are none. */
+  async unhealthyAt(endMs: number): Promise<number> {
     for (;;) {
       const counts = await Promise.all(this.#hosts.map((host) => host.call('unhealthy', this.#version, CALL_MS_MAX)))
-      if (counts.every((count) => count === 0)) return true
-      if (monotonicMs() > endMs) return false
-      await pause(POLL_MS)
+      const total = counts.reduce((a, b) => a + b)
+      if (total === 0 || monotonicMs() > endMs) return total
+      await this.pause(POLL_MS)
     }
+  }
+
+  async stopClients(): Promise<void> {
+    await Promise.all(this.#hosts.map((host) => host.stop()))
   }
 
   async stop(): Promise<void> {
-    await Promise.all(this.#hosts.map((host) => host.stop()))
+    this.#stopping.abort()
+    await this.stopClients()
     await Promise.all([this.#operator.close(), this.system.stop()])
   }
 
-  /** Retries with the default timeout, because a longer one would make the client slower to leave a frozen node. */
-  async #write(key: string, value: string): Promise<number> {
+  #write(key: string, value: string): Promise<number> {
+    return this.#retry(() => this.#operator.put(key, value))
+  }
+
+  /** One call with a long timeout would be slower to leave a frozen node. */
+  async #retry<T>(call: () => Promise<T>): Promise<T> {
     const endMs = monotonicMs() + CALL_MS_MAX
     for (;;) {
       try {
-        return (await this.#operator.put(key, value)).revision
+        return await call()
       } catch (error) {
         if (monotonicMs() > endMs) throw error
-        await pause(POLL_MS)
+        await this.pause(RETRY_MS)
       }
     }
-  }
-
-  async #populate(clientModule: string, endpoints: readonly string[]): Promise<void> {
-    for (let key = 0; key < MIRRORED.keys; key++) await this.#operator.put(`${MIRRORED.prefix}${key}`, '0')
-    const common = { clientModule, endpoints, mirroredPrefix: MIRRORED.prefix, versionKey: VERSION_KEY }
-    await Promise.all(
-      this.#hosts.map((host, at) => {
-        const own = { clients: Math.floor((this.clients + at) / HOSTS), registrationPrefix: `${REGISTRATIONS}${at}/` }
-        return host.call('start', { ...common, ...own }, START_MS_MAX)
-      }),
-    )
   }
 }

@@ -13,11 +13,11 @@ import type { Pass, Subject, Trial } from '../comparison/testbed.ts'
 /** The unmeasured run before a measurement reopens connections that were closed while the generator waited. */
 const LEAD_IN_SECONDS = 0.25
 /** A command that takes this much longer than its run has failed, for example because an event never arrived. */
-const OVERRUN_MS_MAX = 60_000
-const OPEN_MS_MAX = 180_000
+const OVERRUN_MS_MAX = 20_000
+const OPEN_MS_MAX = 60_000
 
 /** Filling is much slower than loading, so a run of first loads has a fixed number of them for each second. */
-export const firstLoadsIn = (seconds: number): number => Math.ceil(20 * seconds)
+export const firstLoadsIn = (seconds: number): number => Math.ceil(10 * seconds)
 
 /** Returns a prefix that `KEYS_PER_PREFIX` of the filled keys share. */
 const prefixName = (at: number): string => keyName(at * KEYS_PER_PREFIX).slice(0, -Math.log10(KEYS_PER_PREFIX))
@@ -35,6 +35,7 @@ export class WorkloadTrial implements Trial {
   readonly generator: string
   /** The generator checks its own results. */
   readonly isWrite = false
+  readonly isCompiled: boolean
   readonly #contender: Contender
   readonly #scenario: ScenarioName
   readonly #clients: number
@@ -45,6 +46,7 @@ export class WorkloadTrial implements Trial {
   constructor(contender: Contender, scenario: ScenarioName, clients: number) {
     this.subject = contender.subject
     this.generator = contender.client
+    this.isCompiled = contender.library === undefined
     this.#contender = contender
     this.#scenario = scenario
     this.#clients = clients
@@ -98,6 +100,7 @@ export class WorkloadTrial implements Trial {
       errors: 0,
       firstError: '',
       p99Micros: percentile(latenciesMs, 99) * 1_000,
+      attempts: result.attempts,
       generatorCpu: result.cpuMicros,
     }
   }

@@ -1,24 +1,11 @@
-// SVG elements, colours and axis steps for the chart.
+// SVG elements and colours for the chart.
 
 /** From the Okabe-Ito palette, which people with colour blindness can distinguish. */
-export const COLOURS = ['#0072b2', '#d55e00']
+export const COLOURS = ['#0072b2', '#e69f00', '#d55e00', '#009e73']
 
 /** Wraps the elements in an image with a white background. */
 export const svgImage = (width: number, height: number, elements: readonly string[]): string =>
   `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${width} ${height}" width="${width}" height="${height}" font-family="system-ui, sans-serif" font-size="12" fill="#222">\n<rect width="${width}" height="${height}" fill="#fff"/>\n${elements.join('\n')}\n</svg>\n`
-
-/** Rounds up to 1, 2 or 5 times a power of ten. */
-export function niceStep(atLeast: number): number {
-  if (!(atLeast > 0)) return 1
-  const power = 10 ** Math.floor(Math.log10(atLeast))
-  return [1, 2, 5, 10].map((factor) => factor * power).find((step) => step >= atLeast * 0.999)!
-}
-
-/** Abbreviates a number: 20000 becomes 20k. */
-export function shorten(value: number): string {
-  const [divisor, unit] = Math.abs(value) >= 1e6 ? [1e6, 'M'] : Math.abs(value) >= 1e3 ? [1e3, 'k'] : [1, '']
-  return `${Number((value / divisor).toPrecision(4))}${unit}`
-}
 
 export const round = (value: number): string => value.toFixed(1)
 

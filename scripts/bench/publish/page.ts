@@ -1,0 +1,64 @@
+// Generates the published page. Its own text describes only the method; every figure comes from the results.
+import { markdownTable, titledTable, type BenchResults, type RunDescription } from '../report.ts'
+
+/** Other pages link to these headings, so each appears even if its part has failed. */
+const SECTIONS: Readonly<Record<string, string>> = {
+  workloads: 'Workloads',
+  idle: 'Idle cost',
+  failover: 'Failover',
+  fleet: 'A fleet of clients',
+  isolation: 'Isolation',
+  requests: 'Requests',
+  'large-values': 'Large values',
+  listings: 'Listings, memory and restarts',
+  scaling: 'Scaling',
+}
+
+const INTRODUCTION = `# Benchmarks
+
+<!-- Generated from benchmarks.json by scripts/bench/publish. Do not edit. -->
+
+This page compares Quorate with etcd. All figures come from one run on one machine, whose results are in [benchmarks.json](benchmarks.json).
+
+![Workloads, idle cost and failover of Quorate and etcd, as in the tables below](benchmarks.svg)`
+
+const METHOD = `- **Shared cores.** Servers and clients run on the same machine, so rates reflect CPU time rather than network latency. A Quorate node runs its JavaScript on one core, so more cores favour etcd.
+- **Figures.** A cell has the median, followed by the range. A ratio is Quorate's median divided by etcd's. CPU time per operation covers all servers unless a table says otherwise. Private memory excludes mapped files.
+- **Checks.** A round counts only if no request failed and the leader did not change. During its warm-up and during failovers, other clients record a history, which must be linearizable.
+- **Workloads.** etcd's clients connect to the leader, and keep one lease for all their locks. The Go client uses its \`concurrency\` package. The npm client's lock cannot wait, so the benchmark builds the same queue from transactions and watches. etcd never compacts its history in these short runs.
+- **Fleet.** The nodes are restarted with SIGTERM, the leader first, and each as soon as the previous one is ready. A binary search among a few sizes finds the largest fleet that holds, and the next size is then tried with pauses between the nodes. etcd's fleet uses the npm client, with a lease and a watch. Results near the limit vary, so leave a margin.
+- **Isolation.** Latency counts from the time at which a call was due. etcd is driven by its Go client, and has no revert.
+- **Scaling.** Clusters with [shards](../operations/stores.md) and longer timeouts receive the same total rate, and their idle cost is subtracted. The projection assumes that writes are spread evenly, and that disks, network and clients are not the limit.
+
+To measure your own hardware, see \`scripts/bench/README.md\` in the repository.`
+
+const setupTable = ({ command, machine, software, settings }: RunDescription): string =>
+  markdownTable({
+    head: ['', ''],
+    rows: [
+      ['Command', `\`${command}\``],
+      ['Machine', machine],
+      ['Stores', `${software.quorate}; ${software.etcd ?? 'no etcd'}`],
+      ['Clients', `Quorate's TypeScript client; ${software.etcd3 ?? 'none'} from npm; etcd's Go client from Debian`],
+      [
+        'Clusters',
+        'three nodes on loopback, with default settings except that etcd has a larger quota, Quorate has no ballast file, and both log only warnings',
+      ],
+      ['Guarantees', 'both acknowledge a write once a majority has it on disk, and reads are linearizable'],
+      ['Rounds', `${settings} after a warm-up, alternating between the stores; each fleet and each bulk job runs once`],
+    ],
+  })
+
+export function pageOf({ run, results }: BenchResults): string {
+  const blocks = [INTRODUCTION, '## Method', setupTable(run), METHOD]
+  for (const [name, heading] of Object.entries(SECTIONS)) {
+    const result = results.find(({ part }) => part === name)?.result
+    blocks.push(`## ${heading}`)
+    if (result === undefined) blocks.push('This part was not measured.')
+    else if ((result.failures ?? []).length > 0)
+      blocks.push('**This part had failures**, which the results file lists.')
+    for (const table of result?.tables ?? [])
+      if (table.isDetail !== true && table.rows.length > 0) blocks.push(titledTable(table))
+  }
+  return `${blocks.join('\n\n')}\n`
+}
