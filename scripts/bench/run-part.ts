@@ -1,4 +1,4 @@
-// Runs one part within its time limit. Whatever goes wrong becomes a failure in the result, so that the next part can run.
+// Runs one part within its time limit. Any error becomes a failure in the result, so that the next part can run.
 import process from 'node:process'
 import { killChildren } from './cleanup.ts'
 import type { BenchContext, Part, PartResult } from './parts/part.ts'

@@ -1,5 +1,5 @@
-// Selects the results that the README and the chart show. They are cells of the page's tables, so no figure can have two
-// values.
+// Selects the results that the README and the chart show. They are cells of the page's tables, so no figure can have
+// two values.
 import type { Table } from '../parts/part.ts'
 import type { BenchResults } from '../report.ts'
 

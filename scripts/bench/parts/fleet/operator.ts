@@ -1,4 +1,4 @@
-// The client that changes the mirrored keys and inspects the registrations. It is not part of the fleet, and uses no TLS.
+// The client outside the fleet that changes the mirrored keys and inspects the registrations. It uses no TLS.
 import { request } from 'undici'
 import type * as Published from '../../../../src/client/index.ts'
 import { rangeOf } from '../../load/etcd3.ts'

@@ -1,5 +1,5 @@
-// Chooses the trials for one store: a binary search for the largest fleet that holds through a rolling restart, and then
-// increasing pauses for the smallest fleet that did not. It assumes that a larger fleet never does better.
+// Chooses the trials for one store: a binary search for the largest fleet that holds through a rolling restart, and
+// then increasing pauses for the smallest fleet that did not. It assumes that a larger fleet never does better.
 
 export interface SearchStep {
   readonly clients: number
