@@ -24,13 +24,17 @@ test.each([1, 3])('a hundred concurrent increments need few attempts, with %i no
 })
 
 test.each([
-  [10_000, ['0', undefined]],
-  [1, [undefined, undefined]],
-])('with inflightMax %i, the reads of a transaction report the conflicts %j', async (inflightMax, headers) => {
-  const world = scriptedWorld({ inflightMax })
-  await world.time(world.client.transaction(async (tx) => [await tx.get('a'), await tx.get('b')]))
-  expect(world.sent.map(({ request }) => request.headers['quorate-conflicts'])).toEqual(headers)
-})
+  [10_000, undefined, ['0', undefined]],
+  [10_000, new AbortController().signal, [undefined, undefined]],
+  [1, undefined, [undefined, undefined]],
+])(
+  'with inflightMax %i and the signal %j, the reads of a transaction report the conflicts %j',
+  async (inflightMax, signal, headers) => {
+    const world = scriptedWorld({ inflightMax })
+    await world.time(world.client.transaction(async (tx) => [await tx.get('a'), await tx.get('b')], { signal }))
+    expect(world.sent.map(({ request }) => request.headers['quorate-conflicts'])).toEqual(headers)
+  },
+)
 
 test('a free lock aborts nothing, unless its signal is used', async () => {
   await using cluster = await ModelCluster.start()

@@ -76,13 +76,16 @@ it('an unused turn releases the first attempts, and a second one releases all', 
   expect(served(reads)).not.toContain(false)
 })
 
-it('a read leaves a long queue in time', async () => {
+it.each([
+  [2, TURNS.waitMsMax],
+  [0, TURNS.firstWaitMsMax],
+])('after %i conflicts, a read leaves a long queue within %i ms', async (conflicts, waitMs) => {
   await start()
-  const reads = await queue(...Array.from({ length: 100 }, () => 2))
-  for (let ms = 0; ms < TURNS.waitMsMax; ms += 50) {
+  const reads = await queue(...Array.from({ length: 100 }, () => conflicts))
+  for (let ms = 0; ms < waitMs; ms += 50) {
     cluster.put(node, 'k', '1')
     await cluster.advance(50)
-    if (ms === 500) expect(served(reads)).toContain(false)
+    if (ms === waitMs - 200) expect(served(reads)).toContain(false)
   }
   expect(served(reads)).not.toContain(false)
 })
@@ -104,10 +107,13 @@ it.each([
   expect(served(await queue(2))).toEqual([true, false])
 })
 
-it('a conflict on another key ends the turn', async () => {
+it.each([
+  ['a conflict on another key', (found) => increment(found, unchanged('other', 1))],
+  ['a commit that writes only another key', (found) => ({ ...increment(found), success: [put('other', '')] })],
+])('%s ends the turn', async (_name, commandOf) => {
   await start()
   const reads = await queue(2, 2)
-  await cluster.must(node, increment(reads[0].outcome, unchanged('other', 1)))
+  await cluster.must(node, commandOf(reads[0].outcome))
   expect(served(reads)).not.toContain(false)
 })
 

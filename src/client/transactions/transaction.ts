@@ -153,8 +153,9 @@ export class Transaction {
   #turnHeaders(key: KeyString): Record<string, string> {
     if (this.#contention?.key !== key) this.#contention = { key, conflicts: 0 }
     const { conflicts } = this.#contention
-    // In the test kit, only a retry may depend on the passing of time.
-    const mayWait = conflicts > 0 || this.#core.context.clock.skipsIdleTime !== true
+    // A signal may be a deadline that the node does not know. In the test kit, only a retry may need time to pass.
+    const mayWait =
+      conflicts > 0 || (this.#options.signal === undefined && this.#core.context.clock.skipsIdleTime !== true)
     return mayWait && this.#core.hasSpareRoom ? { [CONFLICTS]: String(conflicts) } : {}
   }
 

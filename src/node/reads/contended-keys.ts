@@ -19,6 +19,8 @@ export const TURNS = {
   turnMs: 100,
   /** A read waits for at most a quarter of its timeout, and this long. A client would take more for a slow node. */
   waitMsMax: 800,
+  /** A first attempt may be read-only, and then gains nothing by waiting. */
+  firstWaitMsMax: 200,
   /** Twice the longest backoff of a client, so that the loser of a conflict retries within it. */
   suspensionMs: 2_000,
   /** Bounds the waiting reads of a node, and also its contended keys. */
@@ -99,7 +101,7 @@ export class ContendedKeys {
     }
     for (const [group, { commands }] of batch.groups.entries())
       for (const [at, command] of commands.entries())
-        for (const [key, revision] of failedConditions(command, results[group]?.[at])) this.#onConflict(key, revision)
+        for (const [key, revision] of conditionsOf(command)) this.#onCommit(key, revision, results[group]?.[at])
   }
 
   /** Called when the state can be read again, after one or more entries. */
@@ -158,14 +160,15 @@ export class ContendedKeys {
   }
 
   /**
-   * A conflict in spite of the turns means that another key is contended, or that a writer does not use this queue.
-   * That writer would lose every race against a holder, so everyone competes on equal terms for a while.
+   * Suspends turns that do not help: if a commit has left the key unchanged, or has had a conflict in spite of them. The
+   * latter means that a writer does not use this queue, and would lose every race against a holder.
    */
-  #onConflict(key: KeyString, revision: number): void {
+  #onCommit(key: KeyString, revision: number, result: CommandResult | undefined): void {
     const contended = this.#keys.get(key)
     if (contended === undefined) return
     const isAboutOtherKey = revision === contended.turn?.revision && !this.#changed.has(contended)
-    if (revision <= contended.sharedRevision && !isAboutOtherKey) return
+    const hasFailed = result?.kind === 'precondition-failed' || (result?.kind === 'txn' && !result.succeeded)
+    if (!isAboutOtherKey && !(hasFailed && revision > contended.sharedRevision)) return
     contended.allSuspendedUntilMs = this.#clock.now() + TURNS.suspensionMs
     this.#changed.add(contended)
   }
@@ -173,7 +176,8 @@ export class ContendedKeys {
   #mayWait(contended: ContendedKey, { options, isRetry, arrivedAtMs }: FirstRead): boolean {
     const nowMs = this.#clock.now()
     const isSuspended = nowMs < contended.allSuspendedUntilMs || (!isRetry && nowMs < contended.firstSuspendedUntilMs)
-    const hasTime = nowMs + TURNS.turnMs < arrivedAtMs + Math.min(options.timeoutMs / 4, TURNS.waitMsMax)
+    const waitMs = Math.min(options.timeoutMs / 4, isRetry ? TURNS.waitMsMax : TURNS.firstWaitMsMax)
+    const hasTime = nowMs + TURNS.turnMs < arrivedAtMs + waitMs
     return hasTime && !isSuspended && !this.#isClosed
   }
 
@@ -207,13 +211,13 @@ export class ContendedKeys {
   }
 }
 
-/** If a command has failed its conditions, returns the revision that it expected for each key. */
-function failedConditions(command: Command, result: CommandResult | undefined): (readonly [KeyString, number])[] {
-  if (command.op === 'txn' && result?.kind === 'txn' && !result.succeeded)
+/** The revision that a command expects for each key. */
+function conditionsOf(command: Command): (readonly [KeyString, number])[] {
+  if (command.op === 'txn')
     return command.compares.flatMap((compare) =>
       compare.target === 'modRevision' ? [[compare.range.from, compare.operand] as const] : [],
     )
-  if (result?.kind === 'precondition-failed' && 'condition' in command && command.condition.kind === 'revision')
-    return [[command.key, command.condition.revision]]
-  return []
+  return 'condition' in command && command.condition.kind === 'revision'
+    ? [[command.key, command.condition.revision]]
+    : []
 }
