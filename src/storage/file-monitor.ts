@@ -14,9 +14,9 @@ import { NodeFileSystem } from './node-file-system.ts'
 import { DatabaseFiles } from './state-db/disk/leveldb-files.ts'
 import { StateCorruptionError } from './state-db/format/errors.ts'
 
-const FILES_EVERY_MS = 500
-/** A database may have thousands of files. Its recent writes are also in the log, so their loss is less urgent. */
-const DATABASES_EVERY_MS = 5_000
+const OPEN_FILES_EVERY_MS = 500
+/** Each check wakes an idle node. Recent writes are all in the open files, so the loss of others is less urgent. */
+const OTHERS_EVERY_MS = 5_000
 /** How long the report of another failure may wait for a disk that hangs. */
 const EXPLAIN_WITHIN_MS = 1_000
 
@@ -98,8 +98,12 @@ export class FileMonitor {
 
   /** Polls until `stop`. Databases have their own loop, so that one that hangs does not delay the other checks. */
   start(onLoss: (error: Error) => void): void {
-    void this.#poll(FILES_EVERY_MS, () => this.#findLostFile(), onLoss)
-    void this.#poll(DATABASES_EVERY_MS, () => this.#findIncompleteDatabase(), onLoss)
+    void this.#poll(OPEN_FILES_EVERY_MS, () => this.#findLostFile('open'), onLoss)
+    void this.#poll(
+      OTHERS_EVERY_MS,
+      async () => (await this.#findLostFile('all')) ?? this.#findIncompleteDatabase(),
+      onLoss,
+    )
   }
 
   stop(): void {
@@ -111,7 +115,7 @@ export class FileMonitor {
     if (this.#stopped.signal.aborted) return failure
     const done = new AbortController()
     const loss = await Promise.race([
-      this.#attempt(() => this.#findLostFile()),
+      this.#attempt(() => this.#findLostFile('all')),
       sleep(this.#timers, EXPLAIN_WITHIN_MS, done.signal),
     ])
     done.abort()
@@ -138,8 +142,9 @@ export class FileMonitor {
     }
   }
 
-  async #findLostFile(): Promise<Error | undefined> {
+  async #findLostFile(among: 'open' | 'all'): Promise<Error | undefined> {
     for (const file of this.#files) {
+      if (among === 'open' && file.opened === undefined) continue
       const change = await changeOf(file)
       // The node may have closed and removed the file during the check.
       if (change !== undefined && this.#files.has(file)) return lostFile(this.#directory, `${file.path} ${change}`)
