@@ -160,8 +160,8 @@ export class ContendedKeys {
   }
 
   /**
-   * Suspends turns that do not help: if a commit has left the key unchanged, or has had a conflict in spite of them. The
-   * latter means that a writer does not use this queue, and would lose every race against a holder.
+   * Suspends turns that do not help: if a commit has left the key unchanged, or has had a conflict in spite of them.
+   * The latter means that a writer does not use this queue, and would lose every race against a holder.
    */
   #onCommit(key: KeyString, revision: number, result: CommandResult | undefined): void {
     const contended = this.#keys.get(key)
