@@ -50,9 +50,21 @@ it('the timeout is back at its setting 20 s after the pauses', async () => {
   expect(timeoutsMs()).toEqual([300, 300, 300])
 })
 
-it.each([200, 2_000])('a single pause of %i ms does not slow down the next failover', async (ms) => {
+it.each([200, 4_000])('a single pause of %i ms does not slow down the next failover', async (ms) => {
   await pause([cluster.leader], [ms])
   expect(timeoutsMs()).toEqual([300, 300, 300])
+})
+
+it('a leader that turns out to be alive prevents the next needless election', async () => {
+  const { leader, followers } = cluster
+  const { term } = cluster.node(leader).nodeInfo()
+  await pause([leader], [1_000])
+  // A throttled process finishes its turn before it reads the new term.
+  const late = { type: 'heartbeat', from: cluster.idOf(leader), term, commitIndex: 0, readRound: 0, lastIndex: 0 }
+  for (const name of followers) cluster.node(name).$driver.onMessage({ ...late, to: cluster.idOf(name) })
+  const before = terms()
+  await pause([cluster.leader], [2_000])
+  expect(terms()).toEqual(before)
 })
 
 it('the pauses of a minority do not affect the other nodes', async () => {

@@ -3,7 +3,8 @@
 //
 // A pause is half of the configured timeout or more without contact: with the leader, or on the leader, with a quorum.
 // It does not matter which process was throttled. Each pause at most doubles the timeout, and the first has no effect,
-// so neither a garbage collection nor an outage slows down the next failover.
+// so neither a garbage collection nor an outage slows down the next failover. Only a pause that has caused a needless
+// election counts in full.
 import type { Message, NodeId, RaftNode } from '../../raft/index.ts'
 import { isQuorum, voterIds } from '../../raft/quorum.ts'
 import type { PeerTransport } from '../ports.ts'
@@ -17,12 +18,19 @@ const HALF_LIFE_MS = 5_000
 /** Bounds the time of a failover, however slow the cluster was before. */
 export const ADAPTED_TIMEOUT_MS_MAX = 3_000
 
+/** The last contact in a term. Until the first, it has no leader, and its time is Infinity. */
+interface Contact {
+  readonly term: number
+  readonly leaderId: NodeId | undefined
+  readonly atMs: number
+}
+
 export class ElectionTimeout {
   readonly #raft: RaftNode
   readonly #transport: Pick<PeerTransport, 'roundTripMs'>
   readonly #configuredMs: number
-  #contactTerm = 0
-  #contactAtMs = 0
+  #contact: Contact = { term: 0, leaderId: undefined, atMs: Infinity }
+  #former: Contact | undefined
   /** On the leader, the peers that it has heard since the last contact. */
   #heard: NodeId[] = []
   /** The timeout that was needed after the last pause. */
@@ -43,17 +51,32 @@ export class ElectionTimeout {
     return Math.floor(Math.min(ms, ADAPTED_TIMEOUT_MS_MAX) / TICK_MS)
   }
 
-  /** Call after the core has accepted a message. */
-  onMessage({ from }: Message, nowMs: number): void {
+  /** Call after the core has handled a message. */
+  onMessage(message: Message, isAccepted: boolean, nowMs: number): void {
     const { isLeader, leaderId, term } = this.#raft
-    if (isLeader ? !this.#completesQuorum(from) : from !== leaderId) return
-    const silentMs = term === this.#contactTerm ? nowMs - this.#contactAtMs : 0
-    this.#contactTerm = term
-    this.#contactAtMs = nowMs
-    if (silentMs < this.#configuredMs / 2) return
-    const ms = this.#forPausesMs(nowMs)
-    const addedMs = Math.min(PAUSE_WEIGHT * silentMs, Math.max(ms, this.#configuredMs))
-    this.#peak = { ms: Math.min(ms + addedMs, ADAPTED_TIMEOUT_MS_MAX), atMs: nowMs }
+    if (term !== this.#contact.term) {
+      if (this.#contact.leaderId !== undefined) this.#former = this.#contact
+      this.#contact = { term, leaderId: undefined, atMs: Infinity }
+    }
+    if (!isAccepted) return this.#checkFormerLeader(message, nowMs)
+    if (isLeader ? !this.#completesQuorum(message.from) : message.from !== leaderId) return
+    const silentMs = nowMs - this.#contact.atMs
+    this.#contact = { term, leaderId, atMs: nowMs }
+    if (silentMs >= this.#configuredMs / 2)
+      this.#raise(Math.min(PAUSE_WEIGHT * silentMs, Math.max(this.#forPausesMs(nowMs), this.#configuredMs)), nowMs)
+  }
+
+  /** A late message from a replaced leader shows that a longer timeout would have avoided the election. */
+  #checkFormerLeader({ from, term }: Message, nowMs: number): void {
+    if (from !== this.#former?.leaderId || term !== this.#former.term) return
+    const silentMs = nowMs - this.#former.atMs
+    this.#former = undefined
+    if (silentMs >= this.#configuredMs && silentMs <= ADAPTED_TIMEOUT_MS_MAX)
+      this.#raise(PAUSE_WEIGHT * silentMs, nowMs)
+  }
+
+  #raise(byMs: number, nowMs: number): void {
+    this.#peak = { ms: Math.min(this.#forPausesMs(nowMs) + byMs, ADAPTED_TIMEOUT_MS_MAX), atMs: nowMs }
     this.#raft.reportNeededTimeout(this.neededTicks(nowMs))
   }
 

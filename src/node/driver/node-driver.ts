@@ -194,9 +194,9 @@ export class NodeDriver {
       const outcome = this.raft.step(message)
       this.#noteOutcome(outcome)
       if (message.type === 'heartbeat-response') this.measures.onHeartbeatResponse(message.from, this.#deps.clock.now())
-      if (outcome.kind !== 'accepted') return
-      if (!this.#deps.skipsTime) this.#timeout.onMessage(message, this.#deps.clock.now())
-      if (message.from !== this.raft.leaderId) return
+      const isAccepted = outcome.kind === 'accepted'
+      if (!this.#deps.skipsTime) this.#timeout.onMessage(message, isAccepted, this.#deps.clock.now())
+      if (!isAccepted || message.from !== this.raft.leaderId) return
       this.#ticksSinceLeaderHeard = 0
       this.#events.onLeaderHeard('lastIndex' in message ? message.lastIndex : undefined)
     })
