@@ -23,7 +23,7 @@ import { findEtcd } from './systems/etcd.ts'
 import { baselineIn, quorate } from './systems/quorate.ts'
 
 /** The settings of the published results. */
-const DEFAULT = { rounds: 3, seconds: 2, faults: 5, minutes: 27 }
+const DEFAULT = { rounds: 3, seconds: 2, faults: 5, minutes: 32 }
 const SHORT = { ...DEFAULT, rounds: 1, seconds: 1, faults: 3 }
 
 /** The share of `--minutes` that is kept for the build before the run, and for the cleanup after it. */

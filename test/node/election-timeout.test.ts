@@ -59,6 +59,7 @@ it('a leader that turns out to be alive prevents the next needless election', as
   const { leader, followers } = cluster
   const { term } = cluster.node(leader).nodeInfo()
   await pause([leader], [1_000])
+  expect(cluster.node(leader).electionTimeoutMs).toBeGreaterThan(2_000)
   // A throttled process finishes its turn before it reads the new term.
   const late = { type: 'heartbeat', from: cluster.idOf(leader), term, commitIndex: 0, readRound: 0, lastIndex: 0 }
   for (const name of followers) cluster.node(name).$driver.onMessage({ ...late, to: cluster.idOf(name) })

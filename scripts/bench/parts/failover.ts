@@ -5,7 +5,7 @@ import { rangeCell, whole } from '../format.ts'
 import { summarize } from '../statistics.ts'
 import { Attempts } from './attempt.ts'
 import { KILL, STOP } from './failover/faults.ts'
-import { runSeries, steadyRate, type Series } from './failover/series.ts'
+import { FREEZE_MS, runSeries, steadyRate, type Series } from './failover/series.ts'
 import { storesOf, type BenchContext, type Part, type PartResult, type Table } from './part.ts'
 
 interface Row extends Series {
@@ -22,7 +22,7 @@ const NOTES = [
 export const failover: Part = {
   name: 'failover',
   runs: 'always',
-  budgetSeconds: (context) => storesOf(context) * (10 + 6 * context.faults),
+  budgetSeconds: (context) => storesOf(context) * (10 + 9 * context.faults),
   summary: 'write outage when the leader is killed or frozen',
   run,
 }
@@ -73,7 +73,7 @@ function outageTable(rows: readonly Row[], faults: number): Table {
     rows: [...new Set(rows.map(({ fault }) => fault))].map((fault) =>
       [fault].concat(stores.map((store) => cell(fault, store))),
     ),
-    caption: `Each fault occurs ${faults} times with the store's default election timeout, under ${loads}.`,
+    caption: `Each fault occurs ${faults} times with the store's default election timeout, under ${loads}; a freeze lasts ${FREEZE_MS / 1_000} s, because a shorter one [lengthens Quorate's next timeout](../reference/guarantees.md#slowness).`,
   }
 }
 

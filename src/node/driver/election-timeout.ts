@@ -31,6 +31,7 @@ export class ElectionTimeout {
   readonly #configuredMs: number
   #contact: Contact = { term: 0, leaderId: undefined, atMs: Infinity }
   #former: Contact | undefined
+  #lastPauseMs = 0
   /** On the leader, the peers that it has heard since the last contact. */
   #heard: NodeId[] = []
   /** The timeout that was needed after the last pause. */
@@ -54,23 +55,35 @@ export class ElectionTimeout {
   /** Call after the core has handled a message. */
   onMessage(message: Message, isAccepted: boolean, nowMs: number): void {
     const { isLeader, leaderId, term } = this.#raft
-    if (term !== this.#contact.term) {
-      if (this.#contact.leaderId !== undefined) this.#former = this.#contact
-      this.#contact = { term, leaderId: undefined, atMs: Infinity }
-    }
+    if (term !== this.#contact.term) this.#onNewTerm(nowMs)
     if (!isAccepted) return this.#checkFormerLeader(message, nowMs)
     if (isLeader ? !this.#completesQuorum(message.from) : message.from !== leaderId) return
     const silentMs = nowMs - this.#contact.atMs
     this.#contact = { term, leaderId, atMs: nowMs }
-    if (silentMs >= this.#configuredMs / 2)
-      this.#raise(Math.min(PAUSE_WEIGHT * silentMs, Math.max(this.#forPausesMs(nowMs), this.#configuredMs)), nowMs)
+    if (silentMs < this.#configuredMs / 2) return
+    this.#lastPauseMs = silentMs
+    this.#raise(Math.min(PAUSE_WEIGHT * silentMs, Math.max(this.#forPausesMs(nowMs), this.#configuredMs)), nowMs)
   }
 
-  /** A late message from a replaced leader shows that a longer timeout would have avoided the election. */
+  #onNewTerm(nowMs: number): void {
+    const last = this.#contact
+    this.#contact = { term: this.#raft.term, leaderId: undefined, atMs: Infinity }
+    if (last.leaderId === this.#raft.id) {
+      // A leader that resumes may read old responses before it learns of its successor.
+      const hasJustResumed = nowMs - this.#peak.atMs < this.#configuredMs
+      this.#onNeedlessElection(Math.max(nowMs - last.atMs, hasJustResumed ? this.#lastPauseMs : 0), nowMs)
+    } else if (last.leaderId !== undefined) this.#former = last
+  }
+
+  /** A late message from a replaced leader shows that it was alive. */
   #checkFormerLeader({ from, term }: Message, nowMs: number): void {
     if (from !== this.#former?.leaderId || term !== this.#former.term) return
-    const silentMs = nowMs - this.#former.atMs
+    this.#onNeedlessElection(nowMs - this.#former.atMs, nowMs)
     this.#former = undefined
+  }
+
+  /** A shorter silence has not caused the election, and no timeout would have outlasted a longer one. */
+  #onNeedlessElection(silentMs: number, nowMs: number): void {
     if (silentMs >= this.#configuredMs && silentMs <= ADAPTED_TIMEOUT_MS_MAX)
       this.#raise(PAUSE_WEIGHT * silentMs, nowMs)
   }

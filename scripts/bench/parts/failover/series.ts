@@ -30,6 +30,8 @@ const RECOVERED_SECONDS = 0.1
 const PHASE_MS = { min: 150, spread: 500 }
 /** The history clients add a small load: nine clients at ten requests per second each. */
 const HISTORY_PAUSE_MS = 100
+/** Quorate takes a shorter freeze for throttling, and lengthens its election timeout for the next one. */
+export const FREEZE_MS = 4_000
 
 interface Success {
   readonly atMs: number
@@ -117,6 +119,7 @@ async function injectFaults(
     await until(what, async () => recovered(successes(), beganMs, rate) || undefined)
     gaps.push(longestGap(takeSuccesses()))
     onGap(gaps.at(-1)!)
+    if (fault.signal === 'SIGSTOP') await pause(Math.max(0, beganMs + FREEZE_MS - performance.now()))
     await fault.undo(leader.process)
     await leader.ready()
   }
