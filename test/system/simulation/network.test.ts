@@ -41,7 +41,12 @@ async function connected(onForward: PeerHandlers['onForward']): Promise<{
   links.isQuiet = true
   const observer = new Observer(world, situations, members)
   // Nobody is elected here, so that nobody may send these messages: a world of its own hears of that.
-  const conduct = new RaftRules(new World(), members, 100, (node) => observer.configurationOf(node))
+  const conduct = new RaftRules(
+    new World(),
+    members,
+    () => 100,
+    (node) => observer.configurationOf(node),
+  )
   const network = new Network({ world, links, situations, observer, conduct })
   const ends = await Promise.all(
     members.map(async ({ id, name, peer }, index): Promise<End> => {
