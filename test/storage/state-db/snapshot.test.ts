@@ -65,6 +65,8 @@ describe.each(FIXTURES)('a snapshot over %s', (_name, makeFixture) => {
     const receiver = await target.receive()
     for await (const chunk of snapshot.chunks()) {
       await receiver.write(chunk)
+      // A snapshot that followed the writes would never end.
+      expect(store.meta.index).toBeLessThan(2_100)
       await writer.entry([
         ['key-1999', bytes('after')],
         [`zz-${store.meta.index}`, bytes('after')],
