@@ -25,7 +25,7 @@ export const lineAt = (text: string, offset: number): number => text.slice(0, of
 
 export const sourceFile = (path: string, text: string): SourceFile => ({ path, text, code: blankComments(text) })
 
-const SKIPPED = new Set(['node_modules', 'dist', '.git', 'coverage'])
+const SKIPPED = new Set(['node_modules', 'bench-results', 'dist', '.git', 'coverage'])
 /** The top-level data directory of `npm start`. */
 const DATA = 'data'
 
