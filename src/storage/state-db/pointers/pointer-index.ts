@@ -12,6 +12,7 @@ import type { KnownKey, ScannedKey } from '../format/known-key.ts'
 import { encodedPointer, revisionOfPointerAt } from '../format/record-codec.ts'
 import { openValue, payloadAt, payloadEnd } from '../format/stored-value.ts'
 import type { WriteBehindTable } from '../table/table.ts'
+import { ChangeBuffer } from './change-buffer.ts'
 import { IndexPage, UNKNOWN, type LoadedPointer } from './index-page.ts'
 import { PageDirectory } from './page-directory.ts'
 import { ListCursor } from './pointer-list.ts'
@@ -26,6 +27,8 @@ const LOADED_ROWS = { min: 32, max: 256 }
 const WHOLE_PAGE_ROWS_MAX = 1_024
 /** One step of a count returns about this many changed keys. */
 const CHANGED_KEYS_MAX = 256
+/** The size of the change buffer, which holds about 2,500 changes of short keys. */
+const BUFFERED_PAGES = 64
 /** The pages that eviction may visit for each change and for each load. */
 const EVICTION_STEPS = { change: 4, load: 256 }
 
@@ -54,7 +57,9 @@ export interface PartialCount {
 
 export class PointerIndex {
   readonly #options: PointerIndexOptions
-  readonly #pages: PageDirectory
+  /** It lacks the buffered changes. Reads must use `#pages`. */
+  readonly #directory: PageDirectory
+  readonly #changes: ChangeBuffer
   /** The persisted revision at the start of each load in progress, oldest first. */
   readonly #loads: Revision[] = []
   /** Whether the last key that was loaded is valid UTF-8. */
@@ -67,7 +72,16 @@ export class PointerIndex {
     const page = new IndexPage('')
     page.missingLive = UNKNOWN
     page.missingNewest = Math.max(1, options.persistedRevision())
-    this.#pages = new PageDirectory(page, { ...options, settled: this.#settled })
+    this.#directory = new PageDirectory(page, { ...options, settled: this.#settled })
+    this.#changes = new ChangeBuffer(BUFFERED_PAGES * options.pageBytes, (key, version, pointer) =>
+      this.#apply(key, version, pointer),
+    )
+  }
+
+  /** The pages with all changes so far. */
+  get #pages(): PageDirectory {
+    this.#changes.flush()
+    return this.#directory
   }
 
   get sizeBytes(): number {
@@ -81,7 +95,11 @@ export class PointerIndex {
    * the deletion of a live key. This runs on the hot path of every write.
    */
   set(key: KeyString, version: number, pointer: PointerBytes): void {
-    const pages = this.#pages
+    this.#changes.add(key, version, pointer)
+  }
+
+  #apply(key: KeyString, version: number, pointer: PointerBytes): void {
+    const pages = this.#directory
     const nth = pages.find(key)
     const page = pages.at(nth)
     const { entries } = page
@@ -116,7 +134,7 @@ export class PointerIndex {
 
   /** Evicts entries if the index exceeds its budget. It visits at most this many pages. */
   trim(steps: number): void {
-    this.#pages.trim(steps)
+    this.#directory.trim(steps)
   }
 
   /** Evicts the entries of all keys that are on disk. */

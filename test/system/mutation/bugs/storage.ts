@@ -271,6 +271,12 @@ export const STORAGE_BUGS: readonly Bug[] = [
     suites: [INDEX],
   },
   {
+    id: 'D17s',
+    what: 'a reader of the index misses the buffered changes',
+    patches: [state('pointers/pointer-index.ts', 'this.#changes.flush()', 'void this.#changes')],
+    suites: [INDEX],
+  },
+  {
     id: 'D17n',
     what: 'a listing caches a record that has been replaced during its read',
     patches: [state('reads/state-reader.ts', 'isSameChange(latest, at) ?', 'latest ?')],
