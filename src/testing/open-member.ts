@@ -39,6 +39,7 @@ const LIMITS = {
   tableBytesMax: 32 * MiB,
   batchBytes: 4 * MiB,
   batchDelayMs: 300,
+  smallBatchDelayMs: 300,
   partitions: PARTITION_LIMITS,
 }
 const LOG_RETENTION = { retainBytes: 8 * MiB, retainEntries: 1_000 }

@@ -25,6 +25,7 @@ const STATE_DEFAULTS: StateDbLimits = {
   tableBytesMax: 32 * MiB,
   batchBytes: 4 * MiB,
   batchDelayMs: 300,
+  smallBatchDelayMs: 3_000,
   partitions: PARTITION_LIMITS,
 }
 
@@ -82,6 +83,7 @@ export async function openStateStorage(options: OpenStateOptions): Promise<State
     tableBytesMax: options.tableBytesMax ?? STATE_DEFAULTS.tableBytesMax,
     batchBytes: options.batchBytes ?? STATE_DEFAULTS.batchBytes,
     batchDelayMs: options.batchDelayMs ?? STATE_DEFAULTS.batchDelayMs,
+    smallBatchDelayMs: options.smallBatchDelayMs ?? STATE_DEFAULTS.smallBatchDelayMs,
     partitions: options.partitions ?? STATE_DEFAULTS.partitions,
   }
   return await openStateDirectory({

@@ -11,5 +11,7 @@ export interface StateDbLimits {
   /** A batch is written when it reaches `batchBytes`, or when its oldest change has waited for `batchDelayMs`. */
   readonly batchBytes: number
   readonly batchDelayMs: number
+  /** The syncs of a small batch cost more than its changes, and a crash replays it quickly, so it waits this long. */
+  readonly smallBatchDelayMs: number
   readonly partitions: PartitionLimits
 }

@@ -4,6 +4,7 @@ import { Prng } from '../../../src/lib/prng.ts'
 import type { StateStorage } from '../../../src/node/ports.ts'
 import type { StateDb } from '../../../src/storage/state-db/state-db.ts'
 import { casesOf, SEED } from '../../support/seed.ts'
+import { VirtualClock } from '../../support/virtual-clock.ts'
 import { FIXTURES, Writer, readsSynchronously, latestOf, textOf, until, type StateFixture } from './support.ts'
 
 const CASES = casesOf('20240607')
@@ -120,6 +121,27 @@ describe.each(FIXTURES)('the state store over %s', (_name, makeFixture) => {
     expect(store.persisted).toEqual({ term: 1, index: 2 })
     await store.drain()
     expect(named).toEqual([2])
+    await store.close()
+  })
+
+  it.each([
+    ['a small batch', 10, 3_000],
+    ['a larger batch', 100_000, 300],
+  ])('writes %s after its delay', async (_, size, delayMs) => {
+    const time = new VirtualClock()
+    const clock = { now: () => time.now(), after: (ms, run) => time.after(ms, run), soon: setImmediate }
+    const fixture = await fresh(makeFixture)
+    const { current: store } = await fixture.open({ clock, batchDelayMs: 300, smallBatchDelayMs: 3_000 })
+    const batches = []
+    store.onPersisted(({ index }) => batches.push(index))
+    const writer = new Writer(store)
+    await writer.entry([['a', Buffer.alloc(size)]])
+    time.advance(delayMs - 1)
+    await writer.entry([])
+    time.advance(1)
+    await writer.entry([])
+    await store.drain()
+    expect(batches).toEqual([2, 3])
     await store.close()
   })
 

@@ -229,6 +229,7 @@ const baseOptions = (directory: string, options: Partial<OpenStateOptions>): Ope
   clock: realClock,
   logger: quiet,
   batchDelayMs: 5,
+  smallBatchDelayMs: 0,
   initial: { configuration: CONFIGURATION, meta: INITIAL_META },
   ...options,
 })

@@ -195,6 +195,7 @@ export class Machine {
       logger: quiet,
       cacheBytesMax: CACHE_BYTES,
       batchDelayMs: 20,
+      smallBatchDelayMs: 20,
       partitions: { bytesMax: 50_000, revisionsMax: 40, historyMin: 5 },
     })
     const log = await openRaftLog({

@@ -33,6 +33,8 @@ export function openStates(
     store: disk.store,
     batchBytes,
     batchDelayMs,
+    // Seeds with short delays keep them, so that their logs are compacted often.
+    smallBatchDelayMs: batchDelayMs < 100 ? batchDelayMs : 10 * batchDelayMs,
     tableBytesMax,
     cacheBytesMax,
     // With a small cache, the index evicts and loads its pages all the time.

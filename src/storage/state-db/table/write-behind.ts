@@ -15,13 +15,15 @@ import { encodeGeneration } from './generation-encoder.ts'
 import type { Generation, WriteBehindTable } from './table.ts'
 import { addBatchMarker, type BatchMarkers } from '../disk/batch-markers.ts'
 
+const SMALL_BATCH_BYTES = 64 * 1_024
+
 export interface WriteBehindOptions {
   readonly engine: StateEngine
   readonly where: string
   readonly limiter: EngineLimiter
   readonly clock: Clock
   readonly table: WriteBehindTable
-  readonly limits: { readonly batchBytes: number; readonly batchDelayMs: number; readonly tableBytesMax: number }
+  readonly limits: Readonly<Record<'batchBytes' | 'batchDelayMs' | 'smallBatchDelayMs' | 'tableBytesMax', number>>
   readonly batchMarkers: BatchMarkers
   /** Called after each batch, before the next one starts. */
   readonly afterBatch: (generation: Generation) => Promise<void>
@@ -120,7 +122,9 @@ export class WriteBehind {
     if (this.#hasFailed || this.#isClosed || table.active.isEmpty) return
     this.#dirtySinceMs ??= clock.now()
     if (this.#isWriting) return
-    const waitMs = this.#dirtySinceMs + limits.batchDelayMs - clock.now()
+    const ageMs = clock.now() - this.#dirtySinceMs
+    const staysSmall = ageMs >= limits.batchDelayMs && table.active.sizeBytes < SMALL_BATCH_BYTES
+    const waitMs = (staysSmall ? limits.smallBatchDelayMs : limits.batchDelayMs) - ageMs
     const isDue = table.active.sizeBytes >= limits.batchBytes || table.active.number <= this.#drainTo || waitMs <= 0
     if (isDue) this.#start()
     else this.#timer ??= clock.after(waitMs, () => this.#timerFired())
