@@ -1,22 +1,22 @@
 // Detects that files of a running node were deleted, moved or replaced. Writes to an open file succeed even if no path
 // leads to it any more, so the node would otherwise acknowledge writes that its next start cannot find.
 //
-// The monitor polls, because a check before each acknowledgement would slow down every write, and change notifications
-// report neither a renamed parent directory nor a new mount.
+// A write checks its own file, unless that was done recently, and the monitor polls all files. Change notifications
+// would report neither a renamed parent directory nor a new mount.
 import { promises as fs, type BigIntStats } from 'node:fs'
 import { resolve } from 'node:path'
 import { messageOf } from '../lib/errors.ts'
-import { sleep, type Timers } from '../lib/timers.ts'
-import type { Logger } from '../node/ports.ts'
+import { sleep } from '../lib/timers.ts'
+import type { Clock, Logger } from '../node/ports.ts'
 import { DataDirectoryError } from './errors.ts'
 import type { FileHandle, FileSystem, OpenOptions } from './file-system.ts'
 import { NodeFileSystem } from './node-file-system.ts'
 import { DatabaseFiles } from './state-db/disk/leveldb-files.ts'
 import { StateCorruptionError } from './state-db/format/errors.ts'
 
-const OPEN_FILES_EVERY_MS = 500
-/** Each check wakes an idle node. Recent writes are all in the open files, so the loss of others is less urgent. */
-const OTHERS_EVERY_MS = 5_000
+/** A check for each write would cost a second trip to the thread pool. */
+const WRITTEN_FILE_EVERY_MS = 500
+const POLL_EVERY_MS = 5_000
 /** How long the report of another failure may wait for a disk that hangs. */
 const EXPLAIN_WITHIN_MS = 1_000
 
@@ -29,29 +29,22 @@ interface MonitoredFile {
   readonly opened: BigIntStats | undefined
 }
 
-/** The local file system, which reports the files that are open for writing. */
+/** The local file system, which reports the files that are opened for updates. */
 class ReportingFileSystem extends NodeFileSystem {
-  readonly #onOpen: (path: string) => Promise<() => void>
+  readonly #onOpen: (handle: FileHandle) => Promise<void>
 
-  /** `onOpen` resolves with a function that is called before the file is closed. */
-  constructor(onOpen: (path: string) => Promise<() => void>) {
+  constructor(onOpen: (handle: FileHandle) => Promise<void>) {
     super()
     this.#onOpen = onOpen
   }
 
   override async open(path: string, options: OpenOptions): Promise<FileHandle> {
     const handle = await super.open(path, options)
-    if (options.mode !== 'update') return handle
-    const close = handle.close.bind(handle)
     try {
-      const onClose = await this.#onOpen(path)
-      handle.close = () => {
-        onClose()
-        return close()
-      }
+      if (options.mode === 'update') await this.#onOpen(handle)
       return handle
     } catch (error) {
-      await close()
+      await handle.close()
       throw error
     }
   }
@@ -59,29 +52,49 @@ class ReportingFileSystem extends NodeFileSystem {
 
 export class FileMonitor {
   /** Files that are opened for updates through this file system are monitored until they are closed. */
-  readonly fileSystem: FileSystem = new ReportingFileSystem((path) => this.addOpenFile(path))
+  readonly fileSystem: FileSystem = new ReportingFileSystem((handle) => this.#monitor(handle))
   readonly #directory: string
-  readonly #timers: Timers
+  readonly #clock: Clock
   readonly #logger: Logger
   readonly #files = new Set<MonitoredFile>()
   readonly #databases = new Set<DatabaseFiles>()
   readonly #stopped = new AbortController()
 
   /** `directory` is the data directory, for use in messages. */
-  constructor(directory: string, timers: Timers, logger: Logger) {
+  constructor(directory: string, clock: Clock, logger: Logger) {
     this.#directory = directory
-    this.#timers = timers
+    this.#clock = clock
     this.#logger = logger
   }
 
   /**
    * Requires that the path keeps leading to this file, and that the file does not shrink. The caller must hold it open,
-   * so that its inode number is not reused. Resolves with a function that ends the requirement.
+   * so that its inode number is not reused.
    */
-  async addOpenFile(path: string): Promise<() => void> {
+  async addOpenFile(path: string): Promise<MonitoredFile> {
     const file = { path: resolve(path), opened: await fs.stat(path, { bigint: true }) }
     this.#files.add(file)
-    return () => void this.#files.delete(file)
+    return file
+  }
+
+  async #monitor(handle: FileHandle): Promise<void> {
+    const file = await this.addOpenFile(handle.path)
+    const [write, close] = [handle.write.bind(handle), handle.close.bind(handle)]
+    let checkedAtMs = -Infinity
+    const check = async (written: Promise<void>, nowMs: number): Promise<void> => {
+      const [loss] = await Promise.all([this.#attempt(() => this.#findLostFile([file])), written])
+      if (loss !== undefined) throw loss
+      checkedAtMs = nowMs
+    }
+    handle.write = (bytes, position) => {
+      const nowMs = this.#clock.now()
+      const written = write(bytes, position)
+      return nowMs - checkedAtMs < WRITTEN_FILE_EVERY_MS ? written : check(written, nowMs)
+    }
+    handle.close = () => {
+      this.#files.delete(file)
+      return close()
+    }
   }
 
   /** Requires that a file exists at this path. */
@@ -96,14 +109,9 @@ export class FileMonitor {
     return () => void this.#databases.delete(database)
   }
 
-  /** Polls until `stop`. Databases have their own loop, so that one that hangs does not delay the other checks. */
+  /** Polls until `stop`. */
   start(onLoss: (error: Error) => void): void {
-    void this.#poll(OPEN_FILES_EVERY_MS, () => this.#findLostFile('open'), onLoss)
-    void this.#poll(
-      OTHERS_EVERY_MS,
-      async () => (await this.#findLostFile('all')) ?? this.#findIncompleteDatabase(),
-      onLoss,
-    )
+    void this.#poll(async () => (await this.#findLostFile()) ?? this.#findIncompleteDatabase(), onLoss)
   }
 
   stop(): void {
@@ -115,17 +123,17 @@ export class FileMonitor {
     if (this.#stopped.signal.aborted) return failure
     const done = new AbortController()
     const loss = await Promise.race([
-      this.#attempt(() => this.#findLostFile('all')),
-      sleep(this.#timers, EXPLAIN_WITHIN_MS, done.signal),
+      this.#attempt(() => this.#findLostFile()),
+      sleep(this.#clock, EXPLAIN_WITHIN_MS, done.signal),
     ])
     done.abort()
     return loss ?? failure
   }
 
-  async #poll(everyMs: number, find: () => Promise<Error | undefined>, onLoss: (error: Error) => void): Promise<void> {
+  async #poll(find: () => Promise<Error | undefined>, onLoss: (error: Error) => void): Promise<void> {
     const { signal } = this.#stopped
     for (;;) {
-      await sleep(this.#timers, everyMs, signal)
+      await sleep(this.#clock, POLL_EVERY_MS, signal)
       const loss = signal.aborted ? undefined : await this.#attempt(find)
       if (signal.aborted) return
       if (loss !== undefined) return onLoss(loss)
@@ -142,9 +150,8 @@ export class FileMonitor {
     }
   }
 
-  async #findLostFile(among: 'open' | 'all'): Promise<Error | undefined> {
-    for (const file of this.#files) {
-      if (among === 'open' && file.opened === undefined) continue
+  async #findLostFile(files: Iterable<MonitoredFile> = this.#files): Promise<Error | undefined> {
+    for (const file of files) {
       const change = await changeOf(file)
       // The node may have closed and removed the file during the check.
       if (change !== undefined && this.#files.has(file)) return lostFile(this.#directory, `${file.path} ${change}`)

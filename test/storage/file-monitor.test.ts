@@ -17,7 +17,7 @@ beforeEach(() => {
   temporary = temporaryDirectory()
   warn = vi.fn()
   // Polls without a pause, so that the checks overlap all other work.
-  const timers = { after: (_, callback) => systemClock.after(0, callback) }
+  const timers = { now: () => 1_000 * systemClock.now(), after: (_, callback) => systemClock.after(0, callback) }
   monitor = new FileMonitor(temporary.path, timers, { ...silent, warn })
 })
 afterEach(() => monitor.stop())
@@ -117,6 +117,21 @@ it.each([
   expect((await patient.explain(failure)).message).toContain(`${path} ${message}`)
   await handle.close()
   expect(await patient.explain(failure)).toBe(failure)
+})
+
+it('fails a write to a file that was deleted half a second earlier, without a poll', async () => {
+  onTestFinished(() => temporary.remove())
+  const path = `${temporary.path}/file`
+  fs.writeFileSync(path, 'content')
+  let nowMs = 0
+  const { fileSystem } = new FileMonitor(temporary.path, { now: () => nowMs }, silent)
+  const handle = await fileSystem.open(path, { mode: 'update', isDurable: true })
+  await handle.write(Buffer.from('a'), 0)
+  fs.rmSync(path)
+  nowMs += 500
+  for (const position of [1, 2])
+    await expect(handle.write(Buffer.from('b'), position)).rejects.toMatchObject({ code: 'FILES_LOST' })
+  await handle.close()
 })
 
 it('only logs a check that fails for another reason', async () => {
