@@ -274,6 +274,9 @@ export function writeVarint(target: Uint8Array, offset: number, value: number): 
 
 /** The encoded length of a varint. */
 export function varintLength(value: number): number {
+  // Divisions of floating-point numbers are slow.
+  if (value < 0x4000) return value < 0x80 ? 1 : 2
+  if (value < 0x1000_0000) return value < 0x20_0000 ? 3 : 4
   let length = 1
   for (let rest = value; rest >= 128; rest = Math.floor(rest / 128)) length++
   return length

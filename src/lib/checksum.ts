@@ -6,10 +6,10 @@ import { crc32 as zlibCrc32 } from 'node:zlib'
 const LOOPED_MAX = 224
 
 /**
- * The lookup table for processing four bytes at a time (slicing-by-4). It is indexed by byte position, then by byte
+ * The lookup table for processing eight bytes at a time (slicing-by-8). It is indexed by byte position, then by byte
  * value.
  */
-const TABLE = new Int32Array(4 * 256)
+const TABLE = new Int32Array(8 * 256)
 for (let byte = 0; byte < 256; byte++) {
   let word = byte
   for (let bit = 0; bit < 8; bit++) word = (word & 1) === 0 ? word >>> 1 : (word >>> 1) ^ 0xedb88320
@@ -25,13 +25,17 @@ export function crc32(bytes: Uint8Array, seed = 0, from = 0, to = bytes.length):
   if (to - from > LOOPED_MAX) return zlibCrc32(bytes.subarray(from, to), seed)
   let word = ~seed
   let at = from
-  for (; at + 4 <= to; at += 4) {
+  for (; at + 8 <= to; at += 8) {
     word ^= bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)
     word =
-      TABLE[768 + (word & 0xff)]! ^
-      TABLE[512 + ((word >>> 8) & 0xff)]! ^
-      TABLE[256 + ((word >>> 16) & 0xff)]! ^
-      TABLE[word >>> 24]!
+      TABLE[1792 + (word & 0xff)]! ^
+      TABLE[1536 + ((word >>> 8) & 0xff)]! ^
+      TABLE[1280 + ((word >>> 16) & 0xff)]! ^
+      TABLE[1024 + (word >>> 24)]! ^
+      TABLE[768 + bytes[at + 4]!]! ^
+      TABLE[512 + bytes[at + 5]!]! ^
+      TABLE[256 + bytes[at + 6]!]! ^
+      TABLE[bytes[at + 7]!]!
   }
   for (; at < to; at++) word = TABLE[(word ^ bytes[at]!) & 0xff]! ^ (word >>> 8)
   return ~word >>> 0

@@ -2,10 +2,15 @@
 // the parts of Raft's five safety properties (thesis figure 3.2) that a single node can observe. A violation indicates
 // a bug or memory corruption, and stops the node. Each check costs one comparison, or one per peer. Checks that walk
 // the log are in the tests.
-import { assert } from '../lib/assert.ts'
+import { AssertionError } from '../lib/assert.ts'
 import type { Core } from './core.ts'
 import type { LeaderRole, RoleState } from './roles.ts'
 import type { LogIndex, NodeId, Standing, Term } from './types.ts'
+
+/** `assert` would allocate a closure for each message. Negated comparisons also fail for NaN. */
+function fail(message: string): never {
+  throw new AssertionError(message)
+}
 
 /** Compares the core with its state at the previous check. */
 export class Invariants {
@@ -42,80 +47,52 @@ export class Invariants {
 
   #checkHistory(core: Core): void {
     const { log } = core
-    assert(core.term >= this.#term, () => `the term fell from ${this.#term} to ${core.term}`)
+    if (!(core.term >= this.#term)) fail(`the term fell from ${this.#term} to ${core.term}`)
     if (core.term === this.#term && this.#votedFor !== undefined) {
-      assert(
-        core.votedFor === this.#votedFor,
-        () => `the vote of term ${core.term} went from ${this.#votedFor} to ${core.votedFor}`,
-      )
+      if (core.votedFor !== this.#votedFor)
+        fail(`the vote of term ${core.term} went from ${this.#votedFor} to ${core.votedFor}`)
     }
-    assert(
-      log.commitIndex >= this.#commitIndex,
-      () => `the commit index fell from ${this.#commitIndex} to ${log.commitIndex}`,
-    )
+    if (!(log.commitIndex >= this.#commitIndex))
+      fail(`the commit index fell from ${this.#commitIndex} to ${log.commitIndex}`)
     if (this.#standing !== 'stateless') {
-      assert(
-        log.appliedIndex >= this.#appliedIndex,
-        () => `the applied index fell from ${this.#appliedIndex} to ${log.appliedIndex}`,
-      )
+      if (!(log.appliedIndex >= this.#appliedIndex))
+        fail(`the applied index fell from ${this.#appliedIndex} to ${log.appliedIndex}`)
     }
     if (core.role.kind === 'leader' && this.#role === core.role) {
-      assert(
-        log.lastIndex >= this.#lastIndex,
-        () => `a leader's log shrank from ${this.#lastIndex} to ${log.lastIndex}`,
-      )
+      if (!(log.lastIndex >= this.#lastIndex)) fail(`a leader's log shrank from ${this.#lastIndex} to ${log.lastIndex}`)
     }
   }
 }
 
 function checkIndices(core: Core): void {
   const { log } = core
-  assert(
-    log.commitIndex <= log.lastIndex,
-    () => `commit index ${log.commitIndex} is beyond the log's end ${log.lastIndex}`,
-  )
-  assert(
-    log.persistedIndex <= log.lastIndex,
-    () => `persisted ${log.persistedIndex} is beyond the log's end ${log.lastIndex}`,
-  )
-  assert(
-    log.configurations.latestIndex <= log.lastIndex,
-    () => `the configuration of entry ${log.configurations.latestIndex} counts, but the log ends at ${log.lastIndex}`,
-  )
-  assert(log.last.term <= core.term, () => `the log's term ${log.last.term} is beyond the term ${core.term}`)
-  assert(
-    log.appliedIndex <= log.emittedIndex,
-    () => `applied ${log.appliedIndex} is beyond emitted ${log.emittedIndex}`,
-  )
+  if (!(log.commitIndex <= log.lastIndex))
+    fail(`commit index ${log.commitIndex} is beyond the log's end ${log.lastIndex}`)
+  if (!(log.persistedIndex <= log.lastIndex))
+    fail(`persisted ${log.persistedIndex} is beyond the log's end ${log.lastIndex}`)
+  if (!(log.configurations.latestIndex <= log.lastIndex))
+    fail(`the configuration of entry ${log.configurations.latestIndex} counts, but the log ends at ${log.lastIndex}`)
+  if (!(log.last.term <= core.term)) fail(`the log's term ${log.last.term} is beyond the term ${core.term}`)
+  if (!(log.appliedIndex <= log.emittedIndex)) fail(`applied ${log.appliedIndex} is beyond emitted ${log.emittedIndex}`)
   if (core.standing === 'stateless') return
-  assert(
-    log.base.index <= log.appliedIndex,
-    () => `memory begins at ${log.base.index}, beyond applied ${log.appliedIndex}`,
-  )
-  assert(log.emittedIndex <= log.commitIndex, () => `emitted ${log.emittedIndex} is beyond commit ${log.commitIndex}`)
-  assert(
-    log.emittedIndex <= log.persistedIndex,
-    () => `emitted ${log.emittedIndex} is beyond persisted ${log.persistedIndex}`,
-  )
+  if (!(log.base.index <= log.appliedIndex))
+    fail(`memory begins at ${log.base.index}, beyond applied ${log.appliedIndex}`)
+  if (!(log.emittedIndex <= log.commitIndex)) fail(`emitted ${log.emittedIndex} is beyond commit ${log.commitIndex}`)
+  if (!(log.emittedIndex <= log.persistedIndex))
+    fail(`emitted ${log.emittedIndex} is beyond persisted ${log.persistedIndex}`)
 }
 
 function checkLeader(core: Core, leader: LeaderRole): void {
   const { log } = core
-  assert(core.votedFor === core.id, () => `the leader of term ${core.term} voted for ${core.votedFor}`)
-  assert(core.standing === 'full', () => `a leader's standing is ${core.standing}`)
-  assert(core.pendingSnapshot === undefined, 'a leader has a snapshot to install')
-  assert(
-    log.termAt(log.lastIndex) === core.term && leader.termStartIndex <= log.lastIndex,
-    () => `a leader of term ${core.term} ends its log with term ${log.last.term}`,
-  )
+  if (core.votedFor !== core.id) fail(`the leader of term ${core.term} voted for ${core.votedFor}`)
+  if (core.standing !== 'full') fail(`a leader's standing is ${core.standing}`)
+  if (core.pendingSnapshot !== undefined) fail('a leader has a snapshot to install')
+  if (!(log.termAt(log.lastIndex) === core.term && leader.termStartIndex <= log.lastIndex))
+    fail(`a leader of term ${core.term} ends its log with term ${log.last.term}`)
   for (const [peer, progress] of leader.peers) {
-    assert(
-      progress.matchIndex < progress.nextIndex && progress.nextIndex <= log.lastIndex + 1,
-      () => `${peer}: match ${progress.matchIndex}, next ${progress.nextIndex}, but the log ends at ${log.lastIndex}`,
-    )
-    assert(
-      progress.ackedRound <= leader.reads.number,
-      () => `${peer} acknowledged round ${progress.ackedRound} before it began`,
-    )
+    if (!(progress.matchIndex < progress.nextIndex && progress.nextIndex <= log.lastIndex + 1))
+      fail(`${peer}: match ${progress.matchIndex}, next ${progress.nextIndex}, but the log ends at ${log.lastIndex}`)
+    if (!(progress.ackedRound <= leader.reads.number))
+      fail(`${peer} acknowledged round ${progress.ackedRound} before it began`)
   }
 }

@@ -63,6 +63,7 @@ export interface OutgoingFrame {
   isStarted: boolean
 }
 
+const NO_BYTES = Buffer.alloc(0)
 const PREFIX_BYTES = 12
 const LENGTH_BYTES = 4
 const REST_OF_PREFIX = PREFIX_BYTES - LENGTH_BYTES
@@ -75,11 +76,20 @@ const COPY_BYTES_MAX = 4_096
 export function encodeFrame(type: FrameType, header: Uint8Array, body: readonly Uint8Array[] = []): OutgoingFrame {
   let bytes = PREFIX_BYTES + header.length
   for (const piece of body) bytes += piece.length
-  const prefix = Buffer.alloc(PREFIX_BYTES)
-  prefix.writeUInt32LE(bytes - LENGTH_BYTES, 0)
-  prefix[4] = type
-  prefix.writeUInt32LE(header.length, 8)
-  return { chunks: coalesce([prefix, header, ...body]), bytes, isStarted: false }
+  const isSmall = bytes <= COPY_BYTES_MAX
+  const head = Buffer.allocUnsafe(isSmall ? bytes : PREFIX_BYTES + header.length)
+  head.writeUInt32LE(bytes - LENGTH_BYTES, 0)
+  // The flags and the group are 0.
+  head.writeUInt32LE(type, 4)
+  head.writeUInt32LE(header.length, 8)
+  head.set(header, PREFIX_BYTES)
+  if (!isSmall) return { chunks: coalesce([head, ...body]), bytes, isStarted: false }
+  let at = PREFIX_BYTES + header.length
+  for (const piece of body) {
+    head.set(piece, at)
+    at += piece.length
+  }
+  return { chunks: [head], bytes, isStarted: false }
 }
 
 function coalesce(pieces: readonly Uint8Array[]): Uint8Array[] {
@@ -106,7 +116,7 @@ export class PeerFrameReader {
   #bytesMax: number
   #isMagicRead = false
   /** The bytes of a partially received magic number or frame prefix. */
-  #head: Buffer = Buffer.alloc(0)
+  #head: Buffer = NO_BYTES
   /** An incomplete frame, of which `#filled` bytes have arrived. */
   #partial: Buffer | undefined
   #filled = 0
@@ -137,7 +147,7 @@ export class PeerFrameReader {
     }
     if (this.#head.length > 0) {
       rest = Buffer.concat([this.#head, rest])
-      this.#head = Buffer.alloc(0)
+      this.#head = NO_BYTES
     }
     if (!this.#isMagicRead) {
       checkMagic(rest)
@@ -160,9 +170,8 @@ export class PeerFrameReader {
         this.#fill(this.#partial, rest)
         return
       }
-      const isContinued = onFrame(parseBorrowed(rest.subarray(0, end)))
+      if (!onFrame(parseBorrowed(rest, end)) || end === rest.length) return
       rest = rest.subarray(end)
-      if (!isContinued) return
     }
     this.#keepHead(rest)
   }
@@ -203,18 +212,16 @@ function checkPrefix(bytes: Buffer, bytesMax: number): number {
 
 const headerEnd = (frame: Buffer): number => PREFIX_BYTES + frame.readUInt32LE(8)
 
-const NO_BYTES = Buffer.alloc(0)
-
 /** Parses a frame that has its own buffer, without copying. */
 function parseOwned(frame: Buffer): Frame {
   const end = headerEnd(frame)
   return { type: frame[4]!, header: frame.subarray(PREFIX_BYTES, end), body: frame.subarray(end) }
 }
 
-/** Parses a frame inside a read buffer, and copies its body. */
-function parseBorrowed(frame: Buffer): Frame {
+/** Parses the frame at the start of a read buffer, and copies its body. */
+function parseBorrowed(frame: Buffer, frameEnd: number): Frame {
   const end = headerEnd(frame)
-  const body = end === frame.length ? NO_BYTES : copyOf(frame.subarray(end))
+  const body = end === frameEnd ? NO_BYTES : copyOf(frame.subarray(end, frameEnd))
   return { type: frame[4]!, header: frame.subarray(PREFIX_BYTES, end), body }
 }
 

@@ -76,12 +76,11 @@ export class OutgoingQueue {
       chunks.push(...frame.chunks)
     }
     this.#isWriting = true
-    socket.cork()
-    for (const [at, chunk] of chunks.entries()) {
-      if (at < chunks.length - 1) socket.write(chunk)
-      else socket.write(chunk, (error) => this.#written(bytes, error))
-    }
-    socket.uncork()
+    const last = chunks.pop()!
+    if (chunks.length > 0) socket.cork()
+    for (const chunk of chunks) socket.write(chunk)
+    socket.write(last, (error) => this.#written(bytes, error))
+    if (chunks.length > 0) socket.uncork()
   }
 
   /** Dequeues frames up to `bytesMax`, but at least one. */
