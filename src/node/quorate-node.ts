@@ -369,7 +369,6 @@ export class QuorateNode implements facade.NodeOperations {
     }
     while (this.#services.hasPendingRequests && clock.now() < deadlineMs && this.#driver.isActive)
       await sleep(clock, TICK_MS)
-    this.#space.stop()
     this.#sweepTimer?.cancel()
     this.#cluster.stop()
     await this.#driver.stop()
@@ -409,6 +408,7 @@ export class QuorateNode implements facade.NodeOperations {
 
   #sweep(elapsedMs: number): void {
     this.#services.sweep(elapsedMs)
+    this.#space.sweep()
     this.#health.sweep()
     void this.#automaticTransfer.check()
     this.#cluster.sweep()

@@ -68,6 +68,8 @@ export class PeerConnection {
   #error: string | undefined
   #timer: Timer | undefined
   #keptAliveAtMs = -Infinity
+  /** Whether a frame was sent in or after the last call of `keepAlive`. */
+  #hasSent = false
   /** Resolves when the socket is closed. */
   readonly closed: Promise<void>
 
@@ -124,6 +126,7 @@ export class PeerConnection {
     if (!this.isOpen) return
     this.#options.counters.add('sent_bytes', frame.bytes)
     this.#options.pings.noteBytes(frame.bytes)
+    this.#hasSent = true
     this.#queue.push(frame)
   }
 
@@ -281,13 +284,16 @@ export class PeerConnection {
     this.#receivedAtMs = this.#options.clock.now()
   }
 
-  /** Sends a keepalive, and checks for silence. Called by the ping schedule. */
+  /** Sends a keepalive after an interval without a frame, and checks for silence. Called by the ping schedule. */
   keepAlive(): void {
     const { clock, limits } = this.#options
     const nowMs = clock.now()
-    if (this.#queue.bytes === 0) this.#queue.push({ ...ALIVE })
-    // A late call means that this process was stalled, so restart the silence timeout.
-    if (nowMs - this.#keptAliveAtMs > 2 * limits.aliveMs) this.#noteReceived()
+    const wasStalled = nowMs - this.#keptAliveAtMs > 2 * limits.aliveMs
+    const isDue = (wasStalled || !this.#hasSent) && this.#queue.bytes === 0
+    if (isDue) this.#queue.push({ ...ALIVE })
+    this.#hasSent = isDue
+    // The silence may be this process's own.
+    if (wasStalled) this.#noteReceived()
     this.#keptAliveAtMs = nowMs
     // Defer the check, so that any unread data in the socket is processed first.
     if (this.#isSilent()) clock.soon(() => this.#closeIfSilent())

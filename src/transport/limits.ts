@@ -40,7 +40,7 @@ export const TRANSPORT_LIMITS = {
   handshakeMsMax: 5_000,
   /** Maximum number of incoming connections in the handshake. Further ones are closed immediately. */
   handshakesMax: 64,
-  /** Interval between keepalive frames on an idle connection. */
+  /** Interval between idle pings. A connection that sends nothing for a whole interval gets a keepalive frame. */
   aliveMs: 1_000,
   /** Interval between pings while bulk data flows. Otherwise it is `aliveMs`. */
   busyPingMs: 100,

@@ -41,8 +41,9 @@ export class Ticker {
   /** Sets the timer for the given number of ticks after the last delivered one. Call it again after each delivery. */
   plan(ticksUntilDue: number): void {
     const ticks = this.#wasLate ? 1 : ticksUntilDue
-    // A timer for the very next tick stays, so that a busy node does not replace its timer in every turn.
-    if (this.#planned === 1 || this.#planned === ticks) return
+    // A timer for the very next tick stays, so that a busy node does not replace its timer in every turn. So does
+    // one that is a little early, because the next heartbeat will postpone it.
+    if (this.#planned === 1 || (this.#planned <= ticks && 3 * this.#planned >= 2 * ticks)) return
     const clock = this.#clock
     const nowMs = clock.now()
     const dueMs = Math.max((this.#tickedAtMs ?? nowMs) + ticks * TICK_MS, nowMs)

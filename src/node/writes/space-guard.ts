@@ -8,7 +8,7 @@ import type { ClientCommand } from '../../api/commands.ts'
 import { QuorateError } from '../../api/errors.ts'
 import { growthOf } from '../../api/operations/table.ts'
 import type { NodeId } from '../../raft/index.ts'
-import type { Clock, DiskSpace, Logger, MemberInfo, Timer } from '../ports.ts'
+import type { Clock, DiskSpace, Logger, MemberInfo } from '../ports.ts'
 
 const CHECK_EVERY_MS = 500
 
@@ -29,8 +29,9 @@ export class SpaceGuard {
   #isFailing = false
   #level: SpaceLevel = 'enough'
   #sinceMs = -Infinity
-  #timer: Timer | undefined
-  #isStopped = false
+  /** Infinity before the start, and during a check. */
+  #nextCheckMs = Infinity
+  #onChange = (_level: SpaceLevel): void => {}
 
   constructor(disk: DiskSpace, clock: Clock, reserveBytes: number, log: Logger) {
     this.#disk = disk
@@ -53,19 +54,20 @@ export class SpaceGuard {
     return this.#sinceMs
   }
 
-  /** Checks the disk immediately, and then periodically until `stop`. Calls `onChange` whenever the level changes. */
+  /** Checks the disk immediately. Calls `onChange` whenever this check or a later one changes the level. */
   async start(onChange: (level: SpaceLevel) => void): Promise<void> {
-    await this.#check(onChange)
-    if (this.#isStopped) return
-    this.#timer = this.#clock.after(CHECK_EVERY_MS, () => void this.start(onChange))
+    this.#onChange = onChange
+    await this.#check()
   }
 
-  stop(): void {
-    this.#isStopped = true
-    this.#timer?.cancel()
+  /** Call periodically. */
+  sweep(): void {
+    if (this.#clock.now() >= this.#nextCheckMs) void this.#check()
   }
 
-  async #check(onChange: (level: SpaceLevel) => void): Promise<void> {
+  async #check(): Promise<void> {
+    const startedAtMs = this.#clock.now()
+    this.#nextCheckMs = Infinity
     try {
       const freeBytes = await this.#disk.freeBytes()
       this.#freeBytes = freeBytes
@@ -78,10 +80,12 @@ export class SpaceGuard {
       const report = { freeBytes, reserveBytes: this.#reserveBytes, level }
       if (level === 'enough') this.#log.info(report, 'free disk space is above the reserve again')
       else this.#log.warn(report, LEVEL_WARNINGS[level])
-      onChange(level)
+      this.#onChange(level)
     } catch (error) {
       if (!this.#isFailing) this.#log.error({ error: String(error) }, 'failed to read the free disk space')
       this.#isFailing = true
+    } finally {
+      this.#nextCheckMs = startedAtMs + CHECK_EVERY_MS
     }
   }
 }
