@@ -68,6 +68,13 @@ it('a leader that turns out to be alive prevents the next needless election', as
   expect(terms()).toEqual(before)
 })
 
+it('a new leader adapts its timeout although its predecessor sends nothing in the old term', async () => {
+  const { leader } = cluster
+  await pause([leader], [1_000])
+  expect(cluster.leader).not.toBe(leader)
+  expect(cluster.node(cluster.leader).electionTimeoutMs).toBeGreaterThan(2_000)
+})
+
 it('the pauses of a minority do not affect the other nodes', async () => {
   await pause([cluster.followers[0]], GROWING_MS)
   expect(timeoutsMs().filter((ms) => ms === 300)).toHaveLength(2)

@@ -30,6 +30,7 @@ export class ElectionTimeout {
   readonly #transport: Pick<PeerTransport, 'roundTripMs'>
   readonly #configuredMs: number
   #contact: Contact = { term: 0, leaderId: undefined, atMs: Infinity }
+  /** The last contact with a leader that was replaced because of its silence. */
   #former: Contact | undefined
   #lastPauseMs = 0
   /** On the leader, the peers that it has heard since the last contact. */
@@ -56,7 +57,8 @@ export class ElectionTimeout {
   onMessage(message: Message, isAccepted: boolean, nowMs: number): void {
     const { isLeader, leaderId, term } = this.#raft
     if (term !== this.#contact.term) this.#onNewTerm(nowMs)
-    if (!isAccepted) return this.#checkFormerLeader(message, nowMs)
+    if (message.from === this.#former?.leaderId) this.#onFormerLeader(this.#former, nowMs)
+    if (!isAccepted) return
     if (isLeader ? !this.#completesQuorum(message.from) : message.from !== leaderId) return
     const silentMs = nowMs - this.#contact.atMs
     this.#contact = { term, leaderId, atMs: nowMs }
@@ -72,13 +74,12 @@ export class ElectionTimeout {
       // A leader that resumes may read old responses before it learns of its successor.
       const hasJustResumed = nowMs - this.#peak.atMs < this.#configuredMs
       this.#onNeedlessElection(Math.max(nowMs - last.atMs, hasJustResumed ? this.#lastPauseMs : 0), nowMs)
-    } else if (last.leaderId !== undefined) this.#former = last
+    } else if (nowMs - last.atMs >= this.#configuredMs) this.#former = last
   }
 
-  /** A late message from a replaced leader shows that it was alive. */
-  #checkFormerLeader({ from, term }: Message, nowMs: number): void {
-    if (from !== this.#former?.leaderId || term !== this.#former.term) return
-    this.#onNeedlessElection(nowMs - this.#former.atMs, nowMs)
+  /** Any message from a replaced leader shows that it was alive. It may have learned of its successor first. */
+  #onFormerLeader({ atMs }: Contact, nowMs: number): void {
+    this.#onNeedlessElection(nowMs - atMs, nowMs)
     this.#former = undefined
   }
 
