@@ -236,6 +236,8 @@ export interface PeerHandlers {
    * it, but its bytes prove that the peer is alive.
    */
   onTraffic?(peer: NodeId): void
+  /** Called with each sample from which `PeerTransport.roundTripMs` is estimated. */
+  onRoundTrip?(peer: NodeId, sampleMs: number): void
   /**
    * Handles a forwarded command group, whose encoded body is `commands` (api/FORMAT.md). Call `respond` exactly once.
    * If `term` is given, the group may be proposed only in that term. Older releases do not send it.

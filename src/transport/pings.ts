@@ -1,13 +1,16 @@
 // Measures the round-trip times of Raft connections with pings. An idle node sends them with its keepalives.
 // While bulk data flows, it pings every peer more often, because their connections may share one queue.
 import { DecodeError } from '../lib/bytes.ts'
+import { RecentMinimum } from '../lib/recent-minimum.ts'
 import type { Clock, Timer } from '../node/ports.ts'
 import { encodeFrame, FRAME, type Frame, type OutgoingFrame } from './frame.ts'
 import type { TransportLimits } from './limits.ts'
-import { RoundTrips } from './round-trips.ts'
 
 const PING = encodeFrame(FRAME.ping, Buffer.alloc(0))
 const PONG = encodeFrame(FRAME.pong, Buffer.alloc(0))
+const ROUND_TRIP_WINDOW_MS = 500
+/** Samples may exceed the estimate by half, and by this much, without suggesting a queue. */
+const JITTER_MS = 10
 /** Bounds the pings to a peer that does not respond. */
 const PENDING_PINGS_MAX = 64
 /** Frequent pings continue for this many rounds after bulk data, because it may still be in the kernel's buffers. */
@@ -23,7 +26,9 @@ export function pongFor(ping: Frame): OutgoingFrame {
 
 /** The caller's side of the pings on one connection. */
 export class PingedConnection {
-  readonly roundTrips = new RoundTrips()
+  readonly roundTrips = new RecentMinimum(ROUND_TRIP_WINDOW_MS)
+  /** True if the latest sample is well above the estimate. Further samples will show whether a queue is filling. */
+  isRising = false
   readonly #clock: Clock
   readonly #send: (frame: OutgoingFrame) => void
   /** When each pending ping was sent. Pongs arrive in the same order. */
@@ -40,12 +45,15 @@ export class PingedConnection {
     this.#send({ ...PING })
   }
 
-  onPong(frame: Frame): void {
+  /** Returns the round-trip time. */
+  onPong(frame: Frame): number {
     expectEmpty(frame)
     const sentAtMs = this.#sentAtMs.shift()
     if (sentAtMs === undefined) throw new DecodeError('a pong arrived without a ping')
     const now = this.#clock.now()
-    this.roundTrips.record(now - sentAtMs, now)
+    const sampleMs = now - sentAtMs
+    this.isRising = sampleMs > 1.5 * this.roundTrips.record(sampleMs, now) + JITTER_MS
+    return sampleMs
   }
 }
 

@@ -115,8 +115,9 @@ export class RaftSender {
       onFrame: (frame) => {
         if (frame.type === FRAME.controlResponse) return this.#events.onControlResponse(frame)
         if (frame.type !== FRAME.pong) rejectFrame(frame, 'raft')
-        pinged.onPong(frame)
-        if (pinged.roundTrips.isRising) pings.hurry()
+        const sampleMs = pinged.onPong(frame)
+        this.#environment.handlers.onRoundTrip?.(this.#member.id, sampleMs)
+        if (pinged.isRising) pings.hurry()
       },
       onClose: (reason) => {
         this.#session = undefined

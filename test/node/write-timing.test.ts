@@ -45,20 +45,6 @@ it('on a follower reports when the leader accepted the write and when it was com
   expect(stages.quorum.counts.reduce((sum, count) => sum + count)).toBe(3)
 })
 
-it('measures the round trip of the first answered heartbeat on each connection', () => {
-  const measures = new DriverMetrics()
-  const heartbeat = { type: 'heartbeat', to: 'b' }
-  measures.onSending([heartbeat, { type: 'append-entries', to: 'c' }], 10)
-  measures.onSending([heartbeat], 60)
-  measures.onHeartbeatResponse('b', 12)
-  measures.onHeartbeatResponse('b', 62)
-  measures.onHeartbeatResponse('c', 62)
-  measures.onSending([heartbeat], 100)
-  measures.forgetHeartbeats()
-  measures.onHeartbeatResponse('b', 900)
-  expect([...measures.roundTrips].map(([id, { sumMs }]) => [id, sumMs])).toEqual([['b', 2]])
-})
-
 const batchOf = (...members) => ({ groups: members.map((member) => ({ tag: { member } })) })
 
 it('reports slow entries with writes from other members, and drops its proposals when deposed', () => {

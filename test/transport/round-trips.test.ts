@@ -17,7 +17,7 @@ function pingedLink(roundTripMs: number) {
   const deliver = (): void => {
     if (clock.now() < link.pausedUntilMs) return void clock.after(link.pausedUntilMs - clock.now(), deliver)
     pinged.onPong(PONG)
-    if (pinged.roundTrips.isRising) schedule.hurry()
+    if (pinged.isRising) schedule.hurry()
     link.highestMs = Math.max(link.highestMs, pinged.roundTrips.estimateMs!)
   }
   const pinged = new PingedConnection(clock, () => {

@@ -212,6 +212,15 @@ describe('connections', () => {
     expect(b!.transport.stats()['silent_connections']).toBe(0)
   })
 
+  test('reports the round-trip times of its pings', async () => {
+    const [a, b] = await cluster.startAll({ limits: { aliveMs: 20 } })
+    const samples = []
+    a.handlers.onRoundTrip = (peer, ms) => void (peer === b.id && samples.push(ms))
+    await until('three pongs arrive', () => samples.length >= 3)
+    expect(Math.min(...samples)).toBeGreaterThan(0)
+    expect(a.transport.roundTripMs(b.id)).toBeLessThanOrEqual(samples.at(-1))
+  })
+
   test('a port in use produces an error that names the address', async () => {
     const server = createServer()
     await new Promise<void>((resolve) => {

@@ -64,6 +64,9 @@ export function peerHandlers(parts: PeerHandlerParts): PeerHandlers {
     },
     onMessage: (message) => driver.onMessage(message),
     onTraffic: (peer) => driver.onTraffic(peer),
+    onRoundTrip: (peer, sampleMs) => {
+      if (driver.raft.isLeader) driver.measures.onRoundTrip(peer, sampleMs)
+    },
     onForward: inOrder(forwardHandler(parts), upgrade),
     onControl: async (from, kind, body) => {
       if (kind === 'register') await starts.onRenewed(from, body)

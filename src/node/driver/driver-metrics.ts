@@ -1,8 +1,9 @@
 // Collects timings for metrics and slow-request reports: disk and peer latency, event loop delay, and when each entry
 // reached each phase. It only observes; the health monitor draws conclusions.
 import { Histogram, STEP_BOUNDS_MS } from '../../lib/histogram.ts'
+import { RecentMinimum } from '../../lib/recent-minimum.ts'
 import { RecentValues } from '../../lib/recent-values.ts'
-import type { LogIndex, Message, NodeId, RoleChange } from '../../raft/index.ts'
+import type { LogIndex, NodeId, RoleChange } from '../../raft/index.ts'
 
 /** When an entry reached each phase on this node, on the monotonic clock. */
 export interface EntryTimes {
@@ -39,11 +40,11 @@ export class DriverMetrics {
   readonly logSync = new Histogram(STEP_BOUNDS_MS)
   /** When the log write in progress started. */
   logWriteStartedAtMs: number | undefined
-  /** The durations of the last two log writes that contained entries. */
-  recentSyncsMs: readonly [number, number] = [0, 0]
+  /** The shorter of the last two log writes that contained entries. */
+  readonly recentSyncs = new RecentMinimum(0)
   /** How late the Raft ticks fired, which shows how long other work blocked the event loop. */
   readonly tickDelay = new Histogram(STEP_BOUNDS_MS)
-  /** The time from this leader's heartbeat to each peer's response. */
+  /** The round-trip times of the pings that this node sent as the leader. */
   readonly roundTrips = new Map<NodeId, Histogram>()
   /** The number of leader changes that this node has seen. */
   leaderChanges = 0
@@ -52,12 +53,16 @@ export class DriverMetrics {
   #leader: NodeId | undefined
   /** The last term in which a leader was known. */
   #ledTerm: number | undefined
-  readonly #heartbeats = new Map<NodeId, number>()
   /** Ordered by index. Marks below the last applied entry are dropped. */
   #logWrites: LogWriteMark[] = []
   #commits: Mark[] = []
   #proposals: Proposal[] = []
   #before: LogWriteMark = { index: 0, startedAtMs: -Infinity, atMs: -Infinity }
+
+  constructor() {
+    // The first write may coincide with a pause too.
+    this.recentSyncs.record(0, 0)
+  }
 
   onRoleChange({ role, term, leaderId }: RoleChange, nowMs: number): void {
     // Another leader may overwrite the proposed entries.
@@ -75,24 +80,10 @@ export class DriverMetrics {
     this.recent.pausesMs.add(lateMs, nowMs)
   }
 
-  /** Called just before messages are sent. */
-  onSending(messages: readonly Message[], nowMs: number): void {
-    for (const { type, to } of messages)
-      if (type === 'heartbeat' && !this.#heartbeats.has(to)) this.#heartbeats.set(to, nowMs)
-  }
-
-  onHeartbeatResponse(from: NodeId, nowMs: number): void {
-    const sentAtMs = this.#heartbeats.get(from)
-    if (sentAtMs === undefined) return
-    this.#heartbeats.delete(from)
-    let histogram = this.roundTrips.get(from)
-    if (histogram === undefined) this.roundTrips.set(from, (histogram = new Histogram(STEP_BOUNDS_MS)))
-    histogram.observe(nowMs - sentAtMs)
-  }
-
-  /** Called when responses may have been lost, so that a later response is not matched with an earlier heartbeat. */
-  forgetHeartbeats(): void {
-    this.#heartbeats.clear()
+  onRoundTrip(peer: NodeId, sampleMs: number): void {
+    let histogram = this.roundTrips.get(peer)
+    if (histogram === undefined) this.roundTrips.set(peer, (histogram = new Histogram(STEP_BOUNDS_MS)))
+    histogram.observe(sampleMs)
   }
 
   onProposed(proposal: Proposal): void {
@@ -101,7 +92,7 @@ export class DriverMetrics {
 
   onLogged(index: LogIndex, startedAtMs: number, nowMs: number): void {
     this.logSync.observe(nowMs - startedAtMs)
-    this.recentSyncsMs = [this.recentSyncsMs[1], nowMs - startedAtMs]
+    this.recentSyncs.record(nowMs - startedAtMs, nowMs)
     this.#logWrites.push({ index, startedAtMs, atMs: nowMs })
   }
 

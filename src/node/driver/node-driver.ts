@@ -193,7 +193,6 @@ export class NodeDriver {
     this.#input(() => {
       const outcome = this.raft.step(message)
       this.#noteOutcome(outcome)
-      if (message.type === 'heartbeat-response') this.measures.onHeartbeatResponse(message.from, this.#deps.clock.now())
       const isAccepted = outcome.kind === 'accepted'
       if (!this.#deps.skipsTime) this.#timeout.onMessage(message, isAccepted, this.#deps.clock.now())
       if (!isAccepted || message.from !== this.raft.leaderId) return
@@ -212,7 +211,6 @@ export class NodeDriver {
    */
   onConnection(peer: NodeId, isUp: boolean): void {
     if (!isUp) this.#lostConnectionAtMs = this.#deps.clock.now()
-    this.measures.forgetHeartbeats()
     if (this.isActive) this.#input(() => this.raft.reportUnreachable(peer))
   }
 
@@ -258,7 +256,7 @@ export class NodeDriver {
     try {
       for (let ready = this.raft.takeReady(); ready !== undefined; ready = this.raft.takeReady()) {
         if (ready.roleChange !== undefined) this.#changeRole(ready.roleChange)
-        if (ready.messages.length > 0) this.#send(ready.messages)
+        if (ready.messages.length > 0) this.#deps.transport.send(ready.messages)
         if (ready.write !== undefined) this.#writing = this.#persist(ready.write)
         if (ready.committed.length > 0) this.#apply(ready.committed)
         if (ready.confirmedReads.length > 0 || ready.abortedReads.length > 0) {
@@ -278,11 +276,6 @@ export class NodeDriver {
   #changeRole(change: RoleChange): void {
     this.measures.onRoleChange(change, this.#deps.clock.now())
     this.#owner.onRoleChange(change)
-  }
-
-  #send(messages: readonly Message[]): void {
-    this.measures.onSending(messages, this.#deps.clock.now())
-    this.#deps.transport.send(messages)
   }
 
   #apply(committed: readonly LogEntry[]): void {

@@ -55,8 +55,7 @@ export class HealthMonitor {
   sweep(): void {
     const { clock, driver, reads, logger } = this.#sources
     const facts = this.#meter.sample()
-    // One long sync may be a pause of this process.
-    this.#slow = slowParts(facts, Math.min(...driver.measures.recentSyncsMs), this.#peers())
+    this.#slow = slowParts(facts, driver.measures.recentSyncs.estimateMs!, this.#peers())
     this.#slowLog.note(this.#slow, clock.now())
     this.#isProgressing = driver.isActive && reads.freshAtMs !== undefined && isProgressing(facts)
     const wasStalled = this.#stall !== undefined

@@ -2,6 +2,7 @@
 // ../admission/README.md explains the design.
 import type { ClientCommand, KeyRange } from '../../api/commands.ts'
 import { singleKeyOf } from '../../api/ranges.ts'
+import { RecentMinimum } from '../../lib/recent-minimum.ts'
 import type { LogIndex } from '../../raft/index.ts'
 import { COSTS, costOf, type RangeSize } from '../admission/cost.ts'
 import { Pool, type Ticket } from '../admission/pool.ts'
@@ -9,7 +10,6 @@ import { LIMITS } from '../limits.ts'
 import type { Clock, StateStore } from '../ports.ts'
 import type { QueuedWrite } from './pending-write.ts'
 import { releasedLease, writesBefore, type LeasesAndLocks } from './release-order.ts'
-import { ReplicationFloor } from './replication-floor.ts'
 
 export interface BacklogPort {
   readonly appliedIndex: LogIndex
@@ -32,6 +32,7 @@ export interface BacklogWrites {
 /** With slow disks or links, most of the backlog waits for replication, so it grows by its size for each such delay. */
 const REPLICATION_STEP_MS = 333
 const SCALE_MAX = 8
+const FLOOR_WINDOW_MS = 5_000
 const PROBES_MAX = 4
 /**
  * A write that fills a capacity keeps its ticket for this share of the time that it took to apply. Otherwise a series
@@ -45,7 +46,8 @@ export class Backlog {
   readonly #writes: BacklogWrites
   readonly #pool = new Pool(LIMITS.backlog)
   readonly #probes = new Pool({ capacity: PROBES_MAX })
-  readonly #floor = new ReplicationFloor()
+  /** Load makes only some commits slow, so the fastest shows the delay that disks and links impose on every write. */
+  readonly #floor = new RecentMinimum(FLOOR_WINDOW_MS)
   /** Tickets that outlive their writes. Each is held until the index is applied or dropped, and until the time. */
   readonly #held = new Map<Ticket, { readonly index: LogIndex; readonly untilMs: number }>()
 
@@ -98,7 +100,7 @@ export class Backlog {
 
   /** Records the time from the proposal of a group to its commit. */
   onCommitted(durationMs: number): void {
-    const floorMs = this.#floor.observe(durationMs, this.#clock.now())
+    const floorMs = this.#floor.record(durationMs, this.#clock.now())
     this.#pool.capacity = LIMITS.backlog.capacity * Math.min(1 + Math.floor(floorMs / REPLICATION_STEP_MS), SCALE_MAX)
   }
 

@@ -21,7 +21,7 @@ export class SimulatedPings {
     const { clock } = caller.host
     const onPong = (): void => {
       pinged.onPong(PONG)
-      if (pinged.roundTrips.isRising) this.#schedule.hurry()
+      if (pinged.isRising) this.#schedule.hurry()
     }
     const pinged = new PingedConnection(clock, () =>
       caller.reliably(connection, 'ping', () => callee.reliably(connection, 'pong', onPong)),
