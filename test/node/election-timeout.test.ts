@@ -75,6 +75,21 @@ it('a new leader adapts its timeout although its predecessor sends nothing in th
   expect(cluster.node(cluster.leader).electionTimeoutMs).toBeGreaterThan(2_000)
 })
 
+it.each(['leader', 'followers'])('a silent crash and restart of the %s is no pause', async (role) => {
+  const names = [cluster[role]].flat()
+  for (const name of names) {
+    cluster.isolate(name)
+    cluster.crash(name)
+  }
+  await cluster.advance(1_200)
+  for (const name of names) {
+    cluster.rejoin(name)
+    await cluster.start(name)
+  }
+  await cluster.advance(1_000)
+  expect(timeoutsMs()).toEqual([300, 300, 300])
+})
+
 it('the pauses of a minority do not affect the other nodes', async () => {
   await pause([cluster.followers[0]], GROWING_MS)
   expect(timeoutsMs().filter((ms) => ms === 300)).toHaveLength(2)

@@ -3,8 +3,8 @@
 //
 // A pause is half of the configured timeout or more without contact: with the leader, or on the leader, with a quorum.
 // It does not matter which process was throttled. Each pause at most doubles the timeout, and the first has no effect,
-// so neither a garbage collection nor an outage slows down the next failover. Only a pause that has caused a needless
-// election counts in full.
+// so neither a garbage collection nor a restart slows down the next failover. Only a pause that has caused a needless
+// election counts in full. A short partition cannot be told from such a pause.
 import type { Message, NodeId, RaftNode } from '../../raft/index.ts'
 import { isQuorum, voterIds } from '../../raft/quorum.ts'
 import type { PeerTransport } from '../ports.ts'
@@ -65,6 +65,13 @@ export class ElectionTimeout {
     if (silentMs < this.#configuredMs / 2) return
     this.#lastPauseMs = silentMs
     this.#raise(Math.min(PAUSE_WEIGHT * silentMs, Math.max(this.#forPausesMs(nowMs), this.#configuredMs)), nowMs)
+  }
+
+  /** A paused process keeps its connections, so a silence that includes a reconnection is no pause. */
+  onConnection(peer: NodeId): void {
+    const { term, leaderId } = this.#contact
+    if (peer === this.#former?.leaderId) this.#former = undefined
+    if (leaderId === peer || leaderId === this.#raft.id) this.#contact = { term, leaderId: undefined, atMs: Infinity }
   }
 
   #onNewTerm(nowMs: number): void {

@@ -211,6 +211,7 @@ export class NodeDriver {
    */
   onConnection(peer: NodeId, isUp: boolean): void {
     if (!isUp) this.#lostConnectionAtMs = this.#deps.clock.now()
+    this.#timeout.onConnection(peer)
     if (this.isActive) this.#input(() => this.raft.reportUnreachable(peer))
   }
 
