@@ -58,6 +58,8 @@ const FAULTS = {
   },
   state(name) {
     cluster.disk(name).stateWork.shut()
+    // The hang begins with the next batch, which a light load would postpone.
+    cluster.clock.after(300, () => void cluster.states.get(name).current.drain())
     return () => cluster.disk(name).stateWork.open()
   },
   apply(name) {
@@ -98,7 +100,7 @@ describe('a node is not ready until the cause ends', () => {
 
   it('if its state database hangs', async () => {
     const { leader, follower } = await start()
-    cluster.disk(follower).stateWork.shut()
+    FAULTS.state(follower)
     cluster.put(leader, 'k', 'second')
     expect(await stalled(follower)).toMatch(/state database has been waiting for the disk/)
     cluster.disk(follower).stateWork.open()

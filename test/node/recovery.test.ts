@@ -82,3 +82,16 @@ it('a node that crashed before persisting new members connects to those in its s
   await node.start()
   expect(named.mock.lastCall).toEqual([cluster.members])
 })
+
+it('one snapshot repairs a follower, although the leader has postponed its batch', async () => {
+  const messages = []
+  const logger = { debug() {}, warn() {}, error() {}, info: (_, message) => messages.push(message) }
+  cluster = await MemoryCluster.started(3, { logger })
+  await cluster.mustPut(cluster.leader, 'a', 'b')
+  const [follower] = cluster.followers
+  await cluster.settled(cluster.states.get(follower).distrust('test'))
+  await cluster.stop(follower)
+  await cluster.start(follower)
+  await cluster.until(() => messages.includes('the peer has installed the snapshot'))
+  expect(messages.filter((message) => message.startsWith('sending a snapshot'))).toHaveLength(1)
+})

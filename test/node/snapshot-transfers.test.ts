@@ -10,7 +10,7 @@ function open() {
   const [clock, peer, log, sendSnapshot] = [new VirtualClock(), { id: 'peer', matchIndex: 0 }, [], vi.fn()]
   const snapshot = { meta: { index: 10 }, close: () => log.push('closed'), discard: () => log.push('discarded') }
   const states = {
-    current: { persisted: snapshot.meta, openSnapshot: async () => snapshot },
+    current: { persisted: snapshot.meta, drain: async () => {}, openSnapshot: async () => snapshot },
     receive: async () => ({ write() {}, finish: async () => snapshot, abort: () => log.push('aborted') }),
   }
   const snapshots = new SnapshotCoordinator(

@@ -130,8 +130,8 @@ export class MemoryCluster {
       recordDigest: recordHash,
       rowDigest: rowHash,
       cacheBytesMax: CACHE_BYTES,
-      // A few writes stand in for a load, whose batches would not be small.
-      smallBatchDelayMs: 300,
+      // With a tiny log, a few writes stand in for a load, whose batches would not be small.
+      smallBatchDelayMs: this.#options.logRetention && 300,
       mayRepair: this.members.length > 1,
       clock,
       logger,

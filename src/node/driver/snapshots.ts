@@ -91,6 +91,8 @@ export class SnapshotCoordinator {
     this.#sending.set(peer, this.#deps.states.current.persisted.index)
     try {
       if (!this.#deps.mayShareState()) throw new Error('no majority agrees on the correct state')
+      // A snapshot has only what is on disk, and the peer would discard one that is older than its log.
+      await this.#deps.states.current.drain()
       const snapshot = await this.#deps.states.current.openSnapshot()
       try {
         this.#sending.set(peer, snapshot.meta.index)

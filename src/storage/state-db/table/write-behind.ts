@@ -123,9 +123,12 @@ export class WriteBehind {
     this.#dirtySinceMs ??= clock.now()
     if (this.#isWriting) return
     const ageMs = clock.now() - this.#dirtySinceMs
-    const staysSmall = ageMs >= limits.batchDelayMs && table.active.sizeBytes < SMALL_BATCH_BYTES
+    const { sizeBytes, removal, nextRemoval } = table.active
+    // The next step of a removal waits for its batch.
+    const isSmall = sizeBytes < SMALL_BATCH_BYTES && removal.bytes + nextRemoval.bytes === 0
+    const staysSmall = isSmall && ageMs >= limits.batchDelayMs
     const waitMs = (staysSmall ? limits.smallBatchDelayMs : limits.batchDelayMs) - ageMs
-    const isDue = table.active.sizeBytes >= limits.batchBytes || table.active.number <= this.#drainTo || waitMs <= 0
+    const isDue = sizeBytes >= limits.batchBytes || table.active.number <= this.#drainTo || waitMs <= 0
     if (isDue) this.#start()
     else this.#timer ??= clock.after(waitMs, () => this.#timerFired())
   }
