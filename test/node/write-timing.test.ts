@@ -45,6 +45,14 @@ it('on a follower reports when the leader accepted the write and when it was com
   expect(stages.quorum.counts.reduce((sum, count) => sum + count)).toBe(3)
 })
 
+it('keeps round-trip times only while it leads', () => {
+  const measures = new DriverMetrics()
+  measures.onRoundTrip('b', 2)
+  expect(measures.roundTrips.get('b').sumMs).toBe(2)
+  measures.onRoleChange({ role: 'follower', term: 2, leaderId: 'b' }, 0)
+  expect(measures.roundTrips.size).toBe(0)
+})
+
 const batchOf = (...members) => ({ groups: members.map((member) => ({ tag: { member } })) })
 
 it('reports slow entries with writes from other members, and drops its proposals when deposed', () => {

@@ -67,6 +67,7 @@ export class DriverMetrics {
   onRoleChange({ role, term, leaderId }: RoleChange, nowMs: number): void {
     // Another leader may overwrite the proposed entries.
     if (role !== 'leader') this.#proposals = []
+    if (role !== 'leader') this.roundTrips.clear()
     if (leaderId === undefined) return
     if (term > (this.#ledTerm ?? term)) this.recent.elections.add(1, nowMs)
     this.#ledTerm = term
