@@ -145,6 +145,16 @@ describe.each(FIXTURES)('the state store over %s', (_name, makeFixture) => {
     await store.close()
   })
 
+  it('does not postpone a small batch while apply waits for room', async () => {
+    const fixture = await fresh(makeFixture)
+    const { current: store } = await fixture.open({ tableBytesMax: 2_000, smallBatchDelayMs: 3_600_000 })
+    const writer = new Writer(store)
+    while (store.room() === undefined) await writer.entry([['a', Buffer.alloc(20)]])
+    await store.room()
+    expect(store.persisted.index).toBeGreaterThan(0)
+    await store.close()
+  })
+
   it('blocks apply while the table is full, and resumes it after a batch', async () => {
     const fixture = await fresh(makeFixture)
     const { current: store } = await fixture.open({ tableBytesMax: 10_000, batchBytes: 5_000, batchDelayMs: 0 })

@@ -12,7 +12,7 @@ import { addCounts } from './situations.ts'
  * - In seed 5294, a node fails to record a member's start, and then meets an older copy of that member.
  * - In seed 3507844800, the comparison of a read-only transaction changes its outcome during the call.
  */
-const REGRESSIONS = IS_SEED_GIVEN ? [] : [82, 5_294, 3_507_844_800]
+const REGRESSIONS = IS_SEED_GIVEN ? [] : [82, 157, 5_294, 3_507_844_800]
 
 /** `npm test` runs the first two. */
 const SEEDS = [...seedsOr(24), ...REGRESSIONS].filter((_, at) => isWanted(at < 2))

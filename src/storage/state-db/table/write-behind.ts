@@ -124,9 +124,9 @@ export class WriteBehind {
     if (this.#isWriting) return
     const ageMs = clock.now() - this.#dirtySinceMs
     const { sizeBytes, removal, nextRemoval } = table.active
-    // The next step of a removal waits for its batch.
-    const isSmall = sizeBytes < SMALL_BATCH_BYTES && removal.bytes + nextRemoval.bytes === 0
-    const staysSmall = isSmall && ageMs >= limits.batchDelayMs
+    // Apply waits for the batch if the table is full, and so does the next step of a removal.
+    const isAwaited = removal.bytes + nextRemoval.bytes > 0 || this.#isFull
+    const staysSmall = ageMs >= limits.batchDelayMs && sizeBytes < SMALL_BATCH_BYTES && !isAwaited
     const waitMs = (staysSmall ? limits.smallBatchDelayMs : limits.batchDelayMs) - ageMs
     const isDue = sizeBytes >= limits.batchBytes || table.active.number <= this.#drainTo || waitMs <= 0
     if (isDue) this.#start()
