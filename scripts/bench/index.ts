@@ -23,7 +23,7 @@ import { findEtcd } from './systems/etcd.ts'
 import { baselineIn, quorate } from './systems/quorate.ts'
 
 /** The settings of the published results. */
-const DEFAULT = { rounds: 3, seconds: 2, faults: 5, minutes: 32 }
+const DEFAULT = { rounds: 3, seconds: 2, faults: 5, minutes: 40 }
 const SHORT = { ...DEFAULT, rounds: 1, seconds: 1, faults: 3 }
 
 /** The share of `--minutes` that is kept for the build before the run, and for the cleanup after it. */
@@ -32,7 +32,7 @@ const RESERVE_MS = 25_000
 /** The largest multiple of three within a cluster's limit of 32 members. */
 const MACHINES_MAX = 30
 
-const FLEET = { clients: '1000,3000,5000', tlsClients: '500,1000,2000', pauses: '10,20' }
+const FLEET = { clients: '3000,5000,8000', tlsClients: '1000,2000,4000', pauses: '20' }
 const ISOLATION_KEYS = 100_000
 const DEFAULT_REQUESTS = 'http-put,http-get,grpc-put,grpc-get'
 /** The fleet part measures idle clients too. */
