@@ -9,6 +9,7 @@ import { addCounts } from './situations.ts'
 
 /**
  * - Seed 82 replaces a member whose damaged log does not prevent a restart.
+ * - In seed 157, apply waits for a small batch, because the table is full.
  * - In seed 5294, a node fails to record a member's start, and then meets an older copy of that member.
  * - In seed 3507844800, the comparison of a read-only transaction changes its outcome during the call.
  */
