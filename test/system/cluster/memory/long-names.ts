@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { get, request } from 'node:http'
 import { expect } from 'vitest'
 import { bytes } from '../../../server/etcd/harness.ts'
+import { until } from '../../../support/real-cluster.ts'
 
 const HALF = 50_000
 const LEASED = 10_000
@@ -25,10 +26,15 @@ async function fill(must, prefix, count, more = {}) {
 
 /** On a busy machine, a write can outlast the longest timeout. Returns its response, with the revision after it. */
 async function slowWrite(node, method, target, body?) {
-  const { text } = await node.http(method, `${target}${target.includes('?') ? '&' : '?'}timeout=60s`, body)
+  let response
+  // The previous step may have left the node short of memory.
+  await until(`${method} ${target} is admitted`, async () => {
+    response = await node.http(method, `${target}${target.includes('?') ? '&' : '?'}timeout=60s`, body)
+    return response.status !== 429
+  })
   for (;;) {
     const later = await node.http('POST', '/v1/txn?timeout=60s', bodyOf([{ delete: { key: 'none' } }]))
-    if (later.status !== 504) return { ...JSON.parse(text), revision: JSON.parse(later.text).revision }
+    if (later.status !== 504) return { ...JSON.parse(response.text), revision: JSON.parse(later.text).revision }
   }
 }
 
@@ -97,7 +103,8 @@ export const LONG_NAME_STEPS = {
 
   'drops a result that has all names': async ({ node }) => {
     const pages = times(100, (nth) => ({ get: { prefix: prefixOf(nth), limit: 1_000 } }))
-    expect((await slowWrite(node, 'POST', '/v1/txn', bodyOf(pages))).outcome).toBe('unknown')
+    const { code, outcome } = await slowWrite(node, 'POST', '/v1/txn', bodyOf(pages))
+    expect([code, outcome]).toEqual(['RANGE_TOO_LARGE', 'unknown'])
   },
 
   'deletes a range in a transaction': async ({ node }) => {
